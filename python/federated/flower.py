@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
-from . import simulation
+from ._client.run import Run
+from ._island.island import Island
+from ._simulation import simulate as simulation
 from .errors import FederatedError
-from .island import Island
 from .models.clients import FlowerModel
-from .run import Run
 
 __all__ = ["FlowerModel", "run", "simulate"]
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from pathlib import Path
 from typing import Any
 
-from .run import Run
+from ._client.run import Run
 
 
 def numbers_of(row: dict[str, Any]) -> dict[str, float]:

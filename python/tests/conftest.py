@@ -19,9 +19,9 @@ from safetensors.numpy import load_file, save_file
 
 import federated
 from federated import Island
-from federated.cluster import Cluster
+from federated._island.worker import Worker
+from federated._simulation.cluster import Cluster
 from federated.models import Arrays, adapt
-from federated.worker import Worker
 
 os.environ.setdefault("HF_HUB_OFFLINE", "1")
 # Libraries report their use to their makers unless they are asked not to.

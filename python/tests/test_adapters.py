@@ -13,8 +13,8 @@ import pytest
 
 import federated
 from federated import ModelError, Task
+from federated._island.worker import Worker
 from federated.models import adapt
-from federated.worker import Worker
 
 torch = pytest.importorskip("torch")
 peft = pytest.importorskip("peft")

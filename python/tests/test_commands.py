@@ -13,7 +13,7 @@ import pytest
 from conftest import package_programs
 
 from federated import _program, commands
-from federated.cluster import Cluster
+from federated._simulation.cluster import Cluster
 from federated.commands import COMMANDS
 
 

@@ -14,7 +14,7 @@ from typing import Any
 import pytest
 
 import federated
-from federated.cluster import Cluster
+from federated._simulation.cluster import Cluster
 
 DOCS = Path(os.environ.get("FEDERATED_TREE", Path(__file__).parents[2]), "docs")
 PAGES = ("python.md", "tutorial.md", "lora.md")

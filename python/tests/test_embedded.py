@@ -12,7 +12,7 @@ from pathlib import Path
 
 import pytest
 
-from federated.cluster import server_user
+from federated._simulation.cluster import server_user
 
 if os.environ.get("FEDERATED_TEST_SLOW") != "1":
     pytest.skip("FEDERATED_TEST_SLOW is not 1", allow_module_level=True)

@@ -15,12 +15,12 @@ from test_loop import POINTS, Line
 
 import federated
 from federated import FederatedError
+from federated._client.display import picture, words
+from federated._client.tables import Table
+from federated._island.worker import with_count
 from federated.data import read
-from federated.display import picture, words
 from federated.recipes import RECIPES, Examples, add_evaluation, recipe_of
 from federated.site.running import Site
-from federated.tables import Table
-from federated.worker import with_count
 
 MODES: dict[str, dict[str, Any]] = {
     "plain": {},

@@ -15,7 +15,7 @@ from conftest import add_island, in_background
 
 import federated
 from federated import FederatedError, Island, SessionError, Task
-from federated.cluster import Cluster
+from federated._simulation.cluster import Cluster
 
 Weights = dict[str, Any]
 
@@ -252,7 +252,7 @@ def test_config_errors_come_with_their_advice(server: federated.Server) -> None:
 
 KILLED = """
 import time
-from federated.cluster import Cluster
+from federated._simulation.cluster import Cluster
 cluster = Cluster()
 print(cluster.folder, flush=True)
 time.sleep(60)

@@ -22,8 +22,8 @@ from conftest import package_programs
 
 import federated
 from federated import FederatedError, _program
+from federated._simulation.cluster import Cluster
 from federated.bases import Base, describe
-from federated.cluster import Cluster
 from federated.commands import run as fed
 from federated.models import adapt
 from federated.results.answers import Answerer

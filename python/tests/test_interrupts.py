@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from federated._conversation import Cancelled, Interruptible
+from federated._island.conversation import Cancelled, Interruptible
 
 
 def never_mind() -> None:
@@ -53,7 +53,7 @@ def test_a_module_is_loaded_to_its_end(tmp_path: Path, monkeypatch: pytest.Monke
 
 SCRIPT = """
 import threading
-from federated._conversation import Interruptible
+from federated._island.conversation import Interruptible
 from test_interrupts import never_mind
 work = Interruptible()
 threading.Timer(0.1, work.cancel).start()

@@ -19,7 +19,7 @@ from test_web import token, url  # noqa: F401 - a fixture
 
 import federated
 from federated import FederatedError, _program, commands
-from federated.cluster import Cluster
+from federated._simulation.cluster import Cluster
 from federated.commands import join
 from federated.data import read
 from federated.recipes import Examples, recipe_of

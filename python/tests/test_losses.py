@@ -20,8 +20,8 @@ from conftest import add_island, in_background
 
 import federated
 from federated import SessionError, Task
-from federated.cluster import Cluster
-from federated.run import OVER
+from federated._client.run import OVER
+from federated._simulation.cluster import Cluster
 
 Weights = dict[str, Any]
 SITES = {"north": 1, "south": 1}

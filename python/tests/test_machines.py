@@ -15,7 +15,7 @@ from test_join import COLUMNS, fed, patients, said
 from test_web import TREE
 
 import federated
-from federated.cluster import DATABASE, Cluster
+from federated._simulation.cluster import DATABASE, Cluster
 
 HTTP = 'set -euo pipefail; for part in common cluster http; do . "$0/scripts/lib/$part.sh"; done; '
 # One of those for documentation, which lead nowhere.

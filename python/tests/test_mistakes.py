@@ -15,7 +15,7 @@ from torch import nn
 
 import federated
 from federated import FederatedError, Island, ModelError, Task
-from federated.cluster import Cluster
+from federated._simulation.cluster import Cluster
 from federated.models import adapt
 
 Weights = dict[str, Any]
@@ -47,7 +47,7 @@ def simulate(train: Any = step, **options: Any) -> federated.Run:
     ],
 )
 def test_mistakes_that_need_no_server(options: dict[str, Any], words: str, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("federated.federation.Cluster", None)
+    monkeypatch.setattr("federated._simulation.federation.Cluster", None)
     with pytest.raises(FederatedError, match=words):
         simulate(**options)
 

@@ -14,7 +14,7 @@ import pytest
 
 import federated
 from federated import _program
-from federated.cluster import Cluster
+from federated._simulation.cluster import Cluster
 
 pytest.importorskip("torch")
 pytest.importorskip("flwr.app")

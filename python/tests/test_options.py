@@ -29,7 +29,7 @@ from test_web import TREE, token, url  # noqa: F401
 
 import federated
 from federated import _program, commands
-from federated.cluster import Cluster
+from federated._simulation.cluster import Cluster
 
 CONNECTION = {"--dsn", "--url", "--token-file", "--ca-file", "--insecure"}
 KEY = "d75a980182b10ab7d54bfed3c964073a0ee172f3daa62325af021a68f707511a"
@@ -778,7 +778,7 @@ def test_login(
     with monkeypatch.context() as patch:
         calls: list[tuple[str, ...]] = []
         patch.setattr(_program, "run", lambda *words, env: calls.append(words))
-        patch.setattr("federated.coordinator.Database.open", lambda self: None)
+        patch.setattr("federated._connections.coordinator.Database.open", lambda self: None)
         federated.Island("north").fetch("toy", tmp_path / "toy.safetensors")
         federated.connect().fed("session", "list")
     assert [words[-2:] for words in calls] == [("--dsn", "")] * 2

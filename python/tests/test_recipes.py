@@ -15,10 +15,10 @@ from conftest import Desk
 
 import federated
 from federated import FederatedError, bases
+from federated._island.worker import Worker
 from federated.data import read
 from federated.models.adapters import module_model
 from federated.recipes import RECIPES, new_training, recipe_of
-from federated.worker import Worker
 
 pytest.importorskip("charset_normalizer")
 DOCS = Path(os.environ.get("FEDERATED_TREE", Path(__file__).parents[2]), "docs")

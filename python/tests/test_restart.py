@@ -11,7 +11,7 @@ from conftest import add_island
 
 import federated
 from federated import Task
-from federated.cluster import Cluster
+from federated._simulation.cluster import Cluster
 
 Weights = dict[str, Any]
 

@@ -16,7 +16,7 @@ from safetensors.numpy import load_file, save_file
 
 import federated
 from federated import _program
-from federated.cluster import Cluster
+from federated._simulation.cluster import Cluster
 from federated.commands import run as fed
 
 

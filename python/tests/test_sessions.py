@@ -15,8 +15,8 @@ from conftest import add_island, in_background
 
 import federated
 from federated import FederatedError, Task
-from federated.cluster import Cluster
-from federated.run import OVER
+from federated._client.run import OVER
+from federated._simulation.cluster import Cluster
 
 
 def step(weights: dict[str, Any], task: Task) -> None:
@@ -133,7 +133,7 @@ def test_a_connection_that_is_lost_with_a_late_answer(
     cluster: Cluster, server: federated.Server, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     assert server.connection.info.get_parameters()["tcp_user_timeout"] == "30000"
-    monkeypatch.setattr("federated.coordinator.PATIENCE", 0)
+    monkeypatch.setattr("federated._connections.coordinator.PATIENCE", 0)
     with cluster.connect() as admin:
         admin.execute("SELECT pg_terminate_backend(%s)", [server.connection.info.backend_pid])
     assert server.query("SELECT * FROM (VALUES (1)) AS here (n)") == [{"n": 1}]

@@ -23,7 +23,7 @@ from test_web import POSTGREST, TREE, token
 
 import federated
 from federated import FederatedError, commands
-from federated.cluster import Cluster
+from federated._simulation.cluster import Cluster
 from federated.commands.status import progress
 from federated.site import consent, evaluation, following, membership, service
 from federated.site.home import Home, State

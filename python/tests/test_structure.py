@@ -12,6 +12,7 @@ from pathlib import Path
 import pytest
 
 import federated
+from federated._moved import MOVED
 
 ROOT = Path(federated.__file__).parent
 
@@ -40,7 +41,7 @@ def imports(name: str, path: Path, modules: dict[str, Path]) -> Iterator[str]:
 def test_no_module_needs_itself() -> None:
     modules = files()
     needs = {name: {*imports(name, path, modules)} for name, path in modules.items() if name != "federated"}
-    assert needs["federated.run"] >= {"federated.versions", "federated.display"}
+    assert needs["federated._client.run"] >= {"federated._client.versions", "federated._client.display"}
     # Raises CycleError, which names the circle.
     TopologicalSorter(needs).prepare()
 
@@ -85,3 +86,8 @@ def test_names_of_0_3_0(module: str, names: str) -> None:
         pytest.importorskip("torch")
     found = importlib.import_module(f"federated.joining.{module}")
     assert [name for name in names.split() if not hasattr(found, name)] == []
+
+
+@pytest.mark.parametrize("old", sorted(set(MOVED) - {"modules", "trainers", "joining.rehearsal"}))
+def test_an_old_path_is_the_module_itself(old: str) -> None:
+    assert importlib.import_module(f"federated.{old}") is importlib.import_module(f"federated.{MOVED[old][0]}")

@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 from psycopg.types.json import Jsonb
 
-from federated.cluster import Cluster
+from federated._simulation.cluster import Cluster
 from federated.models import adapt
 
 pytest.importorskip("torch")

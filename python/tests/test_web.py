@@ -21,7 +21,7 @@ from conftest import in_background
 
 import federated
 from federated import FederatedError, Task
-from federated.cluster import Cluster
+from federated._simulation.cluster import Cluster
 
 TREE = Path(os.environ.get("FEDERATED_TREE", Path(__file__).parents[2]))
 POSTGREST = os.environ.get("POSTGREST") or str(TREE / "test/http/postgrest-standin")
@@ -162,7 +162,7 @@ def test_a_page_to_sign_in_is_no_answer(monkeypatch: pytest.MonkeyPatch, tmp_pat
     with recording() as (url, _):
         server = federated.connect(url=url, token="t")
         monkeypatch.setattr(Recorder, "kind", "text/html; charset=latin-1")
-        monkeypatch.setattr("federated.web.PATIENCE", 0)
+        monkeypatch.setattr("federated._connections.web.PATIENCE", 0)
         for ask in (server.runs, lambda: federated.connect(url=url, token="t")):
             with pytest.raises(FederatedError, match="a web page answers in its place"):
                 ask()
@@ -180,7 +180,7 @@ def test_a_wrong_address_is_told_at_once(monkeypatch: pytest.MonkeyPatch) -> Non
             federated.connect(url=url, token="t")
         monkeypatch.setattr(Recorder, "cut_off", 2)
         assert server.runs() == [] and len(asked) == 5, "a server that was there is asked again"
-    monkeypatch.setattr("federated.web.time", SimpleNamespace(monotonic=time.monotonic))
+    monkeypatch.setattr("federated._connections.web.time", SimpleNamespace(monotonic=time.monotonic))
     with pytest.raises(FederatedError, match=r"no connection to .*refused"):
         federated.connect(url=url, token="t")
 

@@ -8,7 +8,7 @@ import sys
 import tempfile
 import traceback
 
-from ..display import one_line
+from .._client.display import one_line
 from ..errors import NEEDED, FederatedError
 
 # Each command and its module. The table in client/fed/commands.c describes them for `fed --help`.

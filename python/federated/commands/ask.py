@@ -12,13 +12,14 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
 
+from .._client.display import one_line
+from .._client.versions import Version, find_version
 from ..data import Question, Sheet, read
 from ..data.numbers import is_number
 from ..data.questions import TITLES, question_column
 from ..data.reader import WORKBOOKS
 from ..data.sheet import MAP, Row, text_of_cell
 from ..data.summary import by_cause
-from ..display import one_line
 from ..errors import FederatedError, with_exit_code
 from ..results.answers import Answerer
 from ..results.forms import open_folder
@@ -28,7 +29,6 @@ from ..results.text_predictor import TextPredictor
 from ..site.following import model_in_use
 from ..site.home import homes
 from ..site.models import kept
-from ..versions import Version, find_version
 from .connection import CONNECTION, add_answers, add_maps, answers_of, parser, print_json, server_of, settle
 from .options import given_options, warn_ignored
 

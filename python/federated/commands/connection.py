@@ -10,12 +10,12 @@ from pathlib import Path
 from typing import Any
 
 from .. import _program
+from .._client.display import one_line
+from .._client.server import Server
+from .._connections.web import Web, token_of
 from ..data import Question
 from ..data.mapping import as_answers, parse_maps
-from ..display import one_line
 from ..errors import FederatedError, with_exit_code
-from ..server import Server
-from ..web import Web, token_of
 from .options import Parser, given_options, warn
 
 CONNECTION = ("--dsn", "--url", "--token-file", "--ca-file", "--insecure")

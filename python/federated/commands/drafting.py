@@ -14,9 +14,9 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
+from .._client.display import one_line
 from ..data import Question
 from ..data.mapping import parse_maps
-from ..display import one_line
 from ..errors import FederatedError
 from .connection import add_answers, add_maps, connection_options, settle
 from .options import given_options

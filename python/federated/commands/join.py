@@ -9,13 +9,13 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
+from .._connections.web import trusting
 from ..data.sheet import GROUP, MAP
 from ..errors import FederatedError
 from ..site import consent, membership, service
 from ..site.home import Home, State
 from ..site.invitation import address, authority, certificate_file
 from ..site.running import Site
-from ..web import trusting
 from .connection import add_answers, add_maps, answers_of, settle, text_of
 from .options import Parser, warn_ignored
 

@@ -8,7 +8,7 @@ import sys
 from collections.abc import Iterable
 
 from .. import _program
-from ..display import one_line
+from .._client.display import one_line
 from ..errors import FederatedError
 from ..site.home import Home
 from .connection import about_island

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from ..display import one_line
+from .._client.display import one_line
 from ..site import membership
 from ..site.home import Home
 from .connection import about_island

@@ -8,15 +8,15 @@ import re
 from collections.abc import Iterator, Mapping
 from typing import Any
 
-from ..display import confidence, metric_words, one_line
+from .._client.display import confidence, metric_words, one_line
+from .._client.tables import Table
+from .._connections.web import Web
 from ..errors import FederatedError
 from ..site import consent, evaluation, membership
 from ..site.dataset import is_query
 from ..site.following import lag
 from ..site.home import Home, State, homes
 from ..site.models import kept
-from ..tables import Table
-from ..web import Web
 from .options import Parser
 
 OVER = {"completed": "completed", "failed": "failed", "cancelled": "was cancelled"}

@@ -19,8 +19,8 @@ from flwr.proto.recorddict_pb2 import RecordDict as StoredRecords
 from numpy.typing import NDArray
 from safetensors.numpy import save_file
 
+from .._island.task import Task
 from ..errors import FederatedError, ModelError
-from ..task import Task
 from .arrays import ArrayModel
 from .model import Arrays, Model, is_a, require
 

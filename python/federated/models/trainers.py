@@ -12,8 +12,8 @@ from typing import Any
 from numpy.typing import NDArray
 from transformers import TrainerCallback
 
+from .._island.task import Task
 from ..errors import ModelError
-from ..task import Task
 from .adapters import module_model
 from .copies import copied
 from .model import Arrays, Model

@@ -11,6 +11,7 @@ from typing import Any, ClassVar
 
 import torch
 
+from .._island.task import Task
 from ..bases import device, fetch, load, precision
 from ..bases.loading import device_memory, has_native_bf16
 from ..data import Sheet
@@ -18,7 +19,6 @@ from ..data.classes import plain_class
 from ..data.numbers import is_missing
 from ..data.sheet import GROUP
 from ..errors import FederatedError
-from ..task import Task
 from .examples import Examples, split
 from .loop import batches, mean_loss, steps, train_round
 from .memory import tokens_that_fit, transformer_of

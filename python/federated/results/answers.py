@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence
 from typing import Any
 
 from ..bases import device
-from ..chat_template import render, stop_ids
+from ..bases.chat_template import render, stop_ids
 from .ollama import stop_text
 
 

@@ -13,8 +13,8 @@ from typing import Any
 from safetensors import safe_open
 
 from ..bases import Base, load, load_tokenizer, quiet
+from ..bases.chat_template import stop_ids, workload_template
 from ..bases.loading import from_files
-from ..chat_template import stop_ids, workload_template
 from ..errors import FederatedError
 from .classifiers import open_classifier, write_classifier, write_classifier_adapter
 from .ollama import write_modelfile

@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import Any
 
 from ..bases import load_tokenizer
-from ..chat_template import ANSWER, EXCHANGE, OTHER, QUESTION, end_token, render, takes_system
+from ..bases.chat_template import ANSWER, EXCHANGE, OTHER, QUESTION, end_token, render, takes_system
 from ..errors import FederatedError
 
 # Stands for the text of a later question.

@@ -9,10 +9,10 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
+from .._client.tables import Table
 from ..data import Row, Sheet, read
 from ..errors import FederatedError
 from ..models.model import is_a
-from ..tables import Table
 
 
 @dataclass

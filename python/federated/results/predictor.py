@@ -10,10 +10,10 @@ from typing import Any
 
 from safetensors import SafetensorError
 
+from .._client.tables import Table
 from ..data import Sheet
 from ..errors import FederatedError
 from ..models import adapt
-from ..tables import Table
 from .forms import open_folder
 from .predictions import BasePredictor, Prediction
 from .text_predictor import TextPredictor

@@ -9,9 +9,9 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from .. import _program
+from .._client.display import one_line
 from ..data.sheet import plain_name
 from ..data.summary import by_cause
-from ..display import one_line
 from ..errors import FederatedError
 from .dataset import Reading, account, connection, is_query
 

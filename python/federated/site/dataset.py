@@ -12,11 +12,11 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
+from .._client.display import one_line
+from .._island.task import Task
 from ..data import Sheet, read
 from ..data.numbers import is_missing
 from ..data.summary import by_cause
-from ..display import one_line
-from ..task import Task
 
 if TYPE_CHECKING:
     from ..recipes import Examples, Recipe

@@ -12,10 +12,10 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
-from ..display import one_line
+from .._client.display import one_line
+from .._client.versions import training_at
+from .._connections.web import Web
 from ..errors import FederatedError
-from ..versions import training_at
-from ..web import Web
 from . import evaluation
 from .consent import definition
 from .home import Home, State, homes

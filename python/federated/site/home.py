@@ -15,9 +15,9 @@ from enum import Enum
 from pathlib import Path
 from typing import IO, Any
 
-from ..display import one_line
+from .._client.display import one_line
+from .._connections.web import Web
 from ..errors import FederatedError
-from ..web import Web
 
 # Where distributions keep their CAs, for a Python that was built for another one.
 SYSTEM_CAS = ("/etc/ssl/certs/ca-certificates.crt", "/etc/pki/tls/certs/ca-bundle.crt", "/etc/ssl/ca-bundle.pem")

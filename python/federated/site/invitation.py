@@ -12,8 +12,8 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
+from .._connections.web import Web
 from ..errors import FederatedError
-from ..web import Web
 
 
 def digest(purpose: str, code: str) -> bytes:

@@ -8,9 +8,9 @@ from pathlib import Path
 from typing import Any
 
 from .. import _program
+from .._client.run import OVER
+from .._connections.web import Web
 from ..errors import FederatedError
-from ..run import OVER
-from ..web import Web
 from . import service
 from .home import Home, State, homes, root
 from .invitation import digest, look

@@ -16,14 +16,14 @@ from functools import cached_property, partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, NoReturn
 
-from .._conversation import TAKEN_BACK, Conversation
+from .._client.display import one_line
+from .._connections.web import Web
+from .._island.conversation import TAKEN_BACK, Conversation
+from .._island.island import Island, show_event
+from .._island.worker import Evaluate, Worker
 from ..data import Question
-from ..display import one_line
 from ..errors import FederatedError
-from ..island import Island, show_event
 from ..models import adapt
-from ..web import Web
-from ..worker import Evaluate, Worker
 from . import consent, dataset, membership, service
 from .following import Follower
 from .home import Home, State

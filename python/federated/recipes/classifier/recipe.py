@@ -10,8 +10,8 @@ from typing import Any, ClassVar
 import torch
 from torch import Tensor
 
+from ..._island.task import Task
 from ...data.classes import classes
-from ...task import Task
 from ..loop import micro_batches
 from ..metrics import classification_report, positive_class
 from ..recipe import Examples, Recipe

@@ -10,11 +10,11 @@ from typing import Any, ClassVar
 import torch
 from torch import nn
 
+from ..._island.task import Task
 from ...data import Sheet
 from ...data.sheet import text_of_cell
 from ...data.summary import by_cause
 from ...errors import FederatedError
-from ...task import Task
 from ..loop import batches
 from ..metrics import Array, classification_report, positive_class, regression_metrics
 from ..recipe import Examples, Recipe

@@ -16,10 +16,10 @@ from typing import Any
 
 import numpy as np
 
-from ._conversation import Conversation
-from .errors import FederatedError, SessionError
-from .task import Task
-from .worker import Worker
+from .._island.conversation import Conversation
+from .._island.task import Task
+from .._island.worker import Worker
+from ..errors import FederatedError, SessionError
 
 
 class Site(Worker):

@@ -10,14 +10,14 @@ from contextlib import AbstractContextManager
 from pathlib import Path
 from typing import Any, SupportsIndex
 
-from .errors import FederatedError
+from .._client.run import OVER, Run
+from .._client.server import Server, checked
+from .._island.worker import Evaluate, Train
+from .._values import whole
+from ..errors import FederatedError
+from ..models import Model, adapt
 from .federation import Federation
-from .models import Model, adapt
-from .run import OVER, Run
-from .server import Server, checked
 from .sites import Site
-from .values import whole
-from .worker import Evaluate, Train
 
 
 def simulate(

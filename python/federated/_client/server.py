@@ -14,16 +14,16 @@ from typing import Any, SupportsIndex
 import psycopg
 from safetensors import safe_open
 
-from .coordinator import Coordinator, Database
-from .errors import FederatedError
+from .._connections.coordinator import Coordinator, Database
+from .._connections.web import Web, token_of
+from .._values import plain, whole
+from ..errors import FederatedError
+from ..models import Model, adapt
+from ..results.origins import origin_of
 from .judge import Judge
-from .models import Model, adapt
-from .results.origins import origin_of
 from .run import Run
 from .tables import Table
-from .values import plain, whole
 from .versions import Version, find_version
-from .web import Web, token_of
 
 # Linux allows 128 KiB for an argument.
 LONGEST = 120_000
@@ -134,7 +134,7 @@ class Server:
         `base` is a model of the Hugging Face Hub or a folder, `options` are the recipe's. Sessions use `config`, or
         else what suits the recipe, unless they say otherwise.
         """
-        from .recipes import add_evaluation, describe, first_revision, new_training, recipe_of
+        from ..recipes import add_evaluation, describe, first_revision, new_training, recipe_of
 
         known = self.way.rows("workloads", name=workload)
         if known and any(row["parent_id"] for row in self.way.rows("versions", workload_id=known[0]["id"])):

@@ -7,10 +7,10 @@ import warnings
 from collections.abc import Callable, Iterable, Mapping
 from typing import Any
 
-from .errors import FederatedError
-from .models import Model
-from .task import numbers
-from .values import need_function
+from .._island.task import numbers
+from .._values import need_function
+from ..errors import FederatedError
+from ..models import Model
 from .versions import Version
 
 

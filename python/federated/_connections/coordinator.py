@@ -14,10 +14,10 @@ from psycopg.conninfo import conninfo_to_dict, make_conninfo
 from psycopg.rows import dict_row
 from psycopg.types.json import Jsonb
 
-from . import _program
-from .display import one_line
-from .errors import NO_CONNECTION, FederatedError, with_exit_code
-from .values import plain
+from .. import _program
+from .._client.display import one_line
+from .._values import plain
+from ..errors import NO_CONNECTION, FederatedError, with_exit_code
 
 # How long a server that restarts is waited for.
 PATIENCE = 60.0

@@ -15,9 +15,9 @@ import warnings
 from collections.abc import Callable, Iterator, Sequence
 from typing import Any, TypeVar
 
-from . import _program
-from ._children import ends_with_this
-from .errors import FederatedError
+from .. import _program
+from .._children import ends_with_this
+from ..errors import FederatedError
 
 T = TypeVar("T")
 # What a task has in addition once nobody wants it any more.

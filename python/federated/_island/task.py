@@ -13,8 +13,8 @@ from typing import Any
 
 from safetensors.numpy import load_file
 
-from .errors import FederatedError, ModelError
-from .models.model import Arrays, Model
+from ..errors import FederatedError, ModelError
+from ..models.model import Arrays, Model
 
 
 class Task:

@@ -8,9 +8,9 @@ import warnings
 from collections.abc import Callable
 from typing import Any
 
-from .coordinator import Coordinator
+from .._connections.coordinator import Coordinator
+from ..errors import FederatedError, SessionError
 from .display import NOT_METRICS, Screen, lost, summary
-from .errors import FederatedError, SessionError
 from .judge import Judge
 from .tables import Table, frame_if_possible
 from .versions import Version, find_version

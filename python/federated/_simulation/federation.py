@@ -13,13 +13,13 @@ from typing import Any
 
 import psycopg
 
-from . import _program
-from ._conversation import Conversation
+from .. import _program
+from .._client.server import Server, connect
+from .._connections.coordinator import words_of
+from .._island.conversation import Conversation
+from .._island.island import Island
+from ..errors import FederatedError, SessionError
 from .cluster import Cluster
-from .coordinator import words_of
-from .errors import FederatedError, SessionError
-from .island import Island
-from .server import Server, connect
 from .sites import Site, serve_apart
 
 # Ends the name of a temporary folder whose beginning is that of the server's.

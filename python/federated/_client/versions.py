@@ -9,15 +9,15 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any, SupportsIndex, TypeVar
 
-from .bases import Base, base_of, terms
-from .coordinator import Coordinator
-from .errors import FederatedError
-from .models import adapt
-from .results.cards import card_of, libraries
-from .results.forms import FORMS, open_model, unpack
-from .results.origins import FACTS, refuse_strangers, replace_export, write_origin
-from .results.predictor import RECIPE, write_training
-from .values import whole
+from .._connections.coordinator import Coordinator
+from .._values import whole
+from ..bases import Base, base_of, terms
+from ..errors import FederatedError
+from ..models import adapt
+from ..results.cards import card_of, libraries
+from ..results.forms import FORMS, open_model, unpack
+from ..results.origins import FACTS, refuse_strangers, replace_export, write_origin
+from ..results.predictor import RECIPE, write_training
 
 M = TypeVar("M")
 

@@ -8,11 +8,11 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
-from . import _program
-from ._conversation import Conversation
-from .errors import FederatedError
-from .models import adapt
-from .values import plain
+from .. import _program
+from .._values import plain
+from ..errors import FederatedError
+from ..models import adapt
+from .conversation import Conversation
 from .worker import Evaluate, Train, Worker, say
 
 __all__ = ["Evaluate", "Island", "Train", "Worker"]

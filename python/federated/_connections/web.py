@@ -16,11 +16,11 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
-from . import _program
-from ._version import VERSION
+from .. import _program
+from .._values import plain
+from .._version import VERSION
+from ..errors import NO_CONNECTION, FederatedError, with_exit_code
 from .coordinator import PATIENCE, Coordinator, sentences
-from .errors import NO_CONNECTION, FederatedError, with_exit_code
-from .values import plain
 
 # What tells the rows of a view apart, where that is not their id: without an order pages may overlap.
 KEYS = {

@@ -1,0 +1,1 @@
+"""The creator's client: workloads, sessions and model versions on a coordinator."""

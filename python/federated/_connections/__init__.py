@@ -1,0 +1,1 @@
+"""The two connections to a coordinator: the database protocol and HTTPS."""

@@ -1,0 +1,1 @@
+"""The Island: runs `fed` as a child process and performs its tasks with the user's functions."""

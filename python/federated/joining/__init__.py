@@ -1,1 +1,0 @@
-"""The place of federated.site in version 0.3.0."""
