@@ -5,15 +5,15 @@
 
 x-island: &island
   image: federated-island
-  build: {context: ., dockerfile: docker/island/Dockerfile}
+  build: {context: ., dockerfile: packaging/docker/island/Dockerfile}
   depends_on: {coordinator: {condition: service_healthy}}
-  volumes: ["socket:/run/postgresql", "./docker/trial:/trial:ro"]
+  volumes: ["socket:/run/postgresql", "./packaging/docker/trial:/trial:ro"]
   restart: unless-stopped
 
 services:
   coordinator:
     image: federated-coordinator
-    build: {context: ., dockerfile: docker/coordinator/Dockerfile, args: {POSTGRES: "${POSTGRES:-17-bookworm}"}}
+    build: {context: ., dockerfile: packaging/docker/coordinator/Dockerfile, args: {POSTGRES: "${POSTGRES:-17-bookworm}"}}
     environment:
       POSTGRES_DB: federated
       POSTGRES_PASSWORD: "${POSTGRES_PASSWORD:?choose one}"
@@ -21,14 +21,14 @@ services:
     volumes:
       - data:/var/lib/postgresql/data
       - socket:/var/run/postgresql
-      - ./docker/trial/setup.sql:/docker-entrypoint-initdb.d/20-trial.sql:ro
+      - ./packaging/docker/trial/setup.sql:/docker-entrypoint-initdb.d/20-trial.sql:ro
     healthcheck: {test: [CMD, pg_isready, -h, localhost, -d, federated], interval: 2s, retries: 60}
     restart: unless-stopped
 
   # Has the network of the next two. If one of them had it, its restart would cut off the other.
   network:
     image: federated-http
-    build: {context: ., dockerfile: docker/http/Dockerfile}
+    build: {context: ., dockerfile: packaging/docker/http/Dockerfile}
     entrypoint: [sleep, infinity]
     init: true
     ports: ["127.0.0.1:443:443"]
@@ -44,7 +44,7 @@ services:
 
   nginx:
     image: federated-http
-    build: {context: ., dockerfile: docker/http/Dockerfile}
+    build: {context: ., dockerfile: packaging/docker/http/Dockerfile}
     network_mode: service:network
     depends_on: [network, postgrest]
     volumes: ["tls:/etc/federated/tls"]

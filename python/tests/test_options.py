@@ -850,7 +850,7 @@ def test_lists_and_sessions(
 # The shell programs that users run. Only their option parsers run here, because they change the machine.
 # Each option has the test that shows its effect, or arguments with which it has none, and the message for that.
 SCRIPTS = {
-    "debian/federated-setup": {
+    "packaging/setup/federated-setup": {
         **all_of("test/packages/mocked", "--check", "--link", "--rename"),
         **all_of("test/packages/setup", "--certificate", "--key"),
         "--certbot": "test/packages/certbot",
@@ -861,15 +861,15 @@ SCRIPTS = {
         "--key=token": "--certificate and --key belong together",
         "a.example b.example": "only one HOST",
     },
-    "http/get/install": {
+    "packaging/get/install": {
         "--without-torch": "test/get/install",
         "--ca-file": "test/get/install",
         "--ca-file=missing": "needs a file that can be read, got 'missing'",
     },
     "scripts/demo": {
-        **all_of("scripts/lib/parts/sessions.sh", "--model", "--train", "--islands", "--example", "--plain"),
-        **all_of("scripts/lib/parts/sessions.sh", "--secure", "--http", "--kill", "--rounds"),
-        "--net": "scripts/lib/parts/python.sh",
+        **all_of("test/runner/parts/sessions.sh", "--model", "--train", "--islands", "--example", "--plain"),
+        **all_of("test/runner/parts/sessions.sh", "--secure", "--http", "--kill", "--rounds"),
+        "--net": "test/runner/parts/python.sh",
         "--chat": "test/scripts/installation",
         # No test runs a whole demo with these two.
         "--keep": "keep=yes",
@@ -891,7 +891,7 @@ SCRIPTS = {
 def test_the_shell_programs(script: str, files: Path) -> None:
     text = (TREE / script).read_text()
     # The demo up to where it installs packages; the others without their call of main.
-    end = {"scripts/demo": "\nkinds=()", "http/get/install": '\nmain "$@"'}.get(script, "\n# Tests load")
+    end = {"scripts/demo": "\nkinds=()", "packaging/get/install": '\nmain "$@"'}.get(script, "\n# Tests load")
     assert end in text
     code = text.partition(end)[0].replace("${BASH_SOURCE[0]}", "$0").replace('run_chat "', ': "')
     code += '\necho "keep=$keep config=$given"' if script == "scripts/demo" else '\nread_options "$@"'

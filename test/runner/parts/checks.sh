@@ -12,14 +12,14 @@ scripts_of() {
 part_lint() {
 	local status=0 kept shell python test
 	kept=$(printf '%s\n' ruff mypy | find_environment)
-	mapfile -t shell < <(scripts_of '(bash|sh)' && cd "$top" && find scripts test/docs -name '*.sh')
+	mapfile -t shell < <(scripts_of '(bash|sh)' && cd "$top" && find scripts test/{docs,runner} examples/demo packaging -name '*.sh')
 	mapfile -t python < <(scripts_of python3)
 	cd "$top" || return
 	scripts/check-versions || status=$?
 	for test in test/scripts/*; do "$test" || status=$?; done
 	shellcheck -x -S warning "${shell[@]}" || status=$?
 	"$kept/bin/ruff" check --no-cache . "${python[@]}" || status=$?
-	"$kept/bin/mypy" --strict --cache-dir=/dev/null scripts/lib || status=$?
+	"$kept/bin/mypy" --strict --cache-dir=/dev/null scripts/reference.py || status=$?
 	return "$status"
 }
 

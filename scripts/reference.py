@@ -17,7 +17,7 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
-TOP = Path(__file__).resolve().parents[2]
+TOP = Path(__file__).resolve().parents[1]
 PAGES = TOP / "docs" / "reference"
 ACCESS = TOP / "expected" / "access.out"
 SOURCES = TOP / "sql" / "install"

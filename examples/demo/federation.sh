@@ -5,7 +5,7 @@
 #
 # Under DIR: server/ (cluster.sh), http/ (http.sh), examples/ (copied to where the
 # Islands' user can read them), islands/NAME/{data.npz,pgpass or token,state,log,pid}, creator/{pgpass,token},
-# viewer/token. Globals used: python, fed, http and those of example.sh or own.sh. Not needed: poll, the seconds between
+# viewer/token. Globals used: python, fed, http and those of presets.sh or custom-model.sh. Not needed: poll, the seconds between
 # two looks for a task over HTTPS; wrapper, a program that runs the trainer of an example.
 
 database=federated
@@ -202,7 +202,7 @@ write_stop() {
 		. '$top/scripts/lib/common.sh'
 		. '$top/scripts/lib/cluster.sh'
 		. '$top/scripts/lib/http.sh'
-		. '$top/scripts/lib/federation.sh'
+		. '$top/examples/demo/federation.sh'
 		remove_federation '$1'
 	TXT
 	chmod 755 "$1/stop"

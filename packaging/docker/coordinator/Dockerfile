@@ -11,5 +11,5 @@ FROM postgres:${POSTGRES}
 RUN apt-get update && apt-get install -y --no-install-recommends libcurl4 libjansson4 '^libunistring[0-9]$' \
     && rm -rf /var/lib/apt/lists/*
 COPY --from=build /install /
-COPY docker/coordinator/extension.sql /docker-entrypoint-initdb.d/10-federated.sql
+COPY packaging/docker/coordinator/extension.sql /docker-entrypoint-initdb.d/10-federated.sql
 CMD ["postgres", "-c", "shared_preload_libraries=federated"]

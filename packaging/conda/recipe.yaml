@@ -5,13 +5,16 @@ package:
   version: ${{ env.get("VERSION") }}
 
 source:
-  path: ..
+  path: ../..
 
 build:
   merge_build_and_host_envs: true # the build runs a program that needs the libraries
   script:
     - make -j"$CPU_COUNT" -o client -o install-client install PG_CONFIG="$PREFIX/bin/pg_config"
     - $PYTHON -m pip install --no-deps --no-build-isolation ./python
+    - mkdir -p "$PREFIX"/share/man/man1 "$PREFIX"/share/bash-completion/completions
+    - '"$PREFIX"/bin/fed manpage >"$PREFIX"/share/man/man1/fed.1'
+    - '"$PREFIX"/bin/fed completion >"$PREFIX"/share/bash-completion/completions/fed'
 
 requirements:
   host:

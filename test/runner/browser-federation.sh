@@ -2,7 +2,7 @@
 # A federation for the browser tests: the whole HTTP stack and three Islands on the digits, which
 # train for as long as a test has a session of theirs running, with secure aggregation where it asks for that.
 #
-# Globals used: as in federation.sh and http.sh; test/browser/support/env.ts says what the tests need.
+# Globals used: as in examples/demo/federation.sh; test/browser/support/env.ts says what the tests need.
 
 # found_browser_federation DIR: everything up, Islands island-a, island-b and island-c waiting.
 found_browser_federation() {
@@ -31,7 +31,7 @@ write_island_command() {
 	cat >"$file" <<-TXT
 		#!/usr/bin/env bash
 		set -euo pipefail
-		for part in common build cluster http federation; do . '$top/scripts/lib/'"\$part.sh"; done
+		for file in scripts/lib/{common,build,cluster,http} examples/demo/federation; do . '$top/'"\$file.sh"; done
 		python=$python example=$example workload=$workload net=$net fed=$fed http=yes poll=$poll wrapper=$wrapper
 		$* '$dir' island-a $(awk -F'\t' '$1 == "island-a" { print $2 }' "$dir/data/list")
 	TXT
@@ -43,7 +43,7 @@ write_sql_command() {
 	cat >"$2" <<-TXT
 		#!/usr/bin/env bash
 		set -euo pipefail
-		for part in common cluster federation; do . '$top/scripts/lib/'"\$part.sh"; done
+		for file in scripts/lib/{common,cluster} examples/demo/federation; do . '$top/'"\$file.sh"; done
 		superuser '$1' sql -c "\$1"
 	TXT
 	chmod 755 "$2"

@@ -8,4 +8,4 @@ FROM nginx:1.30-trixie
 COPY http/nginx-site.conf /etc/nginx/conf.d/default.conf
 # where nginx-site.conf looks
 COPY --from=dashboard /src/dist /usr/share/postgresql/15/federated/dashboard
-COPY docker/http/certificate.sh /docker-entrypoint.d/10-certificate.sh
+COPY packaging/docker/http/certificate.sh /docker-entrypoint.d/10-certificate.sh

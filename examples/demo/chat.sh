@@ -55,7 +55,7 @@ chat_stop() {
 chat_prepare() {
 	install_packages http test
 	# shellcheck source=/dev/null
-	for file in build cluster federation; do . "$lib/$file.sh"; done
+	for file in scripts/lib/{build,cluster} examples/demo/federation; do . "$top/$file.sh"; done
 	choose_demo_installation "$work/installation"
 	say "building the extension and the command fed"
 	build_with_progress "$work/build.log" 900 || die "the build failed: $(tail -n 20 "$work/build.log")"

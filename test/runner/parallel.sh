@@ -3,7 +3,7 @@
 #
 # Globals used: work, logs, and tests_of with the tests that were named, by part.
 
-declare -A lane_of=() # process id of a running part => its name
+declare -A running=() # process id of a running part => its name
 
 # run_part NAME: one part, or the tests of it that were named; its report.
 run_part() {
@@ -23,34 +23,34 @@ run_part() {
 	fi
 }
 
-# start_lane NAME: with job control, as other background commands ignore SIGINT, and so would all that they start.
-start_lane() {
+# start_part NAME: with job control, as other background commands ignore SIGINT, and so would all that they start.
+start_part() {
 	set -m
 	(
 		set +m
 		run_part "$1" >"$logs/$1.report"
 	) &
 	set +m
-	lane_of[$!]=$1
+	running[$!]=$1
 }
 
-# end_lane: waits until one of the parts has ended, and prints its report.
-end_lane() {
+# finish_part: waits until one of the parts has ended, and prints its report.
+finish_part() {
 	local pid=
-	wait -n -p pid "${!lane_of[@]}" || true
-	cat "$logs/${lane_of[$pid]}.report"
-	unset "lane_of[$pid]"
+	wait -n -p pid "${!running[@]}" || true
+	cat "$logs/${running[$pid]}.report"
+	unset "running[$pid]"
 }
 
-# run_lanes COUNT NAME...: all parts, begun in this order, at most so many at a time.
-run_lanes() {
+# run_parts COUNT NAME...: all parts, begun in this order, at most so many at a time.
+run_parts() {
 	local most=$1 name
 	shift
 	for name in "$@"; do
-		if [ "${#lane_of[@]}" -ge "$most" ]; then end_lane; fi
-		start_lane "$name"
+		if [ "${#running[@]}" -ge "$most" ]; then finish_part; fi
+		start_part "$name"
 	done
-	while [ "${#lane_of[@]}" -gt 0 ]; do end_lane; done
+	while [ "${#running[@]}" -gt 0 ]; do finish_part; done
 }
 
 # descendants PID...: these processes and all that they have started, whatever group they are in.
@@ -62,11 +62,11 @@ descendants() {
 		END { for (pid in parent) if (ours(pid)) print pid }'
 }
 
-# stop_lanes: ends the parts that still run. They have half a minute to stop their servers.
-stop_lanes() {
+# stop_parts: ends the parts that still run. They have half a minute to stop their servers.
+stop_parts() {
 	local pids files
-	[ "${#lane_of[@]}" -gt 0 ] || return 0
-	mapfile -t pids < <(descendants "${!lane_of[@]}")
+	[ "${#running[@]}" -gt 0 ] || return 0
+	mapfile -t pids < <(descendants "${!running[@]}")
 	files=("${pids[@]/#//proc/}")
 	kill -TERM "${pids[@]}" 2>/dev/null || true
 	for _ in {1..300}; do
@@ -74,7 +74,7 @@ stop_lanes() {
 		sleep 0.1
 	done
 	kill -KILL "${pids[@]}" 2>/dev/null || true
-	lane_of=()
+	running=()
 }
 
 # once NAME COMMAND...: the first part that needs it does it, and the others wait for that.

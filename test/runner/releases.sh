@@ -7,7 +7,7 @@ releases="0.1.0 3141d86db631511fe68bc4e24b15df9e76f9754d
 0.2.0 005c8a161612d92b18130c400f5a92389237290b
 0.3.0 43e87abe1d5ed576f6ecdc2f053307879e434b76"
 
-extension_sources="Makefile federated.control src client http sql"
+extension_sources="Makefile federated.control src client http sql scripts/check-jansson.c"
 
 # install_below DIR: builds the sources on standard input, a tar archive, and installs them into a copy of PG_CONFIG's
 # server.

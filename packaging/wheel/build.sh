@@ -1,30 +1,12 @@
-# shellcheck shell=bash disable=SC2154 # globals shared with the other files here
+# shellcheck shell=bash disable=SC2154 # top is from scripts/lib/common.sh
 # The Python package as a wheel for any Linux: with the command fed, a PostgreSQL server for simulate(), and all libraries
 # of both. Server, libraries and the compiler that fits them are conda-forge's.
 
 # The oldest C library that it runs with. conda-forge builds its packages for this one.
 glibc=2.17
 
-# quietly COMMAND...: what it says is shown only if it fails.
-quietly() {
-	"$@" >"$work/log" 2>&1 || {
-		tail -n 40 "$work/log" >&2
-		die "failed: $*"
-	}
-}
-
 # with_tools COMMAND...
 with_tools() { quietly micromamba run -p "$tools" "$@"; }
-
-# install_tools DIR PACKAGE...: of conda-forge.
-install_tools() {
-	command -v micromamba >/dev/null ||
-		die "micromamba is missing: https://mamba.readthedocs.io has it, as a single file that needs no root"
-	quietly micromamba create -y -c conda-forge -p "$@"
-}
-
-# offer_micromamba DIR: for machines without Python or root.
-offer_micromamba() { cp "$(command -v micromamba)" "$1/micromamba-$HOSTTYPE"; }
 
 # forget_place: micromamba has written the folder of the tools into programs and libraries. As they were packed they find
 # their files from wherever they are, and read none that another user can put into that folder.
@@ -82,9 +64,9 @@ pick_server() {
 	cp "$share"/extension/{pgcrypto,plpgsql,federated}[-.]* "$1/share/extension/"
 }
 
-# build_wheel DIR: the wheel in DIR, in place of an older one for this kind of processor, and micromamba.
+# build_wheel DIR SCRATCH: the wheel in DIR, in place of an older one for this kind of processor, and micromamba.
 build_wheel() {
-	local tools=$work/tools tree=$work/tree
+	local work=$2 tools=$2/tools tree=$2/tree
 	say "fetching PostgreSQL and a compiler from conda-forge"
 	install_tools "$tools" postgresql=18 c-compiler "sysroot_linux-${HOSTTYPE/x86_64/64}=$glibc" \
 		make pkg-config jansson libcurl libunistring zlib python=3.12 pip hatchling auditwheel patchelf wheel
