@@ -52,7 +52,7 @@ print_next() {
 	cat <<-'TXT'
 
 		Three things to do next:
-		  1. Train a model of your own here:   scripts/demo --model FILE --train COMMAND   (docs/demo.md)
+		  1. Train a model of your own here:   scripts/demo --model FILE --train COMMAND   (docs/tutorial.md)
 		  2. See it in SQL and keep it up:     scripts/demo --keep
 		  3. Install it on your servers:       docs/install.md
 	TXT

@@ -1,4 +1,0 @@
-# shellcheck shell=bash
-extension
-workload triage
-islands clinic-north
