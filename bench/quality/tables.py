@@ -36,7 +36,7 @@ class Baselines:
     """scikit-learn with its defaults. It gets the draft's kinds of columns and missing codes, but reads the cells itself."""
 
     def __init__(self, split: Split, predictor: Predictor) -> None:
-        self.split, recipe = split, predictor.recipe
+        self.split, recipe = split, predictor._recipe
         self.columns = [about for about in recipe.given["columns"] if about["name"] in recipe.inputs]
         self.positive = recipe.class_names[recipe.positive] if recipe.class_names else None
 

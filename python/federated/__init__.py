@@ -1,59 +1,58 @@
-"""Federated fine-tuning: take part with your data, simulate, or steer from a notebook."""
+"""Federated learning: train as an Island, simulate a federation, or control sessions from a notebook."""
 
-from __future__ import annotations
+import importlib as _importlib
+import typing as _typing
 
-import importlib
-from typing import TYPE_CHECKING, Any
+from . import _moved, _version
 
-from . import _moved
+__version__ = _version.VERSION
 
-if TYPE_CHECKING:
-    from ._client.run import Run
-    from ._client.server import Server, connect
-    from ._client.versions import Version
-    from ._island.island import Island
-    from ._island.task import Task
-    from ._simulation.simulate import simulate
-    from .errors import FederatedError, ModelError, SessionError
-    from .results.predictor import Predictor, load
-
-__all__ = [
-    "FederatedError",
-    "Island",
-    "ModelError",
-    "Predictor",
-    "Run",
-    "Server",
-    "SessionError",
-    "Task",
-    "Version",
-    "connect",
-    "load",
-    "simulate",
-]
+# The public API: each name and the module that defines it. Names are imported on first use, because the command
+# fed starts through this package and should not wait for numpy.
+_PUBLIC = {
+    "simulate": "_simulation.simulate",
+    "Island": "_island.island",
+    "Task": "_island.task",
+    "connect": "_client.server",
+    "Server": "_client.server",
+    "Run": "_client.run",
+    "Version": "_client.versions",
+    "load": "results.predictor",
+    "Predictor": "results.predictor",
+    "FederatedError": "errors",
+    "ModelError": "errors",
+    "SessionError": "errors",
+}
+# Not in __all__, so that `from federated import *` works without their optional dependencies.
+_MODULES = ("flower", "writers")
 
 _moved.install()
 
-_PLACES = {
-    "FederatedError": "errors",
-    "Island": "_island.island",
-    "ModelError": "errors",
-    "Predictor": "results.predictor",
-    "Run": "_client.run",
-    "Server": "_client.server",
-    "SessionError": "errors",
-    "Task": "_island.task",
-    "Version": "_client.versions",
-    "connect": "_client.server",
-    "load": "results.predictor",
-    "simulate": "_simulation.simulate",
-}
+if _typing.TYPE_CHECKING:
+    # For editors and type checkers. A test compares these imports with the lists above.
+    from . import flower as flower
+    from . import writers as writers
+    from ._client.run import Run as Run
+    from ._client.server import Server as Server
+    from ._client.server import connect as connect
+    from ._client.versions import Version as Version
+    from ._island.island import Island as Island
+    from ._island.task import Task as Task
+    from ._simulation.simulate import simulate as simulate
+    from .errors import FederatedError as FederatedError
+    from .errors import ModelError as ModelError
+    from .errors import SessionError as SessionError
+    from .results.predictor import Predictor as Predictor
+    from .results.predictor import load as load
+else:
+    __all__ = sorted(_PUBLIC)
 
+    def __getattr__(name):
+        if name in _MODULES or name in _moved.MOVED:
+            return _importlib.import_module(f".{name}", __name__)
+        if name in _PUBLIC:
+            return getattr(_importlib.import_module(f".{_PUBLIC[name]}", __name__), name)
+        raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
 
-def __getattr__(name: str) -> Any:
-    # The command fed starts through this package, and should not wait for numpy.
-    if name in ("flower", "writers") or name in _moved.MOVED:
-        return importlib.import_module(f".{name}", __name__)
-    if name in _PLACES:
-        return getattr(importlib.import_module(f".{_PLACES[name]}", __name__), name)
-    raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
+    def __dir__():
+        return [*_PUBLIC, *_MODULES, *(name for name in globals() if name.startswith("__"))]

@@ -1,4 +1,4 @@
-"""Keeps the import paths of released versions working after their modules have moved."""
+"""Keeps the import paths and attribute names of released versions working after they have moved."""
 
 from __future__ import annotations
 
@@ -8,6 +8,7 @@ from collections.abc import Sequence
 from importlib.abc import Loader, MetaPathFinder
 from importlib.machinery import ModuleSpec
 from types import ModuleType
+from typing import TYPE_CHECKING, ClassVar
 
 # A released path, and the modules that now hold its names.
 MOVED = {
@@ -36,7 +37,7 @@ MOVED = {
 }
 
 
-class Aliases(MetaPathFinder, Loader):
+class MovedModules(MetaPathFinder, Loader):
     def find_spec(self, name: str, path: Sequence[str] | None, target: ModuleType | None = None) -> ModuleSpec | None:
         package, _, inner = name.partition(".")
         return ModuleSpec(name, self) if package == __package__ and inner in MOVED else None
@@ -53,4 +54,25 @@ class Aliases(MetaPathFinder, Loader):
 
 def install() -> None:
     # First in the list, or the default finder would load a second copy of a module inside a moved package.
-    sys.meta_path.insert(0, Aliases())
+    sys.meta_path.insert(0, MovedModules())
+
+
+class Aliased:
+    """Forwards each released name in `_aliases` to the member `_name`, without offering it for completion."""
+
+    _aliases: ClassVar[tuple[str, ...]] = ()
+
+    # A type checker that saw __getattr__ would accept every misspelled attribute.
+    if not TYPE_CHECKING:
+
+        def __getattr__(self, name):
+            return object.__getattribute__(self, self._unaliased(name))
+
+        def __setattr__(self, name, value):
+            object.__setattr__(self, self._unaliased(name), value)
+
+        def __delattr__(self, name):
+            object.__delattr__(self, self._unaliased(name))
+
+    def _unaliased(self, name: str) -> str:
+        return f"_{name}" if name in self._aliases else name

@@ -1,18 +1,18 @@
-"""What can go wrong."""
+"""The package's exceptions."""
 
 # The package works without it.
 NEEDED = "What recipes need comes with the install program of a coordinator, or pip install './python[recipes]'"
 
 
 class FederatedError(Exception):
-    """Something could not be done; the message says what, and what helps."""
+    """The base class of all exceptions that this package raises."""
 
     # The exit status of a command that ends with this error.
     exit_code = 1
 
 
 class ModelError(FederatedError):
-    """A model and what travels between server and Islands do not fit."""
+    """A model does not match the tensors of the workload."""
 
 
 class SessionError(FederatedError):

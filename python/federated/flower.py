@@ -1,4 +1,4 @@
-"""Flower clients, as they are: a NumPyClient, a Client or a ClientApp."""
+"""Run unmodified Flower clients: a NumPyClient, a Client or a ClientApp."""
 
 from __future__ import annotations
 
@@ -26,10 +26,19 @@ def run(
     until_done: bool = False,
     **options: Any,
 ) -> None:
-    """Takes part with a Flower client. `options` are those of `Island`.
+    """Run a Flower client as an Island.
 
-    `net` is the client's PyTorch module, which has the names of its arrays; one that the client keeps as an attribute
-    is found. `samples` is what the Island declares; how many each task has used, the client says itself.
+    Args:
+        host_id: The name of the Island.
+        workload: The name of the workload.
+        client: A NumPyClient, Client or ClientApp.
+        net: The client's PyTorch module, which supplies the names of its arrays. Not needed if the module is an
+            attribute of the client.
+        samples: The number of samples that the Island declares. In each round the client reports how many it used.
+        run_config: The value of Flower's `context.run_config`.
+        node_config: The value of Flower's `context.node_config`.
+        until_done: Return after one session.
+        **options: Arguments of `Island`, such as `url`.
     """
     model = FlowerModel(client, net, run_config, node_config)
     Island(host_id, **options).run(workload, model, samples=samples, until_done=until_done)
@@ -45,10 +54,19 @@ def simulate(
     run_config: Mapping[str, Any] | None = None,
     **options: Any,
 ) -> Run:
-    """A federation of Flower clients by name, or of one client for so many `partitions`, on this machine.
+    """Simulate a federation of Flower clients on this machine, and return the finished session.
 
-    Each finds its `partition-id` and `num-partitions` in `context.node_config`, as in Flower's simulation. `options`
-    are those of `federated.simulate`.
+    As in Flower's own simulation, `context.node_config` contains `partition-id` and `num-partitions`.
+
+    Args:
+        workload: A name for the workload.
+        clients: A dict of clients by Island name, or one client to run on every partition.
+        rounds: The number of rounds.
+        partitions: The number of Islands. Required if `clients` is a single client.
+        net: The client's PyTorch module, which supplies the names of its arrays. Not needed if the module is an
+            attribute of the client.
+        run_config: The value of Flower's `context.run_config`.
+        **options: Arguments of `federated.simulate()`, including keys of the session's config.
     """
     if not isinstance(clients, Mapping):
         if partitions is None:

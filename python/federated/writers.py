@@ -1,4 +1,4 @@
-"""A session's metrics for TensorBoard and MLflow, where they are installed: each round a point."""
+"""Log a session's metrics to TensorBoard or MLflow, with one step for each round."""
 
 from __future__ import annotations
 
@@ -6,6 +6,8 @@ from pathlib import Path
 from typing import Any
 
 from ._client.run import Run
+
+__all__ = ["mlflow", "tensorboard"]
 
 
 def numbers_of(row: dict[str, Any]) -> dict[str, float]:
@@ -18,7 +20,12 @@ def numbers_of(row: dict[str, Any]) -> dict[str, float]:
 
 
 def tensorboard(run: Run, folder: str | Path) -> None:
-    """Writes the rounds so far and those to come into a log folder."""
+    """Log a session's metrics to TensorBoard: completed rounds at once, and later ones during `run.wait()`.
+
+    Args:
+        run: The session.
+        folder: The log directory.
+    """
     from torch.utils.tensorboard import SummaryWriter
 
     writer = SummaryWriter(str(folder))
@@ -32,7 +39,13 @@ def tensorboard(run: Run, folder: str | Path) -> None:
 
 
 def mlflow(run: Run) -> None:
-    """Logs them to the active run of MLflow, or to a new one that has the session's config as parameters."""
+    """Log a session's metrics to MLflow: completed rounds at once, and later ones during `run.wait()`.
+
+    If no MLflow run is active, a new one is started with the session's config as its parameters.
+
+    Args:
+        run: The session.
+    """
     import mlflow
 
     active = mlflow.active_run()

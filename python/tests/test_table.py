@@ -374,7 +374,7 @@ def test_where_only_revision_1_can_work(server, monkeypatch):
 def fitted(columns, target, rows, **options):
     """A model that is trained on these rows for ten rounds."""
     predictor = Predictor(new_training("table", columns=columns, target=target, **options))
-    recipe = predictor.recipe
+    recipe = predictor._recipe
     sheet = federated.data.Sheet(list(rows[0]), [federated.data.Row(line, row) for line, row in enumerate(rows)])
     task = {"data": recipe.examples(sheet), "seed": 1, "total_rounds": 10, "log": dict, "proximal": lambda net: 0}
     for number in range(10):

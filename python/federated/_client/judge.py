@@ -49,7 +49,7 @@ class Judge:
                 raise
             warnings.warn(f"{version} could not be measured: {error}", stacklevel=2)
         self.found[version.facts["version_id"]] = named(metrics)
-        version.note_held_out(metrics)
+        version._note_held_out(metrics)
 
     def remember(self, versions: Iterable[Mapping[str, Any]]) -> None:
         """What was measured before, perhaps by another process."""

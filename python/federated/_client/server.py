@@ -16,6 +16,7 @@ from safetensors import safe_open
 
 from .._connections.coordinator import Coordinator, Database
 from .._connections.web import Web, token_of
+from .._moved import Aliased
 from .._values import plain, whole
 from ..errors import FederatedError
 from ..models import Model, adapt
@@ -38,85 +39,120 @@ def connect(
     token_file: str | Path | None = None,
     ca_file: str | Path | None = None,
 ) -> Server:
-    """The coordinator as one of its creators. Without arguments it is found as psql finds it.
+    """Connect to a coordinator as a creator, to manage workloads and sessions.
 
-    Over HTTPS `url` is its address; the token is given, in a file, or in the one that FED_TOKEN_FILE names.
+    Without arguments it connects as psql does, with PGHOST, PGSERVICE, PGPASSFILE and so on.
+
+    Args:
+        dsn: A PostgreSQL connection string.
+        env: Additional environment variables for the connection.
+        url: The coordinator's HTTPS address, instead of `dsn`.
+        token: The access token for `url`.
+        token_file: A file that contains the token. Defaults to the environment variable FED_TOKEN_FILE.
+        ca_file: A CA bundle, for a private CA or a proxy that intercepts TLS.
     """
     if url is None:
         return Server(dsn, env=env)
     return Server(way=Web(url, token_of(token, token_file), ca_file, env))
 
 
-class Server:
-    """What a creator can ask for: workloads, their models, and sessions."""
+class Server(Aliased):
+    """A connection to a coordinator, as returned by `connect()`.
+
+    Attributes:
+        dsn: The PostgreSQL connection string. Empty over HTTPS.
+    """
+
+    _aliases = ("call", "cluster", "connection", "database", "env", "fed", "judge", "models", "open", "way", "workload")
 
     def __init__(
         self, dsn: str = "", *, env: Mapping[str, object] | None = None, way: Coordinator | None = None
     ) -> None:
-        self.way = way or Database(dsn, env)
+        self._way = way or Database(dsn, env)
         self.dsn = dsn
-        self.env = self.way.env
-        self.models: dict[str, Model] = {}
-        self.cluster: object = None
+        self._env = self._way.env
+        self._models: dict[str, Model] = {}
+        self._cluster: object = None
 
     @property
-    def database(self) -> Database:
-        if not isinstance(self.way, Database):
+    def _database(self) -> Database:
+        if not isinstance(self._way, Database):
             raise FederatedError("SQL needs a connection to the database: connect() without url")
-        return self.way
+        return self._way
 
     @property
-    def connection(self) -> psycopg.Connection[dict[str, Any]]:
-        return self.database.connection
+    def _connection(self) -> psycopg.Connection[dict[str, Any]]:
+        return self._database.connection
 
-    def open(self) -> psycopg.Connection[dict[str, Any]]:
+    def _open(self) -> psycopg.Connection[dict[str, Any]]:
         """Another connection to the same database."""
-        return self.database.open()
+        return self._database.open()
 
     def query(self, sql: str, *parameters: object) -> list[dict[str, Any]]:
-        """Rows. What the server refuses is a FederatedError with its words."""
-        return self.database.query(sql, *parameters)
+        """Run an SQL statement and return its rows as a list of dicts. Not available over HTTPS.
 
-    def call(self, function: str, *parameters: object) -> Any:
+        Args:
+            sql: The statement, with `%s` for each parameter.
+            *parameters: The values of the parameters.
+
+        Raises:
+            FederatedError: The statement failed.
+        """
+        return self._database.query(sql, *parameters)
+
+    def _call(self, function: str, *parameters: object) -> Any:
         """The value of one of the extension's functions."""
         places = ", ".join(["%s"] * len(parameters))
         return self.query(f"SELECT {function}({places}) AS value", *parameters)[0]["value"]
 
-    def fed(self, *arguments: str) -> str:
-        return self.way.fed(*arguments)
+    def _fed(self, *arguments: str) -> str:
+        return self._way.fed(*arguments)
 
-    def workload(self, name: str) -> int:
+    def _workload(self, name: str) -> int:
         """Its id, by its name, however its accents are written, or by the id itself."""
         forms = dict.fromkeys((name, *(unicodedata.normalize(form, name) for form in ("NFC", "NFD"))))
-        found = [row for form in forms for row in self.way.rows("workloads", name=form)]
+        found = [row for form in forms for row in self._way.rows("workloads", name=form)]
         if not found and re.fullmatch("[1-9][0-9]{0,17}", name):
-            found = self.way.rows("workloads", id=name)
+            found = self._way.rows("workloads", id=name)
         if not found:
             raise FederatedError(f'there is no workload "{name}"; fed workload create or publish() makes one')
         return int(found[0]["id"])
 
     def islands(self, workload: str) -> Table:
-        """Who can take part, and why others cannot."""
-        found = self.way.ask("eligible_islands", workload_id=self.workload(workload))
+        """List the Islands that can train a workload, and the reason why each of the others cannot.
+
+        Args:
+            workload: The name of the workload.
+        """
+        found = self._way.ask("eligible_islands", workload_id=self._workload(workload))
         rows = [{"host_id": row["host_id"], "ready": row["eligible"], "why_not": row["reason"]} for row in found]
         return Table(sorted(rows, key=lambda row: (not row["ready"], row["host_id"])))
 
     def sites(self, workload: str) -> Table:
-        """What sites told of their data when they agreed to `fed join`: whether it fits together, before round 1."""
-        found = self.way.ask("site_data", workload_id=self.workload(workload))
+        """List the data summaries that sites shared in `fed join`, to compare them before the first round.
+
+        Args:
+            workload: The name of the workload.
+        """
+        found = self._way.ask("site_data", workload_id=self._workload(workload))
         return Table([{"host_id": row["host_id"], **row["data"]} for row in found])
 
     def publish(self, workload: str, model: Any) -> Version:
-        """Makes a model the workload's current version, and the workload if there is none of that name."""
+        """Upload a model as the workload's current version, and create the workload if it does not exist.
+
+        Args:
+            workload: The name of the workload.
+            model: A PyTorch module, PEFT model, Hugging Face Trainer or dict of numpy arrays.
+        """
         if not isinstance(workload, str):
             raise FederatedError(f"workload is {workload!r:.80}, but must be a name")
         adapted = adapt(model)
-        self.models[workload] = adapted
+        self._models[workload] = adapted
         with tempfile.TemporaryDirectory() as folder:
             path = Path(folder, "model.safetensors")
             trained = adapted.save(path)
             options = [] if trained is None else ["--trainable", expression(trained, path)]
-            self.fed("model", "import", workload, str(path), "--create", *options)
+            self._fed("model", "import", workload, str(path), "--create", *options)
         return self.version(workload)
 
     def create(
@@ -129,15 +165,22 @@ class Server:
         config: Mapping[str, Any] | None = None,
         **options: Any,
     ) -> Version:
-        """A workload that sites train with a ready recipe, and its first version. They bring data alone.
+        """Create a workload that uses a built-in recipe, and return its first version.
 
-        `base` is a model of the Hugging Face Hub or a folder, `options` are the recipe's. Sessions use `config`, or
-        else what suits the recipe, unless they say otherwise.
+        Sites join such a workload with `fed join` and need only their data.
+
+        Args:
+            workload: The name of the workload.
+            recipe: "chat", "text" or "table".
+            base: The base model: a name on the Hugging Face Hub, or a folder.
+            revision: The branch, tag or commit of the base model on the Hub.
+            config: Defaults for the config of the workload's sessions. They override the recipe's defaults.
+            **options: Options of the recipe, such as `max_length=512`.
         """
         from ..recipes import add_evaluation, describe, first_revision, new_training, recipe_of
 
-        known = self.way.rows("workloads", name=workload)
-        if known and any(row["parent_id"] for row in self.way.rows("versions", workload_id=known[0]["id"])):
+        known = self._way.rows("workloads", name=workload)
+        if known and any(row["parent_id"] for row in self._way.rows("versions", workload_id=known[0]["id"])):
             # An untrained version would take the place of the current one.
             raise FederatedError(f'workload "{workload}" has been trained already; choose another name')
         training = new_training(recipe, **plain(options))
@@ -151,12 +194,12 @@ class Server:
         if not reason:
             add_evaluation(training, ready)
         # The server looks at the values, once there is a workload.
-        allowed = sorted(row["key"] for row in self.way.rows("config_keys"))
+        allowed = sorted(row["key"] for row in self._way.rows("config_keys"))
         if unknown := sorted(training["config"].keys() - set(allowed)):
             hint = "".join(f'. Did you mean "{key}"?' for key in difflib.get_close_matches(unknown[0], allowed, 1))
             raise FederatedError(f'config key "{unknown[0]}" is not known; allowed keys: {", ".join(allowed)}{hint}')
         version = self.publish(workload, ready.build())
-        self.way.tell("set_training", workload_id=self.workload(workload), training=training)
+        self._way.tell("set_training", workload_id=self._workload(workload), training=training)
         return version
 
     def _why_revision_1(self, existing: Mapping[str, Any], training: Mapping[str, Any]) -> str | None:
@@ -168,31 +211,54 @@ class Server:
         ):
             # A workload's tensors never change.
             return f'workload "{existing["name"]}" exists with revision 1 of its recipe'
-        version = self.way.extension_version()
+        version = self._way.extension_version()
         return f"the coordinator has version {version}" if version.startswith("0.3.") else None
 
     def invite(self, workload: str, island: str, *, ca: str | None = None) -> str:
-        """A short code with which a site joins by `fed join`. `ca`: the certificate of an authority of your own."""
+        """Invite a site to a workload, and return the invitation code for `fed join`.
+
+        Args:
+            workload: The name of the workload.
+            island: The name that the site's Island will have.
+            ca: The certificate of the coordinator's CA in PEM format, if that is a private CA.
+        """
         return self.invitation(workload, island, ca=ca)["code"]
 
     def invitation(self, workload: str, island: str, *, ca: str | None = None) -> dict[str, str]:
-        """Its `code`, and the `url` that the site needs, which is empty if the server does not know its address."""
-        found = self.way.tell("invite_site", workload_id=self.workload(workload), host_id=island, ca=ca)
-        if isinstance(self.way, Web):
-            return {"url": self.way.url, **found}
+        """Invite a site like `invite()`, and return a dict with the `code` and the coordinator's `url`.
+
+        The `url` is empty if the coordinator does not know its public address.
+
+        Args:
+            workload: The name of the workload.
+            island: The name that the site's Island will have.
+            ca: The certificate of the coordinator's CA in PEM format, if that is a private CA.
+        """
+        found = self._way.tell("invite_site", workload_id=self._workload(workload), host_id=island, ca=ca)
+        if isinstance(self._way, Web):
+            return {"url": self._way.url, **found}
         # federated.setting() is for the server alone.
-        return {"url": self.call("current_setting", "federated.public_url", True) or "", "code": found}
+        return {"url": self._call("current_setting", "federated.public_url", True) or "", "code": found}
 
     def version(self, workload: str, number: SupportsIndex | None = None) -> Version:
-        """One version of a workload; without a number the current one."""
-        return find_version(self, self.workload(workload), number)
+        """Return a model version of a workload.
+
+        Args:
+            workload: The name of the workload.
+            number: The version number. Defaults to the current version.
+        """
+        return find_version(self, self._workload(workload), number)
 
     def version_of(self, path: str | Path) -> Version:
-        """The version that a file was made from, or a folder that `save()` has written, in whatever form."""
+        """Return the model version from which a file or folder was exported.
+
+        Args:
+            path: A file or folder that `Version.save()` or `fed model export` wrote, in any export format.
+        """
         origin = origin_of(Path(path))
         if not origin:
             raise FederatedError(f'"{path}" does not say which version it was made from')
-        found = [Version(self, facts) for facts in self.way.rows("versions", digest=origin["digest"])]
+        found = [Version(self, facts) for facts in self._way.rows("versions", digest=origin["digest"])]
         if not found:
             raise FederatedError(
                 f'"{path}" was made from version {origin["version"]} of workload "{origin["workload"]}",'
@@ -212,34 +278,41 @@ class Server:
         patience: SupportsIndex | None = None,
         **config: Any,
     ) -> Run:
-        """Starts a session. `config` has the keys of its config.
+        """Start a session from the workload's current version, and return without waiting for it.
 
-        `held_out(model)` measures each round's model here, on data of your own. Then `patience` and `best()` go by
-        it: more is better, unless the metric's name is "mae" or has "loss", "error" or "perplexity". A number alone
-        has the name of the function. It gets a copy of the model that was published, or of `model`.
+        Args:
+            workload: The name of the workload.
+            rounds: The number of rounds.
+            name: The name of the session. Defaults to the name of the workload.
+            held_out: `held_out(model)` evaluates each round's model on this machine, and returns a number or a dict of
+                numbers. `patience` and `Run.best()` use the first metric. Higher is better, unless the metric's name
+                is "mae" or contains "loss", "error" or "perplexity". A single number is named after the function.
+            model: The model that is copied for `held_out`. Defaults to the one that was passed to `publish()`.
+            patience: Early stopping: end the session after this many rounds without improvement.
+            **config: Keys of the session's config, such as `learning_rate=0.1`.
         """
         rounds = whole(rounds, "rounds")
         patience = None if patience is None else whole(patience, "patience")
-        judge = self.judge(workload, held_out, model, patience)
+        judge = self._judge(workload, held_out, model, patience)
         if judge is not None:
             config.setdefault("keep_versions", "all")
         elif patience is not None:
             config["patience"] = patience
-        session = self.way.tell(
+        session = self._way.tell(
             "start_session",
             name=name or workload,
-            base_workload_id=self.workload(workload),
+            base_workload_id=self._workload(workload),
             total_rounds=rounds,
             config=checked(config),
         )
         return Run(self, str(session), judge)
 
-    def judge(
+    def _judge(
         self, workload: str, held_out: Callable[[Any], Any] | None, model: Any, patience: SupportsIndex | None
     ) -> Judge | None:
         if held_out is None:
             return None
-        judged = self.models.get(workload) if model is None else adapt(model)
+        judged = self._models.get(workload) if model is None else adapt(model)
         if judged is None:
             raise FederatedError("held_out needs model=, as this connection has not published the workload's")
         return Judge(held_out, judged.for_site(None), None if patience is None else whole(patience, "patience"))
@@ -252,27 +325,38 @@ class Server:
         model: Any = None,
         patience: SupportsIndex | None = None,
     ) -> Run:
-        """A session that was started before, by its id. `held_out` measures its models as in `start()`."""
+        """Return an existing session.
+
+        Args:
+            session: The id of the session.
+            held_out: Evaluates the session's models, as in `start()`. Stored results are reused.
+            model: The model that is copied for `held_out`, as in `start()`.
+            patience: Early stopping on the metric of `held_out`, as in `start()`.
+        """
         found = Run(self, str(session))
         if held_out is not None:
-            found.judge = self.judge(found.document["workload"], held_out, model, patience)
-            assert found.judge is not None
-            found.judge.remember(self.way.rows("versions", workload_id=found.document["workload_id"]))
+            found._judge = self._judge(found.document["workload"], held_out, model, patience)
+            assert found._judge is not None
+            found._judge.remember(self._way.rows("versions", workload_id=found.document["workload_id"]))
         return found
 
     def runs(self) -> Table:
-        """All sessions that you may see, the newest first."""
-        found = self.way.rows("session_list" if isinstance(self.way, Database) else "sessions")
+        """List all sessions that you may see, newest first."""
+        found = self._way.rows("session_list" if isinstance(self._way, Database) else "sessions")
         return Table(sorted(found, key=lambda row: str(row["created_at"]), reverse=True))
 
     def compare(self, *runs: Run) -> Table:
-        """Sessions side by side: a row for each round."""
+        """Return the evaluation metrics of several sessions side by side, with a row for each round.
+
+        Args:
+            *runs: The sessions to compare.
+        """
         rows: dict[int, dict[str, Any]] = {}
         for number, run in enumerate(runs, 1):
             label = run.name if len({other.name for other in runs}) == len(runs) else f"{run.name} {number}"
             for row in run.rounds:
                 line = rows.setdefault(row["round"], {"round": row["round"]})
-                line.update({f"{label} {key}": row[key] for key in run.measured if key in row})
+                line.update({f"{label} {key}": row[key] for key in run._measured if key in row})
         return Table([rows[number] for number in sorted(rows)])
 
 

@@ -10,6 +10,7 @@ from pathlib import Path
 from typing import Any, SupportsIndex, TypeVar
 
 from .._connections.coordinator import Coordinator
+from .._moved import Aliased
 from .._values import whole
 from ..bases import Base, base_of, terms
 from ..errors import FederatedError
@@ -25,13 +26,22 @@ M = TypeVar("M")
 FILES = (".bin", ".ckpt", ".h5", ".npy", ".npz", ".onnx", ".pkl", ".pt", ".pth", ".safetensor", ".zip")
 
 
-class Version:
-    """A version of a workload's model. Its facts are in `facts`."""
+class Version(Aliased):
+    """A model version: one set of a workload's weights, stored on the coordinator.
+
+    Attributes:
+        workload: The name of the workload.
+        number: The version number.
+        facts: The coordinator's record of the version, with its digest, status and session.
+        server: The `Server` that stores the version.
+    """
+
+    _aliases = ("base", "export", "note_held_out", "save_as", "statement", "way", "write_card")
 
     def __init__(self, server: Any, facts: dict[str, Any]) -> None:
         # The class Server knows this one, so its type is not named here.
         self.server = server
-        self.way: Coordinator = server.way
+        self._way: Coordinator = server._way
         self.facts = facts
         self.workload: str = facts["workload"]
         self.number: int = facts["version"]
@@ -42,62 +52,76 @@ class Version:
     @property
     def card(self) -> str:
         """The model card, in Markdown."""
-        return str(self.way.ask("model_card", version_id=self.facts["version_id"]))
+        return str(self._way.ask("model_card", version_id=self.facts["version_id"]))
 
     @property
-    def statement(self) -> dict[str, Any]:
-        """The facts that the card is written from: lineage, sites, rounds, metrics, privacy."""
-        found: dict[str, Any] = self.way.ask("statement", version_id=self.facts["version_id"])
+    def provenance(self) -> dict[str, Any]:
+        """The facts behind the model card: lineage, sites, rounds, metrics and privacy."""
+        found: dict[str, Any] = self._way.ask("statement", version_id=self.facts["version_id"])
         return found
+
+    _statement = provenance
 
     @property
     def training(self) -> dict[str, Any]:
-        """How this version was trained, if the workload says so: recipe, base model and options."""
-        return training_at(self.way.rows("workloads", id=self.facts["workload_id"])[0], self.number)
+        """The recipe, base model and options of this version. Empty if the workload uses no recipe."""
+        return training_at(self._way.rows("workloads", id=self.facts["workload_id"])[0], self.number)
 
-    def export(self, path: Path) -> None:
+    def _export(self, path: Path) -> None:
         if self.facts.get("status") == "retired":
-            rows = self.way.rows("versions", workload_id=self.facts["workload_id"], status="ready")
+            rows = self._way.rows("versions", workload_id=self.facts["workload_id"], status="ready")
             kept = ", ".join(map(str, sorted(row["version"] for row in rows)[-10:]))
             raise FederatedError(
                 f'version {self.number} of workload "{self.workload}" is retired: its weights were deleted, as'
                 f" keep_versions of its session says. The newest versions with weights are {kept}"
             )
-        self.way.fed("model", "export", self.workload, str(path), "--version", str(self.number))
+        self._way.fed("model", "export", self.workload, str(path), "--version", str(self.number))
 
     def load(self, model: M) -> M:
-        """Puts the weights into a model, which is returned."""
+        """Load the weights into a model in place, and return the model.
+
+        Args:
+            model: A model with the same architecture as the one that was trained.
+        """
         with tempfile.TemporaryDirectory() as folder:
             path = Path(folder, "model.safetensors")
-            self.export(path)
+            self._export(path)
             adapt(model).restore(path)
         return model
 
-    def save(self, path: str | Path, form: str | None = None, base: str | None = None) -> Path:
-        """Writes a file NAME.safetensors, or a folder with a model card that PEFT or transformers load.
+    def save(
+        self, path: str | Path, form: str | None = None, base: str | None = None, *, format: str | None = None
+    ) -> Path:
+        """Download the version to a file or folder, and return the path.
 
-        In a `form` the folder has all that it needs to run: "peft" the adapter and a tokenizer, "merged" a whole model,
-        "ollama" the same with a Modelfile. `base` is the model that was tuned, as a folder or NAME[@REVISION] of the
-        Hugging Face Hub, where the workload does not know it.
+        Args:
+            path: A file NAME.safetensors for the weights alone, or a folder. A folder also gets a model card, and
+                PEFT or transformers can load it.
+            form: An older name for `format`.
+            base: The base model, as a folder or as NAME[@REVISION] on the Hugging Face Hub. Defaults to the one that
+                the workload names.
+            format: An export format, for a self-contained folder: "peft" for the adapter and tokenizer, "merged" for
+                a complete model, or "ollama" for a complete model with a Modelfile.
         """
         path = Path(path)
-        if form is not None:
-            return self.save_as(form, path, base)
+        format = form if format is None else format
+        if format is not None:
+            return self._save_as(format, path, base)
         if path.suffix in FILES:
             raise FederatedError(f'save() writes a folder, or a file NAME.safetensors, and no "{path.suffix}"')
         if path.suffix == ".safetensors":
-            self.export(path)
+            self._export(path)
             return path
         path.mkdir(parents=True, exist_ok=True)
-        self.export(path / "model.safetensors")
+        self._export(path / "model.safetensors")
         unpack(path)
         write_training(path, self.training)
-        self.write_card(path)
+        self._write_card(path)
         return path
 
-    def write_card(self, folder: Path, base: Base | None = None) -> None:
+    def _write_card(self, folder: Path, base: Base | None = None) -> None:
         try:
-            statement = self.statement
+            statement = self.provenance
         except FederatedError:
             # A server of version 0.2.0 has none.
             statement = {}
@@ -107,12 +131,12 @@ class Version:
         elif not known and (own := base_of(None, None, folder / "adapter_config.json")):
             known = {"name": own.name, "revision": own.revision}
         statement["base"] = known
-        if self.server.cluster is not None and self.facts["session_id"]:
+        if self.server._cluster is not None and self.facts["session_id"]:
             # A simulation, whose Islands are here.
             statement["libraries"] = libraries()
         (folder / "README.md").write_text(card_of(folder, self.card, statement))
 
-    def base(self, given: str | None, source: Path) -> Base:
+    def _base(self, given: str | None, source: Path) -> Base:
         """What was tuned. `source` is a folder that save() has written."""
         if not any((source / name).exists() for name in ("adapter_config.json", "config.json", RECIPE)):
             raise FederatedError(
@@ -125,7 +149,7 @@ class Version:
             )
         return found
 
-    def save_as(self, form: str, path: Path, base: str | None) -> Path:
+    def _save_as(self, form: str, path: Path, base: str | None) -> Path:
         if form not in FORMS:
             raise FederatedError(f"form is {form!r:.80}, but must be one of {', '.join(FORMS)}")
         if path.suffix in (*FILES, ".safetensors"):
@@ -137,42 +161,48 @@ class Version:
             return self.save(path)
         with tempfile.TemporaryDirectory() as folder:
             source = self.save(folder)
-            tuned = self.base(base, source)
+            tuned = self._base(base, source)
             path.mkdir(parents=True, exist_ok=True)
             with tempfile.TemporaryDirectory(dir=path) as new:
                 FORMS[form](source, Path(new), tuned)
                 write_training(Path(new), self.training)
                 write_origin(Path(new), {name: str(self.facts[name]) for name in FACTS})
-                self.write_card(Path(new), tuned)
+                self._write_card(Path(new), tuned)
                 replace_export(path, Path(new))
         return path
 
     def open(self, base: str | None = None, trained: bool = True) -> tuple[Any, Any]:
-        """The model as transformers has it, and its tokenizer. `trained=False`: the base, to compare with."""
+        """Load the version with transformers, and return the model and its tokenizer.
+
+        Args:
+            base: The base model, as a folder or as NAME[@REVISION] on the Hugging Face Hub. Defaults to the one that
+                the workload names.
+            trained: Pass False to load the base model instead, for comparison.
+        """
         with tempfile.TemporaryDirectory() as folder:
             source = self.save(folder)
-            return open_model(source, self.base(base, source), trained)
+            return open_model(source, self._base(base, source), trained)
 
-    def note_held_out(self, metrics: Mapping[str, float]) -> None:
+    def _note_held_out(self, metrics: Mapping[str, float]) -> None:
         """Keeps measures on the server, for whoever looks at the session later."""
         finite = {name: value for name, value in metrics.items() if math.isfinite(value)}
         # A server of version 0.2.0 keeps none, and somebody else's version is not ours to describe.
         with suppress(FederatedError):
             if finite:
-                self.way.tell("set_held_out", version_id=self.facts["version_id"], metrics=finite)
+                self._way.tell("set_held_out", version_id=self.facts["version_id"], metrics=finite)
 
     def publish(self) -> Version:
-        """Makes it what the workload's next session starts from."""
+        """Make this the workload's current version, from which the next session starts, and return it."""
         now = find_version(self.server, self.facts["workload_id"], self.number)
         if now.facts["current"]:
             return now
         if now.facts["published_at"] is not None:
-            self.way.tell("rollback", workload_id=self.facts["workload_id"], version=self.number)
+            self._way.tell("rollback", workload_id=self.facts["workload_id"], version=self.number)
         else:
             with tempfile.TemporaryDirectory() as folder:
                 path = Path(folder, "model.safetensors")
-                self.export(path)
-                self.way.fed("model", "import", self.workload, str(path))
+                self._export(path)
+                self._way.fed("model", "import", self.workload, str(path))
         return find_version(self.server, self.facts["workload_id"])
 
 
@@ -185,8 +215,8 @@ def training_at(workload: Mapping[str, Any], version: int) -> dict[str, Any]:
 def find_version(server: Any, workload_id: int, number: SupportsIndex | None = None) -> Version:
     """One version of a workload; without a number the current one."""
     wanted: dict[str, object] = {"current": True} if number is None else {"version": whole(number, "number")}
-    found = server.way.rows("versions", workload_id=workload_id, **wanted)
+    found = server._way.rows("versions", workload_id=workload_id, **wanted)
     if not found:
-        name = server.way.rows("workloads", id=workload_id)[0]["name"]
+        name = server._way.rows("workloads", id=workload_id)[0]["name"]
         raise FederatedError(f'workload "{name}" has no {"current version" if number is None else f"version {number}"}')
     return Version(server, found[0])

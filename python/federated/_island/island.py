@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import Any
 
 from .. import _program
+from .._moved import Aliased
 from .._values import plain
 from ..errors import FederatedError
 from ..models import adapt
@@ -21,12 +22,23 @@ __all__ = ["Evaluate", "Island", "Train", "Worker"]
 CONNECTION = ("dsn", "url", "token_file", "ca_file", "insecure")
 
 
-class Island:
-    """Who this is, and where its server is.
+class Island(Aliased):
+    """A client that trains on local data and sends model updates to the coordinator.
 
-    Without `dsn` or `url` the server is found as psql finds it: PGHOST, PGSERVICE, PGPASSFILE and so on. Other
-    options are those of `fed island run`, with underscores: `policy="rules.json"`, `journal=…`, `identity=…`.
+    Without `dsn` or `url` it connects as psql does, with PGHOST, PGSERVICE, PGPASSFILE and so on.
+
+    Args:
+        host_id: The name of the Island.
+        dsn: A PostgreSQL connection string.
+        url: The coordinator's HTTPS address, instead of `dsn`.
+        env: Additional environment variables for the `fed` process.
+        **options: Options of `fed island run`, with underscores, such as `policy="rules.json"` or `token_file=...`.
+
+    Attributes:
+        host_id: The name of the Island.
     """
+
+    _aliases = ("arguments", "env", "fetch", "options")
 
     def __init__(
         self,
@@ -38,26 +50,26 @@ class Island:
         **options: str | float | bool | Path | None,
     ) -> None:
         self.host_id = str(host_id)
-        self.options = {"url": url, **options}
-        self.env = {**os.environ, **{name: str(plain(value)) for name, value in (env or {}).items()}}
+        self._options = {"url": url, **options}
+        self._env = {**os.environ, **{name: str(plain(value)) for name, value in (env or {}).items()}}
         if dsn is not None:
-            self.options["dsn"], secret = _program.without_password(dsn)
-            self.env.update(secret)
+            self._options["dsn"], secret = _program.without_password(dsn)
+            self._env.update(secret)
 
-    def arguments(self, workload: str, samples: int) -> list[str]:
+    def _arguments(self, workload: str, samples: int) -> list[str]:
         """The command line of fed."""
         arguments = ["island", "run", "--host-id", self.host_id, "--accept", f"{workload}:{samples}"]
         # What the host has accepted for other programs is theirs.
         arguments += ["--only", workload]
-        return arguments + flags(self.options)
+        return arguments + flags(self._options)
 
-    def fetch(self, workload: str, path: Path, version: int | None = None) -> None:
+    def _fetch(self, workload: str, path: Path, version: int | None = None) -> None:
         """Writes the workload's file, with what does not travel in rounds."""
-        chosen = {"version": version, **{name: self.options.get(name) for name in CONNECTION}}
+        chosen = {"version": version, **{name: self._options.get(name) for name in CONNECTION}}
         if chosen["url"] is None and chosen["dsn"] is None:
             # An Island does not use the saved login.
             chosen["dsn"] = ""
-        _program.run("model", "export", workload, str(path), *flags(chosen), env=self.env)
+        _program.run("model", "export", workload, str(path), *flags(chosen), env=self._env)
 
     def run(
         self,
@@ -70,14 +82,20 @@ class Island:
         until_done: bool = False,
         on_event: Callable[[dict[str, Any]], None] | None = None,
     ) -> None:
-        """Takes part in the sessions of a workload until it is interrupted; `until_done`: in one.
+        """Take part in the sessions of a workload until interrupted.
 
-        `train(net, task)` trains the model where it is and may return metrics. `evaluate(net)`, or
-        `evaluate(net, task)`, returns metrics of the model as it came, before it is trained. With `num_examples`
-        among them, their means are weighted by that count. `samples` is how much data there is, or the data itself,
-        which the functions then find in `task.data`.
+        If the first task fails, its exception is raised. If a later one fails, the Island declines it and continues.
 
-        If the first task fails, so does this. Later ones are declined, and the Island goes on.
+        Args:
+            workload: The name of the workload.
+            net: A PyTorch module, PEFT model, Hugging Face Trainer, Flower client or dict of numpy arrays.
+            train: `train(net, task)` trains the model in place and may return metrics: a number, or a dict of
+                numbers. Optional for a Trainer or a Flower client.
+            samples: The number of training samples, or the data itself, which is then available as `task.data`.
+            evaluate: `evaluate(net)` or `evaluate(net, task)` returns the metrics of the global model, before local
+                training. If they include `num_examples`, the coordinator weights their means by it.
+            until_done: Return after one session.
+            on_event: Called with a dict for each event that `fed` reports. By default events are printed.
         """
         model = adapt(net)
         train = train or model.train
@@ -87,9 +105,9 @@ class Island:
         if samples is None:
             raise FederatedError("run() needs samples: how much data is trained on, or the data")
         worker = Worker(self.host_id, model, train, evaluate or model.evaluate, samples)
-        arguments = self.arguments(workload, worker.samples) + (["--exit-when-done"] if until_done else [])
-        worker.fetch = partial(self.fetch, workload)
-        worker.serve(Conversation(arguments, self.env, on_event or show_event))
+        arguments = self._arguments(workload, worker.samples) + (["--exit-when-done"] if until_done else [])
+        worker.fetch = partial(self._fetch, workload)
+        worker.serve(Conversation(arguments, self._env, on_event or show_event))
 
 
 def flags(options: Mapping[str, Any]) -> list[str]:

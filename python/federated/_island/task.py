@@ -13,15 +13,31 @@ from typing import Any
 
 from safetensors.numpy import load_file
 
+from .._moved import Aliased
 from ..errors import FederatedError, ModelError
 from ..models.model import Arrays, Model
 
 
-class Task:
-    """A task: what it is about, the session's config as attributes, and what helps to do it.
+class Task(Aliased):
+    """One round of work for an Island, as passed to `train(net, task)` and `evaluate(net, task)`.
 
-    `task.learning_rate` is a key of the session's config, or one of its `hyperparameters`.
+    Every key of the session's config and of its `hyperparameters` is also an attribute, such as `task.learning_rate`.
+
+    Attributes:
+        data: The Island's `samples`, or the site's data in a simulation.
+        config: The session's config.
+        round: The number of this round, starting at 1.
+        total_rounds: The number of rounds in the session.
+        host_id: The name of the Island.
+        session: The id of the session.
+        workload: The name of the workload.
+        trains: False if the task only evaluates the model.
+        active: The names of the tensors that this round trains. The others are frozen.
+        received: The tensors of the global model, as numpy arrays.
+        document: The complete task, as the coordinator sent it.
     """
+
+    _aliases = ("check_term", "evaluates", "has_term", "heeds_term", "logged")
 
     def __init__(
         self, files: Mapping[str, str], model: Model, received: Arrays, data: Any, report: Callable[..., None]
@@ -34,27 +50,30 @@ class Task:
         self.total_rounds = int(self.document.get("total_rounds", self.round))
         self.workload: str = self.document.get("workload", "")
         self.trains: bool = self.document["kind"] == "train"
-        self.evaluates: bool = self.document.get("evaluate", True)
+        self._evaluates: bool = self.document.get("evaluate", True)
         self.active: list[str] = self.document.get("active") or sorted(received)
         self.received = received
         self.data = data
-        self.logged: dict[str, float] = {}
+        self._logged: dict[str, float] = {}
         self._state = Path(files["FED_STATE"])
         self._next = Path(files["FED_STATE_NEXT"]) if "FED_STATE_NEXT" in files else None
         self._model = model
         self._report = report
         self._correction: Arrays = load_file(files["FED_CORRECTION"]) if "FED_CORRECTION" in files else {}
-        self.has_term = self.trains and (self.config.get("proximal_mu", 0) > 0 or bool(self._correction))
+        self._has_term = self.trains and (self.config.get("proximal_mu", 0) > 0 or bool(self._correction))
         # Whether train() has asked for that term, or for what it is made of.
-        self.heeds_term = False
-        if self.has_term:
+        self._heeds_term = False
+        if self._has_term:
             # Before the first step, whenever the first call comes.
             with contextlib.suppress(ModelError):
                 model.remember(self._correction)
 
     def __getattr__(self, name: str) -> Any:
+        if name in self._aliases:
+            return getattr(self, self._unaliased(name))
         config = self.__dict__.get("config", {})
-        self.__dict__["heeds_term"] = self.__dict__.get("heeds_term", False) or name == "proximal_mu"
+        if name == "proximal_mu":
+            self._heeds_term = True
         if name in config:
             return config[name]
         if name in config.get("hyperparameters", {}):
@@ -62,9 +81,15 @@ class Task:
         raise AttributeError(f'neither the session\'s config nor its hyperparameters have "{name}"')
 
     def proximal(self, net: object = None) -> Any:
-        """What FedProx, SCAFFOLD and FedDyn add to the loss. 0 in other sessions, so it can always be added."""
-        self.heeds_term = True
-        if not self.has_term:
+        """Return the term that FedProx, SCAFFOLD and FedDyn add to the loss.
+
+        It is 0 for other algorithms, so a training loop can always add it.
+
+        Args:
+            net: The model that was passed to `train()`. Optional.
+        """
+        self._heeds_term = True
+        if not self._has_term:
             return 0.0
         if net is not None and net is not self._model.target:
             raise FederatedError("task.proximal() is of the model that the task came with")
@@ -72,27 +97,31 @@ class Task:
 
     @property
     def correction(self) -> Arrays:
-        """What the session adds to the gradients of each tensor: SCAFFOLD, FedDyn."""
-        self.heeds_term = True
+        """The gradient correction of SCAFFOLD or FedDyn, by tensor name. Empty for other algorithms."""
+        self._heeds_term = True
         return self._correction
 
-    def check_term(self) -> None:
+    def _check_term(self) -> None:
         """After the training: without its term the algorithm is another one."""
-        if self.has_term and not self.heeds_term:
+        if self._has_term and not self._heeds_term:
             warnings.warn(
                 "the session's algorithm adds a term to the loss, and train() has not used it: add task.proximal()",
                 stacklevel=2,
             )
 
     def log(self, **metrics: float) -> None:
-        """Numbers of the training so far. The last of each go to the server with the update."""
+        """Show training metrics during the round. The last value of each is sent with the update.
+
+        Args:
+            **metrics: Numbers or scalar tensors, such as `loss=0.3`.
+        """
         metrics = {name: number_of(name, value, "task.log") for name, value in metrics.items()}
-        self.logged.update({name: value for name, value in metrics.items() if math.isfinite(value)})
+        self._logged.update({name: value for name, value in metrics.items() if math.isfinite(value)})
         self._report(self, metrics)
 
     @property
     def directory(self) -> Path:
-        """Lasts from round to round of a session. What is written there is kept if the update is accepted."""
+        """A folder that persists across a session's rounds. Changes are kept if the update is accepted."""
         if self._next is None:
             return self._state
         if not any(self._next.iterdir()):

@@ -126,21 +126,21 @@ class Worker:
             )
         self.prepare(task)
         result: dict[str, Any] = {}
-        if self.evaluate is not None and task.evaluates:
+        if self.evaluate is not None and task._evaluates:
             result["evaluation"] = self.evaluation(self.evaluate, task)
         if task.trains:
             self.model.begin_training()
             self.model.rest(set(received) - set(task.active))
             with self.model.counting_steps() as steps:
                 metrics = self.train(self.model.target, task)
-            task.check_term()
+            task._check_term()
             # Some return the model itself, as they are used to.
             returned = {} if metrics is self.model.target else numbers(metrics, self.train)
             # FedNova and SCAFFOLD ask for them.
             counted = {"local_steps": len(steps)} if steps else {}
             if self.model.rank is not None:
                 counted["lora_rank"] = self.model.rank
-            result["training"] = {**counted, **task.logged, **returned}
+            result["training"] = {**counted, **task._logged, **returned}
             self.write_update(received, files["FED_UPDATE"])
         result["num_samples"] = self.model.used or self.samples
         Path(files["FED_RESULT"]).write_text(json.dumps(result))

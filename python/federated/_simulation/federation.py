@@ -68,7 +68,7 @@ class Federation:
             self.exchange_identities()
         server = connect(self.cluster.dsn("creator"))
         # The server lives as long as somebody can still ask it.
-        server.cluster = self.cluster
+        server._cluster = self.cluster
         return server
 
     def exchange_identities(self) -> None:
@@ -89,20 +89,20 @@ class Federation:
             if self.secure:
                 options.update(identity=self.folder / f"{role}.identity", trust=self.folder / "trust")
             island = Island(worker.host_id, dsn=self.cluster.dsn(role), **options)
-            worker.fetch = partial(island.fetch, workload)
-            arguments = island.arguments(workload, worker.samples)
+            worker.fetch = partial(island._fetch, workload)
+            arguments = island._arguments(workload, worker.samples)
             if apart:
                 self.apart.append(
                     self.context.Process(
                         target=serve_apart,
-                        args=(worker, arguments, island.env, self.failed),
+                        args=(worker, arguments, island._env, self.failed),
                         name=worker.host_id,
                     )
                 )
                 self.apart[-1].start()
                 continue
             worker.tell = self.errors.append
-            conversation = Conversation(arguments, island.env, worker.hear)
+            conversation = Conversation(arguments, island._env, worker.hear)
             conversation.keeps_task = True
             self.conversations.append(conversation)
             self.threads.append(threading.Thread(target=self.serve, args=(worker, conversation), daemon=True))

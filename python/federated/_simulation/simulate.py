@@ -35,17 +35,27 @@ def simulate(
     directory: str | Path | None = None,
     **config: Any,
 ) -> Run:
-    """Trains a model in a federation on this machine, and returns the finished session.
+    """Train a model in a federation on this machine, and return the finished session.
 
-    `sites` has the data of each Island by name; `train(net, task)` finds its own in `task.data`. `config` has the
-    keys of the session's config; with the same `seed` the same comes out. Server and Islands are the real ones, in a
-    temporary folder that goes with the returned object.
+    The simulation runs a real coordinator and one real Island for each site.
 
-    Sites train one after the other in this process. With `processes` above 1 so many do at a time, each in a process
-    of its own: quicker, but what the functions keep outside the model is gone afterwards.
-
-    A `directory` keeps the server with all sessions and models. The same call goes on with a session that was
-    interrupted there. Functions and data may have changed; other sites, rounds or config keys are refused.
+    Args:
+        workload: A name for the workload.
+        net: A PyTorch module, PEFT model, Hugging Face Trainer or dict of numpy arrays. Each site trains a copy.
+        train: `train(net, task)` trains the model in place on `task.data` and may return metrics: a number, or a dict
+            of numbers. Optional for a Trainer.
+        sites: The data of each Island, by name.
+        rounds: The number of rounds.
+        evaluate: `evaluate(net)` or `evaluate(net, task)` returns the metrics of the global model at a site.
+        held_out: `held_out(net)` evaluates each round's model on data that no Island has. See `Server.start()`.
+        patience: Early stopping: end the session after this many rounds without improvement.
+        show: Show the progress of the session.
+        processes: How many sites train in parallel. By default they train one after another in this process. Above 1
+            each site has its own process, so changes that the functions make outside the model are lost.
+        directory: A folder that keeps the coordinator with all sessions and models. By default they are deleted with
+            the returned object. Repeating the call resumes an interrupted session. The functions and data may
+            change in between, but not the sites, `rounds` or the config.
+        **config: Keys of the session's config, such as `learning_rate=0.1`. The same `seed` gives the same model.
     """
     model = adapt(net)
     processes = whole(processes, "processes")
@@ -67,7 +77,7 @@ def simulate(
             run = server.start(workload, rounds, held_out=held_out, patience=patience, **{**defaults, **config})
         else:
             run = go_on(server, run, held_out=held_out, model=model, patience=patience)
-        run.watch(show, federation.check)
+        run._watch(show, federation.check)
     except BaseException as error:
         federation.stop()
         if run is not None and isinstance(error, KeyboardInterrupt):

@@ -215,7 +215,7 @@ class Asked:
     def classify_file(self) -> tuple[Sheet, Columns]:
         """The probabilities of each model, then their labels. Revision 1 has the labels alone, as it always had."""
         sheet, _ = self.read_questions()
-        results = {name: one.predictions(sheet, self.given.threshold) for name, one in self.text_predictors()}
+        results = {name: one._predictions(sheet, self.given.threshold) for name, one in self.text_predictors()}
         sheet.notes += failures(next(iter(results.values())))
         labels = {name: {line: one.text for line, one in result.items()} for name, result in results.items()}
         has_probabilities = self.training.get("recipe_revision", 1) > 1
@@ -250,10 +250,10 @@ class Asked:
     def predict(self) -> tuple[Sheet, Columns]:
         """For the recipe "table", whose questions are whole rows."""
         predictors = self.predictors()
-        recipe = next(iter(predictors.values())).recipe
+        recipe = next(iter(predictors.values()))._recipe
         sheet = read(self.given.file, recipe.columns, self.answers)
         sheet.answers = {**site_answers(self.folder, sheet), **self.answers}
-        results = {name: one.predictions(sheet, self.given.threshold) for name, one in predictors.items()}
+        results = {name: one._predictions(sheet, self.given.threshold) for name, one in predictors.items()}
         replace(sheet, answers=self.answers).refuse_unused_answers()
         first = next(iter(results.values()))
         sheet.notes += failures(first)

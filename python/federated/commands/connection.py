@@ -77,7 +77,7 @@ def server_of(given: argparse.Namespace, verified: bool = True) -> Server:
         token, insecure = token_of(None, settings["token_file"]), settings["insecure"]
         return Server(way=Web(settings["url"], token, None if insecure else settings["ca_file"], insecure=insecure))
     server = Server(settings["dsn"] or "")
-    server.way.options += ["--insecure"] * settings["insecure"]
+    server._way.options += ["--insecure"] * settings["insecure"]
     return server
 
 

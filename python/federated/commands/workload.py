@@ -77,7 +77,7 @@ def create(options: argparse.Namespace, own: dict[str, Any]) -> dict[str, Any] |
     version = server.create(
         options.name, options.recipe, base=options.base, revision=options.revision, config=config, **own
     )
-    number = server.workload(options.name)
+    number = server._workload(options.name)
     print(
         f'workload {number} "{options.name}" has version {version.number}.'
         f" To invite a site: fed workload invite {shlex.quote(options.name)} SITE"

@@ -107,7 +107,7 @@ class FlowerModel(Model):
 
     def fit(self, client: Any, task: Task) -> dict[str, float]:
         """One task of training."""
-        task.heeds_term = True  # the client has proximal_mu, and nobody sees what it does with it
+        task._heeds_term = True  # the client has proximal_mu, and nobody sees what it does with it
         content, names = self.ask("train", task)
         arrays = next(iter(content.array_records.values()), None)
         if arrays is None:

@@ -89,7 +89,7 @@ class TrainerModel(Model):
         trainer.args.num_train_epochs = task.local_epochs
         if trainer.args.max_steps > 0:
             warnings.warn(f"the Trainer's max_steps={trainer.args.max_steps} counts, not local_epochs", stacklevel=2)
-        pull = Pull(task) if task.has_term else None
+        pull = Pull(task) if task._has_term else None
         if pull is not None:
             trainer.add_callback(pull)
         try:

@@ -10,6 +10,7 @@ from pathlib import Path
 from typing import Any
 
 from .._client.tables import Table
+from .._moved import Aliased
 from ..data import Row, Sheet, read
 from ..errors import FederatedError
 from ..models.model import is_a
@@ -26,9 +27,10 @@ class Prediction:
     note: str = ""
 
 
-class BasePredictor(ABC):
+class BasePredictor(Aliased, ABC):
     """Predicts for rows. `target` names the prediction; a regression has no `class_names`."""
 
+    _aliases = ("predictions", "recipe", "report")
     target: str
     class_names: list[str]
 
@@ -36,33 +38,39 @@ class BasePredictor(ABC):
         # PyTorch takes seconds to load.
         from ..recipes import recipe_of
 
-        self.recipe: Any = recipe_of(training)
+        self._recipe: Any = recipe_of(training)
 
     @abstractmethod
-    def predictions(self, sheet: Sheet, threshold: float | None = None) -> dict[int, Prediction]:
+    def _predictions(self, sheet: Sheet, threshold: float | None = None) -> dict[int, Prediction]:
         """By line, in the order of the file, also for the lines that cannot be read."""
 
     @abstractmethod
-    def report(self, examples: Sequence[Any]) -> dict[str, Any]:
+    def _report(self, examples: Sequence[Any]) -> dict[str, Any]:
         """The metrics on examples of the recipe, and a classifier's confusion matrix."""
 
     def predict(self, rows: Any, threshold: float | None = None, answers: Mapping[str, str] | None = None) -> Any:
-        """A row with the target, the probability `p(CLASS)` of each class and a `note` for each row of the input.
+        """Predict the target for each row.
 
-        `rows` is the path of a file, a list of dicts or a pandas DataFrame. The result is a Table, or a DataFrame with
-        the same index. With two classes, the positive one is predicted if its probability reaches `threshold`.
-        `answers` are those of `fed ask --answer`.
+        Args:
+            rows: The path of a data file, a list of dicts or a pandas DataFrame. A text model also accepts a list of
+                strings.
+            threshold: With two classes, predict the positive one if its probability is at least this value.
+            answers: Answers to questions about the file's format, as for `fed ask --answer`.
+
+        Returns:
+            A row for each input row, with the prediction, the probability `p(CLASS)` of each class and a `note`. For
+            a DataFrame the result is a DataFrame with the same index, and otherwise a list of dicts.
         """
         is_frame = is_a(rows, "pandas", "DataFrame")
         if isinstance(rows, (str, Path)):
-            sheet = read(rows, self.recipe.columns, answers)
+            sheet = read(rows, self._recipe.columns, answers)
         else:
-            records = self.records(rows)
+            records = self._records(rows)
             if not all(isinstance(record, Mapping) for record in records):
                 raise FederatedError("rows must be the path of a file, a pandas DataFrame or a list of dicts")
             columns = list(dict.fromkeys(name for record in records for name in record))
             sheet = Sheet(columns, [Row(line, dict(record)) for line, record in enumerate(records, 1)], answers or {})
-        predictions = self.predictions(sheet, threshold) if sheet.rows else {}
+        predictions = self._predictions(sheet, threshold) if sheet.rows else {}
         result = Table(
             {
                 self.target: one.value,
@@ -75,18 +83,18 @@ class BasePredictor(ABC):
             warnings.warn(note, stacklevel=2)
         return result.frame().set_axis(rows.index) if is_frame else result
 
-    def records(self, rows: Any) -> list[Any]:
+    def _records(self, rows: Any) -> list[Any]:
         return list(rows.to_dict("records") if is_a(rows, "pandas", "DataFrame") else rows)
 
-    def check_threshold(self, threshold: float | None, found: str) -> None:
+    def _check_threshold(self, threshold: float | None, found: str) -> None:
         """`found` describes the target for the error message."""
-        if threshold is not None and self.recipe.positive is None:
+        if threshold is not None and self._recipe.positive is None:
             raise FederatedError(f"a threshold needs a target with two classes, but {found}")
         if threshold is not None and (isinstance(threshold, str) or not 0 <= threshold <= 1):
             raise FederatedError(f"the threshold must be a number between 0 and 1, but is {threshold!r}")
 
-    def classify(self, probabilities: list[float], threshold: float | None, values: Sequence[Any]) -> Prediction:
-        index, positive = probabilities.index(max(probabilities)), self.recipe.positive
+    def _classify(self, probabilities: list[float], threshold: float | None, values: Sequence[Any]) -> Prediction:
+        index, positive = probabilities.index(max(probabilities)), self._recipe.positive
         if threshold is not None:
             index = positive if probabilities[positive] >= threshold else 1 - positive
         return Prediction(

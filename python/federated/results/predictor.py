@@ -25,7 +25,13 @@ PREDICTING = ("table", "text")
 
 
 def load(folder: str | Path) -> Any:
-    """The predictor of a saved model of the recipe `table` or `text`: a site's, or one exported in the form merged."""
+    """Load a saved model of the recipe `table` or `text`, and return its predictor. Needs no coordinator.
+
+    Both kinds of predictor have `predict()`, `target`, `class_names` and `net`. See `Predictor`.
+
+    Args:
+        folder: A model that a site has saved, or one that was exported in the format "merged".
+    """
     folder = Path(folder)
     training = training_of(folder)
     if training.get("recipe") not in PREDICTING:
@@ -60,67 +66,74 @@ def write_training(folder: Path, training: Mapping[str, Any] | None) -> None:
 
 
 class Predictor(BasePredictor):
-    """Predicts the target of a table. `net` is the PyTorch module."""
+    """A trained model of the recipe `table`, as returned by `load()`.
+
+    Attributes:
+        target: The name of the predicted column.
+        class_names: The classes of the target. Empty for a regression.
+        net: The PyTorch module.
+    """
 
     def __init__(self, training: Mapping[str, Any]) -> None:
         super().__init__(training)
-        self.net = self.recipe.build().eval()
-        self.target, self.class_names = self.recipe.target, self.recipe.class_names
+        self.net = self._recipe.build().eval()
+        self.target, self.class_names = self._recipe.target, self._recipe.class_names
 
-    def report(self, examples: Sequence[Any]) -> dict[str, Any]:
-        report: dict[str, Any] = self.recipe.report(self.net, examples)
+    def _report(self, examples: Sequence[Any]) -> dict[str, Any]:
+        report: dict[str, Any] = self._recipe.report(self.net, examples)
         return report
 
-    def predictions(self, sheet: Sheet, threshold: float | None = None) -> dict[int, Prediction]:
-        self.check_threshold(threshold, f"{self.target} has {self.recipe.target_column.allowed}")
-        cells = self.recipe.read(sheet, with_target=False)
+    def _predictions(self, sheet: Sheet, threshold: float | None = None) -> dict[int, Prediction]:
+        self._check_threshold(threshold, f"{self.target} has {self._recipe.target_column.allowed}")
+        cells = self._recipe.read(sheet, with_target=False)
         problems = {row.line: reason for row, reason in sheet.rejected}
         usable = {}
         for (line, _), *inputs in zip(sheet.rows, *cells.by_column.values(), strict=True):
-            if problem := self.recipe.prediction_problem(inputs):
+            if problem := self._recipe.prediction_problem(inputs):
                 problems[line] = problem
             else:
                 usable[line] = inputs
         result = {line: Prediction(None, problem, note=problem) for line, problem in problems.items()}
         rows = [[value for cell in inputs for value in cell.values] for inputs in usable.values()]
-        outputs = self.recipe.in_own_terms(self.recipe.outputs(self.net, rows)).tolist() if rows else []
+        outputs = self._recipe.in_own_terms(self._recipe.outputs(self.net, rows)).tolist() if rows else []
         for (line, inputs), output in zip(usable.items(), outputs, strict=True):
-            result[line] = self.decide(output, threshold, cells.decimal)
+            result[line] = self._decide(output, threshold, cells.decimal)
             result[line].note = "; ".join(cell.remark for cell in inputs if cell.remark)
         return dict(sorted(result.items()))
 
-    def decide(self, output: Any, threshold: float | None, decimal: str) -> Prediction:
-        target = self.recipe.target_column
+    def _decide(self, output: Any, threshold: float | None, decimal: str) -> Prediction:
+        target = self._recipe.target_column
         if self.class_names:
-            return self.classify(output, threshold, target.values)
+            return self._classify(output, threshold, target.values)
         text = target.decoded([target.scaled(output)], decimal)
         return Prediction(target.shown(output) if target.is_date else output, text)
 
     @property
-    def reference_class(self) -> int:
+    def _reference_class(self) -> int:
         """The class against which a classifier's coefficients are the log odds."""
-        return 0 if self.recipe.positive is None else int(1 - self.recipe.positive)
+        return 0 if self._recipe.positive is None else int(1 - self._recipe.positive)
 
     @property
     def meaning(self) -> str:
-        """What the coefficients add up to."""
-        target, names = self.recipe.target_column, self.recipe.class_names
+        """The quantity that the terms of `coefficients()` add up to, such as the log odds of a class."""
+        target, names = self._recipe.target_column, self._recipe.class_names
         if names:
-            return f'log odds against {target.name} "{names[self.reference_class]}"'
+            return f'log odds against {target.name} "{names[self._reference_class]}"'
         return f"{target.name} in {target.unit or 'its own unit'}"
 
     def coefficients(self) -> Table:
-        """The terms of a linear model (`hidden` 0), in the columns' own units.
+        """List the coefficients of a linear model (option `hidden=0`), in the units of the input columns.
 
-        A classifier's are log odds against its first class, or against the negative one of two. A class of an input is
-        compared with that column's first. The term of a missing cell takes the place of its column's other terms.
+        A classifier's coefficients are log odds against its first class, or against the negative class if there are
+        two. Each category of an input is compared with that column's first category. For a missing value, the
+        column's "missing" term replaces its other terms.
         """
-        recipe = self.recipe
+        recipe = self._recipe
         if recipe.given["hidden"]:
             raise FederatedError("only a linear model has coefficients: create the workload with --option hidden=0")
-        terms = dict(self.probes())
+        terms = dict(self._probes())
         outputs = recipe.outputs(self.net, list(terms.values())).double()
-        base = self.reference_class
+        base = self._reference_class
         effects = outputs - outputs[:, [base]] if recipe.class_names else recipe.target_column.unscaled(outputs)
         rows = Table()
         for index, name in enumerate(recipe.class_names or [recipe.target]):
@@ -133,9 +146,9 @@ class Predictor(BasePredictor):
                 rows.append({"predicts": name, "term": term, "coefficient": coefficient, **odds})
         return rows
 
-    def probes(self) -> Iterable[tuple[tuple[str, float], list[float]]]:
+    def _probes(self) -> Iterable[tuple[tuple[str, float], list[float]]]:
         """Encoded rows that differ from a reference row in one term, by that term and the size of the difference."""
-        columns = self.recipe.input_columns
+        columns = self._recipe.input_columns
         origins = [column.low if column.is_date else 0 for column in columns]
         reference = [c.one_hot(0) if c.classes else [c.scaled(o)] for c, o in zip(columns, origins, strict=True)]
         yield ("intercept", 1), [value for cell in reference for value in cell]
@@ -147,7 +160,7 @@ class Predictor(BasePredictor):
                 unit = f"day since {column.shown(origin)}" if column.is_date else column.unit or "unit"
                 width = column.high - column.low
                 changes = {(f"{column.name}, per {unit}", width): [column.scaled(origin + width)]}
-            if self.recipe.is_tolerant:
+            if self._recipe.is_tolerant:
                 changes[f"{column.name} missing", 1.0] = [math.nan] * column.width
             for term, cell in changes.items():
                 row = [*reference[:position], cell, *reference[position + 1 :]]

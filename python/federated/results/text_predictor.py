@@ -24,16 +24,16 @@ class TextPredictor(BasePredictor):
         super().__init__(training)
         self.net, self.tokenizer = net.eval().to(device()), tokenizer
         self.class_names = [str(net.config.id2label[index]) for index in range(net.config.num_labels)]
-        options = self.recipe.given
+        options = self._recipe.given
         # Labels that are numbers stay numbers.
-        self.labels = [{str(label): label for label in options["labels"]}.get(name, name) for name in self.class_names]
-        self.max_length = min(tokenizer.model_max_length, options.get("max_length") or options["longest"])
+        self._labels = [{str(label): label for label in options["labels"]}.get(name, name) for name in self.class_names]
+        self._max_length = min(tokenizer.model_max_length, options.get("max_length") or options["longest"])
 
-    def records(self, rows: Any) -> list[Any]:
+    def _records(self, rows: Any) -> list[Any]:
         """A list may also have plain texts."""
-        return [row if isinstance(row, Mapping) else {"text": row} for row in super().records(rows)]
+        return [row if isinstance(row, Mapping) else {"text": row} for row in super()._records(rows)]
 
-    def logits(self, texts: Sequence[str]) -> Any:
+    def _logits(self, texts: Sequence[str]) -> Any:
         import torch
         from tqdm.auto import tqdm
 
@@ -46,7 +46,7 @@ class TextPredictor(BasePredictor):
             tokens = self.tokenizer(
                 [texts[index] for index in part],
                 truncation=True,
-                max_length=self.max_length,
+                max_length=self._max_length,
                 padding=size > 1,
                 return_tensors="pt",
             )
@@ -54,19 +54,19 @@ class TextPredictor(BasePredictor):
                 logits[part] = self.net(**tokens.to(self.net.device)).logits.float().cpu()
         return logits
 
-    def predictions(self, sheet: Sheet, threshold: float | None = None) -> dict[int, Prediction]:
-        self.check_threshold(threshold, f"the labels are {', '.join(self.class_names):.200}")
-        column = question_column(sheet, asks=self.recipe.recipe_revision > 1)
+    def _predictions(self, sheet: Sheet, threshold: float | None = None) -> dict[int, Prediction]:
+        self._check_threshold(threshold, f"the labels are {', '.join(self.class_names):.200}")
+        column = question_column(sheet, asks=self._recipe.recipe_revision > 1)
         cells = {line: row.get(column) for line, row in sheet.rows}
         texts = {line: text_of_cell(cell) for line, cell in cells.items() if not is_missing(cell)}
         problems = {row.line: why for row, why in sheet.rejected} | dict.fromkeys(cells.keys() - texts, "no text")
         result = {line: Prediction(None, problem, note=problem) for line, problem in problems.items()}
-        for line, row in zip(texts, self.logits(list(texts.values())).double().softmax(1).tolist(), strict=True):
-            result[line] = self.classify(row, threshold, self.labels)
+        for line, row in zip(texts, self._logits(list(texts.values())).double().softmax(1).tolist(), strict=True):
+            result[line] = self._classify(row, threshold, self._labels)
         return dict(sorted(result.items()))
 
-    def report(self, examples: Sequence[Any]) -> dict[str, Any]:
+    def _report(self, examples: Sequence[Any]) -> dict[str, Any]:
         from ..recipes.classifier.recipe import report_of
 
-        logits = self.logits([text for text, _ in examples])
-        return report_of(logits, examples, self.class_names, self.recipe.positive)
+        logits = self._logits([text for text, _ in examples])
+        return report_of(logits, examples, self.class_names, self._recipe.positive)

@@ -101,11 +101,11 @@ def held_out_report(model: Path, settings: Mapping[str, Any]) -> dict[str, Any]:
     data = fingerprint(settings)
     try:
         predictor = load(model)
-        predictor.recipe.split_salt = settings.get("split_salt")
-        _, examples = dataset.load(predictor.recipe, Path(settings["file"]), settings["answers"])
+        predictor._recipe.split_salt = settings.get("split_salt")
+        _, examples = dataset.load(predictor._recipe, Path(settings["file"]), settings["answers"])
     except (FederatedError, OSError) as error:
         return {"error": str(error), "data": data}
-    report: dict[str, Any] = predictor.report(examples.held_out)
+    report: dict[str, Any] = predictor._report(examples.held_out)
     report["metrics"] = {name: value for name, value in report["metrics"].items() if math.isfinite(value)}
     return {**report, "data": data}
 

@@ -166,7 +166,7 @@ class Site:
                 shutil.rmtree(folder, ignore_errors=True)
             island, recipe = self.island(), self.recipe
             worker = Worker(home.host_id, adapt(recipe.build()), recipe.train, self.evaluate, self.reading.examples)
-            worker.fetch = partial(island.fetch, name)
+            worker.fetch = partial(island._fetch, name)
             print(f"{home.host_id} takes part. Ctrl-C stops it, fed status shows its progress.", flush=True)
             worker.serve(CheckedTasks(self, island, worker))
         return 0
@@ -207,7 +207,7 @@ class CheckedTasks(Conversation):
         self.has_sent_summary = False
         self.declared = worker.samples
         self.look_at = self.last_task_at = 0.0
-        super().__init__(island.arguments(site.settings["workload"], worker.samples), island.env, self.on_fed_event)
+        super().__init__(island._arguments(site.settings["workload"], worker.samples), island._env, self.on_fed_event)
 
     def on_fed_event(self, event: dict[str, Any]) -> None:
         if event.get("event") == "accepted":

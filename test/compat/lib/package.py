@@ -2,7 +2,8 @@
 """The public face of the Python package federated, as JSON: what programs import and call, and what a small federation
 gives them. Its server is that of pg_config, its command fed that of FEDERATED_FED.
 
-Public are the names that the package exports and all of their members, unless they begin with an underscore.
+Public are the names that the package exports and all of their members, unless they begin with an underscore. Released members
+that completion no longer offers are listed in `_aliases`.
 """
 
 import contextlib
@@ -63,7 +64,7 @@ def function(called: Callable[..., typing.Any]) -> Face:
 def members(kind: str, found: object) -> Face:
     """Methods, and attributes with their types, but for those that an older server does not know."""
     public = {}
-    for name in dir(found):
+    for name in (*dir(found), *getattr(found, "_aliases", ())):
         if not name.startswith("_"):
             with contextlib.suppress(federated.FederatedError):
                 public[name] = getattr(found, name)
