@@ -10,7 +10,7 @@ from typing import Any
 
 from .._client.display import confidence, metric_words, one_line
 from .._client.tables import Table
-from .._connections.web import Web
+from .._connections.coordinator import Coordinator
 from ..errors import FederatedError
 from ..site import consent, evaluation, membership
 from ..site.dataset import is_query
@@ -140,7 +140,7 @@ def forget_workload_change(home: Home) -> None:
         home.enter(State.JOINED, outdated=None)
 
 
-def version_of(way: Web, workload: Mapping[str, Any], model: Mapping[str, Any] | None) -> dict[str, Any]:
+def version_of(way: Coordinator, workload: Mapping[str, Any], model: Mapping[str, Any] | None) -> dict[str, Any]:
     """The version in use, or else the current one. Empty if the site may not read it."""
     number = model["version"] if model else workload["current_version"]
     return {} if number is None else next(iter(way.rows("versions", workload_id=workload["id"], version=number)), {})

@@ -14,7 +14,7 @@ from typing import Any
 
 from .._client.display import one_line
 from .._client.versions import training_at
-from .._connections.web import Web
+from .._connections.coordinator import Coordinator
 from ..errors import FederatedError
 from . import evaluation
 from .consent import definition
@@ -25,7 +25,7 @@ from .models import kept
 FIRST_PAUSE, LONGEST_PAUSE = 30, 6 * 3600
 
 
-def lag(way: Web, workload: Mapping[str, Any], model: Mapping[str, Any]) -> str | None:
+def lag(way: Coordinator, workload: Mapping[str, Any], model: Mapping[str, Any]) -> str | None:
     """Why a site's model is not the current version; None if it is."""
     current = workload["current_version"]
     if current is not None:
@@ -76,7 +76,7 @@ class Follower:
         self.failed: int | None = None
         self.pause = self.retry_at = 0.0
 
-    def follow(self, way: Web, workload: Mapping[str, Any]) -> None:
+    def follow(self, way: Coordinator, workload: Mapping[str, Any]) -> None:
         model = kept(self.home.models)
         self.home.note(outdated=lag(way, workload, model) if model else None)
         version = self.wanted(way, workload, model)
@@ -96,7 +96,9 @@ class Follower:
         self.home.note(outdated=None, install_problem=None)
         print(one_line(f"{self.home.host_id} uses version {number} now: {use}"), flush=True)
 
-    def wanted(self, way: Web, workload: Mapping[str, Any], model: Mapping[str, Any] | None) -> dict[str, Any] | None:
+    def wanted(
+        self, way: Coordinator, workload: Mapping[str, Any], model: Mapping[str, Any] | None
+    ) -> dict[str, Any] | None:
         """The current version, if the site may read it and does not have it."""
         if workload["current_version"] is None:
             return None
@@ -109,7 +111,7 @@ class Follower:
                 return version
         return None
 
-    def install(self, way: Web, version: Mapping[str, Any], training: Mapping[str, Any]) -> str:
+    def install(self, way: Coordinator, version: Mapping[str, Any], training: Mapping[str, Any]) -> str:
         """Says how to use the model. Another process makes it: merging needs much memory, and may crash."""
         settings = self.home.settings
         agreed, own = definition(settings["training"]), definition(training)

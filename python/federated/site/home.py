@@ -13,11 +13,15 @@ from collections.abc import Iterator
 from datetime import datetime, timezone
 from enum import Enum
 from pathlib import Path
-from typing import IO, Any
+from typing import IO, TYPE_CHECKING, Any
 
 from .._client.display import one_line
+from .._connections.coordinator import Coordinator
 from .._connections.web import Web
 from ..errors import FederatedError
+
+if TYPE_CHECKING:
+    from .._island.island import Island
 
 # Where distributions keep their CAs, for a Python that was built for another one.
 SYSTEM_CAS = ("/etc/ssl/certs/ca-certificates.crt", "/etc/pki/tls/certs/ca-bundle.crt", "/etc/ssl/ca-bundle.pem")
@@ -163,9 +167,16 @@ class Home:
             self.write(bundle, text)
         return bundle
 
-    def coordinator(self, ca_file: Path | None = None) -> Web:
+    def coordinator(self, ca_file: Path | None = None) -> Coordinator:
         """With the Island's own rights. fed renews the token, so this is not kept for long."""
         return Web(self.settings["url"], self.token.read_text().strip(), ca_file or self.ca_file())
+
+    def island(self, **options: Any) -> Island:
+        """The Island with its connection to the coordinator. `options` are those of fed island run."""
+        # fed status should not wait for numpy.
+        from .._island.island import Island
+
+        return Island(self.host_id, url=self.settings["url"], token_file=self.token, ca_file=self.ca_file(), **options)
 
     def lock(self) -> IO[str]:
         """For as long as this file is open, the Island runs here and nowhere else."""

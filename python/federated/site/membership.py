@@ -9,7 +9,7 @@ from typing import Any
 
 from .. import _program
 from .._client.run import OVER
-from .._connections.web import Web
+from .._connections.coordinator import Coordinator
 from ..errors import FederatedError
 from . import service
 from .home import Home, State, homes, root
@@ -84,7 +84,7 @@ def make_room(home: Home, for_service: bool) -> None:
         )
 
 
-def workload_of(home: Home, way: Web) -> dict[str, Any] | None:
+def workload_of(home: Home, way: Coordinator) -> dict[str, Any] | None:
     """As the coordinator has it now. None if it is deleted or in the trash."""
     return next(iter(way.rows("workloads", name=home.settings["workload"])), None)
 
@@ -108,7 +108,7 @@ def introduce(home: Home) -> None:
         print(f"{home.host_id} cannot take part in secure aggregation yet: {error}", flush=True)
 
 
-def send_summary(home: Home, way: Web, summary: Mapping[str, Any]) -> None:
+def send_summary(home: Home, way: Coordinator, summary: Mapping[str, Any]) -> None:
     """Replaces what the coordinator knows about the site's data. An empty summary removes it."""
     workload = home.settings["workload"]
     for island in way.rows("islands", host_id=home.host_id):
@@ -148,7 +148,7 @@ def finish_leaving(home: Home) -> str | None:
     return None
 
 
-def withdraw(home: Home, way: Web) -> None:
+def withdraw(home: Home, way: Coordinator) -> None:
     workload = home.settings["workload"]
     try:
         # By name, because a workload in the trash is not listed.

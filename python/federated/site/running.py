@@ -17,7 +17,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, NoReturn
 
 from .._client.display import one_line
-from .._connections.web import Web
+from .._connections.coordinator import Coordinator
 from .._island.conversation import TAKEN_BACK, Conversation
 from .._island.island import Island, show_event
 from .._island.worker import Evaluate, Worker
@@ -149,9 +149,9 @@ class Site:
 
     def island(self) -> Island:
         home = self.home
-        files: dict[str, Any] = {"token_file": home.token, "ca_file": home.ca_file(), "journal": home.journal}
+        files: dict[str, Any] = {"journal": home.journal}
         files |= {"state_dir": home.folder / "state", "identity": home.identity, "trust": home.trust}
-        return Island(home.host_id, url=self.settings["url"], policy=self.settings["policy"], **files)
+        return home.island(policy=self.settings["policy"], **files)
 
     def run(self) -> int:
         """Until it is interrupted, or needs consent to a changed workload."""
@@ -241,7 +241,7 @@ class CheckedTasks(Conversation):
             # The cause stays here: it may quote the data.
             self.answer("the site cannot use its data until its owner has looked at them")
 
-    def check_workload(self, way: Web) -> dict[str, Any] | None:
+    def check_workload(self, way: Coordinator) -> dict[str, Any] | None:
         """Raises NeedsConsent if its definition has changed."""
         workload = membership.workload_of(self.home, way)
         if workload is not None:
