@@ -23,6 +23,9 @@ class Examples:
     held_out: Sequence[Any]
     left_out: Mapping[int, str]
     note: str = ""
+    # The group, such as a patient, of each training and each held-out example. Empty if each is its own group.
+    groups: Sequence[Any] = ()
+    held_out_groups: Sequence[Any] = ()
 
     def __len__(self) -> int:
         return len(self.trained)
@@ -49,4 +52,5 @@ def split(examples: Iterable[Any], left_out: Mapping[int, str], keys: Iterable[A
         # Each side gets at least one whole group.
         held = min(max(held, digests.count(min(digests))), len(digests) - digests.count(max(digests)))
     ordered = [examples[index] for index in order]
-    return Examples(ordered[held:], ordered[:held], left_out)
+    groups = sorted(digests)
+    return Examples(ordered[held:], ordered[:held], left_out, "", groups[held:], groups[:held])

@@ -124,6 +124,10 @@ class Recipe(ABC):
         """The loss of each example. Only a recipe with its own `train` and `evaluate` can do without."""
         raise FederatedError(f'recipe "{self.training["recipe"]}" lacks example_losses')
 
+    def logits_and_labels(self, net: Any, examples: Sequence[Any]) -> tuple[torch.Tensor, torch.Tensor] | None:
+        """Logits and labels if the loss is a cross-entropy, for calibration. An example has `example_weight` rows."""
+        return None
+
     def example_length(self, example: Any) -> int:
         """Its size in tokens, at least 1. Examples of similar length share a micro-batch."""
         return 1

@@ -161,6 +161,11 @@ class Chat(Recipe):
         return self.conversation_losses(net, examples)
 
     def conversation_losses(self, net: Any, examples: Sequence[Any]) -> torch.Tensor:
+        losses = torch.nn.functional.cross_entropy(*self.logits_and_labels(net, examples), reduction="none")
+        parts = losses.split([int(self.example_weight(messages)) for messages in examples])
+        return torch.stack([part.sum() / max(1, len(part)) for part in parts])
+
+    def logits_and_labels(self, net: Any, examples: Sequence[Any]) -> tuple[torch.Tensor, torch.Tensor]:
         rows = [tokens for messages in examples for tokens in self.sequences(messages)]
         ids = padded([one.ids for one in rows], self.tokenizer.pad_token_id or 0).to(self.device)
         mask = padded([[1] * len(one.ids) for one in rows], 0).to(self.device)
@@ -169,9 +174,7 @@ class Chat(Recipe):
         needed = targets != IGNORED
         with self.autocast():
             logits = logits_at(net, needed, input_ids=ids, attention_mask=mask, use_cache=False)
-        losses = torch.nn.functional.cross_entropy(logits.float(), targets[needed], reduction="none")
-        parts = losses.split([int(self.example_weight(messages)) for messages in examples])
-        return torch.stack([part.sum() / max(1, len(part)) for part in parts])
+        return logits.float(), targets[needed]
 
 
 class ChatRevision2(Chat):

@@ -78,8 +78,10 @@ class Classifier(Recipe):
         return torch.tensor([label for _, label in examples], device=self.device)
 
     def example_losses(self, net: Any, examples: Sequence[Example]) -> Tensor:
-        logits = net.head(self.embed(net, examples))
-        return torch.nn.functional.cross_entropy(logits, self.truth(examples), reduction="none")
+        return torch.nn.functional.cross_entropy(*self.logits_and_labels(net, examples), reduction="none")
+
+    def logits_and_labels(self, net: Any, examples: Sequence[Example]) -> tuple[Tensor, Tensor]:
+        return net.head(self.embed(net, examples)), self.truth(examples)
 
     def prepare(self, net: Any, examples: Sequence[Example]) -> None:
         if self.is_frozen:

@@ -141,6 +141,10 @@ class Table(Recipe):
         inputs, truth = (torch.tensor(part, device=self.device) for part in zip(*examples, strict=True))
         return self.losses_of(net(inputs), truth)
 
+    def logits_and_labels(self, net: Any, examples: Sequence[Example]) -> tuple[torch.Tensor, torch.Tensor] | None:
+        inputs, truth = (torch.tensor(part, device=self.device) for part in zip(*examples, strict=True))
+        return (net(inputs), truth.argmax(1)) if self.class_names else None
+
     def losses_of(self, outputs: torch.Tensor, truth: torch.Tensor) -> torch.Tensor:
         if self.class_names:
             return nn.functional.cross_entropy(outputs, truth, reduction="none")

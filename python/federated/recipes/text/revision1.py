@@ -76,9 +76,11 @@ class Text(Recipe):
         return max(1, len(self.tokenizer(example[0], truncation=True, max_length=self.given["longest"])["input_ids"]))
 
     def example_losses(self, net: Any, examples: Sequence[Any]) -> torch.Tensor:
+        return torch.nn.functional.cross_entropy(*self.logits_and_labels(net, examples), reduction="none")
+
+    def logits_and_labels(self, net: Any, examples: Sequence[Any]) -> tuple[torch.Tensor, torch.Tensor]:
         texts, labels = zip(*examples, strict=True)
-        truth = torch.tensor(labels, device=self.device)
-        return torch.nn.functional.cross_entropy(self.scores(net, list(texts)), truth, reduction="none")
+        return self.scores(net, list(texts)), torch.tensor(labels, device=self.device)
 
     def evaluate(self, net: Any, task: Task) -> dict[str, float]:
         parts = list(micro_batches(self, task.data.held_out))
