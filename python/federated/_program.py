@@ -21,7 +21,7 @@ def path() -> str:
     """The program; the environment's FEDERATED_FED names another one."""
     program = os.environ.get("FEDERATED_FED") or str(OWN)
     if not os.access(program, os.X_OK):
-        raise FederatedError(f"the command fed is missing at {program}; install this package again with pip")
+        raise FederatedError(f"the fed executable was not found at {program}; reinstall this package with pip")
     return program
 
 

@@ -33,7 +33,7 @@ def whole(value: Any, name: str, least: int = 1) -> int:
     """A number that counts something. What else was given is said with the argument's name."""
     found = plain(value)
     if isinstance(found, bool) or not isinstance(found, (int, float)) or found != found // 1 or found < least:
-        raise FederatedError(f"{name} is {value!r:.80}, but must be a whole number of at least {least}")
+        raise FederatedError(f"{name} is {value!r:.80}, but must be an integer of at least {least}")
     return int(found)
 
 
@@ -41,7 +41,7 @@ def need_function(function: Any, name: str, *given: tuple[str, ...]) -> None:
     """Refuses what is no function, or takes other arguments than one of the given lists has."""
     calls = " or ".join(f"{name}({', '.join(arguments)})" for arguments in given)
     if not callable(function):
-        raise FederatedError(f"{name} is {function!r:.80}, but must be a function that is called as {calls}")
+        raise FederatedError(f"{name} is {function!r:.80}, but must be a function with the signature {calls}")
     try:
         signature = inspect.signature(function)
     except (TypeError, ValueError):
@@ -49,7 +49,7 @@ def need_function(function: Any, name: str, *given: tuple[str, ...]) -> None:
         return
     if not any(fits(signature, arguments) for arguments in given):
         own = getattr(function, "__name__", type(function).__name__)
-        raise FederatedError(f"{name} is called as {calls}, which {own}{signature} does not take")
+        raise FederatedError(f"{name} must have the signature {calls}, but is {own}{signature}")
 
 
 def fits(signature: inspect.Signature, arguments: tuple[str, ...]) -> bool:
@@ -76,7 +76,9 @@ def are_columns(parts: Iterable[Any]) -> bool:
 def count(data: Any, name: str = "samples") -> int:
     """How many samples there are. Of several parts, such as (x, y) or {"train": …, "test": …}, those of the first."""
     if isinstance(data, (str, bytes, os.PathLike)):
-        raise FederatedError(f"{name} is {data!r:.80}, which is not data: read it first")
+        raise FederatedError(
+            f"{name} is {data!r:.80}, but must be the data itself, not a path or string; load the data first"
+        )
     if is_number(data):
         return whole(data, name)
     if isinstance(data, (Mapping, tuple)) or (isinstance(data, list) and are_columns(data)):
@@ -89,8 +91,9 @@ def count(data: Any, name: str = "samples") -> int:
         found = len(sampler if isinstance(sampler, Sized) else data)
     except TypeError:
         raise FederatedError(
-            f"{name} is of {type(data)}, which does not say how many it has: give it a __len__, or make it a list"
+            f"{name} has the type {type(data).__name__}, which has no length;"
+            " add a __len__ method or convert it to a list"
         ) from None
     if found == 0:
-        raise FederatedError(f"{name} has no data")
+        raise FederatedError(f"{name} is empty")
     return found

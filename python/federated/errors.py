@@ -1,7 +1,9 @@
 """The package's exceptions."""
 
 # The package works without it.
-NEEDED = "What recipes need comes with the install program of a coordinator, or pip install './python[recipes]'"
+NEEDED = (
+    "To install the dependencies of the recipes, run the coordinator's installer or pip install './python[recipes]'"
+)
 
 
 class FederatedError(Exception):

@@ -70,7 +70,7 @@ def simulate(
     """
     if not isinstance(clients, Mapping):
         if partitions is None:
-            raise FederatedError("one client for all nodes needs partitions=, how many there are")
+            raise FederatedError("a single client needs partitions=, the number of Islands to simulate")
         clients = {f"node-{number}": clients for number in range(partitions)}
     places = [{"partition-id": number, "num-partitions": len(clients)} for number in range(len(clients))]
     sites = {

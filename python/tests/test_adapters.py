@@ -72,7 +72,13 @@ def test_another_base_is_named(desk: Callable[..., Any], tmp_path: Path) -> None
         with warnings.catch_warnings(record=True) as said:
             warnings.simplefilter("always")
             worker.do(at.files)
-        assert any(f"the weights in {tmp_path / str(seed)} are not" in str(found.message) for found in said) is differs
+        assert (
+            any(
+                f"the weights in {tmp_path / str(seed)} differ from the base model" in str(found.message)
+                for found in said
+            )
+            is differs
+        )
 
 
 def test_what_nobody_trains_comes_once(desk: Callable[..., Any], tmp_path: Path) -> None:

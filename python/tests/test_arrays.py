@@ -80,7 +80,7 @@ def test_own_types_stay(desk: Callable[..., Any]) -> None:
 
 
 def test_wrong_shape_is_named(desk: Callable[..., Any]) -> None:
-    with pytest.raises(ModelError, match=r'"w" of the workload has the shape \(2,\), that of the model \(3,\)'):
+    with pytest.raises(ModelError, match=r'"w" has the shape \(2,\) in the workload, but \(3,\) in the model'):
         desk(SENT).do({"w": np.zeros(3), "b": np.zeros(1)}, add_one)
 
 
@@ -164,7 +164,7 @@ def test_saved_order(tmp_path: Path) -> None:
 
 @pytest.mark.parametrize("model", [{0: np.zeros(1)}, {"layer": {"w": np.zeros(1)}}, {"w": "x"}, {"w": [[1], [2, 3]]}])
 def test_dicts_that_are_no_models(model: Any) -> None:
-    with pytest.raises(ModelError, match="a dict is a model if it has arrays of numbers by name"):
+    with pytest.raises(ModelError, match="a model given as a dict must map names to numeric arrays"):
         adapt(model)
 
 

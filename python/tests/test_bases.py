@@ -151,7 +151,7 @@ def test_a_base_in_4_bits_trains_the_same_adapter(base):
     before = recipe.evaluate(net, trial)["loss"]
     recipe.train(net, trial)
     assert recipe.evaluate(net, trial)["loss"] < 0.9 * before
-    assert "with the base in 4 bits" in rehearse(recipe, trial.data).notes[0]
+    assert "with the base model in 4 bits" in rehearse(recipe, trial.data).notes[0]
 
 
 def test_micro_batches_and_checkpointing_follow_the_memory(base):
@@ -173,5 +173,5 @@ def test_micro_batches_and_checkpointing_follow_the_memory(base):
 
 def test_the_dry_run_names_the_device_and_warns_of_a_late_round(base):
     data = Examples([8] * 8, [8], {})
-    assert rehearse(counting(base), data).notes == ["Training runs on the CPU, with the base in float32."]
+    assert rehearse(counting(base), data).notes == ["Training runs on the CPU, with the base model in float32."]
     assert "but round_timeout is 1e-06" in rehearse(counting(base, {"round_timeout": 1e-6}), data).notes[-1]

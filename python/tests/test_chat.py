@@ -102,16 +102,19 @@ def test_reasoning_is_learned_with_its_option(base, account, kind, answer):
     assert (
         chat_on(folder).length_problem([TALK[0], said("assistant", "<think>Hm</think>")]) == "no answer, only reasoning"
     )
-    assert "reasoning is not learned, since the workload lacks" in account([{"messages": talk}], TEMPLATES[kind][0])[1]
+    assert (
+        "reasoning is not trained on, because the workload's option"
+        in account([{"messages": talk}], TEMPLATES[kind][0])[1]
+    )
 
 
 @pytest.mark.parametrize(
     ("template", "reason"),
     [
         (TURNS.replace("m.content", "m.content | upper") + PROMPT, "changes or drops the text of an answer"),
-        (TURNS.replace("in messages", "in messages if m.role == 'user'") + PROMPT, "does not write this answer"),
-        (TURNS.replace("in messages", "in messages if m.role != 'user'") + PROMPT, "drops the question"),
-        (TURNS.replace("m.content }}", "m.content }}{{ m.content }}") + PROMPT, "would be learned as"),
+        (TURNS.replace("in messages", "in messages if m.role == 'user'") + PROMPT, "does not place this answer"),
+        (TURNS.replace("in messages", "in messages if m.role != 'user'") + PROMPT, "omits the user's message"),
+        (TURNS.replace("m.content }}", "m.content }}{{ m.content }}") + PROMPT, "the loss would cover"),
         ("{{ raise_exception('images only') }}", "images only"),
         ("{% for", "cannot be used for training"),
     ],
@@ -289,9 +292,9 @@ def test_a_row_for_each_message(account):
     cells += [("b", 2, "customer", "Why?"), ("b", 3, "agent", "No")]
     rows = [dict(zip(("ticket", "turn", "who", "body"), row, strict=True)) for row in cells]
     shown, told = account(rows, suffix="csv", header="yes")
-    assert shown == {PAIR, "user: Why? | Why? | assistant: ⟦No⟧"} and "50 rows make 20 conversations" in told
+    assert shown == {PAIR, "user: Why? | Why? | assistant: ⟦No⟧"} and "50 rows form 20 conversations" in told
     shown, told = account(TALK[:2], suffix="csv")
-    assert shown == {PAIR} and "No column identifies the conversation" in told
+    assert shown == {PAIR} and "No conversation ID column was found" in told
     with pytest.raises(FederatedError, match='unknown role "anna"'):
         account([{"speaker": "Anna", "text": "Where?"}, {"speaker": "Ben", "text": "Yes"}], suffix="csv")
 
@@ -348,15 +351,18 @@ def test_columns_with_names_are_not_taken_for_texts(account):
             {"messages": [said("user", "<image> Where?"), TALK[1]], "images": ["a.png"]},
             "it refers to an attached image",
         ),
-        ({"messages": TALK, "label": False}, "its answers are marked as not to be learned"),
+        ({"messages": TALK, "label": False}, "all of its answers are excluded from training"),
         ({"messages": [TALK[0], said("assistant", "Yes", weight=0.5)]}, 'the weight of an answer is "0.5"'),
         ({"messages": [TALK[0], said("assistant", "Yes<|end|>No")]}, 'an answer contains "<|end|>"'),
-        ({"messages": [TALK[0], said("assistant", "", tool_calls=[{}])]}, "a tool call lacks the name"),
+        ({"messages": [TALK[0], said("assistant", "", tool_calls=[{}])]}, "a tool call has no function name"),
         (
             {"messages": [TALK[0], said("assistant", "", function_call=FIND)]},
             "the base model's chat template does not support tool",
         ),
-        ({"messages": [TALK[0], *TALK]}, "the base model's chat template refuses it: roles must alternate"),
+        (
+            {"messages": [TALK[0], *TALK]},
+            "the base model's chat template rejects the conversation: roles must alternate",
+        ),
         (
             {"messages": [TALK[0], said("assistant", "7" * 520)]},
             "532 tokens, but the workload's option max_length is 512",
@@ -383,10 +389,10 @@ def test_a_strict_template_takes_a_greeting_and_a_system_message(account):
 def test_used_and_unused_fields_are_listed(account):
     row = {"id": 1, "tools": [{"name": "find"}], "messages": [said("user", "Where?", name="Ann", time=3), TALK[1]]}
     assert account([row])[1].splitlines()[-4:] == [
-        "Fields of messages used: role, content, name.",
-        "Fields of messages not used: time.",
+        "Message fields used: role, content, name.",
+        "Message fields not used: time.",
         "Columns used: tools, messages.",
         "Columns not used: id.",
     ]
     told = account([row], TURNS + PROMPT)[1]
-    assert "Fields of messages not used: name, time." in told and "Columns not used: id, tools." in told
+    assert "Message fields not used: name, time." in told and "Columns not used: id, tools." in told

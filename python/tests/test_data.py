@@ -179,10 +179,10 @@ def test_what_is_no_data(tmp_path: Path) -> None:
         ("", "has no data"),
         ('{"a": 1}\n{"a"', "line 2: Expecting ':' delimiter: column 5$"),
         ('[\n{"a": 1},\n]', "line 3 column 1"),
-        ("// exported\n{}", "is not JSON"),
-        ("[1]", "needs an object"),
-        ("1", "needs an object"),
-        ("[" * 100_000, "is not JSON"),
+        ("// exported\n{}", "is not valid JSON"),
+        ("[1]", "must be an object"),
+        ("1", "must be an object"),
+        ("[" * 100_000, "is not valid JSON"),
     ):
         path.write_text(text)
         with pytest.raises(FederatedError, match=message):
@@ -205,7 +205,7 @@ def test_numbers_of_any_country(tmp_path: Path) -> None:
     assert numbers(path, ["1.234", "0,5"]) == [1234, 0.5]
     # Only one of its two meanings is within the range.
     assert numbers(path, ["1.234"], high=10) == [1.234]
-    with pytest.raises(Question, match=r'Line 2 has "1\.234" as x: is that 1\.234 or 1234\?'):
+    with pytest.raises(Question, match=r'Line 2 has "1\.234" in the column x\. Does that mean 1\.234 or 1234\?'):
         numbers(path, ["7", "1.234"])
     assert numbers(path, ["1.234"], decimal=",") == [1234]
     # Nobody writes thousands with a leading zero.
@@ -244,13 +244,15 @@ def test_dates_of_any_country() -> None:
 
 
 def test_days_and_months_are_never_guessed() -> None:
-    with pytest.raises(Question, match='Line 3 has "03/04/2025" as x: does the day or the month come first'):
+    with pytest.raises(Question, match=r'Line 3 has "03/04/2025" in the column x\. Does the day or the month come'):
         days(["2025-04-03", "03/04/2025"])
     answers = {"date-order": "month"}
     assert days(["03/04/2025"], **answers) == ["2025-03-04"]
-    with pytest.raises(FederatedError, match='line 2 has "13/04/2025" as x, and line 3 has "04/13/2025" as x'):
+    with pytest.raises(
+        FederatedError, match='line 2 has "13/04/2025" in the column x, but line 3 has "04/13/2025" in the column x'
+    ):
         days(["13/04/2025", "04/13/2025"])
-    with pytest.raises(FederatedError, match="may have exchanged their days and months"):
+    with pytest.raises(FederatedError, match="may have swapped day and month"):
         days([date(2025, 3, 4), "13/04/2025"], **answers)
     with pytest.raises(FederatedError, match='date-order is "year", but must be'):
         days(["03/04/2025"], **{"date-order": "year"})

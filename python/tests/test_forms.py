@@ -216,12 +216,10 @@ def test_what_travels_with_the_base(
         capsys.readouterr().out
         == f'version {version.number} of workload "{version.workload}", the current one\ndigest {digest}\n'
     )
-    with pytest.raises(FederatedError, match=r'base" does not say which version it was made from'):
+    with pytest.raises(FederatedError, match=r'base" does not record which model version it was exported from'):
         version.server.version_of(tmp_path / "base")
     write_origin(tmp_path / "base", {"workload": "w", "version": "7", "digest": "00"})
-    with pytest.raises(
-        FederatedError, match='made from version 7 of workload "w", but you see no version with its dig'
-    ):
+    with pytest.raises(FederatedError, match=r'exported from version 7 of workload "w", but no version .* its digest'):
         version.server.version_of(tmp_path / "base")
 
 
@@ -237,7 +235,7 @@ def test_a_folder_that_is_used_again(trained: Any, tokenizer: Any, tmp_path: Pat
     assert torch.allclose(logits(found, tokenizer), expected, atol=1e-4)
     (tmp_path / "project").mkdir()
     (tmp_path / "project/README.md").write_text("My project")
-    with pytest.raises(FederatedError, match='project" has other files: name a new folder'):
+    with pytest.raises(FederatedError, match='project" contains other files; choose a new folder'):
         version.save(tmp_path / "project", "merged")
     assert [path.name for path in (tmp_path / "project").iterdir()] == ["README.md"]
 
@@ -309,15 +307,15 @@ def test_the_command(trained: Any, cluster: Cluster, tmp_path: Path, capsys: pyt
 
 def test_a_base_that_is_missing_or_another_one(server: federated.Server, tmp_path: Path) -> None:
     version = server.publish("forms nothing", {"w": torch.zeros(1)})
-    with pytest.raises(FederatedError, match='workload "forms nothing" is not a model of transformers or PEFT'):
+    with pytest.raises(FederatedError, match='workload "forms nothing" is not a transformers or PEFT model'):
         version.save(tmp_path / "out", "merged")
     config = transformers.BertConfig(
         vocab_size=9, hidden_size=8, num_hidden_layers=1, num_attention_heads=2, intermediate_size=8
     )
     version = server.publish("forms no base", transformers.BertModel(config))
-    with pytest.raises(FederatedError, match='workload "forms no base" does not name the model that was tuned'):
+    with pytest.raises(FederatedError, match='workload "forms no base" does not specify its base model'):
         version.save(tmp_path / "out", "merged")
-    with pytest.raises(FederatedError, match="form is 'gguf', but must be one of peft, merged, ollama"):
+    with pytest.raises(FederatedError, match="format must be one of peft, merged, ollama, but is 'gguf'"):
         version.save(tmp_path / "out", "gguf")
     (tmp_path / "config.json").write_text("{}")
     with pytest.raises(FederatedError, match=r"is not that of the workload, .*: config\.json differs"):

@@ -145,7 +145,7 @@ def test_from_a_file_and_a_code_to_a_model(cluster: Cluster, url: str, tmp_path:
         run = creator.run(creator.way.tell("start_session", **body)).wait(show=False)
         assert run.status == "completed" and run.document["config"]["local_epochs"] == 5
         assert run.rounds[-1]["loss"] < run.rounds[0]["loss"]
-        with pytest.raises(FederatedError, match='"risk" has been trained already'):
+        with pytest.raises(FederatedError, match='"risk" already has a trained model'):
             creator.create("risk", "table", columns=COLUMNS, target="ill")
         while "version 4, the current one: " not in (status := said(fed(tmp_path / "home", "status", "clinic-a"))):
             assert time.monotonic() < deadline + 60, status
@@ -252,7 +252,7 @@ def test_a_service_of_the_user(
     home.create()
     home.settings = {"workload": "risk"}
     monkeypatch.setenv("PATH", str(tmp_path))
-    with pytest.raises(FederatedError, match="start it yourself: fed join --resume clinic-a"):
+    with pytest.raises(FederatedError, match="start it manually with fed join --resume clinic-a"):
         install(home)
     for name in ("systemctl", "loginctl"):
         (tmp_path / name).write_text(f'#!/bin/sh\necho running; echo {name} "$@" >>{tmp_path}/calls\n')
@@ -281,7 +281,7 @@ def test_a_service_of_the_user(
     assert "systemctl --user disable --now federated-clinic-a.service" in (tmp_path / "calls").read_text()
     remove(home)
     (tmp_path / "systemctl").write_text('#!/bin/sh\necho running; [ "$2" != restart ]\n')
-    with pytest.raises(FederatedError, match="start it yourself: fed join --resume clinic-a"):
+    with pytest.raises(FederatedError, match="start it manually with fed join --resume clinic-a"):
         install(home)
 
 

@@ -56,7 +56,7 @@ def test_a_site_that_is_lost_is_named_with_its_reason(
     for thread in threads:
         thread.join(30)
     assert run.notices[0].startswith("lost-one has dropped out: the worker failed")
-    assert "made by 1 of 2 Islands" in repr(run)
+    assert "with 1 of 2 Islands remaining" in repr(run)
     assert "- Participants: 1 of 2\n" in run.last().card
     assert "notice: lost-one has dropped out: the worker failed" in capfd.readouterr().err
 
@@ -67,7 +67,7 @@ def test_a_model_that_cannot_be_measured_is_the_worst(capfd: pytest.CaptureFixtu
             raise RuntimeError("as a test")
         return {0: 2.0, 1: 1.0, 3: math.nan}[int(weights["w"][0])]
 
-    with pytest.warns(UserWarning, match="could not be measured: as a test"):
+    with pytest.warns(UserWarning, match="held_out could not evaluate <version .*>: as a test"):
         run = federated.simulate("w", start(), step, sites=SITES, rounds=3, held_out=error, show=False)
     assert run.best().facts["round"] == 1
     assert math.isnan(run.rounds[3]["held_out_error"]) and len(run.rounds) == 4

@@ -3,6 +3,7 @@
 import csv
 import io
 import random
+import re
 
 import pytest
 
@@ -30,8 +31,8 @@ def test_more_and_fewer_cells_than_the_header(sheet_of):
     sheet = sheet_of("question,answer,\nMay I?,No, you may not.\nWhen?,Today,,\nWho?\n", "question")
     assert cells(sheet) == [["When?", "Today"], ["Who?", ""]]
     assert [(row.line, why[:20]) for row, why in sheet.rejected] == [(2, "3 cells instead of 2")]
-    assert sheet.notes == ["Fewer than 2 cells in line 4. The last columns count as empty there."]
-    with pytest.raises(FederatedError, match="fits its header: 2 rows, such as line 2: 3 cells instead of 2"):
+    assert sheet.notes == ["There are fewer than 2 cells in line 4. The missing cells are treated as empty."]
+    with pytest.raises(FederatedError, match="matches the header: 2 rows, such as line 2: 3 cells instead of 2"):
         sheet_of("age,dose\n44,1,5\n27,2,5\n", "age", "dose")
 
 
@@ -50,7 +51,9 @@ def test_a_stray_quote_swallows_no_rows(sheet_of, later):
 
 def test_quotes_that_pair_up_by_chance_are_reported(sheet_of):
     sheet = sheet_of('item,price\n"Pipe,3\nNail,1\nBolt 5",2\n', "item")
-    assert sheet.notes == ["A quoted cell in line 2 continues over lines that look like rows."]
+    assert sheet.notes == [
+        "A quoted cell in line 2 spans lines that look like separate rows. Check for a missing quote."
+    ]
 
 
 def test_whatever_the_csv_module_writes_is_read_back(sheet_of):
@@ -113,7 +116,7 @@ def test_repeated_names_matter_only_when_needed(sheet_of):
 
 def test_a_range_does_not_turn_thousands_into_thousandths(sheet_of):
     text = 'age,cost\n44,"4,350"\n27,620\n'
-    with pytest.raises(Question, match=r'Line 2 has "4,350" as cost: is that 4350 or 4.35'):
+    with pytest.raises(Question, match=r'Line 2 has "4,350" in the column cost. Does that mean 4350 or 4.35'):
         decimal_sign(sheet_of(text), {"cost": (0, 1000)})
     assert decimal_sign(sheet_of(text + "30,7.5\n"), {"cost": (0, 1000)}) == "."
     assert number("4,350", decimal_sign(sheet_of(text, decimal="."), {"cost": (0, 1000)})) == 4350
@@ -133,7 +136,8 @@ def test_a_range_does_not_turn_thousands_into_thousandths(sheet_of):
 def test_a_guessed_code_page_is_reported(sheet_of, encoding, text):
     content = f"text,label\n{text},broken\n{text},late\n".encode(encoding)
     sheet = sheet_of(content, "text")
-    assert f'Line 2 then has "{cells(sheet)[0][0][:10]}' in sheet.notes[0] and "encoding=NAME" in sheet.notes[0]
+    assert re.search(f'which gives "{re.escape(cells(sheet)[0][0][:10])}.*" in line 2', sheet.notes[0])
+    assert "encoding=NAME" in sheet.notes[0]
     # The Baltic code page differs from the Central European one in a few letters only.
     assert cells(sheet)[0][0] == text or encoding == "cp1257"
     sheet = sheet_of(content, "text", encoding=encoding)
@@ -144,7 +148,11 @@ def test_utf8_with_one_old_byte(sheet_of):
     good, old = "Grüße für Jörg Müller\n".encode(), "Café\n".encode("cp1252")
     sheet = sheet_of(b"text\n" + good + old, "text")
     ((row, reason),) = sheet.rejected
-    assert cells(sheet) == [["Grüße für Jörg Müller"]] and row == (3, {"text": "Caf\ufffd"}) and "not UTF-8" in reason
+    assert (
+        cells(sheet) == [["Grüße für Jörg Müller"]]
+        and row == (3, {"text": "Caf\ufffd"})
+        and "not valid UTF-8" in reason
+    )
     with pytest.raises(FederatedError, match="is UTF-8, but line 1 has a character in another encoding"):
         sheet_of(old + good, header="yes")
     with pytest.raises(FederatedError, match='encoding is "klingon"'):

@@ -37,13 +37,13 @@ def simulate(train: Any = step, **options: Any) -> federated.Run:
 @pytest.mark.parametrize(
     ("options", "words"),
     [
-        ({"train": "step"}, r"train is 'step', but must be a function that is called as train\(net, task\)"),
-        ({"train": lambda net: None}, r"train is called as train\(net, task\), which <lambda>\(net\) does not take"),
-        ({"evaluate": 0.5}, r"evaluate is 0.5, .* called as evaluate\(net\) or evaluate\(net, task\)"),
+        ({"train": "step"}, r"train is 'step', but must be a function with the signature train\(net, task\)"),
+        ({"train": lambda net: None}, r"train must have the signature train\(net, task\), but is <lambda>\(net\)"),
+        ({"evaluate": 0.5}, r"evaluate is 0.5, .* signature evaluate\(net\) or evaluate\(net, task\)"),
         ({"sites": [1, 2]}, r"sites is a dict .* not <class 'list'>"),
         ({"sites": {}}, "sites is empty"),
-        ({"sites": {"north": []}}, r"sites\['north'\] has no data"),
-        ({"processes": None}, "processes is None, but must be a whole number"),
+        ({"sites": {"north": []}}, r"sites\['north'\] is empty"),
+        ({"processes": None}, "processes is None, but must be an integer"),
     ],
 )
 def test_mistakes_that_need_no_server(options: dict[str, Any], words: str, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -56,12 +56,12 @@ def test_mistakes_that_need_no_server(options: dict[str, Any], words: str, monke
     ("options", "words"),
     [
         ({"sites": {"north ward": 3}}, r"sites\['north ward'\]: .*letters, digits"),
-        ({"held_out": accuracy}, r"held_out is called as held_out\(net\), which accuracy\(.* does not take"),
+        ({"held_out": accuracy}, r"held_out must have the signature held_out\(net\), but is accuracy\("),
         ({"held_out": lambda net: None}, "held_out must return a number"),
-        ({"learning_rate": float("nan")}, r'config key "learning_rate" is nan, but must be of finite numbers'),
+        ({"learning_rate": float("nan")}, r'config key "learning_rate" may contain only finite numbers.* but is nan'),
         (
             {"hyperparameters": {"f": accuracy}},
-            'config key "hyperparameters" is .*function accuracy.* finite numbers, text',
+            'config key "hyperparameters" .* finite numbers, strings.* but is .*function accuracy',
         ),
     ],
 )
@@ -101,13 +101,11 @@ def test_a_model_that_does_not_fit(cluster: Cluster, server: federated.Server, t
     version = server.publish("fits", nn.Sequential(nn.Linear(2, 2)))
     with pytest.raises(ModelError, match=r"lacks: 0\.bias, 0\.weight\. The model has bias, weight"):
         version.load(nn.Linear(2, 2))
-    with pytest.raises(
-        ModelError, match=r'"0.weight" of the workload has the shape \(2, 2\), that of the model \(2, 3\)'
-    ):
+    with pytest.raises(ModelError, match=r'"0.weight" has the shape \(2, 2\) in the workload, but \(2, 3\) in'):
         version.load(nn.Sequential(nn.Linear(3, 2)))
-    with pytest.warns(UserWarning, match=r"left as they are: 1\.weight, 1\.bias"):
+    with pytest.warns(UserWarning, match=r"keep their current values: 1\.weight, 1\.bias"):
         version.load(nn.Sequential(nn.Linear(2, 2), nn.Linear(2, 1)))
-    with pytest.raises(FederatedError, match=r'no "\.pt"'):
+    with pytest.raises(FederatedError, match=r'cannot write a "\.pt" file'):
         version.save(tmp_path / "model.pt")
 
 

@@ -111,7 +111,7 @@ def test_wrapped_modules_have_their_own_names(desk: Callable[..., Any]) -> None:
 
 
 def test_layers_that_stay_are_told(desk: Callable[..., Any]) -> None:
-    with pytest.warns(UserWarning, match="trained on this Island alone: bias"):
+    with pytest.warns(UserWarning, match="trained only locally: bias"):
         desk({"weight": np.ones((1, 1))}).do(nn.Linear(1, 1), lambda net, task: None)
 
 

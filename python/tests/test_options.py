@@ -123,10 +123,10 @@ ROWS = {
 }
 DRAFTING = {
     "--group site": '"group": "site"|group=site',
-    "--columns a,b,c": "it has a, b, c",
+    "--columns a,b,c": "its columns are a, b, c",
     "--map ill:yes=true": '"map"',
     "--missing age=20": r'"missing": \[20',
-    "--answer colour=red": "colour.* has no effect",
+    "--answer colour=red": "colour.* does not apply",
     "--option hidden=3": 'hidden(": |=)3',
     "--config batch_size=7": 'batch_size(": |=)7',
     **all_of(REFUSED, "--base base", "--revision main"),
@@ -137,7 +137,7 @@ NEEDS_SAMPLE = all_of(REFUSED, "--columns a", "--map a:1=2", "--missing a=1", "-
 INVITE = "SELECT federated_invite_site(id, 'site') AS invitation FROM federated.workloads WHERE name = 'risk'"
 JOIN = "URL sample.csv --code-file invitation"
 SITE_DATA = {
-    "--answer colour=red": '"colour" has no effect',
+    "--answer colour=red": '"colour" does not apply',
     "--map colour:a=b": REFUSED,
     "--group colour": "exit 1\n(?s:.*)colour",
     "--ca-file sample.csv": "has no certificates",
@@ -194,7 +194,7 @@ MODES = [
         {
             "--out other.csv": "file other.csv",
             "--max-new-tokens 1": r"^Fever,\w+$",
-            "--answer colour=red": '"colour" has no effect',
+            "--answer colour=red": '"colour" does not apply',
             **TABLE_ONLY,
             **IN_A_FOLDER,
         },

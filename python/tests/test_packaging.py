@@ -51,7 +51,7 @@ def test_a_wheel_has_the_command(installed: Path, tmp_path: Path) -> None:
     assert made.returncode == 0, made.stderr
     assert sorted(path.name for path in (tmp_path / "project").iterdir()) == ["island.py", "model.py", "simulate.py"]
     again = subprocess.run([command, "new", "project"], env=environment, cwd=tmp_path, capture_output=True, text=True)
-    assert again.returncode == 1 and "exists already" in again.stderr
+    assert again.returncode == 1 and "already exists" in again.stderr
 
 
 def test_a_checkout_does_not_hide_the_package() -> None:

@@ -130,13 +130,19 @@ def test_a_wrong_base_is_named(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) 
         ({"recipe": "chat", "options": {"rank": 0}}, 'option "rank" is 0, but must be a whole number from 1 on'),
         ({"recipe": "table", "options": {"columns": {}, "target": ["x"]}}, "is none of the columns"),
         ({"recipe": "chat"}, "needs a base model"),
-        ({"recipe": "table", "options": {"columns": "a.json", "target": "x"}}, "columns are 'a.json'"),
-        ({"recipe": "table", "options": {"columns": {"x": {"range": [1, 1]}}, "target": "x"}}, "has the range [1, 1]"),
+        ({"recipe": "table", "options": {"columns": "a.json", "target": "x"}}, "recipe, but is 'a.json'"),
+        (
+            {"recipe": "table", "options": {"columns": {"x": {"range": [1, 1]}}, "target": "x"}},
+            "is [1, 1], but must be [LOW, HIGH]",
+        ),
         (
             {"recipe": "table", "options": {"columns": {"x": {"range": ["1.1.2024", "2.1.2024"]}}, "target": "x"}},
             '"2025-04-30"',
         ),
-        ({"recipe": "table", "options": {"columns": {"x": {"values": ["a b", "A-B"]}}, "target": "x"}}, "that differ"),
+        (
+            {"recipe": "table", "options": {"columns": {"x": {"values": ["a b", "A-B"]}}, "target": "x"}},
+            "two distinct names",
+        ),
     ],
 )
 def test_what_a_workload_cannot_say(training: dict[str, Any], message: str) -> None:
@@ -156,7 +162,7 @@ def test_classes_as_workbooks_have_them(tmp_path: Path) -> None:
     rows = [{"blood": "a+" if n % 2 else "A-", "ill": float(n % 2)} for n in range(20)]
     (tmp_path / "data.json").write_text(json.dumps([*rows, {"blood": "A+", "ill": -1}, {"blood": "A", "ill": 1}]))
     data = table.examples(read(tmp_path / "data.json", table.columns))
-    assert data.left_out == {21: 'ill is "-1", but its values are 0, 1', 22: 'blood is "A", but its values are A+, A-'}
+    assert data.left_out == {21: 'ill is "-1", but must be one of 0, 1', 22: 'blood is "A", but must be one of A+, A-'}
     assert all(given == truth[::-1] for given, truth in [*data.trained, *data.held_out])
     assert {table.show(example) for example in data.trained} == {"blood A+  →  ill 1", "blood A-  →  ill 0"}
 

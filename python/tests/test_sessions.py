@@ -150,7 +150,7 @@ def test_a_workload_by_its_id_and_however_its_accents_are_written(cluster: Clust
 
 def test_a_wrong_config_publishes_nothing(server: federated.Server) -> None:
     about: dict[str, Any] = {"columns": {"x": {"range": [0, 1]}, "y": {"range": [0, 1]}}, "target": "y"}
-    mistyped = '"local_epoch" is not known; allowed.*Did you mean "local_epochs"'
+    mistyped = 'unknown config key "local_epoch"; valid keys.*Did you mean "local_epochs"'
     for config, words in (({"local_epoch": 5}, mistyped), ({"grace": np.nan}, "finite")):
         with pytest.raises(FederatedError, match=words):
             server.create("never made", "table", config=config, **about)
@@ -194,7 +194,9 @@ def test_measures_stay_with_the_versions(cluster: Cluster, server: federated.Ser
 def test_a_retired_version_is_named_with_those_that_remain(server: federated.Server) -> None:
     kept = server.publish("retiring", {"w": np.zeros(1, np.float32)})
     retired = federated.Version(server, {**kept.facts, "version": 7, "status": "retired"})
-    with pytest.raises(FederatedError, match=r'version 7 of workload "retiring" is retired.* with weights are 1$'):
+    with pytest.raises(
+        FederatedError, match=r'version 7 of workload "retiring" is retired.* still have weights are 1$'
+    ):
         retired.load({"w": np.zeros(1, np.float32)})
 
 

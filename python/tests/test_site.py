@@ -291,7 +291,7 @@ def test_a_year(clinic: Clinic, monkeypatch: pytest.MonkeyPatch) -> None:
     # The site leaves during another outage.
     clinic.stop()
     clinic.api.stop()
-    assert "The coordinator has not been told yet" in clinic.fed("leave", name)
+    assert "The coordinator could not be notified" in clinic.fed("leave", name)
     clinic.expect(sixth, "has left", "has not been told yet", warning="has left")
     told = "SELECT federated.full_capabilities(i)::text FROM federated.islands i WHERE host_id = %s"
     assert "labels" in clinic.sql(told, name) and clinic.sql(declared, workload) is not None
@@ -332,7 +332,7 @@ def test_resume_applies_or_refuses_each_option(joined: Clinic, tmp_path: Path) -
             joined.fed(*resume, *arguments)
     assert 'and not with "ward:Notes"' in joined.fed(*resume, "--recipe", "ward:Notes", status=1)
     assert "has no certificates" in joined.fed(*resume, "--ca-file", policy, status=1)
-    assert '"colour" has no effect' in joined.fed(*resume, "--answer", "colour=red", status=1)
+    assert '"colour" does not apply' in joined.fed(*resume, "--answer", "colour=red", status=1)
     with home.lock():
         assert "is running already" in joined.fed(*resume, "--policy", policy, status=1)
     assert home.settings == before

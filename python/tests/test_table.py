@@ -60,13 +60,25 @@ def loaded(tmp_path):
         ("1,63,2,233,Yes.", "age 63 years, pain 2, chol 233  →  ill yes", "0 left out"),
         ("1,?,,233,1", "age missing, pain missing, chol 233  →  ill yes", "(their rows are used): age 1, pain 1."),
         ("1,63,2,0.0,1", "age 63 years, pain 2, chol missing  →  ill yes", "(their rows are used): chol 1."),
-        ("1,104,2,233,1", "age 100 years, pain 2, chol 233  →  ill yes", "limit:\n    line 12: age is 104, outside 0"),
-        ("1,63,7,233,1", "age 63 years, pain missing, chol 233  →  ill yes", 'line 12: pain is "7", but its values'),
-        ("1,63,2,<120,1", "age 63 years, pain 2, chol 120  →  ill yes", 'line 12: chol is "<120", read as that limit'),
-        ("1,700,2,233,1", None, "1 left out.\n    line 12: age is 700, outside 0 to 100 years"),
+        (
+            "1,104,2,233,1",
+            "age 100 years, pain 2, chol 233  →  ill yes",
+            "limit:\n    line 12: age is 104, outside the range 0",
+        ),
+        (
+            "1,63,7,233,1",
+            "age 63 years, pain missing, chol 233  →  ill yes",
+            'line 12: pain is "7", but must be one of',
+        ),
+        (
+            "1,63,2,<120,1",
+            "age 63 years, pain 2, chol 120  →  ill yes",
+            'line 12: chol is "<120", which is read as the limit itself',
+        ),
+        ("1,700,2,233,1", None, "1 left out.\n    line 12: age is 700, outside the range 0 to 100 years"),
         ("1,old,2,233,1", None, 'line 12: age: "old" is not a number'),
         ("1,63,2,233,", None, "line 12: ill is missing"),
-        ("1,63,2,233,9", None, 'line 12: ill is "9", but its values are no, yes'),
+        ("1,63,2,233,9", None, 'line 12: ill is "9", but must be one of no, yes'),
         ("1,,,,1", None, "line 12: all inputs are missing"),
         ("1,63,5,2,233,1", None, "line 12: 6 cells instead of 5"),
     ],
@@ -82,14 +94,14 @@ def test_rows_that_are_left_out_are_summarised(loaded):
     rows = [*(f"1,{700 + n},1,200,0" for n in range(4)), *(f"1,50,1,{word},0" for word in ("hi", "lo")), "1,50,1,200,"]
     assert loaded(HEADER + USUAL + "\n".join(rows))[1].splitlines()[:4] == [
         "Your file: 17 examples, 7 left out.",
-        "    4 rows, such as line 12: age is 700, outside 0 to 100 years",
+        "    4 rows, such as line 12: age is 700, outside the range 0 to 100 years",
         '    2 rows, such as line 16: chol: "hi" is not a number',
         "    line 18: ill is missing",
     ]
 
 
 def test_a_column_that_is_mostly_outside_has_a_wrong_unit(loaded):
-    with pytest.raises(FederatedError, match=r"10 of 10 values of chol are outside.*line 2: chol is 5.2,.*unit"):
+    with pytest.raises(FederatedError, match=r"10 of 10 values of chol are out of range.*line 2: chol is 5.2,.*unit"):
         loaded(HEADER + USUAL.replace("200", "5.2"))
 
 
@@ -100,7 +112,7 @@ def test_weaker_signs_of_a_wrong_unit(loaded):
         return loaded("chol,ill\n" + "".join(f"{value},no\n" for value in values), recipe)[1]
 
     assert "Warning: all values of chol are between 4 and 13, but its range" in account(range(4, 14))
-    assert "Warning: 6 of 20 values of chol are outside its range" in account(range(50, 1001, 50))
+    assert "Warning: 6 of 20 values of chol are out of range" in account(range(50, 1001, 50))
     assert "Warning" not in account(range(245, 255))
 
 
@@ -111,9 +123,9 @@ def test_a_site_maps_its_own_values(loaded):
     assert parse_maps(["income:<=50K.=<=50K"]) == {"income": {"<=50K.": "<=50K"}}
     with pytest.raises(FederatedError, match="must be COLUMN:VALUES=NEW"):
         parse_maps(["ill=yes"])
-    with pytest.raises(FederatedError, match='--map has "il:x", but that is no column'):
+    with pytest.raises(FederatedError, match='--map refers to "il:x", which is not a column'):
         loaded(HEADER + USUAL, answers={"map:il:x": "yes"})
-    with pytest.raises(FederatedError, match='the answer "Age" has no effect'):
+    with pytest.raises(FederatedError, match='--answer "Age" does not apply'):
         loaded(HEADER + USUAL, answers={"Age": "id"})
 
 
@@ -123,19 +135,19 @@ def test_a_site_may_lack_a_column(loaded):
         loaded(text)
     shown, account = loaded(text, answers={"chol": "none"})
     assert shown == {"age 40 years, pain 1, chol missing  →  ill no"} and "are used): chol 10." in account
-    with pytest.raises(FederatedError, match='the column "age" cannot be both age and chol'):
+    with pytest.raises(FederatedError, match='the column "age" cannot be used for both age and chol'):
         loaded(text, answers={"chol": "age"})
 
 
 def test_a_file_without_a_header(loaded):
-    with pytest.raises(Question, match=r"no header.*line 1 has: id 0, age 40, pain 1, chol 200, ill 0. Is that right"):
+    with pytest.raises(Question, match=r"no header.*line 1 is: id 0, age 40, pain 1, chol 200, ill 0. Is that right"):
         loaded(USUAL)
     for answers in ({"column-order": "yes"}, {"header": "no"}):
         assert loaded(USUAL, answers=answers)[0] == loaded(HEADER + USUAL)[0]
     assert loaded(re.sub(r"(?m)^\d,", "", USUAL), answers={"header": "no"})[0] == loaded(HEADER + USUAL)[0]
     with pytest.raises(FederatedError, match="no header and 6 columns, but the workload has 5: id, age"):
         loaded(USUAL.replace("\n", ",1\n"))
-    with pytest.raises(FederatedError, match=r"no header\. Add a first line"):
+    with pytest.raises(FederatedError, match=r"no header\. Add a header line"):
         loaded(USUAL, answers={"column-order": "no"})
 
 
@@ -174,14 +186,20 @@ def test_fractions_in_a_column_of_percentages(loaded):
 @pytest.mark.parametrize(
     ("change", "message"),
     [
-        ({"columns": [*COLUMNS, {"name": "x", "range": [0, 1], "mising": [0]}]}, 'column "x" has "mising"; the keys'),
+        (
+            {"columns": [*COLUMNS, {"name": "x", "range": [0, 1], "mising": [0]}]},
+            'column "x" has the unknown key "mising"; valid keys',
+        ),
         ({"columns": [*COLUMNS, COLUMNS[1]]}, 'two columns are named "age"'),
-        ({"columns": [*COLUMNS, {"name": "x", "values": [1, 2], "map": {"3": 4}}]}, 'maps "3" to "4", but its values'),
+        (
+            {"columns": [*COLUMNS, {"name": "x", "values": [1, 2], "map": {"3": 4}}]},
+            'maps "3" to "4", which is not one of its values',
+        ),
         ({"columns": [*COLUMNS, {"name": "x", "range": [0, 1], "mean": 2}]}, '"mean" of column "x" is 2, but must be'),
         ({"columns": [*COLUMNS, {"name": "x", "range": [0, 1], "sd": 0}]}, '"sd" of column "x" is 0, but must be'),
         ({"columns": COLUMNS[-1:]}, "needs a column besides the target"),
         ({"target": "id"}, 'the target "id" is none of the columns'),
-        ({"positive": "maybe"}, "must be one class of a target with two; ill has no, yes"),
+        ({"positive": "maybe"}, 'two classes of a binary target, but is "maybe"; ill has no, yes'),
         ({"group": 5}, 'option "group" is 5, but must be the name of a column'),
     ],
 )
@@ -335,13 +353,13 @@ def test_create_from_a_sample(server, cluster, tmp_path, monkeypatch, capsys):
     for arguments, message in (
         ([*like, "--target", "remark"], 'the target "remark" cannot be predicted: free text'),
         ([*like, "--missing", "colour=0"], 'the sample has no column "colour"'),
-        ([*like, "--columns", "a,b"], "2 columns are named, but the sample has 12"),
+        ([*like, "--columns", "a,b"], "--columns has 2 names, but the sample has 12"),
         ([*like, "--columns", "num,age"], "has a header: PatientID, record"),
         ([*like, "--option", "hiden=0", "--draft", str(tmp_path / "draft.json")], 'has no option "hiden"'),
     ):
         assert commands.run(arguments) == 1 and message in capsys.readouterr().err
     assert commands.run([*like, "--draft", str(tmp_path / "draft.json")]) == 0
-    assert "Every invited site will see this description" in capsys.readouterr().out
+    assert "Invited sites will see this description" in capsys.readouterr().out
     assert json.loads((tmp_path / "draft.json").read_text())[-1]["values"] == ["no", "yes"]
     # At a terminal: an edit that breaks the draft, one that repairs it, and the consent.
     edits = tmp_path / "edit"
@@ -352,7 +370,7 @@ def test_create_from_a_sample(server, cluster, tmp_path, monkeypatch, capsys):
     typed = iter(["e", "y", "e", "yes"])
     monkeypatch.setattr("builtins.input", lambda prompt: next(typed))
     assert commands.run([*like, "--group", "PatientID"]) == 0
-    assert capsys.readouterr().err.count('column "age" has the range [200, 85]') == 2
+    assert capsys.readouterr().err.count('the range of column "age" is [200, 85]') == 2
     options = server.version("drafted").training["options"]
     assert options["columns"][2]["range"] == [18, 120] and options["group"] == "PatientID"
 
@@ -361,12 +379,12 @@ def test_where_only_revision_1_can_work(server, monkeypatch):
     options = {"columns": {"x": {"range": [0, 1]}, "y": {"range": [0, 1]}}, "target": "y"}
     with monkeypatch.context() as patch:
         patch.setattr(server.way, "extension_version", lambda: "0.3.0")
-        with pytest.warns(UserWarning, match=r"has version 0\.3\.0, so the workload gets the earlier"):
+        with pytest.warns(UserWarning, match=r"runs version 0\.3\.0, so the workload gets the earlier"):
             assert server.create("older", "table", **options).training.keys() == {"recipe", "options", "config"}
         with pytest.raises(FederatedError, match=r"they need a new workload on 0\.4\.0"):
             server.create("newer", "table", columns=COLUMNS, target="ill")
     # After the upgrade the same command still corrects a workload that has not been trained.
-    with pytest.warns(UserWarning, match='"older" exists with revision 1'):
+    with pytest.warns(UserWarning, match='"older" already uses revision 1'):
         version = server.create("older", "table", **options)
     assert "0.weight" in version.load(recipe_of(version.training).build()).state_dict()
 
@@ -426,7 +444,7 @@ def test_a_saved_model_needs_no_coordinator(server, cluster, tmp_path, capsys):
         "age;pain;chol;ill (model);p(no) (model);p(yes) (model);note",
         "75;1;200;yes;0,1192;0,8808;",
         "37,5;1;?;yes;0,7311;0,2689;chol is missing",
-        "900;1;200;age is 900, outside 0 to 100 years;;;",
+        "900;1;200;age is 900, outside the range 0 to 100 years;;;",
     ]
     assert "No answer for line 5: 4 cells instead of 3" in capsys.readouterr().out
     assert commands.run(["ask", str(folder), "--coefficients"]) == 0
@@ -440,5 +458,5 @@ def test_a_saved_model_needs_no_coordinator(server, cluster, tmp_path, capsys):
     (folder / "model.safetensors").write_text("cut off")
     assert commands.run(["ask", str(folder), "--file", str(file)]) == 1
     assert 'model.safetensors" cannot be read' in capsys.readouterr().err
-    with pytest.raises(FederatedError, match="is not the folder of a saved model"):
+    with pytest.raises(FederatedError, match='does not contain a saved "table" or "text" model'):
         federated.load(tmp_path)

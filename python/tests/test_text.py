@@ -138,7 +138,7 @@ def test_an_adapter_loads_on_the_unchanged_base(name, options, tmp_path):
 
 def test_an_adapter_that_would_pool_differently_is_refused(tmp_path):
     recipe = recipe_on(write_base(tmp_path / "base", "roberta"))
-    with pytest.raises(FederatedError, match="use the form merged"):
+    with pytest.raises(FederatedError, match='export it in the format "merged"'):
         exported(recipe, recipe.build(), tmp_path, "peft")
 
 

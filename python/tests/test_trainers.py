@@ -67,7 +67,7 @@ def test_each_site_has_all_that_its_trainer_was_given(desk: Callable[..., Any], 
 
     own = trainer(tmp_path, compute_loss_func=loss)
     own.optimizer = torch.optim.SGD(own.model.parameters(), lr=0.25)
-    with pytest.warns(UserWarning, match="all sites have log_file of the Trainer together"):
+    with pytest.warns(UserWarning, match="the Trainer's log_file cannot be copied, so all sites share it"):
         models = [adapt(own).for_site(ROWS[:8]) for _ in range(2)]
     at = desk(adapt(own.model).read(own.model.state_dict()), local_epochs=2)
     for model in models:
@@ -86,7 +86,7 @@ def test_what_cannot_be_copied_stays_whole(tmp_path: Path) -> None:
     own = trainer(tmp_path)
     own.journal = SimpleNamespace(title="rounds", file=own.log_file)
     own.same_journal = own.journal
-    with pytest.warns(UserWarning, match="all sites have journal of the Trainer together"):
+    with pytest.warns(UserWarning, match="the Trainer's journal cannot be copied, so all sites share it"):
         site = adapt(own).for_site(ROWS[:8]).target
     assert site.journal is site.same_journal is own.journal
 
@@ -134,6 +134,6 @@ def test_streamed_data(desk: Callable[..., Any], tmp_path: Path) -> None:
     model = adapt(own)
     assert model.samples == 16
     at = desk(adapt(own.model).read(own.model.state_dict()), local_epochs=5)
-    with pytest.warns(UserWarning, match="max_steps=2 counts, not local_epochs"):
+    with pytest.warns(UserWarning, match="max_steps=2 overrides the session's local_epochs"):
         at.do(model, model.train)
     assert at.result["training"]["local_steps"] == 2

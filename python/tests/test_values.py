@@ -70,10 +70,10 @@ def test_how_many_samples_of_pandas() -> None:
         (-3, "samples is -3"),
         (2.5, "samples is 2.5"),
         (True, "samples is True"),
-        ([], "samples has no data"),
+        ([], "samples is empty"),
         ("data.csv", "samples is 'data.csv'"),
         (Path("data.csv"), r"samples is .*Path\('data.csv'\)"),
-        (iter([1]), "samples is of .*list_iterator.*, which does not say how many it has"),
+        (iter([1]), "samples has the type list_iterator, which has no length"),
     ],
 )
 def test_no_samples(data: Any, words: str) -> None:

@@ -230,7 +230,7 @@ def test_mistakes(cluster: Cluster, url: str, monkeypatch: pytest.MonkeyPatch) -
     with pytest.raises(FederatedError, match=r"(?i)token|jw"):
         federated.connect(url=url, token="no.token.atall")
     server = federated.connect(url=url, token=token(cluster, "web-alice", "creator"))
-    with pytest.raises(FederatedError, match="SQL needs a connection to the database"):
+    with pytest.raises(FederatedError, match="SQL queries are not available over HTTPS"):
         server.query("SELECT 1")
     with pytest.raises(FederatedError, match='there is no workload "nothing"'):
         server.start("nothing")

@@ -67,7 +67,7 @@ def summary(document: dict[str, Any]) -> str:
     reason = f": {document['reason']}" if document["reason"] else ""
     done = f"round {document['current_round']}/{document['total_rounds']}"
     there = len(document["participants"]) - len(lost(document))
-    made = f", made by {there} of {len(document['participants'])} Islands" if lost(document) and there else ""
+    made = f", with {there} of {len(document['participants'])} Islands remaining" if lost(document) and there else ""
     return one_line(f"{document['name']}: {document['status']}, {done}{made}{reason}")
 
 

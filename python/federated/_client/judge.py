@@ -42,12 +42,14 @@ class Judge:
             version.load(self.model)
             metrics = numbers(self.model.measure(self.measure), self.measure, also_infinite=True)
             if not metrics:
-                raise FederatedError("held_out must return a number, or a dict of numbers of which the first decides")
+                raise FederatedError(
+                    "held_out must return a number or a dict of numbers. The first number is used to rank the models"
+                )
         except Exception as error:
             if not self.found:
                 # A mistake in the function, and nothing is lost yet.
                 raise
-            warnings.warn(f"{version} could not be measured: {error}", stacklevel=2)
+            warnings.warn(f"held_out could not evaluate {version}: {error}", stacklevel=2)
         self.found[version.facts["version_id"]] = named(metrics)
         version._note_held_out(metrics)
 

@@ -25,7 +25,7 @@ def only_look(function: Callable[..., None], *arguments: Any) -> None:
     try:
         function(*arguments)
     except Exception as error:
-        warnings.warn(f"{getattr(function, '__qualname__', function)} has failed: {error!r}", stacklevel=2)
+        warnings.warn(f"{getattr(function, '__qualname__', function)} raised an exception: {error!r}", stacklevel=2)
 
 
 class Run(Aliased):
@@ -161,7 +161,7 @@ class Run(Aliased):
 
     def _end_with_best(self, judge: Judge) -> None:
         """Cancels the session and publishes its best model, also if it came to its end while it was judged."""
-        reason = f"no better on held-out data for {judge.patience} rounds"
+        reason = f"early stopping: no improvement on held-out data for {judge.patience} rounds"
         try:
             self.cancel(reason)
         except FederatedError:
@@ -233,7 +233,10 @@ class Run(Aliased):
         try:
             self._watch(show)
         except KeyboardInterrupt:
-            print(f"no longer watching; the session continues as server.run({self.id!r})", file=sys.stderr)
+            print(
+                f"stopped waiting, but the session continues. To return to it, call server.run({self.id!r})",
+                file=sys.stderr,
+            )
         return self
 
     def _watch(self, show: bool, alarm: Callable[[], None] | None = None) -> None:

@@ -77,7 +77,7 @@ class Server(Aliased):
     @property
     def _database(self) -> Database:
         if not isinstance(self._way, Database):
-            raise FederatedError("SQL needs a connection to the database: connect() without url")
+            raise FederatedError("SQL queries are not available over HTTPS; call connect() with dsn instead of url")
         return self._way
 
     @property
@@ -115,7 +115,9 @@ class Server(Aliased):
         if not found and re.fullmatch("[1-9][0-9]{0,17}", name):
             found = self._way.rows("workloads", id=name)
         if not found:
-            raise FederatedError(f'there is no workload "{name}"; fed workload create or publish() makes one')
+            raise FederatedError(
+                f'there is no workload "{name}"; create it with fed workload create or Server.publish()'
+            )
         return int(found[0]["id"])
 
     def islands(self, workload: str) -> Table:
@@ -145,7 +147,7 @@ class Server(Aliased):
             model: A PyTorch module, PEFT model, Hugging Face Trainer or dict of numpy arrays.
         """
         if not isinstance(workload, str):
-            raise FederatedError(f"workload is {workload!r:.80}, but must be a name")
+            raise FederatedError(f"workload is {workload!r:.80}, but must be a name (a string)")
         adapted = adapt(model)
         self._models[workload] = adapted
         with tempfile.TemporaryDirectory() as folder:
@@ -182,7 +184,7 @@ class Server(Aliased):
         known = self._way.rows("workloads", name=workload)
         if known and any(row["parent_id"] for row in self._way.rows("versions", workload_id=known[0]["id"])):
             # An untrained version would take the place of the current one.
-            raise FederatedError(f'workload "{workload}" has been trained already; choose another name')
+            raise FederatedError(f'workload "{workload}" already has a trained model; choose another name')
         training = new_training(recipe, **plain(options))
         if reason := self._why_revision_1(known[0] if known else {}, training):
             training = first_revision(training, plain(options), reason)
@@ -197,7 +199,7 @@ class Server(Aliased):
         allowed = sorted(row["key"] for row in self._way.rows("config_keys"))
         if unknown := sorted(training["config"].keys() - set(allowed)):
             hint = "".join(f'. Did you mean "{key}"?' for key in difflib.get_close_matches(unknown[0], allowed, 1))
-            raise FederatedError(f'config key "{unknown[0]}" is not known; allowed keys: {", ".join(allowed)}{hint}')
+            raise FederatedError(f'unknown config key "{unknown[0]}"; valid keys: {", ".join(allowed)}{hint}')
         version = self.publish(workload, ready.build())
         self._way.tell("set_training", workload_id=self._workload(workload), training=training)
         return version
@@ -210,9 +212,9 @@ class Server(Aliased):
             and before.get("recipe_revision", 1) == 1 < training["recipe_revision"]
         ):
             # A workload's tensors never change.
-            return f'workload "{existing["name"]}" exists with revision 1 of its recipe'
+            return f'workload "{existing["name"]}" already uses revision 1 of its recipe'
         version = self._way.extension_version()
-        return f"the coordinator has version {version}" if version.startswith("0.3.") else None
+        return f"the coordinator runs version {version}" if version.startswith("0.3.") else None
 
     def invite(self, workload: str, island: str, *, ca: str | None = None) -> str:
         """Invite a site to a workload, and return the invitation code for `fed join`.
@@ -257,12 +259,12 @@ class Server(Aliased):
         """
         origin = origin_of(Path(path))
         if not origin:
-            raise FederatedError(f'"{path}" does not say which version it was made from')
+            raise FederatedError(f'"{path}" does not record which model version it was exported from')
         found = [Version(self, facts) for facts in self._way.rows("versions", digest=origin["digest"])]
         if not found:
             raise FederatedError(
-                f'"{path}" was made from version {origin["version"]} of workload "{origin["workload"]}",'
-                f" but you see no version with its digest {origin['digest']}"
+                f'"{path}" was exported from version {origin["version"]} of workload "{origin["workload"]}", but no'
+                f" version that you can access has its digest {origin['digest']}"
             )
         # The same weights may have been imported twice.
         return max(found, key=lambda one: (one.workload == origin["workload"], str(one.number) == origin["version"]))
@@ -314,7 +316,10 @@ class Server(Aliased):
             return None
         judged = self._models.get(workload) if model is None else adapt(model)
         if judged is None:
-            raise FederatedError("held_out needs model=, as this connection has not published the workload's")
+            raise FederatedError(
+                "held_out needs a model to load the weights into:"
+                " pass model=, or call publish() on this connection first"
+            )
         return Judge(held_out, judged.for_site(None), None if patience is None else whole(patience, "patience"))
 
     def run(
@@ -385,6 +390,6 @@ def checked(config: Mapping[str, Any]) -> dict[str, Any]:
             json.dumps(found[name], allow_nan=False)
         except (TypeError, ValueError):
             raise FederatedError(
-                f'config key "{name}" is {value!r:.80}, but must be of finite numbers, text, lists and dicts'
+                f'config key "{name}" may contain only finite numbers, strings, lists and dicts, but is {value!r:.80}'
             ) from None
     return found

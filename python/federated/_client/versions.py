@@ -72,8 +72,8 @@ class Version(Aliased):
             rows = self._way.rows("versions", workload_id=self.facts["workload_id"], status="ready")
             kept = ", ".join(map(str, sorted(row["version"] for row in rows)[-10:]))
             raise FederatedError(
-                f'version {self.number} of workload "{self.workload}" is retired: its weights were deleted, as'
-                f" keep_versions of its session says. The newest versions with weights are {kept}"
+                f'version {self.number} of workload "{self.workload}" is retired: its weights were deleted because of'
+                f" the session's keep_versions setting. The newest versions that still have weights are {kept}"
             )
         self._way.fed("model", "export", self.workload, str(path), "--version", str(self.number))
 
@@ -108,7 +108,9 @@ class Version(Aliased):
         if format is not None:
             return self._save_as(format, path, base)
         if path.suffix in FILES:
-            raise FederatedError(f'save() writes a folder, or a file NAME.safetensors, and no "{path.suffix}"')
+            raise FederatedError(
+                f'save() cannot write a "{path.suffix}" file; pass a folder or a file named NAME.safetensors'
+            )
         if path.suffix == ".safetensors":
             self._export(path)
             return path
@@ -140,24 +142,27 @@ class Version(Aliased):
         """What was tuned. `source` is a folder that save() has written."""
         if not any((source / name).exists() for name in ("adapter_config.json", "config.json", RECIPE)):
             raise FederatedError(
-                f'workload "{self.workload}" is not a model of transformers or PEFT: save it without a form'
+                f'workload "{self.workload}" is not a transformers or PEFT model; save it without an export format'
             )
         found = base_of(given, self.training, source / "adapter_config.json")
         if found is None:
             raise FederatedError(
-                f'workload "{self.workload}" does not name the model that was tuned: give base, or --base'
+                f'workload "{self.workload}" does not specify its base model; pass base= in Python, or --base to fed'
             )
         return found
 
     def _save_as(self, form: str, path: Path, base: str | None) -> Path:
         if form not in FORMS:
-            raise FederatedError(f"form is {form!r:.80}, but must be one of {', '.join(FORMS)}")
+            raise FederatedError(f"the export format must be one of {', '.join(FORMS)}, but is {form!r:.80}")
         if path.suffix in (*FILES, ".safetensors"):
-            raise FederatedError(f'the form "{form}" is a folder, and "{path}" the name of a file')
+            raise FederatedError(f'the export format "{form}" writes a folder, but "{path}" is a file name')
         refuse_strangers(path)
         if self.training.get("recipe") == "table":
             if form != "merged" or base is not None:
-                raise FederatedError(f'workload "{self.workload}" is a table model without a base: its form is merged')
+                raise FederatedError(
+                    f'workload "{self.workload}" is a table model, which has no base model;'
+                    ' export it in the format "merged"'
+                )
             return self.save(path)
         with tempfile.TemporaryDirectory() as folder:
             source = self.save(folder)

@@ -22,25 +22,27 @@ from .connection import add_answers, add_maps, connection_options, settle
 from .options import given_options
 
 VISIBLE = (
-    "Every invited site will see this description, with its ranges, means and class names. It will not see the sample."
+    "Invited sites will see this description, including its ranges, means and class names, but not the sample file."
 )
 
 
 def add_options(create: argparse.ArgumentParser) -> None:
     table = create.add_argument_group("Drafting the columns of a table")
-    table.add_argument("--like", type=Path, metavar="FILE", help="sample file from which the columns are drafted")
+    table.add_argument("--like", type=Path, metavar="FILE", help="sample file from which to infer the columns")
     table.add_argument("--target", metavar="COLUMN", help="the column to predict")
-    table.add_argument("--columns", metavar="A,B,…", help="names of the sample's columns, if it has no header")
+    table.add_argument("--columns", metavar="A,B,…", help="column names, if the sample file has no header")
     add_maps(table, "replace values at every site, such as num:1,2,3,4=yes")
     table.add_argument(
         "--missing",
         action="append",
         default=[],
         metavar="COLUMN=CODES",
-        help="codes for a missing value, such as chol=0",
+        help="codes that mean a missing value, such as chol=0",
     )
     add_answers(table)
-    table.add_argument("--draft", type=Path, metavar="FILE", help="write the draft to a file, and create nothing")
+    table.add_argument(
+        "--draft", type=Path, metavar="FILE", help="write the draft to a file instead of creating the workload"
+    )
     table.add_argument("--yes", action="store_true", help="do not offer to edit the draft")
 
 
@@ -50,9 +52,9 @@ def unused_option(given: argparse.Namespace, options: Mapping[str, Any]) -> str 
         unused = given_options(given, "--columns", "--map", "--missing", "--answer", "--draft", "--yes")
         return f"{unused[0]} needs a sample file: add --like FILE" if unused else None
     if given.recipe != "table":
-        return f'--like drafts the columns of the recipe "table", but the recipe is "{given.recipe}"'
+        return f'--like works only with the recipe "table", but the recipe is "{given.recipe}"'
     if "columns" in options:
-        return "--like drafts the columns, so it cannot be used with --option columns"
+        return "--like cannot be used with --option columns, because both define the columns"
     if "target" not in options:
         return "--like needs the column to predict: add --target COLUMN"
     if unused := given_options(given, "--base", "--revision"):
@@ -97,7 +99,9 @@ def as_json(columns: Sequence[Any]) -> str:
 def write_draft(given: argparse.Namespace, own: Mapping[str, Any]) -> dict[str, str]:
     options = drafted(given, own)
     if given.draft.exists():
-        raise FederatedError(f'--draft "{given.draft}" exists already and may have been edited; name a new file')
+        raise FederatedError(
+            f'--draft "{given.draft}" already exists and may contain your edits; choose a new file name'
+        )
     given.draft.write_text(as_json(options["columns"]), "utf-8")
     settings = {**options, "columns": f"@{given.draft}"}
     words = [word for name, value in settings.items() for word in ("--option", f"{name}={value}")]
@@ -141,6 +145,6 @@ def validated(options: Mapping[str, Any], path: Path) -> dict[str, Any]:
     try:
         edited = {**options, "columns": json.loads(path.read_text("utf-8-sig"))}
     except ValueError as error:
-        raise FederatedError(f"the columns are not JSON: {error}") from None
+        raise FederatedError(f"the edited columns are not valid JSON: {error}") from None
     recipe_of(new_training("table", **edited))
     return edited

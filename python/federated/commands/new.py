@@ -18,11 +18,11 @@ def command(arguments: list[str]) -> int:
     asked.add_argument("folder", metavar="DIR", type=Path, help="a new or empty folder")
     folder = asked.parse_args(arguments).folder
     if folder.exists() and (not folder.is_dir() or any(folder.iterdir())):
-        print(f'fed: "{folder}" exists already', file=sys.stderr)
+        print(f'fed: "{folder}" already exists and is not an empty folder', file=sys.stderr)
         return 1
     folder.mkdir(parents=True, exist_ok=True)
     for path in sorted(TEMPLATE.glob("*.py")):
         shutil.copy(path, folder)
     needed = "" if importlib.util.find_spec("torch") else "pip install torch && "
-    print(f"{folder} has model.py, simulate.py and island.py. Try: {needed}cd {folder} && python simulate.py")
+    print(f"Created model.py, simulate.py and island.py in {folder}. Try: {needed}cd {folder} && python simulate.py")
     return 0

@@ -54,4 +54,4 @@ def classes(what: str, names: Sequence[Any]) -> Lookup:
         found = Lookup(names)
         if len(found.exact) == len(names) > 1:
             return found
-    raise FederatedError(f"{what} are {names!r:.200}, but must be two names or more that differ")
+    raise FederatedError(f"{what} must be a list of at least two distinct names, but are {names!r:.200}")

@@ -20,5 +20,5 @@ def query(sql: str, answers: Mapping[str, str]) -> Sheet:
             connection.commit()
             rows = [Row(line, row) for line, row in enumerate(connection.execute(sql.encode()), 1)]
     except psycopg.Error as error:
-        raise FederatedError(f"the query fails: {str(error).strip()}") from None
+        raise FederatedError(f"the query failed: {str(error).strip()}") from None
     return Sheet(list(rows[0].values) if rows else [], rows, answers)

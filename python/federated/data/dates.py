@@ -55,11 +55,11 @@ def first_part(sheet: Sheet, columns: Iterable[str]) -> str:
             found = {first: reading(cell, first) for first in ("day", "month")} if isinstance(cell, str) else {}
             if len(set(found.values())) < 2:
                 continue
-            place = f'{line} has "{cell}" as {column}'
+            place = f'{line} has "{cell}" in the column {column}'
             if converted:
                 raise FederatedError(
-                    f"line {place}, and other lines have dates of the spreadsheet: it may have exchanged their days"
-                    " and months when it opened the data. Open them again with this column as text"
+                    f"line {place} as text, but other lines have date cells. The spreadsheet program may have swapped"
+                    " day and month when it converted them. Import the original data again with this column as text"
                 )
             known = [first for first, day in found.items() if day]
             if len(known) == 1:
@@ -69,9 +69,11 @@ def first_part(sheet: Sheet, columns: Iterable[str]) -> str:
     if answer not in (None, "day", "month"):
         raise FederatedError(f'date-order is "{answer}", but must be day or month')
     if answer is None and len(shown) == 2:
-        raise FederatedError(f"line {shown['day']}, and line {shown['month']}: days and months are in different order")
+        raise FederatedError(
+            f"the dates mix day-first and month-first order: line {shown['day']}, but line {shown['month']}"
+        )
     if answer is None and doubt and not shown:
-        raise Question("date-order", f"Line {doubt}: does the day or the month come first?", ["day", "month"])
+        raise Question("date-order", f"Line {doubt}. Does the day or the month come first?", ["day", "month"])
     return answer or next(iter(shown), "day")
 
 

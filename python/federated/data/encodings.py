@@ -35,7 +35,7 @@ def decoded(data: bytes, encoding: str, path: Path) -> str:
         raise FederatedError(f'encoding is "{encoding}", but must be a name such as utf-8 or cp1252') from None
     except UnicodeDecodeError as error:
         line = data[: error.start].count(b"\n") + 1
-        raise FederatedError(f'line {line} of "{path}" is not in the encoding {encoding}') from None
+        raise FederatedError(f'line {line} of "{path}" is not valid {encoding}') from None
 
 
 def detected(data: bytes, path: Path) -> tuple[str, str | None]:
@@ -52,8 +52,8 @@ def detected(data: bytes, path: Path) -> tuple[str, str | None]:
     )
     if not matches:
         raise FederatedError(
-            f'"{path}" is neither a workbook nor text in a known encoding. Save it as UTF-8, or name its encoding:'
-            " --answer encoding=NAME"
+            f'"{path}" is neither an Excel workbook nor text in a known encoding.'
+            " Save it as UTF-8, or specify the encoding with --answer encoding=NAME"
         )
     best, *others = [match for match in matches if not GARBLED.search(str(match))] or matches
     # Hebrew is as valid in the Cyrillic code page, but its letters are not those of a language there.
@@ -80,6 +80,6 @@ def guess_note(text: str, encoding: str) -> list[str]:
         return []
     line = text[: first.end()].count("\n") + 1
     return [
-        f'The file is not UTF-8 and is read as {encoding}. Line {line} then has "{first[0]}". If that is wrong, save'
-        " the file as UTF-8, or add --answer encoding=NAME."
+        f'The file is not UTF-8 and is read as {encoding}, which gives "{first[0]}" in line {line}.'
+        " If that is wrong, save the file as UTF-8, or add --answer encoding=NAME."
     ]

@@ -78,7 +78,7 @@ def table_of(grid: Grid, wanted: Sequence[str], answers: Mapping[str, str], is_t
         has_header = bool(known) or not is_data(grid[start:])
     sheet = Sheet([], [], answers, has_header=has_header)
     if start:
-        sheet.notes.append(f"Skipped above the table: {lines_of([line for line, _ in grid[:start]])}.")
+        sheet.notes.append(f"Skipped {lines_of([line for line, _ in grid[:start]])} above the table.")
     body = grid[start + has_header :]
     if has_header:
         titles = [text_of_cell(cell).strip() for cell in grid[start][1]]
@@ -86,7 +86,9 @@ def table_of(grid: Grid, wanted: Sequence[str], answers: Mapping[str, str], is_t
         width = Counter(len(cells) for _, cells in body).most_common(1)[0][0]
         titles = [f"column {position + 1}" for position in range(width)]
     if is_text and has_row_names(titles, body):
-        sheet.notes.append("Each row begins with a row name that the header lacks, as R writes tables. It is skipped.")
+        sheet.notes.append(
+            "The first column has no header and is skipped. It appears to contain row names, as written by R."
+        )
         body = [(line, cells[1:]) for line, cells in body]
     add_rows(sheet, add_columns(sheet, titles), body, is_text)
     return sheet
@@ -141,6 +143,10 @@ def add_rows(sheet: Sheet, names: Mapping[int, str], body: Grid, is_text: bool) 
         if len(cells) < width:
             short.append(line)
     if short:
-        sheet.notes.append(f"Fewer than {width} cells in {lines_of(short)}. The last columns count as empty there.")
+        sheet.notes.append(
+            f"There are fewer than {width} cells in {lines_of(short)}. The missing cells are treated as empty."
+        )
     if unnamed:
-        sheet.notes.append(f"Skipped for lack of a name in the header: column {', '.join(map(str, sorted(unnamed)))}.")
+        sheet.notes.append(
+            f"Columns skipped because they have no name in the header: {', '.join(map(str, sorted(unnamed)))}."
+        )

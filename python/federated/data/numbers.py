@@ -71,7 +71,7 @@ def decimal_sign(sheet: Sheet, ranges: Mapping[str, tuple[float, float]]) -> str
     if "decimal" in sheet.answers:
         answer = sheet.answers["decimal"]
         if answer not in (".", ","):
-            raise FederatedError(f'decimal is "{answer}", but must be . or ,')
+            raise FederatedError(f'decimal is "{answer}", but must be "." or ","')
         return answer
     # Spreadsheets separate by semicolons where the comma is in the numbers.
     usual = "," if sheet.separator == ";" else "."
@@ -89,7 +89,9 @@ def decimal_sign(sheet: Sheet, ranges: Mapping[str, tuple[float, float]]) -> str
     if doubt:
         line, column, text = doubt
         one, other = (f"{reading(text, sign):g}" for sign in ".,")
-        raise Question("decimal", f'Line {line} has "{text}" as {column}: is that {one} or {other}?', [".", ","])
+        raise Question(
+            "decimal", f'Line {line} has "{text}" in the column {column}. Does that mean {one} or {other}?', [".", ","]
+        )
     return usual
 
 

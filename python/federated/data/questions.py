@@ -25,9 +25,9 @@ def question_column(sheet: Sheet, asks: bool = False) -> str:
         if asks and len(worded) > 1:
             raise sheet.which_column(key, "the texts")
         column = (worded or sheet.columns)[0]
-        note = f'The texts are read from the column "{column}". --answer text=COLUMN names another.'
+        note = f'The texts are read from the column "{column}". To use another column, add --answer text=COLUMN.'
         if len(sheet.columns) == 1:
-            note = f'The first line, "{column:.60}", is read as the header. If it is a text, add --answer header=no.'
+            note = f'The first line, "{column:.60}", is read as the header. If it is data, add --answer header=no.'
         if note not in sheet.notes and (sheet.has_header or len(sheet.columns) > 1):
             sheet.notes.append(note)
     return column

@@ -47,7 +47,7 @@ def read(path: str | Path, wanted: Sequence[str] = (), answers: Mapping[str, str
             reject_stray_bytes(sheet)
     if not sheet.rows and sheet.rejected:
         reason = by_cause((row.line, reason) for row, reason in sheet.rejected)[0]
-        raise FederatedError(f'no row of "{path}" fits its header: {reason}')
+        raise FederatedError(f'no row of "{path}" matches the header: {reason}')
     if not sheet.rows:
         raise FederatedError(f'"{path}" has no data')
     return sheet
@@ -60,7 +60,7 @@ def reject_stray_bytes(sheet: Sheet) -> None:
         return Row(row.line, json.loads(INVALID.sub("\ufffd", json.dumps(row.values, ensure_ascii=False))))
 
     lines = {line for line, values in sheet.rows if INVALID.search(json.dumps(values, ensure_ascii=False))}
-    reason = "it has a character that is not UTF-8, as the rest of the file is; retype it"
+    reason = "it contains a character that is not valid UTF-8; retype that character"
     sheet.rejected += [(row, reason) for row in sheet.rows if row.line in lines]
     sheet.rejected = [(shown(row), INVALID.sub("\ufffd", why)) for row, why in sheet.rejected]
     sheet.rows = [row for row in sheet.rows if row.line not in lines]
@@ -91,7 +91,7 @@ def documents_of(text: str, path: Path) -> Iterator[tuple[int, Any]]:
         if is_list or 2 * sum(isinstance(value, (dict, list)) for _, value in lines) <= len(lines):
             reasons = (f"line {line}: {value}" for line, value in lines if isinstance(value, ValueError))
             reason = next(reasons, error) if str(error).startswith("Extra data") else error
-            raise FederatedError(f'"{path}" is not JSON: {reason}') from None
+            raise FederatedError(f'"{path}" is not valid JSON: {reason}') from None
         return iter(lines)
     return enumerate(records_of(whole) if isinstance(whole, dict) else whole if isinstance(whole, list) else [whole], 1)
 
@@ -131,6 +131,6 @@ def sheet_of_documents(documents: Iterable[tuple[int, Any]], path: Path, answers
             reason = f'not valid JSON ("{value}")' if isinstance(value, ValueError) else "not a JSON object"
             sheet.rejected.append((Row(number, {}), reason))
     if sheet.rejected and not sheet.rows:
-        raise FederatedError(f'"{path}" has no objects, but each row needs an object like {{"text": …}}')
+        raise FederatedError(f'"{path}" contains no JSON objects; each row must be an object such as {{"text": …}}')
     sheet.columns = list(dict.fromkeys(name for row in sheet.rows for name in row.values))
     return sheet

@@ -28,7 +28,7 @@ def separated(text: str, wanted: Sequence[str], answers: Mapping[str, str]) -> S
     if "separator" in answers:
         separators = {"tab": "\t", "space": " "}.get(answers["separator"], answers["separator"])
         if len(separators) != 1 or separators in '"\n':
-            raise FederatedError(f'separator is "{separators}", but must be one character, tab or space')
+            raise FederatedError(f'separator is "{separators}", but must be a single character, "tab" or "space"')
     names = column_names(wanted, answers)
     best = max((Splitter(lines, separator) for separator in separators), key=lambda one: evenness(one.grid, names))
     sheet = table_of(best.grid, wanted, answers, is_text=True)
@@ -79,7 +79,10 @@ class Splitter:
         if self.stray_quotes:
             yield f"A quote is not closed in {lines_of(self.stray_quotes)}. It is read as part of the text."
         if self.joined:
-            yield f"A quoted cell in {lines_of(self.joined)} continues over lines that look like rows."
+            yield (
+                f"A quoted cell in {lines_of(self.joined)} spans lines that look like separate rows."
+                " Check for a missing quote."
+            )
 
 
 def evenness(grid: Grid, wanted: Sequence[str]) -> tuple[int, bool, float, int]:

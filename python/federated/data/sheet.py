@@ -104,11 +104,11 @@ class Sheet:
         for key in self.answers:
             if key.startswith(MAP) and key not in self.found:
                 raise FederatedError(
-                    f'--map has "{key.removeprefix(MAP)}", but that is no column whose values are used'
+                    f'--map refers to "{key.removeprefix(MAP)}", which is not a column that the workload uses'
                 )
             if key not in self.found and key not in FILE_ANSWERS:
                 keys = [*(key for key in self.found if not key.startswith((MAP, PERCENT))), *FILE_ANSWERS]
-                raise FederatedError(f'the answer "{key}" has no effect on this file; the keys are {", ".join(keys)}')
+                raise FederatedError(f'--answer "{key}" does not apply to this file; valid keys: {", ".join(keys)}')
 
     def name_columns(self, names: Sequence[str]) -> None:
         """Gives the columns of a file without a header their names."""
@@ -129,7 +129,7 @@ class Sheet:
         answer = self.answers[key]
         column = answer if answer in self.columns else self.named(key, [answer])
         if column is None:
-            raise FederatedError(f'there is no column "{answer}"; there are {", ".join(self.columns)}')
+            raise FederatedError(f'there is no column "{answer}"; the columns are {", ".join(self.columns)}')
         return column
 
     def named(self, key: str, names: Iterable[str]) -> str | None:

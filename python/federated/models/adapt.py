@@ -31,6 +31,6 @@ def adapt(net: object) -> Model:
 
         return FlowerModel(net)
     raise ModelError(
-        f"a model is a PyTorch module, a PEFT model, a Hugging Face Trainer, a Flower client or a dict"
-        f" of numpy arrays, not {type(net)}"
+        "the model must be a PyTorch module, a PEFT model, a Hugging Face Trainer, a Flower client or a dict of numpy"
+        f" arrays, not {type(net)}"
     )

@@ -70,7 +70,9 @@ class AdapterModel(ModuleModel):
         found = self.module.active_adapters
         names = list(found() if callable(found) else found)
         if len(names) != 1:
-            raise ModelError(f"the model has {len(names)} active adapters, and one can be trained: use set_adapter()")
+            raise ModelError(
+                f"the model has {len(names)} active adapters, but exactly one is required; select it with set_adapter()"
+            )
         return str(names[0])
 
     @property
@@ -113,9 +115,11 @@ class AdapterModel(ModuleModel):
         ]
         if kind == "ADALORA" or computed:
             reason = (
-                "gives each Island ranks of its own" if not computed else f"computes {some(computed)} for its files"
+                "would choose different ranks on each Island"
+                if not computed
+                else f"computes {some(computed)} only when it is saved"
             )
-            raise ModelError(f"an adapter of the kind {kind} cannot be trained in a federation: it {reason}")
+            raise ModelError(f"an adapter of type {kind} cannot be trained in a federation: it {reason}")
 
     def below(self) -> dict[str, torch.Tensor]:
         """All tensors but those of the adapter."""
@@ -180,8 +184,8 @@ class AdapterModel(ModuleModel):
             known = json.loads((file.metadata() or {}).get("base_weights", "[]"))
         if not self.knows_base and known and (own := self.base_weights()) and not set(own) <= set(known):
             warnings.warn(
-                f"the weights in {self.base} are not those that the workload's adapter was made for."
-                " If this is another model, the result gets worse for all Islands",
+                f"the weights in {self.base} differ from the base model of the workload's adapter."
+                " Training on a different base model degrades the result for all Islands",
                 stacklevel=2,
             )
         self.knows_base = True

@@ -24,7 +24,9 @@ class ArrayModel(Model):
     def __init__(self, arrays: MutableMapping[str, Any]) -> None:
         for name, value in arrays.items():
             if not isinstance(name, str) or not has_numbers(value):
-                raise ModelError(f"a dict is a model if it has arrays of numbers by name, not {name!r}: {type(value)}")
+                raise ModelError(
+                    f"a model given as a dict must map names to numeric arrays, but has {name!r}: {type(value)}"
+                )
         self.target = arrays
         self.takes_all = not arrays
 

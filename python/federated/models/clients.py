@@ -39,7 +39,7 @@ def as_app(client: Any) -> ClientApp:
     if isinstance(client, (NumPyClient, Client)):
         ready = client.to_client()
         return ClientApp(client_fn=lambda context: ready)
-    raise ModelError(f"a Flower client is a NumPyClient, a Client or a ClientApp, not {type(client)}")
+    raise ModelError(f"a Flower client must be a NumPyClient, a Client or a ClientApp, not {type(client)}")
 
 
 def module_model_of(net: Any) -> ModuleModel:
@@ -88,14 +88,20 @@ class FlowerModel(Model):
             return module_model_of(self.net).save(path)
         own = self.own_arrays(Context(0, 0, self.node_config, RecordDict(), self.run_config)) if self.is_unnamed else []
         if not own:
-            raise ModelError("a workload can be made of a client that has get_parameters(), or with its module as net=")
+            raise ModelError(
+                "cannot get the initial weights from the Flower client;"
+                " implement get_parameters(), or pass its PyTorch module as net="
+            )
         digits = len(str(len(own) - 1))
         save_file({f"{place:0{digits}}": np.ascontiguousarray(array) for place, array in enumerate(own)}, path)
         return None
 
     def restore(self, path: Path, received: Collection[str] = ()) -> None:
         if self.net is None:
-            raise ModelError("a Flower client without a module keeps no weights; load them into a dict: load({})")
+            raise ModelError(
+                "cannot load weights into a Flower client that has no PyTorch module;"
+                " load them into a dict with load({})"
+            )
         module_model_of(self.net).restore(path, received)
 
     def for_site(self, data: Any) -> Model:
@@ -111,11 +117,11 @@ class FlowerModel(Model):
         content, names = self.ask("train", task)
         arrays = next(iter(content.array_records.values()), None)
         if arrays is None:
-            raise ModelError("the client has sent no arrays back")
+            raise ModelError("the Flower client returned no arrays")
         if self.is_unnamed:
             values = arrays.to_numpy_ndarrays()
             if len(values) != len(names):
-                raise ModelError(f"the client got {len(names)} arrays and has sent {len(values)} back")
+                raise ModelError(f"the Flower client received {len(names)} arrays, but returned {len(values)}")
             self.trained = dict(zip(names, values, strict=True))
         else:
             self.trained = {name: array.numpy() for name, array in arrays.items()}
@@ -159,7 +165,7 @@ class FlowerModel(Model):
             content = RecordDict({"arrays": record, "config": config})
         reply = self.app(message(kind, content, task), context)
         if reply.has_error():
-            raise FederatedError(f"the Flower client has failed: {reply.error.reason}")
+            raise FederatedError(f"the Flower client failed: {reply.error.reason}")
         if task.trains:
             (task.directory / STATE).write_bytes(recorddict_to_proto(context.state).SerializeToString())
         return reply.content, list(arrays)
@@ -206,8 +212,8 @@ class FlowerModel(Model):
         if len(own) == len(by_shape) == len(sent) and all(value.shape in by_shape for value in own):
             return [by_shape[value.shape] for value in own]
         raise ModelError(
-            f"it is not clear which of the client's {len(own)} arrays is which of the workload's {len(sent)} tensors;"
-            " give the client's PyTorch module as net="
+            f"cannot match the client's {len(own)} arrays to the workload's {len(sent)} tensors;"
+            " pass the client's PyTorch module as net="
         )
 
 

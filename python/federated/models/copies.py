@@ -22,7 +22,7 @@ def copied(trainer: Any, shared: Iterable[Any], data: Any) -> Any:
     for part in (twin, handler):
         for name, value in vars(part).items():
             if value is not handler and name != "callbacks":
-                setattr(part, name, copy_or_share(value, memo, f"{name} of the Trainer"))
+                setattr(part, name, copy_or_share(value, memo, f"the Trainer's {name}"))
     twin.callback_handler = handler
     if data is not None:
         twin.train_dataset = prepared(trainer, data)
@@ -38,7 +38,7 @@ def copy_or_share(thing: Any, memo: dict[int, Any], name: str) -> Any:
         # It has copies that were begun and are still empty.
         memo.clear()
         memo.update(before)
-        warnings.warn(f"all sites have {name} together, as it cannot be copied: {error}", stacklevel=2)
+        warnings.warn(f"{name} cannot be copied, so all sites share it: {error}", stacklevel=2)
         return thing
 
 

@@ -58,7 +58,8 @@ class Model(ABC):
     def remember(self, corrections: Arrays) -> None:
         """Notes what `pull` is measured from, and what is to be added to the gradients of each tensor."""
         raise ModelError(
-            "task.proximal() needs a PyTorch model; others find what it is made of in task.received and task.correction"
+            "task.proximal() needs a PyTorch model;"
+            " for other models, compute the term from task.received and task.correction"
         )
 
     def pull(self, mu: float) -> Any:
@@ -89,8 +90,8 @@ def require(values: Mapping[str, Any], shapes: Mapping[str, tuple[int, ...]]) ->
     for name, value in values.items():
         if tuple(value.shape) != tuple(shapes[name]):
             raise ModelError(
-                f'tensor "{name}" of the workload has the shape {tuple(value.shape)},'
-                f" that of the model {tuple(shapes[name])}"
+                f'tensor "{name}" has the shape {tuple(value.shape)} in the workload, but {tuple(shapes[name])} in the'
+                " model"
             )
 
 

@@ -102,7 +102,9 @@ class ModuleModel(Model):
         kept = self.kept()
         left = [name for name in kept if tensors[name].numel() and tensors[name].data_ptr() not in covered]
         if left:
-            warnings.warn(f"not in the workload, so left as they are: {some(left)}", stacklevel=2)
+            warnings.warn(
+                f"these tensors are not in the workload and keep their current values: {some(left)}", stacklevel=2
+            )
 
     def for_site(self, data: Any) -> Model:
         return type(self)(copy.deepcopy(self.target, {id(part): part for part in self.shared()}))
@@ -120,7 +122,10 @@ class ModuleModel(Model):
             if parameter.requires_grad and parameter.data_ptr() not in shared
         ]
         if strangers and not self.warned:
-            warnings.warn(f"not in the workload, so trained on this Island alone: {some(strangers)}", stacklevel=2)
+            warnings.warn(
+                f"these parameters are not in the workload, so they are trained only locally: {some(strangers)}",
+                stacklevel=2,
+            )
         self.warned = True
 
     def read(self, names: Iterable[str]) -> Arrays:

@@ -88,7 +88,9 @@ class TrainerModel(Model):
             trainer.args.learning_rate = task.learning_rate * scale
         trainer.args.num_train_epochs = task.local_epochs
         if trainer.args.max_steps > 0:
-            warnings.warn(f"the Trainer's max_steps={trainer.args.max_steps} counts, not local_epochs", stacklevel=2)
+            warnings.warn(
+                f"the Trainer's max_steps={trainer.args.max_steps} overrides the session's local_epochs", stacklevel=2
+            )
         pull = Pull(task) if task._has_term else None
         if pull is not None:
             trainer.add_callback(pull)
@@ -127,5 +129,5 @@ def samples_of(trainer: Any) -> int | None:
     if isinstance(trainer.train_dataset, Sized):
         return len(trainer.train_dataset)
     if trainer.args.max_steps <= 0:
-        raise ModelError("the Trainer's data have no length, so it needs max_steps")
+        raise ModelError("the Trainer's dataset has no length; set max_steps in its TrainingArguments")
     return int(trainer.args.max_steps * trainer.args.train_batch_size * trainer.args.gradient_accumulation_steps)

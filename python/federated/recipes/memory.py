@@ -48,7 +48,7 @@ def tokens_that_fit(recipe: Objective, net: Any, longest: Any, memory: int) -> i
         raise FederatedError(
             f"the base model and an example of {length:,} tokens need about"
             f" {(weights + needed / ACTIVATION_SHARE) / 1e9:.1f} GB, but the device has {memory / 1e9:.1f} GB."
-            " Ask the workload's owner for the option load_in_4bit, a lower max_length or a smaller base"
+            " Ask the workload's owner to set load_in_4bit, lower max_length or use a smaller base model"
         )
     return int(length * available / needed)
 

@@ -26,7 +26,9 @@ def positive_class(given: Any, classes: Sequence[Any], found: str) -> int | None
         return None if len(classes) != 2 else 0 if loose_name(classes[0]) in AFFIRMATIVE else 1
     index = Lookup(classes).index(given)
     if index is None or len(classes) != 2:
-        raise FederatedError(f'option "positive" is "{given}", but must be one class of a target with two; {found}')
+        raise FederatedError(
+            f'option "positive" must be one of the two classes of a binary target, but is "{given}"; {found}'
+        )
     return index
 
 

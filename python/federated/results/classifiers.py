@@ -52,7 +52,7 @@ def write_classifier_adapter(source: Path, folder: Path, base: Base) -> None:
     # PEFT can add a layer to BERT alone, and cannot change a config.
     if (adds_layer and own.model_type != "bert") or hasattr(own, "classifier_pooling"):
         raise FederatedError(
-            f"an adapter cannot change how a model of the type {own.model_type} pools its tokens; use the form merged"
+            f'an adapter cannot change the pooling of a {own.model_type} model; export it in the format "merged"'
         )
     factors = {name.removeprefix("encoder."): value for name, value in net.state_dict().items() if ".lora_" in name}
     classifier = net.as_classifier(with_adapter=False)

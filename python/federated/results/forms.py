@@ -53,7 +53,7 @@ def write_adapter(source: Path, folder: Path, base: Base) -> None:
     if base.has_head:
         return write_classifier_adapter(source, folder, base)
     if not (source / ADAPTER).exists():
-        raise FederatedError("the workload is a whole model and no adapter: its form is merged")
+        raise FederatedError('the workload is a full model, not an adapter; export it in the format "merged"')
     config = json.loads((source / ADAPTER).read_text())
     config.update(base_model_name_or_path=base.place, revision=base.revision)
     folder.mkdir(parents=True, exist_ok=True)
@@ -82,7 +82,7 @@ def write_merged(source: Path, folder: Path, base: Base) -> None:
 def write_ollama(source: Path, folder: Path, base: Base) -> None:
     """The merged model, and what Ollama has to know of it."""
     if base.has_head:
-        raise FederatedError("Ollama cannot run a classifier; use the form merged")
+        raise FederatedError('Ollama cannot run a classifier; export it in the format "merged"')
     write_merged(source, folder, base)
     write_modelfile(folder)
 
@@ -115,7 +115,7 @@ def open_folder(folder: Path) -> tuple[Any, Any]:
 
     quiet()
     if not (folder / CONFIG).exists():
-        raise FederatedError(f'"{folder}" has no whole model: write one with fed model export --as merged')
+        raise FederatedError(f'"{folder}" does not contain a full model; export one with fed model export --as merged')
     (kind, *_) = json.loads((folder / CONFIG).read_text())["architectures"]
     return from_files(getattr(transformers, kind), folder, dtype="auto"), load_tokenizer(folder)
 
@@ -149,7 +149,9 @@ def merge(adapter: Path, base: Base) -> Any:
     net = peft.PeftModel.from_pretrained(net.float(), adapter)
     if not hasattr(net, "merge_and_unload"):
         kind = net.peft_config["default"].peft_type
-        raise FederatedError(f"an adapter of the kind {kind} cannot be merged with its base: its form is peft")
+        raise FederatedError(
+            f'an adapter of type {kind} cannot be merged into its base model; export it in the format "peft"'
+        )
     return net.merge_and_unload().to(own)
 
 

@@ -73,7 +73,7 @@ def add_metadata(path: Path, facts: Mapping[str, str]) -> None:
 def refuse_strangers(folder: Path) -> None:
     """A folder that has files gets a model only if these are of an earlier one."""
     if folder.exists() and any(folder.iterdir()) and not origin_of(folder):
-        raise FederatedError(f'"{folder}" has other files: name a new folder, or that of an earlier export')
+        raise FederatedError(f'"{folder}" contains other files; choose a new folder, an empty one or an earlier export')
 
 
 def replace_export(folder: Path, new: Path) -> None:

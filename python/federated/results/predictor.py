@@ -35,7 +35,7 @@ def load(folder: str | Path) -> Any:
     folder = Path(folder)
     training = training_of(folder)
     if training.get("recipe") not in PREDICTING:
-        raise FederatedError(f'"{folder}" is not the folder of a saved model of the recipe "table" or "text"')
+        raise FederatedError(f'"{folder}" does not contain a saved "table" or "text" model')
     if training["recipe"] == "text":
         return TextPredictor(training, *open_folder(folder))
     predictor = Predictor(training)
@@ -56,7 +56,7 @@ def training_of(folder: Path) -> dict[str, Any]:
             return dict(json.loads(own.read_text()))
         return json.loads(beside.read_text()).get("training") or {} if beside.exists() else {}
     except ValueError as error:
-        raise FederatedError(f'"{own if own.exists() else beside}" is not JSON: {error}') from None
+        raise FederatedError(f'"{own if own.exists() else beside}" is not valid JSON: {error}') from None
 
 
 def write_training(folder: Path, training: Mapping[str, Any] | None) -> None:

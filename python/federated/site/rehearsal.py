@@ -102,12 +102,12 @@ def device_note(net: Any) -> str:
         return f"Training runs on {device_name()}."
     precision = "4 bits" if getattr(base, "is_loaded_in_4bit", False) else str(base.dtype).removeprefix("torch.")
     checkpointing = " and gradient checkpointing" if has_checkpointing(base) else ""
-    return f"Training runs on {device_name()}, with the base in {precision}{checkpointing}."
+    return f"Training runs on {device_name()}, with the base model in {precision}{checkpointing}."
 
 
 def timing_notes(seconds: float, first_seconds: float, timeout: float) -> Iterator[str]:
     if first_seconds > max(5, seconds):
-        yield f"The first round after each start takes about {first_seconds:,.0f} seconds longer."
+        yield f"The first round after the Island starts takes about {first_seconds:,.0f} seconds longer."
     if seconds + first_seconds > timeout:
         yield (
             f"Warning: a round takes about {seconds + first_seconds:,.0f} seconds here, but round_timeout is"

@@ -76,7 +76,7 @@ def back_off(home: Home) -> None:
             failures = int(file.read_text())
     if failures:
         pause = min(FIRST_PAUSE * 2 ** min(failures - 1, 20), LONGEST_PAUSE)
-        print(f"The last start of {home.host_id} failed. The next one is in {pause // 60} min.", flush=True)
+        print(f"{home.host_id} failed to start. Trying again in {pause // 60} min.", flush=True)
         time.sleep(pause)
     # Counted in advance: a process that runs out of memory cannot do it afterwards.
     home.write(file, str(failures + 1))
@@ -134,17 +134,21 @@ def install(home: Home) -> int:
         ["systemctl", "--user", "is-system-running"], capture_output=True
     ).stdout.strip() in (b"", b"offline"):
         raise FederatedError(
-            f"{home.host_id} has joined, but this machine has no systemd for your services; start it yourself: {again}"
+            f"{home.host_id} has joined, but systemd user services are not available here;"
+            f" start it manually with {again}"
         )
     unit = unit_of(home)
     reset_back_off(home)
     if not start(home, unit, f"join --resume {home.host_id}", "on-failure", "30s"):
-        raise FederatedError(f"{home.host_id} has joined, but systemd cannot start it; start it yourself: {again}")
+        raise FederatedError(
+            f"{home.host_id} has joined, but systemd could not start it; start it manually with {again}"
+        )
     print(
-        f'{home.host_id} takes part in "{one_line(workload)}" in the background.'
-        f" fed status shows its progress,"
-        f" systemctl --user disable --now {unit.name} stops it."
+        f'{home.host_id} is taking part in "{one_line(workload)}" in the background.'
+        f" To see its progress, run fed status. To stop it, run systemctl --user disable --now {unit.name}"
     )
     if not outlives_logout():
-        print(f"It stops when you log out, until an administrator runs: loginctl enable-linger {getpass.getuser()}")
+        print(
+            f"It will stop when you log out, unless an administrator runs: loginctl enable-linger {getpass.getuser()}"
+        )
     return 0

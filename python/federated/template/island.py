@@ -1,4 +1,4 @@
-"""Takes part with the data of one site: PGHOST=… PGDATABASE=… PGUSER=… python island.py north"""
+"""Run the Island of one site: PGHOST=… PGDATABASE=… PGUSER=… python island.py north"""
 
 import sys
 

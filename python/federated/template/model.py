@@ -1,4 +1,4 @@
-"""What is trained, on what, and how. Put your own here."""
+"""The data, the model and the training loop. Replace them with your own."""
 
 import torch
 from torch import nn
@@ -7,7 +7,7 @@ from federated import Task
 
 
 def load(site: str) -> torch.utils.data.TensorDataset:
-    """The data of one site: here points that are to be told apart, drawn a little differently for each."""
+    """Return one site's dataset: 2D points in two classes, with a different mean at each site (non-IID)."""
     torch.manual_seed(sum(site.encode()))
     x = torch.randn(400, 2) + torch.randn(2) / 2
     return torch.utils.data.TensorDataset(x, (x[:, 0] * x[:, 1] > 0).long())
@@ -19,7 +19,7 @@ def build() -> nn.Module:
 
 
 def train(net: nn.Module, task: Task) -> None:
-    """One task: `task` has the session's config, and the data in `task.data`."""
+    """Train the model in place for one round. `task` has the session's config, and the dataset as `task.data`."""
     optimizer = torch.optim.SGD(net.parameters(), lr=task.learning_rate)
     for _ in range(task.local_epochs):
         for x, y in torch.utils.data.DataLoader(task.data, task.batch_size, shuffle=True):

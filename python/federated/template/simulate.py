@@ -1,4 +1,4 @@
-"""Trains with three sites on this machine: python simulate.py"""
+"""Simulate a federation of three sites on this machine: python simulate.py"""
 
 from model import accuracy, build, load, train
 
@@ -9,4 +9,4 @@ run = federated.simulate(
     "points", build(), train, sites=sites, evaluate=accuracy, rounds=10, local_epochs=5, learning_rate=0.1
 )
 run.best().save("points")
-print("the best model is in the folder points")
+print('Saved the best model in the folder "points".')

@@ -62,7 +62,7 @@ def conversations(sheet: Sheet) -> tuple[dict[int, list[Any]], dict[int, str]]:
         messages = read(row)
         attached = [kind for kind in MEDIA if row.get(kind) or row.get(f"{kind}s")]
         if kind := next((kind for kind in attached if f"<{kind}>" in str(messages)), None):
-            left_out[line] = f"it refers to an attached {kind}, but only text can be learned"
+            left_out[line] = f"it refers to an attached {kind}, but only text is supported"
         else:
             found[line] = messages
     return found, left_out
@@ -264,14 +264,14 @@ def threads(sheet: Sheet) -> tuple[dict[int, list[Any]], dict[int, str]]:
         if unknown := [
             row[position] for _, row in rows if not (is_empty(row.get(position)) or is_position(row[position]))
         ]:
-            left_out[lines[0]] = f'{position} is "{text_of(unknown[0]):.40}", which is neither a number nor a time'
+            left_out[lines[0]] = f'{position} is "{text_of(unknown[0]):.40}", which is neither a number nor a timestamp'
             continue
         keys = {line: sort_key(row.get(position), first) for line, row in rows}
         if None not in keys.values():
             rows.sort(key=lambda row: keys[row.line] or 0)
         cells = [{"role": row.get(role), "content": row.get(text), "weight": row.get(weight)} for _, row in rows]
         found[lines[0]] = joined(spoken(cells, ""))
-    sheet.notes.append(f"Each row is a message: {len(sheet.rows):,} rows make {len(found):,} conversations.")
+    sheet.notes.append(f"Each row is one message. The {len(sheet.rows):,} rows form {len(found):,} conversations.")
     return found, left_out
 
 
@@ -284,8 +284,8 @@ def grouped(sheet: Sheet, role: str) -> Iterator[list[Row]]:
     column = candidates.find("conversation", *names)
     if column is None:
         sheet.notes.append(
-            "No column identifies the conversation, so each question after an answer begins a new one."
-            " If there is one, name it with --answer conversation=COLUMN."
+            "No conversation ID column was found, so each question that follows an answer starts a new conversation."
+            " To specify the column, add --answer conversation=COLUMN."
         )
     groups: dict[Any, list[Row]] = {}
     key: Any = None

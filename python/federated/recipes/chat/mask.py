@@ -56,9 +56,9 @@ class Encoder:
     def verify(self) -> None:
         """Raises Unlearnable unless the loss covers exactly the answers of a sample conversation, and their ends."""
         if not (self.end or self.tokenizer.eos_token):
-            raise Unlearnable("it ends an answer with no token, and the tokenizer has no EOS token")
+            raise Unlearnable("it has no end-of-turn token, and the tokenizer has no EOS token")
         if QUESTION not in self.text([EXCHANGE[0]], True):
-            raise Unlearnable("it drops the question")
+            raise Unlearnable("it omits the user's message")
         texts = ("Where is my parcel?", "Yes, it left today.", "And then?", "It arrives on Monday.")
         talk = [{"role": ("user", "assistant")[index % 2], "content": text} for index, text in enumerate(texts)]
         for length in (2, 4):
@@ -69,7 +69,7 @@ class Encoder:
                 found = self.tokenizer.decode(ids).strip()
                 # With reasoning, the model also writes the marks around it.
                 if not (found.endswith(expected) if self.keeps_reasoning else found == expected):
-                    raise Unlearnable(f"the answer {answer!r} would be learned as {found!r}")
+                    raise Unlearnable(f"the loss would cover {found!r} instead of the answer {answer!r}")
 
     def sequences(self, messages: list[Message], prompt: Callable[[list[Message]], list[int]]) -> list[Tokens]:
         """The sequences in which all answers are learned. `prompt` has the tokens that ask for an answer."""
@@ -107,11 +107,11 @@ class Encoder:
         if not content.strip() and not answer.get("tool_calls"):
             raise Unlearnable("no answer, only reasoning")
         if token := next((token for token in self.control_tokens if token in content), None):
-            raise Unlearnable(f'an answer contains "{token}", which is a control token of the base model')
+            raise Unlearnable(f'an answer contains "{token}", which is a special token of the base model')
         if context[-1]["role"] == "tool" and OTHER not in self.text(
             [*context[:-1], {**context[-1], "content": OTHER}], True
         ):
-            raise Unlearnable("the base model's chat template drops the results of tools")
+            raise Unlearnable("the base model's chat template drops tool results")
         prompt, whole = self.text(context, True), self.text(messages, False)
         if whole.startswith(prompt):
             text = whole[len(prompt) :]
@@ -132,7 +132,7 @@ class Encoder:
         # The space belongs to the first word, unless the prompt has it.
         header = header if prompt[-1:].isspace() else header.rstrip(" ")
         if not marker or not whole.startswith(header):
-            raise Unlearnable("the base model's chat template does not write this answer after its generation prompt")
+            raise Unlearnable("the base model's chat template does not place this answer after its generation prompt")
         return whole[len(header) :]
 
     def ended(self, text: str, is_call: bool) -> str:
@@ -164,7 +164,7 @@ class Encoder:
             return chat_template.render(self.tokenizer, prepared, is_prompt, tools=messages[0].get("tools"))
         except Exception as error:
             # A template is a program, and fails on unexpected messages with any exception.
-            raise Unlearnable(f"the base model's chat template refuses it: {error}") from None
+            raise Unlearnable(f"the base model's chat template rejects the conversation: {error}") from None
 
     def prepared(self, part: Message) -> Message:
         """Without null fields: many templates only ask whether a field is there."""

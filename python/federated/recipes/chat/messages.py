@@ -185,7 +185,7 @@ def problem(messages: Any) -> str | None:
     if learned(messages):
         return None
     if any(part["role"] == "assistant" and not weight_of(part) for part in messages):
-        return "its answers are marked as not to be learned (weight 0 or label false)"
+        return "all of its answers are excluded from training (weight 0 or label false)"
     return "no question" if "assistant" in roles and "user" not in roles else "no answer"
 
 
@@ -195,9 +195,9 @@ def message_problem(part: Message) -> str | None:
         return f'unknown role "{role:.40}"; the roles are user, assistant, system and tool'
     if isinstance(content, list):
         kind = next((kind for kind in map(part_type, content) if kind != "text"), None)
-        return f'a message has a part of type "{kind or "unknown"}", but only text can be learned'
+        return f'a message has a part of type "{kind or "unknown"}", but only text is supported'
     if None in (part.get("tool_calls") or ()):
-        return "a tool call lacks the name of its function"
+        return "a tool call has no function name"
     if role == "assistant" and weight_of(part) is None:
         return f'the weight of an answer is "{part[first_field(part, WEIGHT_FIELDS) or ""]!s:.40}", but must be 0 or 1'
     if role in ("user", "assistant", "text") and is_empty(content) and not part.get("tool_calls"):

@@ -23,8 +23,8 @@ def notes_on(sheet: Sheet, talks: list[list[Message]], encoder: Encoder, remarks
     if "tools" in sheet.found and not is_rendered("tools", talks, encoder):
         sheet.found["tools"] = ""
     if fields := message_fields(sheet, talks, encoder):
-        yield f"Fields of messages used: {', '.join(name for name in fields if fields[name])}."
-        yield f"Fields of messages not used: {', '.join(name for name in fields if not fields[name]) or 'none'}."
+        yield f"Message fields used: {', '.join(name for name in fields if fields[name])}."
+        yield f"Message fields not used: {', '.join(name for name in fields if not fields[name]) or 'none'}."
 
 
 def remarks_on(messages: list[Message], encoder: Encoder) -> Iterator[str]:
@@ -32,17 +32,19 @@ def remarks_on(messages: list[Message], encoder: Encoder) -> Iterator[str]:
     if not answers:
         return
     if answers[-1] < len(messages) - 1:
-        yield "Conversations with messages after the last learned answer, which are not used"
+        yield "Conversations with unused messages after the last answer"
     if any(part["role"] == "assistant" and index not in answers for index, part in enumerate(messages[: answers[-1]])):
-        yield "Conversations with a greeting or an earlier answer that is seen but not learned"
+        yield "Conversations in which a greeting or an earlier answer is used only as context"
     if not encoder.takes_system and any(part["role"] in ("system", "developer") for part in messages):
-        yield "The base model has no system role. Conversations whose system message begins the question instead"
+        yield (
+            "Conversations whose system message is prepended to the question, because the base model has no system role"
+        )
     for index in answers:
         reasoning = encoder.split_reasoning(messages[index])[0]
         if reasoning and not encoder.keeps_reasoning:
-            yield "Conversations whose reasoning is not learned, since the workload lacks the option reasoning"
+            yield 'Conversations whose reasoning is not trained on, because the workload\'s option "reasoning" is off'
         elif reasoning and reasoning not in encoder.completion(messages[: index + 1]):
-            yield "Conversations whose reasoning is not learned, since the base model's chat template drops it"
+            yield "Conversations whose reasoning is not trained on, because the base model's chat template drops it"
 
 
 def message_fields(sheet: Sheet, talks: list[list[Message]], encoder: Encoder) -> dict[str, bool]:

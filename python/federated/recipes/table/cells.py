@@ -50,7 +50,7 @@ def name_columns(sheet: Sheet, orders: Sequence[Sequence[str]]) -> None:
         return
     order = next((order for order in orders if len(order) == len(sheet.columns)), None)
     is_confirmed = yes_or_no(sheet.answers, "column-order")
-    advice = "Add a first line that names its columns"
+    advice = "Add a header line with the column names"
     if not orders or is_confirmed is False:
         raise FederatedError(f"the file has no header. {advice}")
     if order is None:
@@ -60,7 +60,7 @@ def name_columns(sheet: Sheet, orders: Sequence[Sequence[str]]) -> None:
         )
     line, values = sheet.rows[0]
     first = ", ".join(f"{name} {text_of_cell(cell)[:40]}" for name, cell in zip(order, values.values(), strict=True))
-    note = f"The file has no header. In the workload's column order, line {line} has: {first}."
+    note = f"The file has no header. Read in the workload's column order, line {line} is: {first}."
     if not is_confirmed and "header" not in sheet.answers:
         raise Question("column-order", f"{note} Is that right?", ["yes", "no"], default="yes")
     sheet.name_columns(order)
@@ -79,14 +79,15 @@ def locate(sheet: Sheet, columns: Sequence[Column]) -> dict[str, str]:
         else:
             question = sheet.which_column(name, label)
             raise Question(
-                name, f'{question.text} "{ABSENT}" means that you do not record it.', [*question.choices, ABSENT]
+                name, f'{question.text} Choose "{ABSENT}" if your data has no such column.', [*question.choices, ABSENT]
             )
     for name, place in places.items():
         if place and name != place and list(places.values()).count(place) > 1:
             if name in sheet.answers:
                 both = " and ".join(other for other in places if places[other] == place)
                 raise FederatedError(
-                    f'the column "{place}" cannot be both {both}; answer {name}={ABSENT} if you lack it'
+                    f'the column "{place}" cannot be used for both {both};'
+                    f" answer {name}={ABSENT} if your data has no such column"
                 )
             raise sheet.which_column(name, labels[name])
     return places
@@ -134,14 +135,14 @@ class ColumnReader:
             index = column.classes.index(value)
             if index is not None:
                 return Cell(column.one_hot(index))
-            unknown = f'{column.name} is "{one_line(text_of_cell(value))[:40]}", but its values are {column.allowed}'
+            unknown = f'{column.name} is "{one_line(text_of_cell(value))[:40]}", but must be one of {column.allowed}'
             return self.missing if is_missing(value) else self.missing._replace(remark=unknown, is_outside=True)
         if self.clamps and not column.is_date and (limit := limit_of(value)) is not None:
             cell = self.cell(limit)
             return (
                 cell
                 if cell.remark
-                else Cell(cell.values, f'{column.name} is "{value}", read as that limit', True, True)
+                else Cell(cell.values, f'{column.name} is "{value}", which is read as the limit itself', True, True)
             )
         try:
             found = day_number(value, self.date_order) if column.is_date else number(value, self.decimal, self.whole)
@@ -154,7 +155,7 @@ class ColumnReader:
         column, scaled = self.column, self.column.scaled(value)
         if column.low <= value <= column.high:
             return Cell([scaled])
-        remark = f"{column.name} is {column.shown(value)}, outside {column.allowed}"
+        remark = f"{column.name} is {column.shown(value)}, outside the range {column.allowed}"
         return Cell([math.copysign(1, scaled)] if self.clamps and abs(scaled) <= 3 else [], remark, True)
 
     def has_fractions(self, raw: Sequence[Any]) -> bool:
@@ -188,8 +189,8 @@ class ColumnReader:
             return
         if len(outside) >= ENOUGH_VALUES and 4 * len(outside) > len(inside):
             problem = (
-                f"{len(outside):,} of {len(outside) + len(inside):,} values of {column.name} are outside its range,"
-                f" such as line {self.sheet.rows[outside[0]].line}: {cells[outside[0]].remark}. Is the unit wrong?"
+                f"{len(outside):,} of {len(outside) + len(inside):,} values of {column.name} are out of range, for"
+                f" example in line {self.sheet.rows[outside[0]].line}: {cells[outside[0]].remark}. Is the unit wrong?"
             )
             if len(outside) > len(inside):
                 raise FederatedError(

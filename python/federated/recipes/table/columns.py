@@ -41,9 +41,11 @@ class Column:
         width = self.high - self.low
         mean, sd = about.get("mean", self.low + width / 2), about.get("sd", width / 4)
         if ("mean" in about or "sd" in about) and (self.classes or self.is_date):
-            raise FederatedError(f'column "{self.name}" has "mean" or "sd", which only a range of numbers can have')
+            raise FederatedError(f'column "{self.name}" has "mean" or "sd", which are allowed only for numeric columns')
         if not isinstance(mean, Real) or not self.low <= float(mean) <= self.high:
-            raise FederatedError(f'"mean" of column "{self.name}" is {mean!r:.40}, but must be from {self.allowed}')
+            raise FederatedError(
+                f'"mean" of column "{self.name}" is {mean!r:.40}, but must be in the range {self.allowed}'
+            )
         if not isinstance(sd, Real) or not 0 < float(sd) <= width:
             raise FederatedError(
                 f'"sd" of column "{self.name}" is {sd!r:.40}, but must be above 0 and at most {width:g}'
@@ -57,7 +59,9 @@ class Column:
             raise FederatedError(f'"missing" of column "{self.name}" must be a list, such as [0, -99]')
         for old, new in replacements.items():
             if self.classes and self.classes.index(new) is None:
-                raise FederatedError(f'column "{self.name}" maps "{old}" to "{new}", but its values are {self.allowed}')
+                raise FederatedError(
+                    f'column "{self.name}" maps "{old}" to "{new}", which is not one of its values: {self.allowed}'
+                )
         return ValueMap({**replacements, **dict.fromkeys(map(text_of_cell, missing))})
 
     @property
@@ -103,8 +107,8 @@ def span(column: str, given: Any) -> tuple[float, float]:
         low = high = 0.0
     if not -math.inf < low < high < math.inf:
         raise FederatedError(
-            f'column "{column}" has the range {given!r:.40}, and needs [LOW, HIGH]: numbers, or dates such as'
-            ' "2025-04-30"'
+            f'the range of column "{column}" is {given!r:.40}, but must be [LOW, HIGH] with two numbers, or two dates'
+            ' such as "2025-04-30"'
         )
     return low, high
 
@@ -117,7 +121,7 @@ def as_list(columns: Any) -> Any:
     for name, about in columns.items():
         about = about if isinstance(about, dict) else {}
         if unknown := [key for key in about if key not in KEYS]:
-            warnings.warn(f'column "{name}" has "{unknown[0]}", which is ignored', stacklevel=2)
+            warnings.warn(f'column "{name}" has the unknown key "{unknown[0]}", which is ignored', stacklevel=2)
         listed.append({**{key: about[key] for key in KEYS if key in about}, "name": name})
     return listed
 
@@ -125,15 +129,18 @@ def as_list(columns: Any) -> Any:
 def checked(columns: Any) -> list[dict[str, Any]]:
     """The list of columns, once each is known to have a name of its own and one kind."""
     if not isinstance(columns, list):
-        raise FederatedError(f"columns are {columns!r:.80}, but must be a list that describes each one, or @FILE")
+        raise FederatedError(f'option "columns" must be a list of column descriptions or @FILE, but is {columns!r:.80}')
     for about in columns:
         if not isinstance(about, dict) or not isinstance(about.get("name"), str):
             raise FederatedError(f'the column {about!r:.80} must be an object with a "name"')
         if unknown := [key for key in about if key not in KEYS]:
-            raise FederatedError(f'column "{about["name"]}" has "{unknown[0]}"; the keys are {", ".join(KEYS)}')
+            raise FederatedError(
+                f'column "{about["name"]}" has the unknown key "{unknown[0]}"; valid keys: {", ".join(KEYS)}'
+            )
         if sum(kind in about for kind in KINDS) != 1:
             raise FederatedError(
-                f'column "{about["name"]}" needs either "range": [LOW, HIGH], "values": [NAME, …] or "ignore": REASON'
+                f'column "{about["name"]}" needs exactly one of "range": [LOW, HIGH], "values":'
+                ' [NAME, …] and "ignore": REASON'
             )
     if twice := [name for name, count in Counter(about["name"] for about in columns).items() if count > 1]:
         raise FederatedError(f'two columns are named "{twice[0]}"')

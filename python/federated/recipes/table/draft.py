@@ -82,10 +82,13 @@ def read_sample(sample: Path, wishes: Wishes, answers: Mapping[str, str]) -> She
         sheet = read(sample, (), {**answers, "header": "no"})
     if wishes.names and sheet.has_header and "header" not in answers and list(wishes.names) != sheet.columns:
         raise FederatedError(
-            f'"{sample}" has a header: {", ".join(sheet.columns)}. Omit --columns, or add --answer header=yes'
+            f'"{sample}" already has a header: {", ".join(sheet.columns)}.'
+            " Omit --columns, or add --answer header=yes to replace it"
         )
     if wishes.names and len(wishes.names) != len(sheet.columns):
-        raise FederatedError(f"{len(wishes.names)} columns are named, but the sample has {len(sheet.columns)}")
+        raise FederatedError(
+            f"--columns has {len(wishes.names)} names, but the sample has {len(sheet.columns)} columns"
+        )
     if len(set(wishes.names)) < len(wishes.names):
         raise FederatedError(f'two columns are named "{Counter(wishes.names).most_common(1)[0][0]}"')
     if wishes.names:
@@ -99,7 +102,7 @@ def read_sample(sample: Path, wishes: Wishes, answers: Mapping[str, str]) -> She
 def column_of(sheet: Sheet, name: str) -> str:
     matches = [name] if name in sheet.columns else sheet.matches(name)
     if len(matches) != 1:
-        raise FederatedError(f'the sample has no column "{name}"; it has {", ".join(sheet.columns)}')
+        raise FederatedError(f'the sample has no column "{name}"; its columns are {", ".join(sheet.columns)}')
     return matches[0]
 
 
@@ -184,7 +187,8 @@ class SampleColumn:
         measured = [value for value in values if value not in codes]
         if seen := [code for code in codes if code in values]:
             self.note = (
-                f'"{self.name}" has {seen[0]}, which is taken for "not measured". Edit "missing" if it is a value.'
+                f'The value {seen[0]} in "{self.name}" is treated as missing.'
+                ' If it is a real value, remove it from "missing".'
             )
         about = {"range": rounded_range(measured, bool(unit)), **unit}
         return about if is_target else {**about, **rounded_moments(measured, about["range"])}

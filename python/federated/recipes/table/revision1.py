@@ -36,7 +36,10 @@ class Numbers(Table):
         """Sorted by name, as the coordinator keeps no order of an object's keys."""
         columns = self.given["columns"]
         if not isinstance(columns, dict) or not all(isinstance(about, dict) for about in columns.values()):
-            raise FederatedError(f"columns are {columns!r:.80}, but revision 1 needs an object that describes each one")
+            raise FederatedError(
+                'option "columns" must be an object of column descriptions in revision 1 of the recipe, but is'
+                f" {columns!r:.80}"
+            )
         keys = ("range", "values", "unit")
         return checked(
             [{"name": name, **{k: columns[name][k] for k in keys if k in columns[name]}} for name in sorted(columns)]

@@ -38,5 +38,5 @@ def labelled_texts(
 
 def length_note(tokenizer: Any, texts: list[str], max_length: int) -> str:
     long = sum(len(ids) > max_length for ids in tokenizer(texts, verbose=False)["input_ids"])
-    about = f"The model reads the first {max_length} tokens of a text, which are words or parts of them."
-    return f"{about} Longer texts in your file: {long:,}." if long else ""
+    about = f"The model reads only the first {max_length} tokens (words or word pieces) of each text."
+    return f"{about} Texts in your file that are truncated: {long:,}." if long else ""
