@@ -26,8 +26,9 @@ part_get() {
 	local dir=$work/get
 	keep_environment
 	"$kept/bin/pip" wheel --quiet --no-deps --no-build-isolation --wheel-dir "$dir/get" "$top/python" 2>&1
-	"$top/scripts/get" "$dir/get" page
+	"$top/scripts/get" "$dir/get" manual
 	serve_get "$dir"
+	"$top/test/get/manual" "$url"
 	"$top/test/get/install" "$url"
 }
 
