@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Tables of docs/reference/, made from the extension that is installed and from the command fed.
+"""Tables of docs/reference/, made from the extension that is installed, the command fed and the Python package.
 
 A page has the tables between a line <!-- KIND ARGUMENT... --> and a line <!-- end -->; the text around
 them is written by hand. Connects as libpq does. With --check nothing is written: differences are printed,
@@ -16,6 +16,8 @@ import sys
 from collections.abc import Callable
 from pathlib import Path
 from typing import Any
+
+import python_reference
 
 TOP = Path(__file__).resolve().parents[1]
 PAGES = TOP / "docs" / "reference"
@@ -189,6 +191,7 @@ class Reference:
             "metrics": self.metric_table,
             "access": self.access_table,
             "usage": self.usage,
+            "python": self.python_entries,
         }
 
     def config_table(self, patterns: list[str]) -> list[str]:
@@ -298,12 +301,17 @@ class Reference:
             lines = lines[: -len(shared)]
         return ["```", *lines, "```"]
 
+    def python_entries(self, names: list[str]) -> list[str]:
+        self.listed |= {f"federated.{name}" for name in names}
+        return ["\n\n".join(block for name in names for block in python_reference.entries(name))]
+
     def forgotten(self) -> list[str]:
         """What no page lists."""
         there = {f"config {key}" for key in self.config}
         there |= {f"function {f['name']}" for f in self.functions if f["schema"] != "federated"}
         there |= {f"endpoint {e['name']}" for e in self.endpoints}
         there |= {f"relation {r['schema']}.{r['name']}" for r in self.relations if r["roles"]}
+        there |= {f"federated.{name}" for name in python_reference.public_names()}
         return sorted(there - self.listed)
 
     def wrong_words(self, text: str, sql: str) -> list[str]:

@@ -1,18 +1,23 @@
-"""How the package's files hang together, and that the names of earlier versions are where they were."""
+"""The package's imports, its public API, and the names of released versions."""
 
 from __future__ import annotations
 
 import ast
 import importlib
 import importlib.util
+import inspect
+import re
 from collections.abc import Iterator
 from graphlib import TopologicalSorter
 from pathlib import Path
+from types import SimpleNamespace
+from typing import Any
 
 import pytest
 
 import federated
 from federated._moved import MOVED
+from federated._version import VERSION
 
 ROOT = Path(federated.__file__).parent
 
@@ -44,6 +49,61 @@ def test_no_module_needs_itself() -> None:
     assert needs["federated._client.run"] >= {"federated._client.versions", "federated._client.display"}
     # Raises CycleError, which names the circle.
     TopologicalSorter(needs).prepare()
+
+
+def public(thing: object) -> list[str]:
+    return [name for name in dir(thing) if not name.startswith("_")]
+
+
+def described(thing: object, section: str) -> list[str]:
+    """The names under a heading of the docstring."""
+    body = (inspect.getdoc(thing) or "").partition(f"\n{section}:\n")[2].partition("\n\n")[0]
+    return re.findall(r"^    \**(\w+): \S", body, re.MULTILINE)
+
+
+def test_the_package_offers_only_its_public_names() -> None:
+    assert public(federated) == sorted([*federated.__all__, "flower", "writers"])
+    assert federated.__version__ == VERSION
+    nodes = ast.walk(ast.parse((ROOT / "__init__.py").read_text()))
+    imported = {one.asname: node.module for node in nodes if isinstance(node, ast.ImportFrom) for one in node.names}
+    for_editors = {name: module for name, module in imported.items() if name}
+    assert for_editors == {**federated._PUBLIC, "flower": None, "writers": None}
+
+
+def test_a_run_offers_only_what_users_call() -> None:
+    run = federated.Run(SimpleNamespace(_way=None), "id")
+    offered = "best cancel contributions document follow history id last name notices pause resume rounds server status"
+    assert public(run) == [*offered.split(), "wait"]
+
+
+def test_released_members_remain_as_aliases() -> None:
+    island = federated.Island("north")
+    island.options = {"poll": 5}
+    assert island.arguments("w", 3)[-2:] == ["--poll", "5"]
+    assert public(island) == ["host_id", "run"]
+    with pytest.raises(AttributeError, match="'Island' object has no attribute 'option'"):
+        _ = island.option
+
+
+@pytest.mark.parametrize("name", public(federated))
+def test_docstrings_describe_every_parameter_and_attribute(name: str) -> None:
+    if name == "flower":
+        pytest.importorskip("flwr")
+    thing = getattr(federated, name)
+    parts: list[Any] = [thing]
+    if inspect.ismodule(thing):
+        parts = [part for member in thing.__all__ if inspect.isfunction(part := getattr(thing, member))]
+    elif inspect.isclass(thing) and not issubclass(thing, Exception):
+        parts += [getattr(thing, member) for member in public(thing)]
+        nodes = ast.walk(ast.parse(inspect.getsource(thing)))
+        stored = (node for node in nodes if isinstance(node, ast.Attribute) and isinstance(node.ctx, ast.Store))
+        attributes = {node.attr for node in stored if ast.unparse(node.value) == "self" and node.attr[0] != "_"}
+        assert attributes == set(described(thing, "Attributes"))
+    for part in parts:
+        assert part.__doc__, part
+        # Users construct no other class.
+        if inspect.isfunction(part) or part is federated.Island:
+            assert described(part, "Args") == [one for one in inspect.signature(part).parameters if one != "self"], part
 
 
 @pytest.mark.parametrize(
