@@ -10,12 +10,13 @@ quietly() {
 	}
 }
 
-# install_tools DIR PACKAGE...: of conda-forge.
-install_tools() {
+require_micromamba() {
 	command -v micromamba >/dev/null ||
-		die "micromamba is missing: https://mamba.readthedocs.io has it, as a single file that needs no root"
-	quietly micromamba create -y -c conda-forge -p "$@"
+		die "micromamba is missing. It is a single file from https://mamba.readthedocs.io; put it on the PATH and run this command again"
 }
+
+# install_tools DIR PACKAGE...: from conda-forge.
+install_tools() { quietly micromamba create -y -c conda-forge -p "$@"; }
 
 # offer_micromamba DIR: for machines without Python or root.
 offer_micromamba() { cp "$(command -v micromamba)" "$1/micromamba-$HOSTTYPE"; }

@@ -865,6 +865,9 @@ SCRIPTS = {
         "--without-torch": "test/get/install",
         "--ca-file": "test/get/install",
         "--ca-file=missing": "needs a file that can be read, got 'missing'",
+        "--pin": "test/get/install",
+        "--pin=abc": "--pin must begin with sha256//",
+        "--pin=sha256//abc --ca-file token": "--pin cannot be combined with --ca-file",
     },
     "scripts/demo": {
         **all_of("test/runner/parts/sessions.sh", "--model", "--train", "--islands", "--example", "--plain"),

@@ -10,6 +10,7 @@ part_packages() { test_packages "$work/chroots"; }
 # serve_get DIR: DIR/get as a coordinator serves it. Sets url, and CURL_CA_BUNDLE to DIR/authorities.
 serve_get() {
 	make_certificates "$1/tls"
+	cp "$1/tls/ca.pem" "$1/get/" # as federated-setup does
 	render_http "$1" "$1" federated
 	give_away "$1"
 	start_nginx "$1"
