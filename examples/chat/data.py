@@ -23,7 +23,7 @@ def packages(sections: list[str], draw: random.Random) -> dict[str, list[tuple[s
         if fields.get("Section") in found and 3 < len(text.split()) < 10 and "-" not in fields["Package"]:
             found[fields["Section"]][text] = fields["Package"]
     if not all(found.values()):
-        raise SystemExit("apt has no lists of packages; run apt-get update")
+        raise SystemExit("apt has no package lists; run apt-get update")
     return {section: draw.sample(sorted((name, text) for text, name in known.items()), 100) for section, known in found.items()}
 
 

@@ -25,7 +25,7 @@ chat_ask() {
 		printf '  %s\n    ' "$question"
 		chat_fed ask support "$question" --longest 40 2>"$work/ask.log" || {
 			tail -n 20 "$work/ask.log" >&2
-			die "the model could not be asked"
+			die "fed ask failed"
 		}
 	done
 }
@@ -37,7 +37,7 @@ chat_wait() {
 		for site in $chat_sites; do
 			kill -0 "$(<"$work/$site/group")" 2>/dev/null || {
 				cat "$work/$site/log" >&2
-				die "$site has ended"
+				die "the Island $site has exited"
 			}
 		done
 		sleep 1
@@ -57,7 +57,7 @@ chat_prepare() {
 	# shellcheck source=/dev/null
 	for file in scripts/lib/{build,cluster} examples/demo/federation; do . "$top/$file.sh"; done
 	choose_demo_installation "$work/installation"
-	say "building the extension and the command fed"
+	say "building the extension and fed"
 	build_with_progress "$work/build.log" 900 || die "the build failed: $(tail -n 20 "$work/build.log")"
 	chat_python=${FEDERATED_TORCH_VENV:-$work/venv}/bin/python
 	if [ -z "${FEDERATED_TORCH_VENV:-}" ]; then
@@ -66,7 +66,7 @@ chat_prepare() {
 		"$work/venv/bin/pip" install --quiet "$top/python[recipes]" >"$work/pip.log" 2>&1 || die "$(tail -n 20 "$work/pip.log")"
 	fi
 	if ! postgrest_command >/dev/null; then
-		say "there is no PostgREST on the PATH; its stand-in from the tests takes its place"
+		say "PostgREST is not on the PATH; using the stand-in from the tests"
 		cp -r "$top/test/http" "$work/standin"
 		export POSTGREST=$work/standin/postgrest-standin
 	fi
@@ -93,7 +93,7 @@ run_chat() {
 	chat_prepare
 	chat_fed workload create support --recipe chat --base HuggingFaceTB/SmolLM2-135M-Instruct
 	id=$(sql -c "SELECT id FROM federated.workloads WHERE name = 'support'")
-	say "Questions before the training:"
+	say "Answers before training:"
 	chat_ask
 	say "Three sites join, each with 12 generated conversations about real Debian packages of three sections. North sees:"
 	for site in $chat_sites; do
@@ -107,7 +107,7 @@ run_chat() {
 		"config": {"local_epochs": 3, "learning_rate": 0.0005, "batch_size": 8}}' |
 		/usr/bin/python3 -c 'import json, sys; print(json.load(sys.stdin)["id"])')
 	"$bindir/fed" session watch "$session"
-	say "Questions after the training:"
+	say "Answers after training:"
 	chat_ask
 	XDG_DATA_HOME=$work/north chat_fed status
 }

@@ -24,8 +24,8 @@ name_own() {
 	fi
 	IFS=, read -r -a own_names <<<"$1"
 	[[ $1 =~ ^$name(,$name)*$ && ! $1 =~ ^[0-9]+$ && ${#own_names[@]} -le 26 ]] ||
-		die "--islands must be 1 to 26, or as many names with commas between them, got '$1'"
-	[ -z "$(printf '%s\n' "${own_names[@]}" | sort | uniq -d)" ] || die "--islands has a name twice: '$1'"
+		die "--islands must be 1 to 26, or a comma-separated list of names, got '$1'"
+	[ -z "$(printf '%s\n' "${own_names[@]}" | sort | uniq -d)" ] || die "--islands contains a duplicate name: '$1'"
 }
 
 # own_config ISLANDS SECURE: the session's config as JSON.

@@ -185,12 +185,12 @@ print(json.dumps({"name": name, "base_workload_id": json.loads(found)[0]["id"],
 print_keep_http() {
 	cat <<-TXT
 
-		the training dashboard$(dashboard_installed || printf ', once "make dashboard" and "make install" have put it there,') is
+		the training dashboard$(dashboard_installed || printf ', after "make dashboard" and "make install",') is at
 		  $(<"$1/http/url")/training/
-		whose certificate is signed by $1/http/tls/ca.pem. Sign in with what is in
-		  $1/viewer/token    to look on
+		Its CA certificate is $1/http/tls/ca.pem. Sign in with the token in
+		  $1/viewer/token    for read-only access
 		  $1/creator/token   to start, pause and cancel sessions as well
-		and from the shell, for example
+		From the shell, run for example
 		  $fed session list --url $(<"$1/http/url") --token-file $1/creator/token --ca-file $1/http/tls/ca.pem
 	TXT
 }

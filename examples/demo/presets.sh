@@ -15,7 +15,7 @@ choose_example() {
 			;;
 		hospital)
 			nets="logistic" title="Breast cancer, yes or no" held_out="held-out patients" usual_rounds=12 least_accuracy=0.9
-			what_is_dealt="patients, of those for training malignant:"
+			what_is_dealt="patients, and malignant cases in the training set:"
 			if [ "$3" = yes ]; then privacy=yes usual_rounds=40 least_accuracy=0.65 most_loss=1; fi
 			# five bear that one is lost and that another colludes with the server; fewer do not bear both
 			if [ "$privacy$4" = yesyes ]; then usual_islands=5; fi

@@ -120,13 +120,13 @@ show_logs() {
 print_keep() {
 	cat <<-TXT
 
-		still running; the session's creator connects, and the superuser, with
+		The federation is still running. Connect as the session's creator or as the superuser:
 		  PGPASSFILE=$1/creator/pgpass psql -h $1/server/socket -U demo_creator $database
 		  PGPASSFILE=$1/server/pgpass psql -h $1/server/socket -U postgres $database
-		another session starts with
+		Start another session:
 		  PGPASSFILE=$1/creator/pgpass $fed session start Again --workload $workload --rounds 5 \\
 		    --dsn 'host=$1/server/socket user=demo_creator dbname=$database' --config '$2'
-		and all of it stops, and goes but for the model, with
+		Stop the federation and delete everything except the model:
 		  $1/stop
 
 	TXT

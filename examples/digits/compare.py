@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Compare algorithms on digits that ten Islands see very differently, and robust rules under attack.
+"""Compare algorithms on ten Islands with non-IID digits, and Byzantine-robust aggregation under attack.
 
 `compare.py drift` trains with each algorithm and prints the accuracy on held-out images round by
 round. `compare.py attack` has two of ten Islands send what they learnt times -10. Server and Islands
@@ -105,7 +105,7 @@ def compare_drift(options):
 
 def compare_attack(options):
     """Print a row for each rule: the accuracy without and with hostile Islands."""
-    print("| rule | all honest | 2 of 10 hostile |")
+    print("| rule | all honest | 2 of 10 malicious |")
     for name in options.only or ATTACK:
         found = {(): [], HOSTILE: []}
         for seed in range(1, options.seeds + 1):
@@ -121,8 +121,8 @@ def main():
     parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
     parser.add_argument("what", choices=("drift", "attack"))
     parser.add_argument("--rounds", type=int, default=30)
-    parser.add_argument("--seeds", type=int, default=3, help="how often, with other data and weights (default 3)")
-    parser.add_argument("--only", nargs="+", choices=(*DRIFT, *ATTACK), help="these algorithms or rules")
+    parser.add_argument("--seeds", type=int, default=3, help="repetitions with different data and initial weights (default 3)")
+    parser.add_argument("--only", nargs="+", choices=(*DRIFT, *ATTACK), help="run only these algorithms or aggregation rules")
     options = parser.parse_args()
     {"drift": compare_drift, "attack": compare_attack}[options.what](options)
 

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Deal scikit-learn's handwritten digits to Islands that see very different parts of them.
+"""Split scikit-learn's handwritten digits into strongly non-IID parts, one for each Island.
 
 Of the 1,797 images of 8x8 pixels, 360 (36 of each digit) are held out for testing: no Island ever
 gets them. The rest is dealt non-IID: an Island is at home with at least four of the ten digits and

@@ -73,10 +73,10 @@ def main():
     """Measure both and print them; the exit status says whether FedProx drifts less."""
     parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
     networks.add_option(parser, "mlp")
-    parser.add_argument("--trainer", type=shlex.split, help="command (default: train.py)")
+    parser.add_argument("--trainer", type=shlex.split, help="trainer command (default: train.py)")
     parser.add_argument("--mu", type=float, default=1.0, help="proximal_mu (default 1)")
     parser.add_argument("--rounds", type=int, default=3)
-    parser.add_argument("--data", type=pathlib.Path, help="folder of data.py's files (default: made)")
+    parser.add_argument("--data", type=pathlib.Path, help="folder with the output of data.py (default: generate it)")
     options = parser.parse_args()
     trainer = options.trainer or [sys.executable, str(HERE / "train.py")]
     config = {"local_epochs": 5, "learning_rate": 0.1, "batch_size": 16, "seed": 1}

@@ -1,4 +1,4 @@
-"""Runs with_flower.py and with_federated.py in turns and compares them: python compare.py --rounds 10 --turns 3"""
+"""Runs with_flower.py and with_federated.py alternately and compares them: python compare.py --rounds 10 --turns 3"""
 
 import argparse
 import contextlib
@@ -174,8 +174,8 @@ def lines_of_code(script: str) -> int:
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--rounds", type=int, default=10)
-    parser.add_argument("--turns", type=int, default=3, help="medians of so many are shown")
-    parser.add_argument("--bytes", action="store_true", help="count them too; needs strace")
+    parser.add_argument("--turns", type=int, default=3, help="number of runs; the medians are shown")
+    parser.add_argument("--bytes", action="store_true", help="also count the bytes transferred; needs strace")
     parser.add_argument("--flower-bytes", action="store_true", help=argparse.SUPPRESS)
     options = parser.parse_args()
     if options.flower_bytes:
@@ -195,13 +195,13 @@ def main() -> None:
     row("---", ["---"] * len(WAYS))
     row("accuracy", medians("accuracy", 4))
     row("wall time, seconds", medians("seconds", 1))
-    row("seconds a round", medians("round_seconds", 2))
+    row("seconds per round", medians("round_seconds", 2))
     row("processor time, seconds", medians("cpu_seconds", 1))
     row("memory of the server, MB", medians("server_mb", 0))
     row("memory of all processes, MB", medians("all_mb", 0))
     if options.bytes:
-        row("moved between server and nodes, MB", [f"{value:.2f}" for value in moved(options.rounds).values()])
-    row("lines of code beside the client", map(lines_of_code, WAYS.values()))
+        row("traffic between server and nodes, MB", [f"{value:.2f}" for value in moved(options.rounds).values()])
+    row("lines of code besides the client", map(lines_of_code, WAYS.values()))
 
 
 if __name__ == "__main__":

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Deal scikit-learn's breast-cancer data to hospitals that see different patients.
+"""Split scikit-learn's breast cancer data into non-IID parts, one for each hospital.
 
 569 real biopsies, 30 measurements each; 212 were malignant. 113 of them (every fifth of either kind)
 are held out for testing: no hospital ever gets them. The rest is dealt as patients are sent: large

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Attack the models: did a hospital take part? With how much privacy does that stay hidden?
+"""Run a membership inference attack at several privacy levels: did a hospital take part?
 
 The unit of privacy is one participant, and so is what is attacked here: --target takes part in half
 of the runs and in the other half does not, nothing else differs. After each run two attackers say
@@ -217,12 +217,12 @@ def measure(hospitals, test, target, rounds, clip_norm, epsilon, runs, seed):
 
 def add_options(parser, runs):
     """Give an argparse parser what this script and the one for a real server have in common."""
-    parser.add_argument("--islands", type=int, default=3, help="hospitals (default 3)")
+    parser.add_argument("--islands", type=int, default=3, help="number of hospitals (default 3)")
     parser.add_argument("--rounds", type=int, default=12, help="rounds of a session (default 12)")
-    parser.add_argument("--clip-norm", type=float, default=0.5, help="(default 0.5)")
-    parser.add_argument("--target", type=int, default=0, help="number of the attacked one (default 0, the largest)")
+    parser.add_argument("--clip-norm", type=float, default=0.5, help="clipping norm of updates (default 0.5)")
+    parser.add_argument("--target", type=int, default=0, help="index of the target hospital (default 0, the largest)")
     parser.add_argument("--runs", type=int, default=runs, help=f"sessions, half of them with the target (default {runs})")
-    parser.add_argument("--seed", type=int, default=1, help="of the simulated noise (default 1)")
+    parser.add_argument("--seed", type=int, default=1, help="seed of the simulated noise (default 1)")
 
 
 def main():
@@ -232,7 +232,7 @@ def main():
     parser.add_argument("--epsilon", type=float, nargs="*", default=[math.inf, 16, 8, 4, 2, 1, 0.5])
     options = parser.parse_args()
     hospitals, test = load(options.islands)
-    print("| epsilon | noise multiplier | \"loss\" is right | \"best\" is right | bound | accuracy of the model |")
+    print("| epsilon | noise multiplier | success of \"loss\" | success of \"best\" | bound | model accuracy |")
     print("|---|---|---|---|---|---|")
     for epsilon in options.epsilon:
         row = measure(hospitals, test, options.target, options.rounds, options.clip_norm, epsilon, options.runs, options.seed)

@@ -126,7 +126,7 @@ def main():
     """Run the sessions, print the row, judge."""
     parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
     membership.add_options(parser, runs=200)
-    parser.add_argument("--epsilon", type=float, default=4, help="of a session (default 4)")
+    parser.add_argument("--epsilon", type=float, default=4, help="epsilon of each session (default 4)")
     options = parser.parse_args()
     hospitals, test = membership.load(options.islands)
     z = membership.noise_multiplier(options.epsilon, options.rounds)
@@ -147,8 +147,8 @@ def main():
     row = {"z": z, "loss": float((says == takes_part).mean()), "best": float(((belief > 0) == takes_part).mean()),
            "bound": membership.bound_of(options.epsilon), "accuracy": membership.accuracy(models[-1][takes_part], *test)}
     print(membership.row_words(options.epsilon, row))
-    print(f"# figure: {options.runs} sessions: the server states epsilon {stated:.4f}; noise of {residue.std():.4f} times "
-          f"the standard deviation it should have, mean {residue.mean():.4f}")
+    print(f"# figure: {options.runs} sessions: the coordinator reports epsilon {stated:.4f}; noise of {residue.std():.4f} times "
+          f"the expected standard deviation, mean {residue.mean():.4f}")
 
     error = math.sqrt(0.25 / options.runs)
     right = (abs(stated - options.epsilon) < 1e-6 * options.epsilon

@@ -84,7 +84,7 @@ def is_right(noise):
 def main():
     """Measure, print, judge."""
     parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
-    parser.add_argument("--versions", type=pathlib.Path, required=True, help="the folder with models and their list")
+    parser.add_argument("--versions", type=pathlib.Path, required=True, help="folder with the exported model versions and their list")
     parser.add_argument("islands", nargs="+", type=pathlib.Path, help="the hospitals' .npz files")
     options = parser.parse_args()
     document = json.load(sys.stdin)
@@ -96,10 +96,10 @@ def main():
     models = [safetensors_io.read(options.versions / f"{version}.safetensors") for _, version, *_ in listed]
     complete = [line[-1] == str(len(hospitals)) for line in listed[1:]]
     if not shows_noise(document["config"]) or not any(complete):
-        print("noise: not to be seen in the models of this session")
+        print("noise: cannot be measured from the models of this session")
         return
     noise = measure(document, models, complete, hospitals)
-    print(f"noise: {noise.std():.3f} of the standard deviation that it should have, {noise.size} values, mean {noise.mean():.3f}")
+    print(f"noise: {noise.std():.3f} times the expected standard deviation, {noise.size} values, mean {noise.mean():.3f}")
     sys.exit(0 if is_right(noise) else 1)
 
 

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""What federation is compared with: the same network trained centrally, and by each Island alone.
+"""Baselines for federated learning: the same network trained centrally, and by each Island alone.
 
 Both start from the same model and train for as many epochs as the session did in all its rounds.
 "Central" sees the training data of all Islands pooled, which is what federated learning avoids;
@@ -53,7 +53,7 @@ def main():
     alone = [accuracy_after_training(network, weights, [part], test, hyper) for part in parts]
     for path, part, accuracy in zip(options.islands, parts, alone):
         name = pathlib.Path(path).stem
-        print(f"{name} alone: {len(part[1])} for training, accuracy {accuracy:.3f}")
+        print(f"{name} alone: {len(part[1])} training samples, accuracy {accuracy:.3f}")
     central = accuracy_after_training(network, weights, parts, test, hyper)
     print(f"central={central:.3f} alone={np.mean(alone):.3f}")
 

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Measure models on held-out data: evaluate.py --net mlp --test test.npz MODEL..."""
+"""Evaluate models on held-out data: evaluate.py --net mlp --test test.npz MODEL..."""
 
 import argparse
 

@@ -11,7 +11,7 @@ def main():
     """Write the file and say how many parameters it has."""
     parser = argparse.ArgumentParser(description=__doc__)
     networks.add_option(parser)
-    parser.add_argument("--seed", type=int, default=1, help="of the initialisation (default 1)")
+    parser.add_argument("--seed", type=int, default=1, help="seed of the initial weights (default 1)")
     parser.add_argument("file", help="safetensors file to write")
     options = parser.parse_args()
     weights = networks.load(options.net).initial(options.seed)

@@ -45,8 +45,8 @@ def write_part(out, name, inputs, labels, part, validation_share):
 
 def add_options(parser, seed):
     """Give an argparse parser the options --islands, --seed and --out."""
-    parser.add_argument("--islands", type=int, default=3, help=f"1 to {MOST_ISLANDS} (default 3)")
-    parser.add_argument("--seed", type=int, default=seed, help=f"of the deal (default {seed})")
+    parser.add_argument("--islands", type=int, default=3, help=f"number of Islands, 1 to {MOST_ISLANDS} (default 3)")
+    parser.add_argument("--seed", type=int, default=seed, help=f"seed of the split (default {seed})")
     parser.add_argument("--out", required=True, help="directory to write to")
 
 

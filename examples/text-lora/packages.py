@@ -19,7 +19,7 @@ def available() -> dict[str, list[str]]:
         if section in found and len(fields.get("Description", "").split()) > 2:
             found[section].add(fields["Description"])
     if not all(found.values()):
-        raise SystemExit("apt has no lists of packages; run apt-get update")
+        raise SystemExit("apt has no package lists; run apt-get update")
     return {section: sorted(texts) for section, texts in found.items()}
 
 

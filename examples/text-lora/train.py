@@ -1,4 +1,4 @@
-"""LoRA on a sentence transformer: what section is a Debian package in, by its description?"""
+"""LoRA on a sentence transformer: predict a Debian package's section from its description."""
 
 import argparse
 import time
@@ -53,11 +53,11 @@ def accuracy(net: Any, rows: Rows) -> float:
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--each", type=int, default=60, help="descriptions of each section")
-    parser.add_argument("--test", type=int, default=40, help="as many more to test with")
+    parser.add_argument("--each", type=int, default=60, help="training examples per section")
+    parser.add_argument("--test", type=int, default=40, help="test examples per section")
     parser.add_argument("--rounds", type=int, default=8)
     parser.add_argument("--seed", type=int, default=1)
-    parser.add_argument("--ways", default="federated central north south west", help="of these and full, prox, secure")
+    parser.add_argument("--ways", default="federated central north south west", help="the runs to compare; also full, prox and secure")
     options = parser.parse_args()
     torch.set_num_threads(1)
     sites, held = deal(options.each, options.test, options.seed)

@@ -52,5 +52,5 @@ def test_flower_quickstart(tmp_path: Path) -> None:
     rows = {label: (float(flower), float(ours)) for label, flower, ours in re.findall(ROW, done.stdout, re.MULTILINE)}
     flower, ours = rows["accuracy"]
     assert ours == pytest.approx(flower, abs=0.01) and ours > (0.8 if SLOW else 0.2)
-    flower, ours = rows["lines of code beside the client"]
+    flower, ours = rows["lines of code besides the client"]
     assert ours < flower

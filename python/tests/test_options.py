@@ -881,7 +881,7 @@ SCRIPTS = {
         "--example=hospital --net=cnn": "--net of the example hospital must be",
         **all_of("cannot be combined", "--model m --plain", "--train t --net mlp", "--model m --example digits"),
         **{
-            f"--chat --rounds=0 {option}": "--chat goes with --rounds alone"
+            f"--chat --rounds=0 {option}": "--chat accepts only --rounds"
             for option in shlex.split(
                 "--model=m --train=t --islands=3 --config=1 --example=e --net=n --plain --secure --http --kill --keep"
             )
