@@ -9,6 +9,8 @@
 
 #include <libpq-fe.h>
 
+#define MIN_PROVING_PASSWORD 32
+
 /* The value of a keyword, NULL if unset or empty. Borrowed. */
 static const char *
 option_value(const PQconninfoOption *options, const char *keyword)
@@ -173,6 +175,21 @@ effective_sslmode(const PQconninfoOption *own, const PQconninfoOption *defaults)
 	return effective(own, defaults, "sslmode");
 }
 
+/*
+ * With channel binding, SCRAM also proves the server: it knows the password's
+ * verifier, and holds this connection's certificate. An impostor can guess
+ * passwords offline, though, so a short one proves nothing. Nor does one in a
+ * password file, whose length is unknown here.
+ */
+static bool
+password_proves_server(const PQconninfoOption *own, const PQconninfoOption *defaults)
+{
+	const char *binding = effective(own, defaults, "channel_binding");
+	const char *password = effective(own, defaults, "password");
+
+	return binding != NULL && strcmp(binding, "require") == 0 && password != NULL && strlen(password) >= MIN_PROVING_PASSWORD;
+}
+
 bool
 fed_conninfo_is_safe(const char *conninfo, FedError *err)
 {
@@ -187,7 +204,7 @@ fed_conninfo_is_safe(const char *conninfo, FedError *err)
 	sslmode = effective_sslmode(own, defaults);
 	host = fed_unverified_host(effective(own, defaults, "host"),
 							   effective(own, defaults, "hostaddr"), sslmode);
-	safe = host == NULL;
+	safe = host == NULL || password_proves_server(own, defaults);
 	if (!safe)
 	{
 		fed_error_set(err, FED_ERR_POLICY,

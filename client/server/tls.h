@@ -4,7 +4,8 @@
  *
  * Two rules. A password never stands on a command line, where every user of the
  * machine can read it. A server that is neither a Unix socket nor this machine
- * must prove who it is: sslmode=verify-full.
+ * must prove who it is: by sslmode=verify-full, or by channel_binding=require
+ * with a password of at least 32 characters.
  */
 #ifndef FED_SERVER_TLS_H
 #define FED_SERVER_TLS_H

@@ -8,6 +8,8 @@
 #include "check.h"
 #include "server/tls.h"
 
+#define REMOTE "host=db.example.org sslmode=require "
+
 static bool
 unverified(const char *hosts, const char *addresses, const char *mode, const char *expected)
 {
@@ -38,5 +40,13 @@ main(void)
 	check(!fed_conninfo_has_no_secret("password=two words", &err) && strstr(err.message, "words") == NULL &&
 		  !fed_conninfo_has_no_secret("postgresql://me:p@ss:words@localhost:x", &err) && strstr(err.message, "words") == NULL,
 		  "but for a password that is not quoted");
+
+	setenv("PGPASSWORD", "0123456789abcdef0123456789abcdef", 1);
+	check(fed_conninfo_is_safe(REMOTE "channel_binding=require", &err), "channel binding with a long password proves the server");
+	check(!fed_conninfo_is_safe(REMOTE "channel_binding=prefer", &err), "but not if the server may decline it");
+	setenv("PGPASSWORD", "0123456789abcdef0123456789abcde", 1);
+	check(!fed_conninfo_is_safe(REMOTE "channel_binding=require", &err), "nor with a short password");
+	unsetenv("PGPASSWORD");
+	check(!fed_conninfo_is_safe(REMOTE "channel_binding=require", &err), "nor with an unknown one");
 	return checks_done();
 }
