@@ -1,6 +1,6 @@
 """Compiles the command fed into the wheel, and takes its sources along in a source distribution.
 
-FEDERATED_SERVER names the folder of a relocatable PostgreSQL with the extension, which then comes along for simulate().
+FEDERATED_SERVER names the folder of a relocatable PostgreSQL with the extension, which then comes along.
 """
 
 from __future__ import annotations

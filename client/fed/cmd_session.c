@@ -28,12 +28,14 @@
 #define SESSION_USAGE "  SESSION               its name, its id, or at least 4 leading characters of the id\n"
 
 static const char start_usage[] =
-"usage: fed session start NAME --workload W --rounds N [--config JSON|@FILE]\n"
+"usage: fed session start [NAME] --workload W --rounds N [--config JSON|@FILE] [--watch]\n"
 "  Starts a session from the workload's current version and prints its id.\n"
 "  Warnings of the coordinator go to standard error.\n"
+"  NAME                  name of the session (default: W)\n"
 "  --workload W          name or id of the workload\n"
 "  --rounds N            number of rounds\n"
 "  --config JSON         config of the session, such as {\"min_participants\": 3}; or @FILE\n"
+"  --watch               follow the session until it ends, like fed session watch\n"
 FED_COMMON_USAGE;
 
 static const char show_usage[] =
@@ -77,6 +79,8 @@ pass_on(const char *text)
 	fputs(text, stderr);
 }
 
+static int	follow(FedTransport *t, const FedCommon *common, const char *id, FedError *err);
+
 static bool
 start(FedTransport *t, const char *name, const char *workload, int64_t rounds, const char *config, char **id, FedError *err)
 {
@@ -95,10 +99,11 @@ fed_cmd_session_start(int argc, char **argv)
 	const char *workload = NULL;
 	const char *rounds = NULL;
 	const char *given = "{}";
-	const char *name;
+	const char *name = NULL;
+	bool		watches = false;
 	const FedOption options[] = {
 		{"--workload", &workload, NULL, NULL, NULL}, {"--rounds", &rounds, NULL, NULL, NULL},
-		{"--config", &given, NULL, NULL, NULL}, {NULL, NULL, NULL, NULL, NULL}
+		{"--config", &given, NULL, NULL, NULL}, {"--watch", NULL, &watches, NULL, NULL}, {NULL, NULL, NULL, NULL, NULL}
 	};
 	FedTransport *t;
 	FedError	err = {0};
@@ -106,7 +111,7 @@ fed_cmd_session_start(int argc, char **argv)
 	char	   *id = NULL;
 	int			code = FED_EXIT_OK;
 
-	fed_options_parse(argc, argv, start_usage, options, &common, &name, 1);
+	fed_options_parse_up_to(argc, argv, start_usage, options, &common, &name, 1);
 	fed_log_configure(false, false);
 	if (workload == NULL || rounds == NULL)
 		return fed_usage_error(start_usage, "--workload and --rounds are needed");
@@ -119,10 +124,15 @@ fed_cmd_session_start(int argc, char **argv)
 		free(config);
 		return code;
 	}
-	if (!start(t, name, workload, fed_option_int("--rounds", rounds, 1, 1), config, &id, &err))
+	if (!start(t, name != NULL ? name : workload, workload, fed_option_int("--rounds", rounds, 1, 1), config, &id, &err))
 		code = fed_fail("could not start the session", &err);
 	else
 		printf(common.json ? "{\"id\": \"%s\"}\n" : "%s\n", id);
+	if (code == FED_EXIT_OK && watches)
+	{
+		fflush(stdout);
+		code = follow(t, &common, id, &err);
+	}
 	free(id);
 	free(config);
 	fed_transport_free(t);
@@ -184,6 +194,14 @@ watch(FedTransport *t, const char *id, double pause, bool json, FedError *err)
 			return code >= 0 ? code : FED_EXIT_OK;
 		}
 	}
+}
+
+static int
+follow(FedTransport *t, const FedCommon *common, const char *id, FedError *err)
+{
+	t->only_reads = true;
+	t->patience = 300;
+	return watch(t, id, common->url == NULL ? LOOK_SECONDS : LOOK_SECONDS_HTTP, common->json, err);
 }
 
 /* PostgreSQL also reads a UUID in upper case, in braces and without hyphens. */
@@ -286,9 +304,7 @@ act(int argc, char **argv, const Action *action)
 static int
 run_watch(Target *target)
 {
-	target->t->patience = 300;
-	return watch(target->t, target->id, target->common.url == NULL ? LOOK_SECONDS : LOOK_SECONDS_HTTP, target->common.json,
-				 &target->err);
+	return follow(target->t, &target->common, target->id, &target->err);
 }
 
 static int

@@ -44,7 +44,8 @@ const FedCommand fed_commands[] = {
 	{NULL, "island trust", fed_cmd_island_trust, "manage the trusted identity keys of other Islands"},
 	{NULL, "keep", NULL, "install each session's result, as the command of --on-version"},
 
-	{"Setup", "login", fed_cmd_login, "save a coordinator's address, CA and token for later commands"},
+	{"Setup", "serve", NULL, "run a coordinator from a folder, without root"},
+	{NULL, "login", fed_cmd_login, "save a coordinator's address, CA and token for later commands"},
 	{NULL, "logout", fed_cmd_logout, "delete the saved login"},
 	{NULL, "connection", fed_cmd_connection, "show which coordinator commands connect to"},
 	{NULL, "completion", fed_cmd_completion, "print the completion script for bash and zsh"},

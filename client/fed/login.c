@@ -4,7 +4,8 @@
  *
  * The login is a folder with login.json, the token and, if needed, the CA.
  * login.json is removed first and written last, so an interrupted fed login
- * cannot leave one coordinator's address with another's token.
+ * cannot leave one coordinator's address with another's token. fed serve writes
+ * a login.json with a connection string in place of the address.
  */
 #include "login.h"
 
@@ -52,6 +53,7 @@ static struct
 	char		token[PATH_SIZE];
 	char		ca[PATH_SIZE];
 	char		url[2048];
+	char		dsn[2048];
 }			saved;
 
 static bool
@@ -107,8 +109,14 @@ fed_login_apply(FedCommon *common, FedError *err)
 		return true;
 	login = fed_json_load(saved.settings);
 	fed_json_copy(login, "url", saved.url, sizeof(saved.url));
+	fed_json_copy(login, "dsn", saved.dsn, sizeof(saved.dsn));
 	insecure = json_is_true(json_object_get(login, "insecure"));
 	json_decref(login);
+	if (common->url == NULL && saved.dsn[0] != '\0')
+	{
+		common->dsn = saved.dsn;
+		return true;
+	}
 	if (common->url == NULL && saved.url[0] == '\0')
 	{
 		fed_error_set(err, FED_ERR_LOCAL, "could not read the saved login in \"%s\"", saved.settings);
@@ -297,7 +305,7 @@ fed_cmd_connection(int argc, char **argv)
 		return fed_fail(NULL, &err);
 	free(token);
 	if (source == NULL)
-		source = common.url != NULL ? "fed login" : "libpq's defaults";
+		source = common.url != NULL ? "fed login" : common.dsn != NULL ? "fed serve" : "libpq's defaults";
 	if (!common.json)
 	{
 		print_connection(&common, source);

@@ -13,7 +13,7 @@ with_tools() { quietly micromamba run -p "$tools" "$@"; }
 forget_place() {
 	local package file
 	sed -n 's/.*"source": "\(.*\)".*/\1/p' "$tools"/conda-meta/*.json | while read -r package; do
-		for file in "$package"/bin/{initdb,pg_config,postgres} "$package"/lib/*.so*; do
+		for file in "$package"/bin/{initdb,openssl,pg_config,pg_dump,postgres} "$package"/lib/*.so*; do
 			if [ -e "$file" ]; then cp -a --remove-destination "$file" "$tools${file#"$package"}"; fi
 		done
 	done
@@ -54,13 +54,13 @@ pick_licenses() {
 	done
 }
 
-# pick_server DIR: what simulate() needs of a server.
+# pick_server DIR: what simulate() and fed serve need of a server.
 pick_server() {
 	local name share=$tools/share
 	mkdir -p "$1"/{bin,lib,share/extension}
-	cp "$tools"/bin/{initdb,pg_config,postgres} "$1/bin/"
+	cp "$tools"/bin/{initdb,openssl,pg_config,pg_dump,postgres} "$1/bin/"
 	for name in dict_snowball federated federated_http pgcrypto plpgsql; do cp "$tools/lib/$name.so" "$1/lib/"; done
-	cp -r "$share"/{postgres.bki,*.sql,*.sample,*.txt,timezonesets,tsearch_data} "$1/share/"
+	cp -r "$share"/{postgres.bki,*.sql,*.sample,*.txt,timezonesets,tsearch_data,federated} "$1/share/"
 	cp "$share"/extension/{pgcrypto,plpgsql,federated}[-.]* "$1/share/extension/"
 }
 

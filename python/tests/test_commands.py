@@ -126,7 +126,7 @@ def test_an_invitation_names_the_address(cluster: Cluster, capsys: pytest.Captur
         assert commands.run(["workload", "invite", "invited", "clinic", "--dsn", cluster.dsn("inviter")]) == 0
         said = capsys.readouterr()
         assert re.fullmatch("([0-9A-Z]{4}-){3}[0-9A-Z]{4}\n", said.out)
-        assert said.err == f"The site runs: fed join {place} FILE\n"
+        assert f"\n    fed join {place} FILE\n" in said.err and said.out.strip() not in said.err
 
 
 def test_without_the_package() -> None:

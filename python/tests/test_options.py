@@ -315,7 +315,7 @@ MODES = [
     Mode(
         "session start",
         "weekly --workload toy --rounds 2",
-        {"""--config '{"min_participants": 7}'""": ", 7]", "--json": JSON},
+        {"""--config '{"min_participants": 7}'""": ", 7]", "--watch": "python/tests/test_serve.py", "--json": JSON},
         SESSION,
         NEW_SESSION,
     ),
@@ -365,6 +365,12 @@ MODES = [
         "TLS --token-file token",
         {"--ca-file ca.pem": "file .config/federated/login/ca.pem", "--insecure": "logged in", "--json": JSON},
         exit_code=3,
+    ),
+    Mode(
+        "serve",
+        "project/none --dump trial.sql",
+        all_of(REFUSED, "--listen 127.0.0.1", "--port 7000", "--host here"),
+        exit_code=1,
     ),
     Mode("logout", "", {"--json": JSON}),
     Mode(

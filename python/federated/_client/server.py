@@ -236,7 +236,14 @@ class Server(Aliased):
             island: The name that the site's Island will have.
             ca: The certificate of the coordinator's CA in PEM format, if that is a private CA.
         """
-        found = self._way.tell("invite_site", workload_id=self._workload(workload), host_id=island, ca=ca)
+        arguments = {"workload_id": self._workload(workload), "host_id": island, "ca": ca}
+        if isinstance(self._way, Database) and (
+            trial := self._call("current_setting", "federated_trial.address", True)
+        ):
+            # With fed serve, the code also needs a database login.
+            invite = "SELECT federated_trial.invite(%s, %s, ca => %s) AS code"
+            return {"url": f"postgresql://{trial}", "code": self._way.query(invite, *arguments.values())[0]["code"]}
+        found = self._way.tell("invite_site", **arguments)
         if isinstance(self._way, Web):
             return {"url": self._way.url, **found}
         # federated.setting() is for the server alone.

@@ -70,11 +70,15 @@ class Database(Coordinator):
         try:
             self.connection = self.open()
         except psycopg.Error as error:
-            raise with_exit_code(
-                f"no connection to the coordinator: {str(error).strip()}\n"
-                "Name it with a libpq connection string such as 'host=… dbname=…', the PG* variables, or its URL",
-                NO_CONNECTION,
-            ) from None
+            raise self.refusal(str(error).strip()) from None
+
+    def refusal(self, problem: str) -> FederatedError:
+        """The error for a first connection that has failed."""
+        return with_exit_code(
+            f"no connection to the coordinator: {problem}\n"
+            "Name it with a libpq connection string such as 'host=… dbname=…', the PG* variables, or its URL",
+            NO_CONNECTION,
+        )
 
     def open(self) -> psycopg.Connection[dict[str, Any]]:
         timeouts = {name: value for name, value in TIMEOUTS.items() if f"PG{name.upper()}" not in os.environ}
@@ -106,7 +110,7 @@ class Database(Coordinator):
                 lost_at = lost_at or now
                 # A statement that changes something may have done so before the connection was lost.
                 if now - lost_at > PATIENCE or not reads:
-                    raise with_exit_code(f"the server is away: {error}", NO_CONNECTION) from None
+                    raise with_exit_code(f"the coordinator is unreachable: {error}", NO_CONNECTION) from None
                 time.sleep(0.3)
 
     def rows(self, view: str, **equal: object) -> list[dict[str, Any]]:

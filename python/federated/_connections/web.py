@@ -69,7 +69,7 @@ class Web(Coordinator):
         super().__init__(env)
         parts = urllib.parse.urlsplit(url)
         if parts.scheme != "https" and parts.hostname not in LOCAL and not insecure:
-            raise FederatedError(f"url is {url!r}, but must begin with https://, as a token is sent there")
+            raise FederatedError(f"url is {url!r}, but must begin with https://, because it receives a token")
         self.url = url.rstrip("/")
         self.token = token
         context = context or trusting(ca_file)

@@ -1,21 +1,26 @@
-"""A private PostgreSQL server with the extension, which ends with this process."""
+"""A private PostgreSQL server with the extension, for simulate() and fed serve. It ends with this process."""
 
 from __future__ import annotations
 
+import fcntl
 import os
 import pwd
+import re
 import shutil
 import subprocess
 import sys
 import tempfile
 import time
 import weakref
+from contextlib import ExitStack
 from pathlib import Path
 from typing import Any
 
 import psycopg
+from psycopg.conninfo import make_conninfo
 
 from .._children import ends_with_this
+from .._connections.coordinator import words_of
 from ..errors import FederatedError
 
 DATABASE = "federated"
@@ -27,12 +32,14 @@ SETTINGS = {
 }
 # For data that are thrown away.
 QUICK = {"fsync": "off", "synchronous_commit": "off", "full_page_writes": "off"}
+# The server of a process that was just killed needs a moment to shut down.
+LOCK_SECONDS = 5.0
 
 # Ends the server at the end of standard input, which comes when the process that started it is gone, however that
-# happened. A server that has ended by itself leaves its log, and a file that says so.
+# happened. A server that has ended by itself leaves a file that says so.
 KEEPER = """
 exec 3<&0
-"$@" >"$FOLDER/server.log" 2>&1 3<&- &
+"$@" 3<&- &
 server=$!
 { cat <&3 >/dev/null; [ -e "$FOLDER/ended" ] || kill -INT $server 2>/dev/null; } &
 wait $server
@@ -68,25 +75,58 @@ def ask(program: str, what: str) -> Path:
     return Path(subprocess.run([program, what], capture_output=True, text=True, check=True).stdout.strip())
 
 
-def find_programs() -> Path:
-    """Folder of the programs of a PostgreSQL server that has the extension installed."""
-    seen = []
-    for program in candidates():
-        if shutil.which(program) is None:
-            continue
-        folder = ask(program, "--bindir")
-        if not (folder / "initdb").exists():
-            seen.append(f"{folder} has no server")
-        elif not (ask(program, "--sharedir") / "extension" / "federated.control").exists():
-            seen.append(f"the server in {folder} has no extension federated")
-        else:
-            return folder
+def mismatch(pg_config: str, major: str | None, version: str | None) -> str | None:
+    """Why an installation of PostgreSQL cannot be used; None if it can."""
+    folder, control = ask(pg_config, "--bindir"), ask(pg_config, "--sharedir") / "extension/federated.control"
+    if not (folder / "initdb").exists():
+        return f"{folder} has no server"
+    if not control.exists():
+        return f"the server in {folder} has no extension federated"
+    if major and (found := re.findall(r"\d+", str(ask(pg_config, "--version")))[0]) != major:
+        return f"the server in {folder} is PostgreSQL {found}"
+    if version and (found := re.findall(r"default_version *= *'(.*)'", control.read_text())[0]) != version:
+        return f"the server in {folder} has version {found} of the extension, not {version}"
+    return None
+
+
+def find_programs(data: Path | None = None, version: str | None = None) -> Path:
+    """The programs of a PostgreSQL server that can open `data`, and has the extension in this version or any."""
+    major = (data / "PG_VERSION").read_text().strip() if data and (data / "PG_VERSION").exists() else None
+    problems = []
+    for program in filter(shutil.which, candidates()):
+        if (problem := mismatch(program, major, version)) is None:
+            return ask(program, "--bindir")
+        problems.append(problem)
+    seen = "; ".join(dict.fromkeys(problems)) or "there is no pg_config"
+    if major:
+        raise FederatedError(
+            f'"{data}" needs PostgreSQL {major} with the extension federated, but {seen}.'
+            f" Set PG_CONFIG to the pg_config of PostgreSQL {major}, or use another folder"
+        )
     raise FederatedError(
-        "simulate() needs a PostgreSQL server with the extension federated: "
-        + ("; ".join(seen) or "there is no pg_config")
-        + ". Install PostgreSQL 15 or newer, and in a checkout of federated run make install. PG_CONFIG names a"
-        " server that is not found. docs/install.md has a way without root"
+        f"a private coordinator needs a PostgreSQL server with the extension federated: {seen}. Install the wheel"
+        " that includes one, or install PostgreSQL 15 or newer and run make install in a checkout of federated."
+        " Set PG_CONFIG if your server is not found"
     )
+
+
+def lock(directory: Path) -> int:
+    """A file descriptor that reserves the directory for as long as any process has it open."""
+    directory.mkdir(parents=True, exist_ok=True)
+    with open(directory / "lock", "a") as file:
+        deadline = time.monotonic() + LOCK_SECONDS
+        while True:
+            try:
+                fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
+                # The keeper's shell uses the low numbers.
+                return fcntl.fcntl(file, fcntl.F_DUPFD_CLOEXEC, 20)
+            except BlockingIOError:
+                if time.monotonic() > deadline:
+                    raise FederatedError(
+                        f'"{directory}" is in use by another fed serve or simulate(). Stop that one first,'
+                        " or use another folder"
+                    ) from None
+                time.sleep(0.1)
 
 
 def server_user() -> dict[str, Any]:
@@ -102,61 +142,100 @@ def server_user() -> dict[str, Any]:
     raise FederatedError("PostgreSQL does not run as root, and there is no user postgres or nobody")
 
 
+def give_to_server(*paths: Path) -> None:
+    if user := server_user():
+        for path in paths:
+            os.chown(path, user["user"], user["group"])
+
+
 class Cluster:
     """The server, and a superuser's connection to it. Its data are thrown away unless they have a directory."""
 
+    # The version of the extension that the server must have. None: any.
+    version: str | None = None
+
     def __init__(self, directory: Path | None = None, **settings: str) -> None:
-        programs = find_programs()
         base = tempfile.gettempdir()
         # The path of a socket must stay short.
         self.folder = Path(tempfile.mkdtemp(prefix="federated-", dir=base if len(base) < 60 else "/tmp"))
-        self.folder.chmod(0o755)
-        self.socket = self.folder / "socket"
-        # Nobody else gets to the socket, so roles need no passwords.
-        self.socket.mkdir(mode=0o700)
-        self.data = (directory or self.folder).absolute() / "data"
-        user = server_user()
-        if user:
-            for path in (self.folder, self.socket):
-                os.chown(path, user["user"], user["group"])
+        self.directory = (directory or self.folder).absolute()
+        self.socket, self.data = self.folder / "socket", self.directory / "data"
+        self.log = self.directory / "server.log"
         try:
-            if not (self.data / "PG_VERSION").exists():
-                self.create(programs, user)
+            with ExitStack() as stack:
+                held = lock(self.directory)
+                stack.callback(os.close, held)
+                self.programs = find_programs(self.data, self.version)
+                self.settings = {**SETTINGS, **({} if directory else QUICK), **self.configure(), **settings}
+                self.start(held)
         except BaseException:
             shutil.rmtree(self.folder, ignore_errors=True)
             raise
-        settings = {**SETTINGS, **({} if directory else QUICK), "unix_socket_directories": str(self.socket), **settings}
-        server = [str(programs / "postgres"), "-D", str(self.data)]
-        server += [f"--{name}={value}" for name, value in settings.items()]
-        self.keeper = subprocess.Popen(
-            ["sh", "-c", KEEPER, "sh", *server],
-            stdin=subprocess.PIPE,
-            env={**environment_of(programs), "FOLDER": str(self.folder)},
-            cwd="/",
-            start_new_session=True,
-            **user,
-        )
-        ends_with_this(self.keeper)
         self.close = weakref.finalize(self, end, self.keeper)
-        self.found()
+        try:
+            self.found()
+        except BaseException:
+            self.close()
+            raise
 
-    def create(self, programs: Path, user: dict[str, Any]) -> None:
+    def configure(self) -> dict[str, str]:
+        """Further settings, of a subclass. The directory is locked by now, and the server has not started."""
+        return {}
+
+    def start(self, lock_descriptor: int) -> None:
+        """The server inherits the lock, so the directory is free only when it has shut down."""
+        self.folder.chmod(0o755)
+        # Nobody else gets to the socket, so roles need no passwords there.
+        self.socket.mkdir(mode=0o700, exist_ok=True)
+        self.socket.chmod(0o700)
+        give_to_server(self.folder, self.socket)
+        if not (self.data / "PG_VERSION").exists():
+            self.create()
+        settings = {"unix_socket_directories": str(self.socket), **self.settings}
+        server = [str(self.programs / "postgres"), "-D", str(self.data)]
+        server += [f"--{name}={value}" for name, value in settings.items()]
+        self.log.touch(0o600)
+        with self.log.open("ab") as log:
+            self.log_start = log.tell()
+            self.keeper = subprocess.Popen(
+                ["sh", "-c", KEEPER, "sh", *server],
+                stdin=subprocess.PIPE,
+                stdout=log,
+                stderr=log,
+                env={**environment_of(self.programs), "FOLDER": str(self.folder)},
+                cwd="/",
+                pass_fds=[lock_descriptor],
+                start_new_session=True,
+                **server_user(),
+            )
+        ends_with_this(self.keeper)
+
+    def create(self) -> None:
         # Half a directory, after an interrupt or a failure, is not taken for a server's.
         new = self.data.with_name("data.new")
         shutil.rmtree(new, ignore_errors=True)
-        new.mkdir(mode=0o700, parents=True)
-        if user:
-            os.chown(new, user["user"], user["group"])
-        options = ["-U", "postgres", "--auth=trust", "--encoding=UTF8", "--no-locale", "-N"]
-        command = [str(programs / "initdb"), "-D", str(new), *options]
-        done = subprocess.run(command, capture_output=True, text=True, cwd="/", env=environment_of(programs), **user)
+        new.mkdir(mode=0o700)
+        give_to_server(new)
+        options = ["-U", "postgres", "--auth-local=trust", "--auth-host=reject", "--encoding=UTF8", "--no-locale"]
+        options += ["--no-sync"] * (self.settings.get("fsync") == "off")
+        command, env = [str(self.programs / "initdb"), "-D", str(new), *options], environment_of(self.programs)
+        done = subprocess.run(command, capture_output=True, text=True, cwd="/", env=env, **server_user())
         if done.returncode != 0:
             raise FederatedError(f"initdb failed: {done.stderr.strip()}")
         new.rename(self.data)
 
+    def has_ended(self) -> bool:
+        return (self.folder / "ended").exists() or self.keeper.poll() is not None
+
+    def last_words(self) -> str:
+        """The end of what the server has logged since it started."""
+        with self.log.open("rb") as log:
+            log.seek(max(self.log_start, self.log.stat().st_size - 2000))
+            return log.read().decode(errors="replace").strip() or "its log is empty"
+
     def found(self) -> None:
-        """The database, once the server is up."""
-        deadline = time.monotonic() + 60
+        """Waits for the server, then creates or updates the database."""
+        deadline = time.monotonic() + 120
         while True:
             try:
                 with self.connect("postgres") as connection:
@@ -164,20 +243,26 @@ class Cluster:
                     if not known:
                         connection.execute(f"CREATE DATABASE {DATABASE}")
                 break
-            except psycopg.OperationalError:
-                if (self.folder / "ended").exists() or self.keeper.poll() is not None or time.monotonic() > deadline:
-                    log = self.folder / "server.log"
-                    said = log.read_text()[-2000:] if log.exists() else "it has ended at once"
-                    self.close()
-                    raise FederatedError(f"the private PostgreSQL server does not start: {said}") from None
+            except psycopg.OperationalError as error:
+                if self.has_ended():
+                    raise FederatedError(f"the private PostgreSQL server does not start: {self.last_words()}") from None
+                if time.monotonic() > deadline:
+                    raise FederatedError(f"could not connect to the private PostgreSQL server: {error}") from None
                 time.sleep(0.05)
         with self.connect() as connection:
             connection.execute("SET client_min_messages = error")
             connection.execute("CREATE EXTENSION IF NOT EXISTS federated CASCADE")
-            connection.execute("ALTER EXTENSION federated UPDATE")
+            try:
+                connection.execute("ALTER EXTENSION federated UPDATE")
+            except psycopg.Error as error:
+                raise FederatedError(
+                    f'could not update the extension in "{self.directory}": {words_of(error)}.'
+                    " If a newer version of federated has used this folder, install that version"
+                ) from None
 
     def dsn(self, role: str = "postgres", database: str = DATABASE) -> str:
-        return f"host={self.socket} user={role} dbname={database}"
+        port = {"port": self.settings["port"]} if "port" in self.settings else {}
+        return make_conninfo(host=str(self.socket), **port, user=role, dbname=database)
 
     def connect(self, database: str = DATABASE) -> psycopg.Connection[Any]:
         return psycopg.connect(self.dsn(database=database), autocommit=True)

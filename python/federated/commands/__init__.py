@@ -23,6 +23,7 @@ COMMANDS = {
     "trace": "trace",
     "new": "new",
     "keep": "keep",
+    "serve": "serve",
     # fed model export --as
     "export": "export",
 }

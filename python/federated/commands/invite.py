@@ -8,7 +8,7 @@ from .connection import parser, print_json, server_of, text_of
 
 
 def command(arguments: list[str]) -> int:
-    asked = parser("workload invite", "Prints an invitation code with which one site can run fed join.")
+    asked = parser("workload invite", "Prints an invitation for one site: how to run fed join, and its code.")
     asked.add_argument("workload", metavar="WORKLOAD")
     asked.add_argument("island", metavar="ISLAND", help="name for the site's Island, such as clinic-north")
     asked.add_argument("--authority", metavar="FILE", help="certificate of your private CA, which the site then trusts")
@@ -18,8 +18,19 @@ def command(arguments: list[str]) -> int:
     if given.json:
         print_json(host_id=given.island, code=invitation["code"], url=invitation["url"] or None)
         return 0
+    # Scripts read only the code, and logs get only the rest. A terminal shows both as one message.
+    print(message(given.workload, given.island, invitation["url"]), file=sys.stderr, flush=True)
     print(invitation["code"])
-    # Scripts read only the code.
-    place = invitation["url"].removeprefix("https://") or "ADDRESS"
-    print(f"The site runs: fed join {place} FILE", file=sys.stderr)
     return 0
+
+
+def message(workload: str, island: str, url: str) -> str:
+    """For the site. The code follows it."""
+    place = url.partition("://")[2] or "ADDRESS"
+    return (
+        f"Send this to {island}, by telephone or in an encrypted message:\n\n"
+        f'You are invited to train "{workload}" as {island}. Your data stay on your machine. Run\n'
+        f"    fed join {place} FILE\n"
+        "with your data file. It shows what would be sent, and asks before it sends anything.\n"
+        "It needs this code, which works once and expires in 7 days:"
+    )

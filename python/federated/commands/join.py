@@ -9,12 +9,13 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
+from .._connections.trial import is_trial
 from .._connections.web import trusting
 from ..data.sheet import GROUP, MAP
 from ..errors import FederatedError
 from ..site import consent, membership, service
 from ..site.home import Home, State
-from ..site.invitation import address, authority, certificate_file
+from ..site.invitation import authority, certificate_file, locate
 from ..site.running import Site
 from .connection import add_answers, add_maps, answers_of, settle, text_of
 from .options import Parser, warn_ignored
@@ -26,7 +27,7 @@ NOTHING = "You have not joined. Nothing of your data was sent, and the code is s
 def parser() -> Parser:
     found = Parser("join", "Takes part in federated learning with data that stay on this machine.", FORMS)
     add = found.add_argument
-    add("address", nargs="?", help="the coordinator, such as fed.example.org")
+    add("address", nargs="?", help="the coordinator, such as fed.example.org, or HOST:PORT of fed serve")
     add("file", nargs="?", type=Path, help="CSV, Excel, JSON, JSON Lines, or an SQL query (.sql)")
     add("--dry-run", "--rehearse", action="store_true", help="show what would be trained and sent, and exit")
     add("--yes", action="store_true", help="consent without being asked, for scripts")
@@ -69,9 +70,11 @@ def command(arguments: list[str]) -> int:
 
 
 def join(options: argparse.Namespace) -> int:
-    url, code = address(options.address), code_of(options.code_file)
+    code = code_of(options.code_file)
     if not code:
         raise FederatedError("the code from your invitation is needed: type it, or name a file with --code-file")
+    url = locate(options.address)
+    ignore_ca_file(options, url)
     certificate = text_of("--ca-file", options.ca_file) if options.ca_file else authority(url, code)
     with certificate_file(certificate) as ca_file:
         invitation = membership.invited(url, code, ca_file)
@@ -83,6 +86,8 @@ def join(options: argparse.Namespace) -> int:
     if not options.dry_run and not options.background:
         membership.make_room(home, for_service=False)
     try:
+        if home.has_joined and home.settings["url"] != url:
+            print(f"If you agree, {home.host_id} moves from the trial at {home.settings['url']} to {url}.")
         print(consent.offer(invitation), flush=True)
         has_agreed = agreed(site, options)
     except (KeyboardInterrupt, EOFError):
@@ -98,6 +103,7 @@ def join(options: argparse.Namespace) -> int:
 
 def resume(home: Home, options: argparse.Namespace) -> int:
     saved = home.settings
+    ignore_ca_file(options, saved["url"])
     site = Site(home, with_options(saved, options))
     if not options.dry_run and not options.background:
         membership.make_room(home, for_service=False)
@@ -131,6 +137,12 @@ def resume(home: Home, options: argparse.Namespace) -> int:
             site.renew_summary()
         membership.agree(home, site.settings)
     return service.install(home) if options.background else site.run()
+
+
+def ignore_ca_file(options: argparse.Namespace, url: str) -> None:
+    if is_trial(url):
+        warn_ignored(options, "with fed serve, which needs no certificate", "--ca-file")
+        options.ca_file = None
 
 
 def with_options(settings: dict[str, Any], options: argparse.Namespace) -> dict[str, Any]:

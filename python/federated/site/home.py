@@ -16,6 +16,7 @@ from pathlib import Path
 from typing import IO, TYPE_CHECKING, Any
 
 from .._client.display import one_line
+from .._connections import trial
 from .._connections.coordinator import Coordinator
 from .._connections.web import Web
 from ..errors import FederatedError
@@ -52,6 +53,8 @@ class Home:
         self.host_id = host_id
         self.folder = root() / host_id
         self.token, self.ca = self.folder / "token", self.folder / "ca.pem"
+        # The role and password for fed serve, in place of a token.
+        self.login = self.folder / "login.json"
         # For as long as nobody knows whether it is used up.
         self.invitation = self.folder / "invitation"
         self.identity, self.public = self.folder / "identity", self.folder / "identity.pub"
@@ -61,12 +64,16 @@ class Home:
         # What came out of its sessions.
         self.models = self.folder / "models"
 
+    @property
+    def has_joined(self) -> bool:
+        return (self.folder / "settings.json").exists()
+
     def refuse_other(self, url: str, workload: str) -> None:
-        """An Island that joins again would lose what it does already."""
-        if not (self.folder / "settings.json").exists():
+        """An Island that joins again would lose what it does already. Only a trial's workload may move."""
+        if not self.has_joined:
             return
         known = (self.settings["url"], self.settings["workload"])
-        if known != (url, workload):
+        if known[1] != workload or not (known[0] == url or trial.is_trial(known[0])):
             raise FederatedError(
                 f'{self.host_id} takes part in "{one_line(known[1])}" at {known[0]} from here;'
                 f' for "{one_line(workload)}" at {url}'
@@ -78,7 +85,7 @@ class Home:
 
         Otherwise its held-out rows would include some that the model was trained on. Version 0.3.0 had no salt.
         """
-        if (self.folder / "settings.json").exists():
+        if self.has_joined:
             return self.settings.get("split_salt")
         return f"{workload}/{self.host_id}"
 
@@ -105,6 +112,7 @@ class Home:
         """All of it or nothing: the disk may be full."""
         new = path.with_name(f"{path.name}.{os.getpid()}.new")
         try:
+            new.touch(0o600)
             new.write_text(text)
             new.replace(path)
         finally:
@@ -169,6 +177,8 @@ class Home:
 
     def coordinator(self, ca_file: Path | None = None) -> Coordinator:
         """With the Island's own rights. fed renews the token, so this is not kept for long."""
+        if trial.is_trial(self.settings["url"]):
+            return trial.TrialDatabase(self.settings["url"], **json.loads(self.login.read_text()))
         return Web(self.settings["url"], self.token.read_text().strip(), ca_file or self.ca_file())
 
     def island(self, **options: Any) -> Island:
@@ -176,7 +186,13 @@ class Home:
         # fed status should not wait for numpy.
         from .._island.island import Island
 
-        return Island(self.host_id, url=self.settings["url"], token_file=self.token, ca_file=self.ca_file(), **options)
+        url = self.settings["url"]
+        if not trial.is_trial(url):
+            return Island(self.host_id, url=url, token_file=self.token, ca_file=self.ca_file(), **options)
+        login = json.loads(self.login.read_text())
+        island = Island(self.host_id, dsn=trial.conninfo(url, **login), **options)
+        island._env = {**trial.without_libpq_variables(island._env), "PGPASSWORD": login["password"]}
+        return island
 
     def lock(self) -> IO[str]:
         """For as long as this file is open, the Island runs here and nowhere else."""

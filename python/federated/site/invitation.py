@@ -12,6 +12,7 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
+from .._connections import trial
 from .._connections.web import Web
 from ..errors import FederatedError
 
@@ -26,11 +27,31 @@ def address(given: str) -> str:
     return re.sub(r"/+((get|training)(/.*)?)?$", "", given if "://" in given else f"https://{given}")
 
 
+def locate(given: str) -> str:
+    """The coordinator's URL. HOST:PORT is that of fed serve if PostgreSQL answers there."""
+    url = address(given)
+    found = None if "://" in given else trial.endpoint(url)
+    return url.replace("https://", trial.SCHEME, 1) if found and trial.speaks_postgres(*found) else url
+
+
+def as_invited(url: str, code: str) -> trial.TrialDatabase:
+    """Logs in to fed serve with the role and password that _simulation/trial.sql derives from the code."""
+    try:
+        return trial.TrialDatabase(url, f"invited:{digest('place', code).hex()[:32]}", digest("password", code).hex())
+    except trial.LoginRefused:
+        raise FederatedError(
+            f"there is no such invitation at {url.removeprefix(trial.SCHEME)}."
+            " The code is mistyped, was used before, or has expired. Check it, or ask for a new one"
+        ) from None
+
+
 def authority(url: str, code: str) -> str | None:
     """The certificate of a private CA, if one comes with the invitation.
 
     Nothing proves the server yet, so it gets a digest. What it answers counts if it was made with the code.
     """
+    if trial.is_trial(url):
+        return None
     context = ssl.create_default_context()
     context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
     found = Web(url, "", context=context).request("rpc/invitation_authority", {"place": digest("place", code).hex()})
@@ -46,11 +67,13 @@ def authority(url: str, code: str) -> str | None:
 
 def look(url: str, code: str, ca_file: Path | None) -> dict[str, Any]:
     """What the code invites to: Island, workload, training, and the invitation that enrolling uses up."""
+    if trial.is_trial(url):
+        return as_invited(url, code).invitation(code)
     try:
         found = Web(url, "", ca_file).request("rpc/invitation", {"code": code})
     except FederatedError as error:
         if "certificate verify failed" in str(error):
-            advice = "If your network opens encrypted connections, name the certificate of its proxy with --ca-file"
+            advice = "If a proxy in your network intercepts TLS, name its certificate with --ca-file"
             raise FederatedError(f"{error}. {advice}") from None
         raise
     if not isinstance(found, dict) or "host_id" not in found:

@@ -3,17 +3,19 @@
 from __future__ import annotations
 
 import json
+import secrets
 from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
 from .. import _program
 from .._client.run import OVER
+from .._connections import trial
 from .._connections.coordinator import Coordinator
 from ..errors import FederatedError
 from . import service
 from .home import Home, State, homes, root
-from .invitation import digest, look
+from .invitation import as_invited, digest, look
 
 
 def invited(url: str, code: str, ca_file: Path | None) -> dict[str, Any]:
@@ -48,22 +50,41 @@ def first_settings(home: Home, url: str, invitation: Mapping[str, Any], file: Pa
 def enroll(
     home: Home, settings: Mapping[str, Any], certificate: str | None, invitation: dict[str, Any], code: str
 ) -> None:
-    """Uses the invitation up, for a token. The summary goes along."""
+    """Redeems the invitation for a token or a database login, and sends the summary."""
     home.create()
+    url, about = settings["url"], {"data": {invitation["workload"]: settings["summary"]}}
+    if trial.is_trial(url):
+        invitation = {"password": secrets.token_hex(32), **invitation}
     home.write(home.invitation, json.dumps({**invitation, "place": digest("place", code).hex()}))
-    connection = ["--url", settings["url"]]
     home.ca.unlink(missing_ok=True)
-    if certificate:
-        home.ca.write_text(certificate)
-        connection += ["--ca-file", str(home.ca_file())]
-    about = json.dumps({"data": {invitation["workload"]: settings["summary"]}})
-    given = ["--invite", "-", "--token-file", str(home.token), "--capabilities", about]
-    _program.run("island", "enroll", *connection, *given, given=invitation["invite"])
+    if trial.is_trial(url):
+        redeem_for_login(home, url, invitation, code, about)
+    else:
+        connection = ["--url", url]
+        if certificate:
+            home.ca.write_text(certificate)
+            connection += ["--ca-file", str(home.ca_file())]
+        given = ["--invite", "-", "--token-file", str(home.token), "--capabilities", json.dumps(about)]
+        _program.run("island", "enroll", *connection, *given, given=invitation["invite"])
+        home.login.unlink(missing_ok=True)
     # At once, as the code is used up: --resume does whatever is left.
     agree(home, settings)
     home.invitation.unlink()
     # fed would refuse a new workload that has the name of one that it accepted earlier.
     (home.folder / "state/accepted.json").unlink(missing_ok=True)
+
+
+def redeem_for_login(home: Home, url: str, invitation: Mapping[str, Any], code: str, about: Mapping[str, Any]) -> None:
+    login = {"role": invitation["role"], "password": invitation["password"]}
+    try:
+        as_invited(url, code).redeem(code, login["password"], about)
+    except FederatedError as error:
+        # If only the answer was lost, now or at an earlier attempt, the login works.
+        try:
+            trial.TrialDatabase(url, **login)
+        except FederatedError:
+            raise error from None
+    home.write(home.login, json.dumps(login))
 
 
 def agree(home: Home, settings: Mapping[str, Any]) -> None:

@@ -1,0 +1,49 @@
+"""The addresses and ports of this machine."""
+
+from __future__ import annotations
+
+import errno
+import fcntl
+import ipaddress
+import socket
+import struct
+from contextlib import suppress
+from pathlib import Path
+
+from ..errors import FederatedError
+
+SIOCGIFADDR = 0x8915
+
+
+def is_address(host: str) -> bool:
+    with suppress(ValueError):
+        return bool(ipaddress.ip_address(host))
+    return False
+
+
+def host_and_port(host: str, port: int) -> str:
+    return f"[{host}]:{port}" if ":" in host else f"{host}:{port}"
+
+
+def own_address() -> str:
+    """The IPv4 address of the interface with the default route, or of the first one. The host name if there is none."""
+    routes: list[list[str]] = []
+    with suppress(OSError):
+        routes = [line.split() for line in Path("/proc/net/route").read_text().splitlines()[1:]]
+    with socket.socket() as probe:
+        for interface, *_ in sorted(routes, key=lambda route: route[1] != "00000000"):
+            with suppress(OSError):
+                return socket.inet_ntoa(fcntl.ioctl(probe, SIOCGIFADDR, struct.pack("40s", interface.encode()))[20:24])
+    return socket.gethostname()
+
+
+def require_free(listen: str, port: int) -> None:
+    try:
+        socket.create_server((listen, port), family=socket.AF_INET6 if ":" in listen else socket.AF_INET).close()
+    except OSError as error:
+        problem = {
+            errno.EADDRINUSE: "another program uses this port. Choose another one with --port",
+            errno.EADDRNOTAVAIL: "this machine has no such address. Use --listen 0.0.0.0 for all of its addresses",
+            errno.EACCES: "only root may use this port. Choose one above 1023 with --port",
+        }.get(error.errno or 0, error.strerror)
+        raise FederatedError(f"could not listen on {host_and_port(listen, port)}: {problem}") from None

@@ -1,0 +1,415 @@
+"""fed serve, and sites that join it over the database protocol."""
+
+from __future__ import annotations
+
+import json
+import os
+import random
+import re
+import shutil
+import signal
+import socket
+import ssl
+import subprocess
+import tempfile
+import threading
+import time
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack, suppress
+from pathlib import Path
+from typing import Any
+
+import psycopg
+import pytest
+from conftest import package_programs
+from test_web import POSTGREST, TREE
+
+import federated
+from federated import FederatedError, commands
+from federated._connections.trial import SSL_REQUEST, LoginRefused, TrialDatabase, conninfo
+from federated._simulation import cluster as clusters
+from federated._simulation import trial_http
+from federated._simulation.cluster import Cluster
+from federated._simulation.trial import Trial, make_certificates, user_name
+from federated.commands import serve
+from federated.site import membership
+from federated.site.home import Home
+from federated.site.invitation import as_invited, authority, certificate_file, digest, locate, look
+
+
+def free_port() -> int:
+    """It and the next one, below the range from which the system gives ports to others."""
+    for port in range(20000 + os.getpid() % 5000 * 2, 32000, 2):
+        with suppress(OSError), socket.create_server(("", port)), socket.create_server(("", port + 1)):
+            return port
+    raise AssertionError("no port is free")
+
+
+def until(condition: Callable[[], object]) -> None:
+    deadline = time.monotonic() + 300
+    while not condition():
+        assert time.monotonic() < deadline
+        time.sleep(0.2)
+
+
+@pytest.fixture(autouse=True)
+def own_home(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    for name in [name for name in os.environ if re.fullmatch("PG[A-Z]+", name)]:
+        monkeypatch.delenv(name)
+    monkeypatch.setenv("XDG_CONFIG_HOME", str(tmp_path / "config"))
+    monkeypatch.setenv("XDG_DATA_HOME", str(tmp_path / "share"))
+    monkeypatch.setattr(clusters, "LOCK_SECONDS", 0)
+
+
+@pytest.fixture(scope="module")
+def folder() -> Iterator[Path]:
+    """The server's user can enter it. Any other run of pytest would close the parent of tmp_path again."""
+    with tempfile.TemporaryDirectory() as name:
+        os.chmod(name, 0o755)
+        yield Path(name)
+
+
+@pytest.fixture
+def common_path(folder: Path) -> Path:
+    path = Path(tempfile.mkdtemp(dir=folder))
+    path.chmod(0o755)
+    return path
+
+
+@pytest.fixture(scope="module")
+def trial(folder: Path) -> Iterator[Trial]:
+    """With the stand-in for PostgREST on the PATH."""
+    programs = shutil.copytree(TREE / "test/http", folder / "bin")
+    (programs / "postgrest").symlink_to(os.environ.get("POSTGREST") or "postgrest-standin")
+    with pytest.MonkeyPatch.context() as patch, ExitStack() as stack:
+        patch.setenv("PATH", f"{programs}:{os.environ['PATH']}")
+        server = Trial(folder / "trial", "127.0.0.1", free_port(), "127.0.0.1")
+        stack.callback(server.close)
+        server.said = serve.serve_http(server, stack)
+        patch.undo()
+        for name in ("risk", "other"):
+            sql(server, "SELECT federated_set_training(federated_create_workload(%s), %s)", name, '{"recipe": "table"}')
+        yield server
+
+
+def sql(server: Cluster, query: str, *parameters: object) -> Any:
+    with server.connect() as admin:
+        cursor = admin.execute(query, parameters or None)
+        return cursor.fetchone()[0] if cursor.description else None
+
+
+def url_of(trial: Trial) -> str:
+    return f"postgresql://{trial.address}"
+
+
+def invite(trial: Trial, name: str) -> str:
+    return federated.connect(trial.user_dsn()).invite("risk", name)
+
+
+def enroll(trial: Trial, code: str) -> Home:
+    url = url_of(trial)
+    invitation = membership.invited(url, code, None)
+    home = Home(invitation["host_id"])
+    settings = {"url": url, "workload": "risk", "file": "f", "summary": {"examples": 7}}
+    membership.enroll(home, settings, None, invitation, code)
+    return home
+
+
+def test_a_code_works_once(trial: Trial) -> None:
+    code, url = invite(trial, "once"), url_of(trial)
+    assert locate(trial.address) == url
+    assert look(url, code.lower().replace("-", " "), None)["host_id"] == "once", "looking does not spend it"
+    early = as_invited(url, code)
+    with pytest.raises(FederatedError, match="does not belong to this login"):
+        early.invitation(invite(trial, "another"))
+    with pytest.raises(FederatedError, match="permission denied"):
+        early.rows("workloads")
+    with pytest.raises(FederatedError, match="not a SCRAM-SHA-256 verifier"):
+        early.query("SELECT federated_trial.redeem(%s, 'short', '{}')", code)
+    home = enroll(trial, code)
+    assert home.coordinator().rows("islands")[0]["capabilities"] == {"data": {"risk": {"examples": 7}}}
+    with pytest.raises(FederatedError, match="no such invitation"):
+        early.redeem(code, "p" * 64, {})
+    for spent in (code, "AAAA-BBBB-CCCC-DDDD"):
+        with pytest.raises(FederatedError, match=f"no such invitation at {trial.address}"):
+            look(url, spent, None)
+    trial.tidy()
+    assert sql(trial, "SELECT to_regrole(quote_ident(%s))", f"invited:{digest('place', code).hex()[:32]}") is None
+
+    password = json.loads(home.login.read_text())["password"]
+    assert home.login.stat().st_mode & 0o777 == trial.log.stat().st_mode & 0o777 == 0o600
+    shown = trial.log.read_text() + json.dumps([home.settings, home.events(), home.island()._arguments("risk", 1)])
+    assert not [secret for secret in (code, digest("password", code).hex(), password) if secret in shown]
+
+    # A new invitation replaces the password, and a removed Island loses its login.
+    before = json.loads(home.login.read_text())
+    enroll(trial, invite(trial, "once")).coordinator()
+    with pytest.raises(LoginRefused):
+        TrialDatabase(url, **before)
+    sql(trial, "SELECT federated_remove_island('once')")
+    trial.tidy()
+    with pytest.raises(LoginRefused, match="Ask for a new invitation"):
+        home.coordinator()
+
+
+def test_a_code_expires(trial: Trial) -> None:
+    code = sql(trial, "SELECT federated_trial.invite(1, 'late', '1 second')")
+    until(lambda: sql(trial, "SELECT bool_and(rolvaliduntil < now()) FROM pg_roles WHERE rolvaliduntil < now() + '1h'"))
+    with pytest.raises(FederatedError, match="no such invitation at"):
+        look(url_of(trial), code, None)
+
+
+def test_a_lost_answer_does_not_cost_the_invitation(trial: Trial, monkeypatch: pytest.MonkeyPatch) -> None:
+    code, redeem = invite(trial, "lost"), TrialDatabase.redeem
+
+    def interrupted(*arguments: Any) -> None:
+        redeem(*arguments)
+        raise KeyboardInterrupt
+
+    with monkeypatch.context() as patch, pytest.raises(KeyboardInterrupt):
+        patch.setattr(TrialDatabase, "redeem", interrupted)
+        enroll(trial, code)
+    assert enroll(trial, code).coordinator().rows("islands")[0]["host_id"] == "lost"
+
+
+def test_a_site_has_only_its_own_privileges(trial: Trial, monkeypatch: pytest.MonkeyPatch) -> None:
+    home = enroll(trial, invite(trial, "limited"))
+    with monkeypatch.context() as patch:
+        # They are for the site's own database.
+        for name, value in {"PGPASSWORD": "own", "PGOPTIONS": "-c role=own", "PGSSLMODE": "verify-full"}.items():
+            patch.setenv(name, value)
+        site = home.coordinator()
+        assert "risk" in site.fed("workload", "list") and "PGOPTIONS" not in home.island()._env
+    site.tell("accept_workload", workload_id=1)
+    with pytest.raises(FederatedError, match='not invited to workload "other"'):
+        site.tell("accept_workload", workload_id=2)
+    for statement in (
+        "SELECT federated_trial.invite(1, 'friend')",
+        "SELECT federated_create_workload('own')",
+        "SELECT FROM pg_authid",
+        "SET ROLE postgres",
+        "CREATE TEMP TABLE t ()",
+        "CREATE TABLE public.t ()",
+        "SELECT lo_create(0)",
+        "SET temp_file_limit = -1",
+        "ALTER ROLE session_user CONNECTION LIMIT 100",
+    ):
+        with pytest.raises(FederatedError, match="permission denied"):
+            site.query(statement)
+    assert site.query("SHOW statement_timeout") == [{"statement_timeout": "1min"}]
+    # A site can lift its timeouts, but fed serve ends the transaction.
+    site.connection.execute("SET idle_in_transaction_session_timeout = 0; BEGIN; SELECT 1")
+    sql(trial, "SELECT federated_trial.tidy('0 seconds')")
+    until(lambda: sql(trial, "SELECT count(*) = 0 FROM pg_stat_activity WHERE client_addr IS NOT NULL"))
+    held = [home.coordinator() for _ in range(8)]
+    with pytest.raises(FederatedError, match="too many connections"):
+        home.coordinator()
+    del held
+
+
+def test_only_sites_log_in_over_the_network(trial: Trial) -> None:
+    login = json.loads(enroll(trial, invite(trial, "plain")).login.read_text())
+    sql(trial, "ALTER ROLE postgres PASSWORD 'known'")
+    refused = [{"user": name, "password": "known"} for name in ("postgres", trial.user, "federated_authenticator")]
+    for change in (*refused, {"dbname": "postgres"}, {"sslmode": "disable", "channel_binding": "disable"}):
+        with pytest.raises(psycopg.OperationalError, match=r"no pg_hba\.conf entry"):
+            psycopg.connect(conninfo(url_of(trial), **login), **change)
+
+
+def relay(listener: socket.socket, certificates: Path, port: int) -> None:
+    """A proxy that intercepts TLS, for one connection."""
+    own, upstream = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER), ssl.create_default_context()
+    own.load_cert_chain(certificates / "cert.pem", certificates / "key.pem")
+    upstream.check_hostname, upstream.verify_mode = False, ssl.CERT_NONE
+    with listener.accept()[0] as client, socket.create_connection(("127.0.0.1", port)) as server:
+        client.recv(8), server.sendall(SSL_REQUEST), client.sendall(server.recv(1))
+        with own.wrap_socket(client, server_side=True) as near, upstream.wrap_socket(server) as far, suppress(OSError):
+            while data := near.recv(65536):
+                far.sendall(data), near.sendall(far.recv(65536))
+
+
+def test_the_code_proves_the_server(trial: Trial, tmp_path: Path) -> None:
+    code = invite(trial, "careful")
+    make_certificates(tmp_path / "tls", "127.0.0.1", trial.programs)
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        threading.Thread(target=relay, args=(listener, tmp_path / "tls", trial.port), daemon=True).start()
+        with pytest.raises(FederatedError, match="channel binding"):
+            look(f"postgresql://127.0.0.1:{listener.getsockname()[1]}", code, None)
+    # A server that does not know the code cannot skip the proof, or ask for the password itself.
+    hba = trial.directory / "pg_hba.conf"
+    before = hba.read_text()
+    for method in ("trust", "password", "scram-sha-256"):
+        loaded = sql(trial, "SELECT pg_conf_load_time()")
+        hba.write_text(before.replace("scram-sha-256", method))
+        sql(trial, "SELECT pg_reload_conf()")
+        until(lambda: sql(trial, "SELECT pg_conf_load_time()") > loaded)  # noqa: B023
+        if method != "scram-sha-256":
+            with pytest.raises(FederatedError, match="channel binding required"):
+                look(url_of(trial), code, None)
+    assert look(url_of(trial), code, None)["host_id"] == "careful"
+
+
+def test_the_api_and_the_dashboard(trial: Trial) -> None:
+    if not trial_http.find("nginx"):
+        pytest.skip("there is no nginx")
+    link = trial.directory / "dashboard-link"
+    token = link.read_text().partition("#token=")[2].strip()
+    assert trial.url in trial.said and token not in trial.said and link.stat().st_mode & 0o777 == 0o600
+    assert locate(trial.url.removeprefix("https://")) == trial.url
+    api = federated.connect(url=trial.url, token=token, ca_file=trial.tls / "ca.pem")
+    assert api.runs() == []
+    # The same code works over HTTPS, where it brings the CA.
+    code = invite(trial, "web")
+    with certificate_file(authority(trial.url, code)) as ca_file:
+        assert look(trial.url, code, ca_file)["host_id"] == "web"
+    page = ["curl", "-si", "--noproxy", "*", "--cacert", trial.tls / "ca.pem", f"{trial.url}/training/"]
+    answer = subprocess.run(page, capture_output=True, text=True).stdout.lower()
+    assert "content-security-policy" in answer and "strict-transport-security" not in answer
+    assert ("<!doctype html>" in answer) == (trial_http.shared(trial.programs) / "dashboard").is_dir()
+
+
+def test_what_fed_serve_refuses(
+    trial: Trial, common_path: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def refusal(*arguments: object) -> str:
+        try:
+            assert commands.run(["serve", *map(str, arguments)]) == 1
+        except SystemExit as end:
+            assert end.code == 2
+        return capsys.readouterr().err
+
+    monkeypatch.chdir(common_path)
+    certificate = (trial.tls / "cert.pem").read_text()
+    assert "is in use by another fed serve" in refusal(trial.directory, "--port", trial.port)
+    assert "is in use by another fed serve" in refusal(trial.directory, "--dump", "trial.sql")
+    assert (trial.tls / "cert.pem").read_text() == certificate
+    assert f"listen on {trial.address}: another program uses this port" in refusal("new", "--port", trial.port)
+    assert "is not empty" in refusal(".")
+    assert "is not a folder of fed serve" in refusal("new", "--dump", "trial.sql")
+    for option, value in (("--port", "0"), ("--port", "http"), ("--listen", "all"), ("--host", "a:1")):
+        assert f"fed: {option} must be " in refusal("new", option, value)
+    Path("old/data").mkdir(parents=True)
+    Path("old/data/PG_VERSION").write_text("14\n")
+    assert "needs PostgreSQL 14 with the extension federated, but the server in " in refusal("old")
+    monkeypatch.setattr(Trial, "version", "9.0.0")
+    assert "of the extension, not 9.0.0" in refusal("new")
+
+
+def test_a_folder_of_a_newer_version(common_path: Path) -> None:
+    newer = Cluster(common_path / "trial", fsync="off")
+    sql(newer, "UPDATE pg_extension SET extversion = '9.0.0' WHERE extname = 'federated'")
+    newer.close()
+    with pytest.raises(FederatedError, match=r'"9\.0\.0".*If a newer version of federated has used this folder'):
+        Trial(common_path / "trial", "127.0.0.1", free_port(), "127.0.0.1")
+
+
+def test_another_login_stays(trial: Trial, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    file = tmp_path / "config/federated/login/login.json"
+    assert "You are logged in" in serve.log_in(trial) and "You are logged in" in serve.log_in(trial)
+    (tmp_path / ".s.PGSQL.1").touch()
+    for other in ({"url": "https://fed.example.org"}, {"dsn": f"host={tmp_path} port=1"}):
+        file.write_text(json.dumps(other))
+        assert "You stay logged in to another" in serve.log_in(trial) and json.loads(file.read_text()) == other
+    (tmp_path / ".s.PGSQL.1").unlink()
+    monkeypatch.setenv("PGHOST", str(tmp_path))
+    assert "variables take precedence" in serve.log_in(trial) and trial.user in file.read_text()
+
+
+def manual(text: str) -> str:
+    """The manual's block of commands that has this text."""
+    told = [TREE / "test/docs/commands", TREE / "docs/trial.md", text]
+    return subprocess.run(told, capture_output=True, text=True, check=True).stdout.strip()
+
+
+def patients(path: Path, seed: int) -> None:
+    draw = random.Random(seed)
+    rows = [(draw.randrange(20, 90), round(draw.uniform(1, 9), 1)) for _ in range(80)]
+    path.parent.mkdir(exist_ok=True)
+    path.write_text("age,dose,num\n" + "".join(f"{age},{dose},{int(age > 10 * dose)}\n" for age, dose in rows))
+
+
+class Terminals(ExitStack):
+    """Runs commands in a shell. Those that go on have a log, and are stopped at the end."""
+
+    def run(self, command: str, **env: str) -> str:
+        options: dict[str, Any] = {"stdin": subprocess.DEVNULL, "capture_output": True, "text": True, "timeout": 600}
+        done = subprocess.run(["sh", "-ec", command], env={**os.environ, **env}, **options)
+        assert done.returncode == 0, done.stderr
+        return str(done.stdout)
+
+    def start(self, command: str, folder: str, ready: str, typed: str = "") -> subprocess.Popen[bytes]:
+        log = Path(folder, "log")
+        with log.open("w") as out:
+            process = subprocess.Popen(
+                ["sh", "-c", f"exec {command}"], cwd=folder, stdin=subprocess.PIPE, stdout=out, stderr=out
+            )
+        self.callback(process.wait), self.callback(process.terminate)
+        process.stdin.write(typed.encode()), process.stdin.close()
+        until(lambda: ready in log.read_text() or process.poll() is not None)
+        assert process.poll() is None, log.read_text()
+        return process
+
+
+def test_the_manual(common_path: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch) -> None:
+    def fed(*arguments: str) -> str:
+        assert commands.run(list(arguments)) == 0, capsys.readouterr().err
+        return capsys.readouterr().out
+
+    pytest.importorskip("torch")
+    monkeypatch.chdir(common_path)
+    monkeypatch.setenv("PATH", f"{package_programs(common_path / 'bin')}:{os.environ['PATH']}")
+    for seed, path in enumerate(("sample.csv", "north/patients.csv", "south/patients.csv")):
+        patients(Path(path), seed)
+    port = free_port()
+    # Tests stay on this machine.
+    start = manual("--listen").replace("0.0.0.0", f"127.0.0.1 --port {port} --host localhost")
+    with Terminals() as terminals:
+        server = terminals.start(start, ".", "Ctrl-C")
+        assert f"The coordinator runs at localhost:{port}," in Path("log").read_text()
+        codes = terminals.run(manual("fed workload create")).split()[-2:]
+        Path("code").write_text(codes[0])
+        looked = fed("join", f"localhost:{port}", "north/patients.csv", "--dry-run", "--code-file", "code")
+        assert "the code is still valid" in looked and not Home("north").folder.exists()
+        join = manual("fed join").replace("HOST:PORT", f"localhost:{port}") + " --yes"
+        north, _ = (
+            terminals.start(join, *site) for site in zip(("north", "south"), ["takes part"] * 2, codes, strict=True)
+        )
+        # The data outlast a restart, and running Islands reconnect.
+        server.send_signal(signal.SIGINT)
+        assert server.wait() == 0
+        server = terminals.start(start, ".", "Ctrl-C")
+        assert "completed" in terminals.run(manual("--watch"))
+        until(lambda: "version 11, the current one" in fed("status", "north"))
+        assert 'The last session, "heart", completed' in fed("status", "north")
+        assert ": 2. " in fed("keys", "north")
+        north.terminate(), north.wait()
+        assert "has not been told" not in fed("leave", "north")
+        assert re.search("north\tno\thas not accepted", terminals.run("fed island list --workload heart"))
+        monkeypatch.setattr("federated.site.running.Site.run", lambda site: 0)
+        fed("join", "--resume", "north", "--yes")
+        versions = terminals.run("fed model list heart")
+    Terminals().run(manual("--dump"))
+    assert Path("trial.sql").stat().st_mode & 0o777 == 0o600
+    moves_to_a_lasting_coordinator(fed, versions)
+
+
+def moves_to_a_lasting_coordinator(fed: Callable[..., str], versions: str) -> None:
+    with Terminals() as terminals:
+        lasting = Cluster()
+        terminals.callback(lasting.close)
+        with lasting.connect("postgres") as admin:
+            admin.execute("DROP DATABASE federated WITH (FORCE)")
+        restore = manual("createdb").replace("alice", user_name(os.geteuid()))
+        token = terminals.run(restore, PGHOST=str(lasting.socket), PGUSER="postgres").split()[-1]
+        assert terminals.run(f"fed model list heart --dsn '{lasting.dsn()}'") == versions
+        assert sql(lasting, "SELECT to_regnamespace('federated_trial')") is None
+        sql(lasting, "ALTER ROLE federated_authenticator LOGIN")
+        port = free_port()
+        own = f"PGRST_DB_URI='{lasting.dsn('federated_authenticator')}' PGRST_SERVER_PORT={port}"
+        own += f" PGRST_ADMIN_SERVER_PORT={port + 1}"
+        terminals.start(f"env {own} {POSTGREST} {TREE}/http/postgrest.conf", ".", "istening on")
+        url, key = f"http://127.0.0.1:{port}", Home("north").public.read_text()
+        Path("code").write_text(federated.connect(url=url, token=token).invite("heart", "north"))
+        assert "moves from the trial" in fed("join", url, "north/patients.csv", "--yes", "--code-file", "code")
+        assert "It uses version 11, the current one" in fed("status", "north")
+        assert Home("north").public.read_text() == key and not Home("north").login.exists()
