@@ -32,6 +32,9 @@ requirements:
     - python=3.12
     - pip
     - hatchling
+    - numpy # this and the next two: fed manpage runs the Python commands
+    - psycopg >=3.1
+    - safetensors >=0.4
   run: # of Python's packages those that python/pyproject.toml needs
     - ${{ pin_compatible("postgresql") }}
     - numpy
