@@ -72,6 +72,7 @@ build_wheel() {
 		make pkg-config jansson libcurl libunistring zlib python=3.12 pip hatchling auditwheel patchelf wheel
 	say "building the wheel"
 	copy_tree "$tree"
+	if [ -d "$top/http/dashboard/dist" ]; then cp -r "$top/http/dashboard/dist" "$tree/http/dashboard/"; fi # for fed serve
 	with_tools make -C "$tree" -j"$(nproc)" -o client -o install-client install PG_CONFIG="$tools/bin/pg_config"
 	forget_place
 	use_timezones

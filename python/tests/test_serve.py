@@ -198,9 +198,11 @@ def test_a_site_has_only_its_own_privileges(trial: Trial, monkeypatch: pytest.Mo
             site.query(statement)
     assert site.query("SHOW statement_timeout") == [{"statement_timeout": "1min"}]
     # A site can lift its timeouts, but fed serve ends the transaction.
+    backend = site.connection.info.backend_pid
     site.connection.execute("SET idle_in_transaction_session_timeout = 0; BEGIN; SELECT 1")
     sql(trial, "SELECT federated_trial.tidy('0 seconds')")
-    until(lambda: sql(trial, "SELECT count(*) = 0 FROM pg_stat_activity WHERE client_addr IS NOT NULL"))
+    until(lambda: sql(trial, "SELECT count(*) = 0 FROM pg_stat_activity WHERE pid = %s", backend))
+    home = enroll(trial, invite(trial, "many"))
     held = [home.coordinator() for _ in range(8)]
     with pytest.raises(FederatedError, match="too many connections"):
         home.coordinator()
@@ -252,9 +254,14 @@ def test_the_code_proves_the_server(trial: Trial, tmp_path: Path) -> None:
 def test_the_api_and_the_dashboard(trial: Trial) -> None:
     if not trial_http.find("nginx"):
         pytest.skip("there is no nginx")
-    link = trial.directory / "dashboard-link"
-    token = link.read_text().partition("#token=")[2].strip()
-    assert trial.url in trial.said and token not in trial.said and link.stat().st_mode & 0o777 == 0o600
+    has_dashboard, link = (trial_http.shared(trial.programs) / "dashboard").is_dir(), trial.directory / "dashboard-link"
+    if has_dashboard:
+        token = link.read_text().partition("#token=")[2].strip()
+        assert link.stat().st_mode & 0o777 == 0o600
+    else:
+        token = sql(trial, "SELECT federated_issue_token('lead', 'admin')")
+    assert trial.url in trial.said and token not in trial.said
+    assert ("built without the dashboard" in trial.said) != has_dashboard
     assert locate(trial.url.removeprefix("https://")) == trial.url
     api = federated.connect(url=trial.url, token=token, ca_file=trial.tls / "ca.pem")
     assert api.runs() == []
@@ -265,7 +272,7 @@ def test_the_api_and_the_dashboard(trial: Trial) -> None:
     page = ["curl", "-si", "--noproxy", "*", "--cacert", trial.tls / "ca.pem", f"{trial.url}/training/"]
     answer = subprocess.run(page, capture_output=True, text=True).stdout.lower()
     assert "content-security-policy" in answer and "strict-transport-security" not in answer
-    assert ("<!doctype html>" in answer) == (trial_http.shared(trial.programs) / "dashboard").is_dir()
+    assert ("<!doctype html>" in answer) == has_dashboard
 
 
 def test_what_fed_serve_refuses(
@@ -378,18 +385,19 @@ def test_the_manual(common_path: Path, capsys: pytest.CaptureFixture[str], monke
         server.send_signal(signal.SIGINT)
         assert server.wait() == 0
         server = terminals.start(start, ".", "Ctrl-C")
-        assert "completed" in terminals.run(manual("--watch"))
+        assert "completed" in terminals.run(manual("--watch") + """ --config '{"publish": "last"}'""")
         until(lambda: "version 11, the current one" in fed("status", "north"))
         assert 'The last session, "heart", completed' in fed("status", "north")
         assert ": 2. " in fed("keys", "north")
         north.terminate(), north.wait()
         assert "has not been told" not in fed("leave", "north")
         assert re.search("north\tno\thas not accepted", terminals.run("fed island list --workload heart"))
-        monkeypatch.setattr("federated.site.running.Site.run", lambda site: 0)
-        fed("join", "--resume", "north", "--yes")
+        terminals.start("fed join --resume north", "north", "takes part")
+        until(lambda: "north\tyes" in terminals.run("fed island list --workload heart"))
         versions = terminals.run("fed model list heart")
     Terminals().run(manual("--dump"))
     assert Path("trial.sql").stat().st_mode & 0o777 == 0o600
+    monkeypatch.setattr("federated.site.running.Site.run", lambda site: 0)
     moves_to_a_lasting_coordinator(fed, versions)
 
 

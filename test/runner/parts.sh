@@ -48,6 +48,7 @@ parts_table() {
 		debian     | slow  | slow                   |                              | demo and tests in fresh chroots of Debian's suites (FEDERATED_TEST_SUITES)
 		packages   | slow  | slow browser           |                              | Debian's packages: built, checked, installed, used, upgraded and purged in fresh chroots (FEDERATED_PACKAGE_SUITES); a git clone, installed from source
 		bare       | slow  | slow http              |                              | the same on bare Debian systems (FEDERATED_PACKAGE_SUITES), by a user with neither Python nor a compiler
+		trial      | slow  | torch                  |                              | fed serve and two sites with the wheel, as users without root in three network namespaces
 		arm        | slow  | slow                   |                              | the C unit tests on an emulated 64-bit ARM processor
 		containers | slow  | containers             |                              | the images and compose.yaml: as docs/install.md uses them, with Podman and without a registry
 		postgres   | slow  | installed              |                              | TAP tests on the PostgreSQL versions of conda-forge, and pg_upgrade from the oldest to the newest

@@ -140,7 +140,7 @@ def named(arguments: Mapping[str, object]) -> str:
 
 def show_notice(diagnostic: psycopg.errors.Diagnostic) -> None:
     if diagnostic.severity_nonlocalized in ("NOTICE", "WARNING"):
-        warnings.warn(diagnostic.message_primary or "", stacklevel=2)
+        warnings.warn(one_line(diagnostic.message_primary or ""), stacklevel=2)
 
 
 def is_lost(error: psycopg.Error) -> bool:

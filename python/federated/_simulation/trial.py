@@ -68,6 +68,10 @@ class Trial(Cluster):
             "port": str(self.port),
             "hba_file": str(hba),
             "authentication_timeout": "15s",
+            # Otherwise the connections of a site that went offline would count against its limit for hours.
+            "tcp_keepalives_idle": "30",
+            "tcp_keepalives_interval": "10",
+            "tcp_keepalives_count": "3",
             "ssl": "on",
             "ssl_cert_file": str(self.tls / "cert.pem"),
             "ssl_key_file": str(self.tls / "key.pem"),

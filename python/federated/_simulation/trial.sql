@@ -62,7 +62,7 @@ DECLARE
 	code CONSTANT text := public.federated_invite_site(workload_id, host_id, ttl, ca);
 	role CONSTANT name := federated_trial.invited_role(federated.code_digest('place', code));
 BEGIN
-	PERFORM federated_trial.set_login(role, encode(federated.code_digest('password', code), 'hex'), 2);
+	PERFORM federated_trial.set_login(role, encode(federated.code_digest('password', code), 'hex'), 4);
 	EXECUTE format('ALTER ROLE %I VALID UNTIL %L', role, statement_timestamp() + ttl);
 	RETURN code;
 END

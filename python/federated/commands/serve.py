@@ -133,10 +133,13 @@ def serve_http(trial: Trial, stack: ExitStack) -> str:
         stack.enter_context(trial_http.serving(trial, trial.tls, trial.listen, trial.port + 1))
     except FederatedError as error:
         return f"It has no API and no dashboard: {error}."
+    api = f"The API is at {trial.url}, with the CA {trial.tls}/ca.pem."
+    if not (trial_http.shared(trial.programs) / "dashboard").is_dir():
+        return f"{api} This installation was built without the dashboard."
     with trial.connect() as admin:
         ((token,),) = admin.execute("SELECT federated_issue_token(%s, 'admin')", [trial.user])
     # Not on standard output, which may be a log.
     link = trial.directory / "dashboard-link"
     link.touch(0o600)
     link.write_text(f"{trial.url}/training/#token={token}\n")
-    return f"The API is at {trial.url}, with the CA {trial.tls}/ca.pem. Your link to the dashboard is in {link}."
+    return f"{api} Your link to the dashboard is in {link}."

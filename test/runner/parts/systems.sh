@@ -55,6 +55,17 @@ part_bare() {
 	return "$status"
 }
 
+part_trial() {
+	if [ "$(id -u)" != 0 ] || [ ! -d "${FEDERATED_DATA:-}/heart" ] || ! command -v micromamba >/dev/null; then
+		skip "a trial in three network namespaces: needs root, micromamba, and the folder heart in FEDERATED_DATA"
+		return
+	fi
+	keep_environment
+	"$top/scripts/get" "$work/trial" wheel
+	unshare --mount --net --pid --fork --kill-child --mount-proc \
+		"$kept/bin/python" "$top/test/get/trial.py" "$work"/trial/*.whl "$FEDERATED_DATA/heart"
+}
+
 part_containers() { test_containers "$work/containers"; }
 
 # Long tests of arithmetic and of privileges, which no version of PostgreSQL changes: they run on the newest alone.
