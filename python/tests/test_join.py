@@ -82,7 +82,7 @@ def test_from_a_file_and_a_code_to_a_model(cluster: Cluster, url: str, tmp_path:
     # Looking uses nothing up, and leaves nothing behind.
     look = ["join", f"{url}/get/", str(files["clinic-a"]), "--rehearse"]
     looked = said(fed(tmp_path / "home", *look, code=codes["clinic-a"], PYTHONIOENCODING="latin-1"))
-    assert "61 examples, 1 left out.\n    line 63: age is 450, outside 0 to 100 years" in looked
+    assert "61 examples, 1 left out.\n    line 63: age is 450, outside the range 0 to 100 years" in looked
     assert "The model will see:\n    age " in looked and "linear.weight  2 x 4" in looked
     assert "Sent in each round: 34.6 kB of weights, the number of training examples (" in looked
     assert "Never sent: your data" in looked and "the code is still valid" in looked
