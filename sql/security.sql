@@ -52,6 +52,7 @@ INSERT INTO test.calls VALUES
 ('federated_register_island', 'SELECT federated_register_island(NULL)'),
 ('federated_enroll_identity', 'SELECT federated_enroll_identity(NULL, sha256(''''))'),
 ('federated_identity_keys', 'SELECT federated_identity_keys(0)'),
+('federated_report_trust', 'SELECT federated_report_trust(NULL)'),
 ('federated_suspend_island', 'SELECT federated_suspend_island(NULL, ''x'')'),
 ('federated_reinstate_island', 'SELECT federated_reinstate_island(NULL)'),
 ('federated_accept_workload', 'SELECT federated_accept_workload(0)'),

@@ -39,7 +39,7 @@ static const char usage[] =
 "  --download-encoding E encoding of downloaded models, likewise\n"
 "  --policy FILE         local policy of the data owner, a JSON file\n"
 "  --identity FILE       identity key for secure aggregation, from fed island keygen\n"
-"  --trust FILE          trusted keys of other Islands, from fed island trust\n"
+"  --trust FILE          trusted keys of other Islands, from fed island trust; reloaded when it changes\n"
 "  --journal FILE        record everything that is sent, as JSON lines\n"
 "  --heartbeat S         seconds between heartbeats (default 10)\n"
 "  --poll S              with --url, seconds between requests for a task (default 2)\n"
@@ -262,6 +262,7 @@ introduce_keys(const Given *given, Made *made, FedIsland *island, FedError *err)
 	if (given->trust != NULL && (island->member.trust = fed_trust_load(given->trust, false, err)) == NULL)
 		return fed_fail(given->trust, err);
 	island->member.identity = given->identity == NULL ? NULL : &made->identity;
+	island->keys.path = given->identity == NULL ? NULL : given->trust;
 	return FED_EXIT_OK;
 }
 

@@ -42,6 +42,7 @@ const FedCommand fed_commands[] = {
 	{NULL, "island step", fed_cmd_island_step, "do the tasks that are due and exit, for cron and Slurm"},
 	{NULL, "island keygen", fed_cmd_island_keygen, "create an identity key for secure aggregation"},
 	{NULL, "island trust", fed_cmd_island_trust, "manage the trusted identity keys of other Islands"},
+	{NULL, "island policy", fed_cmd_island_policy, "check a policy file"},
 	{NULL, "keep", NULL, "install each session's result, as the command of --on-version"},
 
 	{"Setup", "serve", NULL, "run a coordinator from a folder, without root"},

@@ -47,6 +47,8 @@ remind(FedIsland *island, FedError *err)
 	FedHello	hello;
 
 	t->returned = false;
+	/* The coordinator may have been restored from a backup. */
+	island->keys.reported = false;
 	if (fed_heartbeat(t, NULL, &hello, err))
 	{
 		memcpy(island->owner.server, hello.server, sizeof(hello.server));
@@ -81,6 +83,7 @@ choose_silence(FedIsland *island, const FedTask *task)
 bool
 fed_island_next(FedIsland *island, const char *session_id, FedTask **task, FedError *err)
 {
+	fed_keys_refresh(&island->keys, &island->member);
 	while (fed_next_task(island->t, session_id, task, err))
 	{
 		choose_silence(island, *task);

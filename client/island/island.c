@@ -48,6 +48,7 @@ introduce(FedIsland *island, FedError *err)
 	}
 	memcpy(island->owner.host_id, hello.host_id, sizeof(hello.host_id));
 	memcpy(island->owner.server, hello.server, sizeof(hello.server));
+	fed_keys_refresh(&island->keys, &island->member);
 	if (!accept_workloads(island, err))
 		return false;
 	fed_log_event("ready", NULL, "Island \"%s\" is ready, server has federated %s", hello.host_id, hello.extension_version);

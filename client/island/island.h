@@ -6,6 +6,7 @@
 #define FED_ISLAND_ISLAND_H
 
 #include "island/accepts.h"
+#include "island/keys.h"
 #include "masks/member.h"
 #include "round/journal.h"
 #include "round/policy.h"
@@ -37,6 +38,7 @@ typedef struct FedIsland
 	bool		ends;			/* it has nothing to do but wait, and must not */
 	bool		gave_up;		/* it was asked to stop as its task had failed */
 	FedMember	member;			/* of sessions with secure aggregation */
+	FedKeys		keys;
 	bool		elsewhere;		/* at work for another session, as it refuses what one asks for */
 	const char *on_version;		/* a shell command for each result of its sessions, or NULL */
 	double		results_next;	/* fed_now() from which on a busy Island looks for results again */

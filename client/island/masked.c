@@ -121,7 +121,7 @@ accepted(void *arg, const FedTask *task)
 	fed_round_accepted(island->state_dir, &island->owner, task);
 }
 
-/* What only this Island can put right is told to the server, while it changes nothing that others rely on. */
+/* Until its update is committed an Island can decline, which tells the session's creator why. Later it has no open task. */
 static bool
 is_declined(const FedTask *task, const FedError *why)
 {
@@ -129,7 +129,7 @@ is_declined(const FedTask *task, const FedError *why)
 
 	if (why->kind == FED_ERR_TRAINER || why->kind == FED_ERR_NONE)
 		return true;
-	return why->kind == FED_ERR_POLICY && due == FED_DUE_ADVERTISE;
+	return why->kind == FED_ERR_POLICY && due != FED_DUE_AGREE && due != FED_DUE_REVEAL;
 }
 
 static bool

@@ -102,7 +102,14 @@ look(void *arg, uint64_t done, uint64_t total, FedError *err)
 	if (ask(island, watch->task, &now, &why))
 		wanted = is_wanted(island, watch->task, now, err);
 	if (now != NULL && wanted && watch->masked != NULL && !fed_member_meanwhile(&island->member, now, watch->masked, &why))
-		fed_island_complain(island, now, &why);
+	{
+		/* A refusal ends the training, so that the task is declined now and not hours later. */
+		wanted = why.kind != FED_ERR_POLICY;
+		if (wanted)
+			fed_island_complain(island, now, &why);
+		else
+			*err = why;
+	}
 	island->t->patience = patience;
 	watch->next = fed_now() + pause_after(island, watch->task, now != NULL && fed_member_is_early(now));
 	fed_task_free(now);

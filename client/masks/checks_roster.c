@@ -74,12 +74,12 @@ fed_check_identities(const FedRoster *roster, const uint8_t c0[FED_SHA256_BYTES]
 			return fed_core_failed(err, &why);
 		fed_hex_encode(member->identity, FED_KEY_BYTES, key);
 		if (memcmp(pid, member->adv, FED_PID_BYTES) != 0)
-			return fed_refuse(err, 9, "Island %zu goes by a name that is not that of its identity key", i + 1);
+			return fed_refuse(err, 9, "the participant id of Island %zu does not match its identity key", i + 1);
 		if (!is_pinned(member->identity, own, trust))
-			return fed_refuse(err, 9, "nobody has pinned the identity key of Island %zu, %s", i + 1, key);
+			return fed_refuse(err, 9, "the key %.16s of another Island has not been verified; run \"fed keys ISLAND\" (or \"fed island trust\")", key);
 		if (!fed_verify_adv(member->identity, c0, member->adv, member->signature, &why))
 			return why.code == FED_SECAGG_FAILED ? fed_core_failed(err, &why)
-				: fed_refuse(err, 9, "the signature of Island %zu (key %s) is not good for this round, task and model", i + 1, key);
+				: fed_refuse(err, 9, "the signature of Island %zu (key %s) is not valid for this round, task and model", i + 1, key);
 	}
 	return true;
 }
@@ -88,7 +88,7 @@ bool
 fed_check_ctx(const FedState *state, const uint8_t ctx[FED_CTX_BYTES], FedError *err)
 {
 	return state->progress < FED_PROGRESS_ROSTER || memcmp(state->ctx, ctx, FED_CTX_BYTES) == 0 ||
-		fed_refuse(err, 10, "the roster is not the one that this attempt had before");
+		fed_refuse(err, 10, "the roster has changed during this attempt");
 }
 
 /* M: fewer updates than this are not summed. */
@@ -110,7 +110,7 @@ fed_check_u2(const FedState *state, const FedIndexList *list, FedSecaggSet *u2, 
 	if (fed_set_size(u2) < minimum(state))
 		return fed_refuse(err, 11, "U2 has %" PRIu32 " Islands; at least %" PRIu32 " are needed", fed_set_size(u2), minimum(state));
 	return state->progress < FED_PROGRESS_INBOX || fed_set_equal(u2, &state->u2) ||
-		fed_refuse(err, 11, "U2 is not what it was");
+		fed_refuse(err, 11, "U2 has changed during this attempt");
 }
 
 bool

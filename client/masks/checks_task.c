@@ -204,7 +204,11 @@ bool
 fed_check_policy(const FedPlan *plan, const FedNoiseTerms *terms, const FedPolicy *policy, FedError *err)
 {
 	const FedSecaggPolicy *rules = fed_policy_secagg(policy);
+	const FedTaskEntry *epochs = fed_task_text_find(plan->text, "local_epochs");
+	FedError	why = {0};
 
+	if (!fed_policy_allows_epochs(policy, epochs != NULL && epochs->type == FED_TASK_INTEGER ? epochs->integer : 0, &why))
+		return fed_refuse(err, 6, "%s", why.message);
 	if (plan->n_max < rules->min_cohort)
 		return fed_refuse(err, 6, "the session has at most %" PRIu32 " Islands in a round; the policy requires %" PRIu32,
 						  plan->n_max, rules->min_cohort);

@@ -66,10 +66,10 @@ fed_trust_add(FedTrust *trust, const char *name, const char *hex_key, FedError *
 	if (before != NULL && strcmp(before, hex) != 0)
 	{
 		fed_error_set(err, FED_ERR_POLICY, "\"%s\" has another key already, %s", name, before);
-		return fed_error_hint(err, "take it out first, if you know that it is no longer in use: fed island trust --remove");
+		return fed_error_hint(err, "if that key is no longer in use, remove it first with fed island trust --remove");
 	}
 	if (other != NULL && !fed_same_name(other, name))
-		return fed_error_set(err, FED_ERR_POLICY, "this key is pinned already, as that of \"%s\"", other);
+		return fed_error_set(err, FED_ERR_POLICY, "this key is already trusted under the name \"%s\"", other);
 	return pinned != NULL || json_object_set_new(trust->keys, name, json_string(hex)) == 0 ||
 		fed_error_set(err, FED_ERR_USAGE, "a name must be UTF-8");
 }
@@ -80,7 +80,7 @@ fed_trust_remove(FedTrust *trust, const char *name, FedError *err)
 	const char *pinned = pinned_name(trust, name);
 
 	return (pinned != NULL && json_object_del(trust->keys, pinned) == 0) ||
-		fed_error_set(err, FED_ERR_USAGE, "no key of \"%s\" is pinned", name);
+		fed_error_set(err, FED_ERR_USAGE, "the trust file has no key for \"%s\"", name);
 }
 
 static bool

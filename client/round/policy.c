@@ -2,7 +2,8 @@
  * policy.c
  *		What the data's owner allows, whatever a server asks.
  *
- * The file: {"workloads": [name or id …], "min_cohort": n, "require":
+ * The file: {"workloads": [name or id …], "min_cohort": n, "max_local_epochs": n,
+ * "require":
  * ["secure_aggregation" | "differential_privacy" | "local_differential_privacy"
  * …], "metrics": [name …], "min_noise_multiplier": x, "lifetime_epsilon": x,
  * "lifetime_delta": x, "secagg_mode": "active" | "semi_honest",
@@ -146,6 +147,9 @@ check_rule(const char *key, const json_t *value, FedError *err)
 	if (strcmp(key, "min_cohort") == 0)
 		return (fed_json_whole(value, &whole) && whole >= 1) ||
 			fed_error_set(err, FED_ERR_USAGE, "\"min_cohort\" of the policy must be a whole number from 1");
+	if (strcmp(key, "max_local_epochs") == 0)
+		return (fed_json_whole(value, &whole) && whole >= 1) ||
+			fed_error_set(err, FED_ERR_USAGE, "\"max_local_epochs\" of the policy must be an integer of at least 1");
 	if (strcmp(key, "lifetime_epsilon") == 0 || strcmp(key, "min_noise_multiplier") == 0 || strcmp(key, "max_clip_norm") == 0)
 		return (json_is_number(value) && json_number_value(value) > 0) ||
 			fed_error_set(err, FED_ERR_USAGE, "\"%s\" of the policy must be a number above 0", key);
@@ -156,7 +160,7 @@ check_rule(const char *key, const json_t *value, FedError *err)
 		return json_is_boolean(value) || fed_error_set(err, FED_ERR_USAGE, "\"share_trainer_errors\" of the policy must be true or false");
 	return fed_error_set(err, FED_ERR_USAGE,
 						 "\"%s\" of the policy is not known; allowed are workloads, min_cohort, require, metrics, min_noise_multiplier, lifetime_epsilon, lifetime_delta,"
-						 " max_clip_norm, secagg_mode, secagg_weights, secagg_metrics, max_reveals_per_base, share_trainer_errors, recipes, bases",
+						 " max_local_epochs, max_clip_norm, secagg_mode, secagg_weights, secagg_metrics, max_reveals_per_base, share_trainer_errors, recipes, bases",
 						 key);
 }
 
@@ -313,6 +317,19 @@ fed_policy_affords(const FedPolicy *policy, const FedTask *task, const FedSpent 
 }
 
 bool
+fed_policy_allows_epochs(const FedPolicy *policy, int64_t local_epochs, FedError *err)
+{
+	int64_t		most;
+
+	if (policy == NULL || !fed_json_int(policy->rules, "max_local_epochs", &most))
+		return true;
+	if (local_epochs < 1)
+		return fed_error_set(err, FED_ERR_POLICY, "the policy limits local_epochs; the session does not state them");
+	return local_epochs <= most ||
+		fed_error_set(err, FED_ERR_POLICY, "the policy limits local_epochs to %" PRId64 "; the session has %" PRId64, most, local_epochs);
+}
+
+bool
 fed_policy_allows(const FedPolicy *policy, const FedTask *task, const FedSpent *spent, FedError *err)
 {
 	int64_t		cohort;
@@ -326,6 +343,9 @@ fed_policy_allows(const FedPolicy *policy, const FedTask *task, const FedSpent *
 		return fed_error_set(err, FED_ERR_POLICY,
 							 "the policy requires a cohort of %" PRId64 "; this round has %" PRId64, cohort,
 							 task->participants);
+	/* With secure aggregation the trainer gets the config of the task text, which fed_check_policy() checks. */
+	if (task->secagg == NULL && !fed_policy_allows_epochs(policy, task->local_epochs, err))
+		return false;
 	if (!check_protections(json_object_get(policy->rules, "require"), task, err))
 		return false;
 	if (fed_json_number(policy->rules, "min_noise_multiplier", &least) && !check_noise(least, task, err))

@@ -36,6 +36,9 @@ extern void fed_policy_free(FedPolicy *policy);
  */
 extern bool fed_policy_allows(const FedPolicy *policy, const FedTask *task, const FedSpent *spent, FedError *err);
 
+/* Its rule max_local_epochs alone. local_epochs is 0 if the session does not state it. */
+extern bool fed_policy_allows_epochs(const FedPolicy *policy, int64_t local_epochs, FedError *err);
+
 /* The part of it that other sessions can change meanwhile: whether the lifetime budget is good for the task. */
 extern bool fed_policy_affords(const FedPolicy *policy, const FedTask *task, const FedSpent *spent, FedError *err);
 

@@ -210,6 +210,8 @@ parse_members(const json_t *object, FedTask *task, FedError *err)
 	fed_json_int(object, "workload_id", &task->workload_id);
 	if (!fed_json_number(json_object_get(object, "config"), "heartbeat_timeout", &task->heartbeat_timeout))
 		task->heartbeat_timeout = 0;
+	if (!fed_json_int(json_object_get(object, "config"), "local_epochs", &task->local_epochs))
+		task->local_epochs = 0;
 	parse_encodings(object, task);
 	return parse_protection(object, task, err) && parse_correction(object, task, err) && parse_secagg(object, task, err);
 }

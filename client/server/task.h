@@ -48,6 +48,7 @@ typedef struct FedTask
 	double		noise_multiplier;	/* with differential_privacy */
 	double		clip_norm;		/* with local_privacy, or distributed_privacy that does not adapt it */
 	double		learning_rate;	/* of this round */
+	int64_t		local_epochs;	/* 0: not stated */
 	bool		corrects;		/* the trainer's gradients are corrected: see correction.h */
 	bool		has_control;	/* by the mean of all Islands, too */
 	double		correction_scale;	/* 0: by local steps */

@@ -369,6 +369,14 @@ fed_say_away(FedTransport *t, int64_t seconds, FedError *err)
 }
 
 bool
+fed_report_trust(FedTransport *t, const uint8_t *keys, size_t len, FedError *err)
+{
+	const FedNamedCall call = {"report_trust", 1, {FED_BYTES("keys", keys, len)}};
+
+	return call_void(t, &call, err);
+}
+
+bool
 fed_accept_workload(FedTransport *t, int64_t workload_id, int64_t num_samples, FedError *err)
 {
 	const FedNamedCall call = {"accept_workload", 2, {FED_NUMBER("workload_id", workload_id), FED_SAMPLES(num_samples)}};

@@ -243,6 +243,9 @@ extern bool fed_heartbeat(FedTransport *t, const char *capabilities,
 /* For how many seconds the Island will not call; 0: it does not know. Older servers find out. */
 extern bool fed_say_away(FedTransport *t, int64_t seconds, FedError *err);
 
+/* The identity keys that the Island trusts, concatenated. */
+extern bool fed_report_trust(FedTransport *t, const uint8_t *keys, size_t len, FedError *err);
+
 /* num_samples < 0: not stated. */
 extern bool fed_accept_workload(FedTransport *t, int64_t workload_id,
 								int64_t num_samples, FedError *err);

@@ -20,6 +20,7 @@
 #include "common/json.h"
 #include "common/log.h"
 #include "common/stop.h"
+#include "common/text.h"
 #include "server/http_error.h"
 #include "server/token.h"
 #include "server/token_call.h"
@@ -433,6 +434,23 @@ http_list_rows(FedTransport *base, const FedListing *listing, json_t **rows, Fed
 }
 
 /* The function returns the id, its endpoint, of another name, a document. */
+/* PostgREST drops the warnings of a call. The session document repeats those that need action. */
+static void
+pass_on_notices(const FedTransport *t, const json_t *notices)
+{
+	for (size_t i = 0; t->heard != NULL && i < json_array_size(notices); i++)
+	{
+		const char *notice = json_string_value(json_array_get(notices, i));
+		char		line[2000];
+
+		if (notice == NULL)
+			continue;
+		snprintf(line, sizeof(line) - 1, "NOTICE:  %s", notice);
+		fed_text_clean(line);
+		t->heard(strcat(line, "\n"));
+	}
+}
+
 static bool
 http_start_session(FedTransport *base, const FedNamedCall *start, char **id, FedError *err)
 {
@@ -448,6 +466,7 @@ http_start_session(FedTransport *base, const FedNamedCall *start, char **id, Fed
 		fed_error_set(err, FED_ERR_PROTOCOL, "the session document has no id");
 	else if ((*id = strdup(fed_json_text(session, "id"))) == NULL)
 		fed_error_memory(err);
+	pass_on_notices(base, json_object_get(session, "notices"));
 	json_decref(session);
 	return *id != NULL;
 }

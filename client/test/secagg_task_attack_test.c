@@ -251,6 +251,8 @@ test_policy(void)
 		{"{\"secagg_metrics\": \"none\"}", 6, true, 4, "declared", "masked"},
 		{"{\"secagg_metrics\": \"masked\"}", 6, true, 4, "declared", "visible"},
 		{"{\"secagg_metrics\": \"masked\"}", 0, true, 4, "declared", "none"},
+		{"{\"max_local_epochs\": 2}", 6, true, 4, "declared", "masked"},
+		{"{\"max_local_epochs\": 3}", 0, true, 4, "declared", "masked"},
 		{"{\"min_cohort\": 4}", 6, true, 3, "declared", "masked"},
 		{"{\"min_cohort\": 4}", 0, true, 4, "declared", "masked"},
 	};

@@ -36,6 +36,7 @@ ALTER TABLE federated.model_versions ADD COLUMN metrics_screened boolean NOT NUL
 REVOKE SELECT ON federated.sessions, federated.rounds, federated.model_versions FROM federated_island, federated_creator;
 ALTER TABLE federated.tokens ADD COLUMN workload_id bigint;
 ALTER TABLE federated.islands ADD COLUMN invited_to bigint;
+ALTER TABLE federated.island_identities ADD COLUMN trusted_keys bytea[];
 ALTER TABLE federated.workloads ADD COLUMN earlier_trainings jsonb NOT NULL DEFAULT '[]';
 CREATE TABLE federated.island_details (
 	island_id	bigint PRIMARY KEY REFERENCES federated.islands ON DELETE CASCADE DEFERRABLE INITIALLY DEFERRED,

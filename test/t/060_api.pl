@@ -148,6 +148,7 @@ my %function = (
 	secagg_agreements => [ 404, {@attempt}, 'island' ],
 	secagg_reveal => [ 409, { @attempt, reveal => '\\x' }, 'island' ],
 	identity_keys => [ 404, { workload_id => 0 }, 'island' ],
+	report_trust => [ 400, { keys => '\\x00' }, 'island' ],
 	renew_token => [ 200, {}, 'island' ],
 	enroll => [ 201, {}, 'invited' ],
 	register_island => [ 409, { host_id => 'island-1' }, 'admin' ],

@@ -121,6 +121,8 @@ AS $$
 		  UNION ALL
 		  SELECT federated.idle_keys(session.config)
 		  UNION ALL
+		  SELECT federated.unverified_notice(session) WHERE session.finished_at IS NULL AND federated.caller_island() IS NULL
+		  UNION ALL
 		  SELECT federated.weaker_mode(session)
 		  UNION ALL
 		  SELECT federated.clamped_statistics(session)

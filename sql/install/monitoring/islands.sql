@@ -54,12 +54,16 @@ BEGIN
 		PERFORM federated.require_role('federated_admin', 'watch Islands');
 	END IF;
 	RETURN QUERY
-	WITH accepted AS (
+	WITH readiness AS MATERIALIZED (
+		SELECT w.id AS workload_id, r.island_id, r.keys_verified FROM federated.workloads w CROSS JOIN LATERAL federated.key_readiness(w.id) r),
+	accepted AS (
 		SELECT c.island_id, json_agg(json_build_object('workload_id', w.id, 'name', w.name, 'samples', c.num_samples, 'reason', e.reason,
+																 'keys_verified', k.keys_verified,
 																 'data', coalesce(d.capabilities, i.capabilities) #> ARRAY['data', w.name]) ORDER BY w.name) AS workloads
 		FROM federated.workloads w CROSS JOIN LATERAL federated.eligibility(w.id) e
 		JOIN federated.consents c ON c.workload_id = w.id AND c.island_id = e.island_id
 		JOIN federated.islands i ON i.id = c.island_id
+		LEFT JOIN readiness k ON k.workload_id = w.id AND k.island_id = i.id
 		LEFT JOIN federated.island_details d ON d.island_id = i.id
 			AND ((SELECT federated.caller_is('federated_admin')) OR w.owner_role = (SELECT federated.caller_name()))
 		GROUP BY c.island_id)
@@ -75,5 +79,5 @@ BEGIN
 END
 $$;
 COMMENT ON FUNCTION federated.island_states() IS
-	'Each Island: whether it is there, its program, the workloads that it has accepted with what it says of its data (data) and why it cannot train them now (reason), its newest measures, and what went wrong last';
+	'Each Island: whether it is there, its program, the workloads that it has accepted with what it says of its data (data), whether it is ready for secure aggregation (keys_verified) and why it cannot train them now (reason), its newest measures, and what went wrong last';
 GRANT EXECUTE ON FUNCTION federated.island_states() TO federated_admin, federated_viewer;

@@ -4,12 +4,14 @@ CREATE TABLE federated.island_identities (
 	island_id	bigint PRIMARY KEY REFERENCES federated.islands ON DELETE CASCADE,
 	identity_pk	bytea NOT NULL UNIQUE CHECK (octet_length(identity_pk) = 32),
 	enrolled_at	timestamptz NOT NULL DEFAULT now(),
-	enrolled_by	text NOT NULL
+	enrolled_by	text NOT NULL,
+	trusted_keys bytea[]
 );
 COMMENT ON TABLE federated.island_identities IS
 	'Public identity keys of Islands, for secure aggregation, and who enrolled them';
 COMMENT ON COLUMN federated.island_identities.identity_pk IS 'Ed25519 public key (RFC 8032), 32 bytes; one Island each';
 COMMENT ON COLUMN federated.island_identities.enrolled_by IS 'Administrator who entered it';
+COMMENT ON COLUMN federated.island_identities.trusted_keys IS 'Keys that the Island reports it has verified; NULL if it has not reported, as before version 0.4.0';
 
 CREATE TABLE federated.secagg_tasks (
 	session_id	uuid PRIMARY KEY REFERENCES federated.sessions,

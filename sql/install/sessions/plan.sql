@@ -127,11 +127,12 @@ BEGIN
 	participants := greatest(least(cardinality(ready), federated.most_participants(planned.config)),
 							 (planned.config -> 'min_participants')::bigint);
 	RETURN json_build_object(
-		'config', planned.config, 'notices', ARRAY(SELECT federated.idle_keys(planned.config)), 'ready', ready, 'participants', participants,
+		'config', planned.config, 'notices', ARRAY(SELECT federated.idle_keys(planned.config) UNION ALL SELECT federated.unverified_notice(planned)),
+		'ready', ready, 'unverified', federated.unverified_islands(planned), 'participants', participants,
 		'credits', federated.planned_credits(planned, participants),
 		'privacy', federated.planned_epsilon(planned, federated.with_recipe_defaults(config, workload.training), participants));
 END
 $$;
 COMMENT ON FUNCTION @extschema@.federated_plan_session(bigint, integer, jsonb) IS
-	'Check a session without starting it. Returns the complete config or its error, the Islands that are ready, credits and epsilon';
+	'Check a session without starting it. Returns the complete config or its error, the Islands that are ready, those with unverified keys, credits and epsilon';
 GRANT EXECUTE ON FUNCTION @extschema@.federated_plan_session(bigint, integer, jsonb) TO federated_creator;

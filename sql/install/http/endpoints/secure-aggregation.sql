@@ -49,3 +49,8 @@ SELECT federated.define_endpoint('secagg_reveal', 'session_id uuid, round intege
 SELECT federated.define_endpoint('identity_keys', 'workload_id bigint', 'json', 'VOLATILE', '{island}',
 	'Secure aggregation: public identity keys of all Islands that have accepted the workload', $$
 	RETURN to_json(@extschema@.federated_identity_keys(workload_id));$$);
+
+SELECT federated.define_endpoint('report_trust', 'keys bytea', 'json', 'VOLATILE', '{island}',
+	'Secure aggregation: report the identity keys that the Island has verified, concatenated', $$
+	PERFORM @extschema@.federated_report_trust(keys);
+	RETURN json_build_object('status', 'reported');$$);
