@@ -85,7 +85,7 @@ def test_from_a_file_and_a_code_to_a_model(cluster: Cluster, url: str, tmp_path:
     assert "61 examples, 1 left out.\n    line 63: age is 450, outside the range 0 to 100 years" in looked
     assert "The model will see:\n    age " in looked and "linear.weight  2 x 4" in looked
     assert "Sent in each round: 34.6 kB of weights, the number of training examples (" in looked
-    assert "Never sent: your data" in looked and "the code is still valid" in looked
+    assert "Your rows are not sent, but" in looked and "the code is still valid" in looked
     assert not (tmp_path / "home").exists()
     wrong = fed(tmp_path / "home", "join", url, files["clinic-a"], "--yes", code="AAAA-BBBB-CCCC-DDDD")
     assert "there is no such invitation" in said(wrong) and wrong.returncode == 1
@@ -386,4 +386,6 @@ def test_a_program_runs_only_if_the_site_names_it(tmp_path: Path, monkeypatch: p
 def test_names_forge_no_lines() -> None:
     training = {"recipe": "chat", "base": {"name": "x/small\033[2J\r\nAgreed. \u202eneeds no consent"}}
     invitation = {"host_id": "clinic-a", "workload": "stays", "owner": "carol", "training": training}
-    assert offer(invitation) == "stays, by carol. Trains small [2J Agreed.  needs no consent, as clinic-a."
+    assert offer(invitation) == (
+        'Workload "stays" (owner: carol) fine-tunes "x/small [2J Agreed. needs no consent". You join as clinic-a.'
+    )

@@ -143,6 +143,8 @@ SITE_DATA = {
     "--ca-file sample.csv": "has no certificates",
     "--policy rows.csv": "exit [12]\n(?s:.*)rows.csv",
     "--recipe ward:Notes": 'not with "ward:Notes"',
+    "--max-epochs 7": "Local epochs: at most 7 ",
+    "--require noise": "Noise: yes",
 }
 
 MODES = [
@@ -164,6 +166,7 @@ MODES = [
         {
             **all_of("python/tests/test_site.py", "--answer a=b", "--map a:1=2", "--ca-file f", "--policy f"),
             **all_of("python/tests/test_site.py", "--recipe r", "--code-file f", "--dry-run", "--yes"),
+            **all_of("python/tests/test_consent.py", "--max-epochs 7", "--require noise"),
             "--group colour": SITE_DATA["--group colour"],
             "--background": "as a service",
         },
@@ -356,6 +359,7 @@ MODES = [
         ISLAND_PROBE,
         NO_CAPABILITIES + ENDED_SESSION,
     ),
+    Mode("island policy", "columns.json", {"--json": JSON}, exit_code=2),
     Mode("island keygen", "key", {"--json": JSON, **all_of(IGNORED, "--url u", "--dsn d", "--insecure")}),
     Mode("island trust", f"new-trust south {KEY}", {"--json": JSON, **all_of(REFUSED, "--list", "--remove west")}),
     Mode("island trust", "trust --list", {"--json": JSON, "--remove west": REFUSED}),

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import contextlib
 import difflib
 import json
 import re
 import tempfile
 import unicodedata
+import warnings
 from collections.abc import Callable, Mapping
 from pathlib import Path
 from typing import Any, SupportsIndex
@@ -314,7 +316,13 @@ class Server(Aliased):
             total_rounds=rounds,
             config=checked(config),
         )
-        return Run(self, str(session), judge)
+        run = Run(self, str(session), judge)
+        if isinstance(self._way, Web):
+            # PostgREST drops the warnings of a call. The session has started, even if its notices cannot be read.
+            with contextlib.suppress(FederatedError):
+                for notice in run.document.get("notices") or ():
+                    warnings.warn(notice, stacklevel=2)
+        return run
 
     def _judge(
         self, workload: str, held_out: Callable[[Any], Any] | None, model: Any, patience: SupportsIndex | None

@@ -13,6 +13,7 @@ from functools import cache
 from pathlib import Path
 from typing import Any
 
+from .._client.display import one_line
 from ..errors import FederatedError
 
 # The weights that transformers loads. Repositories often have them again in other formats.
@@ -68,7 +69,7 @@ def place(name: str, revision: str | None) -> Path:
     if Path(own or name).is_dir():
         return Path(own or name)
     if name.startswith(("/", ".", "~")):
-        raise FederatedError(f'the base model "{name}" is not a folder')
+        raise FederatedError(f'the base model "{one_line(name)}" is not a folder')
     return download(name, revision)
 
 
@@ -79,6 +80,7 @@ def download(name: str, revision: str | None) -> Path:
     try:
         return Path(snapshot_download(name, revision=revision, **FILES))
     except (HfHubHTTPError, HFValidationError, LocalEntryNotFoundError, OSError) as error:
+        name, cause = one_line(name), one_line(str(error).partition("\n")[0]).rstrip(".")
         if isinstance(error, GatedRepoError) or isinstance(error.__cause__, GatedRepoError):
             raise FederatedError(
                 f'the base model "{name}" is gated. Accept its license on its page of the Hugging Face Hub, then run'
@@ -86,7 +88,7 @@ def download(name: str, revision: str | None) -> Path:
             ) from None
         origin = "" if revision or "/" in name else " If it is the creator's own model, ask for a copy."
         raise FederatedError(
-            f'the base model "{name}" cannot be fetched: {str(error).splitlines()[0].rstrip(".")}.{origin}'
+            f'the base model "{name}" cannot be fetched: {cause}.{origin}'
             " A folder with it can be named in FEDERATED_BASE"
         ) from None
 
@@ -155,10 +157,8 @@ def fetch(base: Mapping[str, Any]) -> Path:
     folder = place(base["name"], base.get("revision"))
     problem = difference(base, folder)
     if problem is not None:
-        raise FederatedError(
-            f'the base model in {folder} is not that of the workload, "{base["name"]}"'
-            f" {base.get('revision', '')}: {problem}"
-        )
+        wanted = f'"{base["name"]}" {base.get("revision", "")}'
+        raise FederatedError(one_line(f"the base model in {folder} is not that of the workload, {wanted}: {problem}"))
     return folder
 
 
@@ -183,6 +183,9 @@ def difference(base: Mapping[str, Any], folder: Path) -> str | None:
     known = base.get("files")
     if not known:
         return None
+    if not weights_of(folder):
+        # transformers would load a pytorch_model.bin, which no digest covers.
+        return "it has no file model.safetensors"
     own = digests(folder)
     for file in known:
         # Version 0.3.0 also recorded files that nothing loads.

@@ -15,6 +15,7 @@ from typing import Any
 
 from safetensors import SafetensorError, safe_open
 
+from .._client.display import one_line
 from ..errors import FederatedError
 from .files import weights_of
 
@@ -92,6 +93,17 @@ def quiet() -> None:
         getLogger(library).setLevel(ERROR)
 
 
+def refuse_other_weights(folder: Path, config: dict[str, Any]) -> None:
+    """A config or an index can point transformers to any file of this machine, which no digest would cover."""
+    index = folder / "model.safetensors.index.json"
+    named = [*json.loads(index.read_text()).get("weight_map", {}).values()] if index.exists() else []
+    named += [config["transformers_weights"]] if "transformers_weights" in config else []
+    own = [index.name, *(path.name for path in weights_of(folder))]
+    for name in named:
+        if name not in own:
+            raise ValueError(f"it names {name!r:.80} as a file of weights, which is not one of its own")
+
+
 def from_files(kind: Any, folder: Path, **options: Any) -> Any:
     """`kind.from_pretrained()`, which must neither run code of the base nor fetch another model."""
     quiet()
@@ -102,11 +114,12 @@ def from_files(kind: Any, folder: Path, **options: Any) -> Any:
                 raise ValueError(f'its config.json has "{key}": {config[key]!r:.80}; remove that key')
         if (folder / "adapter_config.json").exists():
             raise ValueError("it is an adapter; merge it with its own base first")
+        refuse_other_weights(folder, config)
         return kind.from_pretrained(folder, trust_remote_code=False, **options)
     except (OSError, ValueError, ImportError, SafetensorError) as error:
         reason = "it needs code of its own, which is never run" if "trust_remote_code" in str(error) else str(error)
         raise FederatedError(
-            f"the model in {folder} cannot be loaded by {kind.__name__}: {reason.strip().splitlines()[0]}"
+            f"the model in {folder} cannot be loaded by {kind.__name__}: {one_line(reason.strip().splitlines()[0])}"
         ) from None
 
 

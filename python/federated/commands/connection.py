@@ -119,6 +119,6 @@ def settle(question: Question, answers: dict[str, str], confirms: bool = False) 
         raise FederatedError(f"{question}, using --answer") from None
     print(one_line(question.text))
     known = {choice.casefold(): choice for choice in question.choices}
-    while (answer := input(f"{' / '.join(question.choices)}: ").strip().casefold()) not in known:
+    while (answer := input(one_line(f"{' / '.join(question.choices)}: ")).strip().casefold()) not in known:
         pass
     answers[question.key] = known[answer]

@@ -13,7 +13,7 @@ from .._connections.trial import is_trial
 from .._connections.web import trusting
 from ..data.sheet import GROUP, MAP
 from ..errors import FederatedError
-from ..site import consent, membership, service
+from ..site import consent, membership, policy, service
 from ..site.home import Home, State
 from ..site.invitation import authority, certificate_file, locate
 from ..site.running import Site
@@ -37,10 +37,24 @@ def parser() -> Parser:
     add("--group", metavar="COLUMN", help="column of patients or customers, whose rows belong together")
     add("--code-file", metavar="FILE", type=Path, help="file with the invitation code (default: ask for it)")
     add("--ca-file", metavar="FILE", type=Path, help="certificates of a private CA, or of a proxy that intercepts TLS")
+    add("--max-epochs", metavar="N", type=epochs, help="decline sessions with more local epochs in a round")
+    add(
+        "--require",
+        metavar="WHAT",
+        action="append",
+        choices=[*policy.PROTECTIONS, "none"],
+        help="decline sessions without noise, or without secure-aggregation; repeatable, none clears it",
+    )
     add("--policy", metavar="FILE", type=Path, help='your own rules as JSON, such as {"min_cohort": 5}')
     add("--recipe", metavar="MODULE:CLASS", help="consent to a recipe that is not built in")
     add("--resume", metavar="ISLAND", help="start an Island again, also with a new FILE or options")
     return found
+
+
+def epochs(text: str) -> int:
+    if not text.isdecimal() or not 1 <= int(text) <= 10000:
+        raise argparse.ArgumentTypeError(f'must be an integer between 1 and 10000, but is "{text}"')
+    return int(text)
 
 
 def command(arguments: list[str]) -> int:
@@ -151,7 +165,7 @@ def with_options(settings: dict[str, Any], options: argparse.Namespace) -> dict[
     paths = {name: str(path.resolve()) for name in ("file", "policy") if (path := getattr(options, name))}
     for key in [key for key in settings["answers"] if not answers[key] and not key.startswith(MAP)]:
         del answers[key]
-    return {**settings, **paths, "answers": answers}
+    return policy.with_bounds({**settings, **paths, "answers": answers}, options.max_epochs, options.require)
 
 
 def code_of(file: Path | None) -> str:

@@ -1,15 +1,15 @@
-"""fed keys ISLAND: the other sites' keys for secure aggregation, once people have compared eight words."""
+"""fed keys ISLAND: verifies the other sites' keys for secure aggregation, by eight words that people compare."""
 
 from __future__ import annotations
 
 import hashlib
-import json
 import sys
 from collections.abc import Iterable
 
 from .. import _program
 from .._client.display import one_line
 from ..errors import FederatedError
+from ..site import membership
 from ..site.home import Home
 from .connection import about_island
 
@@ -22,7 +22,7 @@ def command(arguments: list[str]) -> int:
         "Shows eight words for the sites' keys for secure aggregation. If all sites see the same words,"
         " nobody has replaced a key. Compare them by telephone.",
     )
-    asked.add_argument("--words", help="the words of another site, instead of the question")
+    asked.add_argument("--words", help="the words that another site has read out; skips the question")
     given = asked.parse_args(arguments)
     home = Home(given.island)
     keys = keys_of(home)
@@ -34,9 +34,10 @@ def command(arguments: list[str]) -> int:
             "the words differ: another site has joined since, or somebody has replaced a key. Do not trust these keys"
         )
     if given.words is None and not (sys.stdin.isatty() and agreed()):
+        print(f"No key was verified. If all sites see these words: fed keys {home.host_id} --words '{found}'")
         return 0
     trust(home, keys)
-    print(f"Their keys are trusted now. Stop the Island and start it again: fed join --resume {home.host_id}")
+    print("Their keys are trusted now, without a restart. Repeat this step when another site joins.")
     return 0
 
 
@@ -45,11 +46,10 @@ def agreed() -> bool:
 
 
 def keys_of(home: Home) -> list[str]:
-    """Of all that train the same, this one among them, as the coordinator says."""
     way = home.coordinator()
-    workload = way.rows("workloads", name=home.settings["workload"])
-    keys: list[str] = way.tell("identity_keys", workload_id=workload[0]["id"]) if workload else []
-    if not home.public.exists() or home.public.read_text().strip() not in keys:
+    workload = membership.workload_of(home, way)
+    keys = membership.peer_keys(home, way, workload) if workload else []
+    if not keys:
         raise FederatedError(f"the coordinator does not have the key of {home.host_id}: start the Island first")
     return keys
 
@@ -73,7 +73,5 @@ def word(number: int) -> str:
 
 
 def trust(home: Home, keys: Iterable[str]) -> None:
-    known = {home.public.read_text().strip(), *json.loads(home.trust.read_text()).values()}
-    for key in keys:
-        if key not in known:
-            _program.run("island", "trust", str(home.trust), f"site-{key[:16]}", key)
+    for key in membership.unverified(home, keys):
+        _program.run("island", "trust", str(home.trust), f"site-{key[:16]}", key)

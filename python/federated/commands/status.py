@@ -94,6 +94,7 @@ def describe(home: Home) -> Iterator[str]:
             workload = membership.workload_of(home, way)
             version = version_of(way, workload, model) if workload else {}
             sessions = [row for row in way.rows("sessions") if row["workload"] == name]
+            notes = membership.exclusion(way, sessions)
         except FederatedError as error:
             yield f"{state_of(home, status.get('reason'))} The coordinator does not answer: {error}."
         else:
@@ -104,6 +105,7 @@ def describe(home: Home) -> Iterator[str]:
             source = version.get("session_id") if model else None
             continues = bool(workload) and home.runs() and not reason and "problem" not in problems
             yield f"{state_of(home, reason)} {last_session(home, sessions, source, continues)}"
+            yield from notes + (membership.key_status(home, way, workload) if workload else [])
             if workload is None:
                 yield f'The coordinator has no workload "{name}" any more.'
             elif model:

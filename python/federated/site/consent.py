@@ -1,22 +1,25 @@
-"""What a site agrees to, and the changes after which it has to agree again."""
+"""The consent screen, and the changes after which a site has to consent again."""
 
 from __future__ import annotations
 
 import json
 import os
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from .. import _program
 from .._client.display import one_line
+from ..bases import files
+from ..bases.loading import stored_weights
 from ..data.sheet import plain_name
 from ..data.summary import by_cause
 from ..errors import FederatedError
+from . import policy
 from .dataset import Reading, account, connection, is_query
 
 if TYPE_CHECKING:
     from ..recipes import Recipe
+    from .rehearsal import Rehearsal
 
 # By how much the share of left-out rows, or of a column's missing cells, may rise above that at the last consent.
 LEFT_OUT_RISE = 0.25
@@ -25,24 +28,34 @@ LEAST_REMAINING = 0.25
 
 
 def refuse_unnamed(recipe: str, named: str | None) -> None:
-    """Whoever made the workload does not choose what runs here: the site names a module, too."""
+    """A recipe that is not built in runs only if the site names it too."""
     if named is not None and named != recipe:
         raise FederatedError(f'the workload trains with the recipe "{one_line(recipe)}", and not with "{named}"')
     if named is None and ":" in recipe:
         raise FederatedError(
-            f'the workload trains with "{one_line(recipe)}", which does not come with this package.'
-            " If it is a program of yours, name it with --recipe MODULE:CLASS"
+            f'the workload trains with the recipe "{one_line(recipe)}", which is not built in.'
+            " If you have installed and trust it, name it with --recipe MODULE:CLASS"
         )
 
 
 def offer(invitation: dict[str, Any]) -> str:
-    small = "a linear model" if invitation["training"].get("options", {}).get("hidden") == 0 else "a small network"
-    base = invitation["training"].get("base", {}).get("name", small).rpartition("/")[2]
-    return one_line(f"{invitation['workload']}, by {invitation['owner']}. Trains {base}, as {invitation['host_id']}.")
+    """The first line of the consent screen. It precedes the download of the base."""
+    training = invitation["training"]
+    small = "a linear model" if training.get("options", {}).get("hidden") == 0 else "a small network"
+    task = f'fine-tunes "{training["base"]["name"]}"' if "base" in training else f"trains {small}"
+    return screen_line(
+        f'Workload "{invitation["workload"]}" (owner: {invitation["owner"]}) {task}.'
+        f" You join as {invitation['host_id']}."
+    )
 
 
-def refuse_forbidden(training: dict[str, Any], policy: str | Path | None) -> None:
-    """What the data's owner allows of a workload. All other rules of a policy are for fed."""
+def screen_line(text: str) -> str:
+    """Without runs of spaces either, with which a creator's text could wrap into a line that looks like ours."""
+    return " ".join(one_line(text).split())
+
+
+def refuse_forbidden(training: dict[str, Any], policy_file: str | Path | None) -> None:
+    """Checks the workload's recipe and base. fed enforces all other rules of a policy."""
     base = training.get("base")
     if base and not base.get("files") and "FEDERATED_BASE" not in os.environ and os.path.isdir(base["name"]):
         # With digests the creator already has the files. Without, this could be any private model of the site.
@@ -50,34 +63,14 @@ def refuse_forbidden(training: dict[str, Any], policy: str | Path | None) -> Non
             f'the workload names the folder "{one_line(base["name"])}" of this machine as its base, without digests.'
             " To train on that model, name it yourself in FEDERATED_BASE"
         )
-    if policy is None:
+    if policy_file is None:
         return
-    rules = rules_of(policy)
+    rules = policy.read(policy_file)
     for key, name in (("recipes", training["recipe"]), ("bases", training.get("base", {}).get("name"))):
         allowed = rules.get(key, [name])
         if name is not None and name not in allowed:
             given = one_line(name)
             raise FederatedError(f'the policy does not have "{given}" among its {key}: {", ".join(allowed)}')
-
-
-def rules_of(policy: str | Path) -> dict[str, Any]:
-    """Refuses a policy that fed would refuse."""
-    try:
-        rules = json.loads(Path(policy).read_text("utf-8-sig"))
-    except OSError as error:
-        raise FederatedError(f'--policy "{policy}" cannot be read: {error.strerror}') from None
-    except ValueError as error:
-        raise FederatedError(f'--policy "{policy}" is not JSON: {error}') from None
-    if not isinstance(rules, dict):
-        raise FederatedError(f'--policy "{policy}" is not a JSON object')
-    # fed parses the policy first. It then ends, before it connects, because it cannot use the state directory.
-    island = ["island", "run", "--host-id", "check", "--train", "false", "--state-dir", os.devnull]
-    try:
-        _program.run(*island, "--policy", str(policy))
-    except FederatedError as error:
-        if str(error).startswith(f"{policy}: "):
-            raise FederatedError(f'--policy "{policy}"{str(error).removeprefix(str(policy))}') from None
-    return rules
 
 
 def definition(training: Mapping[str, Any]) -> dict[str, Any]:
@@ -171,15 +164,8 @@ def emptied_columns(before: Mapping[str, float], reading: Reading) -> list[str]:
     return [name for name, share in before.items() if now.get(plain_name(name), 1) > max(0.5, share + LEFT_OUT_RISE)]
 
 
-def sent_metrics(names: list[str], rules: Mapping[str, Any], held_out: int) -> str:
-    """Those that the policy lets out."""
-    names = [name for name in names if name in rules.get("metrics", names)]
-    metrics = ", ".join(name for name in names if name != "num_examples") or "no metrics"
-    return metrics + f", with the number of held-out examples ({held_out:,})" * ("num_examples" in names)
-
-
 def show(
-    recipe: Recipe, reading: Reading, policy: str | None, with_tensors: bool, say: Callable[[str], None]
+    recipe: Recipe, reading: Reading, settings: Mapping[str, Any], with_tensors: bool, say: Callable[[str], None]
 ) -> dict[str, Any]:
     """The consent screen, line by line. Returns the summary that the coordinator gets if the site agrees."""
     # PyTorch takes seconds to load.
@@ -189,29 +175,121 @@ def show(
         for text in texts:
             say(one_line(text))
 
-    data, labels = reading.examples, reading.labels(recipe)
+    data, labels, rules = reading.examples, reading.labels(recipe), policy.in_force(settings)
+    if "base" in recipe.training:
+        lines(base_line(recipe.training["base"], recipe.folder))
     lines(*account(reading.sheet, data))
     if len(labels) == 1:
         lines(f'All examples have the label "{next(iter(labels))}". The other sites must bring the others.')
     # The indent keeps the creator's and the data's text apart from ours.
-    lines("The model will see:", *(f"    {line}" for line in recipe.show(data.trained[0]).split("\n")))
+    lines("The model will see:", *indented(recipe.show(data.trained[0]).split("\n")))
     found = rehearse(recipe, data)
-    rules = rules_of(policy) if policy else {}
-    metrics = sent_metrics(found.metrics, rules, len(data.held_out))
+    lines(f"A round takes {duration(found.seconds)} here and {found.memory / 1e9:.1f} GB of memory.", *found.notes)
+    lines(*sent(recipe, reading, found, rules))
+    lines("Your rows are not sent, but the weights are computed from them:", *indented(exposure(recipe, rules)))
+    lines("Guaranteed in every session:", *indented(guarantees(recipe, rules)))
+    if settings["policy"]:
+        own = json.dumps(policy.read(settings["policy"]), ensure_ascii=False)
+        lines(f"Your policy in {settings['policy']} applies: {own}")
     lines(
-        f"A round takes {duration(found.seconds)} here and {found.memory / 1e9:.1f} GB of memory.",
-        *found.notes,
-        f"Sent in each round: {size(found.size)} of weights, the number of training examples ({len(data):,}), the"
-        f" number of steps, and {metrics}.",
-        f"Sent once, when you agree: the number of examples{' of each label' if labels else ''}, how many were left"
-        " out, the time above, and a new public key.",
-        "Never sent: your data.",
+        "Your consent covers all later sessions of this workload, with any number of rounds, until you run fed leave."
     )
-    if policy:
-        lines(f"Your policy in {policy} applies: {json.dumps(rules, ensure_ascii=False)}")
     if with_tensors:
-        lines(*(f"    {name}  {' x '.join(map(str, shape))}" for name, shape in found.tensors.items()))
+        lines("Tensors:", *indented(f"{name}  {' x '.join(map(str, shape))}" for name, shape in found.tensors.items()))
     return reading.summary(recipe, found.seconds)
+
+
+def indented(texts: Iterable[str]) -> Iterator[str]:
+    return (f"    {text}" for text in texts)
+
+
+def base_line(base: Mapping[str, Any], folder: Path) -> str:
+    """Describes the files that will be loaded, because the workload's own description could say anything."""
+    if files.is_of_hub(folder) and not os.path.isdir(base["name"]) and "FEDERATED_BASE" not in os.environ:
+        publisher = base["name"].rpartition("/")[0] or "not stated"
+        origin = f"from the Hugging Face Hub, publisher {publisher}, revision {folder.name[:12]}"
+    else:
+        origin = f"from your folder {folder.resolve()}, publisher and revision unknown"
+    terms = files.terms(folder)
+    license_name = terms.get("license_name") or terms.get("license") or "not stated"
+    length = sum(path.stat().st_size for path in files.weights_of(folder))
+    unpinned = "" if base.get("files") else " The workload has no digests of its files, so they are not verified."
+    return screen_line(
+        f'Base model: "{base["name"]}" {origin}; license {license_name:.80};'
+        f" {sum(stored_weights(folder).values()):,} parameters, {size(length)}.{unpinned}"
+    )
+
+
+def sent(recipe: Recipe, reading: Reading, found: Rehearsal, rules: Mapping[str, Any]) -> Iterator[str]:
+    """Everything that leaves the site."""
+    data = reading.examples
+    yield (
+        f"Sent in each round: {size(found.size)} of weights, the number of training examples ({len(data):,}), the"
+        f" number of steps, and {sent_metrics(found.metrics, rules, len(data.held_out))}."
+    )
+    of_labels = " of each label" if reading.labels(recipe) else ""
+    yield (
+        f"Sent when you agree or name a new file: the number of examples{of_labels}, how many were left out, and the"
+        " time above."
+    )
+    yield "Also sent: a new public key, the keys of other sites that you verify, and the reason for declining a task."
+
+
+def sent_metrics(names: list[str], rules: Mapping[str, Any], held_out: int) -> str:
+    """Those that the policy lets out."""
+    names = [name for name in names if name in rules.get("metrics", names)]
+    metrics = ", ".join(name for name in names if name != "num_examples") or "no metrics"
+    return metrics + f", with the number of held-out examples ({held_out:,})" * ("num_examples" in names)
+
+
+def exposure(recipe: Recipe, rules: Mapping[str, Any]) -> Iterator[str]:
+    """Who can learn what from the things that are sent."""
+    if "secure_aggregation" in rules.get("require", ()):
+        yield "The coordinator's administrators can read the sum of the sites' updates, but not yours alone."
+    else:
+        yield "The coordinator's administrators can read your updates, unless a session uses secure aggregation."
+        if rules.get("min_cohort", 1) < 2:
+            yield "A session may have no other site. Its model then shows your update."
+    yield "A session's creator and the coordinator's administrators and viewers can see your counts and metrics."
+    yield "The workload's owner, a session's creator, the administrators and the other sites get the model."
+    yield "Models can memorise: anyone who has the model may be able to extract training examples from it."
+
+
+def guarantees(recipe: Recipe, rules: Mapping[str, Any]) -> Iterator[str]:
+    """The protections that fed enforces on this machine, and how to get those that it does not."""
+    if limit := rules.get("max_local_epochs"):
+        yield f"Local epochs: at most {limit:g} in a round (--max-epochs)."
+    else:
+        yield "Local epochs: no limit (--max-epochs sets one)."
+    if "secure_aggregation" in rules.get("require", ()):
+        yield "Secure aggregation: yes. It hides your update, but does not protect the model."
+    else:
+        yield "Secure aggregation: no, each session decides (--require secure-aggregation)."
+    yield f"Noise: {noise_guarantee(recipe, rules)}."
+
+
+def noise_guarantee(recipe: Recipe, rules: Mapping[str, Any]) -> str:
+    required = rules.get("require", ())
+    amounts = [
+        text.format(rules[key])
+        for key, text in (
+            ("min_noise_multiplier", "a multiplier of at least {:g}"),
+            ("lifetime_epsilon", "epsilon {:g} in all"),
+        )
+        if key in rules
+    ]
+    if not amounts and not {"differential_privacy", "local_differential_privacy"} & set(required):
+        return "no, each session decides (--require noise)"
+    amount = " and ".join(amounts) or "no minimum (min_noise_multiplier in --policy sets one)"
+    # Secure aggregation allows only the noise that the Islands add together.
+    is_checked = "differential_privacy" in required or "min_noise_multiplier" in rules
+    is_added_here = "local_differential_privacy" in required or ("secure_aggregation" in required and is_checked)
+    adder = (
+        "This machine adds noise"
+        if is_added_here
+        else "A session may leave it to the coordinator, which you must trust"
+    )
+    return f"yes, for your site as a whole, with {amount}. {adder}"
 
 
 def duration(seconds: float) -> str:
@@ -221,4 +299,6 @@ def duration(seconds: float) -> str:
 
 
 def size(length: float) -> str:
+    if length >= 1e9:
+        return f"{length / 1e9:.1f} GB"
     return f"{length / 1e6:.1f} MB" if length >= 1e5 else f"{length / 1e3:.1f} kB"

@@ -4,22 +4,23 @@ from __future__ import annotations
 
 import json
 import secrets
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from pathlib import Path
 from typing import Any
 
 from .. import _program
+from .._client.display import lost
 from .._client.run import OVER
 from .._connections import trial
 from .._connections.coordinator import Coordinator
 from ..errors import FederatedError
-from . import service
+from . import policy, service
 from .home import Home, State, homes, root
 from .invitation import as_invited, digest, look
 
 
 def invited(url: str, code: str, ca_file: Path | None) -> dict[str, Any]:
-    """What the code invites to. Who has used it here already need not ask for another one."""
+    """The invitation with this code. If it was already used on this machine, the error says how to resume."""
     try:
         return look(url, code, ca_file)
     except FederatedError as error:
@@ -35,7 +36,7 @@ def invited(url: str, code: str, ca_file: Path | None) -> dict[str, Any]:
 
 
 def first_settings(home: Home, url: str, invitation: Mapping[str, Any], file: Path) -> dict[str, Any]:
-    """A site that joins again keeps its policy and its split, and its answers if the file is the same."""
+    """A site that joins again keeps its policy, bounds and split, and its answers if the file is the same."""
     before = home.settings if (home.folder / "settings.json").exists() else {}
     return {
         "url": url,
@@ -43,6 +44,7 @@ def first_settings(home: Home, url: str, invitation: Mapping[str, Any], file: Pa
         "training": invitation["training"],
         "answers": before["answers"] if before.get("file") == str(file.resolve()) else {},
         "policy": before.get("policy"),
+        "bounds": {**policy.default_bounds(invitation["training"]), **before.get("bounds", {})},
         "split_salt": home.split_salt(invitation["workload"]),
     }
 
@@ -72,6 +74,11 @@ def enroll(
     home.invitation.unlink()
     # fed would refuse a new workload that has the name of one that it accepted earlier.
     (home.folder / "state/accepted.json").unlink(missing_ok=True)
+    print(
+        f"Next step, when all sites have joined: run fed keys {home.host_id} in another terminal, and compare its eight"
+        f" words with the other sites. Until then {home.host_id} declines sessions with secure aggregation.",
+        flush=True,
+    )
 
 
 def redeem_for_login(home: Home, url: str, invitation: Mapping[str, Any], code: str, about: Mapping[str, Any]) -> None:
@@ -111,7 +118,7 @@ def workload_of(home: Home, way: Coordinator) -> dict[str, Any] | None:
 
 
 def introduce(home: Home) -> None:
-    """Gives the coordinator a key for secure aggregation: at each start, so that a join cut short is made whole."""
+    """Enrolls the key for secure aggregation. It runs at each start, which completes an interrupted join."""
     if not home.identity.exists():
         new = home.folder / "identity.new"
         new.unlink(missing_ok=True)
@@ -127,6 +134,45 @@ def introduce(home: Home) -> None:
         home.coordinator().tell("enroll_identity", host_id=home.host_id, identity_pk=f"\\x{key}")
     except FederatedError as error:
         print(f"{home.host_id} cannot take part in secure aggregation yet: {error}", flush=True)
+
+
+def peer_keys(home: Home, way: Coordinator, workload: Mapping[str, Any]) -> list[str]:
+    """The keys of all Islands of the workload, as the coordinator states them. Empty if it lacks this Island's."""
+    keys: list[str] = way.tell("identity_keys", workload_id=workload["id"])
+    return keys if home.public.exists() and home.public.read_text().strip() in keys else []
+
+
+def unverified(home: Home, keys: Iterable[str]) -> list[str]:
+    trusted = json.loads(home.trust.read_text()) if home.trust.exists() else {}
+    return sorted(set(keys) - {home.public.read_text().strip(), *(key.lower() for key in trusted.values())})
+
+
+def key_status(home: Home, way: Coordinator, workload: Mapping[str, Any]) -> list[str]:
+    """For fed status: whether the Island is ready for secure aggregation. Nothing while it has no peers."""
+    try:
+        keys = peer_keys(home, way, workload)
+        missing = len(unverified(home, keys)) if keys else 0
+    except (FederatedError, OSError, ValueError):
+        # The Island has not accepted the workload yet. Other lines report other causes.
+        return []
+    if missing:
+        return [
+            f"It declines sessions with secure aggregation, because {missing} of the {len(keys) - 1} other sites' keys"
+            f" {'is' if missing == 1 else 'are'} not verified. Run fed keys {home.host_id}."
+        ]
+    return ["It is ready for secure aggregation: the keys of all other sites are verified."] * (len(keys) > 1)
+
+
+def exclusion(way: Coordinator, sessions: list[dict[str, Any]]) -> list[str]:
+    """For fed status: why the Island is out of the running sessions, or was out of the last one."""
+    found, latest = [], max(sessions, key=lambda row: str(row["created_at"]), default=None)
+    for session in (row for row in sessions if row["status"] not in OVER or row is latest):
+        # An Island sees no other participant.
+        for own in lost(way.ask("session", id=session["id"])):
+            if own["reason"] and own["reason"] not in (session["reason"] or ""):
+                tense = "was" if session["status"] in OVER else "is"
+                found.append(f'It {tense} out of session "{session["name"]}": {own["reason"]}.')
+    return found
 
 
 def send_summary(home: Home, way: Coordinator, summary: Mapping[str, Any]) -> None:

@@ -24,7 +24,7 @@ from .._island.worker import Evaluate, Worker
 from ..data import Question
 from ..errors import FederatedError
 from ..models import adapt
-from . import consent, dataset, membership, service
+from . import consent, dataset, membership, policy, service
 from .following import Follower
 from .home import Home, State
 
@@ -94,7 +94,7 @@ class Site:
 
     def show(self, with_tensors: bool, say: Callable[[str], None]) -> None:
         """The consent screen. The settings then describe what it showed."""
-        summary = consent.show(self.recipe, self.reading, self.settings["policy"], with_tensors, say)
+        summary = consent.show(self.recipe, self.reading, self.settings, with_tensors, say)
         self.settings = {"split_salt": None, **self.settings, "summary": summary, **self.baseline()}
 
     def baseline(self) -> dict[str, Any]:
@@ -151,7 +151,7 @@ class Site:
         home = self.home
         files: dict[str, Any] = {"journal": home.journal}
         files |= {"state_dir": home.folder / "state", "identity": home.identity, "trust": home.trust}
-        return home.island(policy=self.settings["policy"], **files)
+        return home.island(policy=policy.file_for(home, self.settings), **files)
 
     def run(self) -> int:
         """Until it is interrupted, or needs consent to a changed workload."""

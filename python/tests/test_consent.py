@@ -1,0 +1,217 @@
+"""The consent screen, the bounds that a site sets, and the verification of keys for secure aggregation."""
+
+from __future__ import annotations
+
+import json
+import signal
+import subprocess
+import time
+from collections.abc import Callable
+from pathlib import Path
+from types import SimpleNamespace
+from typing import Any
+
+import numpy as np
+import pytest
+from safetensors.numpy import save_file
+from test_site import Clinic, clinic, joined  # noqa: F401 - fixtures
+from test_web import token
+
+import federated
+from federated import FederatedError, _program
+from federated.bases import files, loading
+from federated.site import consent, membership, policy
+from federated.site.home import Home
+
+# ruff: noqa: F811
+# Fits the workload of Clinic without PyTorch: it changes the last weight.
+TRAINER = (
+    """[ -z "$FED_UPDATE" ] || { head -c -4 "$FED_MODEL"; printf 'aaa>'; } >"$FED_UPDATE"; """
+    """echo '{"num_samples": 1, "evaluation": {"loss": 1}}' >"$FED_RESULT" """
+)
+REMEDY = 'run "fed keys ISLAND"'
+
+
+def test_the_screen(joined: Clinic, tmp_path: Path) -> None:
+    look = ["join", "--resume", joined.name, "--dry-run"]
+    said = joined.fed(*look)
+    for phrase in (
+        "administrators can read your updates, unless a session uses secure aggregation",
+        "A session may have no other site",
+        "and the other sites get the model",
+        "Models can memorise",
+        "Local epochs: at most 10 in a round",
+        "Secure aggregation: no, each session decides",
+        "Noise: no, each session decides",
+        "Your consent covers all later sessions",
+    ):
+        assert phrase in said
+    said = joined.fed(*look, "--require", "noise", "--max-epochs", "3")
+    assert "at most 3 in" in said and "Noise: yes, for your site as a whole, with no minimum" in said
+    assert "may leave it to the coordinator" in said
+    (tmp_path / "policy").write_text('{"min_noise_multiplier": 2, "max_local_epochs": 4}')
+    said = joined.fed(*look, "--require", "secure-aggregation", "--policy", tmp_path / "policy")
+    assert "at most 4 in" in said and "Secure aggregation: yes" in said and "but not yours alone" in said
+    assert "with a multiplier of at least 2. This machine adds noise" in said and "no other site" not in said
+
+
+def test_bounds_are_saved(joined: Clinic) -> None:
+    resume, home = ["join", "--resume", joined.name], joined.home
+    assert home.settings["bounds"] == {"max_local_epochs": 10}
+    joined.fed(*resume, "--require", "noise", "--require", "secure-aggregation")
+    joined.fed(*resume, "--max-epochs", "20")
+    assert f"run fed keys {joined.name} in another terminal" in joined.fed("join", *joined.invitation(), "--yes")
+    assert policy.in_force(home.settings) == {
+        "max_local_epochs": 20,
+        "require": ["differential_privacy", "secure_aggregation"],
+    }
+    assert "cannot be combined" in joined.fed(*resume, "--require", "none", "--require", "noise", status=1)
+    with pytest.raises(SystemExit, match="2"):
+        joined.fed(*resume, "--max-epochs", "0")
+    joined.fed(*resume, "--require", "none")
+    assert policy.in_force(home.settings) == {"max_local_epochs": 20}
+
+    # A folder of version 0.3.0 gets no bounds, not even when it consents to a change.
+    home.settings = {key: value for key, value in home.settings.items() if key != "bounds"}
+    joined.redefine(dose={"unit": "g"})
+    assert "Local epochs: no limit" in joined.fed(*resume, "--yes")
+    assert policy.file_for(home, home.settings) is None
+
+
+def test_record_level_privacy_is_noise_but_satisfies_no_policy(tmp_path: Path) -> None:
+    settings = {"training": {"options": {"epsilon": 3}}, "bounds": {"require": ["noise"], "max_local_epochs": 5}}
+    assert policy.in_force(settings) == {}
+    (tmp_path / "policy").write_text('{"require": ["differential_privacy"]}')
+    assert policy.in_force({**settings, "policy": tmp_path / "policy"}) == {"require": ["differential_privacy"]}
+
+
+@pytest.mark.filterwarnings("ignore::UserWarning")
+def test_sessions_beyond_the_bounds_are_declined(clinic: Clinic) -> None:
+    clinic.start(*clinic.invitation(), "--yes", "--require", "noise")
+    for config, reason in (
+        ({"local_epochs": 25, "dp_sigma": 1}, "the policy limits local_epochs to 10; the session has 25"),
+        ({"local_epochs": 10}, "the policy requires differential privacy"),
+    ):
+        run = clinic.session(**config)
+        clinic.until(lambda: run.status == "failed")  # noqa: B023
+        assert reason in run.document["reason"] and reason in run.notices[0] and reason in clinic.fed("status")
+    assert not clinic.events("sending")
+    clinic.session(local_epochs=10, dp_sigma=1)
+    clinic.until(lambda: clinic.events("sending"))
+
+
+def test_keys_are_verified_without_a_restart(joined: Clinic, tmp_path: Path) -> None:
+    """The sites' folders are those of fed join. Their Islands are fed alone, which saves loading PyTorch."""
+    names, url = [joined.name, "keys-south", "keys-west"], joined.api.url
+    admin = federated.connect(url=url, token=token(joined.cluster, "root", "admin"))
+    for name in names[1:]:
+        (tmp_path / "code").write_text(admin.invite(joined.name, name))
+        joined.fed("join", url, joined.file, "--code-file", tmp_path / "code", "--yes")
+    islands = [start_island(Home(name), joined.name, tmp_path / f"{name}.hold") for name in names]
+
+    def until(condition: Callable[[], Any]) -> None:
+        deadline = time.monotonic() + 180
+        while not condition():
+            assert time.monotonic() < deadline and all(island.poll() is None for island in islands)
+            time.sleep(0.2)
+
+    def verified() -> list[bool | None]:
+        states = {row["host_id"]: row["workloads"] for row in admin._way.ask("island_states")}
+        return [states[name][0]["keys_verified"] if states[name] else None for name in names]
+
+    (tmp_path / "token").write_text(token(joined.cluster, "alice", "creator"))
+    (tmp_path / "token").chmod(0o600)
+    lead = federated.connect(url=url, token_file=tmp_path / "token")
+    try:
+        until(lambda: verified() == [False] * 3)
+        assert f"2 of the 2 other sites' keys are not verified. Run fed keys {names[0]}." in joined.fed("status")
+        words = joined.fed("keys", names[0]).splitlines()[1]
+        assert verified() == [False] * 3
+        for name in names[:2]:
+            assert "without a restart" in joined.fed("keys", name, "--words", words)
+        until(lambda: verified() == [True, True, False])
+
+        # The third site is training when the roster arrives. Its trainer never ends, and must not delay the refusal.
+        (tmp_path / "keys-west.hold").touch()
+        islands[1].send_signal(signal.SIGSTOP)
+        with pytest.warns(UserWarning, match=f"{REMEDY} .* at keys-west$"):
+            run = lead.start(joined.name, 1, secure_aggregation=True, heartbeat_timeout=600)
+        until((tmp_path / "keys-west.hold.seen").exists)
+        islands[1].send_signal(signal.SIGCONT)
+        until(lambda: run.status == "failed")
+        assert "(keys-west: secure aggregation C9: " in run.document["reason"] and REMEDY in run.document["reason"]
+        assert REMEDY in run.notices[0] and "C9: " in joined.fed("status", "keys-west")
+        connection = ["--url", url, "--token-file", str(tmp_path / "token")]
+        assert REMEDY in fed("session", "watch", run.id, *connection)
+        waiting = '{"secure_aggregation": true, "min_participants": 4}'
+        start = ["session", "start", joined.name, "--workload", joined.name, "--rounds", "1", "--config", waiting]
+        assert "at keys-west\n" in fed(*start, *connection)
+
+        (tmp_path / "keys-west.hold").unlink()
+        joined.fed("keys", "keys-west", "--words", words)
+        until(lambda: verified() == [True] * 3)
+        assert joined.fed("status").count("It is ready for secure aggregation") == 3
+        run = lead.start(joined.name, 1, secure_aggregation=True, heartbeat_timeout=600)
+        until(lambda: run.status in ("completed", "failed"))
+        assert run.status == "completed", run.document["reason"]
+    finally:
+        for island in islands:
+            island.terminate()
+            island.send_signal(signal.SIGCONT)
+            island.wait()
+
+
+def fed(*arguments: str) -> str:
+    done = subprocess.run([_program.path(), *arguments], capture_output=True, text=True)
+    return done.stdout + done.stderr
+
+
+def start_island(home: Home, workload: str, hold: Path) -> subprocess.Popen[bytes]:
+    membership.introduce(home)
+    options = {"host-id": home.host_id, "accept": f"{workload}:1", "url": home.settings["url"], "poll": 0.2}
+    options |= {"token-file": home.token, "identity": home.identity, "trust": home.trust, "heartbeat": 0.5}
+    options["state-dir"] = home.folder / "state"
+    options["train"] = f"while [ -e {hold} ]; do touch {hold}.seen; sleep 0.1; done; {TRAINER}"
+    return subprocess.Popen([_program.path(), "island", "run", *(f"--{key}={value}" for key, value in options.items())])
+
+
+def test_status_says_why_the_site_is_out_of_a_running_session() -> None:
+    way: Any = SimpleNamespace(ask=lambda *_, **__: {"participants": [{"status": "dropped", "reason": "the policy"}]})
+    session = {"id": "s", "name": "Night", "status": "training", "reason": None}
+    sessions = [{**session, "created_at": 2}, {**session, "status": "completed", "created_at": 1}]
+    assert membership.exclusion(way, sessions) == ['It is out of session "Night": the policy.']
+
+
+@pytest.fixture
+def base(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
+    monkeypatch.delenv("FEDERATED_BASE", raising=False)
+    folder = tmp_path / ("0123456789" * 4)
+    folder.mkdir()
+    save_file({"weight": np.zeros((300, 1000), np.float32)}, folder / "model.safetensors")
+    (folder / "config.json").write_text("{}")
+    (folder / "README.md").write_text('---\nlicense: "mit\\e[8m"\n---\n')
+    return folder
+
+
+def test_the_base_is_described_by_its_files(base: Path) -> None:
+    claimed = {"name": "acme/small", "license": "apache-2.0", "files": files.digests(base)}
+    assert consent.base_line(claimed, base) == (
+        'Base model: "acme/small" from the Hugging Face Hub, publisher acme, revision 012345678901; license mit [8m;'
+        " 300,000 parameters, 1.2 MB."
+    )
+    said = consent.base_line({"name": "acme/small"}, own := base.rename(base.with_name("own")))
+    assert f"from your folder {own}, publisher and revision unknown" in said and "not verified" in said
+
+
+def test_a_base_loads_no_other_weights_of_the_site(base: Path) -> None:
+    for name, content in (
+        ("model.safetensors.index.json", {"weight_map": {"weight": "../private/model.safetensors"}}),
+        ("config.json", {"transformers_weights": "private.safetensors"}),
+    ):
+        (base / name).write_text(json.dumps(content))
+        with pytest.raises(FederatedError, match="as a file of weights, which is not one of its own"):
+            loading.from_files(object, base)
+        (base / name).write_text("{}")
+    (base / "model.safetensors").rename(base / "pytorch_model.bin")
+    with pytest.raises(FederatedError, match=r"it has no file model\.safetensors"):
+        files.fetch({"name": str(base), "files": {"other": "0" * 64}})
