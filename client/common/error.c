@@ -59,7 +59,7 @@ fed_error_memory(FedError *err)
 bool
 fed_error_stopped(FedError *err)
 {
-	return fed_error_set(err, FED_ERR_STOPPED, "asked to stop");
+	return fed_error_set(err, FED_ERR_STOPPED, "stopped on request");
 }
 
 bool

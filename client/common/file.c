@@ -173,7 +173,7 @@ fed_read_descriptor(int fd, const char *path, size_t max, size_t *len, FedError 
 	else if (n < 0)
 		fed_error_errno(err, "could not read \"%s\"", path);
 	else if (*len > max)
-		fed_error_set(err, FED_ERR_LOCAL, "\"%s\" has more than the %zu bytes that are allowed", path, max);
+		fed_error_set(err, FED_ERR_LOCAL, "\"%s\" exceeds the size limit of %zu bytes", path, max);
 	else
 	{
 		text[*len] = '\0';
@@ -195,10 +195,10 @@ read_file(const char *path, size_t max, bool secret, size_t *len, FedError *err)
 	if (fd < 0 || fstat(fd, &st) != 0)
 		fed_error_errno(err, "could not open \"%s\"", path);
 	else if (S_ISDIR(st.st_mode))
-		fed_error_set(err, FED_ERR_LOCAL, "\"%s\" is not a file", path);
+		fed_error_set(err, FED_ERR_LOCAL, "\"%s\" is not a regular file", path);
 	else if (secret && (st.st_mode & (S_IRWXG | S_IRWXO)) != 0)
 	{
-		fed_error_set(err, FED_ERR_POLICY, "\"%s\" is open to other users of this machine", path);
+		fed_error_set(err, FED_ERR_POLICY, "\"%s\" is accessible to other users of this machine", path);
 		fed_error_hint(err, "chmod 600 '%s'", path);
 	}
 	else
@@ -427,7 +427,7 @@ open_regular(const char *path, uint64_t *len, FedError *err)
 	if (fd < 0 || fstat(fd, &st) != 0)
 		fed_error_errno(err, "could not open \"%s\"", path);
 	else if (!S_ISREG(st.st_mode))
-		fed_error_set(err, FED_ERR_LOCAL, "\"%s\" is not a file", path);
+		fed_error_set(err, FED_ERR_LOCAL, "\"%s\" is not a regular file", path);
 	else
 	{
 		*len = (uint64_t) st.st_size;

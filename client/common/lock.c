@@ -74,7 +74,7 @@ take(int fd, const char *dir)
 		return false;
 	held = lock_name(fd);
 	if (held >= 0)
-		fed_log_warning("\"%s\" is on a file system without locks: no other machine must use it", dir);
+		fed_log_warning("\"%s\" is on a file system that does not support locks; make sure that no other machine uses it", dir);
 	return held >= 0;
 }
 
@@ -100,7 +100,7 @@ refuse(int fd, const char *dir, FedError *err)
 	if (pread(fd, owner, sizeof(owner) - 1, 0) <= 0)
 		strcpy(owner, "another process");
 	fed_error_set(err, FED_ERR_POLICY, "the state directory \"%s\" is in use by %s", dir, owner);
-	return fed_error_hint(err, "give each Island a --state-dir of its own, and start it once");
+	return fed_error_hint(err, "give each Island its own --state-dir, and run only one process per Island");
 }
 
 static bool

@@ -239,7 +239,7 @@ fed_output_begin(const char *path, bool secret, FedOutput *out, FedError *err)
 	exists = stat(out->path, &st) == 0;
 	out->regular = descriptor < 0 && (!exists || S_ISREG(st.st_mode));
 	if ((secret && !out->regular) || (exists && S_ISDIR(st.st_mode)))
-		ok = fed_error_set(err, FED_ERR_LOCAL, "\"%s\" is not a file", path);
+		ok = fed_error_set(err, FED_ERR_LOCAL, "\"%s\" is not a regular file", path);
 	else if (descriptor >= 0)
 		ok = (descriptor = copy_descriptor(descriptor, path, err)) >= 0 && begin_through(out, descriptor, err);
 	else if (!out->regular)
@@ -287,7 +287,7 @@ copy_through(const FedOutput *out, FedError *err)
 		at += n;
 	}
 	free(piece);
-	return ok && (n == 0 || fed_error_errno(err, "could not read what goes to \"%s\"", out->path));
+	return ok && (n == 0 || fed_error_errno(err, "could not read the temporary file for \"%s\"", out->path));
 }
 
 /* Into the file that is there: a mounted one cannot be replaced. */
@@ -309,7 +309,7 @@ set_rights(const FedOutput *out, FedError *err)
 
 	if (fchown(out->fd, out->owner, out->group) != 0 && fchown(out->fd, (uid_t) -1, out->group) != 0)
 		mode &= ~(mode_t) (S_IRWXG | S_ISUID | S_ISGID);
-	return fchmod(out->fd, mode) == 0 || fed_error_errno(err, "could not set the mode of \"%s\"", out->path);
+	return fchmod(out->fd, mode) == 0 || fed_error_errno(err, "could not set the permissions of \"%s\"", out->path);
 }
 
 static bool

@@ -57,7 +57,7 @@ fed_floats_to_wire(float *values, size_t n)
 bool
 fed_digest_error(FedError *err)
 {
-	return fed_error_set(err, FED_ERR_LOCAL, "libcrypto could not compute a SHA-256");
+	return fed_error_set(err, FED_ERR_LOCAL, "libcrypto could not compute a SHA-256 digest");
 }
 
 bool

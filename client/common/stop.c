@@ -26,7 +26,7 @@ fed_stop_init(FedError *err)
 	if (pipe_fds[0] >= 0)
 		return true;
 	if (pipe(pipe_fds) != 0)
-		return fed_error_errno(err, "could not make a pipe");
+		return fed_error_errno(err, "could not create a pipe");
 	for (int i = 0; i < 2; i++)
 	{
 		fcntl(pipe_fds[i], F_SETFD, FD_CLOEXEC);

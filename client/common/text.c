@@ -102,9 +102,9 @@ not_text(const uint8_t *text, const uint8_t *wrong, const char *name, FedError *
 	for (const uint8_t *c = text; c < wrong; c++)
 		line += *c == '\n';
 	if (*wrong == 0)
-		return fed_error_set(err, FED_ERR_USAGE, "%s is not text: line %zu has a zero byte", name, line);
-	fed_error_set(err, FED_ERR_USAGE, "%s is not UTF-8: line %zu has the byte 0x%02x", name, line, *wrong);
-	return fed_error_hint(err, "save it again with the encoding UTF-8");
+		return fed_error_set(err, FED_ERR_USAGE, "%s is not a text file: line %zu contains a null byte", name, line);
+	fed_error_set(err, FED_ERR_USAGE, "%s is not valid UTF-8: line %zu contains the byte 0x%02x", name, line, *wrong);
+	return fed_error_hint(err, "save the file as UTF-8");
 }
 
 char *

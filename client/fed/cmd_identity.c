@@ -25,7 +25,7 @@ static const char trust_usage[] =
 "usage: fed island trust FILE HOST KEY [--json]\n"
 "       fed island trust FILE --list [--json]\n"
 "       fed island trust FILE --remove HOST [--json]\n"
-"  Keeps the identity keys of other Islands that you have verified yourself.\n"
+"  Manages the identity keys of other Islands that you have verified yourself.\n"
 "  FILE                  the trust file, for fed island run --trust\n"
 "  HOST KEY              trust this public key, which fed island keygen printed on HOST\n"
 "  --list                list the trusted keys with their fingerprints\n"

@@ -26,17 +26,17 @@ static const char usage[] =
 "       fed island step --back S --host-id H ...\n"
 "  Runs an Island: downloads the model for each task, runs the trainer and sends the update.\n"
 "  --host-id H           registered name of the Island\n"
-"  --train CMD           shell command that trains; it gets FED_MODEL, FED_TASK, FED_UPDATE and FED_RESULT\n"
-"  --worker CMD          trainer that is started once and reads a line of JSON for each task;\n"
-"                        \"-\" for the program that started fed\n"
-"  --region CONNINFO     coordinator of a region, whose Islands train instead\n"
-"  --region-config JSON  config of the region's sessions; or @FILE\n"
+"  --train CMD           shell command that trains; it receives FED_MODEL, FED_TASK, FED_UPDATE and FED_RESULT\n"
+"  --worker CMD          persistent trainer: starts once and reads one line of JSON per task;\n"
+"                        \"-\" means the program that started fed\n"
+"  --region CONNINFO     delegate training to the Islands of this regional coordinator\n"
+"  --region-config JSON  config for the regional sessions; or @FILE\n"
 "  --state-dir DIR       directory for the state that must survive a crash (default: ./fed-H)\n"
 "  --train-timeout S     seconds after which the trainer is stopped and the task declined\n"
 "  --accept W[:SAMPLES]  agree to train workload W, with this number of samples; repeatable\n"
 "  --capabilities JSON   description of the Island's hardware and data; or @FILE\n"
 "  --update-encoding E   encoding of updates: f32, f16 or bf16 (default: set by the session)\n"
-"  --download-encoding E encoding of downloaded models, likewise\n"
+"  --download-encoding E encoding of downloaded models: f32, f16 or bf16 (default: set by the session)\n"
 "  --policy FILE         local policy of the data owner, a JSON file\n"
 "  --identity FILE       identity key for secure aggregation, from fed island keygen\n"
 "  --trust FILE          trusted keys of other Islands, from fed island trust; reloaded when it changes\n"
@@ -46,9 +46,9 @@ static const char usage[] =
 "  --only W              train only workload W, even if others were accepted earlier\n"
 "  --once SESSION        exit after this session\n"
 "  --exit-when-done      exit after the session of the first task\n"
-"  --on-version CMD      shell command for the model of each session that the Island took part in\n"
-"  --back S              step exits when no task is due. The server expects the next step in S seconds,\n"
-"                        and does not drop the Island until then\n"
+"  --on-version CMD      shell command to run on the result of each session that the Island took part in\n"
+"  --back S              for step, which exits when no task is due: seconds until the next run.\n"
+"                        The coordinator does not drop the Island during that time\n"
 FED_COMMON_USAGE;
 
 /* What the options say, as text, and what is made of it for as long as the Island runs. */
@@ -83,19 +83,19 @@ add_accept(void *arg, const char *value)
 
 	if (accepts->n == FED_MAX_ACCEPTS)
 	{
-		fprintf(stderr, "fed: at most %d times --accept\n", FED_MAX_ACCEPTS);
+		fprintf(stderr, "fed: --accept can be given at most %d times\n", FED_MAX_ACCEPTS);
 		exit(FED_EXIT_USAGE);
 	}
 	/* A variable of the shell that is not set. */
 	if (value[0] == '\0' || value[0] == ':')
 	{
-		fprintf(stderr, "fed: --accept needs the name of a workload, not \"%s\"\n", value);
+		fprintf(stderr, "fed: --accept requires a workload name, not \"%s\"\n", value);
 		exit(FED_EXIT_USAGE);
 	}
 	accept = &accepts->all[accepts->n++];
 	accept->workload = strndup(value, colon == NULL ? strlen(value) : (size_t) (colon - value));
 	accept->key = fed_accented_name(accept->workload, true);
-	accept->samples = colon == NULL ? -1 : fed_option_int("the number of samples of --accept", colon + 1, 1, -1);
+	accept->samples = colon == NULL ? -1 : fed_option_int("the sample count of --accept", colon + 1, 1, -1);
 }
 
 static char *
@@ -154,7 +154,8 @@ keep_journal(FedIsland *island, FedJournal *journal, const char *path, FedError 
 
 	if (path == NULL)
 		return !has_budget ||
-			fed_error_set(err, FED_ERR_USAGE, "a policy with lifetime_epsilon needs --journal: it is the record of what was spent");
+			fed_error_set(err, FED_ERR_USAGE, "a policy with lifetime_epsilon requires --journal, which records the"
+						  " privacy budget spent");
 	island->journal = journal;
 	return fed_journal_open(journal, path, err) && (!has_budget || fed_journal_hold(journal, err)) &&
 		keep_sum(journal, island->state_dir, err);
@@ -168,7 +169,7 @@ pass_on(const char *text)
 
 	if (length > 0 && text[length - 1] == '\n')
 		length--;
-	fed_log_warning("the region's coordinator says: %.*s", (int) length, text);
+	fed_log_warning("the regional coordinator reports: %.*s", (int) length, text);
 }
 
 /* To the coordinator of a region. */
@@ -182,7 +183,7 @@ connect_region(const Given *given, const FedCommon *common, Made *made, FedError
 		return FED_EXIT_OK;
 	if (given->region == NULL)
 	{
-		fprintf(stderr, "fed: --region-config needs --region\n");
+		fprintf(stderr, "fed: --region-config requires --region\n");
 		return FED_EXIT_USAGE;
 	}
 	made->region_config = given->region_config == NULL ? strdup("{}")
@@ -233,7 +234,7 @@ prepare(const Given *given, Made *made, FedIsland *island, FedError *err)
 	bool		has_command = given->command != NULL && given->command[0] != '\0';
 
 	if (island->host_id == NULL || island->host_id[0] == '\0' || has_command + (given->worker != NULL) + (made->region != NULL) != 1)
-		return fed_usage_error(usage, "--host-id and one of --train, --worker and --region are needed");
+		return fed_usage_error(usage, "--host-id and one of --train, --worker or --region are required");
 	if (given->policy != NULL && (island->policy = fed_policy_load(given->policy, err)) == NULL)
 	{
 		fed_fail(given->policy, err);
@@ -254,7 +255,7 @@ introduce_keys(const Given *given, Made *made, FedIsland *island, FedError *err)
 {
 	if (given->identity != NULL && given->trust == NULL)
 	{
-		fprintf(stderr, "fed: --identity needs --trust: without the keys of others no session with secure aggregation can be joined\n");
+		fprintf(stderr, "fed: --identity requires --trust: secure aggregation needs the verified keys of the other Islands\n");
 		return FED_EXIT_USAGE;
 	}
 	if (given->identity != NULL && !fed_identity_load(given->identity, &made->identity, err))
@@ -282,7 +283,7 @@ run(FedIsland *island, FedTransport *region)
 	if (!fed_island_run(island, &failed, &err))
 	{
 		if (island->back > 0 && err.kind == FED_ERR_CONNECTION)
-			fed_error_hint(&err, "the server is away; the next step goes on from here");
+			fed_error_hint(&err, "the coordinator is unreachable; the next step resumes from here");
 		return fed_fail(NULL, &err);
 	}
 	return failed ? FED_EXIT_FAILED : FED_EXIT_OK;
@@ -347,12 +348,13 @@ run_or_step(int argc, char **argv, bool step)
 
 	fed_options_parse(argc, argv, usage, options, &common, NULL, 0);
 	if (island.only != NULL && island.only[0] == '\0')
-		return fed_usage_error(usage, "--only needs the name of a workload, not \"\"");
+		return fed_usage_error(usage, "--only requires a workload name, not \"\"");
 	island.back = fed_option_seconds("--back", back, 0);
 	if (step != (back != NULL) || island.back > MAX_BACK)
-		return fed_usage_error(usage, "fed island step, and no other command, needs --back with at most %d seconds", MAX_BACK);
+		return fed_usage_error(usage, "--back is required by fed island step, is not allowed elsewhere, and must be at"
+							   " most %d seconds", MAX_BACK);
 	if (poll != NULL && common.url == NULL)
-		fed_warn_ignored("--poll", "without --url: the database announces tasks");
+		fed_warn_ignored("--poll", "without --url, because the database announces new tasks");
 	if (given.trust != NULL && given.identity == NULL)
 		fed_warn_ignored("--trust", "without --identity");
 	fed_log_configure(true, common.json);

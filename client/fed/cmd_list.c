@@ -23,23 +23,23 @@
 
 static const char workload_usage[] =
 "usage: fed workload list\n"
-"  Lists the workloads that you may see.\n"
+"  Lists the workloads that you have access to.\n"
 FED_COMMON_USAGE;
 
 static const char model_usage[] =
 "usage: fed model list WORKLOAD\n"
-"  Lists the model versions of a workload, the newest first.\n"
+"  Lists the model versions of a workload, newest first.\n"
 FED_COMMON_USAGE;
 
 static const char island_usage[] =
 "usage: fed island list [--workload W]\n"
-"  Lists the registered Islands. Creators may only list them for a workload.\n"
+"  Lists the registered Islands. Creators must specify --workload.\n"
 "  --workload W          show whether each Island can train this workload, and the reason if not\n"
 FED_COMMON_USAGE;
 
 static const char session_usage[] =
 "usage: fed session list\n"
-"  Lists the sessions that you may see, the newest first.\n"
+"  Lists the sessions that you have access to, newest first.\n"
 FED_COMMON_USAGE;
 
 typedef struct Column
@@ -158,7 +158,7 @@ fall_back_to_session_list(FedTransport *t, json_t **rows, FedError *err)
 	if (!fed_list_sessions(t, &document, err))
 		return false;
 	json_decref(*rows);
-	*rows = fed_json_value(document, "the server's answer", FED_ERR_PROTOCOL, err);
+	*rows = fed_json_value(document, "the coordinator's response", FED_ERR_PROTOCOL, err);
 	free(document);
 	return *rows != NULL;
 }
@@ -187,7 +187,7 @@ show(FedCommon *common, const List *list, const char *workload)
 		json_decref(rows);
 	}
 	else if (strcmp(listing.source, "islands") == 0 && strcmp(err.sqlstate, "42501") == 0)
-		fed_error_hint(&err, "creators can list the Islands for a workload: fed island list --workload W");
+		fed_error_hint(&err, "creators must specify a workload: fed island list --workload W");
 	fed_transport_free(t);
 	return ok ? FED_EXIT_OK : fed_fail(list->failure, &err);
 }

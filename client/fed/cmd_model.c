@@ -21,18 +21,18 @@ static const char import_usage[] =
 "usage: fed model import WORKLOAD FILE [--create] [--trainable RE]\n"
 "  Imports a safetensors file of any size as the current version of a workload.\n"
 "  FILE may be a folder or the index of a sharded checkpoint, model.safetensors.index.json.\n"
-"  After an interruption, the same command continues where it stopped.\n"
+"  After an interruption, run the same command again to resume.\n"
 "  --create              create the workload if it does not exist\n"
 "  --trainable RE        train only the tensors whose name matches this regular expression;\n"
-"                        an existing workload must have the same expression\n"
+"                        an existing workload must already use the same expression\n"
 FED_COMMON_USAGE;
 
 static const char export_usage[] =
 "usage: fed model export WORKLOAD FILE [--version N]\n"
 "       fed model export WORKLOAD DIR --as FORMAT [--version N] [--base MODEL]\n"
-"  Exports a model version as a safetensors file, in which each tensor keeps its type.\n"
+"  Exports a model version as a safetensors file, preserving each tensor's dtype.\n"
 "  --version N           version to export (default: the current one)\n"
-"  --as FORMAT           write a folder instead: peft, merged or ollama; needs the Python package\n"
+"  --as FORMAT           write a folder instead: peft, merged or ollama; requires the Python package\n"
 "  --base MODEL          with --as: the base model, if the workload does not name it\n"
 FED_COMMON_USAGE;
 
@@ -66,7 +66,7 @@ import(FedTransport *t, const char *name, bool create, const char *trainable, co
 	bool		ok;
 
 	if (!create && !fed_need_workload(t, name, &workload, err))
-		return workload == 0 ? fed_error_hint(err, "--create makes one") : false;
+		return workload == 0 ? fed_error_hint(err, "use --create to create the workload") : false;
 	if ((create || trainable != NULL) && !fed_ensure_workload(t, name, trainable, &workload, &created, err))
 		return false;
 	ok = fed_upload_model(t, workload, file, &progress, version, err);
@@ -104,11 +104,11 @@ fed_cmd_model_import(int argc, char **argv)
 		if (!import(t, names[0], create, trainable, &file, &version, &err))
 		{
 			if (err.kind == FED_ERR_STOPPED)
-				fed_error_hint(&err, "run the same command again to continue");
+				fed_error_hint(&err, "run the same command again to resume");
 			code = fed_fail("could not import the model", &err);
 		}
 		else
-			fed_log_event("imported", NULL, "%s is version %" PRId64 " of workload \"%s\"", names[1], version, names[0]);
+			fed_log_event("imported", NULL, "imported %s as version %" PRId64 " of workload \"%s\"", names[1], version, names[0]);
 		fed_model_file_close(&file);
 	}
 	fed_transport_free(t);
@@ -126,7 +126,7 @@ export_version(FedTransport *t, const char *name, int64_t number, const char *pa
 		fed_download_model(t, manifest, path, &progress, err);
 
 	if (ok)
-		fed_log_event("exported", NULL, "version %" PRId64 " of workload \"%s\" is in %s", manifest->version, name, path);
+		fed_log_event("exported", NULL, "exported version %" PRId64 " of workload \"%s\" to %s", manifest->version, name, path);
 	fed_manifest_free(manifest);
 	return ok;
 }
@@ -147,7 +147,7 @@ fed_cmd_model_export(int argc, char **argv)
 
 	fed_options_parse(argc, argv, export_usage, options, &common, names, 2);
 	if (base != NULL)
-		return fed_usage_error(export_usage, "--base needs --as");
+		return fed_usage_error(export_usage, "--base requires --as");
 	fed_log_configure(false, common.json);
 	number = fed_option_int("--version", version, 1, -1);
 	t = fed_open_coordinator(&common, &code);

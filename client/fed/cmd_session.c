@@ -25,16 +25,16 @@
 
 #define MIN_ID_PREFIX 4
 
-#define SESSION_USAGE "  SESSION               its name, its id, or at least 4 leading characters of the id\n"
+#define SESSION_USAGE "  SESSION               session name, id, or id prefix of at least 4 characters\n"
 
 static const char start_usage[] =
 "usage: fed session start [NAME] --workload W --rounds N [--config JSON|@FILE] [--watch]\n"
 "  Starts a session from the workload's current version and prints its id.\n"
-"  Warnings of the coordinator go to standard error.\n"
+"  Warnings from the coordinator go to standard error.\n"
 "  NAME                  name of the session (default: W)\n"
 "  --workload W          name or id of the workload\n"
 "  --rounds N            number of rounds\n"
-"  --config JSON         config of the session, such as {\"min_participants\": 3}; or @FILE\n"
+"  --config JSON         session config, such as {\"min_participants\": 3}; or @FILE\n"
 "  --watch               follow the session until it ends, like fed session watch\n"
 FED_COMMON_USAGE;
 
@@ -50,7 +50,7 @@ SESSION_USAGE FED_COMMON_USAGE;
 
 static const char pause_usage[] =
 "usage: fed session pause SESSION [--reason TEXT]\n"
-"  Pauses a session. It issues no tasks, and its deadlines stop until fed session resume.\n"
+"  Pauses a session. No tasks are issued and deadlines are suspended until fed session resume.\n"
 SESSION_USAGE
 "  --reason TEXT         reason to show with the session\n"
 FED_COMMON_USAGE;
@@ -62,7 +62,7 @@ SESSION_USAGE FED_COMMON_USAGE;
 
 static const char cancel_usage[] =
 "usage: fed session cancel SESSION [--reason TEXT]\n"
-"  Ends a session without a result. The versions made so far are kept.\n"
+"  Ends a session without a result. Model versions created so far are kept.\n"
 SESSION_USAGE
 "  --reason TEXT         reason to show with the session\n"
 FED_COMMON_USAGE;
@@ -114,7 +114,7 @@ fed_cmd_session_start(int argc, char **argv)
 	fed_options_parse_up_to(argc, argv, start_usage, options, &common, &name, 1);
 	fed_log_configure(false, false);
 	if (workload == NULL || rounds == NULL)
-		return fed_usage_error(start_usage, "--workload and --rounds are needed");
+		return fed_usage_error(start_usage, "--workload and --rounds are required");
 	config = fed_json_argument("--config", given, FED_MAX_CONFIG, &err);
 	if (config == NULL)
 		return fed_fail(NULL, &err);
@@ -255,11 +255,11 @@ find_session(FedTransport *t, const char *given, char *id, size_t size, FedError
 		return true;
 	if (found == 0)
 	{
-		fed_error_set(err, FED_ERR_SERVER, "there is no session \"%s\"", given);
+		fed_error_set(err, FED_ERR_SERVER, "session \"%s\" does not exist", given);
 		return fed_error_hint(err, "\"fed session list\" shows the name and id of each session");
 	}
 	fed_error_set(err, FED_ERR_SERVER, "\"%s\" matches %d sessions", given, found);
-	return fed_error_hint(err, "give an id instead; the newest are %s", newest);
+	return fed_error_hint(err, "use an id instead; the newest matches are %s", newest);
 }
 
 /* The session that a command names, and the connection to its coordinator. */

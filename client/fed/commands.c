@@ -15,7 +15,7 @@ const FedCommand fed_commands[] = {
 	{NULL, "status", NULL, "show the Islands that have joined from this machine"},
 	{NULL, "ask", NULL, "get answers or predictions from a trained model"},
 	{NULL, "keys", NULL, "verify the other sites' keys for secure aggregation"},
-	{NULL, "leave", NULL, "withdraw the consent to train"},
+	{NULL, "leave", NULL, "withdraw consent to train"},
 
 	{"Workloads and models", "workload create", NULL, "create a workload that sites train with a recipe"},
 	{NULL, "workload invite", NULL, "print an invitation code for a site"},
@@ -39,11 +39,11 @@ const FedCommand fed_commands[] = {
 	{"Islands with your own trainer", "new", NULL, "create a project with a model, a simulation and an Island"},
 	{NULL, "island enroll", fed_cmd_island_enroll, "exchange an invitation for the Island's first token"},
 	{NULL, "island run", fed_cmd_island_run, "run an Island: take tasks, train and send updates"},
-	{NULL, "island step", fed_cmd_island_step, "do the tasks that are due and exit, for cron and Slurm"},
+	{NULL, "island step", fed_cmd_island_step, "run the tasks that are due and exit, for cron and Slurm"},
 	{NULL, "island keygen", fed_cmd_island_keygen, "create an identity key for secure aggregation"},
 	{NULL, "island trust", fed_cmd_island_trust, "manage the trusted identity keys of other Islands"},
 	{NULL, "island policy", fed_cmd_island_policy, "check a policy file"},
-	{NULL, "keep", NULL, "install each session's result, as the command of --on-version"},
+	{NULL, "keep", NULL, "install each session's result (for use with --on-version)"},
 
 	{"Setup", "serve", NULL, "run a coordinator from a folder, without root"},
 	{NULL, "login", fed_cmd_login, "save a coordinator's address, CA and token for later commands"},
@@ -105,7 +105,7 @@ fed_print_commands(FILE *out, const char *object)
 		fprintf(out, "  %-17s%s%s\n", c->name, c->summary, missing ? " *" : "");
 		marked |= missing;
 	}
-	fputs(marked ? "\n* Needs " FED_NEEDS_PACKAGE ".\n" : "\n", out);
+	fputs(marked ? "\n* Requires " FED_NEEDS_PACKAGE ".\n" : "\n", out);
 	fputs("fed COMMAND --help shows the options of a command, and fed --version the version.\n", out);
 	if (object == NULL)
 		fputs("Exit status: " FED_EXIT_STATUS "\n", out);

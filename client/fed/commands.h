@@ -19,7 +19,7 @@ extern const FedCommand fed_commands[];
 
 #define FED_NEEDS_PACKAGE "the Python package: use the installer at https://COORDINATOR/get/, or pip install ./python in a checkout"
 
-#define FED_EXIT_STATUS "0 success, 1 failure, 2 wrong usage, 3 cannot connect, 4 refused by the local policy or TLS rule."
+#define FED_EXIT_STATUS "0 success, 1 failure, 2 usage error, 3 cannot connect, 4 refused by the local policy or TLS requirements."
 
 /* All commands, or with an object such as "session" those that begin with it. */
 extern void fed_print_commands(FILE *out, const char *object);

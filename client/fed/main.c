@@ -20,7 +20,7 @@ static int
 hand_on(char **argv, const char *what)
 {
 	execvp(fed_python_program(), argv);
-	fprintf(stderr, "fed: %s needs " FED_NEEDS_PACKAGE "\n", what);
+	fprintf(stderr, "fed: %s requires " FED_NEEDS_PACKAGE "\n", what);
 	return FED_EXIT_USAGE;
 }
 

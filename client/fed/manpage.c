@@ -12,7 +12,7 @@
 
 static const char usage[] =
 "usage: fed manpage\n"
-"  Prints the man page fed(1), which has the options of all commands. To read it: fed manpage | man -l -\n";
+"  Prints the man page fed(1), which lists the options of all commands. To read it: fed manpage | man -l -\n";
 
 static const char head[] =
 ".\\\" -*- coding: UTF-8 -*-\n"
@@ -21,8 +21,8 @@ static const char head[] =
 ".SH SYNOPSIS\n.B fed\n.I COMMAND\n[\\fIARGUMENT\\fR]... [\\fIOPTION\\fR]...\n"
 ".SH DESCRIPTION\n"
 "Runs Islands, the clients that train on a site's data, and manages workloads, model versions and sessions.\n"
-"A command finds the coordinator by \\-\\-dsn or \\-\\-url, then by libpq's PG* variables, then by the login that\n"
-"\\fBfed login\\fR has saved.\n";
+"A command finds the coordinator through \\-\\-dsn or \\-\\-url, then libpq's PG* variables, then the login saved by\n"
+"\\fBfed login\\fR.\n";
 
 static const char tail[] =
 ".SH EXIT STATUS\n" FED_EXIT_STATUS "\n"

@@ -253,7 +253,7 @@ fed_option_seconds(const char *name, const char *text, double missing)
 	value = strtod(text, &end);
 	if (end == text || *end != '\0' || !isfinite(value) || value <= 0)
 	{
-		fprintf(stderr, "fed: %s must be a number of seconds above 0, not \"%s\"\n", name, text);
+		fprintf(stderr, "fed: %s must be a positive number of seconds, not \"%s\"\n", name, text);
 		exit(FED_EXIT_USAGE);
 	}
 	return value;

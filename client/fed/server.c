@@ -47,7 +47,7 @@ fed_check_connection(const FedCommon *common, FedError *err)
 	fed_check_ca_file(common);
 	if (fed_token_file(common) != NULL)
 		return true;
-	fed_error_set(err, FED_ERR_USAGE, "--url needs a token: --token-file FILE, or FED_TOKEN_FILE");
+	fed_error_set(err, FED_ERR_USAGE, "--url needs a token: use --token-file FILE or set FED_TOKEN_FILE");
 	return fed_error_hint(err, "an Island gets its token from fed island enroll; users get theirs from an administrator"
 						  " and can save it with fed login");
 }

@@ -43,7 +43,8 @@ introduce(FedIsland *island, FedError *err)
 		return false;
 	if (strcmp(hello.host_id, island->host_id) != 0)
 	{
-		fed_error_set(err, FED_ERR_POLICY, "the server takes us for Island \"%s\", not \"%s\"", hello.host_id, island->host_id);
+		fed_error_set(err, FED_ERR_POLICY, "the coordinator authenticated this connection as Island \"%s\", not \"%s\"",
+					  hello.host_id, island->host_id);
 		return fed_error_hint(err, "log in as the database role that \"%s\" is registered with, or use its token", island->host_id);
 	}
 	memcpy(island->owner.host_id, hello.host_id, sizeof(hello.host_id));
@@ -51,7 +52,7 @@ introduce(FedIsland *island, FedError *err)
 	fed_keys_refresh(&island->keys, &island->member);
 	if (!accept_workloads(island, err))
 		return false;
-	fed_log_event("ready", NULL, "Island \"%s\" is ready, server has federated %s", hello.host_id, hello.extension_version);
+	fed_log_event("ready", NULL, "Island \"%s\" is ready; the coordinator runs federated %s", hello.host_id, hello.extension_version);
 	return true;
 }
 
@@ -74,7 +75,7 @@ is_gone(Watched *watched)
 	if (watched->seen)
 		fed_log_warning("session %s was deleted", watched->id);
 	else if (!watched->missed)
-		fed_log_warning("there is no session %s that this Island is in: waiting for it", watched->id);
+		fed_log_warning("session %s does not exist or does not include this Island; waiting for it", watched->id);
 	watched->missed = true;
 	return watched->seen;
 }

@@ -55,7 +55,7 @@ fed_results_expect(const FedIsland *island, const char *session_id)
 	FedError	err = {0};
 
 	if (path != NULL && access(path, F_OK) != 0 && (!fed_make_directory(dir, &err) || !fed_write_file(path, "", 0, &err)))
-		fed_log_warning("the result of session %s may not be fetched: %s", session_id, err.message);
+		fed_log_warning("could not record that the result of session %s must be downloaded: %s", session_id, err.message);
 	free(path);
 	free(dir);
 }
@@ -123,7 +123,7 @@ run(const FedIsland *island, const Result *result, const char *path, bool is_cur
 	*err = why;
 	/* fed_command_run() calls every command a trainer. */
 	if (strncmp(why.message, subject, strlen(subject)) == 0)
-		fed_error_set(err, why.kind, "the command of --on-version %s", why.message + strlen(subject));
+		fed_error_set(err, why.kind, "the --on-version command %s", why.message + strlen(subject));
 	return false;
 }
 
@@ -143,7 +143,7 @@ hand_over(const FedIsland *island, const Result *result, FedError *err)
 	free(path);
 	if (ok)
 		fed_log_event("result", json_pack("{s:s, s:I}", "session_id", result->session_id, "version", (json_int_t) result->version),
-					  "version %" PRId64 " of workload \"%s\", the result of session %s, was handed to --on-version",
+					  "version %" PRId64 " of workload \"%s\", the result of session %s, was passed to --on-version",
 					  result->version, result->workload, result->session_id);
 	return ok;
 }
@@ -168,7 +168,7 @@ report_retry(const FedIsland *island, const char *session_id, const FedError *wh
 
 	if (path != NULL && (logged == NULL || strcmp(logged, why->message) != 0))
 	{
-		fed_log_error("could not hand over the result of a session, will retry", why);
+		fed_log_error("could not pass the session's result to --on-version; will retry", why);
 		(void) fed_write_file(path, why->message, strlen(why->message), &ignored);
 	}
 	free(logged);
@@ -202,7 +202,7 @@ look_up(const FedIsland *island, const char *session_id, Results *results, FedEr
 	{
 		if (err->kind != FED_ERR_SERVER || strcmp(err->sqlstate, "P0002") != 0)
 			return false;
-		fed_log_error("could not download the result of a session", err);
+		fed_log_error("could not download the session's result", err);
 		forget(island, session_id);
 		return true;
 	}
@@ -275,7 +275,7 @@ take(const FedIsland *island, const Result *result)
 			report_retry(island, result->session_id, &err);
 			return false;
 		}
-		fed_log_error("could not download the result of a session", &err);
+		fed_log_error("could not download the session's result", &err);
 	}
 	forget(island, result->session_id);
 	return true;

@@ -23,7 +23,7 @@ ask(FedTransport *t, const char *function, const FedAttemptId *id, FedError *err
 
 	if (!fed_named_call(t, &call, &document, err))
 		return NULL;
-	answer = fed_json_parse(document, "the server's answer", FED_ERR_PROTOCOL, err);
+	answer = fed_json_parse(document, "the coordinator's response", FED_ERR_PROTOCOL, err);
 	free(document);
 	return answer;
 }
@@ -31,7 +31,7 @@ ask(FedTransport *t, const char *function, const FedAttemptId *id, FedError *err
 static bool
 broken(const char *what, FedError *err)
 {
-	return fed_error_set(err, FED_ERR_PROTOCOL, "\"%s\" in the server's answer is missing, too long or not of its form", what);
+	return fed_error_set(err, FED_ERR_PROTOCOL, "\"%s\" in the coordinator's response is missing, too long or malformed", what);
 }
 
 static const json_t *

@@ -14,19 +14,20 @@ bool
 fed_check_signed(const FedState *state, const FedSecaggSet *u3, FedError *err)
 {
 	return state->progress < FED_PROGRESS_AGREED || fed_set_equal(u3, &state->u3) ||
-		fed_refuse(err, 15, "this Island has already signed another U3 for this attempt");
+		fed_refuse(err, 15, "this Island has already signed a different survivor set (U3) for this attempt");
 }
 
 bool
 fed_check_current(const FedState *state, uint32_t round, uint32_t attempt, FedError *err)
 {
 	if (state->round == 0)
-		return fed_refuse(err, 19, "there is no state of this session");
+		return fed_refuse(err, 19, "this Island has no saved state for this session");
 	if (state->round != round || state->attempt != attempt)
-		return fed_refuse(err, 16, "round %" PRIu32 ", attempt %" PRIu32 " is not the one in hand, %" PRIu32 ", %" PRIu32, round,
+		return fed_refuse(err, 16, "the request is for round %" PRIu32 ", attempt %" PRIu32 ", but this Island is in"
+						  " round %" PRIu32 ", attempt %" PRIu32, round,
 						  attempt, state->round, state->attempt);
 	return state->progress >= FED_PROGRESS_ADVERTISED ||
-		fed_refuse(err, 19, "the state of round %" PRIu32 ", attempt %" PRIu32 " is lost, or was given up", round, attempt);
+		fed_refuse(err, 19, "the state of round %" PRIu32 ", attempt %" PRIu32 " was lost or discarded", round, attempt);
 }
 
 bool
@@ -48,7 +49,8 @@ fed_check_signatures(const FedState *state, const FedAgreements *given, const ui
 			fed_set_add(&valid, (uint32_t) u);
 	}
 	return fed_set_size(&valid) >= state->t ||
-		fed_refuse(err, 17, "%" PRIu32 " members of U3 have signed these sets; %" PRIu32 " are needed", fed_set_size(&valid),
+		fed_refuse(err, 17, "only %" PRIu32 " surviving Islands (U3) have signed the participant sets, but %" PRIu32 " are required",
+				   fed_set_size(&valid),
 				   state->t);
 }
 
@@ -60,14 +62,15 @@ fed_check_reveal(const char *root, const FedState *state, const uint8_t sets[FED
 	FedRevealed found;
 
 	if (state->progress >= FED_PROGRESS_REVEALED && !fed_set_equal(u3, &state->u3))
-		return fed_refuse(err, 18, "this Island has already revealed for another U3 of this attempt");
+		return fed_refuse(err, 18, "this Island has already revealed shares for a different survivor set (U3) in this attempt");
 	if (!fed_revealed_find(root, state->session_id, state->round, state->base, state->ctx, sets, &found, err))
 		return false;
 	if (found.other)
-		return fed_refuse(err, 18, "this Island has already revealed for this session and round or model");
+		return fed_refuse(err, 18, "this Island has already revealed shares for this round or model in this session");
 	/* Another session may have been answered since this one was advertised in. */
 	return most == 0 || found.same || found.of_base < most ||
-		fed_refuse(err, 5, "this Island has revealed %" PRIu32 " times for this model; the policy allows %" PRIu32,
+		fed_refuse(err, 5, "this Island has already revealed shares %" PRIu32 " times for this model; the policy allows"
+				   " at most %" PRIu32,
 				   found.of_base, most);
 }
 

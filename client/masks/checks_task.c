@@ -16,11 +16,12 @@ fed_check_mode(const FedPlan *plan, bool has_identity, const FedPolicy *policy, 
 	bool		active = plan->mode == FED_SECAGG_ACTIVE;
 
 	if (has_identity && !active)
-		return fed_refuse(err, 1, "the session is semi_honest; an Island that has an identity key takes part in active ones only");
+		return fed_refuse(err, 1, "the session uses mode semi_honest, but an Island with an identity key only joins"
+						  " sessions in mode active");
 	if (!active && fed_policy_secagg(policy)->active_only)
-		return fed_refuse(err, 1, "the session is semi_honest; the policy requires active");
+		return fed_refuse(err, 1, "the session uses mode semi_honest, but the policy requires mode active");
 	return has_identity || !active ||
-		fed_refuse(err, 1, "the session is active; this Island was started without an identity key");
+		fed_refuse(err, 1, "the session uses mode active, but this Island was started without an identity key");
 }
 
 /* What the task promises of privacy is what the policy is asked about, so it must be what the text has. */
@@ -28,13 +29,13 @@ static bool
 check_privacy(const FedPlanPrivacy *privacy, const FedTask *task, FedError *err)
 {
 	if (task->differential_privacy != privacy->on || task->distributed_privacy != privacy->on)
-		return fed_refuse(err, 2, "the task text says that Islands %s noise, the task says otherwise",
-						  privacy->on ? "add" : "add no");
+		return fed_refuse(err, 2, "the task text says that Islands %s noise, but the task says the opposite",
+						  privacy->on ? "add" : "do not add");
 	if (privacy->on && task->noise_multiplier != privacy->noise_multiplier)
-		return fed_refuse(err, 2, "the task text has noise multiplier %.17g, the task %.17g", privacy->noise_multiplier,
+		return fed_refuse(err, 2, "the noise multiplier is %.17g in the task text, but %.17g in the task", privacy->noise_multiplier,
 						  task->noise_multiplier);
 	return !privacy->on || privacy->adaptive || task->clip_norm == privacy->clip_norm ||
-		fed_refuse(err, 2, "the task text has clip norm %.17g, the task %.17g", privacy->clip_norm, task->clip_norm);
+		fed_refuse(err, 2, "the clip norm is %.17g in the task text, but %.17g in the task", privacy->clip_norm, task->clip_norm);
 }
 
 bool
@@ -43,18 +44,19 @@ fed_check_text(const FedPlan *plan, const FedState *state, const FedTask *task, 
 	const FedTaskEntry *workload = fed_task_text_find(plan->text, "workload");
 
 	if (state->has_task && memcmp(state->task, plan->hash, sizeof(state->task)) != 0)
-		return fed_refuse(err, 2, "the task text is not that of the session's earlier rounds");
+		return fed_refuse(err, 2, "the task text has changed since the session's earlier rounds");
 	if (strcmp(workload->string, task->workload) != 0)
-		return fed_refuse(err, 2, "the task text is of workload \"%.80s\", the task of \"%.80s\"", workload->string, task->workload);
+		return fed_refuse(err, 2, "the workload is \"%.80s\" in the task text, but \"%.80s\" in the task",
+						  workload->string, task->workload);
 	if ((int64_t) plan->total_rounds != task->total_rounds)
-		return fed_refuse(err, 2, "the task text has %" PRIu32 " rounds, the task %" PRId64, plan->total_rounds, task->total_rounds);
+		return fed_refuse(err, 2, "the task text specifies %" PRIu32 " rounds, but the task specifies %" PRId64, plan->total_rounds, task->total_rounds);
 	return check_privacy(&plan->privacy, task, err) && fed_plan_check_training(&plan->training, task, err);
 }
 
 static bool
 differs(const char *name, double given, double own, FedError *err)
 {
-	return fed_refuse(err, 3, "the server says %s = %.17g; by the task text it is %.17g", name, given, own);
+	return fed_refuse(err, 3, "the coordinator sent %s = %.17g, but the task text implies %.17g", name, given, own);
 }
 
 static bool
@@ -66,11 +68,11 @@ check_names(const FedPlan *plan, const FedAttemptInfo *info, FedError *err)
 	const char *mode = plan->mode == FED_SECAGG_ACTIVE ? "active" : "semi_honest";
 
 	if (strcmp(info->mode, mode) != 0)
-		return fed_refuse(err, 3, "the server says mode %s; by the task text it is %s", info->mode, mode);
+		return fed_refuse(err, 3, "the coordinator sent mode %s, but the task text specifies %s", info->mode, mode);
 	if (strcmp(info->weights, weights) != 0)
-		return fed_refuse(err, 3, "the server says weights %s; by the task text they are %s", info->weights, weights);
+		return fed_refuse(err, 3, "the coordinator sent weights %s, but the task text specifies %s", info->weights, weights);
 	return strcmp(info->metrics, metrics[plan->metrics]) == 0 ||
-		fed_refuse(err, 3, "the server says metrics %s; by the task text they are %s", info->metrics, metrics[plan->metrics]);
+		fed_refuse(err, 3, "the coordinator sent metrics %s, but the task text specifies %s", info->metrics, metrics[plan->metrics]);
 }
 
 static bool
@@ -149,7 +151,7 @@ fed_check_manifest(const FedPlan *plan, const FedManifest *manifest, FedError *e
 	if (!ok)
 		return fed_digest_error(err);
 	return memcmp(hash, plan->manifest, sizeof(hash)) == 0 ||
-		fed_refuse(err, 3, "the model's tensors are not those that the task text names");
+		fed_refuse(err, 3, "the model's tensors do not match those in the task text");
 }
 
 bool
@@ -159,14 +161,15 @@ fed_check_order(const FedPlan *plan, const FedState *state, uint32_t round, uint
 
 	/* What is only evaluated follows the last round. */
 	if (round > plan->total_rounds + (evaluation ? 1 : 0))
-		return fed_refuse(err, 4, "round %" PRIu32 " of a session of %" PRIu32, round, plan->total_rounds);
+		return fed_refuse(err, 4, "round %" PRIu32 " is out of range: the session's last round is %" PRIu32, round, plan->total_rounds);
 	if (attempt < 1 || attempt > plan->max_attempts)
-		return fed_refuse(err, 4, "attempt %" PRIu32 "; the session has at most %" PRIu32, attempt, plan->max_attempts);
+		return fed_refuse(err, 4, "attempt %" PRIu32 " is out of range: the session allows at most %" PRIu32, attempt, plan->max_attempts);
 	if (round < state->round || (round == state->round && attempt < state->attempt))
-		return fed_refuse(err, 4, "round %" PRIu32 ", attempt %" PRIu32 " comes after round %" PRIu32 ", attempt %" PRIu32,
+		return fed_refuse(err, 4, "round %" PRIu32 ", attempt %" PRIu32 " was requested, but this Island is already in"
+						  " round %" PRIu32 ", attempt %" PRIu32,
 						  round, attempt, state->round, state->attempt);
 	return !same || state->progress != FED_PROGRESS_NONE ||
-		fed_refuse(err, 4, "round %" PRIu32 ", attempt %" PRIu32 " was begun, and its state is gone", round, attempt);
+		fed_refuse(err, 4, "round %" PRIu32 ", attempt %" PRIu32 " was already started, but its state was lost", round, attempt);
 }
 
 bool
@@ -179,9 +182,10 @@ fed_check_not_revealed(const char *root, const FedSecaggParams *params, const ch
 	if (!fed_revealed_find(root, session_id, params->round, params->base, NULL, NULL, &found, err))
 		return false;
 	if (found.other || found.same)
-		return fed_refuse(err, 5, "this Island has already revealed for this session and round or model");
+		return fed_refuse(err, 5, "this Island has already revealed shares for this round or model in this session");
 	return most == 0 || found.of_base < most ||
-		fed_refuse(err, 5, "this Island has revealed %" PRIu32 " times for this model; the policy allows %" PRIu32,
+		fed_refuse(err, 5, "this Island has already revealed shares %" PRIu32 " times for this model; the policy allows"
+				   " at most %" PRIu32,
 				   found.of_base, most);
 }
 
@@ -194,10 +198,10 @@ fed_check_plain_update(const char *dir, const uint8_t base[FED_SHA256_BYTES], co
 	if (!fed_used_models_find(dir, base, &used, err))
 		return false;
 	if (!fed_plain_update_terms(dir, base, &made_with))
-		return !used || fed_refuse(err, 13, "this Island's integers for this model were made, and are gone; others must not take their place");
+		return !used || fed_refuse(err, 13, "this Island's quantized update for this model was lost and cannot safely be recomputed");
 	return memcmp(&made_with, terms, sizeof(made_with)) == 0 ||
-		fed_refuse(err, 3, "this Island's integers for this model were made with clip norm %.17g and noise of variance %" PRIu64
-				   "; the attempt has %.17g and %" PRIu64, made_with.clip, made_with.noise_var, terms->clip, terms->noise_var);
+		fed_refuse(err, 3, "this Island's update for this model was quantized with clip norm %.17g and noise variance"
+				   " %" PRIu64 ", but this attempt uses %.17g and %" PRIu64, made_with.clip, made_with.noise_var, terms->clip, terms->noise_var);
 }
 
 bool
@@ -210,14 +214,14 @@ fed_check_policy(const FedPlan *plan, const FedNoiseTerms *terms, const FedPolic
 	if (!fed_policy_allows_epochs(policy, epochs != NULL && epochs->type == FED_TASK_INTEGER ? epochs->integer : 0, &why))
 		return fed_refuse(err, 6, "%s", why.message);
 	if (plan->n_max < rules->min_cohort)
-		return fed_refuse(err, 6, "the session has at most %" PRIu32 " Islands in a round; the policy requires %" PRIu32,
+		return fed_refuse(err, 6, "the session has at most %" PRIu32 " Islands per round, but the policy requires at least %" PRIu32,
 						  plan->n_max, rules->min_cohort);
 	if (plan->weights == FED_SECAGG_DECLARED && rules->hidden_weights)
-		return fed_refuse(err, 6, "the session has Islands declare their sample counts; the policy wants them hidden");
+		return fed_refuse(err, 6, "the session discloses each Island's sample count, but the policy requires it to be hidden");
 	if (rules->max_clip_norm > 0 && terms->clip > rules->max_clip_norm)
-		return fed_refuse(err, 6, "the round's clip norm is %g; the policy allows %g", terms->clip, rules->max_clip_norm);
+		return fed_refuse(err, 6, "the round's clip norm is %g, but the policy allows at most %g", terms->clip, rules->max_clip_norm);
 	return (int) plan->metrics <= (int) rules->metrics ||
-		fed_refuse(err, 6, "the session's metrics are more open than the policy allows");
+		fed_refuse(err, 6, "the session discloses more about metrics than the policy's \"secagg_metrics\" allows");
 }
 
 /* What a policy says, under the check's number; what is no refusal stays what it is. */

@@ -78,7 +78,7 @@ fed_identity_load(const char *path, FedIdentity *out, FedError *err)
 	len = strlen(text);
 	fed_text_trim(text);
 	ok = (fed_hex_decode(text, out->seed, FED_KEY_BYTES) ||
-		  fed_error_set(err, FED_ERR_USAGE, "\"%s\" is not an identity key: it must hold %d hexadecimal digits", path, HEX_LEN)) &&
+		  fed_error_set(err, FED_ERR_USAGE, "\"%s\" is not an identity key: it must contain %d hexadecimal digits", path, HEX_LEN)) &&
 		complete(out, err);
 	OPENSSL_cleanse(text, len);
 	free(text);

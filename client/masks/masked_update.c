@@ -43,7 +43,7 @@ has_peers(const FedState *state, FedError *err)
 {
 	return (state->progress >= FED_PROGRESS_INBOX && fed_set_has(&state->u2, state->u) &&
 			fed_set_size(&state->u2) >= FED_SECAGG_MIN_COHORT) ||
-		fed_refuse(err, 11, "there are no others in U2 under whose masks this Island's integers could be");
+		fed_refuse(err, 11, "too few other Islands have shared their keys (U2) to mask this Island's update");
 }
 
 /* One slice of q under the mask, into out as on the wire. */

@@ -101,9 +101,9 @@ fed_member_may_be_open(FedMember *m, const FedTask *task, FedError *err)
 	if (!ok)
 		return false;
 	if (!task->evaluate_only)
-		return fed_refuse(err, 1, "the session has secure aggregation; the task asks for an update without it");
+		return fed_refuse(err, 1, "the session uses secure aggregation, but the task asks for an unmasked update");
 	return (state.has_task && state.metrics == FED_METRICS_VISIBLE) ||
-		fed_refuse(err, 1, "the session has secure aggregation; the task asks for metrics without it");
+		fed_refuse(err, 1, "the session uses secure aggregation, but the task asks for unmasked metrics");
 }
 
 /* Whether the round of a state is over, for example with a session that was deleted; false, too, when the server does not say. */
@@ -131,7 +131,7 @@ tidy_session(FedMember *m, const char *session_id)
 		/* Before the state says that there is nothing to give up. */
 		fed_plain_update_drop(dir);
 		if (!fed_state_drop_attempt(dir, &state, &why))
-			fed_log_error("could not erase the keys of a round that is over", &why);
+			fed_log_error("could not erase the keys of a finished round", &why);
 	}
 	free(dir);
 }

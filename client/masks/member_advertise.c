@@ -20,7 +20,7 @@ check_model(FedMemberStep *step, FedSecaggParams *params, const FedNoiseTerms *t
 	bool		ok = step->work->fetch(step->work->arg, task, params->base, &manifest, err) &&
 		fed_check_manifest(&step->plan, manifest, err) &&
 		(manifest->parameters == task->parameters ||
-		 fed_refuse(err, 3, "the model has another number of parameters than the task says")) &&
+		 fed_refuse(err, 3, "the model's parameter count does not match the task")) &&
 		fed_statistics_find(&step->plan, manifest, &statistics, err) && fed_check_plain_update(step->dir, params->base, terms, err);
 
 	fed_statistics_free(&statistics);
@@ -47,7 +47,7 @@ check_all(FedMemberStep *step, FedSecaggParams *params, FedNoiseTerms *terms, Fe
 		return false;
 	return step->state.progress != FED_PROGRESS_REVEALED ||
 		(step->state.round != params->round && memcmp(step->state.base, params->base, sizeof(params->base)) != 0) ||
-		fed_refuse(err, 5, "this Island has already revealed for this session and round or model");
+		fed_refuse(err, 5, "this Island has already revealed shares for this round or model in this session");
 }
 
 static bool
@@ -132,6 +132,6 @@ fed_member_advertise(FedMemberStep *step, FedError *err)
 	if (!fed_secagg_c0(&params, c0, &why))
 		return fed_core_failed(err, &why);
 	if (resumes && memcmp(c0, state->c0, sizeof(c0)) != 0)
-		return fed_refuse(err, 3, "the attempt is not the one that this Island has advertised for");
+		return fed_refuse(err, 3, "the attempt's parameters have changed since this Island advertised its keys");
 	return (resumes || begin_attempt(step, &params, &terms, c0, err)) && send_adv(step, err);
 }

@@ -24,7 +24,7 @@ static bool
 need_masked(const FedState *state, int check, FedError *err)
 {
 	return state->progress >= FED_PROGRESS_MASKED ||
-		fed_refuse(err, check, "this Island has masked nothing in this attempt");
+		fed_refuse(err, check, "this Island has not masked an update in this attempt");
 }
 
 static bool
@@ -52,7 +52,7 @@ agree_on(FedMemberStep *step, const FedAgreements *given, FedError *err)
 		!hash_sets(state, &u3, sets, err))
 		return false;
 	if (state->mode != FED_SECAGG_ACTIVE || step->m->identity == NULL)
-		return fed_refuse(err, 14, "a signature is asked for in a session that has none");
+		return fed_refuse(err, 14, "the coordinator asked for a signature, but this session does not use signatures");
 	if (state->progress < FED_PROGRESS_AGREED)
 	{
 		state->u3 = u3;
@@ -144,13 +144,13 @@ send_reveal(FedMemberStep *step, const uint8_t sets[FED_SHA256_BYTES], FedError 
 		return false;
 	if (reply.status == FED_REPLY_REJECTED && strcmp(reply.reason, "secagg_stale") == 0)
 	{
-		fed_log_info("%s round %u, attempt %u: the shares of others were enough", step->task->session, step->id.round,
+		fed_log_info("%s round %u, attempt %u: other Islands have already sent enough shares", step->task->session, step->id.round,
 					 step->id.attempt);
 		return true;
 	}
-	if (!fed_member_taken("the reveal", &reply, err))
+	if (!fed_member_taken("the revealed shares", &reply, err))
 		return false;
-	fed_log_event("revealed", NULL, "%s round %u, attempt %u: shares for the sum of %u updates sent", step->task->session,
+	fed_log_event("revealed", NULL, "%s round %u, attempt %u: sent shares to unmask the sum of %u updates", step->task->session,
 				  step->id.round, step->id.attempt, fed_set_size(&state->u3));
 	return true;
 }
@@ -198,7 +198,7 @@ check_other_attempt(const FedMemberStep *step, FedError *err)
 		return true;
 	if (!fed_revealed_find(step->m->root, step->id.session_id, step->id.round, step->state.base, NULL, NULL, &found, err))
 		return false;
-	return !found.other || fed_refuse(err, 18, "this Island has already revealed for this session and round or model");
+	return !found.other || fed_refuse(err, 18, "this Island has already revealed shares for this round or model in this session");
 }
 
 bool

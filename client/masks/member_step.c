@@ -24,7 +24,7 @@ fed_member_step_begin(FedMemberStep *step, FedMember *m, const FedTask *task, co
 	step->work = work;
 	if (info->round < 1 || info->round > INT32_MAX || info->attempt < 1 || info->attempt > INT32_MAX ||
 		(!task->evaluate_only && info->round != task->round))
-		return fed_refuse(err, 4, "a round or attempt that does not exist");
+		return fed_refuse(err, 4, "the task has an invalid round or attempt number");
 	step->id = (FedAttemptId) {task->session_id, (uint32_t) info->round, (uint32_t) info->attempt};
 	step->dir = fed_state_dir(m->root, task->session_id, err);
 	if (step->dir != NULL && fed_state_load(step->dir, task->session_id, &step->state, err) &&
@@ -62,7 +62,7 @@ fed_member_taken(const char *message, const FedReply *reply, FedError *err)
 {
 	if (reply->status != FED_REPLY_REJECTED)
 		return true;
-	return fed_error_set(err, FED_ERR_SERVER, "the server rejects %s of secure aggregation, %s: %s", message, reply->reason,
+	return fed_error_set(err, FED_ERR_SERVER, "the coordinator rejected %s for secure aggregation (%s): %s", message, reply->reason,
 						 reply->detail);
 }
 

@@ -26,9 +26,9 @@ check_outcome(const FedTask *task, const FedOutcome *outcome, FedError *err)
 	struct stat st;
 
 	if (task->evaluate_only)
-		return outcome->delta_path == NULL || fed_error_set(err, FED_ERR_TRAINER, "an evaluation has no update");
+		return outcome->delta_path == NULL || fed_error_set(err, FED_ERR_TRAINER, "an evaluation task cannot include an update");
 	if (outcome->delta_path == NULL || stat(outcome->delta_path, &st) != 0)
-		return fed_error_set(err, FED_ERR_TRAINER, "there is no update");
+		return fed_error_set(err, FED_ERR_TRAINER, "the update is missing");
 	return (uint64_t) st.st_size == 4 * task->parameters ||
 		fed_error_set(err, FED_ERR_TRAINER, "the update has %lld bytes instead of %llu", (long long) st.st_size,
 					  4 * (unsigned long long) task->parameters);
@@ -63,7 +63,7 @@ fetch_same(FedMemberStep *step, FedStatistics *statistics, FedError *err)
 
 	fed_manifest_free(manifest);
 	return ok && (memcmp(base, step->state.base, sizeof(base)) == 0 ||
-				  fed_refuse(err, 3, "the model is not the one that this Island has advertised for"));
+				  fed_refuse(err, 3, "the model has changed since this Island advertised its keys"));
 }
 
 /*
@@ -75,7 +75,7 @@ load_again(FedMemberStep *step, const uint8_t base[FED_SHA256_BYTES], FedError *
 {
 	return fed_state_load(step->dir, step->task->session_id, &step->state, err) &&
 		(memcmp(base, step->state.base, FED_SHA256_BYTES) == 0 ||
-		 fed_refuse(err, 3, "while this Island trained, an attempt at another model was begun"));
+		 fed_refuse(err, 3, "an attempt with a different model started while this Island was training"));
 }
 
 static bool

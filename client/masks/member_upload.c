@@ -67,7 +67,7 @@ take_inbox(FedMemberStep *step, const FedInbox *inbox, FedError *err)
 	FedSecaggSet closed;
 
 	if (state->progress < FED_PROGRESS_ROSTER)
-		return fed_refuse(err, 11, "this Island has sent no shares in this attempt");
+		return fed_refuse(err, 11, "this Island has not sent its shares in this attempt");
 	if (!fed_check_u2(state, &inbox->u2, &u2, err))
 		return false;
 	if (state->progress >= FED_PROGRESS_INBOX)
@@ -94,7 +94,7 @@ complain(FedMemberStep *step, FedError *err)
 
 	if (fed_set_size(&step->state.closed) == 0)
 		return true;
-	fed_log_warning("%s round %u: the envelopes of %u Islands do not open", step->task->session, step->id.round,
+	fed_log_warning("%s round %u: could not decrypt the shares of %u Islands", step->task->session, step->id.round,
 					fed_set_size(&step->state.closed));
 	return fed_send_complaint(step->m->t, &step->id, &step->state.closed, &reply, err) &&
 		fed_member_taken("the complaint", &reply, err);
@@ -105,7 +105,7 @@ static bool
 load_plain(const FedMemberStep *step, FedPlainUpdate *out, FedError *err)
 {
 	return fed_plain_update_load(step->dir, step->state.base, step->work->alive, out) ||
-		fed_refuse(err, 13, "the integers of this round are lost; others must not take their place");
+		fed_refuse(err, 13, "this round's quantized update was lost and cannot safely be recomputed");
 }
 
 /* C13: nothing but what was masked before may be sent for this attempt; the same integers give the same bytes. */
@@ -124,7 +124,7 @@ mask_again(FedMemberStep *step, const FedPlainUpdate *plain, const FedSecrets *s
 	if (path != NULL)
 		(void) unlink(path);
 	free(path);
-	return fed_refuse(err, 13, "the masked update would not be the one that was sent before");
+	return fed_refuse(err, 13, "the recomputed masked update differs from the one sent before");
 }
 
 static bool
@@ -141,7 +141,7 @@ static bool
 check_terms(const FedMemberStep *step, const FedPlainUpdate *plain, FedError *err)
 {
 	return memcmp(&plain->terms, &step->state.terms, sizeof(plain->terms)) == 0 ||
-		fed_refuse(err, 13, "the integers of this round were made with another clip norm or other noise than the attempt has");
+		fed_refuse(err, 13, "this round's update was quantized with a different clip norm or noise level than this attempt uses");
 }
 
 static bool
@@ -165,7 +165,8 @@ make_ready(FedMemberStep *step, const FedPlainUpdate *plain, FedMaskedUpdate *ou
 	if (step->state.progress >= FED_PROGRESS_MASKED && fed_masked_update_open(step->dir, &step->state, evaluation, step->work->alive, out))
 		return true;
 	return mask(step, plain, err) && (fed_masked_update_open(step->dir, &step->state, evaluation, step->work->alive, out) ||
-									  fed_error_set(err, FED_ERR_LOCAL, "the masked update in \"%s\" cannot be read back", step->dir));
+									  fed_error_set(err, FED_ERR_LOCAL, "could not read the saved masked update in \"%s\"",
+													step->dir));
 }
 
 static bool
@@ -213,7 +214,7 @@ send_aux(FedMemberStep *step, FedError *err)
 
 	return step->state.aux_len == 0 ||
 		(fed_send_aux(step->m->t, &step->id, step->state.aux, step->state.aux_len, &reply, err) &&
-		 fed_member_taken("the aux values", &reply, err));
+		 fed_member_taken("the auxiliary values", &reply, err));
 }
 
 /*

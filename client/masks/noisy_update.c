@@ -46,7 +46,7 @@ free_buffers(Buffers *buffers)
 static bool
 no_random_numbers(FedError *err)
 {
-	return fed_error_set(err, FED_ERR_LOCAL, "libcrypto gives no random numbers");
+	return fed_error_set(err, FED_ERR_LOCAL, "libcrypto could not generate random numbers");
 }
 
 bool

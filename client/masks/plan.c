@@ -40,8 +40,8 @@ read_protocol(const FedPlan *plan, FedError *err)
 	if (on == NULL)
 		return false;
 	if (strcmp(protocol->string, "fsa1") != 0)
-		return fed_refuse(err, 2, "the task's protocol is \"%.40s\"; this program speaks fsa1", protocol->string);
-	return on->boolean || fed_refuse(err, 2, "the task's text says that secure aggregation is off");
+		return fed_refuse(err, 2, "the task uses protocol \"%.40s\", but this version of fed supports only fsa1", protocol->string);
+	return on->boolean || fed_refuse(err, 2, "the task text says that secure aggregation is off");
 }
 
 static bool
@@ -53,7 +53,7 @@ read_model(FedPlan *plan, FedError *err)
 	if (manifest == NULL)
 		return false;
 	return fed_hex_decode(manifest->string, plan->manifest, FED_SHA256_BYTES) ||
-		fed_refuse(err, 2, "\"manifest_sha256\" of the task is not a SHA-256");
+		fed_refuse(err, 2, "\"manifest_sha256\" in the task is not a SHA-256 digest");
 }
 
 /* Entries come in the bytewise order of names, which is that of the aux pairs. */
@@ -67,7 +67,7 @@ read_bounds(FedPlan *plan, FedError *err)
 		if (strncmp(entry->name, FED_PLAN_BOUNDS, strlen(FED_PLAN_BOUNDS)) != 0)
 			continue;
 		if (entry->type != FED_TASK_REAL || !(entry->real > 0))
-			return fed_refuse(err, 2, "\"%.80s\" of the task must be a real number above 0", entry->name);
+			return fed_refuse(err, 2, "\"%.80s\" in the task must be a positive real number", entry->name);
 		if (plan->n_bounded == FED_MAX_METRICS)
 			return fed_refuse(err, 2, "the task has more than %d metrics to sum", FED_MAX_METRICS);
 		plan->bounded[plan->n_bounded++] = (FedBoundedMetric) {entry->name + strlen(FED_PLAN_BOUNDS), entry->real};
@@ -80,9 +80,9 @@ static bool
 read_weighting(FedPlan *plan, FedError *err)
 {
 	if (plan->privacy.on != (plan->weights == FED_SECAGG_UNIT))
-		return fed_refuse(err, 2, "the task has weights \"unit\" without noise of the Islands, or such noise with other weights");
+		return fed_refuse(err, 2, "the task must use weights \"unit\" if and only if it uses distributed noise");
 	if (plan->privacy.on && plan->metrics == FED_METRICS_MASKED)
-		return fed_refuse(err, 2, "the task has noise of the Islands, and metrics that are summed without it");
+		return fed_refuse(err, 2, "the task combines distributed noise with masked metrics, which would be summed without noise");
 	plan->n_cap = 1;
 	if (plan->privacy.on)
 		return true;
@@ -90,7 +90,7 @@ read_weighting(FedPlan *plan, FedError *err)
 		!fed_plan_positive(plan->text, "secagg_range", &plan->range, err))
 		return false;
 	if (!(plan->range >= 1e-6 && plan->range <= 1e6))
-		return fed_refuse(err, 2, "\"secagg_range\" of the task is %g; it must be from 1e-6 to 1e6", plan->range);
+		return fed_refuse(err, 2, "\"secagg_range\" in the task must be between 1e-6 and 1e6, but is %g", plan->range);
 	if (fed_task_text_find(plan->text, "running_statistics") != NULL &&
 		!fed_plan_number(plan->text, "running_statistics", 1, INT32_MAX, &plan->n_statistics, err))
 		return false;
@@ -116,7 +116,7 @@ fed_plan_read(FedPlan *plan, const char *text, size_t len, FedError *err)
 		fed_plan_read_privacy(plan->text, plan->min_updates, plan->n_max, &plan->privacy, err) && read_weighting(plan, err) &&
 		fed_plan_read_training(plan->text, plan->total_rounds, &plan->training, err) &&
 		(fed_plan_aux_len(plan) <= FED_MAX_AUX ||
-		 fed_refuse(err, 2, "beside the local steps the task has more than %d metrics to sum", FED_MAX_METRICS - 1));
+		 fed_refuse(err, 2, "the task has more than %d metrics to sum in addition to the local step count", FED_MAX_METRICS - 1));
 	if (!ok)
 		fed_plan_free(plan);
 	return ok;
@@ -179,9 +179,9 @@ fed_plan_params(const FedPlan *plan, const char *session_id, uint32_t round, uin
 
 	memset(out, 0, sizeof(*out));
 	if (!session_bytes(session_id, out->session))
-		return fed_error_set(err, FED_ERR_PROTOCOL, "the task's \"session_id\" is not a uuid");
+		return fed_error_set(err, FED_ERR_PROTOCOL, "the task's \"session_id\" is not a UUID");
 	if (evaluation && plan->privacy.on)
-		return fed_refuse(err, 3, "an evaluation under masks, in a session whose Islands add noise");
+		return fed_refuse(err, 3, "evaluation with secure aggregation is not allowed in a session with distributed noise");
 	if (!fed_plan_noise_terms(&plan->privacy, offered_clip, &terms, err))
 		return false;
 	out->round = round;

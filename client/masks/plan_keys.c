@@ -43,7 +43,7 @@ fed_plan_check_names(const FedTaskText *text, FedError *err)
 		const FedTaskEntry *entry = fed_task_text_entry(text, i);
 
 		if (!is_known(entry->name))
-			return fed_refuse(err, 2, "the task has key \"%.80s\", which this program does not know", entry->name);
+			return fed_refuse(err, 2, "the task has key \"%.80s\", which this version of fed does not support", entry->name);
 	}
 	return true;
 }
@@ -55,7 +55,7 @@ fed_plan_need(const FedTaskText *text, const char *name, FedTaskType type, FedEr
 
 	if (entry != NULL && entry->type == type)
 		return entry;
-	fed_refuse(err, 2, "the task lacks \"%s\", or has it with another type", name);
+	fed_refuse(err, 2, "\"%s\" in the task is missing or has the wrong type", name);
 	return NULL;
 }
 
@@ -68,7 +68,7 @@ fed_plan_number(const FedTaskText *text, const char *name, int64_t least, int64_
 		return false;
 	*out = (uint32_t) entry->integer;
 	return (entry->integer >= least && entry->integer <= most) ||
-		fed_refuse(err, 2, "\"%s\" of the task is %lld; it must be from %lld to %lld", name, (long long) entry->integer,
+		fed_refuse(err, 2, "\"%s\" in the task is %lld, but must be between %lld and %lld", name, (long long) entry->integer,
 				   (long long) least, (long long) most);
 }
 
@@ -80,7 +80,7 @@ fed_plan_positive(const FedTaskText *text, const char *name, double *out, FedErr
 	if (entry == NULL)
 		return false;
 	*out = entry->real;
-	return entry->real > 0 || fed_refuse(err, 2, "\"%s\" of the task is %g; it must be above 0", name, entry->real);
+	return entry->real > 0 || fed_refuse(err, 2, "\"%s\" in the task must be greater than 0, but is %g", name, entry->real);
 }
 
 bool
@@ -96,6 +96,6 @@ fed_plan_choice(const FedTaskText *text, const char *name, const char *const nam
 			return true;
 		}
 	}
-	return entry != NULL && fed_refuse(err, 2, "\"%s\" of the task is \"%.40s\", which this program does not know", name,
+	return entry != NULL && fed_refuse(err, 2, "\"%s\" in the task is \"%.40s\", which this version of fed does not support", name,
 									   entry->string);
 }

@@ -24,7 +24,7 @@ has_none(const FedTaskText *text, const char *const *beginnings, const char *whi
 		for (const char *const *b = beginnings; *b != NULL; b++)
 		{
 			if (strncmp(name, *b, strlen(*b)) == 0)
-				return fed_refuse(err, 2, "the task has \"%.80s\", which one %s noise of the Islands must not have", name, which);
+				return fed_refuse(err, 2, "\"%.80s\" is not allowed in a task %s distributed noise", name, which);
 		}
 	}
 	return true;
@@ -46,7 +46,7 @@ below_one(const FedTaskText *text, const char *name, FedError *err)
 	double		value;
 
 	return fed_plan_positive(text, name, &value, err) &&
-		(value < 1 || fed_refuse(err, 2, "\"%s\" of the task is %g; it must be below 1", name, value));
+		(value < 1 || fed_refuse(err, 2, "\"%s\" in the task must be less than 1, but is %g", name, value));
 }
 
 /* Either a clip norm, or where it starts and how it moves. */
@@ -102,5 +102,5 @@ fed_plan_noise_terms(const FedPlanPrivacy *privacy, double offered, FedNoiseTerm
 	out->noise_var = privacy->grid.noise_var;
 	out->aux_noise_var = privacy->grid.aux_noise_var;
 	return (out->clip > 0 && isfinite(out->clip) && isfinite((double) out->Q / out->clip)) ||
-		fed_refuse(err, 3, "the clip norm of the round is %g; it must be a number above 0", out->clip);
+		fed_refuse(err, 3, "the round's clip norm must be greater than 0, but is %g", out->clip);
 }

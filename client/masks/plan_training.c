@@ -69,7 +69,7 @@ read_turns(const FedTaskText *text, FedPlanTraining *out, FedError *err)
 			return true;
 		turn = fed_plan_need(text, name, FED_TASK_STRING, err);
 		if (turn == NULL || !fed_hex_decode(turn->string, out->turns[out->n_turns], FED_SHA256_BYTES))
-			return fed_refuse(err, 2, "\"%s\" of the task is not a SHA-256", name);
+			return fed_refuse(err, 2, "\"%s\" in the task is not a SHA-256 digest", name);
 	}
 	return true;
 }
@@ -114,17 +114,18 @@ check_rate(const FedPlanTraining *training, const FedTask *task, FedError *err)
 	if (training->correction == NULL && training->schedule == FED_SCHEDULE_CONSTANT && training->warmup_rounds == 0)
 		return true;
 	return fabs(task->learning_rate - own) <= SAME_RATE * own ||
-		fed_refuse(err, 2, "the task has learning rate %.17g; by the task text it is %.17g", task->learning_rate, own);
+		fed_refuse(err, 2, "the learning rate is %.17g in the task, but %.17g in the task text", task->learning_rate, own);
 }
 
 static bool
 check_correction(const FedPlanTraining *training, const FedTask *task, FedError *err)
 {
 	if (task->corrects != (training->correction != NULL))
-		return fed_refuse(err, 2, "the task text says that gradients are %s, the task says otherwise",
+		return fed_refuse(err, 2, "the task text says that gradients are %s, but the task says the opposite",
 						  training->correction != NULL ? "corrected" : "not corrected");
 	return task->correction_scale == training->alpha ||
-		fed_refuse(err, 2, "the task corrects gradients by %.17g; by the task text it is %.17g", task->correction_scale, training->alpha);
+		fed_refuse(err, 2, "the scale of the gradient correction is %.17g in the task, but %.17g in the task text",
+				   task->correction_scale, training->alpha);
 }
 
 static bool
@@ -162,7 +163,7 @@ check_turn(const FedPlanTraining *training, const FedTask *task, FedError *err)
 		same = json_is_array(active) && hash_names(active, hash) &&
 			memcmp(hash, training->turns[(task->round - 1) % training->n_turns], sizeof(hash)) == 0;
 	json_decref(document);
-	return same || fed_refuse(err, 2, "the tensors to train in round %lld are not those of the task text", (long long) task->round);
+	return same || fed_refuse(err, 2, "the tensors to train in round %lld do not match the task text", (long long) task->round);
 }
 
 bool
@@ -194,10 +195,10 @@ fed_plan_steps(const FedPlanTraining *training, const char *metrics, double *out
 		momentum = 0;
 	json_decref(reported);
 	if (steps == 0)
-		return fed_error_set(err, FED_ERR_TRAINER, "this session needs a positive number \"local_steps\" in \"training\" of"
-							 " FED_RESULT, and a policy that lets it out");
+		return fed_error_set(err, FED_ERR_TRAINER, "this session requires a positive \"local_steps\" under \"training\""
+							 " in FED_RESULT, and the policy must allow sending it");
 	*out = fed_step_sum(steps, momentum);
 	return *out <= training->max_steps ||
-		fed_error_set(err, FED_ERR_TRAINER, "the trainer made %g local steps; secagg_max_local_steps of the session is %u", *out,
+		fed_error_set(err, FED_ERR_TRAINER, "the trainer ran %g local steps, but the session's secagg_max_local_steps is %u", *out,
 					  training->max_steps);
 }

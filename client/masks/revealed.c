@@ -79,7 +79,7 @@ find(const char *path, const Line *wanted, FedRevealed *out, FedError *err)
 	Search		search = {wanted, out};
 
 	memset(out, 0, sizeof(*out));
-	return fed_append_file_read(path, "what was revealed", look_at, &search, err);
+	return fed_append_file_read(path, "revealed shares", look_at, &search, err);
 }
 
 static void

@@ -129,7 +129,7 @@ fed_state_load(const char *dir, const char *session_id, FedState *out, FedError 
 	if (ok && none)
 		snprintf(out->session_id, sizeof(out->session_id), "%s", session_id);
 	else if (ok && (!read_sealed(path, STATE_NAME, out, sizeof(*out)) || strcmp(out->session_id, session_id) != 0))
-		ok = fed_refuse(err, 19, "the state in \"%s\" cannot be read", path);
+		ok = fed_refuse(err, 19, "could not read the saved state in \"%s\"", path);
 	/* Whoever wrote it may have been killed before it could make the name durable; what is sent now relies on it. */
 	else if (ok)
 		ok = fed_sync_parent(path, err);
@@ -193,7 +193,7 @@ fed_secrets_load(const char *dir, FedSecrets *out, FedError *err)
 
 	memset(out, 0, sizeof(*out));
 	ok = ok && (read_sealed(path, SECRETS_NAME, out, sizeof(*out)) ||
-				fed_refuse(err, 19, "the keys of this attempt are lost, or were erased"));
+				fed_refuse(err, 19, "the keys of this attempt were lost or erased"));
 	free(path);
 	return ok;
 }
@@ -215,7 +215,7 @@ overwrite(const char *path, FedError *err)
 
 	if (fd < 0)
 		return fed_error_errno(err, "could not open \"%s\"", path);
-	ok = fstat(fd, &st) == 0 || fed_error_errno(err, "could not look at \"%s\"", path);
+	ok = fstat(fd, &st) == 0 || fed_error_errno(err, "could not stat \"%s\"", path);
 	for (off_t at = 0; ok && at < st.st_size; at += (off_t) sizeof(zeroes))
 	{
 		off_t		left = st.st_size - at;

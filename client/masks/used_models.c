@@ -40,7 +40,7 @@ static bool
 find(const char *path, const uint8_t *base, bool *found, FedError *err)
 {
 	Search		search = {.base = base};
-	bool		ok = fed_append_file_read(path, "for which models integers were made", look_at, &search, err);
+	bool		ok = fed_append_file_read(path, "models that this Island has quantized an update for", look_at, &search, err);
 
 	*found = search.found;
 	return ok;

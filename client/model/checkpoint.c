@@ -72,8 +72,8 @@ read_index(Checkpoint *all, const char *path, FedError *err)
 		if (ok && json_object_get(all->names, name) == NULL)
 			ok = json_object_set_new(all->names, name, json_integer((json_int_t) all->n++)) == 0;
 	}
-	return ok || fed_error_set(err, FED_ERR_LOCAL, "\"%s\" is no index of a checkpoint: \"weight_map\" must say for each tensor"
-							   " which file beside the index has it", path);
+	return ok || fed_error_set(err, FED_ERR_LOCAL, "\"%s\" is not a checkpoint index: \"weight_map\" must map each tensor"
+							   " to a file in the same directory", path);
 }
 
 /* Maps and reads the files that lie beside the index. */
@@ -123,7 +123,8 @@ check_places(const Checkpoint *all, FedError *err)
 	json_object_foreach((json_t *) all->places, tensor, file)
 	{
 		if (fed_model_find(all->files[file_of(all, tensor)].model, tensor) == NULL)
-			return fed_error_set(err, FED_ERR_LOCAL, "tensor \"%s\" is not in \"%s\", where the index has it", tensor,
+			return fed_error_set(err, FED_ERR_LOCAL, "tensor \"%s\" is missing from \"%s\", although the index lists it there",
+								 tensor,
 								 json_string_value(file));
 	}
 	return true;
@@ -213,7 +214,7 @@ compose_header(const Checkpoint *all, const Piece *pieces, size_t n, size_t *len
 		header = fed_model_compose_header(specs, n, metadata, n_metadata, len, &why);
 	}
 	if (header == NULL)
-		fed_error_set(err, FED_ERR_LOCAL, "the files do not make one model: %s", why.message);
+		fed_error_set(err, FED_ERR_LOCAL, "could not combine the files into one model: %s", why.message);
 	free(metadata);
 	free(specs);
 	return header;
@@ -316,9 +317,9 @@ choose_in(const char *folder, FedError *err)
 	if (path == NULL)
 		path = only_file(folder, FILE_END, &n);
 	if (path == NULL && n > 1)
-		fed_error_set(err, FED_ERR_LOCAL, "\"%s\" has %d safetensors files and no index: name one of them", folder, n);
+		fed_error_set(err, FED_ERR_LOCAL, "\"%s\" contains %d safetensors files but no index; specify one of the files", folder, n);
 	else if (path == NULL)
-		fed_error_set(err, FED_ERR_LOCAL, "\"%s\" has no safetensors file", folder);
+		fed_error_set(err, FED_ERR_LOCAL, "\"%s\" contains no safetensors file", folder);
 	return path;
 }
 
@@ -330,7 +331,8 @@ warn_of_part(const char *path)
 	int			n;
 
 	if (of != NULL && sscanf(of, "-of-%5d" FILE_END, &n) == 1 && n > 1)
-		fed_log_warning("\"%s\" looks like one of %d parts of a model; name the index or the folder to import all", path, n);
+		fed_log_warning("\"%s\" appears to be one of %d shards of a model; specify the index or the folder to import all of them",
+						path, n);
 }
 
 bool

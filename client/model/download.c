@@ -94,7 +94,7 @@ is_as_stated(const Fetch *fetch, const uint8_t *digest, FedError *err)
 {
 	return fetch->section == FED_SECTION_FROZEN || fetch->encoding != FED_ENCODING_F32 || !fetch->manifest->has_digest ||
 		memcmp(digest, fetch->manifest->digest, FED_SHA256_BYTES) == 0 ||
-		fed_error_set(err, FED_ERR_PROTOCOL, "the model that arrived does not have the digest that the server stated");
+		fed_error_set(err, FED_ERR_PROTOCOL, "the downloaded model does not match the digest sent by the coordinator");
 }
 
 /* Every slice of a section; digest is that of what was used. */
@@ -255,7 +255,7 @@ write_model(FedTransport *t, const FedManifest *manifest, const FedBytes *header
 	bool		ok;
 
 	if (model == NULL)
-		return fed_error_set(err, FED_ERR_PROTOCOL, "the server sent a broken model header: %s", reason.message);
+		return fed_error_set(err, FED_ERR_PROTOCOL, "the coordinator sent an invalid model header: %s", reason.message);
 	ok = fed_manifest_apply(manifest, model, err) &&
 		fed_model_file_write_header(fd, path, (const char *) header->data, header->len, &offset, err) &&
 		fed_map_for_writing(fd, offset + manifest->data_bytes, path, &mapping, err);

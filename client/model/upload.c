@@ -18,8 +18,9 @@ check_finite(const FedModel *model, uint64_t first, const float *values, size_t 
 	{
 		if (isfinite(values[i]))
 			continue;
-		fed_error_set(err, FED_ERR_LOCAL, "the model cannot be trained: it is NaN or infinite in %s", fed_place_text(model, first + i, place));
-		return fed_error_hint(err, "keep this tensor out of training with --trainable");
+		fed_error_set(err, FED_ERR_LOCAL, "the model cannot be trained: it has a NaN or infinite value in %s",
+					  fed_place_text(model, first + i, place));
+		return fed_error_hint(err, "use --trainable to exclude this tensor from training");
 	}
 	return true;
 }

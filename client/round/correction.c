@@ -83,7 +83,7 @@ open_vector(const char *path, const FedManifest *manifest, FedModelFile *file, F
 		return true;
 	return fed_model_file_open(path, FED_ERR_LOCAL, file, err) &&
 		(file->parts.data_bytes == manifest->parameters * sizeof(float) ||
-		 fed_error_set(err, FED_ERR_LOCAL, "\"%s\" does not belong to this model", path));
+		 fed_error_set(err, FED_ERR_LOCAL, "\"%s\" does not match the size of this model", path));
 }
 
 static bool
@@ -166,8 +166,8 @@ find_scale(const FedTask *task, const char *metrics, double *scale, FedError *er
 
 	json_decref(reported);
 	*scale = task->correction_scale > 0 ? task->correction_scale : 1 / (steps * task->learning_rate);
-	return known || fed_error_set(err, FED_ERR_TRAINER, "this session needs a positive number \"local_steps\" in \"training\" of"
-								  " FED_RESULT, and a policy that lets it out");
+	return known || fed_error_set(err, FED_ERR_TRAINER, "this session requires a positive \"local_steps\" under"
+								  " \"training\" in FED_RESULT, and the policy must allow sending it");
 }
 
 bool
@@ -183,7 +183,7 @@ fed_correction_remember(const FedCorrection *correction, const FedTask *task, co
 	if (correction->path == NULL)
 		return true;
 	if (fed_encoding_is_packed(encoding))
-		return fed_error_set(err, FED_ERR_LOCAL, "an update as %s does not say how far the data have pulled it; take f32, f16 or bf16",
+		return fed_error_set(err, FED_ERR_LOCAL, "update encoding %s cannot be used with SCAFFOLD or FedDyn; use f32, f16 or bf16",
 							 fed_encoding_name(encoding));
 	next = fed_path_join(correction->kept.next, "pull.safetensors");
 	ok = (next != NULL || fed_error_memory(err)) && find_scale(task, metrics, &sum.b, err) &&

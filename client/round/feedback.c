@@ -18,7 +18,7 @@ open_before(FedFeedback *feedback, const char *path, uint64_t parameters, FedErr
 		return true;
 	return fed_map_file(path, &feedback->before, err) &&
 		(feedback->before.len == parameters * sizeof(float) ||
-		 fed_error_set(err, FED_ERR_LOCAL, "\"%s\" has %" PRIu64 " bytes; expected %" PRIu64 " for the model", path,
+		 fed_error_set(err, FED_ERR_LOCAL, "\"%s\" has %" PRIu64 " bytes, but this model requires %" PRIu64 " bytes", path,
 					   feedback->before.len, parameters * sizeof(float)));
 }
 

@@ -202,7 +202,7 @@ accept(const char *dir, const char *owner, const FedTask *task)
 	if (next != NULL && kept != NULL && rmdir(next) != 0 && errno != ENOENT)
 	{
 		if (!take(next, kept))
-			fed_log_warning("what is kept from round to round is lost: could not rename \"%s\": %s", next, strerror(errno));
+			fed_log_warning("the state kept between rounds was lost: could not rename \"%s\": %s", next, strerror(errno));
 	}
 	free(next);
 	free(kept);

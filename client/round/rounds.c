@@ -52,7 +52,8 @@ note(const char *dir, const FedOwner *owner, const FedTask *task)
 			json_object_del(rounds, json_object_iter_key(json_object_iter(rounds)));
 		json_object_set_new(rounds, key, json_integer(task->round));
 		if (!fed_json_save(path, rounds, &err))
-			fed_log_warning("a restored server will not hear of round %" PRId64 ": %s", task->round, err.message);
+			fed_log_warning("could not record round %" PRId64 ", so it cannot be reported to a coordinator restored from a backup: %s",
+							task->round, err.message);
 	}
 	json_decref(rounds);
 	free(path);
@@ -88,13 +89,14 @@ tell(FedTransport *t, const char *session_id, int64_t round, FedError *err)
 	char	   *document = NULL;
 
 	if (fed_transport_leave_out(t))
-		return fed_error_set(err, FED_ERR_CONNECTION, "this server has forgotten rounds of session %s", session_id);
+		return fed_error_set(err, FED_ERR_CONNECTION, "this server is missing rounds of session %s", session_id);
 	if (fed_named_call(t, &call, &document, err))
 		free(document);
 	else if (fed_error_is_transient(err) || err->kind == FED_ERR_STOPPED)
 		return false;
 	else if (!fed_is_unknown_function(err))
-		fed_log_warning("the server lacks rounds of session %s up to %" PRId64 ", and does not want to know: %s", session_id, round,
+		fed_log_warning("the coordinator is missing rounds of session %s up to round %" PRId64 " and rejected the report: %s",
+						session_id, round,
 						err->message);
 	return true;
 }

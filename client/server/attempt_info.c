@@ -31,7 +31,7 @@ parse_due(const json_t *secagg, FedDue *out, FedError *err)
 			*out = (FedDue) i;
 	}
 	return name == NULL || *out != FED_DUE_NOTHING ||
-		fed_error_set(err, FED_ERR_PROTOCOL, "the task asks for a step of secure aggregation that does not exist");
+		fed_error_set(err, FED_ERR_PROTOCOL, "the task asks for an unknown step of secure aggregation");
 }
 
 /* Base64, with or without line ends, of at most so many bytes; malloc'd, terminated. */
@@ -66,14 +66,14 @@ parse_vectors(const json_t *secagg, FedAttemptInfo *out, FedError *err)
 
 	out->n_vectors = json_array_size(list);
 	if (!json_is_array(list) || out->n_vectors > FED_SECAGG_MAX_VECTORS)
-		return fed_error_set(err, FED_ERR_PROTOCOL, "the task's \"vectors\" are missing or too many");
+		return fed_error_set(err, FED_ERR_PROTOCOL, "the task's \"vectors\" list is missing or too long");
 	for (size_t i = 0; i < out->n_vectors; i++)
 	{
 		const json_t *vector = json_array_get(list, i);
 
 		if (!fed_json_int(vector, "stream", &out->vectors[i].stream) || !fed_json_int(vector, "d", &out->vectors[i].n_values) ||
 			!fed_json_number(vector, "R", &out->vectors[i].range))
-			return fed_error_set(err, FED_ERR_PROTOCOL, "the task's \"vectors\" lack \"stream\", \"d\" or \"R\"");
+			return fed_error_set(err, FED_ERR_PROTOCOL, "an entry in the task's \"vectors\" is missing \"stream\", \"d\" or \"R\"");
 	}
 	return true;
 }
@@ -94,11 +94,11 @@ parse_numbers(const json_t *secagg, FedAttemptInfo *out, FedError *err)
 	for (size_t i = 0; i < sizeof(numbers) / sizeof(*numbers); i++)
 	{
 		if (!fed_json_int(secagg, numbers[i].key, numbers[i].to))
-			return fed_error_set(err, FED_ERR_PROTOCOL, "the task's \"%s\" of secure aggregation is missing or no whole number",
+			return fed_error_set(err, FED_ERR_PROTOCOL, "the task's secure aggregation parameter \"%s\" is missing or not an integer",
 								 numbers[i].key);
 	}
 	return fed_json_number(secagg, "clip", &out->clip) ||
-		fed_error_set(err, FED_ERR_PROTOCOL, "the task's \"clip\" of secure aggregation is missing");
+		fed_error_set(err, FED_ERR_PROTOCOL, "the task's secure aggregation parameter \"clip\" is missing");
 }
 
 FedAttemptInfo *

@@ -70,7 +70,7 @@ plain_arguments(const FedNamedCall *call, FedError *err)
 		const FedArgument *a = &call->arguments[i];
 
 		ok = a->type == FED_ARGUMENT_JSON || json_object_set_new(object, a->name, value_of(a)) == 0 ||
-			fed_error_set(err, FED_ERR_USAGE, "argument \"%s\" cannot be sent: it is not UTF-8", a->name);
+			fed_error_set(err, FED_ERR_USAGE, "could not send argument \"%s\": it is not valid UTF-8", a->name);
 	}
 	body = ok ? json_dumps(object, JSON_COMPACT) : NULL;
 	json_decref(object);

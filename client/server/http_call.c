@@ -265,8 +265,8 @@ no_answer(const FedHttp *http, CURLcode code, FedError *err)
 	if (http->local || !fed_proxy_at(http->address, http->port, proxy, sizeof(proxy)))
 		return fed_error_set(err, FED_ERR_CONNECTION, "%s: %s (%s port %s)", http->url, curl_easy_strerror(code), http->address,
 							 http->port);
-	fed_error_set(err, FED_ERR_CONNECTION, "%s: the proxy %s does not answer: %s", http->url, proxy, curl_easy_strerror(code));
-	return fed_error_hint(err, "HTTPS_PROXY names the proxy; servers that NO_PROXY names are asked directly");
+	fed_error_set(err, FED_ERR_CONNECTION, "%s: the proxy %s is unreachable: %s", http->url, proxy, curl_easy_strerror(code));
+	return fed_error_hint(err, "the proxy is set by HTTPS_PROXY; add the coordinator to NO_PROXY to connect directly");
 }
 
 /* Why there is no answer. Texts with times in them would be new at every attempt. */
@@ -280,15 +280,15 @@ transfer_error(const FedHttp *http, const Collected *c, CURLcode code, const cha
 		case CURLE_WRITE_ERROR:
 			if (!c->too_long)
 				return fed_error_memory(err);
-			return fed_error_set(err, FED_ERR_PROTOCOL, "%s: the answer is longer than %zu bytes", http->url, c->max);
+			return fed_error_set(err, FED_ERR_PROTOCOL, "%s: the response exceeds %zu bytes", http->url, c->max);
 		case CURLE_OUT_OF_MEMORY:
 			return fed_error_memory(err);
 		case CURLE_SSL_CACERT_BADFILE:
-			return fed_error_set(err, FED_ERR_LOCAL, "\"%s\" holds no certificates that can be read",
-								 http->ca_file == NULL ? "the system's file" : http->ca_file);
+			return fed_error_set(err, FED_ERR_LOCAL, "\"%s\" contains no readable certificates",
+								 http->ca_file == NULL ? "the system CA bundle" : http->ca_file);
 		case CURLE_PEER_FAILED_VERIFICATION:
 			fed_error_set(err, FED_ERR_CONNECTION, "%s: %s", http->url, text);
-			return fed_error_hint(err, "--ca-file names the certificate of a private authority");
+			return fed_error_hint(err, "if the coordinator uses a private CA, pass its certificate with --ca-file");
 		case CURLE_COULDNT_CONNECT:
 		case CURLE_OPERATION_TIMEDOUT:
 			return no_answer(http, code, err);
@@ -337,7 +337,7 @@ fed_http_call(FedHttp *http, const FedHttpRequest *request, FedHttpAnswer *out, 
 	curl_easy_reset(http->curl);	/* keeps connections */
 	ok = (make_headers(request, &headers) && set_limits(http->curl, http) && set_trust(http->curl, http) &&
 		  set_request(http->curl, http, request, headers)) ||
-		fed_error_set(err, FED_ERR_LOCAL, "libcurl does not take the request");
+		fed_error_set(err, FED_ERR_LOCAL, "libcurl could not set up the request");
 	ok = ok && perform(http, &c, out, err);
 	if (!ok)
 		free(c.data);

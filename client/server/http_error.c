@@ -56,23 +56,23 @@ kind_of(long status, const char *code)
 bool
 fed_http_error(const FedHttpAnswer *answer, FedError *err)
 {
-	json_t	   *body = fed_json_parse(answer->body, "the answer", FED_ERR_PROTOCOL, NULL);
+	json_t	   *body = fed_json_parse(answer->body, "the response", FED_ERR_PROTOCOL, NULL);
 	const char *code = fed_json_text(body, "code");
 	const char *message = fed_json_text(body, "message");
 	FedErrorKind kind = has_old_clock(code, message) ? FED_ERR_BUSY
 		: is_unknown_token(code, fed_json_text(body, "details")) ? FED_ERR_FOREIGN : kind_of(answer->status, code);
 
 	if (answer->status / 100 == 2)
-		fed_error_set(err, FED_ERR_FOREIGN, "the answer is a web page, not the server's");
+		fed_error_set(err, FED_ERR_FOREIGN, "received a web page instead of a response from the coordinator's API");
 	else if (message != NULL)
 		fed_server_error(err, kind, code, message, fed_json_text(body, "details"), fed_json_text(body, "hint"));
 	else
-		fed_error_set(err, kind, "the server answered with HTTP status %ld", answer->status);
+		fed_error_set(err, kind, "the coordinator responded with HTTP status %ld", answer->status);
 	if (answer->status >= 300 && answer->status < 400)
-		fed_error_hint(err, "redirects are not followed: --url must be the server's own");
+		fed_error_hint(err, "redirects are not followed; set --url to the coordinator's own address");
 	if (answer->status == 401 && fed_json_text(body, "hint") == NULL)
-		fed_error_hint(err, "ask the server's administrator for another: an invitation for an Island, see fed island enroll --help,"
-					   " or a token for anybody else");
+		fed_error_hint(err, "ask the coordinator's administrator for a new token or, for an Island, a new invitation (see"
+					   " fed island enroll --help)");
 	if (err != NULL)
 		err->retry_after = answer->retry_after;
 	json_decref(body);
@@ -88,7 +88,7 @@ fed_http_is_page(const FedHttpAnswer *answer)
 bool
 fed_http_is_rejection(const FedHttpAnswer *answer)
 {
-	json_t	   *body = fed_json_parse(answer->body, "the answer", FED_ERR_PROTOCOL, NULL);
+	json_t	   *body = fed_json_parse(answer->body, "the response", FED_ERR_PROTOCOL, NULL);
 	const char *status = fed_json_text(body, "status");
 	bool		rejected = status != NULL && strcmp(status, "rejected") == 0;
 

@@ -13,7 +13,7 @@ static bool
 broken(FedError *err, const char *what)
 {
 	return fed_error_set(err, FED_ERR_PROTOCOL,
-						 "the server's model document is broken: %s", what);
+						 "the coordinator's model document is invalid: %s", what);
 }
 
 /* Total number of dimensions, so that all shapes fit one array. */
@@ -41,18 +41,18 @@ parse_tensor(const json_t *object, FedManifestTensor *out, uint64_t **shape,
 	out->trainable = json_is_true(json_object_get(object, "trainable"));
 	if (out->spec.name == NULL || !json_is_array(dimensions) ||
 		dtype == NULL || !fed_dtype_parse(dtype, &out->spec.dtype))
-		return broken(err, "a tensor without name, dtype or shape");
+		return broken(err, "a tensor has no name, dtype or shape");
 	for (size_t i = 0; i < out->spec.rank; i++)
 	{
 		int64_t		size;
 
 		if (!fed_json_whole(json_array_get(dimensions, i), &size) || size < 0 || __builtin_mul_overflow(count, (uint64_t) size, &count))
-			return broken(err, "a shape out of range");
+			return broken(err, "a tensor's shape is out of range");
 		*(*shape)++ = (uint64_t) size;
 	}
 	if (count > FED_MODEL_MAX_DATA / 8)
-		return broken(err, "a shape out of range");
-	return fed_dtype_bytes(out->spec.dtype, count, bytes) || broken(err, "a tensor that ends inside a byte");
+		return broken(err, "a tensor's shape is out of range");
+	return fed_dtype_bytes(out->spec.dtype, count, bytes) || broken(err, "a tensor does not end on a byte boundary");
 }
 
 static bool
@@ -77,7 +77,7 @@ parse_tensors(FedManifest *manifest, FedError *err)
 			return false;
 		manifest->data_bytes += bytes;
 		if (manifest->data_bytes > FED_MODEL_MAX_DATA)
-			return broken(err, "more data than any model has");
+			return broken(err, "the total size is too large");
 	}
 	return true;
 }
@@ -96,7 +96,7 @@ parse_numbers(FedManifest *manifest, FedError *err)
 		!fed_json_int(object, "frozen_bytes", &frozen) ||
 		parameters < 0 || parameters > (int64_t) (FED_MODEL_MAX_DATA / 4) ||
 		frozen < 0 || frozen > (int64_t) FED_MODEL_MAX_DATA)
-		return broken(err, "version_id, parameters or frozen_bytes");
+		return broken(err, "version_id, parameters or frozen_bytes is missing or invalid");
 	fed_json_int(object, "version", &manifest->version);
 	manifest->parameters = (uint64_t) parameters;
 	manifest->frozen_bytes = (uint64_t) frozen;
@@ -133,7 +133,7 @@ fed_manifest_parse(const char *document, FedError *err)
 		fed_error_memory(err);
 		return NULL;
 	}
-	manifest->document = fed_json_parse(document, "the server's model document",
+	manifest->document = fed_json_parse(document, "the coordinator's model document",
 										FED_ERR_PROTOCOL, err);
 	if (manifest->document == NULL || !parse_numbers(manifest, err) ||
 		!parse_tensors(manifest, err))
@@ -163,7 +163,7 @@ bool
 fed_manifest_apply(const FedManifest *manifest, FedModel *model, FedError *err)
 {
 	if (model->n_tensors != manifest->n_tensors)
-		return broken(err, "another number of tensors than the header");
+		return broken(err, "the tensor count does not match the header");
 	for (size_t i = 0; i < manifest->n_tensors; i++)
 	{
 		const FedManifestTensor *tensor = &manifest->tensors[i];
@@ -173,12 +173,12 @@ fed_manifest_apply(const FedManifest *manifest, FedModel *model, FedError *err)
 			(fed_dtype_is_trainable(own->dtype)
 			 ? !fed_model_set_trainable(model, own->name, tensor->trainable)
 			 : tensor->trainable))
-			return broken(err, "a tensor that is not the header's");
+			return broken(err, "a tensor does not match the header");
 	}
 	fed_model_layout(model);
 	if (model->vector_values != manifest->parameters ||
 		model->frozen_bytes != manifest->frozen_bytes)
-		return broken(err, "another number of parameters than the header");
+		return broken(err, "the parameter count does not match the header");
 	return true;
 }
 

@@ -99,7 +99,7 @@ open_node(PGconn *coordinator, const json_t *described, Node *node, FedError *er
 
 	node->slices = json_object_get(described, "slices");
 	if (host == NULL || !fed_json_int(described, "port", &port))
-		return fed_error_set(err, FED_ERR_PROTOCOL, "the coordinator names a node without host or port");
+		return fed_error_set(err, FED_ERR_PROTOCOL, "the coordinator listed a node without a host or port");
 	snprintf(port_text, sizeof(port_text), "%" PRId64, port);
 	conninfo = conninfo_to(coordinator, host, port_text);
 	if (conninfo == NULL)
@@ -131,7 +131,8 @@ put(Node *node, uint64_t slice, const char *sql, const FedDirectUpload *upload, 
 	char		slice_no[24];
 
 	if (slice >= fed_slice_count(update->bytes))
-		return fed_error_set(err, FED_ERR_PROTOCOL, "the coordinator asks for slice %" PRIu64 ", which the update does not have", slice);
+		return fed_error_set(err, FED_ERR_PROTOCOL, "the coordinator asked for slice %" PRIu64 ", which is beyond the end"
+							 " of the update", slice);
 	snprintf(id, sizeof(id), "%" PRId64, upload->update_id);
 	snprintf(slice_no, sizeof(slice_no), "%" PRIu64, slice);
 	const FedPqParam params[] = {FED_PQ_TEXT(id), FED_PQ_TEXT(slice_no),

@@ -58,7 +58,7 @@ move(const FedPqLink *link, bool unsent, FedError *err)
 	if (!fed_poll(PQsocket(link->conn), (short) (POLLIN | (unsent ? POLLOUT : 0)), link->silence > 0 ? link->silence : 3600.0, &ready))
 		return fed_error_stopped(err);
 	if (ready == 0 && link->silence > 0)
-		return fed_error_set(err, FED_ERR_CONNECTION, "the server has not answered for %g s", link->silence);
+		return fed_error_set(err, FED_ERR_CONNECTION, "the coordinator has not responded for %g s", link->silence);
 	return PQconsumeInput(link->conn) || fed_pq_error(link->conn, err);
 }
 
@@ -136,7 +136,7 @@ fed_pq_next_row(const FedPqLink *link, FedError *err)
 	if (PQresultStatus(res) == PGRES_SINGLE_TUPLE)
 		return res;
 	if (PQresultStatus(res) == PGRES_TUPLES_OK)
-		fed_error_set(err, FED_ERR_PROTOCOL, "the server sent fewer rows than it was asked for");
+		fed_error_set(err, FED_ERR_PROTOCOL, "the coordinator sent fewer rows than requested");
 	else
 		server_error(link->conn, res, err);
 	PQclear(res);

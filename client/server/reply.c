@@ -33,7 +33,7 @@ bool
 fed_reply_parse(const char *document, FedReply *out, FedSliceSet *present,
 				FedError *err)
 {
-	json_t	   *object = fed_json_parse(document, "the server's answer",
+	json_t	   *object = fed_json_parse(document, "the coordinator's response",
 										FED_ERR_PROTOCOL, err);
 	bool		ok;
 
@@ -42,7 +42,7 @@ fed_reply_parse(const char *document, FedReply *out, FedSliceSet *present,
 		return false;
 	ok = parse_status(fed_json_text(object, "status"), &out->status);
 	if (!ok)
-		fed_error_set(err, FED_ERR_PROTOCOL, "the server's answer has no known status");
+		fed_error_set(err, FED_ERR_PROTOCOL, "the coordinator's response has an unknown status");
 	fed_json_int(object, "update_id", &out->update_id);
 	out->direct = json_is_true(json_object_get(object, "direct"));
 	fed_json_copy(object, "reason", out->reason, sizeof(out->reason));

@@ -26,7 +26,7 @@ bool
 fed_server_error(FedError *err, FedErrorKind kind, const char *code, const char *message, const char *detail,
 				 const char *hint)
 {
-	fed_error_set(err, kind, "%s%s%s", message == NULL ? "the server failed" : message,
+	fed_error_set(err, kind, "%s%s%s", message == NULL ? "the coordinator reported an error" : message,
 				  detail == NULL ? "" : ": ", detail == NULL ? "" : detail);
 	if (hint != NULL)
 		fed_error_hint(err, "%s", hint);

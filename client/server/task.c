@@ -108,7 +108,7 @@ positive(const json_t *config, const char *key, double fallback, double *out, Fe
 {
 	*out = fallback;
 	return json_object_get(config, key) == NULL || (fed_json_number(config, key, out) && *out > 0) ||
-		fed_error_set(err, FED_ERR_PROTOCOL, "the session's \"%s\" is not a number above 0", key);
+		fed_error_set(err, FED_ERR_PROTOCOL, "the session's \"%s\" is not a positive number", key);
 }
 
 /*
@@ -128,14 +128,14 @@ parse_privacy(const json_t *config, FedTask *task, FedError *err)
 	task->local_privacy = mode != NULL && strcmp(mode, "local") == 0;
 	task->distributed_privacy = mode != NULL && strcmp(mode, "distributed") == 0;
 	if (mode != NULL && !task->local_privacy && !task->distributed_privacy && strcmp(mode, "central") != 0)
-		return fed_error_set(err, FED_ERR_PROTOCOL, "the session's \"dp_mode\" is \"%s\", which this program does not know",
+		return fed_error_set(err, FED_ERR_PROTOCOL, "the session's \"dp_mode\" is \"%s\", which this version of fed does not support",
 							 mode);
 	/* Nobody would hide an Island's share of the noise, which is not enough for itself. */
 	if (task->distributed_privacy && !task->secure_aggregation)
 		return fed_error_set(err, FED_ERR_PROTOCOL,
-							 "the session's \"dp_mode\" is \"distributed\", and it has no secure aggregation");
+							 "the session's \"dp_mode\" is \"distributed\", but it does not use secure aggregation");
 	return !(task->local_privacy || task->distributed_privacy) || task->differential_privacy ||
-		fed_error_set(err, FED_ERR_PROTOCOL, "the session's \"dp_mode\" is \"%s\", and it has no \"dp_sigma\"", mode);
+		fed_error_set(err, FED_ERR_PROTOCOL, "the session's \"dp_mode\" is \"%s\", but \"dp_sigma\" is not set", mode);
 }
 
 /* What the owner's policy asks for. */
@@ -167,7 +167,7 @@ parse_correction(const json_t *object, FedTask *task, FedError *err)
 	return (json_is_null(json_object_get(correction, "scale")) || positive(correction, "scale", 0, &task->correction_scale, err)) &&
 		positive(json_object_get(object, "config"), "learning_rate", 0, &task->learning_rate, err) &&
 		(task->correction_scale > 0 || task->learning_rate > 0 ||
-		 fed_error_set(err, FED_ERR_PROTOCOL, "the task's \"correction\" has no scale, and its config no \"learning_rate\""));
+		 fed_error_set(err, FED_ERR_PROTOCOL, "the task's \"correction\" has no scale, and its config has no \"learning_rate\""));
 }
 
 static bool
@@ -200,9 +200,9 @@ parse_members(const json_t *object, FedTask *task, FedError *err)
 		!parse_kind(object, task, err))
 		return false;
 	if (!fed_is_session_id(task->session_id))
-		return fed_error_set(err, FED_ERR_PROTOCOL, "the task's \"session_id\" is not a uuid");
+		return fed_error_set(err, FED_ERR_PROTOCOL, "the task's \"session_id\" is not a UUID");
 	if (digest == NULL || !fed_hex_decode(digest, task->model_digest, FED_SHA256_BYTES))
-		return fed_error_set(err, FED_ERR_PROTOCOL, "the task's \"model_digest\" is not a SHA-256");
+		return fed_error_set(err, FED_ERR_PROTOCOL, "the task's \"model_digest\" is not a SHA-256 digest");
 	if (parameters > INT64_MAX / 8)
 		return fed_error_set(err, FED_ERR_PROTOCOL, "the task's \"parameters\" is out of range");
 	task->parameters = (uint64_t) parameters;

@@ -71,7 +71,7 @@ fed_token_read(const char *path, FedError *err)
 	if (token == NULL || fed_token_trim(token))
 		return token;
 	free(token);
-	fed_error_set(err, FED_ERR_LOCAL, "\"%s\" does not hold a token", path);
+	fed_error_set(err, FED_ERR_LOCAL, "\"%s\" does not contain a token", path);
 	return NULL;
 }
 

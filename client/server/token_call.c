@@ -29,7 +29,7 @@ ask(FedHttp *http, const char *path, const char *arguments, const char *bearer, 
 	if (!fed_http_call(http, &request, &received, err))
 		return false;
 	*answer = received.status / 100 != 2 ? NULL
-		: fed_json_parse(received.body, "the server's answer", FED_ERR_PROTOCOL, err);
+		: fed_json_parse(received.body, "the coordinator's response", FED_ERR_PROTOCOL, err);
 	if (received.status / 100 != 2)
 		fed_http_error(&received, err);
 	free(received.body);
@@ -42,7 +42,8 @@ write_token(int fd, const char *file, const char *text, FedError *err)
 	char	   *token = strdup(text == NULL ? "" : text);
 	bool		ok = token != NULL || fed_error_memory(err);
 
-	ok = ok && (fed_token_trim(token) || fed_error_set(err, FED_ERR_PROTOCOL, "the server's answer holds no token")) &&
+	ok = ok && (fed_token_trim(token) || fed_error_set(err, FED_ERR_PROTOCOL, "the coordinator's response does not"
+													   " contain a token")) &&
 		fed_write_at(fd, token, strlen(token), 0, file, err) && fed_write_at(fd, "\n", 1, strlen(token), file, err) &&
 		(ftruncate(fd, (off_t) strlen(token) + 1) == 0 || fed_error_errno(err, "could not write \"%s\"", file));
 	free(token);
@@ -93,7 +94,7 @@ request_key(const char *path, char key[KEY_LEN + 1], FedError *err)
 
 	free(known);
 	if (!ok && !fed_secret_fresh(secret, &why))
-		return fed_error_set(err, FED_ERR_LOCAL, "could not make a key: %s", why.message);
+		return fed_error_set(err, FED_ERR_LOCAL, "could not generate a key: %s", why.message);
 	fed_hex_encode(secret, FED_KEY_BYTES, key);
 	return ok || fed_write_file(path, key, KEY_LEN, err);
 }
@@ -117,7 +118,7 @@ fed_enroll_call(FedHttp *http, const char *arguments, const char *invite, const 
 		if (ok || err->kind == FED_ERR_SERVER || err->kind == FED_ERR_LOCAL)
 			unlink(path);
 		else if (err->hint[0] == '\0')
-			fed_error_hint(err, "try again: the same invitation still works for the same token file");
+			fed_error_hint(err, "try again with the same invitation and the same token file");
 	}
 	free(path);
 	return ok;

@@ -57,7 +57,7 @@ note_contact(FedTransport *t)
 	if (t->failing_since > 0)
 	{
 		if (t->last_complaint[0] != '\0')
-			fed_log_info("the server is back after %.1f s",
+			fed_log_info("the coordinator is reachable again after %.1f s",
 						 fed_now() - t->failing_since);
 		t->failing_since = 0;
 		t->last_complaint[0] = '\0';
@@ -265,7 +265,7 @@ call_function(FedTransport *t, const FedNamedCall *call, char **document, FedErr
 static bool
 is_answer(const char *document, FedError *err)
 {
-	return document != NULL || fed_error_set(err, FED_ERR_PROTOCOL, "the server gave no answer");
+	return document != NULL || fed_error_set(err, FED_ERR_PROTOCOL, "the coordinator sent an empty response");
 }
 
 bool
@@ -296,14 +296,14 @@ call_number(FedTransport *t, const FedNamedCall *call, const char *key, int64_t 
 
 	if (!fed_named_call(t, call, &document, err))
 		return false;
-	value = fed_json_value(document, "the server's answer", FED_ERR_PROTOCOL, err);
+	value = fed_json_value(document, "the coordinator's response", FED_ERR_PROTOCOL, err);
 	free(document);
 	number = json_is_object(value) ? json_object_get(value, key) : value;
 	ok = json_is_integer(number);
 	if (ok)
 		*out = json_integer_value(number);
 	else if (value != NULL)
-		fed_error_set(err, FED_ERR_PROTOCOL, "the server's answer is not the number that was asked for");
+		fed_error_set(err, FED_ERR_PROTOCOL, "the coordinator's response is not the expected number");
 	json_decref(value);
 	return ok;
 }
@@ -346,7 +346,7 @@ fed_heartbeat(FedTransport *t, const char *capabilities, FedHello *out, FedError
 
 	if (!fed_named_call(t, &call, &document, err))
 		return false;
-	object = fed_json_parse(document, "the server's answer", FED_ERR_PROTOCOL, err);
+	object = fed_json_parse(document, "the coordinator's response", FED_ERR_PROTOCOL, err);
 	free(document);
 	if (object == NULL)
 		return false;
@@ -396,7 +396,8 @@ fed_next_task(FedTransport *t, const char *session_id, FedTask **out, FedError *
 		/* Version 0.1.0 does not know workloads here. */
 		if (t->workload == NULL || !fed_is_unknown_function(err))
 			return false;
-		fed_log_warning("the server is too old to leave out the tasks of workloads other than \"%s\"", t->workload);
+		fed_log_warning("the coordinator is too old to filter tasks by workload, so it may offer tasks of workloads other than \"%s\"",
+						t->workload);
 		t->workload = NULL;
 		return fed_next_task(t, session_id, out, err);
 	}
@@ -485,7 +486,7 @@ fed_put_on_nodes(FedTransport *t, int64_t update_id, const FedSliced *update, co
 	{
 		t->nodes_again = fed_now() + NODES_AWAY;
 		if (why.kind != FED_ERR_STOPPED)
-			fed_log_warning("slices go through the coordinator, as a node did not take one: %s", why.message);
+			fed_log_warning("a node did not accept a slice, so slices are sent through the coordinator: %s", why.message);
 	}
 	json_decref(nodes);
 	return true;
@@ -531,8 +532,8 @@ refuse_ambiguous(const char *given, const json_t *list, FedError *err)
 		named = json_array_get(list, 1);
 	}
 	fed_json_int(named, "id", &id);
-	fed_error_set(err, FED_ERR_USAGE, "\"%s\" is the name of one workload and the id of another", given);
-	return fed_error_hint(err, "the first has the id %lld, the second the name \"%s\"", (long long) id,
+	fed_error_set(err, FED_ERR_USAGE, "\"%s\" is ambiguous: it is the name of one workload and the id of another", given);
+	return fed_error_hint(err, "use the id %lld for the first, or the name \"%s\" for the second", (long long) id,
 						  fed_json_text(other, "name") == NULL ? "" : fed_json_text(other, "name"));
 }
 

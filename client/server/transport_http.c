@@ -178,7 +178,7 @@ put_bytes(FedTransport *base, const char *path, const char *owner, const char *s
 static json_t *
 parse_value(char *document, FedError *err)
 {
-	json_t	   *value = fed_json_value(document, "the server's answer", FED_ERR_PROTOCOL, err);
+	json_t	   *value = fed_json_value(document, "the coordinator's response", FED_ERR_PROTOCOL, err);
 
 	free(document);
 	return value;
@@ -189,7 +189,7 @@ static bool
 is_list(const json_t *value, FedError *err)
 {
 	return json_is_array(value) ||
-		(value != NULL && fed_error_set(err, FED_ERR_PROTOCOL, "the server's answer is not a list"));
+		(value != NULL && fed_error_set(err, FED_ERR_PROTOCOL, "the coordinator's response is not a list"));
 }
 
 /* connection */
@@ -272,11 +272,11 @@ http_keep_token(FedTransport *base)
 
 		take_other_token(t);
 		fed_json_copy(answer, "expires_at", expires_at, sizeof(expires_at));
-		fed_log_event("token_renewed", NULL, "the token in %s is renewed, until %s", t->token_file, expires_at);
+		fed_log_event("token_renewed", NULL, "renewed the token in %s; it is valid until %s", t->token_file, expires_at);
 		json_decref(answer);
 	}
 	else if (err.kind != FED_ERR_STOPPED)
-		fed_log_error("could not renew the token, trying again later", &err);
+		fed_log_error("could not renew the token; will retry", &err);
 }
 
 /* slices and headers */
@@ -394,7 +394,7 @@ http_list_sessions(FedTransport *base, char **document, FedError *err)
 
 	if (!ok)
 		return false;
-	list = fed_json_value(*document, "the server's answer", FED_ERR_PROTOCOL, err);
+	list = fed_json_value(*document, "the coordinator's response", FED_ERR_PROTOCOL, err);
 	ok = is_list(list, err);
 	json_decref(list);
 	if (!ok)

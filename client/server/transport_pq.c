@@ -199,9 +199,9 @@ find_schema(FedPq *t, FedError *err)
 		snprintf(t->schema, sizeof(t->schema), "%s", PQgetvalue(res, 0, 0));
 	else
 	{
-		fed_error_set(err, FED_ERR_SERVER, "database \"%s\" does not have the extension federated", PQdb(t->link.conn));
+		fed_error_set(err, FED_ERR_SERVER, "extension \"federated\" is not installed in database \"%s\"", PQdb(t->link.conn));
 		strcpy(err->sqlstate, "3F000");
-		fed_error_hint(err, "connect to the coordinator's database, or CREATE EXTENSION federated CASCADE there");
+		fed_error_hint(err, "connect to the coordinator's database, or run CREATE EXTENSION federated CASCADE in this one");
 	}
 	PQclear(res);
 	return found;
@@ -476,7 +476,7 @@ pq_list_rows(FedTransport *base, const FedListing *listing, json_t **rows, FedEr
 			 listing->columns == NULL ? "*" : listing->columns, from, order);
 	if (!take_text(call(base, sql, false, 0, NULL, err), &document, err))
 		return false;
-	*rows = fed_json_value(document, "the server's answer", FED_ERR_PROTOCOL, err);
+	*rows = fed_json_value(document, "the coordinator's response", FED_ERR_PROTOCOL, err);
 	free(document);
 	return *rows != NULL;
 }

@@ -84,10 +84,11 @@ fed_url_is_valid(const char *url, FedError *err)
 	curl_url_cleanup(parsed);
 	if (secret)
 	{
-		fed_error_set(err, FED_ERR_USAGE, "--url must not contain a user or password: other users of this machine could read it");
-		return fed_error_hint(err, "a token in a file says who is calling: --token-file");
+		fed_error_set(err, FED_ERR_USAGE, "--url must not contain a user name or password, because other users of this"
+					  " machine could read it");
+		return fed_error_hint(err, "authenticate with --token-file instead");
 	}
-	return valid || fed_error_set(err, FED_ERR_USAGE, "--url is not of the form https://HOST[:PORT][/PATH]");
+	return valid || fed_error_set(err, FED_ERR_USAGE, "--url must have the form https://HOST[:PORT][/PATH]");
 }
 
 bool
@@ -110,7 +111,7 @@ fed_url_is_safe(const char *url, FedError *err)
 	if (encrypted || fed_url_is_local(url))
 		return true;
 	fed_error_set(err, FED_ERR_POLICY,
-				  "refusing to connect to %s: everybody on the way could read the token, and nothing would prove that it is the right server",
+				  "refusing to connect to %s: the token would be sent unencrypted to an unverified server",
 				  url);
 	return fed_error_hint(err, "use https://, or --insecure to accept the risk");
 }

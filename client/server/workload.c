@@ -38,7 +38,7 @@ bool
 fed_need_workload(FedTransport *t, const char *name, int64_t *id, FedError *err)
 {
 	char	   *found = fed_workload_name(t, name, id, err);
-	bool		ok = found != NULL && (*id != 0 || fed_error_set(err, FED_ERR_SERVER, "there is no workload \"%s\"", name));
+	bool		ok = found != NULL && (*id != 0 || fed_error_set(err, FED_ERR_SERVER, "workload \"%s\" does not exist", name));
 
 	free(found);
 	return ok;
@@ -58,9 +58,9 @@ create(FedTransport *t, const char *name, const char *trainable, int64_t *id, bo
 		*created = *id == 0;
 		return fed_is_unknown_function(err) && (*id != 0 || fed_create_workload(t, name, trainable, id, err));
 	}
-	answer = fed_json_parse(document, "the server's answer", FED_ERR_PROTOCOL, err);
+	answer = fed_json_parse(document, "the coordinator's response", FED_ERR_PROTOCOL, err);
 	ok = answer != NULL && (fed_json_int(answer, "workload_id", id) ||
-							fed_error_set(err, FED_ERR_PROTOCOL, "the server's answer has no \"workload_id\""));
+							fed_error_set(err, FED_ERR_PROTOCOL, "the coordinator's response has no \"workload_id\""));
 	*created = json_is_true(json_object_get(answer, "created"));
 	json_decref(answer);
 	free(document);

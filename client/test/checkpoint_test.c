@@ -117,19 +117,19 @@ test_refusals(void)
 	FedModelFile file;
 	FedError	err = {0};
 
-	check(refuses("{}", "is no index") && refuses("{\"weight_map\": {\"a\": 1}}", "is no index") && refuses("nonsense", "not valid JSON"),
+	check(refuses("{}", "is not a checkpoint index") && refuses("{\"weight_map\": {\"a\": 1}}", "is not a checkpoint index") && refuses("nonsense", "not valid JSON"),
 		  "what is no index is refused");
-	check(refuses("{\"weight_map\": {\"a\": \"../two\"}}", "file beside the index"), "so is one that points elsewhere");
+	check(refuses("{\"weight_map\": {\"a\": \"../two\"}}", "file in the same directory"), "so is one that points elsewhere");
 	check(refuses("{\"weight_map\": {\"a\": \"two\", \"b\": \"three\"}}", "three\": No such file"), "a file that is missing is named");
-	check(refuses("{\"weight_map\": {\"a\": \"two\", \"b\": \"two\"}}", "tensor \"b\" is not in \"two\""), "so is a tensor");
+	check(refuses("{\"weight_map\": {\"a\": \"two\", \"b\": \"two\"}}", "tensor \"b\" is missing from \"two\""), "so is a tensor");
 	put("three", "version https://git-lfs.github.com/spec/v1\noid sha256:0\nsize 1\n");
 	check(refuses("{\"weight_map\": {\"a\": \"two\", \"b\": \"three\"}}", "three\" is not a safetensors file: it is a Git LFS pointer"),
 		  "and what is no model");
 	unlink(in_dir(INDEX));
-	check(!fed_checkpoint_open(dir, &file, &err) && strstr(err.message, "has no safetensors file") != NULL, "a folder without a model has none");
+	check(!fed_checkpoint_open(dir, &file, &err) && strstr(err.message, "contains no safetensors file") != NULL, "a folder without a model has none");
 	put_model("x.safetensors", "{}", 0, 0);
 	put_model("y.safetensors", "{}", 0, 0);
-	check(!fed_checkpoint_open(dir, &file, &err) && strstr(err.message, "has 2 safetensors files") != NULL, "one of several is not guessed");
+	check(!fed_checkpoint_open(dir, &file, &err) && strstr(err.message, "contains 2 safetensors files") != NULL, "one of several is not guessed");
 }
 
 int

@@ -101,17 +101,17 @@ test_what_is_left(void)
 	check(!fed_command_run("kill -USR1 $$", none, 0, false, NULL, &err) && strstr(err.message, "signal 10") != NULL, "so is a signal");
 	check(!fed_command_run("./trian.py", none, 0, false, NULL, &err) &&
 		  strcmp(err.message, "the trainer exited with status 127 (its command was not found)") == 0, "a command that is not there is told from a failure");
-	check(!fed_command_run("/", none, 0, false, NULL, &err) && strstr(err.message, "status 126 (its command is not an executable program)") != NULL,
+	check(!fed_command_run("/", none, 0, false, NULL, &err) && strstr(err.message, "status 126 (its command is not executable)") != NULL,
 		  "so is one that cannot be run");
 	check(!fed_command_run("sh -c 'kill -9 $$'; exit $?", none, 0, false, NULL, &err) &&
-		  strstr(err.message, "status 137 (Killed, as when the machine runs out of memory)") != NULL, "and one that the kernel has killed");
+		  strstr(err.message, "status 137 (Killed, possibly because the machine ran out of memory)") != NULL, "and one that the kernel has killed");
 	check(!fed_command_run("echo No age for Ann >&2; exit 7", none, 0, false, NULL, &err) && strstr(err.message, "Ann") == NULL,
 		  "what it says of that stays here");
 	check(!fed_command_run("printf 'Traceback\\n 10%%\\r\\033ValueError: no d\\303\\251j\\303\\n\\n' >&2; exit 7", none, 0, true, NULL, &err) &&
 		  strcmp(err.message, "the trainer exited with status 7: ValueError: no d\303\251j") == 0, "unless its last line is asked for");
 	check(!fed_command_run("yes 'a long line' | head -n 100000 >&2; echo the end >&2; exit 7", none, 0, true, NULL, &err) &&
 		  strstr(err.message, ": the end") != NULL, "which may come after many");
-	check(!fed_command_run("sleep 100", none, 0.2, false, NULL, &err) && strstr(err.message, "longer than 0.2 s") != NULL,
+	check(!fed_command_run("sleep 100", none, 0.2, false, NULL, &err) && strstr(err.message, "timed out after 0.2 s") != NULL,
 		  "one that takes too long is ended");
 }
 

@@ -105,11 +105,11 @@ main(void)
 	refuses = false;
 	check(gives_back(FED_ERR_LOCAL, "could not rename \"/data/Ann.tmp\" to \"/data/Ann\": No space left on device",
 					 "could not rename \"*\" to \"*\": No space left on device"), "what this machine could not do, without the names of its files");
-	check(gives_back(FED_ERR_TRAINER, "\"/srv/ward 7/fed/work/result.json\" is not a file", "\"work/result.json\" is not a file"),
+	check(gives_back(FED_ERR_TRAINER, "\"/srv/ward 7/fed/work/result.json\" is not a regular file", "\"work/result.json\" is not a regular file"),
 		  "what a trainer did wrong, without the place of its files");
 	check(gives_back(FED_ERR_TRAINER, "FED_UPDATE lacks tensor \"w\"", "FED_UPDATE lacks tensor \"w\""), "other names stay");
 	fed_stop_request();
-	check(gives_back(FED_ERR_TRAINER, "the program that trains has left", "the program that trains has left"),
+	check(gives_back(FED_ERR_TRAINER, "the training program has disconnected", "the training program has disconnected"),
 		  "a task is given back also if the Island has to stop");
 	check(fed_stop_requested(), "which it then does");
 	return checks_done();

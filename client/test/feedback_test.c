@@ -168,7 +168,7 @@ test_refusals(void)
 	for (int i = 0; i < PARAMETERS; i++)
 		large[i] = 3e38f;
 	check(fed_kept_begin(&kept, dir, FED_KEPT_FEEDBACK, &task, NULL) && !fed_feedback_begin(&feedback, &kept, PARAMETERS - 1, &err) &&
-		  strstr(err.message, "rest.f32\" has 20000 bytes; expected 19996") != NULL, "the rest of another model is refused");
+		  strstr(err.message, "rest.f32\" has 20000 bytes, but this model requires 19996") != NULL, "the rest of another model is refused");
 	fed_feedback_end(&feedback, false, NULL);
 	check(fed_feedback_begin(&feedback, &kept, PARAMETERS, &err) && fed_feedback_keep(&feedback, NULL, 0, PARAMETERS, large, &err) &&
 		  fed_feedback_end(&feedback, true, &err), "a rest near the largest number");

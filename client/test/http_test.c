@@ -134,7 +134,7 @@ test_repetition(void)
 	snprintf(url, sizeof(url), "http://me:secret@localhost:%d", script.port);
 	setenv("HTTPS_PROXY", url, 1);
 	t = fed_transport_http(&(FedHttpServer) {.url = "https://coordinator.invalid"}, token_file, 1);
-	snprintf(url, sizeof(url), "the proxy localhost port %d does not answer", script.port);
+	snprintf(url, sizeof(url), "the proxy localhost port %d is unreachable", script.port);
 	check(!finds_version(t, &err) && strstr(err.message, url) != NULL && strstr(err.message, "secret") == NULL &&
 		  strstr(err.hint, "HTTPS_PROXY") != NULL, "a proxy that does not answer is named, without its password");
 	fed_transport_free(t);

@@ -106,7 +106,7 @@ test_files(void)
 	check(holds("old", "two") && count_files() == 2, "and stays if it never is");
 	check(fed_output_begin(in_dir("old"), true, &output, &err) && fed_output_finish(&output, &err) &&
 		  mode_of("old") == (S_IFREG | 0600), "a secret is for its owner alone");
-	check(!fed_output_begin(dir, false, &output, &err) && strstr(err.message, "is not a file") != NULL &&
+	check(!fed_output_begin(dir, false, &output, &err) && strstr(err.message, "is not a regular file") != NULL &&
 		  !fed_output_begin(in_dir("none/file"), false, &output, &err) && strstr(err.message, "No such file") != NULL,
 		  "a folder is no file, and none is made");
 }

@@ -58,7 +58,7 @@ main(void)
 		return 1;
 	t->silence = 0.5;
 	alarm((unsigned) PATIENCE);
-	check(!fed_find_workload(t, "w", &id, NULL, &err) && strcmp(err.message, "the server has not answered for 0.5 s") == 0,
+	check(!fed_find_workload(t, "w", &id, NULL, &err) && strcmp(err.message, "the coordinator has not responded for 0.5 s") == 0,
 		  "a connection that dies while it is prepared is given up");
 	fed_transport_free(t);
 	kill(server, SIGKILL);

@@ -123,7 +123,7 @@ static const struct
 	const char *names;
 	const char *what;
 }			cases[] = {
-	{read_roster, "", "the server's answer is empty", "no document"},
+	{read_roster, "", "the coordinator's response is empty", "no document"},
 	{read_roster, "[]", "not a JSON object", "a list for a document"},
 	{read_roster, "{\"members\": [" MEMBER "]", "not valid JSON", "half a document"},
 	{read_roster, "{\"members\": [], \"members\": []}", "not valid JSON", "a member of a document twice"},
@@ -169,7 +169,7 @@ static const struct
 	"a signature of nobody"},
 	{read_agreements, "{\"u2\": [], \"u3\": [], \"signatures\": [{\"u\": -1, \"signature\": \"" SIGNATURE "\"}, "
 	"{\"u\": -1, \"signature\": \"" SIGNATURE "\"}]}", NULL, "two signatures of an index below 0"},
-	{read_attempt_info, ATTEMPT("\"explode\"", "\"YT1iOjEK\"", VECTORS, "1", "0"), "a step", "a step that does not exist"},
+	{read_attempt_info, ATTEMPT("\"explode\"", "\"YT1iOjEK\"", VECTORS, "1", "0"), "unknown step", "a step that does not exist"},
 	{read_attempt_info, ATTEMPT("7", "\"YT1iOjEK\"", VECTORS, "1", "0"), NULL, "a step that is a number: none is due"},
 	{read_attempt_info, ATTEMPT("null", "null", VECTORS, "1", "0"), "\"task_text\"", "no text"},
 	{read_attempt_info, ATTEMPT("null", "7", VECTORS, "1", "0"), "\"task_text\"", "a text that is a number"},
@@ -178,7 +178,7 @@ static const struct
 	{read_attempt_info, ATTEMPT("null", "\"YT1iOjEK\"", "null", "1", "0"), "\"vectors\"", "no vectors"},
 	{read_attempt_info, ATTEMPT("null", "\"YT1iOjEK\"", "[1]", "1", "0"), "\"vectors\"", "vectors that are numbers"},
 	{read_attempt_info, ATTEMPT("null", "\"YT1iOjEK\"", "[{\"stream\": 0, \"d\": 1, \"R\": 1}, {\"stream\": 1, \"d\": 1, \"R\": 1}, "
-	"{\"stream\": 2, \"d\": 1, \"R\": 1}]", "1", "0"), "too many", "three vectors"},
+	"{\"stream\": 2, \"d\": 1, \"R\": 1}]", "1", "0"), "too long", "three vectors"},
 	{read_attempt_info, ATTEMPT("null", "\"YT1iOjEK\"", "[{\"stream\": 0, \"d\": 1e300, \"R\": 1}]", "1", "0"), "\"vectors\"",
 	"a vector of 1e300 values"},
 	{read_attempt_info, ATTEMPT("null", "\"YT1iOjEK\"", "[{\"stream\": -1, \"d\": -1, \"R\": -1}]", "1", "0"), NULL,

@@ -80,13 +80,13 @@ main(void)
 	check(task != NULL && task->differential_privacy && task->distributed_privacy && !task->local_privacy && task->noise_multiplier == 1.5 &&
 		  task->clip_norm == 2, "noise that is added together with others");
 	fed_task_free(task);
-	check(refused("{\"dp_sigma\": 1, \"dp_mode\": \"distributed\"}", "it has no secure aggregation"), "such noise without masks is refused");
-	check(refused("{\"secure_aggregation\": true, \"dp_mode\": \"distributed\"}", "no \"dp_sigma\""), "and of no size");
-	check(refused("{\"dp_mode\": \"local\"}", "no \"dp_sigma\""), "local noise of no size is refused");
-	check(refused("{\"dp_sigma\": 0, \"dp_mode\": \"local\"}", "\"dp_sigma\" is not a number above 0"), "and of size 0");
+	check(refused("{\"dp_sigma\": 1, \"dp_mode\": \"distributed\"}", "it does not use secure aggregation"), "such noise without masks is refused");
+	check(refused("{\"secure_aggregation\": true, \"dp_mode\": \"distributed\"}", "\"dp_sigma\" is not set"), "and of no size");
+	check(refused("{\"dp_mode\": \"local\"}", "\"dp_sigma\" is not set"), "local noise of no size is refused");
+	check(refused("{\"dp_sigma\": 0, \"dp_mode\": \"local\"}", "\"dp_sigma\" is not a positive number"), "and of size 0");
 	check(refused("{\"dp_sigma\": \"3\", \"dp_mode\": \"local\"}", "\"dp_sigma\""), "and of no number");
 	check(refused("{\"dp_sigma\": 3, \"dp_clip_norm\": -1}", "\"dp_clip_norm\""), "a clip norm below 0");
-	check(refused("{\"dp_sigma\": 3, \"dp_mode\": \"shuffled\"}", "\"shuffled\", which this program does not know"),
+	check(refused("{\"dp_sigma\": 3, \"dp_mode\": \"shuffled\"}", "\"shuffled\", which this version of fed does not support"),
 		  "a mode that is not known");
 	check(fed_is_session_id("5f1d3a52-0c4e-4a77-9b1e-2d6c8f00a101"), "a session's id");
 	check(!fed_is_session_id("5F1D3A52-0c4e-4a77-9b1e-2d6c8f00a101"), "the same in other letters is none");

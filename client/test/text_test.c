@@ -97,8 +97,8 @@ test_cleaning(void)
 static void
 test_refusals(void)
 {
-	check(refuses("{\n\"Gr\xf6\xdf" "e\"}", 10, "it is not UTF-8: line 2 has the byte 0xf6"), "a code page is not guessed");
-	check(refuses("abcde\0", 6, "it is not text: line 1 has a zero byte"), "nor are bytes taken for text");
+	check(refuses("{\n\"Gr\xf6\xdf" "e\"}", 10, "it is not valid UTF-8: line 2 contains the byte 0xf6"), "a code page is not guessed");
+	check(refuses("abcde\0", 6, "it is not a text file: line 1 contains a null byte"), "nor are bytes taken for text");
 	check(refuses("\xff\xfe\x3d\xd8", 4, "not valid UTF-16") && refuses("\xff\xfe\x3d", 3, "not valid UTF-16") &&
 		  refuses("\xff\xfe\0\0\0\0\x11\0", 8, "not valid UTF-32"), "half a character is refused");
 }
@@ -119,7 +119,7 @@ test_files(void)
 	text = fed_text_argument("{\"a\": 1}", 100, &err);
 	check(text != NULL && strcmp(text, "{\"a\": 1}") == 0, "or be the text");
 	free(text);
-	check(fed_text_read(path, 7, &err) == NULL && strstr(err.message, "more than the 7 bytes") != NULL, "a file that is too long is refused");
+	check(fed_text_read(path, 7, &err) == NULL && strstr(err.message, "size limit of 7 bytes") != NULL, "a file that is too long is refused");
 	check(chmod(path, 0604) == 0 && fed_text_read_secret(path, 100, &err) == NULL && err.kind == FED_ERR_POLICY, "and a secret that others can read");
 }
 

@@ -75,7 +75,7 @@ test_failures(void)
 	fed_worker_free(worker);
 
 	worker = fed_worker_new("read -r line; echo '{\"fed\": \"failed\", \"message\": \"no memory\"}'; read -r line; echo no disk >&2; exit 7", 0, true, &err);
-	check(!do_task(worker, 0, &err) && strcmp(err.message, "the worker failed: no memory") == 0, "unless that is asked for");
+	check(!do_task(worker, 0, &err) && strcmp(err.message, "the trainer failed: no memory") == 0, "unless that is asked for");
 	check(!do_task(worker, 0, &err) && strstr(err.message, "status 7: no disk") != NULL, "as what it said before it died");
 	fed_worker_free(worker);
 
@@ -87,7 +87,7 @@ test_failures(void)
 	unlink("tasks");
 
 	worker = fed_worker_new("read -r line; exit 0", 0, false, &err);
-	check(!do_task(worker, 0, &err) && strstr(err.message, "without an answer") != NULL, "an end without an answer is no answer");
+	check(!do_task(worker, 0, &err) && strstr(err.message, "without replying") != NULL, "an end without an answer is no answer");
 	fed_worker_free(worker);
 
 	worker = fed_worker_new("while read -r line; do echo '{\"fed\": \"Done\"}'; done", 0, false, &err);
@@ -161,7 +161,7 @@ test_timeout(void)
 	FedWorker  *worker = fed_worker_new("sleep 100 & echo $! >pid; read -r line; echo '{\"fed\": \"done\"}'; read -r line; wait", 0, false, &err);
 	char	   *pid;
 
-	check(do_task(worker, 0, &err) && !do_task(worker, 0.5, &err) && strstr(err.message, "longer than 0.5 s") != NULL, "a task that takes too long is ended");
+	check(do_task(worker, 0, &err) && !do_task(worker, 0.5, &err) && strstr(err.message, "timed out after 0.5 s") != NULL, "a task that takes too long is ended");
 	pid = text_of("pid");
 	check(atoi(pid) > 0 && kill(atoi(pid), 0) != 0, "with all that the worker has started");
 	free(pid);
@@ -289,7 +289,7 @@ be_left(void)
 	FedError	err = {0};
 	FedWorker  *worker = fed_worker_new(FED_WORKER_IS_PARENT, 0, false, &err);
 
-	_exit(do_task(worker, 0, &err) || err.kind != FED_ERR_TRAINER || strcmp(err.message, "the program that trains has left") != 0);
+	_exit(do_task(worker, 0, &err) || err.kind != FED_ERR_TRAINER || strcmp(err.message, "the training program has disconnected") != 0);
 }
 
 static void

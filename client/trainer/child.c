@@ -60,7 +60,7 @@ start(FedChild *child, const FedProgram *program, int errors, FedError *err)
 	if (child->guard < 0)
 		return false;
 	waitpid(child->guard, NULL, 0);
-	return fed_error_set(err, FED_ERR_LOCAL, "could not start \"%s\": no more processes", program->command);
+	return fed_error_set(err, FED_ERR_LOCAL, "could not start \"%s\": too many processes", program->command);
 }
 
 bool
@@ -117,7 +117,7 @@ static void
 describe_signal(int signal_number, char *out, size_t size)
 {
 	snprintf(out, size, " (%s%s)", strsignal(signal_number),
-			 signal_number == SIGKILL ? ", as when the machine runs out of memory" : "");
+			 signal_number == SIGKILL ? ", possibly because the machine ran out of memory" : "");
 }
 
 static void
@@ -125,7 +125,7 @@ describe_exit(int code, char *out, size_t size)
 {
 	out[0] = '\0';
 	if (code == SH_CANNOT_RUN)
-		snprintf(out, size, " (its command is not an executable program)");
+		snprintf(out, size, " (its command is not executable)");
 	else if (code == SH_NOT_FOUND)
 		snprintf(out, size, " (its command was not found)");
 	else if (code > SH_SIGNALS && code < SH_SIGNALS + SIGRTMIN)
@@ -142,7 +142,7 @@ fed_child_judge(int status, const FedChild *child, FedError *err)
 	if (WIFSIGNALED(status))
 	{
 		describe_signal(WTERMSIG(status), meaning, sizeof(meaning));
-		return fed_error_set(err, FED_ERR_TRAINER, "the trainer was ended by signal %d%s%s%s", WTERMSIG(status), meaning, colon,
+		return fed_error_set(err, FED_ERR_TRAINER, "the trainer was terminated by signal %d%s%s%s", WTERMSIG(status), meaning, colon,
 							 words);
 	}
 	describe_exit(WEXITSTATUS(status), meaning, sizeof(meaning));

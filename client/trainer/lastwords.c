@@ -61,7 +61,7 @@ fed_last_words_begin(FedLastWords *words, FedError *err)
 
 	memset(words, 0, sizeof(*words));
 	if (pipe2(ends, O_CLOEXEC) != 0)
-		return fed_error_errno(err, "could not make a pipe");
+		return fed_error_errno(err, "could not create a pipe");
 	words->from = ends[0];
 	errno = pthread_create(&words->thread, NULL, pass_on, words);
 	if (errno == 0)

@@ -56,7 +56,7 @@ ask(const Order *order, json_t **answer, FedError *err)
 	*answer = NULL;
 	if (!fed_named_call(order->region->t, &call, &document, err))
 		return false;
-	*answer = fed_json_parse(document, "the region's answer", FED_ERR_PROTOCOL, err);
+	*answer = fed_json_parse(document, "the regional coordinator's response", FED_ERR_PROTOCOL, err);
 	free(document);
 	return *answer != NULL;
 }
@@ -68,7 +68,7 @@ describe_version(const Order *order, const json_t *answer, FedManifest **manifes
 	int64_t		version_id;
 
 	return (fed_json_int(answer, "version_id", &version_id) ||
-			fed_error_set(err, FED_ERR_PROTOCOL, "the region's answer names no version")) &&
+			fed_error_set(err, FED_ERR_PROTOCOL, "the regional coordinator's response contains no model version")) &&
 		fed_model(order->region->t, version_id, manifest, err);
 }
 
@@ -83,8 +83,9 @@ check_tensors(const Order *order, const FedManifest *manifest, FedError *err)
 
 	if (header != NULL && !same)
 	{
-		fed_error_set(err, FED_ERR_USAGE, "the region's workload has other tensors than that of the coordinator above");
-		fed_error_hint(err, "import the same model file there");
+		fed_error_set(err, FED_ERR_USAGE, "the tensors of the regional workload do not match those of the parent"
+					  " coordinator's workload");
+		fed_error_hint(err, "import the same model file on both coordinators");
 	}
 	free(header);
 	return same;
@@ -109,7 +110,7 @@ write_result(const FedWork *work, const json_t *answer, FedError *err)
 								   json_object_get(answer, "evaluation"), "training", json_object_get(answer, "training"));
 	char	   *text = result == NULL ? NULL : json_dumps(result, JSON_COMPACT);
 	bool		ok = text != NULL ? fed_write_file(work->result, text, strlen(text), err)
-		: fed_error_set(err, FED_ERR_PROTOCOL, "the region's answer says nothing of its result");
+		: fed_error_set(err, FED_ERR_PROTOCOL, "the regional coordinator's response contains no result");
 
 	free(text);
 	json_decref(result);
@@ -147,8 +148,8 @@ refuse_ended(const Order *order, const json_t *answer, FedError *err)
 	const char *reason = fed_json_text(answer, "reason");
 	FedError	why;
 
-	fed_error_set(&why, FED_ERR_SERVER, "%s", reason == NULL ? "it says no reason" : reason);
-	return refuse(order, "the region's session has ended", &why, err);
+	fed_error_set(&why, FED_ERR_SERVER, "%s", reason == NULL ? "no reason given" : reason);
+	return refuse(order, "the regional session has ended", &why, err);
 }
 
 /* After a failure: whether to ask again, after a moment. */
@@ -156,7 +157,7 @@ static bool
 bear(Order *order, const FedError *why, FedError *err)
 {
 	if (why->kind == FED_ERR_SERVER || why->kind == FED_ERR_USAGE)
-		return refuse(order, "the region refuses the task", why, err);
+		return refuse(order, "the regional coordinator refused the task", why, err);
 	if (!fed_error_is_transient(why))
 	{
 		*err = *why;
@@ -165,9 +166,9 @@ bear(Order *order, const FedError *why, FedError *err)
 	if (order->away_since <= 0)
 	{
 		order->away_since = fed_now();
-		fed_log_warning("the region's coordinator is away: %s; trying again", why->message);
+		fed_log_warning("the regional coordinator is unreachable: %s; trying again", why->message);
 	}
-	return fed_now() - order->away_since < AWAY_SECONDS || refuse(order, "the region's coordinator is away", why, err);
+	return fed_now() - order->away_since < AWAY_SECONDS || refuse(order, "the regional coordinator is unreachable", why, err);
 }
 
 /* One step towards the result; *done if it is there, or, without work, once the region has the model. */
@@ -180,7 +181,7 @@ advance(Order *order, const FedWork *work, json_t **answer, bool *done, FedError
 	if (!ask(order, answer, err))
 		return false;
 	if (order->away_since > 0)
-		fed_log_info("the region's coordinator is back");
+		fed_log_info("the regional coordinator is reachable again");
 	order->away_since = 0;
 	state = fed_json_text(*answer, "state");
 	if (state != NULL && strcmp(state, "receiving") == 0)
@@ -228,7 +229,8 @@ train(FedTrainer *base, const FedTask *task, const char *document, FedWork *work
 
 	(void) task;
 	if (work->correction.path != NULL)
-		return fed_error_set(err, FED_ERR_TRAINER, "a region cannot correct the gradients of each Island, which this session needs");
+		return fed_error_set(err, FED_ERR_TRAINER, "--region does not support the gradient correction (SCAFFOLD or"
+							 " FedDyn) that this session requires");
 	return fulfil(&order, work->model, work, err);
 }
 
@@ -266,7 +268,8 @@ follow(Region *region, FedTransport *t, const char *id, const char *upper_id)
 {
 	FedError	err = {0};
 	char	   *document = NULL;
-	json_t	   *upper = fed_session(t, upper_id, &document, &err) ? fed_json_parse(document, "the session above", FED_ERR_PROTOCOL, &err) : NULL;
+	json_t	   *upper = fed_session(t, upper_id, &document, &err) ? fed_json_parse(document, "the parent session",
+		FED_ERR_PROTOCOL, &err) : NULL;
 	const char *status = fed_json_text(upper, "status");
 	bool		gone = upper == NULL && strcmp(err.sqlstate, "P0002") == 0;
 
@@ -276,8 +279,8 @@ follow(Region *region, FedTransport *t, const char *id, const char *upper_id)
 			snprintf(region->served, sizeof(region->served), "%s", upper_id);
 	}
 	else if (gone || (status != NULL && (strcmp(status, "failed") == 0 || strcmp(status, "cancelled") == 0)))
-		fed_cancel_session(region->t, id, gone ? "the session above is gone" : strcmp(status, "failed") == 0
-						   ? "the session above has failed" : "the session above was cancelled", &err);
+		fed_cancel_session(region->t, id, gone ? "the parent session no longer exists" : strcmp(status, "failed") == 0
+						   ? "the parent session has failed" : "the parent session was cancelled", &err);
 	json_decref(upper);
 	free(document);
 }

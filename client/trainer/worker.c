@@ -105,10 +105,10 @@ start(FedWorker *worker, FedError *err)
 	FedProgram	program = {worker->command, none, -1, -1, worker->base.quote};
 
 	if (pipe2(to, O_CLOEXEC) != 0)
-		return fed_error_errno(err, "could not make a pipe");
+		return fed_error_errno(err, "could not create a pipe");
 	if (pipe2(from, O_CLOEXEC) != 0)
 	{
-		fed_error_errno(err, "could not make a pipe");
+		fed_error_errno(err, "could not create a pipe");
 		close(to[0]);
 		close(to[1]);
 		return false;
@@ -228,7 +228,7 @@ find_object(const char *text, const char **at, FedError *err)
 		if (c != text && !is_answer(c))
 			continue;
 		*at = c;
-		object = fed_json_parse_loosely(c, "the worker's answer", FED_ERR_TRAINER, is_answer(c) ? err : NULL);
+		object = fed_json_parse_loosely(c, "the trainer's reply", FED_ERR_TRAINER, is_answer(c) ? err : NULL);
 	}
 	return object;
 }
@@ -261,12 +261,13 @@ understand(const char *text, bool quote, FedError *err)
 	{
 		answer = FAILED;
 		if (strcmp(what, "failed") != 0)
-			fed_error_set(err, FED_ERR_TRAINER, "the worker answers \"%.100s\", which is not \"done\", \"failed\" or \"progress\"", what);
+			fed_error_set(err, FED_ERR_TRAINER, "the trainer replied \"%.100s\", but the reply must be \"done\","
+						  " \"failed\" or \"progress\"", what);
 		else
 		{
-			fed_error_set(err, FED_ERR_TRAINER, "the worker failed%s%.400s", quote && message != NULL ? ": " : "",
+			fed_error_set(err, FED_ERR_TRAINER, "the trainer failed%s%.400s", quote && message != NULL ? ": " : "",
 						  quote && message != NULL ? message : "");
-			fed_log_warning("the worker failed%s%s", message == NULL ? "" : ": ", message == NULL ? "" : message);
+			fed_log_warning("the trainer failed%s%s", message == NULL ? "" : ": ", message == NULL ? "" : message);
 		}
 	}
 	json_decref(line);
@@ -298,7 +299,7 @@ is_stopped(const FedWorker *worker, FedError *err)
 	struct pollfd parent = {.fd = worker->parent, .events = POLLIN};
 
 	if (worker->command == NULL && worker->parent >= 0 && poll(&line, 1, 0) > 0 && poll(&parent, 1, (int) (DEATH_SECONDS * 1000)) == 0)
-		return fed_error_set(err, FED_ERR_TRAINER, "the program that trains has left");
+		return fed_error_set(err, FED_ERR_TRAINER, "the training program has disconnected");
 	return fed_error_stopped(err);
 }
 
@@ -310,7 +311,7 @@ is_gone(FedWorker *worker, FedError *err)
 	if (worker->command == NULL)
 		return is_stopped(worker, err);
 	status = end(worker);
-	return fed_child_judge(status, &worker->child, err) && fed_error_set(err, FED_ERR_TRAINER, "the worker ended without an answer");
+	return fed_child_judge(status, &worker->child, err) && fed_error_set(err, FED_ERR_TRAINER, "the trainer exited without replying");
 }
 
 /* An answer may stand before the end of the line, which is a wish to stop. */

@@ -213,7 +213,7 @@ def test_islands_and_their_creator(cluster: Cluster, server: federated.Server, c
                WHERE t.state = 'declined' AND r.session_id = %s""",
             (run.id,),
         ).fetchall()
-    assert rows == [("the worker failed",)], "what was raised stays with the Island"
+    assert rows == [("the trainer failed",)], "what was raised stays with the Island"
     islands = server.islands("shared")
     assert {row["host_id"] for row in islands} >= {"first", "second"}
     assert len(server.compare(run, run)) == 5

@@ -55,10 +55,10 @@ def test_a_site_that_is_lost_is_named_with_its_reason(
     run = server.start("lost", 2, min_participants=2, heartbeat_timeout=5).wait(show=False)
     for thread in threads:
         thread.join(30)
-    assert run.notices[0].startswith("lost-one has dropped out: the worker failed")
+    assert run.notices[0].startswith("lost-one has dropped out: the trainer failed")
     assert "with 1 of 2 Islands remaining" in repr(run)
     assert "- Participants: 1 of 2\n" in run.last().card
-    assert "notice: lost-one has dropped out: the worker failed" in capfd.readouterr().err
+    assert "notice: lost-one has dropped out: the trainer failed" in capfd.readouterr().err
 
 
 def test_a_model_that_cannot_be_measured_is_the_worst(capfd: pytest.CaptureFixture[str]) -> None:

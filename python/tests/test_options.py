@@ -82,7 +82,7 @@ WORKLOAD = "SELECT trainable, training FROM federated.workloads WHERE name = 'fr
 
 ISLAND = {
     "--host-id south": "south",
-    "--worker cat": "one of --train, --worker and --region",
+    "--worker cat": "one of --train, --worker or --region",
     "--region host=nowhere": "test/perl/FederatedTest/Region.pm",
     "--region-config {}": REFUSED,
     "--state-dir elsewhere": "file elsewhere",
@@ -846,7 +846,7 @@ def test_lists_and_sessions(
         assert "paused: lunch" in shown and "\033" not in shown
         assert fed("session", "resume", first.replace("-", ""), *where).code == 0
         assert json.loads(fed("session", "show", name, "--json", *where).out)["status"] == "recruiting"
-        assert "there is no session" in fed("session", "cancel", first[:3], *where).err
+        assert f'session "{first[:3]}" does not exist' in fed("session", "cancel", first[:3], *where).err
         fed(*start)
         twice = fed("session", "cancel", name, *where)
         assert twice.code == 1 and "matches 2 sessions" in twice.err and f"{first[:8]} (recruiting)" in twice.err

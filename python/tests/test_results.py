@@ -47,7 +47,7 @@ def test_results_arrive_in_order(cluster: Cluster, server: federated.Server, tmp
     assert (tmp_path / "got").read_text().splitlines() == expected
     assert [load_file(tmp_path / f"ordered-{version}")["w"] for version in range(2, 7)] == [1, 2, 3, 4, 5]
     (error,) = (event["message"] for event in events if "will retry" in event.get("message", ""))
-    assert "the command of --on-version exited with status 1: the disk is full" in error
+    assert "the --on-version command exited with status 1: the disk is full" in error
 
 
 @pytest.mark.filterwarnings("ignore:a round of 3 Islands")

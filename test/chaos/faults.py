@@ -11,7 +11,7 @@ from server import wait_for
 from stranger import Stranger
 
 # Islands mask a model once and open one sum for it, whatever a server that was set back remembers.
-REPEATED = ("already revealed", "others must not take their place", "its state is gone", "comes after round")
+REPEATED = ("already revealed", "cannot safely be recomputed", "its state was lost", "is already in round")
 NOT_DUMPED = ("the attempt of round",)  # open attempts are not in a dump
 
 

@@ -87,7 +87,7 @@ $real->end('TERM', 1);
 # Trainers that fail, hang or write nonsense: declined, with the reason.
 my %broken = (
 	'exit 7' => qr/exited with status 7/,
-	'sleep 60' => qr/took longer than 1 s/,
+	'sleep 60' => qr/timed out after 1 s/,
 	'echo "{}" > "$FED_RESULT"' => qr/num_samples/,
 	'echo nonsense > "$FED_UPDATE"; echo \'{"num_samples": 1}\' > "$FED_RESULT"' => qr/safetensors|truncated|shorter|short|header/i,
 );

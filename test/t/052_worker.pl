@@ -81,7 +81,7 @@ ok($fed->wait_for_status($session, 'completed'), 'a session completes in which a
 is( $fed->sql("SELECT string_agg(u.metrics #>> '{evaluation,loss}', ' ' ORDER BY r.id) FROM federated.updates u JOIN federated.rounds r ON r.id = u.round_id
 	JOIN federated.islands i ON i.id = u.island_id WHERE r.session_id = '$session' AND i.host_id = 'island-1'"),
 	'0 1 2', 'what a worker keeps lacks the round whose update was not accepted');
-like($real->log_of(1), qr/the worker failed: a secret/, 'why it failed is in the log');
+like($real->log_of(1), qr/the trainer failed: a secret/, 'why it failed is in the log');
 is($fed->sql("SELECT count(*) FROM federated.tasks WHERE reason LIKE '%secret%'"), 0, 'and not on the server');
 $real->end('TERM', 1 .. 3);
 

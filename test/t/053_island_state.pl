@@ -134,7 +134,7 @@ SKIP:
 	$real->end('TERM', 1);
 	run_on_disk_of('3m', $train[1]);
 	$session = $fed->start_session($fed->new_workload($one), 1, min_participants => 1);
-	ok($real->wait_for_log(1, qr/the disk of "\Q$small\E\/work" lacks room for the result, 3 MB/), 'if there is none, that is said before');
+	ok($real->wait_for_log(1, qr/not enough disk space in "\Q$small\E\/work" for the result \(3 MB\)/), 'if there is none, that is said before');
 	$real->end('TERM', 1);
 }
 $fed->node->stop;

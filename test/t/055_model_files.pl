@@ -93,7 +93,7 @@ write_file('parts.safetensors', '{"b":{"dtype":"F32","shape":[2],"data_offsets":
 ok(!$ok && workloads() == 0, 'an import without a trained tensor leaves no workload behind') or diag($err);
 ($ok, $out, $err) = fed(qw(model import parts), "$dir/parts.safetensors", '--create');
 ok(!$ok && workloads() == 0, 'nor does one whose values cannot be trained');
-like($err, qr/NaN or infinite in tensor "b" at \[0\].*--trainable/s, 'and the tensor is named');
+like($err, qr/NaN or infinite value in tensor "b" at \[0\].*--trainable/s, 'and the tensor is named');
 ($ok, $out, $err) = fed(qw(model import parts), "$dir/parts.safetensors", qw(--create --trainable ^w));
 ok($ok, 'the corrected command works') or diag($err);
 ($ok, $out, $err) = fed(qw(model import parts), "$dir/parts.safetensors", qw(--create --trainable ^b));

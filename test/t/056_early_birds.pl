@@ -16,7 +16,7 @@ $fed->add_island($_) for 1 .. 2;
 
 my $name = "workload $$ postgres 1";    # as new_workload() will call it
 $real->run(1, @train, '--accept', "$name:10");
-ok($real->wait_for_log(1, qr/there is no workload "\Q$name\E" yet: waiting for it/), 'an Island waits for its workload');
+ok($real->wait_for_log(1, qr/workload "\Q$name\E" does not exist yet: waiting for it/), 'an Island waits for its workload');
 my $workload = $fed->new_workload($fed->island(2));
 ok($fed->wait_for("count(*) = 1 FROM federated.consents WHERE workload_id = $workload AND num_samples = 10"),
 	'and agrees to train it as soon as it is there');

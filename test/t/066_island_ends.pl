@@ -60,11 +60,11 @@ like($real->log_of(1), qr/: failed, 1 of 1 participants have dropped out \(islan
 run('mkdir "$FED_RESULT"', '--exit-when-done');
 $session = start_session();
 is($real->wait_for_end(1), 1, 'a result that cannot be read ends a session of one Island');
-like($fed->reason($session), qr{\(island-1: "work/result.json" is not a file\)$}, 'whose reason names the file, not its place');
+like($fed->reason($session), qr{\(island-1: "work/result.json" is not a regular file\)$}, 'whose reason names the file, not its place');
 
 # What a shell makes of a variable that is not set, and other slips: a few lines, with the message among them.
-for my $case ([ qr/^fed: --accept needs the name of a workload, not ""$/m, '--accept', '' ],
-	[ qr/^fed: --only needs the name of a workload, not ""$/m, '--only', '' ],
+for my $case ([ qr/^fed: --accept requires a workload name, not ""$/m, '--accept', '' ],
+	[ qr/^fed: --only requires a workload name, not ""$/m, '--only', '' ],
 	[ qr/^fed: unknown option --acept; did you mean --accept\?\nusage: fed island run .*\n +fed island step .*\nfed island run --help shows all options\.$/, '--acept', 'x' ],
 	[ qr/^fed: --host-id and one of/, '--host-id', '' ])
 {
@@ -113,7 +113,7 @@ $real->end('TERM', 1);
 
 # A session that is not there yet, or not for this Island, is waited for.
 run($good, '--once', '00000000-0000-4000-8000-000000000000');
-ok($real->wait_for_log(1, qr/there is no session 00000000-0000-4000-8000-000000000000 that this Island is in: waiting for it/),
+ok($real->wait_for_log(1, qr/session 00000000-0000-4000-8000-000000000000 does not exist or does not include this Island; waiting for it/),
 	'a session that is not there is named');
 $real->end('TERM', 1);
 
@@ -139,8 +139,8 @@ interrupted(qr/^fed: stopped watching; the session continues$/m, 'session', 'wat
 $fed->node->stop;
 ($status, $said) = $step->('--back', 1);
 is($status, 3, 'a step does not wait for long for a server that is away');
-like($said, qr/hint: the server is away; the next step goes on from here$/m, 'and says what comes next');
-interrupted(qr/^fed: could not import the model: asked to stop\n +hint: run the same command again/m, 'model', 'import', $name, $model);
+like($said, qr/hint: the coordinator is unreachable; the next step resumes from here$/m, 'and says what comes next');
+interrupted(qr/^fed: could not import the model: stopped on request\n +hint: run the same command again/m, 'model', 'import', $name, $model);
 
 # interrupted(PATTERN, ARGUMENT...): what fed says when it is asked to stop in the middle of a command.
 sub interrupted

@@ -33,7 +33,7 @@ my $text = slurp_file($dump);
 is($text =~ s/^(?=COPY federated\.islands )/SELECT pg_advisory_lock(1);\n/m, 1, 'a restore is made to wait');
 append_to_file("$dump.slow", $text);
 $fed->sql('SELECT pg_advisory_lock(1); DROP EXTENSION federated CASCADE');
-ok($real->wait_for_log(1, qr/does not have the extension federated; trying again/), 'an Island waits for the extension');
+ok($real->wait_for_log(1, qr/extension "federated" is not installed in database "\w+"; trying again/), 'an Island waits for the extension');
 my $restore = IPC::Run::start([ 'psql', '-Xq', '-v', 'ON_ERROR_STOP=1', '-f', "$dump.slow", $node->connstr('postgres') ], '>', \my $out, '2>', \my $err);
 ok($real->wait_for_log(1, qr/"island_1" is not an Island; trying again/), 'and for its place in the list');
 $fed->sql('SELECT pg_advisory_unlock(1)');

@@ -245,7 +245,7 @@ run(1, known(1));
 $other = start(1, min_participants => 3, max_participants => 3);
 ok($fed->wait_for_status($other, 'completed'), 'it refuses to sign, and takes part in another session') or diag($fed->reason($other));
 is($fed->sql('SELECT ' . state($session)), 'agree', 'while the first still waits for it');
-like(slurp_file("$base/1.log"), qr/has masked nothing in this attempt|C14|C16|C19/, 'and it says why');
+like(slurp_file("$base/1.log"), qr/has not masked an update in this attempt|C14|C16|C19/, 'and it says why');
 $fed->sql("SELECT federated_cancel_session('$session')");
 run(4, known(4), '--url', "http://127.0.0.1:$http->{port}", '--token-file', "$base/token", '--poll', '0.2');
 run(5, known(5));

@@ -208,7 +208,7 @@ is_noised('without it', $session, 2, 3 * 2 / $clip_norm / 4, variance_of(3, 1, 2
 end(2);
 run(2, known(2), '--policy', "$base/short");
 $session = start(1, dp_sigma => 2, dp_clip_norm => 2, min_participants => 3);
-ok($fed->wait_for("EXISTS (SELECT FROM federated.tasks t JOIN federated.rounds r ON r.id = t.round_id WHERE r.session_id = '$session' AND t.reason LIKE '%C6: the round''s clip norm is 2; the policy allows 1%')"),
+ok($fed->wait_for("EXISTS (SELECT FROM federated.tasks t JOIN federated.rounds r ON r.id = t.round_id WHERE r.session_id = '$session' AND t.reason LIKE '%C6: the round''s clip norm is 2, but the policy allows at most 1%')"),
 	'nor is one there whose policy bounds the clip norm');
 $fed->sql("SELECT federated_cancel_session('$session')");
 end(sort keys %pids);
