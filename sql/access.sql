@@ -159,7 +159,7 @@ CREATE FUNCTION test.argument(name text, type text, scene test.scenes, function 
 		WHEN name IN ('version_id', 'other_version_id') THEN scene.version::text
 		WHEN name = 'round_id' THEN test.round(scene.open)::text
 		WHEN name = 'update_id' THEN scene.update_id::text
-		WHEN name = 'workload' THEN 'of ' || scene.creator
+		WHEN name = 'workload' OR function ~ 'find_workload' THEN 'of ' || scene.creator
 		WHEN name = 'url' THEN 'https://receiver.example/'
 		WHEN name = 'events' THEN '{*}'
 		WHEN name IN ('digest', 'sha256') THEN CASE type WHEN 'text' THEN '' ELSE '\x' END || encode(sha256(''), 'hex')

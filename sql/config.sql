@@ -42,7 +42,7 @@ SELECT test.config(jsonb_build_object(key, 'something else')) FROM federated.con
 SELECT test.config(jsonb_build_object(key, to_jsonb(choice))) FROM federated.config_keys, unnest(choices) choice ORDER BY key COLLATE "C", choice;
 
 -- Unknown keys, and what is no object
-SELECT c, regexp_replace(test.config(c::jsonb), 'allowed keys: .*', 'allowed keys: …') FROM unnest('{"{\"learning_rat\": 1}","{\"\": 1}","{\"Seed\": 1}","[]","1","null",NULL}'::text[]) c;
+SELECT c, test.config(c::jsonb) FROM unnest('{"{\"learning_rat\": 1}","{\"\": 1}","{\"Seed\": 1}","[]","1","null",NULL}'::text[]) c;
 SELECT typed, federated.similar_config_key(typed) AS meant
 FROM unnest('{learning_rat,lr,epochs,Seed,batchsize,min_participant,dp_simga,colour,x,""}'::text[]) typed;
 SELECT regexp_replace(test.config(c), '.*[|] ', '') FROM unnest('{"{\"lr\": 1}","{\"colour\": 1}"}'::jsonb[]) c;

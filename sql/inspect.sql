@@ -269,7 +269,7 @@ SELECT federated_norm(step) > 0 AS moved FROM (SELECT federated_sum(data, sign) 
 SELECT test.try('regress_other', format('SELECT count(*) FROM federated_version_pages(%s)', :version)) ~ '^42501: permission denied to read model version \d+ ' AS refused,
 	   test.try('regress_admin', 'SELECT count(*) FROM federated_version_pages(0)'), test.try('regress_admin', 'SELECT count(*) FROM federated_version_pages(NULL)');
 UPDATE federated.model_versions SET status = 'building' WHERE id = :version;
-SELECT test.try('regress_admin', format('SELECT count(*) FROM federated_version_pages(%s)', :version)) ~ '^55000: model version \d+ is not ready ' AS not_ready;
+SELECT test.try('regress_admin', format('SELECT count(*) FROM federated_version_pages(%s)', :version)) ~ '^55000: version \d+ of workload "[^"]+" is not ready ' AS not_ready;
 UPDATE federated.model_versions SET status = 'ready' WHERE id = :version;
 
 -- Stored in two bytes a value: a page row is two of ours

@@ -29,6 +29,7 @@ INSERT INTO test.calls VALUES
 ('federated_model', 'SELECT federated_model(0)'),
 ('federated_model_header', 'SELECT federated_model_header(0)'),
 ('federated_model_slice', 'SELECT federated_model_slice(0, 0)'),
+('federated_find_workload', 'SELECT federated_find_workload('''')'),
 ('federated_find_version', 'SELECT federated_find_version(0)'),
 ('federated_find_tag', 'SELECT federated_find_tag(0, ''x'')'),
 ('federated_tag_version', 'SELECT federated_tag_version(0, 1, ''x'')'),

@@ -57,6 +57,23 @@ END
 $$;
 COMMENT ON FUNCTION federated.check_training(jsonb) IS 'Refuse (22023) what no Island could train by; NULL is valid';
 
+CREATE OR REPLACE FUNCTION federated.check_recipe(recipe text) RETURNS void
+LANGUAGE plpgsql IMMUTABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+DECLARE
+	built_in CONSTANT text[] := '{chat,table,text}';
+BEGIN
+	IF recipe NOT LIKE '%:%' AND recipe <> ALL (built_in) THEN
+		RAISE EXCEPTION USING
+			ERRCODE = 'invalid_parameter_value',
+			MESSAGE = format('recipe "%s" does not exist', left(recipe, 200)),
+			HINT = format('The built-in recipes are %s. Specify a custom recipe as "module:class".', array_to_string(built_in, ', '));
+	END IF;
+END
+$$;
+COMMENT ON FUNCTION federated.check_recipe(text) IS 'Refuse (22023) a recipe that is neither built in nor "module:class"; NULL is valid';
+
 CREATE OR REPLACE FUNCTION federated.training_of(workload federated.workloads, version integer) RETURNS jsonb
 LANGUAGE sql IMMUTABLE
 SET search_path = pg_catalog, pg_temp
@@ -94,6 +111,8 @@ BEGIN
 	PERFORM federated.require_owner(workload.owner_role, format('say how workload "%s" is trained', workload.name));
 	PERFORM federated.require_json_size('training', training, 1048576);
 	PERFORM federated.check_training(training);
+	-- Version 0.3.0 accepted any name, and a workload may keep the one that it has.
+	PERFORM federated.check_recipe(nullif(training ->> 'recipe', workload.training ->> 'recipe'));
 	PERFORM federated.lock_workload(workload.id);
 	PERFORM federated.keep_earlier_training(workload.id, training);
 	UPDATE federated.workloads w SET training = federated_set_training.training

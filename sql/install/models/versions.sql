@@ -97,6 +97,19 @@ END
 $$;
 COMMENT ON FUNCTION federated.get_version(bigint) IS 'A model version by id, or an error (P0002)';
 
+-- Users address a version by its number, so its id would mislead them.
+CREATE OR REPLACE FUNCTION federated.version_name(version_id bigint) RETURNS text
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+BEGIN
+	RETURN coalesce((SELECT format('version %s of workload "%s"', v.version, w.name)
+					 FROM federated.model_versions v JOIN federated.workloads w ON w.id = v.workload_id
+					 WHERE v.id = version_name.version_id AND federated.knows_version(v)), 'this model version');
+END
+$$;
+COMMENT ON FUNCTION federated.version_name(bigint) IS 'A version''s number and workload for messages, if the caller may know them';
+
 CREATE OR REPLACE FUNCTION federated.get_ready_version(version_id bigint) RETURNS federated.model_versions
 LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
@@ -107,8 +120,9 @@ BEGIN
 	IF found_row.status <> 'ready' THEN
 		RAISE EXCEPTION USING
 			ERRCODE = 'object_not_in_prerequisite_state',
-			MESSAGE = format('model version %s is not ready', version_id),
-			DETAIL = format('Its status is "%s".', found_row.status);
+			MESSAGE = format('%s is not ready', federated.version_name(version_id)),
+			DETAIL = CASE found_row.status WHEN 'retired' THEN 'It is retired: its weights were deleted.'
+					 ELSE format('Its status is "%s".', found_row.status) END;
 	END IF;
 	RETURN found_row;
 END
@@ -199,7 +213,7 @@ BEGIN
 		PERFORM federated.refuse_suspended(i) FROM federated.islands i WHERE i.id = federated.caller_island();
 		RAISE EXCEPTION USING
 			ERRCODE = 'insufficient_privilege',
-			MESSAGE = format('permission denied to read model version %s', version_id),
+			MESSAGE = format('permission denied to read %s', federated.version_name(version_id)),
 			DETAIL = 'Weights are for administrators, the workload''s and the version''s owner, and Islands in a session that uses them.';
 	END IF;
 END

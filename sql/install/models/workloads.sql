@@ -132,6 +132,19 @@ COMMENT ON FUNCTION @extschema@.federated_create_workload(text, jsonb, text) IS
 	'Create a workload and return its id. requirements: {"tags": […], "minimum": {"memory_gb": 8}, "predicate": "$.gpu == true"}. trainable: regular expression on the names of the tensors that are trained';
 GRANT EXECUTE ON FUNCTION @extschema@.federated_create_workload(text, jsonb, text) TO federated_creator;
 
+-- Every role of this extension may read federated.workloads. Callers without one get no list.
+CREATE OR REPLACE FUNCTION federated.workloads_hint() RETURNS text
+LANGUAGE sql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+	SELECT CASE WHEN count(*) = 0 THEN 'There are no workloads that you have access to.'
+				ELSE format('Existing workloads: %s%s.', string_agg(format('%s "%s"', w.id, w.name), ', ' ORDER BY w.id) FILTER (WHERE w.place <= 10),
+							CASE WHEN count(*) > 10 THEN format(', and %s more in federated.workloads', count(*) - 10) END) END
+	FROM (SELECT w.id, w.name, row_number() OVER (ORDER BY w.id) AS place FROM federated.workloads w) w
+	WHERE has_table_privilege(federated.caller_role(), 'federated.workloads', 'SELECT')
+$$;
+COMMENT ON FUNCTION federated.workloads_hint() IS 'Hint for an unknown workload: ids and names of the first ten that the caller may see';
+
 CREATE OR REPLACE FUNCTION federated.get_workload(workload_id bigint) RETURNS federated.workloads
 LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
@@ -144,12 +157,35 @@ BEGIN
 	IF NOT FOUND THEN
 		RAISE EXCEPTION USING
 			ERRCODE = 'no_data_found',
-			MESSAGE = format('workload %s does not exist', workload_id);
+			MESSAGE = format('workload %s does not exist', workload_id),
+			HINT = federated.workloads_hint();
 	END IF;
 	RETURN found_row;
 END
 $$;
 COMMENT ON FUNCTION federated.get_workload(bigint) IS 'A workload by id, or an error (P0002)';
+
+-- Other functions have no overload that takes a name: an untyped '42' would then be a name instead of an id.
+CREATE OR REPLACE FUNCTION @extschema@.federated_find_workload(name text) RETURNS bigint
+LANGUAGE plpgsql STABLE SECURITY DEFINER
+SET search_path = pg_catalog, pg_temp
+AS $$
+DECLARE
+	found_id CONSTANT bigint := (SELECT w.id FROM federated.workloads w WHERE w.name = federated_find_workload.name);
+BEGIN
+	PERFORM federated.require_argument('name', name);
+	IF found_id IS NULL THEN
+		RAISE EXCEPTION USING
+			ERRCODE = 'no_data_found',
+			MESSAGE = format('workload "%s" does not exist', federated.one_line(name, 200)),
+			HINT = federated.workloads_hint();
+	END IF;
+	RETURN found_id;
+END
+$$;
+COMMENT ON FUNCTION @extschema@.federated_find_workload(text) IS 'Return the id of the workload with this name';
+GRANT EXECUTE ON FUNCTION @extschema@.federated_find_workload(text)
+	TO federated_admin, federated_creator, federated_viewer, federated_auditor, federated_island;
 
 CREATE OR REPLACE FUNCTION federated.trained_tensors(workload_id bigint, OUT name text, OUT first bigint, OUT elements bigint)
 RETURNS SETOF record

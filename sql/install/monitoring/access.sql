@@ -25,6 +25,36 @@ GROUP BY s.id, r.id;
 COMMENT ON VIEW federated.round_progress IS
 	'The open round of each active session: expected and received updates, and the deadline';
 
+-- These two views fit 80 columns, so they show only the start of the session's id, which fed accepts as well.
+-- Islands evaluate a model before they train it: round n + 1 has the evaluation of the model that round n made.
+CREATE OR REPLACE VIEW federated.round_metrics WITH (security_invoker = true) AS
+SELECT left(s.id::text, 8) AS id, s.name AS session, m.round, max(m.updates) AS updates, round(max(m.train_loss), 4) AS train_loss,
+	   round(max(m.loss), 4) AS loss, round(max(m.accuracy), 4) AS accuracy
+FROM federated.sessions s
+JOIN federated.rounds r ON r.session_id = s.id AND r.state = 'closed' AND NOT r.compares
+LEFT JOIN federated.round_details d ON d.round_id = r.id
+CROSS JOIN LATERAL (
+	SELECT r.round_no, r.updates_accepted, (coalesce(d.training, r.training) ->> 'loss')::numeric, NULL::numeric, NULL::numeric
+	WHERE r.kind = 'train'
+	UNION ALL
+	SELECT r.round_no - (r.kind = 'train')::integer, NULL, NULL, (e.metrics ->> 'loss')::numeric, (e.metrics ->> 'accuracy')::numeric
+	FROM (SELECT coalesce(d.evaluation, r.evaluation)) e (metrics) WHERE e.metrics ?| '{loss,accuracy}'
+) m (round, updates, train_loss, loss, accuracy)
+GROUP BY s.id, m.round
+ORDER BY s.created_at, s.id, m.round;
+COMMENT ON VIEW federated.round_metrics IS
+	'Loss and accuracy of the model after each round, narrow enough for a terminal. federated_api.rounds has all metrics';
+
+CREATE OR REPLACE VIEW federated.progress WITH (security_invoker = true) AS
+SELECT left(s.id::text, 8) AS id, s.name AS session, s.status, format('%s/%s', s.current_round, s.total_rounds) AS round,
+	   (SELECT format('%s/%s', p.received, p.expected) FROM federated.round_progress p
+		WHERE p.session_id = s.id AND p.expected > 0 ORDER BY p.opened_at DESC LIMIT 1) AS updates,
+	   round((e.metrics ->> 'loss')::numeric, 4) AS loss, round((e.metrics ->> 'accuracy')::numeric, 4) AS accuracy
+FROM federated.sessions s CROSS JOIN LATERAL federated.last_evaluation(s.id) e (metrics)
+ORDER BY s.created_at, s.id;
+COMMENT ON VIEW federated.progress IS 'Status, round and latest evaluation of each session, narrow enough for a terminal';
+GRANT SELECT ON federated.progress, federated.round_metrics TO federated_admin, federated_creator, federated_viewer, federated_auditor;
+
 CREATE OR REPLACE VIEW federated.versions WITH (security_invoker = true) AS
 SELECT v.id AS version_id, w.name AS workload, v.workload_id, v.version, v.status, h.version_id IS NOT NULL AS current,
 	   federated.tag_list(v.id) AS tags,

@@ -195,10 +195,8 @@ BEGIN
 			RAISE EXCEPTION USING
 				ERRCODE = 'invalid_parameter_value',
 				MESSAGE = format('config key "%s" is not known', item.key),
-				DETAIL = format('Given %s; allowed keys: %s.', left(item.value::text, 200),
-								(SELECT string_agg(k.key, ', ' ORDER BY k.key) FROM federated.config_keys k)),
 				HINT = coalesce('Did you mean "' || federated.similar_config_key(item.key) || '"?',
-								'The view federated.config_keys describes each key.');
+								'The view federated.config_keys lists all keys.');
 		END IF;
 		IF NOT federated.config_value_ok(rule, item.value) THEN
 			PERFORM federated.refuse_config(item.key, item.value, federated.allowed_config(rule));

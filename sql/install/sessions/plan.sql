@@ -32,6 +32,35 @@ $$;
 COMMENT ON FUNCTION federated.base_of(federated.workloads, jsonb, jsonb) IS
 	'The version that a session with a completed config starts from, or an error (P0002, 42501, 55000, 22023) if it cannot';
 
+CREATE OR REPLACE FUNCTION federated.ready_islands(session federated.sessions) RETURNS text[]
+LANGUAGE sql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+	SELECT ARRAY(SELECT e.host_id FROM federated.eligibility(session.workload_id) e
+				 WHERE e.reason IS NULL AND federated.accepts_island(session, e.island_id))
+$$;
+COMMENT ON FUNCTION federated.ready_islands(federated.sessions) IS 'The Islands that a new session could invite now';
+
+-- The Python package recognizes this notice by its SQLSTATE.
+CREATE OR REPLACE FUNCTION federated.announce_missing_islands(session federated.sessions) RETURNS void
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+DECLARE
+	needed CONSTANT bigint := session.config -> 'min_participants';
+	ready CONSTANT integer := cardinality(federated.ready_islands(session));
+BEGIN
+	IF ready < needed THEN
+		RAISE NOTICE USING
+			ERRCODE = 'object_not_in_prerequisite_state',
+			MESSAGE = 'session is waiting for more Islands',
+			DETAIL = format('min_participants is %s, but the number of Islands that can join now is %s.', needed, ready),
+			HINT = format('To see why an Island cannot join, run SELECT * FROM federated_eligible_islands(%s).', session.workload_id);
+	END IF;
+END
+$$;
+COMMENT ON FUNCTION federated.announce_missing_islands(federated.sessions) IS 'Raise a notice if a new session cannot start training yet';
+
 -- By halving: more rounds never spend less.
 CREATE OR REPLACE FUNCTION federated.private_rounds(config jsonb, participants bigint, wanted integer) RETURNS integer
 LANGUAGE plpgsql STABLE
@@ -122,8 +151,7 @@ BEGIN
 	planned.config := federated.complete_config(config, workload);
 	planned.base_version_id := federated.base_of(workload, config, planned.config);
 
-	ready := ARRAY(SELECT e.host_id FROM federated.eligibility(workload.id) e
-				   WHERE e.reason IS NULL AND federated.accepts_island(planned, e.island_id));
+	ready := federated.ready_islands(planned);
 	participants := greatest(least(cardinality(ready), federated.most_participants(planned.config)),
 							 (planned.config -> 'min_participants')::bigint);
 	RETURN json_build_object(
