@@ -15,25 +15,25 @@ groups:
         for: 2m
         labels: {severity: critical}
         annotations:
-          summary: "federated: no answer from {{ $labels.instance }}, or no worker runs its sessions"
+          summary: "federated: {{ $labels.instance }} is unreachable, or no background worker runs its sessions"
       - alert: FederatedDiskFull
         expr: federated_disk_free_bytes < 0.05 * federated_disk_size_bytes
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "federated: less than 5 % is free for {{ $labels.place }}"
+          summary: "federated: less than 5% of disk space is free for {{ $labels.place }}"
       - alert: FederatedSessionStopped
         expr: federated_health{check=~"waiting sessions|failed sessions"} == 0
         labels: {severity: critical}
         annotations:
-          summary: "federated: a session has failed or waits for an administrator"
+          summary: "federated: a session has failed or is waiting for an administrator"
       - alert: FederatedStepsLate
         expr: federated_oldest_due_seconds > 300
         labels: {severity: warning}
         annotations:
-          summary: "federated: steps of sessions wait for more than five minutes"
+          summary: "federated: session steps are more than five minutes overdue"
       - alert: FederatedIslandSilent
         expr: federated_silent_island_seconds > 900
         labels: {severity: warning}
         annotations:
-          summary: "federated: Island {{ $labels.island }} is silent"
+          summary: "federated: Island {{ $labels.island }} is unresponsive"

@@ -80,7 +80,7 @@ SELECT test.try('regress_auditor', format('SELECT count(*) FROM federated_check_
 FROM unnest(ARRAY['[]', '{}', '{"version": 2}', '{"version": 1, "chains": []}', '{"version": 1, "chains": [{}]}',
 				  '{"version": 1, "chains": [{"session_id": "x"}]}']) anchors;
 SELECT test.try('regress_auditor', format('SELECT count(*) FROM federated_check_anchors(%L)', federated_event_anchors() || '{"digest": "00"}'))
-	~ 'Its digest is 00, that of its chains [0-9a-f]{64}' AS digest_is_checked;
+	~ 'Its digest is 00, but its chains hash to [0-9a-f]{64}' AS digest_is_checked;
 SELECT count(*) FROM federated_check_anchors(NULL);
 
 -- After an anchor only what came since is read, and what was changed since is found

@@ -253,7 +253,7 @@ SELECT host_id, weight, count(*) AS pages FROM federated_update_pages(:'sid') GR
 SELECT v.relation, v.id AS vector FROM federated.updates u JOIN federated.vectors v ON v.id = u.vector_id WHERE u.round_id = test.round(:'sid') ORDER BY u.id LIMIT 1 \gset
 BEGIN;
 DELETE FROM federated.:"relation" WHERE vector_id = :vector AND page_no = 1;
-SELECT test.try('regress_admin', format('SELECT count(*) FROM federated_update_pages(%L)', :'sid')) = format('XX001: pages of vector %s are missing in "%s" | 2 of 3 are there.', :vector, :'relation') AS noticed;
+SELECT test.try('regress_admin', format('SELECT count(*) FROM federated_update_pages(%L)', :'sid')) = format('XX001: pages of vector %s are missing in "%s" | Only 2 of 3 pages were found.', :vector, :'relation') AS noticed;
 ROLLBACK;
 -- closed, gone; the next one is open and empty
 CALL test.drive(:'sid');
@@ -266,7 +266,7 @@ SELECT string_agg(data, '' ORDER BY page_no) = federated_model_slice(:version, 0
 SELECT v.page_no, (federated_mean(v.data)::real[])[1:3] AS model FROM federated_version_pages(:version) v GROUP BY v.page_no ORDER BY 1;
 SELECT federated_norm(step) > 0 AS moved FROM (SELECT federated_sum(data, sign) AS step
 	FROM (SELECT page_no, data, 1 AS sign FROM federated_version_pages(:version) UNION ALL SELECT page_no, data, -1 FROM federated_version_pages(:base)) u GROUP BY page_no) d;
-SELECT test.try('regress_other', format('SELECT count(*) FROM federated_version_pages(%s)', :version)) ~ '^42501: permission denied to read model version \d+ ' AS refused,
+SELECT test.try('regress_other', format('SELECT count(*) FROM federated_version_pages(%s)', :version)) ~ '^42501: permission denied to read this model version ' AS refused,
 	   test.try('regress_admin', 'SELECT count(*) FROM federated_version_pages(0)'), test.try('regress_admin', 'SELECT count(*) FROM federated_version_pages(NULL)');
 UPDATE federated.model_versions SET status = 'building' WHERE id = :version;
 SELECT test.try('regress_admin', format('SELECT count(*) FROM federated_version_pages(%s)', :version)) ~ '^55000: version \d+ of workload "[^"]+" is not ready ' AS not_ready;

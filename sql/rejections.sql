@@ -58,7 +58,7 @@ WHERE u.round_id = :round AND i.host_id = 'island-b' GROUP BY state ORDER BY sta
 INSERT INTO federated.vectors (relation, bytes) VALUES ('regress_ballast', 2000000) RETURNING id AS ballast \gset
 SET federated.max_storage = '1MB';
 SELECT test.answer('a', format('SELECT federated_begin_update(%s, %L)', :round, sha256('storage')));
-SELECT test.try('regress_creator', format('SELECT federated_import_model(%s, %L)', :workload, test.model(1, 2, 3))) ~ '^53100: federated.max_storage is exhausted \| 8192 bytes are needed, 0 are left of 1 MB. \| Raise federated.max_storage, or let sessions keep fewer versions' AS refused;
+SELECT test.try('regress_creator', format('SELECT federated_import_model(%s, %L)', :workload, test.model(1, 2, 3))) ~ '^53100: federated.max_storage is exhausted \| 8192 bytes are needed, but only 0 bytes of the 1 MB limit are left. \| Raise federated.max_storage, or let sessions keep fewer versions' AS refused;
 RESET federated.max_storage;
 DELETE FROM federated.vectors WHERE id = :ballast;
 

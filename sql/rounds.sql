@@ -18,7 +18,7 @@ SELECT test.submit('c', :'sid', 1, '{0,0}') AS returned;
 SELECT test.silence('b', :'sid');
 SELECT test.wake('ac');
 SELECT federated.advance(:'sid'), test.tasks(:'sid'), test.participants(:'sid');
-SELECT test.submit('b', :'sid', 1, '{9,9}') LIKE 'rejected: stale_round: this Island is out of round %: not heard from for more than 86400 s' AS too_late;
+SELECT test.submit('b', :'sid', 1, '{9,9}') LIKE 'rejected: stale_round: this Island is no longer in round %: sent no heartbeat for more than 86400 s' AS too_late;
 SELECT test.submit('a', :'sid', 1, '{1,1}');
 -- sending is a sign of life as well: b is back
 CALL test.drive(:'sid');
@@ -97,7 +97,7 @@ CALL test.drive(:'sid');
 SELECT test.run_as('regress_a', format('SELECT federated_decline_task(%s, ''no disk'')', test.round(:'sid')));
 SELECT test.run_as('regress_a', format('SELECT federated_decline_task(%s, ''again'')', test.round(:'sid')));
 SELECT test.tasks(:'sid'), test.run_as('regress_a', 'SELECT federated_next_task()') IS NULL AS nothing_to_do;
-SELECT test.submit('a', :'sid', 1, '{2,2}') LIKE 'rejected: stale_round: this Island is out of round %: no disk' AS declined_is_declined;
+SELECT test.submit('a', :'sid', 1, '{2,2}') LIKE 'rejected: stale_round: this Island is no longer in round %: no disk' AS declined_is_declined;
 SELECT test.submit('b', :'sid', 1, '{2,2}');
 -- what was handed in is not declined any more
 SELECT test.run_as('regress_b', format('SELECT federated_decline_task(%s, ''too late'')', test.round(:'sid')));

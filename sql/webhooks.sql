@@ -36,7 +36,7 @@ SELECT test.subscribe('regress_creator', 'https://receiver.example/', array_fill
 
 -- Whose it is
 SELECT test.subscribe('regress_creator', 'https://receiver.example/', '{*}') AS neither,
-	   test.subscribe('regress_creator', 'https://receiver.example/', '{*}', :'sid', :workload) ~ '^22023: a webhook is about one session or one workload' AS "both";
+	   test.subscribe('regress_creator', 'https://receiver.example/', '{*}', :'sid', :workload) ~ '^22023: cannot subscribe to both a session and a workload' AS "both";
 SELECT role, replace(test.subscribe(role, 'https://receiver.example/' || role, '{*}', :'sid'), :'sid', 'SESSION') AS session
 FROM unnest('{regress_other,regress_viewer,regress_auditor,regress_a,regress_nobody}'::text[]) role;
 SELECT regexp_replace(test.subscribe('regress_other', 'https://receiver.example/', '{*}', NULL, :workload), 'workload \d+', 'workload N') AS workload;
@@ -120,7 +120,7 @@ SELECT bool_and(federated.retry_delay(n) BETWEEN least(10 * 2 ^ (n - 1), 3600) *
 FROM generate_series(1, 100) n;
 SELECT test.try('regress_other', format('SELECT federated_replay_webhook(%L)', :'delivery')) = format('P0002: delivery %s does not exist', :'delivery') AS not_theirs;
 SELECT test.try('regress_creator', format('SELECT federated_replay_webhook(%L)', :'delivery'));
-SELECT test.try('regress_creator', format('SELECT federated_replay_webhook(%L)', :'delivery')) ~ '^55000: delivery .* is still to be sent \| Its state was "pending"; dead and delivered ones can be sent again.$' AS once;
+SELECT test.try('regress_creator', format('SELECT federated_replay_webhook(%L)', :'delivery')) ~ '^55000: delivery .* has not finished yet \| Its state is "pending". Only dead and delivered deliveries can be replayed.$' AS once;
 -- dead after the last attempt
 UPDATE federated.webhook_deliveries SET attempts = 11 WHERE id = :'delivery';
 SELECT test.lease_again(:'delivery');
@@ -167,7 +167,7 @@ UPDATE federated.webhook_secrets SET database_oid = 1 WHERE webhook_id = :hook;
 SELECT test.leased_for(:hook) AS in_a_copy;
 DELETE FROM federated.webhook_secrets WHERE webhook_id = :hook;
 SELECT test.leased_for(:hook) AS restored;
-SELECT detail ~ '1 subscriptions without a secret made here' AS mute, hint FROM federated.health() WHERE "check" = 'webhooks';
+SELECT detail ~ '1 subscriptions without a valid secret' AS mute, hint FROM federated.health() WHERE "check" = 'webhooks';
 
 -- Housekeeping: what arrived long ago goes, what is dead stays
 UPDATE federated.webhook_deliveries SET state = 'delivered', finished_at = now() - interval '6 days' WHERE id = :'delivery';

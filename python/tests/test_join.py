@@ -97,7 +97,7 @@ def test_from_a_file_and_a_code_to_a_model(cluster: Cluster, url: str, tmp_path:
     cut = {"code": codes.pop("clinic-c"), "FEDERATED_FED": str(tmp_path / "fed")}
     said(fed(tmp_path / "home", "join", url, files["clinic-c"], "--yes", **cut))
     again = said(fed(tmp_path / "home", "join", url, files["clinic-c"], "--yes", code=cut["code"]))
-    assert "was used before" in again and "fed join --resume clinic-c" in again
+    assert "has already been used" in again and "fed join --resume clinic-c" in again
 
     # An answer that gets lost on its way uses the code up for others alone.
     key = '(umask 077; printf %064d 7 >"$XDG_DATA_HOME/federated/clinic-b/token.request")'
@@ -106,7 +106,7 @@ def test_from_a_file_and_a_code_to_a_model(cluster: Cluster, url: str, tmp_path:
     (tmp_path / "lost").chmod(0o755)
     mine = {"code": codes["clinic-b"], "FEDERATED_FED": str(tmp_path / "lost")}
     assert "lost" in said(fed(tmp_path / "home", "join", url, files["clinic-b"], "--yes", **mine))
-    assert "was used before" in said(fed(tmp_path, "join", url, files["clinic-b"], "--yes", code=codes["clinic-b"]))
+    assert "has already been used" in said(fed(tmp_path, "join", url, files["clinic-b"], "--yes", code=codes["clinic-b"]))
 
     sites = [fed(tmp_path / "home", "join", url, files[name], "--yes", code=code) for name, code in codes.items()]
     sites.append(fed(tmp_path / "home", "join", "--resume", "clinic-c"))

@@ -70,7 +70,7 @@ def test_a_session_that_nobody_can_pay(cluster: Cluster, server: federated.Serve
         admin.execute("ALTER ROLE alice SET federated.credit_limit = 0")
     try:
         poor = federated.connect(cluster.dsn("alice"))
-        with pytest.raises(FederatedError, match=r'"alice" has not enough credits\. Balance 0, needed 10'):
+        with pytest.raises(FederatedError, match=r'"alice" does not have enough credits\. The balance is 0 and 10 credits'):
             poor.start(workload, 1, price={"per_round": 5}, budget=10)
     finally:
         with cluster.connect() as admin:
@@ -188,7 +188,7 @@ def test_measures_stay_with_the_versions(cluster: Cluster, server: federated.Ser
     found = federated.connect(server.dsn).run(run.id, held_out=again, model={})
     assert found.best().number == run.best().number == 3
     assert found.rounds[-1]["held_out_loss"] == 1
-    assert "On data that no Island has: loss 0" in found.best().card
+    assert "On the central test set: loss 0" in found.best().card
 
 
 def test_a_retired_version_is_named_with_those_that_remain(server: federated.Server) -> None:

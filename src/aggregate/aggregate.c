@@ -110,7 +110,7 @@ check_finite(const float *page, int page_no, const char *what)
 	if (bad < FED_PAGE_VALUES)
 		ereport(ERROR,
 				(errcode(ERRCODE_NUMERIC_VALUE_OUT_OF_RANGE),
-				 errmsg("%s leaves the range of float32", what),
+				 errmsg("%s overflows float32", what),
 				 errdetail("Parameter " INT64_FORMAT " is not finite.", (int64) page_no * FED_PAGE_VALUES + (int64) bad)));
 }
 
@@ -123,7 +123,7 @@ write_page(Output *output, const FedPageWork *work, int bytes)
 
 	check_finite(work->result, work->page_no, "the aggregated model");
 	for (i = 0; i < output->plan->n_states; i++)
-		check_finite(work->after[i], work->page_no, "the state of the server's optimizer");
+		check_finite(work->after[i], work->page_no, "the server optimizer's state");
 
 	INSTR_TIME_SET_CURRENT(began);
 	fed_page_writer_add(output->result, work->page_no, work->result, bytes);
@@ -294,7 +294,7 @@ federated_combined_norm(PG_FUNCTION_ARGS)
 	if (plan->privacy != NULL)
 		ereport(ERROR,
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
-				 errmsg("the updates of a session with differential privacy are not combined without noise")));
+				 errmsg("cannot aggregate the updates of a differentially private session without noise")));
 	fed_plan_check_slices(plan, first, count);
 	pass = fed_pass_open(plan, first * FED_SLICE_PAGES, FED_PASS_COMBINE);
 	for (slice = first; slice < first + count; slice++)

@@ -17,7 +17,7 @@ prepare(const FedPlan *plan)
 	if (strcmp(plan->combine, "mean") != 0)
 		ereport(ERROR,
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
-				 errmsg("aggregation \"%s\" has no form with differential privacy", plan->combine)));
+				 errmsg("aggregation \"%s\" does not support differential privacy", plan->combine)));
 	return unconstify(FedPlan *, plan);
 }
 

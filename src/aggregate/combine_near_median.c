@@ -36,7 +36,7 @@ prepare(const FedPlan *plan)
 	if (state->keep < 1)
 		ereport(ERROR,
 				(errcode(ERRCODE_DATA_CORRUPTED),
-				 errmsg("%d selected updates are too few to combine", state->n_selected)));
+				 errmsg("cannot aggregate only %d selected updates", state->n_selected)));
 	state->order = palloc(mul_size(state->n_selected, sizeof(int)));
 	for (i = 0; i < plan->n_updates; i++)
 	{

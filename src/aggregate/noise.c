@@ -51,8 +51,8 @@ start_stream(Noise *noise, const uint8 *key)
 	if (noise->stream == NULL)
 		ereport(ERROR,
 				(errcode(ERRCODE_INTERNAL_ERROR),
-				 errmsg("could not start a stream of noise"),
-				 errdetail("The operating system gives no randomness, or there is no memory.")));
+				 errmsg("could not initialize the noise generator"),
+				 errdetail("The operating system provided no random bytes, or memory is exhausted.")));
 }
 
 /* The stream of a page, from the test seed. */

@@ -98,7 +98,7 @@ fed_pass_matrix(int n)
 	if (!AllocSizeIsValid(bytes))
 		ereport(ERROR,
 				(errcode(ERRCODE_PROGRAM_LIMIT_EXCEEDED),
-				 errmsg("the aggregation of this session cannot compare %d updates", n),
+				 errmsg("the session's aggregation rule cannot compare as many as %d updates", n),
 				 errhint("Start a session with max_participants of at most 10000, or with another aggregation.")));
 	return palloc(bytes);
 }

@@ -104,7 +104,7 @@ check_grid(const FedPrivacy *privacy)
 	if (frexp(privacy->clip_norm / privacy->grid, &exponent) != 0.5)
 		ereport(ERROR,
 				(errcode(ERRCODE_DATA_CORRUPTED),
-				 errmsg("the clip norm %g is no power of two of the grid %g", privacy->clip_norm, privacy->grid)));
+				 errmsg("clip norm %g is not a power-of-two multiple of the grid step %g", privacy->clip_norm, privacy->grid)));
 }
 
 static void
@@ -112,8 +112,9 @@ refuse_uncharged(int64 round_id)
 {
 	ereport(ERROR,
 			(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-			 errmsg("round " INT64_FORMAT " is not charged for", round_id),
-			 errdetail("In a session with differential privacy a round is aggregated only after federated.privacy_charges says what it spends.")));
+			 errmsg("round " INT64_FORMAT " has not been charged to the privacy budget", round_id),
+			 errdetail("A round of a differentially private session can be aggregated only after its charge is recorded"
+					   " in federated.privacy_charges.")));
 }
 
 /* What was charged before the first page of noise; without that, none is made. */
@@ -179,7 +180,8 @@ clip_scale(const FedPrivacy *privacy, double weight, double norm, int64 vector_i
 		ereport(ERROR,
 				(errcode(ERRCODE_DATA_CORRUPTED),
 				 errmsg("the update in vector " INT64_FORMAT " cannot be clipped", vector_id),
-				 errdetail("It has weight %g and norm %g; allowed are weights from 0 to 1 and finite norms.", weight, norm)));
+				 errdetail("It has weight %g and norm %g, but the weight must be between 0 and 1 and the norm must be finite.",
+						   weight, norm)));
 	return fed_clip_scale(weight, norm, privacy->clip_norm, privacy->clip_norm / privacy->grid);
 }
 

@@ -85,7 +85,7 @@ add_packed(double *matrix, int n, ArrayType *packed)
 	if (ArrayGetNItems(ARR_NDIM(packed), ARR_DIMS(packed)) != n * (n + 1) / 2 || ARR_HASNULL(packed))
 		ereport(ERROR,
 				(errcode(ERRCODE_DATA_CORRUPTED),
-				 errmsg("what was measured of %d updates is incomplete", n)));
+				 errmsg("the pairwise statistics of %d updates are incomplete", n)));
 	for (i = 0; i < n; i++)
 	{
 		for (j = i; j < n; j++)

@@ -22,7 +22,7 @@ hostile(const FedPlan *plan, int needed_per_hostile)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("%d updates are too few for aggregation \"%s\" with krum_f %d", plan->n_updates, plan->rule, f),
-				 errdetail("It needs %d.", needed_per_hostile * f + 3)));
+				 errdetail("At least %d are required.", needed_per_hostile * f + 3)));
 	return f;
 }
 

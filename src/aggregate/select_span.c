@@ -22,7 +22,7 @@ run_fltrust(FedPlan *plan, double *products)
 	if (plan->trusted < 0)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-				 errmsg("the round has no update of the trusted Island")));
+				 errmsg("the round has no update from the trusted Island")));
 	fed_trust(plan->weights, products, plan->n_updates, plan->trusted);
 }
 

@@ -43,8 +43,8 @@ find(const FedStage *const *stages, const char *kind, const char *name)
 	}
 	ereport(ERROR,
 			(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
-			 errmsg("%s \"%s\" is not known to this library", kind, name),
-			 errhint("The session was made by another version of the extension.")));
+			 errmsg("%s \"%s\" is not supported by this version of the library", kind, name),
+			 errhint("The session was created by another version of the extension.")));
 }
 
 /* fed_stage_measure finds what is measured of all updates before; 0A000 if there is none of that name. */

@@ -64,7 +64,7 @@ place(const Attempt *attempt, SPITupleTable *rows, uint64 row, int number)
 	if (u < 1 || u > (int32) attempt->n)
 		ereport(ERROR,
 				(errcode(ERRCODE_DATA_CORRUPTED),
-				 errmsg("Island %d is not one of %u", u, attempt->n)));
+				 errmsg("Island index %d is not between 1 and %u", u, attempt->n)));
 	return u - 1;
 }
 
@@ -326,7 +326,7 @@ fed_unmask_open(int64 attempt_id)
 		if (fed_set_has(&attempt->u2, u + 1) && !recover(attempt, u))
 			ereport(ERROR,
 					(errcode(ERRCODE_DATA_CORRUPTED),
-					 errmsg("the shares of Island %u do not make its secret", u + 1)));
+					 errmsg("could not reconstruct the secret of Island %u from its shares", u + 1)));
 	}
 	mask = fed_mask_of_sum((const uint8 (*)[FED_KEY_BYTES]) attempt->secrets, attempt->ctx,
 						   (const uint8 (*)[FED_KEY_BYTES]) attempt->m_pk, attempt->n, &attempt->u2, &attempt->u3, &error);

@@ -105,7 +105,7 @@ next_given(FedBooks *books)
 	if (books->next == books->n_given)
 		ereport(ERROR,
 				(errcode(ERRCODE_DATA_CORRUPTED),
-				 errmsg("the coordinator's copy of its tables ends too early")));
+				 errmsg("the metadata received from the coordinator is truncated")));
 	return TextDatumGetCString(books->given[books->next++]);
 }
 
@@ -122,7 +122,7 @@ given_rows(FedBooks *books, const char *sql)
 	if (strcmp(next_given(books), sql) != 0)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-				 errmsg("this node has another version of federated than its coordinator"),
+				 errmsg("this node runs a different version of federated than its coordinator"),
 				 errhint("Install the same version on all nodes.")));
 	initStringInfo(&columns);
 	initStringInfo(&arrays);
@@ -137,7 +137,7 @@ given_rows(FedBooks *books, const char *sql)
 		appendStringInfo(&names, "%sc%d", separator, i);
 	}
 	if (SPI_execute(psprintf("SELECT %s FROM unnest(%s) AS c (%s)", columns.data, arrays.data, names.data), true, 0) != SPI_OK_SELECT)
-		elog(ERROR, "could not read the coordinator's copy of its tables");
+		elog(ERROR, "could not read the metadata received from the coordinator");
 	return SPI_tuptable;
 }
 

@@ -22,7 +22,7 @@ fed_float_values(bytea *data, const char *argument, Size *n_values)
 		ereport(ERROR,
 				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
 				 errmsg("%s is not an array of float32", argument),
-				 errdetail("Its length is %zu bytes, no multiple of 4.", length)));
+				 errdetail("Its length, %zu bytes, is not a multiple of 4.", length)));
 	*n_values = length / sizeof(float);
 	if ((uintptr_t) bytes % sizeof(float) != 0)
 		bytes = memcpy(palloc(length + 1), bytes, length);

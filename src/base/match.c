@@ -46,7 +46,7 @@ refuse_if_late(int limit)
 	QueryCancelPending = false;
 	ereport(ERROR,
 			(errcode(ERRCODE_PROGRAM_LIMIT_EXCEEDED),
-			 errmsg("the predicate takes longer than %d ms", limit)));
+			 errmsg("the predicate took longer than %d ms to evaluate", limit)));
 }
 
 /* jsonb_path_match(capabilities, predicate, '{}', true) */

@@ -58,6 +58,6 @@ fed_row_value(SPITupleTable *rows, uint64 row, int column)
 	if (isnull)
 		ereport(ERROR,
 				(errcode(ERRCODE_DATA_CORRUPTED),
-				 errmsg("\"%s\" of a row that is needed is null", SPI_fname(rows->tupdesc, column))));
+				 errmsg("unexpected null value in column \"%s\"", SPI_fname(rows->tupdesc, column))));
 	return value;
 }

@@ -32,7 +32,7 @@ fed_bytes(bytea *given, Size expected, const char *argument)
 		ereport(ERROR,
 				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
 				 errmsg("argument \"%s\" has the wrong length", argument),
-				 errdetail("Given %zu bytes; expected %zu.", VARSIZE_ANY_EXHDR(given), expected)));
+				 errdetail("It has %zu bytes, but must have %zu.", VARSIZE_ANY_EXHDR(given), expected)));
 	return (const uint8 *) VARDATA_ANY(given);
 }
 
@@ -53,7 +53,7 @@ refuse_nulls(ArrayType *array, const char *argument)
 	if (ARR_NDIM(array) > 1 || array_contains_nulls(array))
 		ereport(ERROR,
 				(errcode(ERRCODE_ARRAY_SUBSCRIPT_ERROR),
-				 errmsg("argument \"%s\" must be an array of one dimension without nulls", argument)));
+				 errmsg("argument \"%s\" must be a one-dimensional array without nulls", argument)));
 }
 
 /* fed_set_of_array reads an int4[] of ascending indices 1 … n (22023 otherwise). */

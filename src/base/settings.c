@@ -123,7 +123,7 @@ check_node_addresses(char **newval, void **extra, GucSource source)
 
 		if (island == 0)
 		{
-			GUC_check_errdetail("\"%.*s\" is not NAME:PORT=HOST:PORT.", (int) strcspn(rest, ", "), rest);
+			GUC_check_errdetail("\"%.*s\" does not have the form NAME:PORT=HOST:PORT.", (int) strcspn(rest, ", "), rest);
 			return false;
 		}
 		rest += node + 1 + island;
@@ -152,7 +152,8 @@ check_public_url(char **newval, void **extra, GucSource source)
 
 	if (**newval == '\0' || (len > 0 && place[len] == '\0' && place[0] != '/' && place[len - 1] != '/'))
 		return true;
-	GUC_check_errdetail("It must be https:// and a host, such as https://fed.example.org. A port and a path may follow, without a slash at the end.");
+	GUC_check_errdetail("It must be an https:// URL such as https://fed.example.org, optionally with a port and a path,"
+						" and without a trailing slash.");
 	return false;
 }
 
@@ -162,7 +163,7 @@ define_data_settings(void)
 {
 	DefineCustomIntVariable("federated.aggregation_chunk",
 							"Maximum number of slices that one aggregation transaction writes.",
-							"A slice is 262,080 parameters, 1 MiB. Smaller chunks make shorter transactions and more commits.",
+							"A slice is 262,080 parameters (1 MiB). Smaller values mean shorter transactions and more commits.",
 							&fed_setting_aggregation_chunk,
 							64, 1, 4096,
 							PGC_SUSET, 0, NULL, NULL, NULL);
@@ -175,22 +176,25 @@ define_data_settings(void)
 							PGC_SUSET, 0, NULL, NULL, NULL);
 
 	DefineCustomIntVariable("federated.distribute_from",
-							"Minimum size of imported models that are distributed to the nodes of Citus.",
-							"The size of the trained tensors as float32 counts. -1 means never. Without nodes of Citus it has no effect.",
+							"Minimum size of imported models that are distributed across Citus nodes.",
+							"The size is that of the trainable tensors as float32. -1 disables distribution. Has no"
+							" effect without Citus nodes.",
 							&fed_setting_distribute_from,
 							1024, -1, INT_MAX,
 							PGC_SUSET, GUC_UNIT_MB, NULL, NULL, NULL);
 
 	DefineCustomStringVariable("federated.dp_test_seed",
-							   "Seed for reproducible noise of central differential privacy, for tests.",
+							   "Seed that makes the noise of central differential privacy reproducible, for tests.",
 							   "It removes all protection, as anyone with the seed can subtract the noise. Rounds that are charged while it is set are marked insecure_seed.",
 							   &fed_setting_dp_test_seed,
 							   "",
 							   PGC_SUSET, GUC_SUPERUSER_ONLY, NULL, NULL, NULL);
 
 	DefineCustomBoolVariable("federated.failover_keeps_books",
-							 "Private sessions continue after a failover or a recovery.",
-							 "Turn it on only if no commit can be lost: with synchronous standbys and complete restores. When off, these sessions pause until an administrator has charged the rounds that may be lost.",
+							 "Lets differentially private sessions continue after a failover or recovery.",
+							 "Turn it on only if no commit can be lost, that is, with synchronous standbys and complete"
+							 " restores. When off, these sessions pause until an administrator has charged the privacy"
+							 " budget for rounds that may have been lost.",
 							 &fed_setting_failover_keeps_books,
 							 false,
 							 PGC_SIGHUP, 0, NULL, NULL, NULL);
@@ -203,8 +207,8 @@ define_data_settings(void)
 							PGC_SUSET, GUC_UNIT_MB, NULL, NULL, NULL);
 
 	DefineCustomStringVariable("federated.node_addresses",
-							   "Addresses at which Islands reach the nodes of Citus, to send slices directly to them.",
-							   "A comma-separated list of NAME:PORT=HOST:PORT: the address that Citus uses, then the one for Islands. Nodes that are not listed have the same address for both. With none, all slices pass through the coordinator.",
+							   "Addresses at which Islands reach the Citus nodes to send slices directly.",
+							   "A comma-separated list of NAME:PORT=HOST:PORT: the address that Citus uses, then the one for Islands. Nodes that are not listed have the same address for both. If empty, all slices pass through the coordinator.",
 							   &fed_setting_node_addresses,
 							   "",
 							   PGC_SUSET, 0, check_node_addresses, NULL, NULL);
@@ -217,14 +221,15 @@ define_data_settings(void)
 							 PGC_SUSET, 0, NULL, NULL, NULL);
 
 	DefineCustomStringVariable("federated.public_ca",
-							   "Certificate of the private authority that signed the server's certificate for HTTPS.",
-							   "In PEM format. Invitations contain it, so that Islands trust the server. The command federated-setup sets it. Empty means a public authority.",
+							   "Certificate of the private CA that signed the coordinator's HTTPS certificate.",
+							   "In PEM format. Invitations include it, so that Islands can verify the coordinator. The"
+							   " command federated-setup sets it. Leave it empty for a public CA.",
 							   &fed_setting_public_ca,
 							   "",
 							   PGC_SUSET, 0, check_public_ca, NULL, NULL);
 
 	DefineCustomStringVariable("federated.public_url",
-							   "Address at which Islands and browsers reach this server over HTTPS.",
+							   "Address at which Islands and browsers reach this coordinator over HTTPS.",
 							   "For example https://fed.example.org. Invitations contain it. The command federated-setup sets it. Empty means that the address is not known.",
 							   &fed_setting_public_url,
 							   "",
@@ -238,8 +243,8 @@ define_data_settings(void)
 							PGC_SUSET, GUC_UNIT_S, NULL, NULL, NULL);
 
 	DefineCustomEnumVariable("federated.simd",
-							 "Instruction set of the numeric kernels.",
-							 "All of them give the same results, bit for bit. Choose one only for tests.",
+							 "SIMD instruction set of the numeric kernels.",
+							 "All choices give bit-identical results. Change it only for tests.",
 							 &setting_simd,
 							 SIMD_AUTO, simd_options,
 							 PGC_SUSET, 0, check_simd, assign_simd, NULL);
@@ -264,21 +269,21 @@ static void
 define_worker_settings(void)
 {
 	DefineCustomIntVariable("federated.aggregator_workers",
-							"Number of processes that aggregate a large model, including the worker.",
+							"Number of processes that aggregate a large model, including the background worker.",
 							"Zero means one for each core, but at most a quarter of max_worker_processes. It does not change the result.",
 							&fed_setting_aggregator_workers,
 							0, 0, 64,
 							PGC_SIGHUP, 0, NULL, NULL, NULL);
 
 	DefineCustomStringVariable("federated.databases",
-							   "Databases whose sessions the server runs.",
+							   "Databases whose sessions are run by a background worker.",
 							   "A comma-separated list, quoted as in SQL. Empty means all databases with the extension, except templates and those that accept no connections.",
 							   &fed_setting_databases,
 							   "",
 							   PGC_SIGHUP, 0, NULL, NULL, NULL);
 
 	DefineCustomIntVariable("federated.event_retention",
-							"How long events of sessions that have ended are kept.",
+							"How long events are kept after their session has ended.",
 							"-1 means forever.",
 							&fed_setting_event_retention,
 							-1, -1, INT_MAX,
@@ -299,21 +304,25 @@ define_worker_settings(void)
 							PGC_SUSET, GUC_UNIT_S, NULL, NULL, NULL);
 
 	DefineCustomIntVariable("federated.outage_timeout",
-							"How long a round waits when hardly any of its Islands reach the server, the server has no disk space or connections left, or a node of Citus that it needs does not answer.",
-							"Until then no Island is dropped and no deadline passes. Zero drops silent Islands even if all are silent.",
+							"How long a round waits during an outage: when almost none of its Islands reach the"
+							" coordinator, the server runs out of disk space or connections, or a required Citus node is"
+							" unreachable.",
+							"During this time no Island is dropped and no deadline expires. Zero drops unresponsive"
+							" Islands even if all of them are unresponsive.",
 							&fed_setting_outage_timeout,
 							86400, 0, INT_MAX,
 							PGC_SUSET, GUC_UNIT_S, NULL, NULL, NULL);
 
 	DefineCustomIntVariable("federated.session_retention",
-							"How long sessions that have ended are kept.",
-							"-1 means forever. Their versions are kept, and so are sessions that privacy accounts or the ledger need.",
+							"How long sessions are kept after they have ended.",
+							"-1 means forever. Their versions are always kept, as are sessions that privacy accounting or"
+							" the ledger depends on.",
 							&fed_setting_session_retention,
 							-1, -1, INT_MAX,
 							PGC_SUSET, GUC_UNIT_S, NULL, NULL, NULL);
 
 	DefineCustomIntVariable("federated.trash_retention",
-							"How long deleted workloads and weights can be brought back.",
+							"How long deleted workloads and weights can be restored.",
 							"Zero deletes them at once. A nearly full disk empties the trash earlier.",
 							&fed_setting_trash_retention,
 							604800, 0, INT_MAX,
@@ -327,7 +336,7 @@ define_worker_settings(void)
 							 PGC_SIGHUP, 0, NULL, NULL, NULL);
 
 	DefineCustomIntVariable("federated.worker_interval",
-							"Maximum sleep of the worker while a session is active.",
+							"Maximum sleep time of the background worker while a session is active.",
 							"Commits and deadlines wake it earlier.",
 							&fed_setting_worker_interval,
 							5000, 100, 60000,
@@ -353,8 +362,8 @@ define_receiver_settings(void)
 							 PGC_SIGHUP, 0, NULL, NULL, NULL);
 
 	DefineCustomStringVariable("federated.webhook_ca_file",
-							   "File with the certificate authorities that are trusted for webhook receivers.",
-							   "Empty means those of the system.",
+							   "CA bundle used to verify webhook receivers.",
+							   "Empty means the system's CA bundle.",
 							   &fed_setting_webhook_ca_file,
 							   "",
 							   PGC_SIGHUP, GUC_SUPERUSER_ONLY, NULL, NULL, NULL);
@@ -408,14 +417,14 @@ define_delivery_settings(void)
 
 	DefineCustomIntVariable("federated.webhook_retry_delay",
 							"Delay before the second attempt of a delivery.",
-							"It doubles with each further attempt, up to an hour, with a random variation of up to half.",
+							"It doubles with each further attempt, up to an hour, with up to 50% random jitter.",
 							&fed_setting_webhook_retry_delay,
 							10000, 10, 3600000,
 							PGC_SIGHUP, GUC_UNIT_MS, NULL, NULL, NULL);
 
 	DefineCustomIntVariable("federated.webhook_timeout",
 							"Maximum duration of a webhook request.",
-							"At most 5 seconds of it for the connection.",
+							"Connecting may take at most 5 seconds of this time.",
 							&fed_setting_webhook_timeout,
 							10000, 100, 300000,
 							PGC_SIGHUP, GUC_UNIT_MS, NULL, NULL, NULL);

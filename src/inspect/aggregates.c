@@ -46,7 +46,7 @@ aggregate_context(FunctionCallInfo fcinfo)
 	if (!AggCheckCallContext(fcinfo, &context))
 		ereport(ERROR,
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
-				 errmsg("function %s is called outside of an aggregate", format_procedure(fcinfo->flinfo->fn_oid))));
+				 errmsg("function %s called in non-aggregate context", format_procedure(fcinfo->flinfo->fn_oid))));
 	return context;
 }
 
@@ -65,8 +65,8 @@ check_kind(const FedSums *sums, FedSumsKind kind)
 	if (sums->kind != kind)
 		ereport(ERROR,
 				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
-				 errmsg("state of an aggregate is of the wrong kind"),
-				 errdetail("Given kind %d; expected %d.", sums->kind, kind)));
+				 errmsg("aggregate state has the wrong kind"),
+				 errdetail("The kind is %d, but must be %d.", sums->kind, kind)));
 }
 
 static void
@@ -75,7 +75,7 @@ check_finite(const FedSums *sums)
 	if (!fed_sums_finite(sums))
 		ereport(ERROR,
 				(errcode(ERRCODE_NUMERIC_VALUE_OUT_OF_RANGE),
-				 errmsg("weighted sum leaves the range of float64")));
+				 errmsg("weighted sum overflows float64")));
 }
 
 static void
@@ -97,8 +97,8 @@ finite_values(FunctionCallInfo fcinfo, int number, const char *argument, Size *n
 	if (bad < *n_values)
 		ereport(ERROR,
 				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
-				 errmsg("%s holds a value that is not finite", argument),
-				 errdetail("Value %zu, from 0, is NaN or infinite.", bad)));
+				 errmsg("%s contains a value that is not finite", argument),
+				 errdetail("The value at index %zu (counting from 0) is NaN or infinite.", bad)));
 	return values;
 }
 
@@ -127,7 +127,7 @@ weight_of(FunctionCallInfo fcinfo)
 		ereport(ERROR,
 				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
 				 errmsg("weight is not finite"),
-				 errdetail("Given %g.", weight)));
+				 errdetail("The weight is %g.", weight)));
 	return weight;
 }
 
@@ -138,7 +138,7 @@ check_page(const FedSums *sums, Size n_values)
 		ereport(ERROR,
 				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
 				 errmsg("data is longer than a page"),
-				 errdetail("Given %zu bytes; allowed are at most %d.", n_values * sizeof(float), FED_PAGE_BYTES)));
+				 errdetail("It has %zu bytes, but the maximum is %d.", n_values * sizeof(float), FED_PAGE_BYTES)));
 	if (sums != NULL && sums->n_values != n_values)
 		refuse_lengths("rows of one group differ in length", sums->n_values, n_values);
 }
@@ -309,8 +309,8 @@ federated_sums_deserial(PG_FUNCTION_ARGS)
 	if (problem != NULL)
 		ereport(ERROR,
 				(errcode(ERRCODE_INVALID_BINARY_REPRESENTATION),
-				 errmsg("serial form of an aggregate's state is not valid"),
-				 errdetail("Of %zu bytes: %s.", (Size) VARSIZE_ANY_EXHDR(data), problem)));
+				 errmsg("serialized aggregate state is not valid"),
+				 errdetail("It has %zu bytes, and %s.", (Size) VARSIZE_ANY_EXHDR(data), problem)));
 	sums = palloc(size);
 	fed_sums_unpack((const uint8 *) VARDATA_ANY(data), sums);
 	PG_RETURN_POINTER(sums);
@@ -351,8 +351,8 @@ page_of(const FedSums *sums, double divisor)
 	if (bad < sums->n_values)
 		ereport(ERROR,
 				(errcode(ERRCODE_NUMERIC_VALUE_OUT_OF_RANGE),
-				 errmsg("result leaves the range of float32"),
-				 errdetail("Value %zu, from 0, would be %g.", bad, sums->sums[1 + bad] / divisor)));
+				 errmsg("result overflows float32"),
+				 errdetail("The value at index %zu (counting from 0) would be %g.", bad, sums->sums[1 + bad] / divisor)));
 	return result;
 }
 

@@ -47,7 +47,7 @@ federated_bytes_to_floats(PG_FUNCTION_ARGS)
 		ereport(ERROR,
 				(errcode(ERRCODE_PROGRAM_LIMIT_EXCEEDED),
 				 errmsg("bytea has too many values for an array"),
-				 errdetail("It has %zu; allowed are at most %zu.", n_values, (Size) MaxArraySize)));
+				 errdetail("It has %zu values, but the maximum is %zu.", n_values, (Size) MaxArraySize)));
 	result = new_array(n_values);
 	memcpy(ARR_DATA_PTR(result), values, n_values * sizeof(float));
 	PG_RETURN_ARRAYTYPE_P(result);
@@ -67,12 +67,12 @@ federated_floats_to_bytes(PG_FUNCTION_ARGS)
 		ereport(ERROR,
 				(errcode(ERRCODE_ARRAY_SUBSCRIPT_ERROR),
 				 errmsg("array has %d dimensions", ARR_NDIM(array)),
-				 errdetail("Only an array of one dimension becomes bytea.")));
+				 errdetail("Only one-dimensional arrays can be cast to bytea.")));
 	if (array_contains_nulls(array))
 		ereport(ERROR,
 				(errcode(ERRCODE_NULL_VALUE_NOT_ALLOWED),
 				 errmsg("array contains a NULL"),
-				 errdetail("There is no float32 for it.")));
+				 errdetail("NULL cannot be represented as float32.")));
 	length = (Size) ArrayGetNItems(ARR_NDIM(array), ARR_DIMS(array)) * sizeof(float);
 	result = palloc(VARHDRSZ + length);
 	SET_VARSIZE(result, VARHDRSZ + length);

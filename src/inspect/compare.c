@@ -148,7 +148,7 @@ federated_compare_vectors(PG_FUNCTION_ARGS)
 	if (fed_vector_values(&a) != total || fed_vector_values(&b) != total)
 		ereport(ERROR,
 				(errcode(ERRCODE_DATA_CORRUPTED),
-				 errmsg("stored vectors do not have the tensors' length"),
+				 errmsg("stored vectors do not match the length of the tensors"),
 				 errdetail("The tensors have " INT64_FORMAT " values, the vectors " INT64_FORMAT " and " INT64_FORMAT ".",
 						   total, fed_vector_values(&a), fed_vector_values(&b))));
 	InitMaterializedSRF(fcinfo, 0);

@@ -162,8 +162,9 @@ make_part(bytea *header, int64 data_bytes, ArrayType *trainable, int64 vector_id
 	if (first < 0 || n > data_start + data_bytes - first)
 		ereport(ERROR,
 				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
-				 errmsg("the model's file has no such part"),
-				 errdetail("It has " INT64_FORMAT " bytes; asked for are " INT64_FORMAT " from " INT64_FORMAT " on.",
+				 errmsg("requested byte range is outside the model file"),
+				 errdetail("The file has " INT64_FORMAT " bytes, but " INT64_FORMAT " bytes were requested at offset"
+						   " " INT64_FORMAT ".",
 						   data_start + data_bytes, n, first)));
 
 	fed_file_set_trainable(model, trainable);

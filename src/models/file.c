@@ -44,7 +44,7 @@ fed_file_parse(const char *header, Size length, int64 data_bytes)
 		ereport(ERROR,
 				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
 				 errmsg("argument \"data_bytes\" is out of range"),
-				 errdetail("Given " INT64_FORMAT "; it must not be negative.", data_bytes)));
+				 errdetail("The value must not be negative, but is " INT64_FORMAT ".", data_bytes)));
 	model = fed_model_parse(header, length, (uint64_t) data_bytes, &error);
 	if (model == NULL)
 		report(&error);
@@ -77,7 +77,7 @@ fed_file_set_trainable(FedModel *model, ArrayType *names)
 		if (name == NULL || !fed_model_set_trainable(model, name, true))
 			ereport(ERROR,
 					(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
-					 errmsg("the model has no tensor \"%s\" that can be trained", name ? name : "null")));
+					 errmsg("the model has no trainable tensor \"%s\"", name ? name : "null")));
 	}
 	fed_model_layout(model);
 }

@@ -129,7 +129,7 @@ federated_safetensors_describe(PG_FUNCTION_ARGS)
 	if (n_keys != n_values)
 		ereport(ERROR,
 				(errcode(ERRCODE_ARRAY_SUBSCRIPT_ERROR),
-				 errmsg("keys and entries differ in number"),
+				 errmsg("the numbers of keys and entries differ"),
 				 errdetail("There are %d keys and %d entries.", n_keys, n_values)));
 	metadata = palloc(sizeof(FedMetadata) * Max(n_keys, 1));
 	for (i = 0; i < n_keys; i++)

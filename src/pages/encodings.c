@@ -42,7 +42,7 @@ value_bytes(FedEncoding encoding)
 	if (fed_encoding_is_packed(encoding))
 		ereport(ERROR,
 				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
-				 errmsg("encoding \"%s\" has no bytes for a single value", fed_encoding_name(encoding))));
+				 errmsg("encoding \"%s\" cannot encode individual values", fed_encoding_name(encoding))));
 	return fed_block_length(encoding, 1);
 }
 
@@ -54,7 +54,7 @@ count_values(FedEncoding encoding, Size length)
 		ereport(ERROR,
 				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
 				 errmsg("data is not an array of %s", fed_encoding_name(encoding)),
-				 errdetail("Its length is %zu bytes, no multiple of %zu.", length, value_bytes(encoding))));
+				 errdetail("Its length, %zu bytes, is not a multiple of %zu.", length, value_bytes(encoding))));
 	return length / value_bytes(encoding);
 }
 
@@ -177,10 +177,10 @@ fed_encode_values(const bytea *data, FedEncoding encoding, int64 first)
 	if (bad < n_values)
 		ereport(ERROR,
 				(errcode(ERRCODE_NUMERIC_VALUE_OUT_OF_RANGE),
-				 errmsg("parameter " INT64_FORMAT " does not fit encoding %s", first + (int64) bad,
+				 errmsg("parameter " INT64_FORMAT " is too large for encoding %s", first + (int64) bad,
 						fed_encoding_name(encoding)),
 				 errdetail("It is %g.", (double) values[bad]),
-				 errhint("Ask for another encoding; f32 holds every value.")));
+				 errhint("Request another encoding; f32 can represent every value.")));
 	return result;
 }
 
@@ -200,7 +200,7 @@ check_part(int first, int count, Size stored)
 		ereport(ERROR,
 				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
 				 errmsg("values %d to " INT64_FORMAT " are out of range", first, (int64) first + count - 1),
-				 errdetail("The page has %zu; at most %d are read at once.", stored, FED_PAGE_VALUES)));
+				 errdetail("The page has %zu values, and at most %d can be read at once.", stored, FED_PAGE_VALUES)));
 }
 
 /*
@@ -228,7 +228,7 @@ federated_page_values(PG_FUNCTION_ARGS)
 				   (float *) VARDATA(result), count, &bad) != FED_DECODE_OK)
 		ereport(ERROR,
 				(errcode(ERRCODE_DATA_CORRUPTED),
-				 errmsg("a stored page holds a value that is not finite"),
-				 errdetail("Value %zu of the page, from 0.", first + bad)));
+				 errmsg("a stored page contains a value that is not finite"),
+				 errdetail("It is at index %zu of the page (counting from 0).", first + bad)));
 	PG_RETURN_BYTEA_P(result);
 }

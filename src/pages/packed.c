@@ -45,8 +45,8 @@ static const char *
 describe(FedEncoding encoding, Size page, size_t bad)
 {
 	if (encoding != FED_ENCODING_INT8)
-		return psprintf("index %zu of page %zu is not above the one before it, or is behind the page", bad, page);
-	return bad == 0 ? psprintf("page %zu has a scale below 0, or a byte -128", page)
+		return psprintf("index %zu of page %zu is not in ascending order or is beyond the end of the page", bad, page);
+	return bad == 0 ? psprintf("page %zu has a negative scale or the invalid byte -128", page)
 		: psprintf("byte %zu of page %zu is -128", bad, page);
 }
 
@@ -95,7 +95,7 @@ read_slice(FedEncoding encoding, const bytea *data, int64 n_values)
 		!fed_encoded_length(encoding, (Size) n_values, &expected) || expected != length)
 		ereport(ERROR,
 				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
-				 errmsg("%zu bytes are not a slice of " INT64_FORMAT " values as %s", length, n_values,
+				 errmsg("%zu bytes is the wrong length for a slice of " INT64_FORMAT " values in encoding %s", length, n_values,
 						fed_encoding_name(encoding))));
 	used = read_values(encoding, bytes, n_values, &found);
 	for (; found.reason == NULL && used < length; used++)
@@ -103,7 +103,7 @@ read_slice(FedEncoding encoding, const bytea *data, int64 n_values)
 		if (bytes[used] == 0)
 			continue;
 		found.reason = "malformed";
-		found.detail = psprintf("byte %zu, behind the last page, is not 0", used);
+		found.detail = psprintf("padding byte %zu after the last page is not 0", used);
 	}
 	return found;
 }

@@ -98,7 +98,7 @@ decode(FedValueReader *reader, const uint8 *bytes, int n_values, int length)
 	if (fed_decode(reader->vector.encoding, bytes, length, reader->values, n_values, &bad) != FED_DECODE_OK)
 		ereport(ERROR,
 				(errcode(ERRCODE_DATA_CORRUPTED),
-				 errmsg("page %d of vector " INT64_FORMAT " in \"%s\" is not finite", reader->next_page,
+				 errmsg("page %d of vector " INT64_FORMAT " in \"%s\" contains a value that is not finite", reader->next_page,
 						reader->vector.id, NameStr(reader->vector.relation))));
 	memset(reader->values + n_values, 0, (FED_PAGE_VALUES - n_values) * sizeof(float));
 	return reader->values;

@@ -87,7 +87,7 @@ fed_vector_open_table(const char *relation, LOCKMODE lockmode)
 		ereport(ERROR,
 				(errcode(ERRCODE_UNDEFINED_TABLE),
 				 errmsg("page table \"%s.%s\" does not exist", FED_SCHEMA, relation),
-				 errdetail("It was retired with its round or its version.")));
+				 errdetail("It was dropped together with its round or version.")));
 
 	table = table_open(relid, lockmode);
 	if (RelationGetNumberOfAttributes(table) != FED_PAGE_ATTRS)

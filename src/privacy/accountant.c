@@ -52,20 +52,20 @@ require_between(const char *name, double given, bool allowed, const char *range)
 		ereport(ERROR,
 				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
 				 errmsg("argument \"%s\" is %g", name, given),
-				 errdetail("Allowed: %s.", range)));
+				 errdetail("The value must be %s.", range)));
 }
 
 static void
 require_multiplier(double z)
 {
 	require_between("noise_multiplier", z, z >= LEAST_MULTIPLIER && z <= MOST_MULTIPLIER,
-					"from 1e-09 to 1e+09, the noise's standard deviation in units of the clipping norm");
+					"between 1e-09 and 1e+09 (the noise's standard deviation in units of the clip norm)");
 }
 
 static void
 require_delta(double delta)
 {
-	require_between("delta", delta, delta > 0 && delta < 1, "between 0 and 1, both excluded");
+	require_between("delta", delta, delta > 0 && delta < 1, "greater than 0 and less than 1");
 }
 
 static FedSampling
@@ -82,19 +82,19 @@ sampling_by_name(const text *given)
 	ereport(ERROR,
 			(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
 			 errmsg("argument \"sampling\" is \"%s\"", name),
-			 errdetail("Allowed: none, poisson, fixed.")));
+			 errdetail("The value must be none, poisson or fixed.")));
 }
 
 static Rounds
 checked_rounds(double rate, int64 count, FedSampling sampling)
 {
-	require_between("sampling_rate", rate, rate > 0 && rate <= 1, "above 0, up to 1");
-	require_between("rounds", (double) count, count >= 0, "0 and more");
+	require_between("sampling_rate", rate, rate > 0 && rate <= 1, "greater than 0 and at most 1");
+	require_between("rounds", (double) count, count >= 0, "at least 0");
 	if (sampling == FED_SAMPLING_NONE && rate < 1)
 		ereport(ERROR,
 				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
 				 errmsg("argument \"sampling_rate\" is %g without sampling", rate),
-				 errdetail("Allowed with sampling \"none\": 1.")));
+				 errdetail("The value must be 1 if sampling is \"none\".")));
 	return (Rounds) {rate, sampling, count};
 }
 
@@ -139,7 +139,7 @@ refuse_target(double target, const Rounds *rounds, double delta)
 {
 	ereport(ERROR,
 			(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
-			 errmsg("no noise multiplier from %g to %g has an epsilon of %g", FED_LEAST_Z, FED_MOST_Z, target),
+			 errmsg("no noise multiplier between %g and %g gives an epsilon of %g", FED_LEAST_Z, FED_MOST_Z, target),
 			 errdetail("These rounds have an epsilon of %g with the least noise and of %g with the most.",
 					   epsilon_of(FED_LEAST_Z, rounds, delta), epsilon_of(FED_MOST_Z, rounds, delta))));
 }
@@ -159,7 +159,7 @@ federated_noise_multiplier(PG_FUNCTION_ARGS)
 	require(fcinfo, 0, "target_epsilon");
 	target = PG_GETARG_FLOAT8(0);
 	require_between("target_epsilon", target, target > 0 && !isinf(target), "above 0");
-	require_between("rounds", (double) rounds.count, rounds.count > 0, "1 and more");
+	require_between("rounds", (double) rounds.count, rounds.count > 0, "at least 1");
 	require_delta(delta);
 	z = fed_noise_multiplier(target, rounds.sampling_rate, rounds.sampling, (double) rounds.count, delta,
 							 fed_check_for_interrupts);
@@ -179,14 +179,14 @@ elements(ArrayType *array, Oid type, const char *name, int expected)
 	if (ARR_NDIM(array) > 1 || array_contains_nulls(array))
 		ereport(ERROR,
 				(errcode(ERRCODE_ARRAY_SUBSCRIPT_ERROR),
-				 errmsg("array \"%s\" has more than one dimension, or a NULL", name)));
+				 errmsg("array \"%s\" must be one-dimensional and must not contain nulls", name)));
 	deconstruct_array(array, type, is_text ? -1 : 8, !is_text && FLOAT8PASSBYVAL, is_text ? TYPALIGN_INT : TYPALIGN_DOUBLE,
 					  &values, NULL, &n);
 	if (n != expected)
 		ereport(ERROR,
 				(errcode(ERRCODE_ARRAY_SUBSCRIPT_ERROR),
 				 errmsg("array \"%s\" has %d elements", name, n),
-				 errdetail("Expected are %d, as many as noise multipliers.", expected)));
+				 errdetail("It must have %d elements, one for each noise multiplier.", expected)));
 	return values;
 }
 
@@ -253,14 +253,14 @@ federated_discrete_gaussian(PG_FUNCTION_ARGS)
 		ereport(ERROR,
 				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
 				 errmsg("argument \"variance\" is %lld", (long long) variance),
-				 errdetail("Allowed: from 1 to %llu.", (unsigned long long) FED_VARIANCE_MAX)));
+				 errdetail("The value must be between 1 and %llu.", (unsigned long long) FED_VARIANCE_MAX)));
 	noise = fed_noise_new(NULL);
 	drawn = noise != NULL && fed_noise_fill(noise, &sample, 1, (uint64) variance);
 	fed_noise_free(noise);
 	if (!drawn)
 		ereport(ERROR,
 				(errcode(ERRCODE_INTERNAL_ERROR),
-				 errmsg("no noise could be drawn"),
-				 errdetail("Memory is short, or libcrypto refuses random bytes or AES-256-CTR.")));
+				 errmsg("could not generate noise"),
+				 errdetail("Memory is exhausted, or libcrypto could not provide random bytes or AES-256-CTR.")));
 	PG_RETURN_INT64(sample);
 }

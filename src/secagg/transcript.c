@@ -58,7 +58,7 @@ static void
 require(bool ok)
 {
 	if (!ok)
-		elog(ERROR, "could not compute a hash of secure aggregation");
+		elog(ERROR, "could not compute a hash for secure aggregation");
 }
 
 /* One more vector of a base, page by page. */

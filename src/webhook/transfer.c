@@ -254,15 +254,15 @@ describe(const FedTransfer *transfer, CURLcode code, long status)
 	if (status >= 200 && status <= 299)
 		return "";
 	if (status >= 300 && status <= 399)
-		return "the receiver redirects, which is not followed";
+		return "the receiver sent a redirect, and redirects are not followed";
 	if (status != 0)
-		return "the receiver answered with an error";
+		return "the receiver responded with an error";
 	if (transfer->header_bytes > MAX_HEADER_BYTES)
-		return "the header of the answer is too long";
+		return "the response header is too long";
 	if (transfer->special != NULL)
 		return psprintf("its address is %s, which is not allowed", transfer->special);
 	if (code == CURLE_OK)
-		return "the answer has no status";
+		return "the response has no status";
 	return curl_easy_strerror(code);
 }
 

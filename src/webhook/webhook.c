@@ -170,8 +170,8 @@ fed_webhook_main(Datum database)
 	if (strcmp(fed_library_version, FED_VERSION) != 0)
 		ereport(FATAL,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-				 errmsg("webhooks are not sent: libraries are of different versions"),
-				 errdetail("The preloaded library is version %s, the one that sends is version %s.",
+				 errmsg("cannot send webhooks because of a library version mismatch"),
+				 errdetail("The preloaded library is version %s, but the webhook library is version %s.",
 						   fed_library_version, FED_VERSION),
 				 errhint("Restart the server.")));
 	if (!fed_webhook_slot_claim(DatumGetObjectId(database)))

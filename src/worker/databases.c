@@ -42,7 +42,7 @@ split_setting(List **names)
 				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
 				 errmsg("invalid list of names in parameter \"federated.databases\""),
 				 errdetail("The value is \"%s\".", fed_setting_databases),
-				 errhint("Separate names by commas; quote those with capitals as in SQL.")));
+				 errhint("Separate names with commas, and double-quote names that contain uppercase letters.")));
 	complained = true;
 	return false;
 }

@@ -364,7 +364,7 @@ complain_no_process(void)
 			(errcode(ERRCODE_CONFIGURATION_LIMIT_EXCEEDED),
 			 errmsg("could not start a federated worker: no background worker slot is free"),
 			 errdetail("The parameter \"max_worker_processes\" is %d.", max_worker_processes),
-			 errhint("Raise \"max_worker_processes\"; the launcher needs one and each database with the extension one.")));
+			 errhint("Raise \"max_worker_processes\". The launcher needs one slot, and so does each database with the extension.")));
 }
 
 /* Say once that a database could not be given a slot. */
@@ -385,9 +385,9 @@ complain_no_slot(void)
 	complained = true;
 	ereport(LOG,
 			(errcode(ERRCODE_CONFIGURATION_LIMIT_EXCEEDED),
-			 errmsg("sessions of some databases are not driven"),
+			 errmsg("some databases have no federated worker to run their sessions"),
 			 errdetail("Federated workers run in at most %d databases.", FED_MAX_DATABASES),
-			 errhint("Name the databases to drive in \"federated.databases\".")));
+			 errhint("List the databases that need a worker in \"federated.databases\".")));
 }
 
 /*

@@ -156,7 +156,7 @@ renew(MemoryContext context)
 		fed_slots_report_error(fed_error_text(error));
 		ereport(LOG,
 				(errcode(error->sqlerrcode),
-				 errmsg("could not have PostgREST read its keys again: %s", error->message)));
+				 errmsg("could not make PostgREST reload its keys: %s", error->message)));
 	}
 }
 

@@ -93,7 +93,7 @@ report_mismatch(const FedExtension *extension)
 	mismatch_told = true;
 	ereport(LOG,
 			(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-			 errmsg("sessions are not driven: the library is for another version of extension \"%s\"",
+			 errmsg("cannot run sessions: the library does not match the version of extension \"%s\"",
 					FED_EXTENSION_NAME),
 			 errdetail("The extension is version %s, the library is version %s.",
 					   extension->version, FED_VERSION),

@@ -105,7 +105,7 @@ start(void)
 	if (failures == 0)
 		ereport(LOG,
 				(errcode(ERRCODE_CONFIGURATION_LIMIT_EXCEEDED),
-				 errmsg("webhooks wait: no background worker slot is free"),
+				 errmsg("webhooks are delayed: no background worker slot is free"),
 				 errdetail("The parameter \"max_worker_processes\" is %d.", max_worker_processes)));
 }
 

@@ -132,7 +132,7 @@ class World:
         self.server.run("""SELECT federated_confirm_logins()
             WHERE EXISTS (SELECT FROM federated.logins l, pg_control_system() here WHERE l.system_identifier <> here.system_identifier)""")
         for session, private in self.server.run("""SELECT id, config ? 'dp_sigma' FROM federated.sessions
-                WHERE status = 'paused' AND (reason ~ 'federated_charge_lost_rounds' OR reason ~ 'another cluster')"""):
+                WHERE status = 'paused' AND (reason ~ 'federated_charge_lost_rounds' OR reason ~ 'a different cluster')"""):
             if private:
                 self.server.run("SELECT federated_charge_lost_rounds(%s, 1, 'chaos')", session)
             self.server.run("SELECT federated_resume_session(%s)", session)

@@ -57,7 +57,7 @@ is(disturbed(sub {
 	$holder->close;
 	ok($fed->wait_for(failures($session) . ' > 0'), 'without a node its step fails');
 	like($fed->sql("SELECT last_error FROM federated.session_list WHERE id = '$session'"), qr/connect/, 'and says why');
-	is($fed->sql(q{SELECT ok, detail FROM federated.health() WHERE "check" = 'nodes'}), 'f|2 of 3 nodes of Citus answer, but not ' . $node->host . ':' . $node->port, 'health() tells');
+	is($fed->sql(q{SELECT ok, detail FROM federated.health() WHERE "check" = 'nodes'}), 'f|2 of 3 Citus nodes are reachable; unreachable: ' . $node->host . ':' . $node->port, 'health() tells');
 	$fed->sql("SELECT federated.create_page_table('old'), federated.retire_page_table('old')");
 	$fed->sql('SELECT federated.maintain()') for 1 .. 2;
 	is($fed->sql("SELECT to_regclass('federated.old')"), '', 'and page tables that are here are dropped meanwhile');

@@ -126,9 +126,9 @@ sub refused
 	return;
 }
 
-refused(2, $put, qr/42501: role "island_2" may not send slice $slice of update $update->{id} here/, 'another Island is refused');
+refused(2, $put, qr/42501: role "island_2" may not send slice $slice of update $update->{id} to this node/, 'another Island is refused');
 refused(1, $put =~ s/\($update->{id}, $slice,/($update->{id}, @{[SLICES]},/r, qr/42501: .* may not send slice @{[SLICES]}/, 'a slice that does not exist is refused');
-refused(1, $put =~ s/\($update->{id},/(0,/r, qr/42501: .* of update 0 here/, 'an update that does not exist is refused');
+refused(1, $put =~ s/\($update->{id},/(0,/r, qr/42501: .* of update 0 to this node/, 'an update that does not exist is refused');
 refused(1, "federated_put_slice_here($update->{id}, $slice, sha256('x'), 'x')", qr/22023: .*wrong_length.*has 1 bytes/s, 'a short slice is refused');
 refused(1, "federated_put_slice_here($update->{id}, $slice, sha256(d), d) FROM (SELECT decode(repeat('0000c07f', 262080), 'hex')) s (d)",
 	qr/22023: .*non_finite.*NaN or infinite/s, 'NaN is refused');

@@ -44,7 +44,7 @@ sub be_away
 	$fed->wait_for("EXISTS (SELECT FROM federated.events WHERE session_id = '$session' AND kind = 'outage_noticed')");
 	$fed->sql("UPDATE federated.sessions SET retry_after = @{[$retry // 'NULL']} WHERE id = '$session'; SELECT federated.wake_worker()");
 	is($fed->status($session), 'training', 'the session waits');
-	is($fed->sql(q{SELECT ok, detail FROM federated.health() WHERE "check" = 'nodes'}), "f|1 of 2 nodes of Citus answer, but not $address",
+	is($fed->sql(q{SELECT ok, detail FROM federated.health() WHERE "check" = 'nodes'}), "f|1 of 2 Citus nodes are reachable; unreachable: $address",
 		'health() names the node');
 	like($fed->sql(q{SELECT hint FROM federated.health() WHERE "check" = 'nodes'}), qr/^Start PostgreSQL on \Q$address\E/, 'and what to do');
 	$node->start;

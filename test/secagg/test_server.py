@@ -98,7 +98,7 @@ class Rounds(Case):
         self.until("done")
         status, reason = server().status(self.session)
         self.assertEqual(status, "completed")
-        self.assertIn("the budget does not pay round 2", reason)
+        self.assertIn("the budget does not cover round 2", reason)
         self.assertEqual(server().run("SELECT kind FROM federated.rounds WHERE session_id = %s", self.session), [("train",)])
 
     def test_model_that_does_not_change(self):

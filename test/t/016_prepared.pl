@@ -18,7 +18,7 @@ $fed->island(1)->perform($task[0]);
 $fed->island(1)->sql("PREPARE TRANSACTION 'forgotten'");
 $fed->sql('UPDATE federated.sessions SET retry_after = NULL; SELECT federated.wake_worker()');
 
-ok($fed->wait_for(q{last_error ~ 'waits for prepared transaction "forgotten"' FROM federated.session_list}), 'the session names the transaction');
+ok($fed->wait_for(q{last_error ~ 'is waiting for prepared transaction "forgotten"' FROM federated.session_list}), 'the session names the transaction');
 is($fed->sql(q{SELECT ok FROM federated.health() WHERE "check" = 'sessions'}), 'f', 'and health() points to it');
 $fed->sql("COMMIT PREPARED 'forgotten'");
 $fed->play($session);

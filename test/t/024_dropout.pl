@@ -33,7 +33,7 @@ $fed->wait_for_round($session, 1);
 $fed->silence($session, $three);
 $fed->play($session, $one, $two);
 is($fed->status($session), 'completed', 'one of three is gone: the session completes');
-is(participant($session, $three), 'dropped|not heard from for more than 600 s', 'who is gone is dropped, with the reason');
+is(participant($session, $three), 'dropped|sent no heartbeat for more than 600 s', 'who is gone is dropped, with the reason');
 is(updates_of($session, $_), 'island-1 island-2', "round $_ has the updates of the others") for 1 .. 3;
 is($fed->events($session, 'participant_dropped'), 1, 'it was dropped once');
 
@@ -46,7 +46,7 @@ $fed->silence($session, $two, $three);
 $fed->play($session, $one);
 is($fed->status($session), 'failed', 'two of three are gone: the session fails');
 is($fed->reason($session),
-	'2 of 3 participants have dropped out (island-2: not heard from for more than 600 s; island-3: not heard from for more than 600 s)',
+	'2 of 3 participants have dropped out (island-2: sent no heartbeat for more than 600 s; island-3: sent no heartbeat for more than 600 s)',
 	'and says why');
 is(updates_of($session, 1), 'island-1 island-2 island-3', 'what was done stays in the books');
 is($fed->sql("SELECT count(*) FROM federated.rounds WHERE session_id = '$session' AND state IN ('open', 'aggregating')"),
@@ -100,7 +100,7 @@ $fed->pass_deadline($session);
 $fed->wait_for("extensions = 1 FROM federated.rounds WHERE id = $task[0]{round_id}");
 $fed->pass_deadline($session);
 ok($fed->wait_for_status($session, 'failed'), 'a second extension is one too many');
-like($fed->reason($session), qr/^round 1 had 2 of 3 required updates/, 'not forever: the session fails and says why');
+like($fed->reason($session), qr/^round 1 received 2 of 3 required updates/, 'not forever: the session fails and says why');
 
 # Who takes the place of one that declines has as long as any other.
 

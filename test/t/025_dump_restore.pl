@@ -97,7 +97,7 @@ sub check_copy
 	is($copy->island(1)->task, undef, "$name: no Island has a task");
 	is($copy->island(2)->put($half, 0)->{status}, 'rejected', "$name: no update is taken");
 	ok($copy->wait_for_status($running, 'paused'), "$name: the running session is paused");
-	like($copy->reason($running), qr/^this is another cluster or database than the one it ran in/, "$name: and says why");
+	like($copy->reason($running), qr/^the session was started in a different cluster or database/, "$name: and says why");
 	is($copy->sql(q{SELECT ok, detail FROM federated.health() WHERE "check" = 'cluster'}),
 		'f|1 sessions are paused because they come from another cluster', "$name: health() says so");
 

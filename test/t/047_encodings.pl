@@ -137,7 +137,7 @@ run(3, 0.5);
 run(4, 0.5, @over_http, '--download-encoding', 'f32');
 $session = $fed->start_session($large, 1, download_encoding => 'f16');
 ok($fed->wait_for_status($session, 'completed'), 'a model that does not fit f16 is trained by those who fetch it otherwise');
-like(reason_of($session, 3), qr/^parameter 1 does not fit encoding f16/, 'and not by the one that did as it was asked');
+like(reason_of($session, 3), qr/^parameter 1 is too large for encoding f16/, 'and not by the one that did as it was asked');
 $real->end('TERM', 1 .. 4);
 
 # A connection that is lost while slices are on their way as rows of one statement: the second run is of

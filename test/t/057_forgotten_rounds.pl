@@ -63,7 +63,7 @@ for my $witness (1, 2)
 	ok($fed->wait_for_status($session, 'paused'), "Island $witness: the session does not go on with the books of one round");
 	like($fed->reason($session), qr/may have lost privacy charges/, 'and says why');
 	is($fed->sql("SELECT detail ->> 'reason' FROM federated.events WHERE kind = 'restore_noticed'"),
-		"Island \"island-$witness\" has taken part in round 4 of session $session, of which this server knows 2", 'by the word of the Island');
+		"Island \"island-$witness\" took part in round 4 of session $session, but this coordinator only has rounds up to 2", 'by the word of the Island');
 	$real->end('TERM', $witness);
 }
 $node->stop;

@@ -339,7 +339,7 @@ my $checked = $client{auditor}->post('check_anchors', { anchors => $anchors })->
 is(scalar @$checked, 3, 'anchors of all chains are checked');
 is(scalar(grep { $_->{ok} } @$checked), 3, 'and hold');
 $_->{hash} = '0' x 64 for @{ $anchors->{chains} };
-is_error($client{auditor}->post('check_anchors', { anchors => $anchors }), 400, qr/has exported/, 'anchors that were changed are refused');
+is_error($client{auditor}->post('check_anchors', { anchors => $anchors }), 400, qr/is not a valid export/, 'anchors that were changed are refused');
 is($bob->get('verify_events', session_id => $session)->{status}, 404, 'a creator verifies its own sessions');
 is($bob->get('verify_events')->{status}, 403, 'and not all');
 
@@ -357,8 +357,8 @@ is($client{admin}->post('approve_samples', { host_id => 'island-2', max_samples 
 $fed->configure('federated.credit_limit' => 0);
 my %priced = (%$request, total_rounds => 1, config => { min_participants => 3, max_participants => 3 });
 my $refused = $alice->post('create_session', { %priced, total_rounds => 3 });
-is_error($refused, 402, qr/"alice" has not enough credits/, 'more than the account has');
-like($refused->{json}{details}, qr/Balance 12.5, needed 18;/, 'the answer has the numbers');
+is_error($refused, 402, qr/"alice" does not have enough credits/, 'more than the account has');
+like($refused->{json}{details}, qr/The balance is 12.5 and 18 credits are needed/, 'the answer has the numbers');
 my $paid = $alice->post('create_session', \%priced)->{json}{id};
 $fed->configure('federated.credit_limit' => -1);
 $fed->play($paid);
@@ -396,7 +396,7 @@ like($card->{headers}{'content-type'}, qr{^text/plain}, 'which is text');
 like($card->{content}, qr/^# \S.*, version 3\n.*Participants: island-1, island-2, island-3\n/s, 'of which it is the whole answer');
 my $rolled = $root->post('rollback', { workload_id => $workload, version => 1 });
 is("$rolled->{status} $rolled->{json}{version} $rolled->{json}{current}", '200 1 1', 'a workload is rolled back');
-is_error($root->post('rollback', { workload_id => $workload, version => 1 }), 409, qr/current already/, 'to where it is not yet');
+is_error($root->post('rollback', { workload_id => $workload, version => 1 }), 409, qr/already current/, 'to where it is not yet');
 is_deeply([ map { "$_->{reason} $_->{moved_by}" } @{ $root->list('head_moves', workload_id => "eq.$workload", order => 'id.desc', limit => 1)->{json} } ],
 	['rolled_back root'], 'and it is known by whom');
 is_error($root->post('delete_version', { workload_id => $workload, version => 1 }), 409, qr/cannot be deleted/, 'the current version is not deleted');
@@ -441,7 +441,7 @@ is_error($client{admin}->post('rotate_token_secret', { x => 1 }), 400, qr/"x"/, 
 is_error($alice->post('create_session', { %$request, total_rounds => 'many' }), 400, qr/"total_rounds" is not valid/, 'a wrong type');
 is_error($alice->post('create_session', { %$request, config => { learning_rate => -1 } }), 400, qr/"learning_rate"/, 'a bad value in the config');
 is($alice->post('create_session', { %$request, config => { learning_rate => -1 } })->{json}{details},
-	'Given -1; allowed: number above 0 to 1000.', 'which is told along with what is allowed');
+	'The value is -1. Allowed: number above 0, up to 1000.', 'which is told along with what is allowed');
 is_error($alice->post('create_session', { %$request, config => { speed => 1 } }), 400, qr/"speed"/, 'an unknown key in the config');
 is_error($alice->post('create_session', { %$request, config => [] }), 400, qr/config/, 'a config that is none');
 is_error($alice->get('session', id => $unknown), 404, qr/does not exist/, 'an unknown session');

@@ -150,7 +150,7 @@ $fed->configure('federated.request_timeout' => '1s');
 my $holder = FederatedTest::Connection->new($fed->node);
 $holder->sql('BEGIN; LOCK TABLE federated.tensors');
 my $late = ask('/api/v1/federated/tensors');
-is(told($late) . " $late->{headers}{'retry-after'}", '504 57014 the list took too long 5', 'a list that takes too long');
+is(told($late) . " $late->{headers}{'retry-after'}", '504 57014 the list query timed out 5', 'a list that takes too long');
 $holder->close;
 
 # The description

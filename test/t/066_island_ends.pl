@@ -48,7 +48,7 @@ $fed->silence($session, $fed->island(1));
 ok($fed->wait_for_status($session, 'failed'), 'an Island that sleeps is dropped');
 kill 'CONT', $real->pid(1);
 is($real->wait_for_end(1), 1, 'and gives up when it wakes');
-like($real->log_of(1), qr/the round is over for this Island: not heard from for more than 600 s/, 'with the reason');
+like($real->log_of(1), qr/the round is over for this Island: sent no heartbeat for more than 600 s/, 'with the reason');
 
 # One that fails says why.
 run('exit 7', '--exit-when-done');

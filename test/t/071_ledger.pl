@@ -237,7 +237,7 @@ while (time() < $until)
 }
 $done{$_} = $fed->sql("SELECT count(*) FROM federated.sessions WHERE status = '$_'") for qw(completed failed cancelled);
 $done{'entries'} = $fed->sql('SELECT count(*) FROM federated.ledger');
-$done{'ended by budget'} = $fed->sql("SELECT count(*) FROM federated.sessions WHERE reason LIKE '%budget does not pay%'");
+$done{'ended by budget'} = $fed->sql("SELECT count(*) FROM federated.sessions WHERE reason LIKE '%budget does not cover%'");
 is($fed->sql("SELECT count(*) FROM federated.ledger WHERE kind = 'grant'"), 1, 'what was granted again under its key was granted once');
 is($fed->sql("SELECT string_agg(DISTINCT detail ->> 'message', ', ') FROM federated.events
 	WHERE kind = 'step_failed' AND detail ->> 'sqlstate' <> '55P03'"), '', 'no step failed, but for accounts that were held');

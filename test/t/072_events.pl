@@ -105,17 +105,17 @@ broken('another kind', "UPDATE federated.events SET kind = kind || ' ' $at_middl
 broken('another actor', "UPDATE federated.events SET actor = 'nobody' $at_middle", $middle, 'hash differs');
 broken('another time', "UPDATE federated.events SET at = at + interval '1 microsecond' $at_middle", $middle, 'hash differs');
 broken('no time at all', "UPDATE federated.events SET at = 'infinity' $at_middle", $middle, 'hash differs');
-broken('another session', "UPDATE federated.events SET session_id = NULL $at_middle", $next, "gap: the event of position $middle is missing");
+broken('another session', "UPDATE federated.events SET session_id = NULL $at_middle", $next, "gap: the event at position $middle is missing");
 broken('a hash', "UPDATE federated.events SET hash = sha256('x') $at_middle", $middle, 'hash differs');
-broken('first event gone', "DELETE FROM federated.events WHERE $mine AND position = 1", 2, 'gap: the event of position 1 is missing');
-broken('middle event gone', "DELETE FROM federated.events $at_middle", $next, "gap: the event of position $middle is missing");
+broken('first event gone', "DELETE FROM federated.events WHERE $mine AND position = 1", 2, 'gap: the event at position 1 is missing');
+broken('middle event gone', "DELETE FROM federated.events $at_middle", $next, "gap: the event at position $middle is missing");
 broken('two events gone', "DELETE FROM federated.events WHERE $mine AND position IN ($middle, $next)", $next + 1,
-	"gap: events of position $middle to $next are missing");
+	"gap: events at position $middle to $next are missing");
 broken('last event gone', "DELETE FROM federated.events WHERE $mine AND position = $last", $last - 1, "tail missing: the head says $last");
 broken('two events changed places', "UPDATE federated.events SET position = $middle + $next - position WHERE $mine AND position IN ($middle, $next)",
 	$middle, 'hash differs');
 broken('an event put in', "INSERT INTO federated.events (session_id, actor, kind, position, hash)
-	SELECT session_id, actor, 'forged', position, hash FROM federated.events $at_middle", $middle, "position $middle is there twice");
+	SELECT session_id, actor, 'forged', position, hash FROM federated.events $at_middle", $middle, "position $middle occurs twice");
 broken('an event put at the end', "INSERT INTO federated.events (session_id, actor, kind, position, hash)
 	VALUES ('$session', 'worker', 'forged', $last + 1, sha256('x'))", $last + 1, 'hash differs');
 broken('head further on', "UPDATE federated.event_chains SET position = position + 1 WHERE chain = '$session'", $last, 'tail missing');
@@ -146,14 +146,14 @@ my $recompute = "DO \$\$
 	END \$\$";
 my @found = after("UPDATE federated.events SET actor = 'nobody' $at_middle; $recompute");
 is($found[0], '', 'a tail that was computed anew looks right');
-like($found[1], qr/^$session\|$last\|rewritten: the event of position $last/, 'but the anchors show it');
+like($found[1], qr/^$session\|$last\|rewritten: the hash of the event at position $last/, 'but the anchors show it');
 @found = after("DELETE FROM federated.events WHERE $mine AND position > $middle + 1; $recompute");
 is($found[0], '', 'so does a chain that was cut');
-like($found[1], qr/^$session\|$last\|cut: it had $last events when it was anchored, and has $next/, 'but the anchors show it');
+like($found[1], qr/^$session\|$last\|cut: the chain had $last events when it was anchored, but now has $next/, 'but the anchors show it');
 @found = after("DELETE FROM federated.events WHERE $mine; DELETE FROM federated.event_chains WHERE chain = '$session';
 	DELETE FROM federated.sessions WHERE id = '$session'");
 is($found[0], '', 'nobody misses a session that is gone without a trace');
-like($found[1], qr/^$session\|$last\|vanished: it had $last events/, 'but the anchors do');
+like($found[1], qr/^$session\|$last\|vanished: the chain had $last events/, 'but the anchors do');
 @found = after("UPDATE federated.events SET position = $middle + $next - position WHERE $mine AND position IN ($middle, $next); $recompute");
 like($found[0], qr/^$session\|$next\|wrong order/, 'events in another order show by their numbers');
 

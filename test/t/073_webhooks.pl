@@ -157,7 +157,7 @@ like(outcome_of($reset), qr/^delivered\|[234]\|204\|$/, 'and nothing is left of 
 my $redirect = subscribe('redirect');
 log_event('redirect');
 ok(wait_for_state($redirect, 'dead'), 'a redirect is a failure');
-is(outcome_of($redirect), 'dead|4|302|the receiver redirects, which is not followed', 'tried as often as is allowed');
+is(outcome_of($redirect), 'dead|4|302|the receiver sent a redirect, and redirects are not followed', 'tried as often as is allowed');
 is(scalar(noted('secret')), 0, 'and where it pointed to nobody went');
 my $false = subscribe('false', "https://localhost:$false_port");
 log_event('false');
@@ -182,7 +182,7 @@ like(outcome_of($headers), qr/too long|too large/i, 'which says so');
 my $gone = subscribe('gone');
 log_event('gone');
 ok(wait_for_state($gone, 'dead'), '410 ends a subscription');
-is($fed->sql("SELECT disabled_reason FROM federated.webhooks WHERE id = $gone"), 'the receiver answered 410 Gone', 'which says so');
+is($fed->sql("SELECT disabled_reason FROM federated.webhooks WHERE id = $gone"), 'the receiver responded with 410 Gone', 'which says so');
 is($fed->sql("SELECT actor FROM federated.events WHERE kind = 'webhook_disabled'"), 'worker', 'and so does an event');
 
 # Dead, and alive again -----------------------------------------------------------------------------------

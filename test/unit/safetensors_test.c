@@ -38,8 +38,8 @@ static Refusal refusals[] = {
 	{"open string", "{\"a\":{\"dtype\":\"F32}}", 8, FED_MODEL_BAD_JSON, "inside the value of \"a\""},
 	{"trailing comma", "{" A8 ",}", 8, FED_MODEL_BAD_JSON, "a name is expected at byte"},
 	{"missing comma", "{" A8 " " TENSOR("b", "U8", "[0]", 8, 8) "}", 8, FED_MODEL_BAD_JSON, "a comma"},
-	{"text after", "{" A8 "} x", 8, FED_MODEL_BAD_JSON, "goes on after the end of its JSON object, at byte 55"},
-	{"two objects", "{}{}", 0, FED_MODEL_BAD_JSON, "goes on after"},
+	{"text after", "{" A8 "} x", 8, FED_MODEL_BAD_JSON, "extra data after its JSON object, at byte 55"},
+	{"two objects", "{}{}", 0, FED_MODEL_BAD_JSON, "extra data after"},
 	{"unquoted name", "{a:{}}", 0, FED_MODEL_BAD_JSON, "a name is expected at byte 1"},
 	{"mixed brackets", "{\"a\":{\"shape\":[}}}", 0, FED_MODEL_BAD_JSON, "tensor \"a\" is not valid JSON"},
 	{"bad literal", "{\"a\":{\"shape\":[tru]}}", 0, FED_MODEL_BAD_JSON, "tensor \"a\" is not valid JSON"},
@@ -50,8 +50,8 @@ static Refusal refusals[] = {
 	{"lone surrogate", "{\"\\ud800\":{}}", 0, FED_MODEL_BAD_JSON, "is not valid JSON"},
 	{"NUL in name", "{\"a\\u0000b\":{}}", 0, FED_MODEL_BAD_NAME, "the name \"a\\u0000b\" contains a NUL"},
 	{"control character in name", "{\"a\nb\":{}}", 0, FED_MODEL_BAD_JSON, "the name \"a?b\" is not valid JSON"},
-	{"name twice", "{" A8 "," TENSOR("a", "F32", "[2]", 8, 16) "}", 16, FED_MODEL_BAD_NAME, "tensor \"a\" is given twice"},
-	{"name twice, escaped", "{" A8 "," TENSOR("\\u0061", "F32", "[2]", 8, 16) "}", 16, FED_MODEL_BAD_NAME, "tensor \"a\" is given twice"},
+	{"name twice", "{" A8 "," TENSOR("a", "F32", "[2]", 8, 16) "}", 16, FED_MODEL_BAD_NAME, "tensor \"a\" is defined twice"},
+	{"name twice, escaped", "{" A8 "," TENSOR("\\u0061", "F32", "[2]", 8, 16) "}", 16, FED_MODEL_BAD_NAME, "tensor \"a\" is defined twice"},
 
 	{"value is null", "{\"a\":null}", 0, FED_MODEL_BAD_HEADER, "tensor \"a\" is not described by an object"},
 	{"value is array", "{\"a\":[]}", 0, FED_MODEL_BAD_HEADER, "tensor \"a\" is not described by an object"},
@@ -62,10 +62,10 @@ static Refusal refusals[] = {
 	{"no dtype", "{\"a\":{\"shape\":[2],\"data_offsets\":[0,8]}}", 8, FED_MODEL_BAD_HEADER, "tensor \"a\" has no dtype"},
 	{"no shape", "{\"a\":{\"dtype\":\"F32\",\"data_offsets\":[0,8]}}", 8, FED_MODEL_BAD_HEADER, "tensor \"a\" has no shape"},
 	{"no offsets", "{\"a\":{\"dtype\":\"F32\",\"shape\":[2]}}", 8, FED_MODEL_BAD_HEADER, "tensor \"a\" has no data_offsets"},
-	{"unknown field", "{\"a\":{\"dtype\":\"F32\",\"shape\":[2],\"data_offsets\":[0,8],\"x\":1}}", 8, FED_MODEL_BAD_HEADER, "tensor \"a\" has fields besides"},
+	{"unknown field", "{\"a\":{\"dtype\":\"F32\",\"shape\":[2],\"data_offsets\":[0,8],\"x\":1}}", 8, FED_MODEL_BAD_HEADER, "tensor \"a\" has fields other than"},
 	{"field twice", "{\"a\":{\"dtype\":\"F32\",\"shape\":[2],\"data_offsets\":[0,8],\"shape\":[2]}}", 8, FED_MODEL_BAD_JSON, "duplicate object key near '\"shape\"'"},
 
-	{"unknown dtype", "{" TENSOR("a", "F31", "[2]", 0, 8) "}", 8, FED_MODEL_BAD_DTYPE, "tensor \"a\" has the unknown dtype \"F31\""},
+	{"unknown dtype", "{" TENSOR("a", "F31", "[2]", 0, 8) "}", 8, FED_MODEL_BAD_DTYPE, "tensor \"a\" has unknown dtype \"F31\""},
 	{"dtype in lower case", "{" TENSOR("a", "f32", "[2]", 0, 8) "}", 8, FED_MODEL_BAD_DTYPE, "unknown dtype \"f32\""},
 	{"dtype is number", "{\"a\":{\"dtype\":32,\"shape\":[2],\"data_offsets\":[0,8]}}", 8, FED_MODEL_BAD_DTYPE, "the dtype of tensor \"a\" is not a string"},
 
@@ -79,8 +79,8 @@ static Refusal refusals[] = {
 	{"bytes overflow", "{" TENSOR("a", "F64", "[2305843009213693952]", 0, 0) "}", 0, FED_MODEL_BAD_SHAPE, "the shape of tensor \"a\" overflows"},
 	{"overflow hidden by 0", "{" TENSOR("a", "U8", "[0,4294967296,4294967296]", 0, 0) "}", 0, FED_MODEL_BAD_SHAPE, "the shape of tensor \"a\" overflows"},
 
-	{"half a byte", "{" TENSOR("a", "F4", "[3]", 0, 2) "}", 2, FED_MODEL_BAD_SHAPE, "tensor \"a\" ends inside a byte: it has 3 elements of 4 bits"},
-	{"too long for 6 bits", "{" TENSOR("a", "F6_E2M3", "[4]", 0, 4) "}", 4, FED_MODEL_BAD_OFFSETS, "dtype F6_E2M3 need 3"},
+	{"half a byte", "{" TENSOR("a", "F4", "[3]", 0, 2) "}", 2, FED_MODEL_BAD_SHAPE, "tensor \"a\" does not end on a byte boundary: it has 3 elements of 4 bits"},
+	{"too long for 6 bits", "{" TENSOR("a", "F6_E2M3", "[4]", 0, 4) "}", 4, FED_MODEL_BAD_OFFSETS, "dtype F6_E2M3 require 3"},
 
 	{"one offset", "{\"a\":{\"dtype\":\"F32\",\"shape\":[2],\"data_offsets\":[0]}}", 8, FED_MODEL_BAD_OFFSETS, "not an array of 2 numbers"},
 	{"three offsets", "{\"a\":{\"dtype\":\"F32\",\"shape\":[2],\"data_offsets\":[0,8,8]}}", 8, FED_MODEL_BAD_OFFSETS, "not an array of 2 numbers"},
@@ -90,9 +90,9 @@ static Refusal refusals[] = {
 	{"end before begin", "{" TENSOR("a", "F32", "[2]", 8, 0) "}", 8, FED_MODEL_BAD_OFFSETS, "tensor \"a\" begins at byte 8 but ends at byte 0"},
 	{"beyond the data", "{" A8 "}", 7, FED_MODEL_BAD_OFFSETS, "tensor \"a\" ends at byte 8, but the data section has 7 bytes"},
 	{"far beyond the data", "{" TENSOR("a", "U8", "[9223372036854775807]", 0, 9223372036854775807) "}", 8, FED_MODEL_BAD_OFFSETS, "ends at byte 9223372036854775807"},
-	{"too short for its shape", "{" TENSOR("a", "F32", "[3]", 0, 8) "}", 8, FED_MODEL_BAD_OFFSETS, "tensor \"a\" has data of 8 bytes, but its shape and dtype F32 need 12"},
-	{"too long for its shape", "{" TENSOR("a", "F32", "[]", 0, 8) "}", 8, FED_MODEL_BAD_OFFSETS, "has data of 8 bytes, but its shape and dtype F32 need 4"},
-	{"empty with data", "{" TENSOR("a", "F32", "[0]", 0, 8) "}", 8, FED_MODEL_BAD_OFFSETS, "dtype F32 need 0"},
+	{"too short for its shape", "{" TENSOR("a", "F32", "[3]", 0, 8) "}", 8, FED_MODEL_BAD_OFFSETS, "tensor \"a\" has 8 bytes of data, but its shape and dtype F32 require 12"},
+	{"too long for its shape", "{" TENSOR("a", "F32", "[]", 0, 8) "}", 8, FED_MODEL_BAD_OFFSETS, "has 8 bytes of data, but its shape and dtype F32 require 4"},
+	{"empty with data", "{" TENSOR("a", "F32", "[0]", 0, 8) "}", 8, FED_MODEL_BAD_OFFSETS, "dtype F32 require 0"},
 
 	{"hole at the start", "{" TENSOR("a", "F32", "[2]", 4, 12) "}", 12, FED_MODEL_BAD_COVERAGE, "bytes 0 to 3, before tensor \"a\", belong to no tensor"},
 	{"hole inside", "{" A8 "," TENSOR("b", "U8", "[1]", 10, 11) "}", 11, FED_MODEL_BAD_COVERAGE, "bytes 8 to 9, before tensor \"b\", belong to no tensor"},
@@ -106,8 +106,8 @@ static Refusal refusals[] = {
 	{"metadata is array", "{\"__metadata__\":[]}", 0, FED_MODEL_BAD_METADATA, "__metadata__ is not an object"},
 	{"metadata of numbers", "{\"__metadata__\":{\"format\":1}}", 0, FED_MODEL_BAD_METADATA, "the value of \"format\" in __metadata__ is not a string"},
 	{"metadata of objects", "{\"__metadata__\":{\"x\":{}}}", 0, FED_MODEL_BAD_METADATA, "the value of \"x\" in __metadata__ is not a string"},
-	{"metadata twice", "{\"__metadata__\":{},\"__metadata__\":{}}", 0, FED_MODEL_BAD_NAME, "__metadata__ is given twice"},
-	{"metadata twice, escaped", "{\"__metadata__\":{},\"\\u005f_metadata__\":{}}", 0, FED_MODEL_BAD_NAME, "__metadata__ is given twice"},
+	{"metadata twice", "{\"__metadata__\":{},\"__metadata__\":{}}", 0, FED_MODEL_BAD_NAME, "__metadata__ is defined twice"},
+	{"metadata twice, escaped", "{\"__metadata__\":{},\"\\u005f_metadata__\":{}}", 0, FED_MODEL_BAD_NAME, "__metadata__ is defined twice"},
 	{"metadata key twice", "{\"__metadata__\":{\"x\":\"1\",\"x\":\"2\"}}", 0, FED_MODEL_BAD_JSON, "duplicate object key"},
 	{"data beyond the limit", "{}", UINT64_MAX, FED_MODEL_TOO_LARGE, "the data section has 18446744073709551615 bytes"}
 };
@@ -243,7 +243,7 @@ messages_are_clean_text(void **state)
 	strcat(text, "\x7f\":{\"dtype\":\"\\n\\u001b[2J\",\"shape\":[],\"data_offsets\":[0,0]}}");
 	assert_null(parse(text, strlen(text), 0, &err));
 	assert_int_equal(err.code, FED_MODEL_BAD_DTYPE);
-	assert_non_null(strstr(err.message, "\xc3\xbc?\" has the unknown dtype \"??[2J\""));
+	assert_non_null(strstr(err.message, "\xc3\xbc?\" has unknown dtype \"??[2J\""));
 }
 
 static void
@@ -416,7 +416,7 @@ splits_files(void **state)
 		assert_false(fed_safetensors_split(file, len, &parts, &err));
 		assert_int_equal(err.code, FED_MODEL_TRUNCATED);
 	}
-	assert_string_equal(err.message, "the file is cut short: its header has 3 bytes, but only 2 follow");
+	assert_string_equal(err.message, "the file is truncated: its header has 3 bytes, but only 2 follow");
 	assert_false(fed_safetensors_split(absurd, 8, &parts, &err));
 	assert_int_equal(err.code, FED_MODEL_TOO_LARGE);
 	assert_non_null(strstr(err.message, "a header of 100000001 bytes"));

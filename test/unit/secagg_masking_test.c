@@ -207,22 +207,22 @@ rosters(void **state)
 		assert_true(fed_x25519_public((uint8_t[32]) {(uint8_t) (8 * i + 128)}, good[i].m_pk, NULL));
 	}
 	assert_true(fed_roster_check(good, 4, 4, NULL));
-	assert_refused(fed_roster_check(good, 2, 4, &err), &err, "2 members are not 3 to 4");
-	assert_refused(fed_roster_check(good, 4, 3, &err), &err, "4 members are not 3 to 3");
-	assert_refused(fed_roster_check(good, 129, 200, &err), &err, "at most 128");
+	assert_refused(fed_roster_check(good, 2, 4, &err), &err, "2 members, but must have between 3 and 4");
+	assert_refused(fed_roster_check(good, 4, 3, &err), &err, "4 members, but must have between 3 and 3");
+	assert_refused(fed_roster_check(good, 129, 200, &err), &err, "never more than 128");
 
 	memcpy(bad, good, sizeof(bad));
 	bad[2].pid[15] = bad[1].pid[15];
-	assert_refused(fed_roster_check(bad, 4, 4, &err), &err, "member 3 is not in the order");
+	assert_refused(fed_roster_check(bad, 4, 4, &err), &err, "member 3 is not sorted by pid");
 	memcpy(bad, good, sizeof(bad));
 	memcpy(bad[3].c_pk, bad[1].c_pk, 32);
-	assert_refused(fed_roster_check(bad, 4, 4, &err), &err, "key of member 4 is also one of member 2");
+	assert_refused(fed_roster_check(bad, 4, 4, &err), &err, "member 4 has the same key as member 2");
 	memcpy(bad, good, sizeof(bad));
 	memcpy(bad[3].m_pk, bad[0].c_pk, 32);
-	assert_refused(fed_roster_check(bad, 4, 4, &err), &err, "key of member 4 is also one of member 1");
+	assert_refused(fed_roster_check(bad, 4, 4, &err), &err, "member 4 has the same key as member 1");
 	memcpy(bad, good, sizeof(bad));
 	memcpy(bad[2].m_pk, bad[2].c_pk, 32);
-	assert_refused(fed_roster_check(bad, 4, 4, &err), &err, "key of member 3 is also one of member 3");
+	assert_refused(fed_roster_check(bad, 4, 4, &err), &err, "member 3 has the same key as member 3");
 	memcpy(bad, good, sizeof(bad));
 	memset(bad[1].m_pk, 0, 32);
 	assert_refused(fed_roster_check(bad, 4, 4, &err), &err, "member 2 has a key of low order");
@@ -248,9 +248,9 @@ set_lists(void **state)
 	assert_false(fed_set_within(&a, &b) || fed_set_equal(&a, &b));
 	assert_refused(fed_set_from_list(&b, (int64_t[]) {2, 2}, 2, 5, "U3", &err), &err, "U3: index 2 comes after 2");
 	assert_refused(fed_set_from_list(&b, (int64_t[]) {3, 2}, 2, 5, "U3", &err), &err, "comes after 3");
-	assert_refused(fed_set_from_list(&b, (int64_t[]) {0}, 1, 5, "U3", &err), &err, "1 to 5");
-	assert_refused(fed_set_from_list(&b, (int64_t[]) {6}, 1, 5, "U3", &err), &err, "1 to 5");
-	assert_refused(fed_set_from_list(&b, (int64_t[]) {INT64_C(4294967297)}, 1, 5, "U3", &err), &err, "1 to 5");
+	assert_refused(fed_set_from_list(&b, (int64_t[]) {0}, 1, 5, "U3", &err), &err, "between 1 and 5");
+	assert_refused(fed_set_from_list(&b, (int64_t[]) {6}, 1, 5, "U3", &err), &err, "between 1 and 5");
+	assert_refused(fed_set_from_list(&b, (int64_t[]) {INT64_C(4294967297)}, 1, 5, "U3", &err), &err, "between 1 and 5");
 	assert_refused(fed_set_from_list(&b, (int64_t[]) {129}, 1, 200, "U3", &err), &err, "129");
 	assert_int_equal(fed_set_size(&b), 1);
 }
@@ -285,14 +285,14 @@ reveals(void **state)
 	assert_true(fed_reveal_check(parsed, 3, &u2, &u3, NULL, NULL));
 
 	assert_refused(fed_reveal_parse(good, sizeof(good) - 1, 5, 5, parsed, &count, &err), &err, "113 bytes");
-	assert_refused(fed_reveal_parse(good, sizeof(good), 5, 4, parsed, &count, &err), &err, "owner 5 is not one of 1 to 4");
-	assert_refused(fed_reveal_parse(good, sizeof(good), 4, 5, parsed, &count, &err), &err, "holder 5 from Island 4");
+	assert_refused(fed_reveal_parse(good, sizeof(good), 5, 4, parsed, &count, &err), &err, "owner 5 is not between 1 and 4");
+	assert_refused(fed_reveal_parse(good, sizeof(good), 4, 5, parsed, &count, &err), &err, "holder 5 was sent by Island 4");
 	memcpy(bad, good, sizeof(bad));
 	bad[38] = 1;
 	assert_refused(fed_reveal_parse(bad, sizeof(bad), 5, 5, parsed, &count, &err), &err, "owner 1 comes after 1");
 	memcpy(bad, good, sizeof(bad));
 	bad[38 + 3] = 1;
-	assert_refused(fed_reveal_parse(bad, sizeof(bad), 5, 5, parsed, &count, &err), &err, "is not one of");
+	assert_refused(fed_reveal_parse(bad, sizeof(bad), 5, 5, parsed, &count, &err), &err, "is not between");
 	memcpy(bad, good, sizeof(bad));
 	bad[42] = 3;
 	assert_refused(fed_reveal_parse(bad, sizeof(bad), 5, 5, parsed, &count, &err), &err, "kind 3 of owner 3");
@@ -302,10 +302,10 @@ reveals(void **state)
 		assert_refused(fed_reveal_parse(long_one, sizeof(long_one), 5, 5, parsed, &count, &err), &err, "at most 128");
 	}
 
-	assert_refused(fed_reveal_check(entries, 2, &u2, &u3, NULL, &err), &err, "no share of owner 5");
+	assert_refused(fed_reveal_check(entries, 2, &u2, &u3, NULL, &err), &err, "missing share of owner 5");
 	fed_set_add(&without, 5);
 	assert_true(fed_reveal_check(entries, 2, &u2, &u3, &without, NULL));
-	assert_refused(fed_reveal_check(entries, 3, &u2, &u3, &without, &err), &err, "owner 5, which is not due");
+	assert_refused(fed_reveal_check(entries, 3, &u2, &u3, &without, &err), &err, "unexpected share of owner 5");
 	entries[1].kind = FED_REVEAL_B;
 	assert_refused(fed_reveal_check(entries, 3, &u2, &u3, NULL, &err), &err, "kind of owner 3 must be 2");
 	entries[1].kind = FED_REVEAL_SK;

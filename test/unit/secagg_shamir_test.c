@@ -141,7 +141,7 @@ bad_numbers_refused(void **state)
 	assert_int_equal(err.code, FED_SECAGG_OUT_OF_RANGE);
 	assert_false(fed_shamir_combine((uint8_t[]) {1, 2, 1}, shares, 3, 0, out, &err));
 	assert_int_equal(err.code, FED_SECAGG_MALFORMED);
-	assert_string_equal(err.message, "two shares of holder 1");
+	assert_string_equal(err.message, "duplicate share of holder 1");
 	assert_false(fed_shamir_combine((uint8_t[]) {1, 0, 2}, shares, 3, 0, out, NULL));
 	assert_false(fed_shamir_combine((uint8_t[]) {1, 129, 2}, shares, 3, 0, out, NULL));
 	assert_false(fed_shamir_combine((uint8_t[]) {1}, shares, 0, 0, out, NULL));

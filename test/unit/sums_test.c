@@ -205,7 +205,7 @@ other_lengths_are_refused(void **state)
 	{
 		if (other != len)
 			check_problem(longer, other, other < 20 ? "it is too short" :
-						  "its length does not fit its number of values");
+						  "its length does not match its number of values");
 	}
 	free_bytes(bytes);
 	free(sums);
@@ -220,19 +220,19 @@ made_up_states_are_refused(void **state)
 		uint8_t		byte;
 		const char *problem;
 	}			changes[] = {
-		{0, 'f', "it does not begin like one"},
-		{3, 0, "it does not begin like one"},
-		{4, 0, "it is of another version"},
-		{4, 2, "it is of another version"},
-		{5, 1, "it is of another version"},
-		{6, 0, "it is of no known kind"},
-		{6, 5, "it is of no known kind"},
-		{7, 1, "it is of no known kind"},
-		{6, FED_SUMS_WEIGHTED, "its length does not fit its number of values"},
-		{6, FED_SUMS_NORM, "its length does not fit its number of values"},
+		{0, 'f', "it has the wrong magic number"},
+		{3, 0, "it has the wrong magic number"},
+		{4, 0, "it has an unsupported version"},
+		{4, 2, "it has an unsupported version"},
+		{5, 1, "it has an unsupported version"},
+		{6, 0, "it has an unknown kind"},
+		{6, 5, "it has an unknown kind"},
+		{7, 1, "it has an unknown kind"},
+		{6, FED_SUMS_WEIGHTED, "its length does not match its number of values"},
+		{6, FED_SUMS_NORM, "its length does not match its number of values"},
 		{8, 1, "its number of values is out of range"},
 		{11, 0x80, "its number of values is out of range"},
-		{12, 0, "it is of no rows"},
+		{12, 0, "it covers no rows"},
 		{27, 0xff, "one of its sums is not finite"},
 		{35, 0x7f, "one of its sums is not finite"},
 		{27, 0xbf, "one of its sums of squares is negative"},
@@ -275,7 +275,7 @@ too_many_values_are_refused(void **state)
 	memcpy(bytes, "FEDs\1\0\1\0\xe1\x07\0\0\1", 13);
 	check_problem(bytes, len, "its number of values is out of range");
 	bytes[8]--;
-	check_problem(bytes, len, "its length does not fit its number of values");
+	check_problem(bytes, len, "its length does not match its number of values");
 	free(bytes);
 }
 

@@ -22,6 +22,10 @@ from ..errors import NO_CONNECTION, FederatedError, with_exit_code
 # How long a server that restarts is waited for.
 PATIENCE = 60.0
 
+# SQLSTATE of the notice that a new session waits for Islands. Programs often start them just after the session, and a
+# Run shows which ones are missing.
+WAITING_FOR_ISLANDS = "55000"
+
 # A server that has gone without a word is noticed within half a minute, unless the connection string says otherwise.
 TIMEOUTS = {
     "connect_timeout": "10",
@@ -139,7 +143,7 @@ def named(arguments: Mapping[str, object]) -> str:
 
 
 def show_notice(diagnostic: psycopg.errors.Diagnostic) -> None:
-    if diagnostic.severity_nonlocalized in ("NOTICE", "WARNING"):
+    if diagnostic.severity_nonlocalized in ("NOTICE", "WARNING") and diagnostic.sqlstate != WAITING_FOR_ISLANDS:
         warnings.warn(one_line(diagnostic.message_primary or ""), stacklevel=2)
 
 

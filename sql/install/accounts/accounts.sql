@@ -24,13 +24,13 @@ BEGIN
 	IF NOT federated.is_exact(credits) THEN
 		RAISE EXCEPTION USING
 			ERRCODE = 'invalid_parameter_value',
-			MESSAGE = format('argument "%s" is not a number of credits', argument),
-			DETAIL = format('Given %s; allowed are at most six digits after the point.', left(credits::text, 100));
+			MESSAGE = format('argument "%s" is not a valid credit amount', argument),
+			DETAIL = format('The amount must have at most six decimal places, but is %s.', left(credits::text, 100));
 	ELSIF abs(credits) > 9000000000000 THEN
 		RAISE EXCEPTION USING
 			ERRCODE = 'numeric_value_out_of_range',
 			MESSAGE = format('argument "%s" is out of range', argument),
-			DETAIL = format('Given %s credits; allowed are at most 9000000000000.', left(credits::text, 100));
+			DETAIL = format('The amount must be at most 9000000000000 credits, but is %s.', left(credits::text, 100));
 	END IF;
 	RETURN credits * 1000000;
 END

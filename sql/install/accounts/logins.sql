@@ -105,7 +105,7 @@ DECLARE
 	role CONSTANT oid := to_regrole(quote_ident(role_name));
 	was federated.logins;
 BEGIN
-	PERFORM federated.require_role('federated_admin', 'give a role what belongs to another');
+	PERFORM federated.require_role('federated_admin', 'reassign a login to another role');
 	PERFORM federated.require_argument('name', name), federated.require_argument('role_name', role_name);
 	IF role IS NULL THEN
 		RAISE EXCEPTION USING
@@ -116,7 +116,7 @@ BEGIN
 	IF NOT FOUND THEN
 		RAISE EXCEPTION USING
 			ERRCODE = 'no_data_found',
-			MESSAGE = format('nobody has acted as "%s"', name),
+			MESSAGE = format('login "%s" does not exist', name),
 			HINT = 'SELECT name, role_name FROM federated.logins;';
 	END IF;
 	-- What the role has owned so far stays under a name that nobody acts as, until an administrator moves it.
@@ -126,7 +126,7 @@ BEGIN
 END
 $$;
 COMMENT ON FUNCTION @extschema@.federated_move_login(text, name) IS
-	'Let another role act as somebody from now on: it gets the sessions, workloads and the Island of that name';
+	'Assign a login name to another role, which takes over its sessions, workloads and Island';
 GRANT EXECUTE ON FUNCTION @extschema@.federated_move_login(text, name) TO federated_admin;
 
 CREATE OR REPLACE FUNCTION @extschema@.federated_confirm_logins() RETURNS TABLE (name text, role_name name, found boolean)
@@ -144,5 +144,6 @@ BEGIN
 END
 $$;
 COMMENT ON FUNCTION @extschema@.federated_confirm_logins() IS
-	'After a restore into another cluster: the roles of these names are those of the old one. Lists all, first those that are missing';
+	'After a restore into another cluster, confirm that roles with the same names are the same users. Lists all logins,'
+	' missing roles first';
 GRANT EXECUTE ON FUNCTION @extschema@.federated_confirm_logins() TO federated_admin;

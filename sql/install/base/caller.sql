@@ -71,7 +71,7 @@ BEGIN
 			DETAIL = format(CASE WHEN pg_has_role(federated.caller_role(), wanted, 'MEMBER')
 								 THEN 'Role "%s" is a member of "%s" without inheriting its privileges.'
 								 ELSE 'Role "%s" is not a member of "%s".' END, federated.caller_role(), wanted),
-			HINT = format('An administrator can GRANT %I TO %I.', wanted, federated.caller_role());
+			HINT = format('An administrator can run GRANT %I TO %I.', wanted, federated.caller_role());
 	END IF;
 END
 $$;
@@ -87,7 +87,7 @@ BEGIN
 		RAISE EXCEPTION USING
 			ERRCODE = 'insufficient_privilege',
 			MESSAGE = format('permission denied to %s', action),
-			DETAIL = format('It belongs to "%s"; the caller is "%s".', owner_role, federated.caller_name());
+			DETAIL = format('The owner is "%s", but the caller is "%s".', owner_role, federated.caller_name());
 	END IF;
 END
 $$;
@@ -123,7 +123,7 @@ BEGIN
 			ERRCODE = 'invalid_transaction_state',
 			MESSAGE = format('transaction isolation level "%s" is not supported here',
 							 current_setting('transaction_isolation')),
-			DETAIL = 'Only READ COMMITTED sees what others have just committed.',
+			DETAIL = 'This function requires READ COMMITTED, because it must see concurrent commits.',
 			HINT = 'SET TRANSACTION ISOLATION LEVEL READ COMMITTED.';
 	END IF;
 END

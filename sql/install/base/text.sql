@@ -40,12 +40,12 @@ DECLARE
 BEGIN
 	-- A stored value is at most eight times as long as its text.
 	IF pg_column_size(given) > 8 * most_bytes THEN
-		problem := format('It must have at most %s bytes as JSON text.', most_bytes);
+		problem := format('Its JSON text must be at most %s bytes.', most_bytes);
 	ELSIF EXISTS (SELECT FROM jsonb_path_query(given, 'strict $.** ? (@.type() == "number")') n
 				  WHERE abs(n::numeric) >= 1e1000 OR scale(n::numeric) > 1000) THEN
 		problem := 'Its numbers must have at most 1000 digits before and after the decimal point.';
 	ELSIF octet_length(given::text) > most_bytes THEN
-		problem := format('It must have at most %s bytes as JSON text, but has %s.', most_bytes, octet_length(given::text));
+		problem := format('Its JSON text must be at most %s bytes, but is %s bytes.', most_bytes, octet_length(given::text));
 	END IF;
 	IF problem IS NOT NULL THEN
 		RAISE EXCEPTION USING

@@ -15,14 +15,14 @@ CREATE OR REPLACE TRIGGER append_only BEFORE UPDATE OR DELETE OR TRUNCATE ON fed
 CREATE OR REPLACE VIEW federated.balances WITH (security_invoker = true) AS
 SELECT a.id AS account_id, a.kind, a.holder, federated.credits(a.balance) AS credits, a.opened_at
 FROM federated.accounts a;
-COMMENT ON VIEW federated.balances IS 'Accounts with their credits';
+COMMENT ON VIEW federated.balances IS 'Accounts with their credit balances';
 
 CREATE OR REPLACE VIEW federated.postings WITH (security_invoker = true) AS
 SELECT l.id AS entry_id, side.account_id, side.amount
 FROM federated.ledger l
 CROSS JOIN LATERAL (VALUES (l.from_account, -l.amount), (l.to_account, l.amount)) side (account_id, amount);
 COMMENT ON VIEW federated.postings IS
-	'Both sides of every movement of credits, in millionths. The sum of an entry is 0';
+	'Debit and credit side of every ledger entry, in millionths of a credit. The postings of an entry sum to 0';
 
 CREATE OR REPLACE VIEW federated.statements WITH (security_invoker = true) AS
 SELECT a.id AS account_id, a.kind AS account_kind, a.holder, l.id AS entry_id, l.at, l.kind, l.session_id, r.round_no AS round,
@@ -33,7 +33,7 @@ JOIN federated.postings p ON p.account_id = a.id
 JOIN federated.ledger l ON l.id = p.entry_id
 LEFT JOIN federated.rounds r ON r.id = l.round_id
 LEFT JOIN federated.islands i ON i.id = l.island_id;
-COMMENT ON VIEW federated.statements IS 'Lines of accounts, with the balance after each';
+COMMENT ON VIEW federated.statements IS 'Account statements: each entry with the balance after it';
 
 CREATE OR REPLACE VIEW federated.ledger_entries WITH (security_invoker = true) AS
 SELECT l.id AS entry_id, l.at, l.actor, l.kind, l.session_id, r.round_no AS round, i.host_id,
@@ -45,7 +45,7 @@ LEFT JOIN federated.accounts t ON t.id = l.to_account
 LEFT JOIN federated.rounds r ON r.id = l.round_id
 LEFT JOIN federated.islands i ON i.id = l.island_id;
 COMMENT ON VIEW federated.ledger_entries IS
-	'Movements of credits that concern the caller. Accounts that the caller may not see have no name';
+	'Credit transfers that involve the caller. Names of accounts that the caller may not see are hidden';
 
 ALTER TABLE federated.ledger ENABLE ROW LEVEL SECURITY;
 CREATE POLICY read_all ON federated.ledger FOR SELECT TO federated_admin, federated_auditor USING (true);

@@ -32,7 +32,8 @@ RETURNS TABLE (problem text, account_id bigint, entry_id bigint, session_id uuid
 LANGUAGE sql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
-	SELECT 'the anchored session has not ended here', NULL::bigint, NULL::bigint, a.id, NULL::bigint, NULL::bigint, NULL::numeric, NULL::numeric
+	SELECT 'the anchored session has not ended in this database',
+		NULL::bigint, NULL::bigint, a.id, NULL::bigint, NULL::bigint, NULL::numeric, NULL::numeric
 	FROM federated.anchored_sessions(anchor) a (id)
 	WHERE NOT EXISTS (SELECT FROM federated.sessions s WHERE s.id = a.id AND s.finished_at IS NOT NULL)
 $$;
@@ -45,7 +46,7 @@ AS $$
 DECLARE
 	anchor jsonb;
 BEGIN
-	PERFORM federated.require_role('federated_auditor', 'export an anchor of the ledger');
+	PERFORM federated.require_role('federated_auditor', 'export a ledger anchor');
 	WITH ended AS (
 		SELECT s.id FROM federated.sessions s WHERE s.finished_at IS NOT NULL AND federated.round_cost(s.config, 1) > 0
 	), moved AS (
@@ -75,8 +76,8 @@ BEGIN
 	IF anchor -> 'version' IS DISTINCT FROM '1' OR anchor ->> 'digest' IS DISTINCT FROM federated.anchor_digest(anchor) THEN
 		RAISE EXCEPTION USING
 			ERRCODE = 'invalid_parameter_value',
-			MESSAGE = 'argument "anchor" is not what federated_ledger_anchor() has exported',
-			DETAIL = 'It is not an object of version 1 with the digest of its content.';
+			MESSAGE = 'argument "anchor" is not a valid export of federated_ledger_anchor()',
+			DETAIL = 'It must be a version 1 object whose digest matches its content.';
 	END IF;
 	RETURN QUERY SELECT * FROM federated.audit(anchor);
 END

@@ -63,7 +63,7 @@ BEGIN
 	LOOP
 		RETURN QUERY SELECT * FROM federated.session_entries(priced.session);
 		done := done + 1;
-		said := federated.say_progress(said, done, priced.total, 'sessions are audited');
+		said := federated.say_progress(said, done, priced.total, 'sessions audited');
 	END LOOP;
 END
 $$;
@@ -90,7 +90,7 @@ AS $$
 		GROUP BY side.account_id
 	)
 	SELECT CASE WHEN l.id IS NULL THEN 'an entry is missing'
-				WHEN x.kind IS NULL THEN 'nothing accounts for this entry'
+				WHEN x.kind IS NULL THEN 'unexpected entry'
 				WHEN (x.from_account, x.to_account) IS DISTINCT FROM (l.from_account, l.to_account) THEN 'wrong account'
 				ELSE 'wrong amount' END,
 		   coalesce(l.to_account, x.to_account), l.id, coalesce(l.session_id, x.session_id), coalesce(l.round_id, x.round_id),
@@ -110,7 +110,8 @@ RETURNS TABLE (problem text, account_id bigint, entry_id bigint, session_id uuid
 LANGUAGE sql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
-	SELECT 'the postings make another balance', a.id, NULL::bigint, NULL::uuid, NULL::bigint, NULL::bigint, a.balance::numeric, coalesce(p.balance, 0)
+	SELECT 'the balance does not match the postings',
+		a.id, NULL::bigint, NULL::uuid, NULL::bigint, NULL::bigint, a.balance::numeric, coalesce(p.balance, 0)
 	FROM federated.accounts a
 	LEFT JOIN (SELECT p.account_id, sum(p.amount) AS balance FROM federated.postings p GROUP BY p.account_id) p ON p.account_id = a.id
 	WHERE a.balance <> coalesce(p.balance, 0)
@@ -130,13 +131,14 @@ RETURNS TABLE (problem text, account_id bigint, entry_id bigint, session_id uuid
 LANGUAGE sql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
-	SELECT 'the update was accepted with other samples', u.account_id, NULL::bigint, e.session_id, u.round_id, u.island_id,
+	SELECT 'the sample count differs from the one accepted with the update',
+		u.account_id, NULL::bigint, e.session_id, u.round_id, u.island_id,
 		   (e.detail ->> 'num_samples')::numeric * 1000000, u.num_samples::numeric * 1000000
 	FROM federated.events e JOIN federated.updates u ON u.id = (e.detail ->> 'update_id')::bigint
 	WHERE e.kind = 'update_accepted' AND (e.detail ->> 'num_samples')::bigint IS DISTINCT FROM u.num_samples
 	  AND NOT EXISTS (SELECT FROM federated.anchored_sessions(anchor) a (id) WHERE a.id = e.session_id)
 	UNION ALL
-	SELECT 'the session was started with another price', NULL, NULL, s.id, NULL, NULL, NULL, NULL
+	SELECT 'the price differs from the one the session was started with', NULL, NULL, s.id, NULL, NULL, NULL, NULL
 	FROM federated.events e JOIN federated.sessions s ON s.id = e.session_id
 	WHERE e.kind = 'session_created'
 	  AND (e.detail -> 'config' -> 'price', e.detail -> 'config' -> 'budget', (e.detail ->> 'total_rounds')::integer)
@@ -174,5 +176,5 @@ BEGIN
 END
 $$;
 COMMENT ON FUNCTION @extschema@.federated_audit_ledger() IS
-	'Recompute all ledger entries and balances, and return the differences. No rows: the ledger is correct';
+	'Recompute all ledger entries and balances, and return the discrepancies. No rows means that the ledger is correct';
 GRANT EXECUTE ON FUNCTION @extschema@.federated_audit_ledger() TO federated_auditor, federated_admin;

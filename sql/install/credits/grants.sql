@@ -12,8 +12,9 @@ BEGIN
 	ELSIF kind <> 'owner' OR holder = '' OR length(holder) > 200 THEN
 		RAISE EXCEPTION USING
 			ERRCODE = 'invalid_parameter_value',
-			MESSAGE = 'there is no such account',
-			DETAIL = format('Given kind "%s" and a holder of %s characters; allowed are the kinds owner and island, and 1 to 200 characters.',
+			MESSAGE = 'account kind or holder is not valid',
+			DETAIL = format('The kind is "%s" and the holder has %s characters. The kind must be owner or island, and the'
+							' holder must have 1 to 200 characters.',
 							left(kind, 100), length(holder));
 	END IF;
 	-- Accounts of earlier versions may have such names.
@@ -38,7 +39,7 @@ BEGIN
 		AND (CASE WHEN amount > 0 THEN known.to_account ELSE known.from_account END, known.amount) IS DISTINCT FROM (account_id, abs(amount)) THEN
 		RAISE EXCEPTION USING
 			ERRCODE = 'unique_violation',
-			MESSAGE = format('request key "%s" was used for another grant', request_key);
+			MESSAGE = format('request key "%s" was already used for a different grant', request_key);
 	END IF;
 	RETURN known.id;
 END
@@ -64,8 +65,8 @@ BEGIN
 	IF micro = 0 OR request_key = '' OR length(request_key) > 200 THEN
 		RAISE EXCEPTION USING
 			ERRCODE = 'invalid_parameter_value',
-			MESSAGE = 'this grant is not valid',
-			DETAIL = 'The amount must not be 0, and a request key has 1 to 200 characters.';
+			MESSAGE = 'credit grant is not valid',
+			DETAIL = 'The amount must not be 0, and a request key must have 1 to 200 characters.';
 	END IF;
 	-- Whoever logs and then reserves or refunds has a chain before accounts: this one's, if a subscription ties the two.
 	PERFORM federated.lock_chain(NULL);

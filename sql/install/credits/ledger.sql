@@ -31,7 +31,7 @@ BEGIN
 		RAISE EXCEPTION USING
 			ERRCODE = 'numeric_value_out_of_range',
 			MESSAGE = format('balance of %s account "%s" would be out of range', account.kind, account.holder),
-			DETAIL = format('It is %s credits and would change by %s; the ledger counts up to 9223372036854.775807.',
+			DETAIL = format('The balance is %s credits and would change by %s; the maximum is 9223372036854.775807.',
 							federated.credits(account.balance), federated.credits(change));
 	END IF;
 	RETURN account.balance + change;
@@ -86,10 +86,11 @@ BEGIN
 	IF credit_limit >= 0 AND account.balance - needed < credit_limit * -1000000 THEN
 		RAISE EXCEPTION USING
 			ERRCODE = 'configuration_limit_exceeded',
-			MESSAGE = format('%s account "%s" has not enough credits', account.kind, account.holder),
-			DETAIL = format('Balance %s, needed %s; federated.credit_limit lets it go down to %s.',
+			MESSAGE = format('%s account "%s" does not have enough credits', account.kind, account.holder),
+			DETAIL = format('The balance is %s and %s credits are needed. The lowest balance that federated.credit_limit'
+							' allows is %s.',
 							federated.credits(account.balance), federated.credits(needed), -credit_limit),
-			HINT = 'An administrator grants credits: federated_grant_credits(holder, amount, note).';
+			HINT = 'An administrator can grant credits with federated_grant_credits(holder, amount, note).';
 	END IF;
 END
 $$;

@@ -94,8 +94,8 @@ BEGIN
 		RAISE EXCEPTION USING
 			ERRCODE = 'numeric_value_out_of_range',
 			MESSAGE = 'the maximum cost of the session is out of range',
-			DETAIL = format('It can cost %s credits; allowed are at most 9000000000000.', federated.credits(cost)),
-			HINT = 'Give a budget.';
+			DETAIL = format('The session could cost %s credits, but the maximum is 9000000000000.', federated.credits(cost)),
+			HINT = 'Set config key "budget".';
 	END IF;
 	payer := federated.open_account('owner', session.owner_role);
 	escrow := federated.open_account('escrow', session.id::text);
@@ -229,7 +229,7 @@ AS $$
 DECLARE
 	rest numeric := coalesce((federated.escrow_of(session.id)).balance, 0);
 	needed numeric := federated.round_cost(session.config, islands);
-	why text := format('the budget does not pay round %s: %s is left, and %s Islands can cost %s',
+	why text := format('the budget does not cover round %s: %s credits are left, but %s Islands can cost up to %s',
 					   session.current_round + 1, federated.credits(rest), islands, federated.credits(needed));
 BEGIN
 	PERFORM federated.note_low_budget(session, rest, needed);

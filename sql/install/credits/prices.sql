@@ -14,7 +14,7 @@ BEGIN
 	END IF;
 	IF jsonb_typeof(given) <> 'number' OR NOT given::numeric BETWEEN 0 AND 1000000000
 		OR NOT federated.is_exact(given::numeric) THEN
-		PERFORM federated.refuse_config(key, given, 'credits, from 0 to 1000000000, at most six digits after the point');
+		PERFORM federated.refuse_config(key, given, '0 to 1000000000 credits, with at most six decimal places');
 	END IF;
 END
 $$;
@@ -34,7 +34,7 @@ BEGIN
 	IF jsonb_typeof(price) <> 'object'
 		OR price - '{per_round,per_thousand_samples,max_samples,contribution_pool,contribution}'::text[] <> '{}' THEN
 		PERFORM federated.refuse_config('price', price,
-			'an object of per_round, per_thousand_samples with max_samples, contribution_pool with contribution');
+			'an object with the keys per_round, per_thousand_samples (with max_samples) and contribution_pool (with contribution)');
 	END IF;
 	FOREACH amount IN ARRAY '{per_round,per_thousand_samples,contribution_pool}'::text[]
 	LOOP
@@ -45,9 +45,9 @@ BEGIN
 		PERFORM federated.refuse_config('price', price, 'per_thousand_samples and max_samples together, or neither');
 	ELSIF most IS NOT NULL AND (jsonb_typeof(most) <> 'number' OR most::numeric <> trunc(most::numeric)
 								OR NOT most::numeric BETWEEN 1 AND 1000000000000) THEN
-		PERFORM federated.refuse_config('price.max_samples', most, 'a whole number from 1 to 1000000000000');
+		PERFORM federated.refuse_config('price.max_samples', most, 'an integer from 1 to 1000000000000');
 	ELSIF price ? 'contribution' AND NOT price ? 'contribution_pool' THEN
-		PERFORM federated.refuse_config('price', price, 'contribution only with contribution_pool');
+		PERFORM federated.refuse_config('price', price, 'contribution only together with contribution_pool');
 	ELSIF coalesce(price -> 'contribution', '"cosine"') NOT IN ('"cosine"', '"norm_share"', '"leave_one_out"') THEN
 		PERFORM federated.refuse_config('price.contribution', price -> 'contribution', 'cosine, norm_share, leave_one_out');
 	END IF;
@@ -111,17 +111,18 @@ DECLARE
 BEGIN
 	IF federated.round_cost(config, 1) = 0 THEN
 		IF config ? 'budget' THEN
-			PERFORM federated.refuse_config('budget', config -> 'budget', 'only with a price');
+			PERFORM federated.refuse_config('budget', config -> 'budget', 'only if a price is set');
 		END IF;
 	ELSIF NOT config ? 'budget' AND NOT given ? 'max_participants' AND federated.round_cost(config, 1) < federated.round_cost(config, 2) THEN
 		RAISE EXCEPTION USING
 			ERRCODE = 'invalid_parameter_value',
 			MESSAGE = 'config key "budget" is missing',
-			DETAIL = format('The price is %s: each update costs, and nothing says how many Islands take part.', config -> 'price'),
-			HINT = 'Give a budget, or max_participants.';
+			DETAIL = format('The price is %s and the number of Islands is unlimited, so the cost has no upper bound.',
+							config -> 'price'),
+			HINT = 'Set config key "budget" or "max_participants".';
 	ELSIF (config -> 'budget')::numeric * 1000000 < needed THEN
 		PERFORM federated.refuse_config('budget', config -> 'budget',
-			format('at least %s, which a round of %s Islands can cost', federated.credits(needed), fewest));
+			format('at least %s, the maximum cost of a round with %s Islands', federated.credits(needed), fewest));
 	END IF;
 END
 $$;
@@ -141,9 +142,9 @@ BEGIN
 	PERFORM federated.check_budget(given, config);
 	IF federated.price_part(config, 'contribution_pool') > 0 AND federated.uses_secagg(config) THEN
 		PERFORM federated.refuse_config('price', config -> 'price',
-			'per_round and per_thousand_samples together with secure_aggregation, which hides what single updates contribute');
+			'only per_round and per_thousand_samples, because secure_aggregation hides individual contributions');
 	ELSIF federated.price_part(config, 'contribution_pool') > 0 AND NOT (config -> 'contribution')::boolean THEN
-		PERFORM federated.refuse_config('contribution', config -> 'contribution', 'true, as the price shares a pool by contribution');
+		PERFORM federated.refuse_config('contribution', config -> 'contribution', 'true, because the price has a contribution_pool');
 	END IF;
 	RETURN config;
 END
@@ -172,5 +173,5 @@ BEGIN
 END
 $$;
 COMMENT ON FUNCTION @extschema@.federated_set_price(bigint, jsonb) IS
-	'Set the price of future sessions of a workload that have none in their config. NULL: no price';
+	'Set the default price for future sessions of a workload. NULL removes the price';
 GRANT EXECUTE ON FUNCTION @extschema@.federated_set_price(bigint, jsonb) TO federated_creator;

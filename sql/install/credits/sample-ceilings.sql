@@ -46,7 +46,7 @@ BEGIN
 		RAISE EXCEPTION USING
 			ERRCODE = 'invalid_parameter_value',
 			MESSAGE = 'argument "max_samples" is out of range',
-			DETAIL = format('Given %s; allowed 1 to 9223372036854775807, or NULL for no ceiling.', max_samples);
+			DETAIL = format('The value must be at least 1, or NULL for no cap, but is %s.', max_samples);
 	END IF;
 
 	IF max_samples IS NULL THEN
@@ -65,7 +65,8 @@ BEGIN
 END
 $$;
 COMMENT ON FUNCTION @extschema@.federated_approve_samples(text, bigint, bigint) IS
-	'Limit the samples of an Island that count and are paid per update, in one workload. NULL workload_id: in all other workloads. NULL max_samples: no limit';
+	'Cap the sample count that is weighted and paid per update of an Island in one workload. A NULL workload_id sets the'
+	' default for all other workloads. A NULL max_samples removes the cap';
 GRANT EXECUTE ON FUNCTION @extschema@.federated_approve_samples(text, bigint, bigint) TO federated_admin;
 
 CREATE OR REPLACE FUNCTION federated.count_samples(session federated.sessions, round federated.rounds) RETURNS void

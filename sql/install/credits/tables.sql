@@ -10,7 +10,7 @@ CREATE TABLE federated.sample_ceilings (
 );
 -- Its key may be null, and where the table is published rows could not be changed without an identity.
 ALTER TABLE federated.sample_ceilings REPLICA IDENTITY FULL;
-COMMENT ON TABLE federated.sample_ceilings IS 'Approved samples of Islands';
+COMMENT ON TABLE federated.sample_ceilings IS 'Caps on the sample counts of Islands, set by federated_approve_samples()';
 COMMENT ON COLUMN federated.sample_ceilings.workload_id IS 'NULL: for every workload that has no row of its own';
 
 CREATE TABLE federated.ledger (
@@ -39,8 +39,8 @@ CREATE INDEX ON federated.ledger (island_id, id) WHERE island_id IS NOT NULL;
 -- For the foreign key: a round that is deleted is looked up here.
 CREATE INDEX ON federated.ledger (round_id) WHERE round_id IS NOT NULL;
 COMMENT ON TABLE federated.ledger IS
-	'Append-only: every movement of credits from one account to another, in millionths';
+	'Append-only log of credit transfers between accounts, in millionths of a credit';
 COMMENT ON COLUMN federated.ledger.actor IS 'Role or token subject that caused it; "worker" when the coordinator did';
 COMMENT ON COLUMN federated.ledger.kind IS 'grant: from the system, or back to it; reserve: from a session''s owner to its escrow; payment: for an update; refund: what is left at the end';
 COMMENT ON COLUMN federated.ledger.amount IS 'Millionths of a credit';
-COMMENT ON COLUMN federated.ledger.request_key IS 'Who asks again with the same key gets the same entry';
+COMMENT ON COLUMN federated.ledger.request_key IS 'Idempotency key: a repeated request with the same key returns the same entry';

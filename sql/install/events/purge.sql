@@ -15,7 +15,7 @@ BEGIN
 			ERRCODE = 'object_not_in_prerequisite_state',
 			MESSAGE = format('federated.%s is append-only', TG_TABLE_NAME),
 			DETAIL = format('%s is not allowed.', TG_OP),
-			HINT = 'federated_purge_events() purges the events of sessions that have ended.';
+			HINT = 'Use federated_purge_events() to delete the events of sessions that have ended.';
 	END IF;
 	RETURN NULL;
 END

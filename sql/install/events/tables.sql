@@ -11,12 +11,13 @@ CREATE TABLE federated.events (
 	hash		bytea NOT NULL
 );
 CREATE INDEX ON federated.events (session_id, id);
-COMMENT ON TABLE federated.events IS 'Append-only log of every change of state';
+COMMENT ON TABLE federated.events IS 'Append-only log of every state change';
 COMMENT ON COLUMN federated.events.session_id IS 'Session concerned; NULL for Islands, workloads and imports';
 COMMENT ON COLUMN federated.events.actor IS 'Role or token subject that caused it; "worker" when the coordinator did';
 COMMENT ON COLUMN federated.events.kind IS 'What happened, for example round_closed';
-COMMENT ON COLUMN federated.events.detail IS 'Why, and the numbers';
-COMMENT ON COLUMN federated.events.position IS 'Place in its chain, from 1: each session has a chain, events without a session have one together';
+COMMENT ON COLUMN federated.events.detail IS 'Details of the event, such as reasons and numbers';
+COMMENT ON COLUMN federated.events.position IS 'Position in its hash chain, starting at 1. Each session has a chain, and'
+	' events without a session share one';
 COMMENT ON COLUMN federated.events.hash IS 'SHA-256 over the hash of the event before it in the chain and this event; see federated.event_hash()';
 
 -- Without it a chain whose last events were removed would look complete. The
@@ -29,7 +30,7 @@ CREATE TABLE federated.event_chains (
 	purged_hash	bytea,
 	CHECK ((purged_position = 0) = (purged_hash IS NULL))
 ) WITH (fillfactor = 50);
-COMMENT ON TABLE federated.event_chains IS 'The end of each chain of events';
+COMMENT ON TABLE federated.event_chains IS 'The head of each event hash chain';
 COMMENT ON COLUMN federated.event_chains.chain IS 'Session, or zeros: events without one';
 COMMENT ON COLUMN federated.event_chains.position IS 'Place of the last event';
 COMMENT ON COLUMN federated.event_chains.hash IS 'Hash of the last event';

@@ -10,15 +10,15 @@ SET search_path = pg_catalog, pg_temp
 AS $$
 BEGIN
 	IF event.position < expected THEN
-		RETURN format('position %s is there twice', event.position);
+		RETURN format('position %s occurs twice', event.position);
 	ELSIF event.position > expected THEN
-		RETURN format('gap: %s of position %s missing', CASE event.position - expected WHEN 1 THEN 'the event' ELSE 'events' END,
+		RETURN format('gap: %s at position %s missing', CASE event.position - expected WHEN 1 THEN 'the event' ELSE 'events' END,
 					  CASE event.position - expected WHEN 1 THEN expected || ' is'
 						   ELSE format('%s to %s are', expected, event.position - 1) END);
 	ELSIF event.hash IS DISTINCT FROM federated.event_hash(event, previous) THEN
-		RETURN 'hash differs: this event, or the hash before it, is not what was written';
+		RETURN 'hash differs: this event or the previous hash was modified';
 	ELSIF event.id <= previous_id THEN
-		RETURN format('wrong order: event %s stands after event %s', event.id, previous_id);
+		RETURN format('wrong order: event %s comes after event %s', event.id, previous_id);
 	END IF;
 	RETURN NULL;
 END
@@ -33,13 +33,14 @@ SET search_path = pg_catalog, pg_temp
 AS $$
 BEGIN
 	IF head.chain IS NULL THEN
-		RETURN 'head missing: the chain''s row in federated.event_chains is not there';
+		RETURN 'head missing: the chain has no row in federated.event_chains';
 	ELSIF head.position > last_position THEN
-		RETURN format('tail missing: the head says %s, the last event has position %s', head.position, last_position);
+		RETURN format('tail missing: the head is at position %s, but the last event is at position %s', head.position, last_position);
 	ELSIF head.position < last_position THEN
-		RETURN format('events beyond the head: it says %s, the last event has position %s', head.position, last_position);
+		RETURN format('events beyond the head: the head is at position %s, but the last event is at position %s',
+					  head.position, last_position);
 	ELSIF head.hash IS DISTINCT FROM last_hash THEN
-		RETURN 'head differs: its hash is not that of the last event';
+		RETURN 'head differs: its hash does not match the last event';
 	END IF;
 	RETURN NULL;
 END
@@ -57,7 +58,7 @@ BEGIN
 		AND (event.detail ->> 'position', event.detail ->> 'hash') = (head.purged_position::text, encode(head.purged_hash, 'hex')) THEN
 		RETURN NULL;
 	END IF;
-	RETURN format('gap: events 1 to %s are missing, and the event after them does not say that they were purged', head.purged_position);
+	RETURN format('gap: events 1 to %s are missing, and the next event does not record a purge', head.purged_position);
 END
 $$;
 COMMENT ON FUNCTION federated.purge_problem(federated.event_chains, federated.events) IS
@@ -78,7 +79,7 @@ BEGIN
 	verified := 0;
 	SELECT * INTO head FROM federated.event_chains c WHERE c.chain = federated.chain_of(session_id);
 	IF after > coalesce(head.position, 0) THEN
-		problem := format('cut: it had %s events when it was anchored, and has %s', after, coalesce(head.position, 0));
+		problem := format('cut: the chain had %s events when it was anchored, but now has %s', after, coalesce(head.position, 0));
 		RETURN;
 	END IF;
 	start := greatest(after, head.purged_position, 0);
@@ -155,7 +156,7 @@ BEGIN
 		FROM federated.verify_chain(known.session_id, known.position, known.hash) v;
 		RETURN NEXT;
 		done := done + verified;
-		said := federated.say_progress(said, done, total, 'events are verified');
+		said := federated.say_progress(said, done, total, 'events verified');
 	END LOOP;
 END
 $$;
@@ -227,7 +228,7 @@ AS $$
 DECLARE
 	anchors jsonb;
 BEGIN
-	PERFORM federated.require_event_reader('export anchors of events');
+	PERFORM federated.require_event_reader('export event anchors');
 	SELECT jsonb_build_object('version', 1, 'at', clock_timestamp(), 'chains', jsonb_agg(jsonb_build_object(
 			   'session_id', nullif(c.chain, federated.chain_of(NULL)), 'position', c.position, 'hash', encode(c.hash, 'hex'))
 		   ORDER BY c.chain))
@@ -239,7 +240,7 @@ BEGIN
 END
 $$;
 COMMENT ON FUNCTION @extschema@.federated_event_anchors() IS
-	'Export the ends of all event chains, to be stored elsewhere';
+	'Export the heads of all event chains, to be stored elsewhere';
 GRANT EXECUTE ON FUNCTION @extschema@.federated_event_anchors() TO federated_admin, federated_viewer, federated_auditor;
 
 CREATE OR REPLACE FUNCTION federated.anchors_problem(anchors jsonb) RETURNS text
@@ -248,16 +249,17 @@ SET search_path = pg_catalog, pg_temp
 AS $$
 BEGIN
 	IF jsonb_typeof(anchors) <> 'object' OR anchors -> 'version' IS DISTINCT FROM '1' THEN
-		RETURN 'It is not an object of version 1.';
+		RETURN 'It is not a version 1 object.';
 	ELSIF jsonb_typeof(anchors -> 'chains') IS DISTINCT FROM 'array' OR anchors -> 'chains' = '[]' THEN
-		RETURN 'It has no array "chains" with anything in it.';
+		RETURN 'Its "chains" array is missing or empty.';
 	ELSIF EXISTS (SELECT FROM federated.anchored_chains(anchors) c
 				  WHERE c.position IS NULL OR c.position < 0 OR c.hash IS NULL OR octet_length(c.hash) <> 32) THEN
-		RETURN 'A chain has no position, or no hash of 64 hexadecimal digits.';
+		RETURN 'Each chain must have a position and a hash of 64 hexadecimal digits.';
 	ELSIF (SELECT count(DISTINCT federated.chain_of(c.session_id)) <> count(*) FROM federated.anchored_chains(anchors) c) THEN
-		RETURN 'A chain is there twice.';
+		RETURN 'A chain is listed twice.';
 	ELSIF anchors ->> 'digest' IS DISTINCT FROM federated.anchors_digest(anchors) THEN
-		RETURN format('Its digest is %s, that of its chains %s.', coalesce(left(anchors ->> 'digest', 100), 'missing'), federated.anchors_digest(anchors));
+		RETURN format('Its digest is %s, but its chains hash to %s.',
+					  coalesce(left(anchors ->> 'digest', 100), 'missing'), federated.anchors_digest(anchors));
 	END IF;
 	RETURN NULL;
 EXCEPTION WHEN data_exception THEN
@@ -278,7 +280,7 @@ BEGIN
 	IF anchored = 0 THEN
 		RETURN NULL;
 	ELSIF anchored < purged THEN
-		RETURN format('purged: the event of position %s is gone, with all up to position %s', anchored, purged);
+		RETURN format('purged: the event at position %s was deleted by a purge up to position %s', anchored, purged);
 	END IF;
 	SELECT e.hash INTO found_hash FROM federated.events e
 	WHERE e.session_id = anchor_problem.session_id AND e.position = anchored
@@ -292,11 +294,11 @@ BEGIN
 	IF found_hash = anchored_hash THEN
 		RETURN NULL;
 	ELSIF FOUND THEN
-		RETURN format('rewritten: the event of position %s has another hash than when it was anchored', anchored);
+		RETURN format('rewritten: the hash of the event at position %s has changed since it was anchored', anchored);
 	ELSIF purged + verified = 0 THEN
-		RETURN format('vanished: it had %s events when it was anchored', anchored);
+		RETURN format('vanished: the chain had %s events when it was anchored', anchored);
 	END IF;
-	RETURN format('cut: it had %s events when it was anchored, and has %s', anchored, purged + verified);
+	RETURN format('cut: the chain had %s events when it was anchored, but now has %s', anchored, purged + verified);
 END
 $$;
 COMMENT ON FUNCTION federated.anchor_problem(uuid, bigint, bytea, bigint) IS
@@ -314,7 +316,7 @@ BEGIN
 	IF refusal IS NOT NULL THEN
 		RAISE EXCEPTION USING
 			ERRCODE = 'invalid_parameter_value',
-			MESSAGE = 'argument "anchors" is not what federated_event_anchors() has exported',
+			MESSAGE = 'argument "anchors" is not a valid export of federated_event_anchors()',
 			DETAIL = refusal;
 	END IF;
 END
@@ -343,7 +345,7 @@ SET search_path = pg_catalog, pg_temp
 AS $$
 #variable_conflict use_column
 BEGIN
-	PERFORM federated.require_event_reader('check anchors of events');
+	PERFORM federated.require_event_reader('check event anchors');
 	PERFORM federated.require_anchors(anchors);
 	-- An anchor holds only together with the chain that leads up to it.
 	RETURN QUERY

@@ -15,7 +15,8 @@ BEGIN
 	IF current_setting('server_encoding') <> 'UTF8' THEN
 		RAISE EXCEPTION USING
 			ERRCODE = 'feature_not_supported',
-			MESSAGE = format('extension "federated" needs a database with encoding UTF8, not %s', current_setting('server_encoding')),
+			MESSAGE = format('extension "federated" requires a database with encoding UTF8, not %s',
+							 current_setting('server_encoding')),
 			HINT = 'CREATE DATABASE name ENCODING ''UTF8'' TEMPLATE template0;';
 	END IF;
 END

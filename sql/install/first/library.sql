@@ -16,8 +16,8 @@ BEGIN
 	IF loaded <> wanted THEN
 		RAISE EXCEPTION USING
 			ERRCODE = 'object_not_in_prerequisite_state',
-			MESSAGE = format('cannot install version %s of extension "federated" before a restart of the server', wanted),
-			DETAIL = format('The server has loaded the library of version %s.', loaded),
+			MESSAGE = format('cannot install version %s of extension "federated" until the server is restarted', wanted),
+			DETAIL = format('The server has version %s of the library loaded.', loaded),
 			HINT = 'Restart the server, then repeat the command.';
 	END IF;
 END

@@ -23,7 +23,7 @@ BEGIN
 				RAISE EXCEPTION USING
 					ERRCODE = 'lock_not_available',
 					MESSAGE = format('cannot update extension "federated" while table %s is in use', member),
-					HINT = 'Long transactions are in pg_stat_activity. End them, then repeat the command.';
+					HINT = 'Find long-running transactions in pg_stat_activity and end them, then repeat the command.';
 			END IF;
 		END;
 	END LOOP;

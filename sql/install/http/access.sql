@@ -38,7 +38,8 @@ COMMENT ON VIEW federated_api.rounds IS 'Rounds of sessions, with their mean met
 CREATE OR REPLACE VIEW federated_api.contributions WITH (security_invoker = true) AS
 SELECT c.session_id, c.round, c.host_id, c.num_samples, c.weight, c.norm, c.cosine, c.norm_share, c.leave_one_out, c.metrics
 FROM federated.contributions c;
-COMMENT ON VIEW federated_api.contributions IS 'Contribution of each Island to each round: cosine with the combined update, share of the change, effect of leaving it out, and its metrics';
+COMMENT ON VIEW federated_api.contributions IS 'Contribution of each Island to each round: cosine similarity with the'
+	' aggregated update, share of the norm, leave-one-out effect, and metrics';
 
 CREATE OR REPLACE VIEW federated_api.islands WITH (security_invoker = true) AS
 SELECT i.host_id, coalesce(d.capabilities, i.capabilities) AS capabilities,
@@ -51,7 +52,7 @@ SELECT w.id, w.name, w.requirements, w.trainable, w.owner_role AS owner,
 	   (SELECT v.version FROM federated.workload_heads h JOIN federated.model_versions v ON v.id = h.version_id
 		WHERE h.workload_id = w.id) AS current_version, w.created_at, w.training, w.earlier_trainings
 FROM federated.workloads w;
-COMMENT ON VIEW federated_api.workloads IS 'What can be trained';
+COMMENT ON VIEW federated_api.workloads IS 'Workloads: the models that can be trained';
 
 CREATE OR REPLACE VIEW federated_api.tensors WITH (security_invoker = true) AS
 SELECT t.workload_id, t.name, t.dtype, t.shape, t.elements, t.trainable
@@ -62,22 +63,22 @@ CREATE OR REPLACE VIEW federated_api.versions WITH (security_invoker = true) AS
 SELECT v.version_id, v.workload_id, v.workload, v.version, v.status, v.current, v.parent_id, v.parameters, v.metrics, v.digest,
 	   v.owner_role AS owner, v.created_at, v.published_at, v.tags, v.session_id, v.round, v.provenance, v.held_out
 FROM federated.versions v;
-COMMENT ON VIEW federated_api.versions IS 'Model versions; "current" is what the next session starts from';
+COMMENT ON VIEW federated_api.versions IS 'Model versions. New sessions start from the one marked "current"';
 
 CREATE OR REPLACE VIEW federated_api.events WITH (security_invoker = true) AS
 SELECT e.id, e.session_id, e.at, e.actor, e.kind, e.detail, e.position, encode(e.hash, 'hex') AS hash
 FROM federated.events e;
-COMMENT ON VIEW federated_api.events IS 'Every change of state: who, when, what and why';
+COMMENT ON VIEW federated_api.events IS 'Log of every state change, with actor, time, kind and details';
 
 CREATE OR REPLACE VIEW federated_api.rejections WITH (security_invoker = true) AS
 SELECT r.id, r.at, r.session_id, r.round_id, i.host_id, r.reason, r.detail
 FROM federated.rejections r LEFT JOIN federated.islands i ON i.id = r.island_id;
-COMMENT ON VIEW federated_api.rejections IS 'Updates that were refused, and why';
+COMMENT ON VIEW federated_api.rejections IS 'Rejected updates, with the reason';
 
 CREATE OR REPLACE VIEW federated_api.config_keys WITH (security_invoker = true) AS
 SELECT k.key, k.type, k.minimum, k.exclusive, k.maximum, k.choices, k.default_value, k.description
 FROM federated.config_keys k;
-COMMENT ON VIEW federated_api.config_keys IS 'Keys that the config of a session may hold';
+COMMENT ON VIEW federated_api.config_keys IS 'Keys of the session config';
 
 CREATE OR REPLACE VIEW federated_api.algorithms WITH (security_invoker = true) AS
 SELECT a.name, a.settings, a.description
@@ -87,17 +88,17 @@ COMMENT ON VIEW federated_api.algorithms IS 'Algorithms: presets of config keys'
 CREATE OR REPLACE VIEW federated_api.aggregation_rules WITH (security_invoker = true) AS
 SELECT r.name, r.settings, r.description
 FROM federated.aggregation_rules r;
-COMMENT ON VIEW federated_api.aggregation_rules IS 'Values of the config key aggregation, with the keys that each reads and their defaults';
+COMMENT ON VIEW federated_api.aggregation_rules IS 'Values of config key aggregation, with the keys that each one uses and their defaults';
 
 CREATE OR REPLACE VIEW federated_api.server_optimizers WITH (security_invoker = true) AS
 SELECT o.name, o.settings, o.description
 FROM federated.server_optimizers o;
-COMMENT ON VIEW federated_api.server_optimizers IS 'Values of the config key server_optimizer, with the keys that each reads and their defaults';
+COMMENT ON VIEW federated_api.server_optimizers IS 'Values of config key server_optimizer, with the keys that each one uses and their defaults';
 
 CREATE OR REPLACE VIEW federated_api.tokens WITH (security_invoker = true) AS
 SELECT t.jti, t.subject, t.role, t.host_id, t.issued_at, t.expires_at, t.revoked_at, t.issued_by
 FROM federated.tokens t;
-COMMENT ON VIEW federated_api.tokens IS 'Tokens that were issued; not the tokens themselves';
+COMMENT ON VIEW federated_api.tokens IS 'Metadata of issued tokens, without the tokens themselves';
 
 GRANT SELECT ON federated_api.workloads, federated_api.tensors, federated_api.config_keys, federated_api.algorithms,
 	federated_api.aggregation_rules, federated_api.server_optimizers,
@@ -114,18 +115,20 @@ SELECT c.version_id, c.workload_id, c.workload, c.version, c.status, c.current, 
 	   c.session, c.algorithm, c.config, c.rounds, c.participants, c.updates, c.samples, c.metrics, c.privacy, c.parameters, c.digest,
 	   c.owner_role AS owner, c.published_at
 FROM federated.cargos c;
-COMMENT ON VIEW federated_api.cargos IS 'Published versions and what made them; of sessions what the caller may see';
+COMMENT ON VIEW federated_api.cargos IS 'Published versions with their provenance. Session details are shown only to'
+	' callers who may see the session';
 
 CREATE OR REPLACE VIEW federated_api.version_tree WITH (security_invoker = true) AS
 SELECT l.version_id, l.workload_id, l.workload, l.version, l.status, l.depth, l.import_version, l.parent_version, l.parent_id,
 	   l.session_id, l.round, l.current, l.tags, l.digest, l.created_at, l.published_at
 FROM federated.lineage l;
-COMMENT ON VIEW federated_api.version_tree IS 'Every version with its parent and the import that it descends from; depth counts rounds';
+COMMENT ON VIEW federated_api.version_tree IS 'Every version with its parent and the import that it descends from. depth'
+	' is the number of rounds since the import';
 
 CREATE OR REPLACE VIEW federated_api.version_tags WITH (security_invoker = true) AS
 SELECT t.workload_id, t.tag, t.version_id, t.tagged_at, t.tagged_by
 FROM federated.version_tags t;
-COMMENT ON VIEW federated_api.version_tags IS 'Names of versions: each belongs to one version of a workload at a time';
+COMMENT ON VIEW federated_api.version_tags IS 'Tags of model versions. Each tag belongs to one version of a workload at a time';
 
 CREATE OR REPLACE VIEW federated_api.head_moves WITH (security_invoker = true) AS
 SELECT m.id, m.workload_id, m.from_version_id, m.to_version_id, m.reason, m.moved_at, m.moved_by
@@ -140,24 +143,24 @@ GRANT SELECT ON federated_api.version_tags
 CREATE OR REPLACE VIEW federated_api.balances WITH (security_invoker = true) AS
 SELECT b.account_id, b.kind, b.holder, b.credits, b.opened_at
 FROM federated.balances b;
-COMMENT ON VIEW federated_api.balances IS 'Accounts of the caller, and of its sessions, with their credits';
+COMMENT ON VIEW federated_api.balances IS 'Balances of the caller''s accounts and of its sessions'' escrow accounts';
 
 CREATE OR REPLACE VIEW federated_api.statements WITH (security_invoker = true) AS
 SELECT s.account_id, s.account_kind, s.holder, s.entry_id, s.at, s.kind, s.session_id, s.round, s.host_id, s.credits, s.balance,
 	   s.actor, s.note
 FROM federated.statements s;
-COMMENT ON VIEW federated_api.statements IS 'Lines of these accounts, with the balance after each';
+COMMENT ON VIEW federated_api.statements IS 'Account statements: each entry with the balance after it';
 
 CREATE OR REPLACE VIEW federated_api.ledger WITH (security_invoker = true) AS
 SELECT l.entry_id, l.at, l.actor, l.kind, l.session_id, l.round, l.host_id, l.from_kind, l.from_holder, l.to_kind, l.to_holder,
 	   l.credits, l.note
 FROM federated.ledger_entries l;
-COMMENT ON VIEW federated_api.ledger IS 'Movements of credits that concern the caller, for example of a session';
+COMMENT ON VIEW federated_api.ledger IS 'Credit transfers that involve the caller or its sessions';
 
 CREATE OR REPLACE VIEW federated_api.prices WITH (security_invoker = true) AS
 SELECT w.id AS workload_id, w.name AS workload, w.price
 FROM federated.workloads w WHERE w.price IS NOT NULL;
-COMMENT ON VIEW federated_api.prices IS 'Prices of sessions that have none in their config';
+COMMENT ON VIEW federated_api.prices IS 'Default session price of each workload';
 
 GRANT SELECT ON federated_api.balances, federated_api.statements, federated_api.ledger, federated_api.prices
 	TO federated_admin, federated_creator, federated_island, federated_viewer, federated_auditor;
@@ -176,7 +179,7 @@ SELECT p.session_id, p.name, p.mode, p.rounds, p.epsilon, p.delta, p.method, p.r
 	   p.noise_std_sum, p.noise_std_mean, p.divisor, p.sampling, p.sampling_rate, p.participants, p.most_by_participant,
 	   p.epsilon_budget, p.insecure_seed, p.lost
 FROM federated.privacy_spent p;
-COMMENT ON VIEW federated_api.privacy_spent IS 'What each private session has spent';
+COMMENT ON VIEW federated_api.privacy_spent IS 'Privacy budget spent by each differentially private session';
 
 CREATE OR REPLACE VIEW federated_api.participant_privacy WITH (security_invoker = true) AS
 SELECT p.session_id, p.host_id, p.rounds, p.epsilon, p.delta, p.method, p.rdp_order
@@ -188,7 +191,7 @@ SELECT c.id, c.session_id, c.round_id, c.round_no AS round, c.charged_at, c.mech
 	   c.clip_norm, c.grid, c.noise_variance, c.divisor, c.sampling, c.sampling_rate, c.delta, c.count_noise, c.released_fraction,
 	   c.insecure_seed, c.lost
 FROM federated.privacy_charges c;
-COMMENT ON VIEW federated_api.privacy_charges IS 'What private sessions were charged, round by round';
+COMMENT ON VIEW federated_api.privacy_charges IS 'Privacy charges of differentially private sessions, round by round';
 GRANT SELECT ON federated_api.privacy_spent, federated_api.participant_privacy, federated_api.privacy_charges
 	TO federated_admin, federated_creator, federated_island, federated_viewer, federated_auditor;
 

@@ -35,13 +35,13 @@ BEGIN
 		RAISE EXCEPTION USING
 			ERRCODE = 'invalid_parameter_value',
 			MESSAGE = format('argument "%s" is not valid', name),
-			DETAIL = format('Given "%s"; expected %s.', left(given, 100), CASE type
-				WHEN 'integer' THEN 'a whole number from -2147483648 to 2147483647'
-				WHEN 'bigint' THEN 'a whole number of at most 64 bits'
+			DETAIL = format('The value is "%s", but must be %s.', left(given, 100), CASE type
+				WHEN 'integer' THEN 'an integer between -2147483648 and 2147483647'
+				WHEN 'bigint' THEN 'a 64-bit integer'
 				WHEN 'numeric' THEN 'a number'
 				WHEN 'boolean' THEN 'true or false'
 				WHEN 'uuid' THEN 'a UUID'
-				WHEN 'interval' THEN 'a time such as "7 days"'
+				WHEN 'interval' THEN 'an interval such as "7 days"'
 				WHEN 'bytea' THEN E'"\\x" and hexadecimal digits'
 				WHEN 'jsonb' THEN 'JSON'
 				ELSE 'a list' END);
@@ -71,7 +71,8 @@ BEGIN
 	RAISE EXCEPTION USING
 		ERRCODE = 'invalid_parameter_value',
 		MESSAGE = coalesce(problem, 'the arguments are not valid'),
-		DETAIL = format('Needed: %s; allowed besides: %s.', coalesce(nullif(array_to_string(needed, ', '), ''), 'none'),
+		DETAIL = format('Required arguments: %s. Optional arguments: %s.',
+						coalesce(nullif(array_to_string(needed, ', '), ''), 'none'),
 						coalesce(nullif(array_to_string(optional, ', '), ''), 'none'));
 END
 $$;
@@ -125,7 +126,7 @@ BEGIN
 		FROM regexp_matches(arguments, E'(\\w+) ([\\w\\[\\]]+)(?: DEFAULT ([^,]+))?', 'g') WITH ORDINALITY argument (part, place);
 		-- What does not fit the named arguments of a POST arrives here.
 		EXECUTE format(frame, name, 'json', 'json', 'STABLE', '', format('RETURN federated.refuse_arguments(%L, %L, $1);', needed, optional));
-		EXECUTE format('COMMENT ON FUNCTION federated_api.%I(json) IS %L', name, 'Says which argument is missing or unknown');
+		EXECUTE format('COMMENT ON FUNCTION federated_api.%I(json) IS %L', name, 'Reports which argument is missing or unknown');
 		EXECUTE format('GRANT EXECUTE ON FUNCTION federated_api.%I(json) TO %s', name, role_list);
 	END IF;
 

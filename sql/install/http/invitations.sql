@@ -54,7 +54,7 @@ BEGIN
 		RAISE EXCEPTION USING
 			ERRCODE = 'insufficient_privilege',
 			MESSAGE = format('permission denied to invite Island "%s"', host_id),
-			DETAIL = 'It has joined already, or was not registered for this workload by its owner.',
+			DETAIL = 'It has already joined, or it was not registered by this workload''s owner.',
 			HINT = 'Invite the site under another name, or ask an administrator.';
 	END IF;
 END
@@ -79,12 +79,13 @@ BEGIN
 	IF workload.training IS NULL THEN
 		RAISE EXCEPTION USING
 			ERRCODE = 'object_not_in_prerequisite_state',
-			MESSAGE = format('workload "%s" does not say how it is trained', workload.name),
-			HINT = 'Create it with "fed workload create", or call federated_set_training(). Sites with a program of their own take federated_invite_island().';
+			MESSAGE = format('workload "%s" has no recipe', workload.name),
+			HINT = 'Create it with "fed workload create", or call federated_set_training(). To invite a site that has its'
+				' own trainer, use federated_invite_island().';
 	ELSIF ca !~ '^[[:space:]]*-----BEGIN CERTIFICATE-----' THEN
 		RAISE EXCEPTION USING
 			ERRCODE = 'invalid_parameter_value',
-			MESSAGE = 'argument "ca" is no certificate',
+			MESSAGE = 'argument "ca" is not a certificate',
 			DETAIL = 'It must be in PEM format, which begins with -----BEGIN CERTIFICATE-----.';
 	END IF;
 	invitation := federated.add_invitation(host_id, ttl, workload.id);
@@ -97,7 +98,9 @@ BEGIN
 END
 $$;
 COMMENT ON FUNCTION @extschema@.federated_invite_site(bigint, text, interval, text) IS
-	'A short code with which "fed join" takes part in a workload, once. Registers the Island if it is new. For administrators, and with federated.owner_invites for the workload''s owner. ca: certificate of a private authority, which comes with it. Default: federated.public_ca';
+	'Create a single-use invitation code with which a site joins a workload through "fed join". Registers the Island if'
+	' it is new. For administrators and, with federated.owner_invites, the workload''s owner. ca: private CA certificate'
+	' to include; the default is federated.public_ca';
 GRANT EXECUTE ON FUNCTION @extschema@.federated_invite_site(bigint, text, interval, text) TO federated_admin, federated_creator;
 
 -- An Island may have come with several codes, or have had a consent before it got one.
@@ -139,8 +142,8 @@ BEGIN
 		RAISE EXCEPTION USING
 			ERRCODE = 'no_data_found',
 			MESSAGE = 'there is no such invitation',
-			DETAIL = 'The code is mistyped, was used before, has expired, or is for a suspended Island.',
-			HINT = 'An administrator can create a new one: federated_invite_site(workload_id, host_id).';
+			DETAIL = 'The code is mistyped, has already been used, has expired, or is for a suspended Island.',
+			HINT = 'An administrator can create a new one with federated_invite_site(workload_id, host_id).';
 	END IF;
 	PERFORM federated.require_new_fed((document -> 'training')::jsonb);
 	RETURN document;

@@ -24,9 +24,11 @@ CREATE TABLE federated.tokens (
 );
 CREATE INDEX ON federated.tokens (family);
 CREATE INDEX ON federated.tokens (expires_at);
-COMMENT ON TABLE federated.tokens IS 'Tokens that were issued, without the tokens themselves';
-COMMENT ON COLUMN federated.tokens.family IS 'First token of the chain of renewals that this one is of: they are revoked together';
-COMMENT ON COLUMN federated.tokens.subject IS 'Who it stands for: owner of what it creates, actor of its events';
+COMMENT ON TABLE federated.tokens IS 'Metadata of issued tokens, without the tokens themselves';
+COMMENT ON COLUMN federated.tokens.family IS 'First token in this token''s chain of renewals. All tokens of a chain are'
+	' revoked together';
+COMMENT ON COLUMN federated.tokens.subject IS 'User or Island that the token identifies: the owner of what it creates,'
+	' and the actor of its events';
 COMMENT ON COLUMN federated.tokens.secret_id IS 'Key that it was signed with';
 COMMENT ON COLUMN federated.tokens.request_key IS 'Of a used invitation: digest of the key with which its caller may ask for the lost answer again';
 COMMENT ON COLUMN federated.tokens.workload_id IS 'Workload of the invitation code that it comes from; NULL: it may accept any. No foreign key: the limit outlasts the workload';

@@ -66,7 +66,7 @@ BEGIN
 		RAISE EXCEPTION USING
 			ERRCODE = 'invalid_parameter_value',
 			MESSAGE = 'argument "ttl" is out of range',
-			DETAIL = format('Given %s; allowed 1 second to 366 days.', ttl);
+			DETAIL = format('The value must be between 1 second and 366 days, but is %s.', ttl);
 	END IF;
 END
 $$;
@@ -126,12 +126,12 @@ BEGIN
 		RAISE EXCEPTION USING
 			ERRCODE = 'invalid_parameter_value',
 			MESSAGE = 'argument "role" is not valid',
-			DETAIL = format('Given "%s"; allowed: admin, creator, island, viewer, auditor.', role);
+			DETAIL = format('The value must be admin, creator, island, viewer or auditor, but is "%s".', role);
 	ELSIF subject = '' OR length(subject) > 200 OR subject ~ '[[:cntrl:]]' THEN
 		RAISE EXCEPTION USING
 			ERRCODE = 'invalid_parameter_value',
 			MESSAGE = 'argument "subject" is not valid',
-			DETAIL = 'Allowed are 1 to 200 characters, none of them a control character.';
+			DETAIL = 'It must have 1 to 200 characters and no control characters.';
 	END IF;
 	PERFORM federated.require_printable('subject', subject);
 	IF role = 'island' THEN
@@ -151,7 +151,8 @@ LANGUAGE sql VOLATILE SECURITY DEFINER
 SET search_path = pg_catalog, pg_temp
 AS $$ SELECT federated.issue_token(subject, role, ttl) ->> 'token' $$;
 COMMENT ON FUNCTION @extschema@.federated_issue_token(text, text, interval) IS
-	'Create a token for HTTP. role: admin, creator, viewer, auditor, or island, whose subject is a registered host_id';
+	'Issue a token for the HTTP API. role: admin, creator, viewer, auditor or island. For island, the subject must be a'
+	' registered host_id';
 GRANT EXECUTE ON FUNCTION @extschema@.federated_issue_token(text, text, interval) TO federated_admin;
 
 CREATE OR REPLACE FUNCTION @extschema@.federated_revoke_token(jti uuid) RETURNS void
@@ -180,7 +181,7 @@ BEGIN
 END
 $$;
 COMMENT ON FUNCTION @extschema@.federated_revoke_token(uuid) IS
-	'Revoke a token and all tokens that it was renewed from or to. It takes effect with the next request';
+	'Revoke a token together with all its earlier and later renewals. Takes effect with the next request';
 GRANT EXECUTE ON FUNCTION @extschema@.federated_revoke_token(uuid) TO federated_admin;
 
 CREATE OR REPLACE FUNCTION @extschema@.federated_rotate_token_secret(keep_old boolean DEFAULT true) RETURNS void
@@ -208,7 +209,7 @@ BEGIN
 END
 $$;
 COMMENT ON FUNCTION @extschema@.federated_rotate_token_secret(boolean) IS
-	'Sign new tokens with a new secret. Older tokens stay valid until they expire. keep_old false: they become invalid now';
+	'Sign new tokens with a new secret. Older tokens stay valid until they expire, unless keep_old is false';
 GRANT EXECUTE ON FUNCTION @extschema@.federated_rotate_token_secret(boolean) TO federated_admin;
 
 -- The caller's own token
@@ -235,7 +236,7 @@ BEGIN
 		RAISE EXCEPTION USING
 			ERRCODE = 'invalid_authorization_specification',
 			MESSAGE = 'there is no token to renew',
-			DETAIL = 'The call was not made with one, or it is revoked.';
+			DETAIL = 'The request was not authenticated with a token, or the token has been revoked.';
 	END IF;
 	RETURN federated.token_document(
 		federated.add_token(own.subject, own.role, own.host_id, own.expires_at - own.issued_at, own.family));
@@ -291,7 +292,7 @@ LANGUAGE sql VOLATILE SECURITY DEFINER
 SET search_path = pg_catalog, pg_temp
 AS $$ SELECT federated.invite_island(host_id, ttl) ->> 'invite' $$;
 COMMENT ON FUNCTION @extschema@.federated_invite_island(text, interval) IS
-	'Create an invitation that works once with "fed island enroll". Registers the Island if it is new';
+	'Create a single-use invitation for "fed island enroll". Registers the Island if it is new';
 GRANT EXECUTE ON FUNCTION @extschema@.federated_invite_island(text, interval) TO federated_admin;
 
 -- The answer can get lost on its way. Who then asks again with the same key gets the same token.
@@ -330,8 +331,8 @@ BEGIN
 		RAISE EXCEPTION USING
 			ERRCODE = 'invalid_authorization_specification',
 			MESSAGE = 'the invitation is not valid',
-			DETAIL = 'It was used before, or it is no invitation.',
-			HINT = 'An administrator can create a new one: federated_invite_island(host_id).';
+			DETAIL = 'It has already been used, or the token is not an invitation.',
+			HINT = 'An administrator can create a new one with federated_invite_island(host_id).';
 	END IF;
 	PERFORM federated.refuse_suspended(i) FROM federated.islands i WHERE i.host_id = invitation.host_id;
 	PERFORM federated.require_new_fed(w.training)

@@ -14,7 +14,7 @@ BEGIN
 		RAISE EXCEPTION USING
 			ERRCODE = 'invalid_parameter_value',
 			MESSAGE = 'argument "num_samples" is out of range',
-			DETAIL = format('Given %s; allowed 1 to 9223372036854775807, or NULL.', num_samples);
+			DETAIL = format('The value must be at least 1 or NULL, but is %s.', num_samples);
 	END IF;
 	INSERT INTO federated.consents AS c (island_id, workload_id, num_samples)
 	VALUES (me.id, workload.id, num_samples)
@@ -79,7 +79,8 @@ BEGIN
 END
 $$;
 COMMENT ON FUNCTION @extschema@.federated_refuse_workload(bigint, text) IS
-	'Withdraw the consent to train a workload, also while it is in the trash. With a NULL id, workload is its name. Use federated_leave() to leave running sessions';
+	'Withdraw consent to train a workload, even one in the trash. If workload_id is NULL, the argument workload gives its'
+	' name. Use federated_leave() to leave running sessions';
 GRANT EXECUTE ON FUNCTION @extschema@.federated_refuse_workload(bigint, text) TO federated_island;
 
 CREATE OR REPLACE FUNCTION federated.match_in_time(capabilities jsonb, predicate jsonpath, milliseconds integer) RETURNS boolean
@@ -119,7 +120,7 @@ BEGIN
 	RETURN NULL;
 -- "silent" silences only some errors.
 EXCEPTION WHEN OTHERS THEN
-	RETURN format('cannot be compared with the requirements: %s', regexp_replace(SQLERRM, '"[^"]*"', 'a value', 'g'));
+	RETURN format('could not be checked against the requirements: %s', regexp_replace(SQLERRM, '"[^"]*"', 'a value', 'g'));
 END
 $$;
 COMMENT ON FUNCTION federated.unmet_requirement(jsonb, jsonb) IS

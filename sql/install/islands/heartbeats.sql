@@ -18,7 +18,7 @@ SET search_path = pg_catalog, pg_temp
 AS $$
 BEGIN
 	RETURN (SELECT CASE WHEN i.suspended_at IS NOT NULL THEN 'suspended'
-						WHEN h.gone AND h.last_seen = federated.last_heard(i.id) THEN 'its program has stopped' END
+						WHEN h.gone AND h.last_seen = federated.last_heard(i.id) THEN 'its client has stopped' END
 			FROM federated.islands i LEFT JOIN federated.heartbeats h ON h.island_id = i.id WHERE i.id = why_out.island_id);
 END
 $$;
@@ -113,7 +113,8 @@ BEGIN
 END
 $$;
 COMMENT ON FUNCTION @extschema@.federated_heartbeat(jsonb) IS
-	'Report that the calling Island is running, with its capabilities. Returns host_id, time, extension_version, and server, which identifies cluster and database';
+	'Send a heartbeat, optionally with the calling Island''s capabilities. Returns host_id, time, extension_version, and'
+	' server, which identifies the cluster and database';
 GRANT EXECUTE ON FUNCTION @extschema@.federated_heartbeat(jsonb) TO federated_island;
 
 -- Until then it counts as heard from, or, if it does not know, as long silent. Its next call changes that.
@@ -128,7 +129,7 @@ BEGIN
 		RAISE EXCEPTION USING
 			ERRCODE = 'invalid_parameter_value',
 			MESSAGE = 'argument "seconds" is out of range',
-			DETAIL = format('Given %s; allowed 1 to 604800, a week, or NULL.', seconds);
+			DETAIL = format('The value must be between 1 and 604800 (one week), or NULL, but is %s.', seconds);
 	END IF;
 	INSERT INTO federated.heartbeats (island_id, last_seen, gone, stopped_at)
 	VALUES (me.id, clock_timestamp() + make_interval(secs => coalesce(seconds, -86400)), seconds IS NULL, CASE WHEN seconds IS NULL THEN clock_timestamp() END)
@@ -139,5 +140,6 @@ BEGIN
 END
 $$;
 COMMENT ON FUNCTION @extschema@.federated_away(integer) IS
-	'Report that the calling Island will not call for this number of seconds. Its silence does not drop it until then. NULL: it gets no tasks until it calls again';
+	'Announce that the calling Island will be offline for this number of seconds, during which it is not dropped. With'
+	' NULL, it gets no tasks until it connects again';
 GRANT EXECUTE ON FUNCTION @extschema@.federated_away(integer) TO federated_island;

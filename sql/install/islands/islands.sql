@@ -62,8 +62,9 @@ BEGIN
 						   THEN 'undefined_object' ELSE 'insufficient_privilege' END,
 			MESSAGE = format('"%s" is not an Island', federated.caller_name()),
 			HINT = CASE WHEN starts_with(federated.caller_name(), session_user || ' (')
-						THEN format('Another role had this name. An administrator lets this one act as it: SELECT federated_move_login(%1$L, %1$L);', session_user)
-						ELSE 'An administrator registers one: federated_register_island(host_id, capabilities, role_name).' END;
+						THEN format('This name used to belong to another role. An administrator can reassign it: SELECT'
+									' federated_move_login(%1$L, %1$L);', session_user)
+						ELSE 'An administrator can register it with federated_register_island(host_id, capabilities, role_name).' END;
 	END IF;
 	PERFORM federated.refuse_suspended(me);
 	PERFORM federated.note_heartbeat(me.id);
@@ -86,7 +87,7 @@ BEGIN
 		RAISE EXCEPTION USING
 			ERRCODE = 'invalid_parameter_value',
 			MESSAGE = 'capabilities are not valid',
-			DETAIL = 'They must be a JSON object of at most 64 kB; "tags", if given, an array of strings.';
+			DETAIL = 'They must be a JSON object of at most 64 kB, and "tags" must be an array of strings if present.';
 	END IF;
 	PERFORM federated.require_json_size('capabilities', capabilities, 65536);
 END
@@ -106,7 +107,8 @@ BEGIN
 		RAISE EXCEPTION USING
 			ERRCODE = 'invalid_parameter_value',
 			MESSAGE = 'argument "host_id" is not valid',
-			DETAIL = format('Given "%s"; allowed are 1 to 100 letters, digits, dots, underscores and hyphens, a letter or digit first.', host_id);
+			DETAIL = format('The value is "%s", but must be 1 to 100 letters, digits, dots, underscores or hyphens,'
+							' starting with a letter or digit.', host_id);
 	END IF;
 	IF role_name IS NOT NULL AND NOT EXISTS (SELECT FROM pg_roles r WHERE r.rolname = role_name
 											 AND pg_has_role(r.oid, 'federated_island', 'USAGE')) THEN
@@ -185,7 +187,7 @@ BEGIN
 END
 $$;
 COMMENT ON FUNCTION @extschema@.federated_suspend_island(text, text) IS
-	'Refuse all calls of an Island until it is reinstated, and drop it from open rounds';
+	'Reject all calls from an Island until it is reinstated, and drop it from open rounds';
 GRANT EXECUTE ON FUNCTION @extschema@.federated_suspend_island(text, text) TO federated_admin;
 
 CREATE OR REPLACE FUNCTION @extschema@.federated_reinstate_island(host_id text) RETURNS void
@@ -229,8 +231,8 @@ BEGIN
 		RAISE EXCEPTION USING
 			ERRCODE = 'object_in_use',
 			MESSAGE = format('Island "%s" has taken part in a session or received credits', host_id),
-			DETAIL = 'Its updates and its account stay on record.',
-			HINT = 'Suspend it: federated_suspend_island(host_id, reason).';
+			DETAIL = 'It cannot be removed, because its updates and its account must stay on record.',
+			HINT = 'Suspend it instead with federated_suspend_island(host_id, reason).';
 	END;
 	-- Another one may get its name.
 	UPDATE federated.tokens t SET revoked_at = now() WHERE t.host_id = island.host_id AND t.revoked_at IS NULL;
@@ -239,5 +241,5 @@ BEGIN
 END
 $$;
 COMMENT ON FUNCTION @extschema@.federated_remove_island(text) IS
-	'Remove an Island that has taken part in no session, and revoke its tokens';
+	'Remove an Island that has never taken part in a session, and revoke its tokens';
 GRANT EXECUTE ON FUNCTION @extschema@.federated_remove_island(text) TO federated_admin;

@@ -12,10 +12,12 @@ CREATE TABLE federated.islands (
 	registered_at	timestamptz NOT NULL DEFAULT now(),
 	invited_to		bigint
 );
-COMMENT ON TABLE federated.islands IS 'Hosts that own data and train';
-COMMENT ON COLUMN federated.islands.role_name IS 'As whom the role acts that this Island logs in as, see federated.logins; NULL when it only comes over HTTP';
-COMMENT ON COLUMN federated.islands.account_id IS 'Account that gets what it earns: its own, or its owner''s, which other Islands may share';
-COMMENT ON COLUMN federated.islands.capabilities IS 'What the Island says of itself: tags, numbers, anything a requirement may ask for';
+COMMENT ON TABLE federated.islands IS 'Islands: the clients that hold data and train';
+COMMENT ON COLUMN federated.islands.role_name IS 'Login name of the Island''s database role (see federated.logins); NULL if it connects only over HTTP';
+COMMENT ON COLUMN federated.islands.account_id IS 'Account that receives the Island''s earnings: its own, or its'
+	' owner''s, which other Islands may share';
+COMMENT ON COLUMN federated.islands.capabilities IS 'Capabilities that the Island reports: tags, numbers and any other'
+	' values that requirements can test';
 COMMENT ON COLUMN federated.islands.invited_to IS 'Workload whose owner registered the Island by an invitation; NULL if an administrator did. No foreign key: the limit outlasts the workload';
 COMMENT ON COLUMN federated.islands.revision IS 'Goes up with each change of capabilities';
 
@@ -23,7 +25,7 @@ CREATE TABLE federated.island_details (
 	island_id	bigint PRIMARY KEY REFERENCES federated.islands ON DELETE CASCADE DEFERRABLE INITIALLY DEFERRED,
 	capabilities jsonb NOT NULL
 );
-COMMENT ON TABLE federated.island_details IS 'Full capabilities of the Islands that state label counts, which federated.islands omits';
+COMMENT ON TABLE federated.island_details IS 'Full capabilities of Islands that report label counts, which federated.islands omits';
 
 -- Written by every call of every Island: narrow, its changing column unindexed,
 -- half-empty pages, so that each write stays on its page.
@@ -35,9 +37,9 @@ CREATE TABLE federated.heartbeats (
 	stopped_at	timestamptz
 ) WITH (fillfactor = 50);
 COMMENT ON TABLE federated.heartbeats IS 'Time of each Island''s last contact';
-COMMENT ON COLUMN federated.heartbeats.client IS 'Program and version that it came with';
-COMMENT ON COLUMN federated.heartbeats.gone IS 'Its last call said that it stops, without a time at which it is back';
-COMMENT ON COLUMN federated.heartbeats.stopped_at IS 'When it last said so. Kept when the Island is back';
+COMMENT ON COLUMN federated.heartbeats.client IS 'Name and version of the client program';
+COMMENT ON COLUMN federated.heartbeats.gone IS 'Whether the Island''s last call announced a stop without a return time';
+COMMENT ON COLUMN federated.heartbeats.stopped_at IS 'Time of the last such announcement. Kept after the Island returns';
 
 CREATE TABLE federated.spare_heartbeats (
 	island_id	bigint NOT NULL REFERENCES federated.islands ON DELETE CASCADE,
@@ -45,7 +47,8 @@ CREATE TABLE federated.spare_heartbeats (
 	last_seen	timestamptz NOT NULL,
 	PRIMARY KEY (island_id, pid)
 ) WITH (fillfactor = 50);
-COMMENT ON TABLE federated.spare_heartbeats IS 'Last contacts of Islands on other connections, while a transaction holds the row in heartbeats';
+COMMENT ON TABLE federated.spare_heartbeats IS 'Heartbeats that arrived on another connection while a transaction had'
+	' locked the Island''s row in heartbeats';
 
 CREATE TABLE federated.consents (
 	island_id	bigint NOT NULL REFERENCES federated.islands ON DELETE CASCADE,
@@ -60,4 +63,4 @@ CREATE INDEX ON federated.consents (workload_id);
 COMMENT ON TABLE federated.consents IS 'Workloads that each Island has accepted';
 COMMENT ON COLUMN federated.consents.num_samples IS 'Size of its data for the workload, as declared';
 COMMENT ON COLUMN federated.consents.judged IS 'Revision of the Island''s capabilities that were last compared with the workload''s requirements';
-COMMENT ON COLUMN federated.consents.unmet IS 'What they lacked; NULL: nothing';
+COMMENT ON COLUMN federated.consents.unmet IS 'The requirement that they did not meet; NULL if all were met';

@@ -23,7 +23,7 @@ BEGIN
 	-- Recipes came with 0.3.0, the only release that runs them without reporting its version.
 	IF training ? 'requires_fed'
 		AND federated.version_parts(coalesce(federated.fed_version(client), '0.3.0')) < federated.version_parts(training ->> 'requires_fed') THEN
-		RETURN format('update fed: the workload needs version %s or later', training ->> 'requires_fed');
+		RETURN format('update fed: the workload requires version %s or later', training ->> 'requires_fed');
 	END IF;
 	RETURN NULL;
 END
@@ -43,7 +43,7 @@ BEGIN
 			ERRCODE = 'object_not_in_prerequisite_state',
 			MESSAGE = reason,
 			DETAIL = 'The invitation is still valid.',
-			HINT = 'Run the install command on the coordinator''s page /get/ again, then repeat this command.';
+			HINT = 'Rerun the install command from the coordinator''s /get/ page, then repeat this command.';
 	END IF;
 END
 $$;
@@ -61,12 +61,12 @@ BEGIN
 		RETURN NULL;
 	END IF;
 	RETURN (
-		SELECT format('update fed: the session needs version %s or later for %s', f.since, f.feature)
+		SELECT format('update fed: the session requires version %s or later for %s', f.since, f.feature)
 		FROM (VALUES
 			('0.3.0', 'running statistics', federated.wide_statistics(session.id) > 0),
 			('0.2.0', 'drift correction', EXISTS (SELECT FROM federated.server_optimizers o
 												  WHERE o.name = session.config ->> 'server_optimizer' AND o.correction IS NOT NULL)),
-			('0.2.0', 'tensors that alternate', federated.turns(session.config) IS NOT NULL),
+			('0.2.0', 'alternately trained tensors', federated.turns(session.config) IS NOT NULL),
 			('0.2.0', 'these secure aggregation settings', federated.uses_secagg(session.config)
 				AND session.config ?| '{learning_rate_schedule,min_learning_rate,warmup_rounds,secagg_max_local_steps}')
 		) f (since, feature, used)

@@ -43,7 +43,7 @@ LEFT JOIN federated.version_details d ON d.version_id = v.id
 LEFT JOIN federated.model_versions p ON p.id = v.parent_id
 LEFT JOIN federated.workload_heads h ON h.version_id = v.id;
 COMMENT ON VIEW federated.lineage IS
-	'Every version in the tree of the import that it descends from. depth: rounds since the import';
+	'Every version with its parent and the import that it descends from. depth is the number of rounds since the import';
 
 CREATE OR REPLACE VIEW federated.cargos WITH (security_invoker = true) AS
 SELECT v.id AS version_id, v.workload_id, w.name AS workload, v.version, v.status, h.version_id IS NOT NULL AS current,
@@ -64,7 +64,8 @@ LEFT JOIN federated.sessions s ON s.id = made_by.session_id
 LEFT JOIN federated.workload_heads h ON h.version_id = v.id
 WHERE v.published_at IS NOT NULL;
 COMMENT ON VIEW federated.cargos IS
-	'Published versions, and what made them. session and config are NULL for those who may not see the session, and so is session_id if it is differentially private';
+	'Published versions with their provenance. For callers who may not see the session, session and config are NULL, as'
+	' is session_id if the session is differentially private';
 GRANT SELECT ON federated.lineage, federated.cargos
 	TO federated_admin, federated_creator, federated_viewer, federated_auditor;
 ALTER TABLE federated.model_versions ENABLE ROW LEVEL SECURITY;

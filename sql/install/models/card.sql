@@ -46,12 +46,13 @@ SET search_path = pg_catalog, pg_temp
 AS $$
 	SELECT concat_ws(E'\n',
 		format(E'# %s, version %s\n', federated.markdown(facts ->> 'workload'), facts ->> 'version'),
-		CASE WHEN (facts -> 'imported')::boolean THEN 'A model that was imported.'
-			 ELSE 'A model that was trained where the data is: Islands sent updates of its weights, never their data.' END || E'\n',
+		CASE WHEN (facts -> 'imported')::boolean THEN 'An imported model.'
+			 ELSE 'A model trained with federated learning: Islands sent weight updates, never their data.' END || E'\n',
 		'| | |', '|---|---|',
 		format('| Status | %s%s |', facts ->> 'status', CASE
 			WHEN (facts -> 'current')::boolean THEN ', current'
-			WHEN facts ->> 'published_at' IS NULL AND NOT (facts -> 'imported')::boolean THEN ', made between rounds, not published' ELSE '' END),
+			WHEN facts ->> 'published_at' IS NULL AND NOT (facts -> 'imported')::boolean THEN ', an unpublished'
+				' intermediate version' ELSE '' END),
 		'| Base model | ' || federated.markdown(facts -> 'base' ->> 'name') || coalesce(', revision ' || federated.markdown(facts -> 'base' ->> 'revision'), '') || ' |',
 		'| License of the base model | ' || federated.markdown(coalesce(facts -> 'base' ->> 'license_name', facts -> 'base' ->> 'license')) || ' |',
 		'| Languages of the base model | ' || (SELECT federated.markdown(string_agg(language, ', '))
@@ -72,7 +73,8 @@ SET search_path = pg_catalog, pg_temp
 AS $$
 	SELECT E'## Lineage\n\n' || string_agg(format('%s. Version %s: %s', place, made ->> 'version', CASE
 			WHEN made ? 'imported_at' THEN format('imported %s', federated.card_time(made ->> 'imported_at'))
-			WHEN made ? 'upper_session' THEN format('received from the coordinator above, in whose session %s this region took part; rounds: %s, participants here: %s',
+			WHEN made ? 'upper_session' THEN format('received from the parent coordinator, in whose session %s this'
+													' region took part; rounds: %s, regional participants: %s',
 				made ->> 'upper_session', made ->> 'rounds', made ->> 'participants')
 			ELSE format('trained from version %s by %s; rounds: %s, participants: %s', made ->> 'base_version',
 						coalesce('session ' || (made ->> 'session_id'), 'a differentially private session'), made ->> 'rounds', made ->> 'participants') END), E'\n' ORDER BY place)
@@ -94,7 +96,7 @@ AS $$
 		SELECT max(t.round), facts -> 'metrics', facts -> 'held_out' FROM trained t HAVING count(*) > 0)
 	SELECT E'### Rounds\n\nEach row has the evaluation of the model after that round. Round 0 is the version that training began with.'
 		|| CASE WHEN (facts -> 'training' -> 'rounds')::integer > 100 THEN ' Only the last 100 rounds are shown.' ELSE '' END
-		|| E'\n\n| Round | Updates | Samples | Training | Evaluation | On data that no Island has |\n|---|---|---|---|---|---|\n'
+		|| E'\n\n| Round | Updates | Samples | Training | Evaluation | Central test set |\n|---|---|---|---|---|---|\n'
 		|| string_agg(format('| %s | %s | %s | %s | %s | %s |', round, r ->> 'updates', r ->> 'samples',
 				coalesce(federated.evaluation_text(r -> 'training'), 'none'), coalesce(federated.evaluation_text(evaluation), 'none'),
 				coalesce(federated.evaluation_text(held_out), 'none')),
@@ -120,10 +122,11 @@ BEGIN
 				   training ->> 'rounds', (training ->> 'participants')
 						|| CASE WHEN (training ->> 'began_with')::bigint > (training ->> 'participants')::bigint
 								THEN format(' of %s', training ->> 'began_with') ELSE '' END,
-				   coalesce(training ->> 'updates', 'not told, as Islands were drawn in secret'),
-				   coalesce(training ->> 'samples' || ', of each participant the most that it stated in a round', 'not told'));
+				   coalesce(training ->> 'updates', 'not disclosed, because Islands were sampled secretly'),
+				   coalesce(training ->> 'samples' || ', counting the largest number that each participant reported in a round',
+							'not disclosed'));
 	IF session IS NULL THEN
-		RETURN part || E'\n\nSession, participants and rounds are for those who may see the session.';
+		RETURN part || E'\n\nParticipants and rounds are shown only to users who may see the session.';
 	ELSIF jsonb_typeof(session) = 'null' THEN
 		RETURN part || E'\n\nThe session was deleted.';
 	END IF;
@@ -148,9 +151,10 @@ AS $$
 	SELECT concat_ws(E'\n\n', '## Evaluation',
 		coalesce(format('Means over the Islands, weighted by %s: ', CASE WHEN facts -> 'metrics' ? 'num_examples' THEN 'evaluated examples' ELSE 'samples' END)
 					 || federated.evaluation_text(facts -> 'metrics'),
-				 CASE WHEN EXISTS (TABLE measured) THEN 'It has no evaluation of its own.' ELSE 'No evaluation is known.' END),
+				 CASE WHEN EXISTS (TABLE measured) THEN 'This version has not been evaluated.' ELSE 'No evaluation is'
+				 	' available.' END),
 		(SELECT 'Evaluated by ' || max(islands) || '.' FROM measured WHERE original),
-		'On data that no Island has: ' || federated.evaluation_text(facts -> 'held_out'),
+		'On the central test set: ' || federated.evaluation_text(facts -> 'held_out'),
 		(SELECT E'### Later evaluations\n\n| Date | Session | Owner | Islands | Evaluation |\n|---|---|---|---|---|\n'
 			|| string_agg(format('| %s | %s | %s | %s | %s |', federated.card_time(e ->> 'at'), federated.markdown(e ->> 'session'),
 					federated.markdown(e ->> 'owner'), coalesce(islands, 'not shown'), federated.evaluation_text(e -> 'metrics')), E'\n' ORDER BY place)
@@ -163,12 +167,12 @@ LANGUAGE sql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
 	SELECT E'## Privacy\n\n' || CASE
-		WHEN (facts -> 'imported')::boolean THEN 'It was imported: nothing is known here of the data that it was made from.'
+		WHEN (facts -> 'imported')::boolean THEN 'This version was imported, so nothing is known here about its training data.'
 		WHEN jsonb_typeof(facts -> 'privacy') = 'object' THEN federated.markdown(facts -> 'privacy' ->> 'statement')
 			|| E'\n\n```json\n' || jsonb_pretty((facts -> 'privacy') - 'statement') || E'\n```'
-		ELSE format('No differential privacy: no noise was added%s. Weights can tell of the data that they were trained on.',
+		ELSE format('No differential privacy: no noise was added%s. The weights can leak information about the training data.',
 					CASE (facts ->> 'secure_aggregation')::boolean
-						WHEN true THEN '. Secure aggregation hid the single updates from the coordinator'
+						WHEN true THEN '. Secure aggregation hid individual updates from the coordinator'
 						WHEN false THEN ', and updates were not hidden from the coordinator' END) END
 $$;
 COMMENT ON FUNCTION federated.card_privacy(jsonb) IS
@@ -196,7 +200,7 @@ vector = b"".join(data[slice(*header[name]["data_offsets"])] for name in names)
 slices = [vector[at:at + 1048320] for at in range(0, len(vector), 1048320)]
 print(hashlib.sha256(b"".join(hashlib.sha256(part).digest() for part in slices)).hexdigest())
 ```$python$
-			ELSE ' The file has other types as well, from which it cannot be told.' END
+			ELSE ' It cannot be recomputed from the exported file, which also has other dtypes.' END
 	FROM federated.workloads w WHERE w.id = version.workload_id
 $$;
 COMMENT ON FUNCTION federated.card_use(federated.model_versions) IS 'The part of a model card on how to get and verify the weights';

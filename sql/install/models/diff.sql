@@ -21,8 +21,8 @@ BEGIN
 	IF a.workload_id <> b.workload_id THEN
 		RAISE EXCEPTION USING
 			ERRCODE = 'invalid_parameter_value',
-			MESSAGE = format('model versions %s and %s have nothing to compare', a.id, b.id),
-			DETAIL = format('One is of workload "%s", the other of "%s".',
+			MESSAGE = format('cannot compare model versions %s and %s', a.id, b.id),
+			DETAIL = format('They belong to different workloads, "%s" and "%s".',
 							(federated.get_workload(a.workload_id)).name, (federated.get_workload(b.workload_id)).name);
 	END IF;
 END
@@ -71,6 +71,7 @@ BEGIN
 END
 $$;
 COMMENT ON FUNCTION @extschema@.federated_diff(bigint, bigint) IS
-	'Compare two versions of a workload, tensor by tensor. Frozen tensors have no numbers: same is true if all frozen bytes are equal, else NULL';
+	'Compare two versions of a workload, tensor by tensor. Frozen tensors get no statistics: same is true if all frozen'
+	' bytes are equal, otherwise NULL';
 GRANT EXECUTE ON FUNCTION @extschema@.federated_diff(bigint, bigint)
 	TO federated_admin, federated_creator, federated_island;

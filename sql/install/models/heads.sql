@@ -13,7 +13,7 @@ BEGIN
 		RAISE EXCEPTION USING
 			ERRCODE = 'object_not_in_prerequisite_state',
 			MESSAGE = format('version %s is not published', version.version),
-			DETAIL = 'It was made between the rounds of a session; only an import or the result of a session can be current.';
+			DETAIL = 'It is an intermediate version of a session. Only an import or a session''s result can become current.';
 	END IF;
 END
 $$;
@@ -25,7 +25,7 @@ LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pg_catalog, pg_temp
 AS $$
 DECLARE
-	target federated.model_versions := federated.owned_version(workload_id, version, 'move the current version');
+	target federated.model_versions := federated.owned_version(workload_id, version, 'change the current version');
 	old_id bigint;
 BEGIN
 	-- Against whoever publishes or deletes; what was read before may be old.
@@ -36,7 +36,7 @@ BEGIN
 	IF old_id = target.id THEN
 		RAISE EXCEPTION USING
 			ERRCODE = 'object_not_in_prerequisite_state',
-			MESSAGE = format('version %s is current already', version);
+			MESSAGE = format('version %s is already current', version);
 	END IF;
 	PERFORM federated.move_head(target, 'rolled_back');
 	PERFORM federated.log_event(NULL, 'model_rolled_back', jsonb_build_object(
@@ -47,5 +47,5 @@ BEGIN
 END
 $$;
 COMMENT ON FUNCTION @extschema@.federated_rollback(bigint, integer) IS
-	'Make another published version current. Running sessions keep their base';
+	'Make another published version the current one. Running sessions keep their base version';
 GRANT EXECUTE ON FUNCTION @extschema@.federated_rollback(bigint, integer) TO federated_creator;

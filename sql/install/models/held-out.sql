@@ -7,9 +7,9 @@ AS $$
 DECLARE
 	version federated.model_versions;
 BEGIN
-	PERFORM federated.require_role('federated_creator', 'measure a version');
+	PERFORM federated.require_role('federated_creator', 'set the held-out metrics of a version');
 	version := federated.get_version(version_id);
-	PERFORM federated.require_owner(version.owner_role, format('measure version %s', version.version));
+	PERFORM federated.require_owner(version.owner_role, format('set the held-out metrics of version %s', version.version));
 	PERFORM federated.require_argument('metrics', metrics);
 	IF jsonb_typeof(metrics) <> 'object' OR jsonb_path_exists(metrics, 'strict $.* ? (@.type() != "number")') OR length(metrics::text) > 10000 THEN
 		RAISE EXCEPTION USING
@@ -27,5 +27,5 @@ BEGIN
 END
 $$;
 COMMENT ON FUNCTION @extschema@.federated_set_held_out(bigint, jsonb) IS
-	'Store what a version has reached on data that no Island has, such as {"accuracy": 0.9}. It replaces earlier measures';
+	'Store the metrics of a version on a central test set, such as {"accuracy": 0.9}. Replaces any stored earlier';
 GRANT EXECUTE ON FUNCTION @extschema@.federated_set_held_out(bigint, jsonb) TO federated_creator;

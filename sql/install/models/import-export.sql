@@ -81,9 +81,9 @@ BEGIN
 					   WHERE t.workload_id = workload.id AND t.trainable AND t.elements > 0) THEN
 			RAISE EXCEPTION USING
 				ERRCODE = 'invalid_parameter_value',
-				MESSAGE = 'the model has no trainable parameter',
-				DETAIL = CASE WHEN workload.trainable IS NULL THEN 'It has no floating point tensor.'
-							  ELSE format('No floating point tensor''s name matches "%s".', workload.trainable) END;
+				MESSAGE = 'the model has no trainable parameters',
+				DETAIL = CASE WHEN workload.trainable IS NULL THEN 'It has no floating-point tensors.'
+							  ELSE format('No floating-point tensor has a name that matches "%s".', workload.trainable) END;
 		END IF;
 		RETURN;
 	END IF;
@@ -103,7 +103,7 @@ BEGIN
 		RAISE EXCEPTION USING
 			ERRCODE = 'invalid_parameter_value',
 			MESSAGE = format('the model does not match workload "%s"', workload.name),
-			DETAIL = format('Tensor "%s": expected %s, given %s.', difference.name, difference.expected, difference.given);
+			DETAIL = format('Tensor "%s": expected %s, got %s.', difference.name, difference.expected, difference.given);
 	END IF;
 END
 $$;
@@ -190,7 +190,7 @@ BEGIN
 END
 $$;
 COMMENT ON FUNCTION @extschema@.federated_begin_import(bigint, bytea, bigint, bytea) IS
-	'The same with a digest of the data, which distinguishes files with the same header';
+	'The same, with a digest of the data to distinguish files that have the same header';
 GRANT EXECUTE ON FUNCTION @extschema@.federated_begin_import(bigint, bytea, bigint, bytea) TO federated_creator;
 
 CREATE OR REPLACE FUNCTION @extschema@.federated_begin_import(workload_id bigint, header bytea, data_bytes bigint) RETURNS json
@@ -198,7 +198,7 @@ LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pg_catalog, pg_temp
 AS $$ BEGIN RETURN @extschema@.federated_begin_import(workload_id, header, data_bytes, NULL); END $$;
 COMMENT ON FUNCTION @extschema@.federated_begin_import(bigint, bytea, bigint) IS
-	'Start or resume an import of any size, with the JSON header of the safetensors file and the length of its data. Returns the model document, including the slices that the server already has';
+	'Start or resume an import of any size, with the JSON header of the safetensors file and the length of its data. Returns the model document, including the slices that the coordinator already has';
 GRANT EXECUTE ON FUNCTION @extschema@.federated_begin_import(bigint, bytea, bigint) TO federated_creator;
 
 CREATE OR REPLACE FUNCTION federated.get_import(version_id bigint) RETURNS federated.model_versions
@@ -243,11 +243,11 @@ BEGIN
 	IF refusal.reason IS NOT NULL THEN
 		RAISE EXCEPTION USING
 			ERRCODE = 'invalid_parameter_value',
-			MESSAGE = format('slice %s of section "%s" is refused: %s', slice, section, refusal.reason),
+			MESSAGE = format('slice %s of section "%s" was rejected: %s', slice, section, refusal.reason),
 			DETAIL = refusal.detail,
 			HINT = CASE refusal.reason
-				WHEN 'non_finite' THEN 'Keep such a tensor out of training with the workload''s trainable expression.'
-				ELSE 'A slice is 1,048,320 bytes of its section, the last one what is left, and goes with its own SHA-256.' END;
+				WHEN 'non_finite' THEN 'Use the workload''s "trainable" expression to exclude this tensor from training.'
+				ELSE 'Each slice except the last must have 1,048,320 bytes and must be sent with its SHA-256 digest.' END;
 	END IF;
 	-- The commit of the import waits for the disk, and so for what is before it.
 	PERFORM federated.make_lazy();
@@ -277,7 +277,7 @@ BEGIN
 		RAISE EXCEPTION USING
 			ERRCODE = 'object_not_in_prerequisite_state',
 			MESSAGE = format('import of model version %s is not complete', version_id),
-			DETAIL = format('Of the vector %s of %s slices are here, of the frozen bytes %s of %s.',
+			DETAIL = format('Received %s of %s trainable slices and %s of %s frozen slices.',
 							json_array_length(federated.present_slices(import.vector_id)),
 							federated.slice_count(import.parameters * 4),
 							json_array_length(federated.present_slices(import.frozen_id)),
@@ -331,7 +331,7 @@ BEGIN
 			RAISE EXCEPTION USING
 				ERRCODE = 'invalid_parameter_value',
 				MESSAGE = 'the model cannot be trained: ' || refusal.detail,
-				HINT = 'Keep such a tensor out of training with the workload''s trainable expression.';
+				HINT = 'Use the workload''s "trainable" expression to exclude this tensor from training.';
 		END IF;
 	END LOOP;
 END
@@ -426,8 +426,8 @@ BEGIN
 	IF source.data_bytes + octet_length(header) > 1000000000 THEN
 		RAISE EXCEPTION USING
 			ERRCODE = 'program_limit_exceeded',
-			MESSAGE = 'the model is too large for one value',
-			DETAIL = format('It has %s bytes; at most 1000000000 fit.', source.data_bytes + octet_length(header)),
+			MESSAGE = 'the model is too large for a single bytea value',
+			DETAIL = format('It has %s bytes, but the maximum is 1000000000.', source.data_bytes + octet_length(header)),
 			HINT = 'Use "fed model export", which has no limit.';
 	END IF;
 	RETURN federated.safetensors_join(header, source.data_bytes, federated.trainable_tensors(exported.workload_id),
@@ -435,5 +435,6 @@ BEGIN
 END
 $$;
 COMMENT ON FUNCTION @extschema@.federated_export_model(bigint, integer) IS
-	'Export a version as a safetensors file. NULL: the current version. Tensors keep their dtype and shape. The metadata contain the origin of the version';
+	'Export a version as a safetensors file, by default the current one. Tensors keep their dtype and shape. The file''s'
+	' metadata records the version''s provenance';
 GRANT EXECUTE ON FUNCTION @extschema@.federated_export_model(bigint, integer) TO federated_admin, federated_creator;

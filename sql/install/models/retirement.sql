@@ -79,12 +79,12 @@ AS $$
 		 FROM federated.workload_heads h WHERE h.version_id = version.id),
 		(SELECT format('It is tagged %s.', string_agg(format('"%s"', t.tag), ', ' ORDER BY t.tag COLLATE "C"))
 		 FROM federated.version_tags t WHERE t.version_id = version.id HAVING count(*) > 0),
-		(SELECT format('%s, which has not ended, uses it.', CASE WHEN federated.sees_session(s.id) THEN 'Session ' || s.id ELSE 'A session of somebody else' END)
+		(SELECT format('%s is still active and uses it.', CASE WHEN federated.sees_session(s.id) THEN 'Session ' || s.id ELSE 'Another user''s session' END)
 		 FROM federated.sessions s
 		 WHERE s.status IN ('recruiting', 'training', 'paused')
 		   AND version.id IN (s.base_version_id, s.current_version_id, s.best_version_id)
 		 ORDER BY s.created_at, s.id LIMIT 1),
-		(SELECT format('Versions that descend from it have header and frozen tensors from it: %s in all, from version %s on.',
+		(SELECT format('Later versions depend on its header and frozen tensors (%s in all, starting with version %s).',
 					   count(*), min(v.version))
 		 FROM federated.model_versions v WHERE v.source_id = version.id AND v.status IN ('building', 'ready') HAVING count(*) > 0))
 $$;

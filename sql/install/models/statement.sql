@@ -188,6 +188,6 @@ LANGUAGE sql STABLE SECURITY DEFINER
 SET search_path = pg_catalog, pg_temp
 AS $$ SELECT federated.statement(federated.known_version(version_id)) $$;
 COMMENT ON FUNCTION @extschema@.federated_statement(bigint) IS
-	'Describe a version as JSON: the facts that its model card is written from';
+	'Return the provenance of a version as JSON: the facts behind its model card';
 GRANT EXECUTE ON FUNCTION @extschema@.federated_statement(bigint)
 	TO federated_admin, federated_creator, federated_viewer, federated_auditor, federated_island;

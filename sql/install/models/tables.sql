@@ -14,12 +14,12 @@ CREATE TABLE federated.workloads (
 COMMENT ON TABLE federated.workloads IS 'Workloads: models to train, with their requirements for Islands';
 COMMENT ON COLUMN federated.workloads.requirements IS 'tags, minimum and predicate that an Island''s capabilities must meet';
 COMMENT ON COLUMN federated.workloads.trainable IS
-	'Regular expression on tensor names; what does not match stays frozen. NULL: every float tensor is trained';
-COMMENT ON COLUMN federated.workloads.price IS 'What sessions of it pay unless their config says otherwise; NULL: nothing';
+	'Regular expression on tensor names; tensors that do not match stay frozen. NULL: all float tensors are trained';
+COMMENT ON COLUMN federated.workloads.price IS 'Default price of the workload''s sessions; NULL: free';
 COMMENT ON COLUMN federated.workloads.earlier_trainings IS
 	'Replaced definitions, oldest first, as {"last_version", "training"}. A version keeps the labels, columns and base that it was trained with';
 COMMENT ON COLUMN federated.workloads.training IS
-	'How Islands train it without a program of their own: recipe, base model and options. NULL: nobody has said it';
+	'Recipe, base model and options for Islands that join with a data file. NULL: the workload has no recipe';
 
 CREATE TABLE federated.tensors (
 	workload_id	bigint NOT NULL REFERENCES federated.workloads ON DELETE CASCADE,
@@ -68,24 +68,26 @@ CREATE INDEX ON federated.model_versions (session_id) WHERE session_id IS NOT NU
 -- For the foreign keys: a vector that goes is looked up here.
 CREATE INDEX ON federated.model_versions (vector_id) WHERE vector_id IS NOT NULL;
 CREATE INDEX ON federated.model_versions (frozen_id) WHERE frozen_id IS NOT NULL;
-COMMENT ON TABLE federated.model_versions IS 'Versions of models: imported, or made by a round';
+COMMENT ON TABLE federated.model_versions IS 'Model versions, imported or produced by a round';
 COMMENT ON COLUMN federated.model_versions.version IS 'Number within the workload, from 1';
 COMMENT ON COLUMN federated.model_versions.parent_id IS 'Version that the round started from; NULL for an import';
 COMMENT ON COLUMN federated.model_versions.source_id IS 'Imported ancestor that holds header and frozen bytes; NULL for an import itself';
 COMMENT ON COLUMN federated.model_versions.header IS 'JSON header of the imported safetensors file, byte for byte';
 COMMENT ON COLUMN federated.model_versions.data_bytes IS 'Length of the data section of the imported file';
-COMMENT ON COLUMN federated.model_versions.data_digest IS 'Whatever digest of that data its importer gave: other files may have the same header';
+COMMENT ON COLUMN federated.model_versions.data_digest IS 'Digest of the data as supplied by the importer, which'
+	' distinguishes files with the same header';
 COMMENT ON COLUMN federated.model_versions.parameters IS 'Length of the trainable vector in float32 values';
 COMMENT ON COLUMN federated.model_versions.digest IS 'SHA-256 over the SHA-256 of every slice of the vector';
 COMMENT ON COLUMN federated.model_versions.metrics IS 'Evaluation by the session that made it, fixed at publication: weighted means over at least three Islands. federated.versions has all that the caller may see';
 COMMENT ON COLUMN federated.model_versions.metrics_screened IS 'Whether metrics was checked against the round that measured it; until then it is empty';
-COMMENT ON COLUMN federated.model_versions.held_out IS 'Measures on data that no Island has, by whoever leads the training; NULL: none';
+COMMENT ON COLUMN federated.model_versions.held_out IS 'Metrics on a central test set, stored with'
+	' federated_set_held_out(); NULL if there are none';
 COMMENT ON COLUMN federated.model_versions.published_at IS 'When it was published (a Cargo); NULL for a version between rounds';
 COMMENT ON COLUMN federated.model_versions.session_id IS
 	'Session that made it; NULL for an import, and for the versions of a differentially private session (see federated.versions). No foreign key: a session points to versions';
 COMMENT ON COLUMN federated.model_versions.round_no IS 'Round of that session whose result it is';
 COMMENT ON COLUMN federated.model_versions.provenance IS
-	'What the training that made it was, fixed when it became ready: base_version, algorithm, participants, updates, samples, and, once there is such a thing, privacy; empty for an import';
+	'How the version was trained, fixed when it became ready: base_version, algorithm, participants, updates, samples and, if applicable, privacy. Empty for an import';
 
 CREATE TABLE federated.version_details (
 	version_id	bigint PRIMARY KEY REFERENCES federated.model_versions ON DELETE CASCADE DEFERRABLE INITIALLY DEFERRED,
@@ -132,8 +134,8 @@ CREATE TABLE federated.version_tags (
 	PRIMARY KEY (workload_id, tag)
 );
 CREATE INDEX ON federated.version_tags (version_id);
-COMMENT ON TABLE federated.version_tags IS 'Tags of versions, each given to one version of a workload at a time';
-COMMENT ON COLUMN federated.version_tags.version_id IS 'A version of that workload whose weights are there';
+COMMENT ON TABLE federated.version_tags IS 'Tags of model versions. Each tag belongs to one version of a workload at a time';
+COMMENT ON COLUMN federated.version_tags.version_id IS 'The tagged version, whose weights are kept';
 
 CREATE TABLE federated.trash (
 	id			bigint GENERATED ALWAYS AS IDENTITY PRIMARY KEY,
@@ -146,7 +148,7 @@ CREATE TABLE federated.trash (
 	content		jsonb NOT NULL,
 	vectors		bigint[] NOT NULL
 );
-COMMENT ON TABLE federated.trash IS 'Workloads and weights of versions that were deleted, until federated.trash_retention is over';
+COMMENT ON TABLE federated.trash IS 'Deleted workloads and weights, kept for federated.trash_retention';
 COMMENT ON COLUMN federated.trash.version IS 'Version whose weights were deleted; NULL: the whole workload';
 COMMENT ON COLUMN federated.trash.content IS 'What federated_undelete() puts back';
 COMMENT ON COLUMN federated.trash.vectors IS 'Vectors whose pages wait here';

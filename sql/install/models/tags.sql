@@ -13,7 +13,8 @@ BEGIN
 		RAISE EXCEPTION USING
 			ERRCODE = 'invalid_parameter_value',
 			MESSAGE = 'argument "tag" is not valid',
-			DETAIL = format('Given "%s"; allowed are 1 to 63 characters of a-z, 0-9, ".", "_" and "-", the first a letter.',
+			DETAIL = format('The tag is "%s", but must be 1 to 63 characters from a-z, 0-9, ".", "_" and "-", starting'
+							' with a letter.',
 							left(tag, 100));
 	END IF;
 END
@@ -144,13 +145,13 @@ BEGIN
 		RAISE EXCEPTION USING
 			ERRCODE = 'no_data_found',
 			MESSAGE = format('workload "%s" has no version "%s"', workload.name, left(name, 100)),
-			HINT = 'Name a version by its number or by a tag.';
+			HINT = 'Specify a version by its number or by a tag.';
 	-- A round of next to no training would return its weights.
 	ELSIF NOT (SELECT v.published_at IS NOT NULL OR federated.sees_version(v.id)
 			   FROM federated.model_versions v WHERE v.id = found_id) THEN
 		RAISE EXCEPTION USING
 			ERRCODE = 'insufficient_privilege',
-			MESSAGE = format('permission denied to train version "%s" of workload "%s" further', name, workload.name),
+			MESSAGE = format('permission denied to start a session from version "%s" of workload "%s"', name, workload.name),
 			DETAIL = 'It is not published. Only its owner and the owner of the workload may start from it.';
 	END IF;
 	RETURN found_id;

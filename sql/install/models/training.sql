@@ -8,7 +8,7 @@ SET search_path = pg_catalog, pg_temp
 AS $$
 	SELECT CASE
 		WHEN jsonb_typeof(base) <> 'object' OR base - '{name,revision,files,license,license_name,license_link,language}'::text[] <> '{}' THEN
-			'"base" must be an object of name, revision, files, license, license_name, license_link and language.'
+			'"base" must be an object with only the keys name, revision, files, license, license_name, license_link and language.'
 		WHEN coalesce(jsonb_typeof(base -> 'name'), '') <> 'string' OR base ->> 'name' = '' THEN '"base" must have a "name".'
 		WHEN jsonb_path_exists(base, 'strict $.keyvalue() ? (@.key != "files" && @.key != "language").value ? (@.type() != "string")') THEN
 			'"revision", "license", "license_name" and "license_link" of "base" must be strings.'
@@ -16,7 +16,7 @@ AS $$
 			'"language" of "base" must be a list of strings.'
 		WHEN jsonb_typeof(base -> 'files') <> 'object'
 			OR jsonb_path_exists(base, 'strict $.files.* ? (!(@.type() == "string" && @ like_regex "^[0-9a-f]{64}$"))', silent => true) THEN
-			'"files" of "base" must be an object with the SHA-256 of each file in hexadecimal digits.'
+			'"files" of "base" must be an object that maps each file name to its SHA-256 digest in hexadecimal.'
 	END
 $$;
 COMMENT ON FUNCTION federated.base_problem(jsonb) IS 'What is wrong with the base model of a training; NULL: nothing';
@@ -48,7 +48,7 @@ BEGIN
 	IF problem IS NOT NULL THEN
 		RAISE EXCEPTION USING
 			ERRCODE = 'invalid_parameter_value',
-			MESSAGE = 'training is not valid',
+			MESSAGE = 'argument "training" is not valid',
 			DETAIL = problem;
 	END IF;
 	PERFORM federated.check_config_keys(coalesce(training -> 'config', '{}'));
@@ -106,9 +106,9 @@ AS $$
 DECLARE
 	workload federated.workloads;
 BEGIN
-	PERFORM federated.require_role('federated_creator', 'say how a workload is trained');
+	PERFORM federated.require_role('federated_creator', 'set a workload''s recipe');
 	workload := federated.get_workload(workload_id);
-	PERFORM federated.require_owner(workload.owner_role, format('say how workload "%s" is trained', workload.name));
+	PERFORM federated.require_owner(workload.owner_role, format('set the recipe of workload "%s"', workload.name));
 	PERFORM federated.require_json_size('training', training, 1048576);
 	PERFORM federated.check_training(training);
 	-- Version 0.3.0 accepted any name, and a workload may keep the one that it has.
@@ -124,7 +124,7 @@ BEGIN
 END
 $$;
 COMMENT ON FUNCTION @extschema@.federated_set_training(bigint, jsonb) IS
-	'Say how Islands without a program train a workload: {"recipe": "chat", "base": {"name": …, "revision": …, "files": {FILE: SHA-256}}, "options": {…}, "config": {…}}. config has what its sessions use unless theirs says otherwise. Optional: recipe_revision (default 1); requires_fed, the oldest version of fed that may take part; and metric_bounds, the maximum absolute values of the recipe''s own evaluation metrics, for secure aggregation. NULL: not at all';
+	'Set the recipe with which Islands train a workload: {"recipe": "chat", "base": {"name": …, "revision": …, "files": {FILE: SHA-256}}, "options": {…}, "config": {…}}. config holds the defaults for its sessions. Optional: recipe_revision (default 1); requires_fed, the oldest version of fed that may take part; and metric_bounds, the maximum absolute values of the recipe''s own evaluation metrics, for secure aggregation. NULL removes the recipe';
 GRANT EXECUTE ON FUNCTION @extschema@.federated_set_training(bigint, jsonb) TO federated_creator;
 
 CREATE OR REPLACE FUNCTION @extschema@.federated_site_data(workload_id bigint) RETURNS TABLE (host_id text, data jsonb)
@@ -134,7 +134,7 @@ AS $$
 DECLARE
 	workload CONSTANT federated.workloads := federated.get_workload(workload_id);
 BEGIN
-	PERFORM federated.require_owner(workload.owner_role, format('see the data of the sites of workload "%s"', workload.name));
+	PERFORM federated.require_owner(workload.owner_role, format('view the site data summaries of workload "%s"', workload.name));
 	-- Sites tell it by the workload's name, which another one may have had before. They consent to this one alone.
 	RETURN QUERY SELECT i.host_id, federated.full_capabilities(i) #> ARRAY['data', workload.name]
 	FROM federated.consents c JOIN federated.islands i ON i.id = c.island_id
@@ -143,5 +143,5 @@ BEGIN
 END
 $$;
 COMMENT ON FUNCTION @extschema@.federated_site_data(bigint) IS
-	'What sites have told of their data when they agreed to "fed join": examples, left_out, seconds_a_round and labels. For the owner of the workload';
+	'Return the data summaries that sites reported in "fed join": examples, left_out, seconds_a_round and labels. Only for the workload''s owner';
 GRANT EXECUTE ON FUNCTION @extschema@.federated_site_data(bigint) TO federated_admin, federated_creator;

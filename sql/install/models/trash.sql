@@ -112,7 +112,7 @@ BEGIN
 	RETURN emptied;
 END
 $$;
-COMMENT ON FUNCTION @extschema@.federated_empty_trash() IS 'Delete for good what was deleted and could still be brought back; returns how many workloads and versions';
+COMMENT ON FUNCTION @extschema@.federated_empty_trash() IS 'Permanently delete everything in the trash. Returns the number of workloads and versions deleted';
 GRANT EXECUTE ON FUNCTION @extschema@.federated_empty_trash() TO federated_admin;
 
 -- Bringing back
@@ -213,7 +213,7 @@ AS $$
 DECLARE
 	entry federated.trash;
 BEGIN
-	PERFORM federated.require_role('federated_creator', 'bring back what was deleted');
+	PERFORM federated.require_role('federated_creator', 'restore from the trash');
 	PERFORM federated.require_argument('workload', workload);
 	-- Others may have had a workload of this name, before or after. What somebody may not see does not exist for them.
 	SELECT * INTO entry FROM federated.trash t
@@ -239,5 +239,5 @@ BEGIN
 END
 $$;
 COMMENT ON FUNCTION @extschema@.federated_undelete(text, integer) IS
-	'Bring back a workload that was deleted with its models, or the weights of one version. Returns the workload''s id';
+	'Restore a deleted workload with its models, or the weights of one version, from the trash. Returns the workload''s id';
 GRANT EXECUTE ON FUNCTION @extschema@.federated_undelete(text, integer) TO federated_creator;

@@ -172,7 +172,7 @@ BEGIN
 END
 $$;
 COMMENT ON FUNCTION @extschema@.federated_find_version(bigint, integer) IS
-	'Return the id of the version with this number. NULL: of the current version';
+	'Return the id of the version with this number, or of the current version if version is NULL';
 GRANT EXECUTE ON FUNCTION @extschema@.federated_find_version(bigint, integer)
 	TO federated_admin, federated_creator, federated_viewer, federated_island;
 
@@ -214,7 +214,8 @@ BEGIN
 		RAISE EXCEPTION USING
 			ERRCODE = 'insufficient_privilege',
 			MESSAGE = format('permission denied to read %s', federated.version_name(version_id)),
-			DETAIL = 'Weights are for administrators, the workload''s and the version''s owner, and Islands in a session that uses them.';
+			DETAIL = 'Weights can be read only by administrators, the owners of the workload and the version, and Islands'
+				' in a session that uses them.';
 	END IF;
 END
 $$;
@@ -232,7 +233,7 @@ BEGIN
 END
 $$;
 COMMENT ON FUNCTION @extschema@.federated_model(bigint) IS
-	'Describe a version as JSON: status, sizes, digest, metrics, tensors, slices that the server has';
+	'Describe a version as JSON: status, sizes, digest, metrics, tensors and stored slices';
 GRANT EXECUTE ON FUNCTION @extschema@.federated_model(bigint)
 	TO federated_admin, federated_creator, federated_island;
 
@@ -268,7 +269,7 @@ BEGIN
 		RAISE EXCEPTION USING
 			ERRCODE = 'invalid_parameter_value',
 			MESSAGE = 'argument "encoding" is not valid',
-			DETAIL = format('Given "%s"; allowed for section "frozen", whose bytes are sent as they are, is f32.', encoding);
+			DETAIL = format('The value is "%s", but must be f32 for section "frozen", which is sent unconverted.', encoding);
 	END IF;
 	RETURN federated.get_sliced_vector(CASE section WHEN 'vector' THEN version.vector_id
 													WHEN 'control' THEN federated.require_control(version)
@@ -285,7 +286,9 @@ LANGUAGE c STABLE SECURITY DEFINER
 SET search_path = pg_catalog, pg_temp
 AS 'MODULE_PATHNAME', 'federated_model_slice';
 COMMENT ON FUNCTION @extschema@.federated_model_slice(bigint, integer, text, text) IS
-	'Download a slice of a version: 262,080 trained values in an encoding (f32, f16, bf16). Section "control": the same of SCAFFOLD''s control variate. Section "frozen": raw bytes. Error 22003: a value is too large for the encoding';
+	'Download a slice of a version: 262,080 trained values in encoding f32, f16 or bf16. Section "control" returns'
+	' SCAFFOLD''s control variate, and section "frozen" raw bytes. Raises an error (22003) if a value is too large for'
+	' the encoding';
 GRANT EXECUTE ON FUNCTION @extschema@.federated_model_slice(bigint, integer, text, text)
 	TO federated_admin, federated_creator, federated_island;
 
@@ -299,7 +302,7 @@ BEGIN
 		RAISE EXCEPTION USING
 			ERRCODE = 'invalid_parameter_value',
 			MESSAGE = 'argument "section" is not valid',
-			DETAIL = format('Given "%s"; allowed are %s.', section, array_to_string(allowed, ', '));
+			DETAIL = format('The value is "%s", but must be one of %s.', section, array_to_string(allowed, ', '));
 	END IF;
 END
 $$;

@@ -8,7 +8,7 @@ AS $$
 DECLARE
 	variable CONSTANT text := (regexp_match(predicate::text, E'^(?:[^"$]|\\$(?!")|"(?:[^"\\\\]|\\\\.)*")*\\$"((?:[^"\\\\]|\\\\.)*)"'))[1];
 BEGIN
-	RETURN '"predicate" has a variable without a value, $' || variable || '; what an Island states is $.' || variable || '.';
+	RETURN '"predicate" uses the undefined variable $' || variable || '; to refer to an Island''s capability, write $.' || variable || '.';
 END
 $$;
 COMMENT ON FUNCTION federated.predicate_problem(jsonpath) IS 'Why a predicate cannot be evaluated for any Island; NULL: it can';
@@ -48,7 +48,7 @@ BEGIN
 					problem := coalesce(problem, federated.predicate_problem((item.value #>> '{}')::jsonpath));
 				END IF;
 			ELSE
-				problem := format('"%s" is not known; allowed are tags, minimum, predicate.', item.key);
+				problem := format('"%s" is not known. The allowed keys are tags, minimum and predicate.', item.key);
 			END IF;
 		END LOOP;
 	END IF;
@@ -71,14 +71,14 @@ SET search_path = pg_catalog, pg_temp
 AS $$
 DECLARE
 	problem CONSTANT text := CASE
-		WHEN name = '' OR length(name) > 200 THEN format('Given %s characters; allowed 1 to 200.', length(name))
-		WHEN name ~ '^[0-9]+$' THEN format('Given "%s", which stands for the workload with this id; allowed are names that are not a number.', name)
-		WHEN name <> federated.one_line(name) THEN format('Given "%s"; allowed are names without line breaks and control characters that do not begin like a formula.', federated.one_line(name)) END;
+		WHEN name = '' OR length(name) > 200 THEN format('It must have 1 to 200 characters, but has %s.', length(name))
+		WHEN name ~ '^[0-9]+$' THEN format('The name "%s" is a number, which would be mistaken for a workload id.', name)
+		WHEN name <> federated.one_line(name) THEN format('The name "%s" must not contain line breaks or control characters, or start like a spreadsheet formula.', federated.one_line(name)) END;
 BEGIN
 	IF problem IS NOT NULL THEN
 		RAISE EXCEPTION USING
 			ERRCODE = 'invalid_parameter_value',
-			MESSAGE = 'name of a workload is not valid',
+			MESSAGE = 'workload name is not valid',
 			DETAIL = problem;
 	END IF;
 END
@@ -110,8 +110,8 @@ BEGIN
 	EXCEPTION WHEN invalid_regular_expression THEN
 		RAISE EXCEPTION USING
 			ERRCODE = 'invalid_regular_expression',
-			MESSAGE = 'argument "trainable" is not a regular expression',
-			DETAIL = format('Given "%s": %s.', trainable, SQLERRM);
+			MESSAGE = 'argument "trainable" is not a valid regular expression',
+			DETAIL = format('The value is "%s": %s.', trainable, SQLERRM);
 	END;
 
 	INSERT INTO federated.workloads (name, requirements, trainable, owner_role)
@@ -241,7 +241,8 @@ BEGIN
 			ERRCODE = 'invalid_parameter_value',
 			MESSAGE = format('workload "%s" trains %s, not those that match "%s"', existing.name,
 							 coalesce('the tensors that match "' || existing.trainable || '"', 'all float tensors'), trainable),
-			HINT = format('This is fixed when a workload is created. Use another name or, if it has no model, SELECT federated_delete_workload(%s).',
+			HINT = format('The trainable tensors are fixed when a workload is created. Use another name or, if the'
+						  ' workload has no model, run SELECT federated_delete_workload(%s).',
 						  existing.id);
 	END IF;
 	RETURN json_build_object('workload_id', existing.id, 'created', false);
@@ -286,17 +287,18 @@ DECLARE
 	reason text;
 	advice text;
 BEGIN
-	SELECT format('It has %s%s.', CASE count(*) WHEN 1 THEN 'a session' ELSE count(*) || ' sessions' END, ', the last one is "'
+	SELECT format('It has %s%s.', CASE count(*) WHEN 1 THEN 'a session' ELSE count(*) || ' sessions' END, '; the latest is "'
 				  || (array_agg(s.name ORDER BY s.created_at DESC, s.id) FILTER (WHERE federated.sees_session(s.id)))[1] || '"'), 'Delete its sessions first, with federated_delete_session().'
 	INTO reason, advice FROM federated.sessions s WHERE s.workload_id = workload.id HAVING count(*) > 0;
 	IF reason IS NULL THEN
 		SELECT format('It has the tagged versions %s.', string_agg(format('%s ("%s")', v.version, t.tag), ', ' ORDER BY v.version, t.tag COLLATE "C")),
-			   'Take the tags away first, with federated_untag().'
+			   'Remove the tags first with federated_untag().'
 		INTO reason, advice FROM federated.version_tags t JOIN federated.model_versions v ON v.id = t.version_id
 		WHERE t.workload_id = workload.id HAVING count(*) > 0;
 	END IF;
 	IF reason IS NULL THEN
-		SELECT format('Webhooks have not yet received %s of its events.', count(*)), 'Try again later, or end the subscriptions with federated_unsubscribe().'
+		SELECT format('%s of its events have not been delivered to webhooks yet.',
+					  count(*)), 'Try again later, or end the subscriptions with federated_unsubscribe().'
 		INTO reason, advice FROM federated.unsent_events u WHERE u.workload_id = workload.id HAVING count(*) > 0;
 	END IF;
 	IF reason IS NULL AND NOT with_models AND federated.has_model(workload.id) THEN
@@ -348,5 +350,6 @@ BEGIN
 END
 $$;
 COMMENT ON FUNCTION @extschema@.federated_delete_workload(bigint, boolean) IS
-	'Delete a workload without sessions, with its unfinished imports. with_models: also its models and their lineage. Returns the number of deleted versions';
+	'Delete a workload that has no sessions, together with its unfinished imports. with_models also deletes its model'
+	' versions and their lineage. Returns the number of deleted versions';
 GRANT EXECUTE ON FUNCTION @extschema@.federated_delete_workload(bigint, boolean) TO federated_creator;

@@ -65,7 +65,7 @@ FROM federated.model_versions v
 JOIN federated.workloads w ON w.id = v.workload_id
 LEFT JOIN federated.version_details d ON d.version_id = v.id
 LEFT JOIN federated.workload_heads h ON h.version_id = v.id;
-COMMENT ON VIEW federated.versions IS 'Model versions. New sessions start from the one that is current';
+COMMENT ON VIEW federated.versions IS 'Model versions. New sessions start from the current one';
 
 GRANT SELECT ON federated.session_list, federated.round_progress, federated.versions
 	TO federated_admin, federated_creator, federated_viewer, federated_auditor, federated_island;

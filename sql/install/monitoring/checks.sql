@@ -6,13 +6,14 @@ SET search_path = pg_catalog, pg_temp
 AS $$
 BEGIN
 	RETURN QUERY
-	SELECT 'waiting sessions', count(*) = 0, coalesce(string_agg(format('%s: %s', s.name, (federated.full_session(s)).reason), '; ' ORDER BY s.paused_at), 'none waits for an administrator'),
+	SELECT 'waiting sessions', count(*) = 0, coalesce(string_agg(format('%s: %s', s.name, (federated.full_session(s)).reason), '; ' ORDER BY s.paused_at), 'no'
+													  ' session is waiting for an administrator'),
 		   CASE WHEN bool_or(federated.books_in_doubt(s)) THEN 'SELECT federated_charge_lost_rounds(id, rounds, reason), then ' ELSE '' END
 			   || 'SELECT ' || string_agg(format('federated_resume_session(%L)', s.id), ', ' ORDER BY s.paused_at) || ';'
 	FROM federated.sessions s WHERE s.status = 'paused' AND federated.at_home(s) AND (s.failures >= 10 OR federated.books_in_doubt(s));
 	RETURN QUERY
 	SELECT 'failed sessions', count(*) = 0, coalesce(string_agg(format('%s: %s', s.name, (federated.full_session(s)).reason), '; ' ORDER BY s.finished_at), 'none in the last day'),
-		   'Remove the cause and start again. This row goes after a day, or with SELECT '
+		   'Fix the cause and start a new session. This row disappears after a day, or after SELECT '
 			   || string_agg(format('federated_delete_session(%L)', s.id), ', ' ORDER BY s.finished_at) || ';'
 	FROM federated.sessions s WHERE s.status = 'failed' AND s.finished_at > statement_timestamp() - interval '1 day';
 END
@@ -41,9 +42,11 @@ DECLARE
 	silent CONSTANT text[] := ARRAY(SELECT i.host_id FROM federated.silent_islands() i);
 BEGIN
 	RETURN QUERY SELECT 'islands', silent = '{}',
-		CASE WHEN silent = '{}' THEN 'all Islands for active sessions are connected'
-			 ELSE format('%s silent: %s%s', cardinality(silent), array_to_string(silent[1:10], ', '), CASE WHEN cardinality(silent) > 10 THEN ', ...' ELSE '' END) END,
-		CASE WHEN silent <> '{}' THEN format('Ask their owners. If one has left permanently: SELECT federated_suspend_island(%L, ''gone'');', silent[1]) END;
+		CASE WHEN silent = '{}' THEN 'all Islands of active sessions are connected'
+			 ELSE format('%s unresponsive: %s%s',
+						 cardinality(silent), array_to_string(silent[1:10], ', '), CASE WHEN cardinality(silent) > 10 THEN ', ...' ELSE '' END) END,
+		CASE WHEN silent <> '{}' THEN format('Contact their owners. If one has left permanently: SELECT'
+											 ' federated_suspend_island(%L, ''gone'');', silent[1]) END;
 END
 $$;
 COMMENT ON FUNCTION federated.check_islands() IS 'The check of federated.health() on silent Islands';
@@ -58,14 +61,15 @@ DECLARE
 BEGIN
 	RETURN QUERY
 	SELECT 'disk', bool_and(d.free > d.size / 20), string_agg(format('%s: %s of %s free', d.place, pg_size_pretty(d.free), pg_size_pretty(d.size)), ', '),
-		   CASE WHEN NOT bool_and(d.free > d.size / 20) THEN 'Less than 5 % is free. Make room, or SELECT federated_delete_version(workload_id, version) for versions that nobody needs.' END
+		   CASE WHEN NOT bool_and(d.free > d.size / 20) THEN 'Less than 5% is free. Free up disk space, or delete unused versions with federated_delete_version(workload_id, version).' END
 	FROM federated.disks() d;
 	RETURN QUERY
 	SELECT 'connections', c.used < c.most, format('%s of %s are in use', c.used, c.most),
-		   CASE WHEN c.used >= c.most THEN 'Raise max_connections, or end others: SELECT usename, count(*) FROM pg_stat_activity GROUP BY 1 ORDER BY 2 DESC;' END
+		   CASE WHEN c.used >= c.most THEN 'Raise max_connections, or close other connections. To list them: SELECT'
+		   	' usename, count(*) FROM pg_stat_activity GROUP BY 1 ORDER BY 2 DESC;' END
 	FROM federated.connections() c;
 	RETURN QUERY
-	SELECT 'uploads', refused = 0, format('%s refused in the last hour for lack of storage', refused),
+	SELECT 'uploads', refused = 0, format('%s rejected in the last hour for lack of storage', refused),
 		   CASE WHEN refused > 0 THEN 'Raise federated.max_storage: ALTER SYSTEM SET federated.max_storage = ...; SELECT pg_reload_conf();' END;
 END
 $$;
@@ -81,7 +85,8 @@ DECLARE
 	there CONSTANT bigint := (SELECT count(*) FROM pg_stat_replication r WHERE r.sync_state IN ('sync', 'quorum'));
 BEGIN
 	RETURN QUERY SELECT 'standby', there >= needed, format('%s of %s synchronous standbys are connected', there, needed),
-		CASE WHEN there < needed THEN 'Commits wait for it: start it, or ALTER SYSTEM SET synchronous_standby_names = ''''; SELECT pg_reload_conf();' END
+		CASE WHEN there < needed THEN 'Commits are waiting for the standby. Start it, or run ALTER SYSTEM SET'
+			' synchronous_standby_names = ''''; SELECT pg_reload_conf();' END
 	WHERE named <> '' AND NOT pg_is_in_recovery();
 END
 $$;
@@ -110,8 +115,9 @@ DECLARE
 	foreign_ones CONSTANT bigint := (SELECT count(*) FROM federated.logins l JOIN pg_roles r ON r.rolname = l.role_name
 									 WHERE l.system_identifier <> (federated.server_identity()).system_identifier AND l.name = federated.login_name(r.rolname));
 BEGIN
-	RETURN QUERY SELECT 'logins', foreign_ones = 0, format('%s roles come from another cluster and are known only by name', foreign_ones),
-		CASE WHEN foreign_ones > 0 THEN 'If they are the same people here: SELECT * FROM federated_confirm_logins(); it first lists roles that are missing.' END;
+	RETURN QUERY SELECT 'logins', foreign_ones = 0, format('%s roles were restored from another cluster and are matched by name only',
+														   foreign_ones),
+		CASE WHEN foreign_ones > 0 THEN 'If they are the same users here, run SELECT * FROM federated_confirm_logins(); missing roles are listed first.' END;
 END
 $$;
 COMMENT ON FUNCTION federated.check_logins() IS 'The check of federated.health() on roles after a restore into another cluster';

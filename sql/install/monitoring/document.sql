@@ -75,7 +75,8 @@ BEGIN
 		'missing', (SELECT coalesce(json_agg(json_build_object('host_id', m.host_id, 'reason', m.reason) ORDER BY m.host_id COLLATE "C"), '[]')
 					FROM (SELECT e.host_id, coalesce(e.reason, federated.outdated_fed(session, e.island_id),
 													 CASE WHEN NOT federated.accepts_island(session, e.island_id)
-														  THEN 'has no identity key, which secure aggregation in mode active needs' END) AS reason
+														  THEN 'has no identity key, which secure aggregation requires in'
+														  	' mode active' END) AS reason
 						  FROM federated.eligibility(session.workload_id) e WHERE federated.is_wanted(session, e.host_id)
 						  UNION ALL
 						  SELECT w.host_id, 'is not registered' FROM jsonb_array_elements_text(session.config -> 'islands') w (host_id)
@@ -98,7 +99,7 @@ BEGIN
 		RETURN;
 	END IF;
 	RETURN QUERY
-	SELECT format('%s was left out of %s of %s rounds: %s', i.host_id,
+	SELECT format('%s was excluded from %s of %s rounds: %s', i.host_id,
 				  count(*) FILTER (WHERE every.state IN ('declined', 'dropped')), count(*), t.reason)
 	FROM federated.tasks t JOIN federated.islands i ON i.id = t.island_id
 	JOIN federated.rounds r ON r.session_id = session.id AND r.kind = 'train' AND r.state = 'closed'
@@ -133,7 +134,7 @@ AS $$
 		  FROM (SELECT federated.left_out(session) UNION ALL SELECT federated.rounds_without_step(session) UNION ALL SELECT federated.clamped_values(session) UNION ALL SELECT federated.capped_weights(session)) i (notice)
 		  WHERE federated.caller_island() IS NULL -- what Islands send is not for each other
 		  UNION ALL
-		  SELECT 'the region waits for the next round of the coordinator above'
+		  SELECT 'the region is waiting for the parent coordinator''s next round'
 		  WHERE session.status = 'training' AND (federated.open_round_of(session.id)).id IS NULL AND NOT federated.has_base(session)) n (notice)
 	WHERE n.notice IS NOT NULL
 $$;

@@ -45,7 +45,7 @@ BEGIN
 	SELECT federated.locks_needed(s), s.id INTO needed, needing FROM federated.sessions s
 	WHERE s.status IN ('recruiting', 'training') ORDER BY 1 DESC, s.id LIMIT 1;
 	RETURN QUERY SELECT 'locks', coalesce(needed <= room, true),
-		format('a round needs up to %s locks at once, there is room for %s', coalesce(needed, 0), room),
+		format('a round needs up to %s locks at once; the lock table holds %s', coalesce(needed, 0), room),
 		CASE WHEN needed > room THEN format('Set max_locks_per_transaction to %s or more and restart: session %s has a table for each update.',
 			ceil(needed / 0.9 / federated.lock_holders()), needing) END;
 END
@@ -65,7 +65,7 @@ DECLARE
 		ORDER BY 1);
 BEGIN
 	RETURN QUERY SELECT 'indexes', invalid = '{}', format('%s are invalid', cardinality(invalid)),
-		CASE WHEN invalid <> '{}' THEN format('Somebody interrupted their creation: DROP INDEX %s;', array_to_string(invalid, ', ')) END;
+		CASE WHEN invalid <> '{}' THEN format('Index creation was interrupted. Run DROP INDEX %s;', array_to_string(invalid, ', ')) END;
 END
 $$;
 COMMENT ON FUNCTION federated.check_indexes() IS 'The check of federated.health() on invalid indexes';
@@ -85,12 +85,13 @@ BEGIN
 	SELECT * INTO worker FROM federated.worker_status();
 
 	RETURN QUERY SELECT 'preloaded', worker.preloaded,
-		CASE WHEN worker.preloaded THEN 'federated is preloaded' ELSE 'federated is not preloaded: no worker drives sessions' END,
+		CASE WHEN worker.preloaded THEN 'federated is preloaded' ELSE 'federated is not preloaded, so no background'
+			' worker runs sessions' END,
 		CASE WHEN NOT worker.preloaded THEN 'Add federated to shared_preload_libraries and restart, or call federated.advance() from pg_cron.' END;
 	RETURN QUERY SELECT 'launcher', worker.launcher_pid IS NOT NULL,
 		CASE WHEN worker.launcher_pid IS NOT NULL THEN format('process %s', worker.launcher_pid) ELSE 'not running' END,
 		CASE WHEN worker.preloaded AND worker.launcher_pid IS NULL
-			 THEN 'It starts within seconds. If not, raise max_worker_processes and read the server log.' END;
+			 THEN 'It should start within seconds. If not, raise max_worker_processes and check the server log.' END;
 	RETURN QUERY SELECT 'worker', coalesce(worker.state IN ('starting', 'idle', 'working'), false),
 		format('state %s%s%s', coalesce(worker.state, 'absent'), ', process ' || worker.worker_pid, ': ' || worker.last_error),
 		CASE worker.state
@@ -109,14 +110,16 @@ BEGIN
 		format('%s sessions are paused because they come from another cluster%s', moved,
 			   CASE WHEN federated.restoring() THEN '; a dump is being restored' END),
 		CASE WHEN federated.restoring()
-			 THEN 'Sessions wait until the restore is complete. If it is, close the connections that copied it, and set the sequence federated.events_id_seq to the highest id of federated.events.'
+			 THEN 'Sessions wait until the restore is complete. If it has finished, close the connections that restored'
+			 	' the data, and set the sequence federated.events_id_seq to the highest id in federated.events.'
 			 WHEN moved > 0 THEN 'If the other cluster no longer runs them: SELECT federated_resume_session(id).' END;
 	RETURN QUERY SELECT 'storage', quota = 0 OR federated.storage_used() < quota * 1048576 * 0.9,
 		format('%s MB of %s', federated.storage_used() / 1048576, CASE WHEN quota = 0 THEN 'any' ELSE quota || ' MB' END),
 		CASE WHEN quota > 0 AND federated.storage_used() >= quota * 1048576 * 0.9
 			 THEN 'Raise federated.max_storage, or keep fewer versions.' END;
-	RETURN QUERY SELECT 'retired tables', waiting = 0, format('%s have waited for more than an hour to be dropped', waiting),
-		CASE WHEN waiting > 0 THEN 'Unless the check "housekeeping" names an error, a transaction still reads them: look for old ones in pg_stat_activity.' END;
+	RETURN QUERY SELECT 'retired tables', waiting = 0, format('%s have been waiting for more than an hour to be dropped', waiting),
+		CASE WHEN waiting > 0 THEN 'Unless the check "housekeeping" reports an error, a transaction is still reading'
+			' them. Look for long-running transactions in pg_stat_activity.' END;
 	RETURN QUERY SELECT * FROM federated.check_housekeeping();
 	RETURN QUERY SELECT * FROM federated.check_schema();
 	RETURN QUERY SELECT * FROM federated.check_logins();
@@ -134,5 +137,5 @@ BEGIN
 	RETURN QUERY SELECT * FROM federated.check_first_session();
 END
 $$;
-COMMENT ON FUNCTION federated.health() IS 'Check the coordinator. Returns problems with their remedies';
+COMMENT ON FUNCTION federated.health() IS 'Run the coordinator''s health checks. Returns each problem with its remedy';
 GRANT EXECUTE ON FUNCTION federated.health() TO federated_admin, federated_viewer;

@@ -51,7 +51,7 @@ SET jit = off
 AS $$
 BEGIN
 	IF NOT federated.caller_is('federated_viewer') THEN
-		PERFORM federated.require_role('federated_admin', 'watch Islands');
+		PERFORM federated.require_role('federated_admin', 'view the status of Islands');
 	END IF;
 	RETURN QUERY
 	WITH readiness AS MATERIALIZED (

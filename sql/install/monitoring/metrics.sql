@@ -16,7 +16,7 @@ AS $$
 	LEFT JOIN (SELECT p.session_id, p.status FROM federated.participants p JOIN federated.sessions s ON s.id = p.session_id
 			   WHERE s.status IN ('recruiting', 'training', 'paused')) p USING (status) GROUP BY status
 	UNION ALL
-	SELECT 'oldest_due_seconds', 'gauge', 'Waiting time of the oldest step that is due.', '{}',
+	SELECT 'oldest_due_seconds', 'gauge', 'Time for which the oldest due step has been waiting.', '{}',
 		   coalesce(extract(epoch FROM now() - min(d.due_at)), 0)
 	FROM federated.due d WHERE d.due_at <= now()
 	UNION ALL
@@ -74,14 +74,15 @@ CREATE OR REPLACE FUNCTION federated.measure_server() RETURNS SETOF federated.me
 LANGUAGE sql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
-	SELECT 'islands', 'gauge', 'Islands: alive, silent for longer than federated.island_timeout, or suspended.',
+	SELECT 'islands', 'gauge', 'Islands by state: alive, silent (unresponsive for longer than federated.island_timeout)'
+		' or suspended.',
 		   jsonb_build_object('state', state), count(i.id)
 	FROM unnest('{alive,silent,suspended}'::text[]) state
 	LEFT JOIN (SELECT i.id, federated.island_state(i) AS state FROM federated.islands i) i USING (state) GROUP BY state
 	UNION ALL
 	SELECT 'retired_tables', 'gauge', 'Tables that are waiting to be dropped.', '{}', count(*) FROM federated.retired_tables
 	UNION ALL
-	SELECT 'retired_tables_oldest_seconds', 'gauge', 'Waiting time of the oldest of these tables.', '{}',
+	SELECT 'retired_tables_oldest_seconds', 'gauge', 'Time for which the oldest retired table has been waiting to be dropped.', '{}',
 		   coalesce(extract(epoch FROM now() - min(t.retired_at)), 0) FROM federated.retired_tables t
 	UNION ALL
 	SELECT 'storage_bytes', 'gauge', 'Disk space of model versions and updates.', '{}', federated.storage_used()
@@ -91,16 +92,20 @@ AS $$
 	SELECT 'disk_free_bytes', 'gauge', 'Free disk space: data directory, write-ahead log, tablespaces.', jsonb_build_object('place', d.place), d.free
 	FROM federated.disks() d WHERE d.free IS NOT NULL
 	UNION ALL
-	SELECT 'disk_size_bytes', 'gauge', 'Size of these disks.', jsonb_build_object('place', d.place), d.size
+	SELECT 'disk_size_bytes', 'gauge', 'Total disk space: data directory, write-ahead log, tablespaces.',
+		jsonb_build_object('place', d.place), d.size
 	FROM federated.disks() d WHERE d.size IS NOT NULL
 	UNION ALL
-	SELECT 'silent_island_seconds', 'gauge', 'Silence of Islands that an active session could use, from federated.island_timeout on.', jsonb_build_object('island', i.host_id), i.seconds
+	SELECT 'silent_island_seconds', 'gauge', 'Time since the last contact of each Island that an active session could'
+		' use, once it exceeds federated.island_timeout.', jsonb_build_object('island', i.host_id), i.seconds
 	FROM federated.silent_islands() i WHERE i.seconds IS NOT NULL
 	UNION ALL
-	SELECT 'worker_up', 'gauge', '1 if a worker runs in this database, otherwise 0.', '{}', (w.worker_pid IS NOT NULL)::integer
+	SELECT 'worker_up', 'gauge', '1 if a background worker runs in this database, otherwise 0.',
+		'{}', (w.worker_pid IS NOT NULL)::integer
 	FROM federated.worker_status() w
 	UNION ALL
-	SELECT 'worker_last_turn_seconds', 'gauge', 'Seconds since the last turn of the worker.', '{}', extract(epoch FROM clock_timestamp() - w.last_turn)
+	SELECT 'worker_last_turn_seconds', 'gauge', 'Seconds since the background worker last checked for work.',
+		'{}', extract(epoch FROM clock_timestamp() - w.last_turn)
 	FROM federated.worker_status() w WHERE w.last_turn IS NOT NULL
 	UNION ALL
 	SELECT 'health', 'gauge', '1 if a check of federated.health() passes, otherwise 0.', jsonb_build_object('check', h."check"), h.ok::integer
@@ -132,7 +137,7 @@ BEGIN
 	RETURN (
 		SELECT string_agg(family.lines, '' ORDER BY family.name)
 		FROM (SELECT m.name, format(E'# HELP federated_%1$s %2$s\n# TYPE federated_%1$s %3$s\n%4$s\n', m.name,
-									coalesce(min(m.help), 'Of deleted rows.'), min(m.kind), string_agg(
+									coalesce(min(m.help), 'Totals of deleted rows.'), min(m.kind), string_agg(
 										federated.metric_line(ROW(m.name, m.kind, m.help, m.labels, m.value)::federated.measurement), E'\n' ORDER BY m.labels)) AS lines
 			  FROM (SELECT s.name, min(s.kind) AS kind, min(s.help) AS help, s.labels, sum(s.value) AS value
 					FROM (SELECT * FROM federated.measure_sessions()
@@ -145,5 +150,5 @@ BEGIN
 			  GROUP BY m.name) family);
 END
 $$;
-COMMENT ON FUNCTION federated.metrics() IS 'Return metrics in the text format of Prometheus';
+COMMENT ON FUNCTION federated.metrics() IS 'Return metrics in the Prometheus text format';
 GRANT EXECUTE ON FUNCTION federated.metrics() TO federated_admin, federated_viewer;

@@ -71,7 +71,7 @@ AS $$
 DECLARE
 	received federated.model_versions := federated.get_version(asked.version_id);
 	-- why the session will have ended
-	over CONSTANT text := 'the coordinator above has ended the training';
+	over CONSTANT text := 'the parent coordinator has ended the session';
 BEGIN
 	DELETE FROM federated.slices s
 	WHERE s.vector_id = received.vector_id AND s.slice_no IN (SELECT federated.lost_slices(received.vector_id));
@@ -80,21 +80,22 @@ BEGIN
 	ELSIF federated.vector_digest(received.vector_id) <> asked.digest THEN
 		RAISE EXCEPTION USING
 			ERRCODE = 'invalid_parameter_value',
-			MESSAGE = format('the model of round %s has another digest', asked.round_no),
-			DETAIL = format('Given %s; received %s.', encode(asked.digest, 'hex'), encode(federated.vector_digest(received.vector_id), 'hex'));
+			MESSAGE = format('the model of round %s does not match its digest', asked.round_no),
+			DETAIL = format('The expected digest is %s, but the received model has %s.',
+							encode(asked.digest, 'hex'), encode(federated.vector_digest(received.vector_id), 'hex'));
 	ELSIF asked.kind = 'train' AND federated.model_unchanged(session, asked.digest) THEN
 		RAISE EXCEPTION USING
 			ERRCODE = 'object_not_in_prerequisite_state',
-			MESSAGE = format('the region''s Islands have trained on the model of round %s before', asked.round_no),
-			DETAIL = 'With secure aggregation one sum is opened for each model.';
+			MESSAGE = format('the region''s Islands have already trained on the model of round %s', asked.round_no),
+			DETAIL = 'Secure aggregation unmasks at most one sum for each model.';
 	ELSIF federated.uses_secagg(session.config) AND federated.region_round_no(session, asked) > session.total_rounds THEN
 		-- Rounds above that were lost and are trained again
 		RAISE EXCEPTION USING
 			ERRCODE = 'object_not_in_prerequisite_state',
-			MESSAGE = format('the region''s Islands have trained all rounds that they agreed on, which are %s', session.total_rounds);
+			MESSAGE = format('the region''s Islands have already trained all %s rounds that they agreed to', session.total_rounds);
 	END IF;
-	PERFORM federated.abandon_round(session.id, 'the coordinator above has moved on');
-	PERFORM federated.end_attempts(session.id, 'the coordinator above has moved on');
+	PERFORM federated.abandon_round(session.id, 'the parent coordinator has moved on to another round');
+	PERFORM federated.end_attempts(session.id, 'the parent coordinator has moved on to another round');
 	UPDATE federated.sessions s
 	SET current_version_id = received.id, current_round = federated.region_round_no(s, asked) - (asked.kind = 'train')::integer,
 		stop_reason = CASE asked.kind WHEN 'evaluate' THEN coalesce(s.stop_reason, over) ELSE nullif(s.stop_reason, over) END,
@@ -154,7 +155,7 @@ DECLARE
 	session federated.sessions;
 	asked federated.upper_rounds;
 BEGIN
-	PERFORM federated.require_role('federated_creator', 'have a region take part in a round');
+	PERFORM federated.require_role('federated_creator', 'run a regional round');
 	PERFORM federated.require_read_committed();
 	PERFORM federated.require_argument('task', task), federated.require_argument('island', island),
 			federated.require_argument('digest', digest), federated.require_argument('config', config);
@@ -179,5 +180,5 @@ BEGIN
 END
 $$;
 COMMENT ON FUNCTION @extschema@.federated_region_round(jsonb, text, bytea, jsonb) IS
-	'Let the Islands of this coordinator do a task that it has as an Island of another coordinator, and return their progress. Call it until the state is done or ended. The first call starts a session with this config. digest: of the received model';
+	'Delegate a parent coordinator''s task to the Islands of this coordinator, and return their progress. Call it until the state is done or ended. The first call starts a session with this config. digest is the digest of the received model';
 GRANT EXECUTE ON FUNCTION @extschema@.federated_region_round(jsonb, text, bytea, jsonb) TO federated_creator;

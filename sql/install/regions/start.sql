@@ -19,14 +19,16 @@ COMMENT ON FUNCTION federated.region_config(jsonb, jsonb) IS
 	'Config of a region''s session: how to train from the task of the coordinator above, and what the region sets itself';
 
 INSERT INTO federated.config_conflicts (stage, key, condition, allowed)
-SELECT 'region', k.key, k.condition::jsonpath, 'nothing in a region, whose rounds begin and end with those of the coordinator above'
+SELECT 'region', k.key, k.condition::jsonpath, 'not in a region, whose rounds are controlled by the parent coordinator'
 FROM (VALUES ('base_version', 'exists($.base_version)'), ('buffer_size', 'exists($.buffer_size)'), ('patience', 'exists($.patience)'),
 			 ('target', 'exists($.target)')) k (key, condition);
 INSERT INTO federated.config_conflicts (stage, key, condition, allowed) VALUES
-('region', 'server_optimizer', '$.server_optimizer != "fed_avg"', 'fed_avg with server_learning_rate 1 in a region, as the coordinator above moves the model'),
-('region', 'server_learning_rate', '$.server_learning_rate != 1', 'fed_avg with server_learning_rate 1 in a region, as the coordinator above moves the model'),
+('region', 'server_optimizer', '$.server_optimizer != "fed_avg"', 'only fed_avg with server_learning_rate 1 in a region,'
+ ' because the parent coordinator applies the server optimizer'),
+('region', 'server_learning_rate', '$.server_learning_rate != 1', 'only fed_avg with server_learning_rate 1 in a region,'
+ ' because the parent coordinator applies the server optimizer'),
 ('region', 'aggregation', '$.rule.remembers == true',
- 'in a region a rule that does not start from the last round: between its rounds others have moved the model');
+ 'only stateless rules in a region, because the parent coordinator changes the model between rounds');
 
 CREATE OR REPLACE FUNCTION federated.check_region_config(task jsonb, given jsonb, resolved jsonb) RETURNS void
 LANGUAGE plpgsql STABLE
@@ -36,7 +38,8 @@ BEGIN
 	PERFORM federated.refuse_conflicts('region', given, resolved);
 	IF federated.uses_secagg(resolved) AND task -> 'config' ?| '{learning_rate_schedule,warmup_rounds}' AND NOT given ? 'learning_rate' THEN
 		PERFORM federated.refuse_config('secure_aggregation', 'true',
-			'false, or together with a learning_rate of the region: that of the session above changes from round to round');
+			'false, unless the region sets its own learning_rate, because the parent session''s learning rate changes'
+			' from round to round');
 	END IF;
 END
 $$;
@@ -52,13 +55,14 @@ BEGIN
 		OR coalesce(task ->> 'kind', '') NOT IN ('train', 'evaluate') OR jsonb_typeof(task -> 'workload') IS DISTINCT FROM 'string' THEN
 		RAISE EXCEPTION USING
 			ERRCODE = 'invalid_parameter_value',
-			MESSAGE = 'argument "task" is not the task of an Island',
-			DETAIL = format('Given %s; needed are session_id, round, total_rounds, kind and workload.', left(task::text, 200));
+			MESSAGE = 'argument "task" is not a valid task',
+			DETAIL = format('The value is %s, but must have session_id, round, total_rounds, kind and workload.',
+							left(task::text, 200));
 	ELSIF EXISTS (SELECT FROM federated.sessions s WHERE s.id = (task ->> 'session_id')::uuid) THEN
 		RAISE EXCEPTION USING
 			ERRCODE = 'invalid_parameter_value',
 			MESSAGE = format('session %s runs in this database', task ->> 'session_id'),
-			DETAIL = 'A region is another coordinator than the one in whose session it takes part.';
+			DETAIL = 'A region and its parent coordinator must be different databases.';
 	END IF;
 END
 $$;
@@ -76,7 +80,7 @@ BEGIN
 		RAISE EXCEPTION USING
 			ERRCODE = 'no_data_found',
 			MESSAGE = format('workload "%s" does not exist in the region', task ->> 'workload'),
-			HINT = 'Create it, and import the model file that the coordinator above has: fed model import WORKLOAD FILE --create';
+			HINT = 'Create it and import the same model file as on the parent coordinator: fed model import WORKLOAD FILE --create';
 	END IF;
 	session.id := @extschema@.federated_start_session(coalesce(task ->> 'session', 'session ' || (task ->> 'session_id')), workload_id,
 		(task -> 'total_rounds')::integer, federated.region_config(task, config));
@@ -106,13 +110,13 @@ BEGIN
 			RETURN federated.start_region_session(task, island, config);
 		END IF;
 	END IF;
-	PERFORM federated.require_owner(session.owner_role, format('take part in session %s of the coordinator above', upper_id));
+	PERFORM federated.require_owner(session.owner_role, format('take part in session %s of the parent coordinator', upper_id));
 	IF session.upper_island <> island THEN
 		-- The same updates would count twice.
 		RAISE EXCEPTION USING
 			ERRCODE = 'object_not_in_prerequisite_state',
 			MESSAGE = format('this region takes part in session %s as Island "%s"', upper_id, session.upper_island),
-			DETAIL = format('Given "%s".', island);
+			DETAIL = format('The call specified Island "%s".', island);
 	END IF;
 	RETURN session;
 END

@@ -14,9 +14,9 @@ CREATE TABLE federated.upper_rounds (
 CREATE INDEX ON federated.upper_rounds (version_id) WHERE version_id IS NOT NULL;
 CREATE INDEX ON federated.upper_rounds (round_id) WHERE round_id IS NOT NULL;
 COMMENT ON TABLE federated.upper_rounds IS
-	'Rounds of the upper coordinator in which a region takes part. Repeated requests get the same answer';
+	'Rounds of the parent coordinator in which this region takes part. Repeated requests get the same response';
 COMMENT ON COLUMN federated.upper_rounds.session_id IS 'The region''s own session';
-COMMENT ON COLUMN federated.upper_rounds.round_no IS 'Number that the coordinator above gives the round';
+COMMENT ON COLUMN federated.upper_rounds.round_no IS 'Round number at the parent coordinator';
 COMMENT ON COLUMN federated.upper_rounds.digest IS 'Of the model that the round begins with; another one makes it another round';
 COMMENT ON COLUMN federated.upper_rounds.version_id IS 'That model, as it was received';
 COMMENT ON COLUMN federated.upper_rounds.round_id IS 'The region''s round; NULL: it has not begun';

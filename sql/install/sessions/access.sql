@@ -90,7 +90,7 @@ CROSS JOIN LATERAL (
 	GROUP BY v.id, n.updates) p
 WHERE r.state = 'aggregating';
 COMMENT ON VIEW federated.aggregation_progress IS
-	'Rounds whose result is being computed: pages done, speed, time left';
+	'Rounds that are being aggregated: pages done, throughput and estimated time left';
 GRANT SELECT ON federated.aggregation_progress TO federated_admin, federated_creator, federated_viewer, federated_auditor;
 GRANT EXECUTE ON FUNCTION federated.page_bytes(), federated.slice_pages()
 	TO federated_admin, federated_creator, federated_viewer, federated_auditor;
@@ -101,7 +101,7 @@ FROM federated.updates u
 JOIN federated.rounds r ON r.id = u.round_id
 JOIN federated.islands i ON i.id = u.island_id
 WHERE r.kind = 'train' AND u.state = 'accepted';
-COMMENT ON VIEW federated.contributions IS 'What each accepted update contributed to its round, with the metrics of its Island';
+COMMENT ON VIEW federated.contributions IS 'Contribution of each accepted update to its round, with its Island''s metrics';
 GRANT SELECT ON federated.contributions
 	TO federated_admin, federated_creator, federated_viewer, federated_auditor, federated_island;
 ALTER TABLE federated.optimizer_states ENABLE ROW LEVEL SECURITY;
@@ -118,11 +118,11 @@ COMMENT ON VIEW federated.due IS 'Active sessions, their next step and when it i
 
 -- What the books are computed from.
 CREATE OR REPLACE VIEW federated.kept_sessions WITH (security_invoker = true) AS
-SELECT p.session_id, 'It is private, and what its Islands have spent is computed from it.' AS reason FROM federated.session_privacy p
+SELECT p.session_id, 'It is differentially private, and privacy accounting depends on it.' AS reason FROM federated.session_privacy p
 UNION ALL
-SELECT c.session_id, 'It is private, and what its Islands have spent is computed from it.' FROM federated.privacy_charges c
+SELECT c.session_id, 'It is differentially private, and privacy accounting depends on it.' FROM federated.privacy_charges c
 UNION ALL
-SELECT l.session_id, 'The ledger has entries of it, which are audited with its rounds and updates.' FROM federated.ledger l
+SELECT l.session_id, 'The ledger has entries for it, and auditing them requires its rounds and updates.' FROM federated.ledger l
 WHERE l.session_id IS NOT NULL;
 COMMENT ON VIEW federated.kept_sessions IS 'Sessions that cannot be deleted, and why; some more than once';
 

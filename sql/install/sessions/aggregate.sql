@@ -168,8 +168,9 @@ SET search_path = pg_catalog, pg_temp
 AS $$
 BEGIN
 	RETURN (
-		SELECT CASE count(*) WHEN 1 THEN format('round %s', max(r.round_no)) ELSE format('%s rounds, last round %s,', count(*), max(r.round_no)) END
-			|| ' did not change the model, because its result was out of the range of float32; if this repeats, lower the learning rate'
+		SELECT CASE count(*) WHEN 1 THEN format('round %s', max(r.round_no)) ELSE format('%s rounds (most recently round %s)',
+			count(*), max(r.round_no)) END
+			|| ' did not change the model, because the result overflowed float32; if this repeats, lower the learning rate'
 		FROM federated.rounds r
 		WHERE r.session_id = session.id AND r.kind = 'train' AND r.state = 'closed' AND r.result_version_id = r.base_version_id
 		HAVING count(*) > 0

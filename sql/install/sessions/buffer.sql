@@ -24,10 +24,11 @@ BEGIN
 		size := greatest(least(size, (islands + 1) / 2), federated.least_updates(resolved));
 	ELSIF size < federated.least_updates(resolved) THEN
 		PERFORM federated.refuse_config('buffer_size', config -> 'buffer_size',
-			format('at least %s, which aggregation %s needs as it is set', federated.least_updates(resolved), resolved ->> 'aggregation'));
+			format('at least %s, the minimum for aggregation %s with these settings',
+				   federated.least_updates(resolved), resolved ->> 'aggregation'));
 	ELSIF size > islands AND config ? 'min_participants' THEN
 		PERFORM federated.refuse_config('buffer_size', config -> 'buffer_size',
-			format('at most min_participants, which is %s: an Island counts once in a round', islands));
+			format('at most min_participants (%s), because each Island counts only once per round', islands));
 	END IF;
 	RETURN resolved || jsonb_build_object('buffer_size', size, 'min_updates', size, 'grace', 0, 'min_participants', greatest(islands, size))
 		-- No more than these are in the noised sum.

@@ -221,7 +221,7 @@ LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
 BEGIN
-	RETURN (SELECT format('it did not begin from version %s, which is current', v.version)
+	RETURN (SELECT format('the session did not start from the current version, %s', v.version)
 			FROM federated.workloads w JOIN federated.workload_heads h ON h.workload_id = w.id JOIN federated.model_versions v ON v.id = h.version_id
 			WHERE w.id = session.workload_id AND w.owner_role <> session.owner_role AND h.version_id <> session.base_version_id);
 END

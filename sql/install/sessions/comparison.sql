@@ -173,12 +173,12 @@ BEGIN
 	IF rival IS NULL THEN
 		RETURN NULL;
 	ELSIF federated.masks_round(session, 'evaluate') THEN
-		RETURN 'with masked metrics the result is not compared with the current version';
+		RETURN 'the result was not compared with the current version, because metrics are masked';
 	END IF;
 	SELECT * INTO watched FROM federated.watched_metric(session, result);
 	SELECT * INTO value FROM federated.mean_of_common(result.id, compared, watched.metric);
 	IF value.first IS NULL THEN
-		RETURN format('the result could not be compared: no Island evaluated both it and version %s, which is current',
+		RETURN format('the result could not be compared: no Island evaluated both the result and the current version, %s',
 					  (federated.get_version(rival)).version);
 	END IF;
 	RETURN federated.worse_than('the current version', watched.metric, watched.sign, value.first, value.second);
@@ -192,8 +192,8 @@ LANGUAGE sql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
 	SELECT format('version %s became current %s. SELECT federated_rollback(%s, %s) makes version %s current again', v.version,
-				  CASE (federated.full_version(v)).metrics WHEN '{}' THEN 'although nobody has evaluated it'
-					   ELSE 'without a comparison, because the session has no accuracy or loss of the previous version' END,
+				  CASE (federated.full_version(v)).metrics WHEN '{}' THEN 'without being evaluated'
+					   ELSE 'without a comparison, because the session has no accuracy or loss for the previous version' END,
 				  v.workload_id, b.version, b.version)
 	FROM federated.head_moves m JOIN federated.model_versions v ON v.id = m.to_version_id JOIN federated.model_versions b ON b.id = m.from_version_id
 	WHERE v.id = session.result_version_id AND m.reason = 'trained' AND b.source_id IS NOT NULL

@@ -11,7 +11,7 @@ BEGIN
 	RAISE EXCEPTION USING
 		ERRCODE = 'invalid_parameter_value',
 		MESSAGE = format('config key "%s" is not valid', key),
-		DETAIL = format('Given %s; allowed: %s.', left(given::text, 200), allowed);
+		DETAIL = format('The value is %s. Allowed: %s.', left(given::text, 200), allowed);
 END
 $$;
 COMMENT ON FUNCTION federated.refuse_config(text, jsonb, text) IS
@@ -69,7 +69,8 @@ CREATE OR REPLACE FUNCTION federated.idle_keys(config jsonb) RETURNS SETOF text
 LANGUAGE sql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
-	SELECT format('config key "%s" has no effect: it counts %s', c.key, c.allowed) FROM federated.conflicts_of('idle', '{}', config) c
+	SELECT format('config key "%s" has no effect: it applies %s',
+				  c.key, c.allowed) FROM federated.conflicts_of('idle', '{}', config) c
 $$;
 COMMENT ON FUNCTION federated.idle_keys(jsonb) IS 'What a completed config sets in vain, in words';
 
@@ -95,7 +96,7 @@ AS $$
 	SELECT CASE
 		WHEN rule.choices IS NOT NULL THEN array_to_string(rule.choices, ', ')
 		WHEN rule.minimum IS NOT NULL
-			THEN format('%s %s %s to %s', rule.type, CASE WHEN rule.exclusive THEN 'above' ELSE 'from' END, rule.minimum, rule.maximum)
+			THEN format(CASE WHEN rule.exclusive THEN '%s above %s, up to %s' ELSE '%s from %s to %s' END, rule.type, rule.minimum, rule.maximum)
 		ELSE rule.type END
 $$;
 COMMENT ON FUNCTION federated.allowed_config(federated.config_keys) IS 'What a config key allows, in words';
@@ -147,7 +148,7 @@ BEGIN
 		OR coalesce(target -> 'goal', '"max"') NOT IN ('"max"', '"min"')
 		OR target - '{metric,value,goal}'::text[] <> '{}' THEN
 		PERFORM federated.refuse_config('target', target,
-			'{"metric": name, "value": number, "goal": "max" or "min"}, goal may be left out');
+			'{"metric": name, "value": number, "goal": "max" or "min"}, where goal is optional');
 	END IF;
 END
 $$;
@@ -159,7 +160,7 @@ SET search_path = pg_catalog, pg_temp
 AS $$
 BEGIN
 	IF islands = '[]' OR jsonb_path_exists(islands, '$[*] ? (@.type() != "string" || @ == "")') THEN
-		PERFORM federated.refuse_config('islands', islands, 'a list of one or more host_id');
+		PERFORM federated.refuse_config('islands', islands, 'a list of one or more host_id values');
 	END IF;
 END
 $$;
@@ -229,7 +230,7 @@ BEGIN
 		RAISE EXCEPTION USING
 			ERRCODE = 'invalid_parameter_value',
 			MESSAGE = 'config must be a JSON object',
-			DETAIL = format('Given %s.', coalesce(jsonb_typeof(config), 'null'));
+			DETAIL = format('The value is %s.', coalesce(jsonb_typeof(config), 'null'));
 	END IF;
 	PERFORM federated.check_config_keys(config);
 	config := federated.whole_numbers(config);
@@ -249,7 +250,7 @@ BEGIN
 	IF (SELECT count(DISTINCT i) FROM jsonb_array_elements(config -> 'islands') i) < (resolved -> 'min_participants')::integer
 		AND config ? 'islands' THEN
 		PERFORM federated.refuse_config('islands', config -> 'islands',
-			format('at least as many as min_participants, which is %s', resolved -> 'min_participants'));
+			format('a list of at least min_participants (%s) Islands', resolved -> 'min_participants'));
 	END IF;
 	IF resolved ->> 'update_encoding' = 'top_k' THEN
 		resolved := '{"top_k_fraction": 0.01}' || resolved;

@@ -29,7 +29,7 @@ BEGIN
 		RAISE EXCEPTION USING
 			ERRCODE = 'no_data_found',
 			MESSAGE = format('version %s has no section "control"', version.id),
-			DETAIL = 'Only what a round of server_optimizer scaffold has made has one, until the next round is closed.';
+			DETAIL = 'Only versions produced by server_optimizer scaffold have one, and only until the next round closes.';
 	END IF;
 	RETURN control;
 END

@@ -16,8 +16,8 @@ BEGIN
 		RAISE EXCEPTION USING
 			ERRCODE = 'object_in_use',
 			MESSAGE = format('session %s cannot be deleted', session.id),
-			DETAIL = coalesce(kept, format('Webhooks have not yet received %s of its events.', unsent)),
-			HINT = CASE WHEN kept IS NOT NULL THEN 'federated_purge_events() purges the events of sessions that have ended.'
+			DETAIL = coalesce(kept, format('%s of its events have not been delivered to webhooks yet.', unsent)),
+			HINT = CASE WHEN kept IS NOT NULL THEN 'Use federated_purge_events() to delete the events of sessions that have ended.'
 						ELSE 'Try again later, or end the subscriptions with federated_unsubscribe().' END;
 	END IF;
 END
@@ -70,7 +70,8 @@ BEGIN
 END
 $$;
 COMMENT ON FUNCTION @extschema@.federated_delete_session(uuid) IS
-	'Delete a session that has ended, with its rounds, updates and events, and return how many were deleted. Its versions are kept. Sessions that privacy accounts or the ledger need cannot be deleted';
+	'Delete a session that has ended, with its rounds, updates and events, and return how many were deleted. Its versions'
+	' are kept. Sessions that privacy accounting or the ledger depends on cannot be deleted';
 GRANT EXECUTE ON FUNCTION @extschema@.federated_delete_session(uuid) TO federated_creator;
 
 -- Events
@@ -135,7 +136,7 @@ BEGIN
 		RAISE EXCEPTION USING
 			ERRCODE = 'invalid_parameter_value',
 			MESSAGE = 'argument "older_than" is not valid',
-			DETAIL = format('Given %s; allowed are 0 to 1000 years, such as "1 year".', older_than);
+			DETAIL = format('The value must be an interval between 0 and 1000 years, such as "1 year", but is %s.', older_than);
 	END IF;
 	PERFORM federated.limit_idle();
 	SELECT json_build_object('sessions', count(*) FILTER (WHERE p.events > 0 AND NOT federated.is_daily_chain(p.chain)), 'events', coalesce(sum(p.events), 0)) INTO purged
@@ -144,7 +145,8 @@ BEGIN
 END
 $$;
 COMMENT ON FUNCTION @extschema@.federated_purge_events(interval) IS
-	'Delete the events of sessions that ended before this interval, and older events of changed capabilities. Returns how many were deleted. One event per chain records the deletion, so the chain can still be verified';
+	'Delete the events of sessions that ended longer ago than this interval, and capability changes of that age. Returns'
+	' the number of deleted events. One event per chain records the purge, so the chain can still be verified';
 GRANT EXECUTE ON FUNCTION @extschema@.federated_purge_events(interval) TO federated_admin;
 
 -- The policy of the settings

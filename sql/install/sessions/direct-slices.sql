@@ -91,7 +91,8 @@ BEGIN
 END
 $$;
 COMMENT ON FUNCTION @extschema@.federated_update_nodes(bigint) IS
-	'Return the nodes that accept missing slices of an update by federated_put_slice_here(): an array of {host, port, slices}. Call federated_begin_update() again afterwards';
+	'Return the nodes that accept an update''s missing slices through federated_put_slice_here(), as an array of {host,'
+	' port, slices}. Call federated_begin_update() again afterwards';
 GRANT EXECUTE ON FUNCTION @extschema@.federated_update_nodes(bigint) TO federated_island;
 
 -- On a node. Refuses with the same words whatever is wrong: that an update exists is not for everybody.
@@ -111,8 +112,8 @@ BEGIN
 	IF permit ->> 'role' IS DISTINCT FROM federated.caller_role() THEN
 		RAISE EXCEPTION USING
 			ERRCODE = 'insufficient_privilege',
-			MESSAGE = format('role "%s" may not send slice %s of update %s here', federated.caller_role(), slice, update_id),
-			DETAIL = 'The coordinator permits it to the Island whose update it is, until that is begun again or committed.',
+			MESSAGE = format('role "%s" may not send slice %s of update %s to this node', federated.caller_role(), slice, update_id),
+			DETAIL = 'Only the Island that owns the update may send it, and only until the update is restarted or committed.',
 			HINT = format('Call federated_update_nodes(%s) on the coordinator, or send the slice there.', update_id);
 	END IF;
 	RETURN permit;
@@ -142,12 +143,12 @@ BEGIN
 	SELECT * INTO seen FROM federated.check_slice(vector, slice, sha256, data, true);
 	IF permit ->> 'sha256' <> encode(sha256, 'hex') THEN
 		seen.reason := 'conflicting_update';
-		seen.detail := format('slice %s was stored before with other bytes', slice);
+		seen.detail := format('slice %s was already stored with different content', slice);
 	END IF;
 	IF seen.reason IS NOT NULL THEN
 		RAISE EXCEPTION USING
 			ERRCODE = 'invalid_parameter_value',
-			MESSAGE = format('slice %s of update %s is refused: %s', slice, update_id, seen.reason),
+			MESSAGE = format('slice %s of update %s was rejected: %s', slice, update_id, seen.reason),
 			DETAIL = seen.detail;
 	ELSIF NOT permit ? 'sha256' THEN
 		PERFORM federated.spread_pages(vector, slice, data);

@@ -55,7 +55,7 @@ BEGIN
 		RAISE EXCEPTION USING
 			ERRCODE = 'invalid_parameter_value',
 			MESSAGE = 'argument "encoding" is not valid',
-			DETAIL = format('Given "%s"; allowed are f32, f16, bf16, int8, top_k.', left(encoding, 100));
+			DETAIL = format('The value must be f32, f16, bf16, int8 or top_k, but is "%s".', left(encoding, 100));
 	END IF;
 END
 $$;

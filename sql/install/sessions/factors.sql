@@ -24,7 +24,8 @@ AS $$
 BEGIN
 	IF config ->> 'aggregation' = 'product_mean' AND NOT EXISTS (SELECT FROM federated.lora_pairs(workload.id)) THEN
 		PERFORM federated.refuse_config('aggregation', config -> 'aggregation',
-			format('product_mean only for adapters; workload "%s" has no trained tensors lora_A and lora_B', workload.name));
+			format('product_mean only for LoRA adapters, but workload "%s" has no trainable lora_A and lora_B tensors',
+				   workload.name));
 	END IF;
 END
 $$;

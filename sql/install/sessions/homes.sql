@@ -78,7 +78,7 @@ BEGIN
 	IF last.id IS NULL OR last.timeline <> timeline THEN
 		PERFORM federated.add_home(false, CASE WHEN last.id IS NULL THEN 'first seen' ELSE 'failover or recovery' END);
 	ELSIF last.data_directory <> here THEN
-		PERFORM federated.add_home(true, 'the data directory is a copy of the one before, such as a backup');
+		PERFORM federated.add_home(true, 'the data directory is a copy of the previous one, such as a backup');
 	END IF;
 END
 $$;
@@ -95,7 +95,8 @@ BEGIN
 END
 $$;
 COMMENT ON FUNCTION @extschema@.federated_declare_restore(text) IS
-	'Declare that this server was restored to an earlier state, for example from a snapshot. Private sessions pause until federated_charge_lost_rounds() is called. Rounds with secure aggregation start again';
+	'Declare that this server was restored to an earlier state, for example from a snapshot. Differentially private'
+	' sessions pause until federated_charge_lost_rounds() is called. Rounds with secure aggregation start again';
 GRANT EXECUTE ON FUNCTION @extschema@.federated_declare_restore(text) TO federated_admin;
 
 -- An Island can put its own session in doubt. For those of others a second one, of another owner, must agree: the doubt
@@ -121,7 +122,8 @@ BEGIN
 	END IF;
 	UPDATE federated.participants p SET remembered_round = greatest(p.remembered_round, round)
 	WHERE p.session_id = session.id AND p.island_id = me.id;
-	news := format('Island "%s" has taken part in round %s of session %s, of which this server knows %s', me.host_id, round, session.id, session.current_round);
+	news := format('Island "%s" took part in round %s of session %s, but this coordinator only has rounds up to %s',
+				   me.host_id, round, session.id, session.current_round);
 	-- Each round is news once: an administrator who has settled it is not asked again.
 	IF round > session.remembered_round THEN
 		UPDATE federated.sessions s SET remembered_round = round, restores = s.restores + 1 WHERE s.id = session.id;
@@ -133,11 +135,11 @@ BEGIN
 	  AND EXISTS (SELECT FROM federated.participants p JOIN federated.islands i ON i.id = p.island_id
 				  WHERE p.session_id = session.id AND p.left_at IS NULL AND p.remembered_round >= round AND i.account_id <> me.account_id);
 	IF FOUND THEN
-		PERFORM federated.add_home(true, news || ', and another Island agrees');
+		PERFORM federated.add_home(true, news || ', and another Island confirms this');
 	END IF;
 	RETURN round > session.remembered_round;
 END
 $$;
 COMMENT ON FUNCTION @extschema@.federated_remember_round(uuid, integer) IS
-	'Report the last round of a session that the calling Island knows. Returns true if the server does not know it, because it was restored to an earlier state';
+	'Report the last round of a session that the calling Island took part in. Returns true if the coordinator lost that round in a restore';
 GRANT EXECUTE ON FUNCTION @extschema@.federated_remember_round(uuid, integer) TO federated_island;

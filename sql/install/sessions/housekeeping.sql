@@ -144,7 +144,7 @@ BEGIN
 	RETURN QUERY SELECT 'housekeeping', failures = '{}',
 		CASE WHEN failures = '{}' THEN 'nothing has failed'
 			 ELSE format('%s failed: %s%s', cardinality(failures), array_to_string(failures[1:10], '; '), CASE WHEN cardinality(failures) > 10 THEN '; ...' END) END,
-		CASE WHEN failures <> '{}' THEN 'Remove the cause. The worker tries again within ten minutes.' END;
+		CASE WHEN failures <> '{}' THEN 'Fix the cause. The background worker tries again within ten minutes.' END;
 END
 $$;
 COMMENT ON FUNCTION federated.check_housekeeping() IS 'The check of federated.health() on chores and deletions that have failed';

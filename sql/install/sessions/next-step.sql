@@ -77,9 +77,9 @@ BEGIN
 	ELSE
 		step := 'fail_session';
 		due_at := session.recruit_deadline;
-		reason := format('%s of %s required participants were found in time', ready, wanted)
+		reason := format('only %s of %s required participants joined before the recruiting timeout', ready, wanted)
 			|| CASE WHEN federated.trusted_is_ready(session) THEN ''
-					ELSE format(', and not the trusted Island "%s"', session.config ->> 'trusted_island') END;
+					ELSE format(', and the trusted Island "%s" did not join', session.config ->> 'trusted_island') END;
 	END IF;
 END
 $$;

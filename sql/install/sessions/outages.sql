@@ -97,7 +97,8 @@ DECLARE
 	trouble CONSTANT text := federated.server_trouble();
 	well_at CONSTANT timestamptz := (SELECT w.well_at FROM federated.worker_runs w WHERE trouble IS NOT NULL);
 BEGIN
-	PERFORM federated.credit_session(s.id, least(r.at, well_at), NULL, coalesce(trouble, 'hardly any of the session''s Islands reached the server'))
+	PERFORM federated.credit_session(s.id, least(r.at, well_at), NULL, coalesce(trouble, 'almost none of the session''s'
+		' Islands could reach the coordinator'))
 	FROM federated.sessions s LEFT JOIN federated.last_reached() r ON r.session_id = s.id
 	WHERE s.status IN ('recruiting', 'training')
 	  -- This runs every second, and usually there is nothing to do.
@@ -125,7 +126,7 @@ BEGIN
 	END IF;
 	away := (SELECT string_agg(n.address, ', ') FROM federated.nodes() n WHERE NOT n.answers);
 	IF away IS NOT NULL OR was_away THEN
-		PERFORM federated.credit_session(s.id, run.nodes_well_at, '0', format('nodes of Citus cannot be reached%s', ': ' || away))
+		PERFORM federated.credit_session(s.id, run.nodes_well_at, '0', format('Citus nodes are unreachable%s', ': ' || away))
 		FROM federated.sessions s WHERE s.status IN ('recruiting', 'training') AND federated.trains_on_nodes(s);
 	END IF;
 	IF away IS NULL AND was_away THEN
@@ -147,7 +148,8 @@ AS $$
 BEGIN
 	RETURN QUERY
 	SELECT 'outage', count(*) = 0,
-		   coalesce('deadlines are suspended because hardly any Island is reachable: ' || string_agg(s.name, ', ' ORDER BY s.name, s.id), 'no session has one'),
+		   coalesce('deadlines are suspended because almost no Islands are reachable: ' || string_agg(s.name, ', ' ORDER BY s.name, s.id), 'no'
+					' session is affected by an outage'),
 		   CASE WHEN count(*) > 0 THEN 'Check the network, the HTTP API and the Islands. These sessions wait for up to federated.outage_timeout.' END
 	FROM federated.sessions s JOIN federated.last_reached() r ON r.session_id = s.id
 	WHERE s.outage_time > '0' AND r.at < statement_timestamp() - federated.heartbeat_timeout(s) / 2;

@@ -162,5 +162,5 @@ BEGIN
 END
 $$;
 COMMENT ON FUNCTION @extschema@.federated_plan_session(bigint, integer, jsonb) IS
-	'Check a session without starting it. Returns the complete config or its error, the Islands that are ready, those with unverified keys, credits and epsilon';
+	'Validate a session without starting it. Returns the complete config, the Islands that are ready, those with unverified keys, the cost in credits and epsilon';
 GRANT EXECUTE ON FUNCTION @extschema@.federated_plan_session(bigint, integer, jsonb) TO federated_creator;

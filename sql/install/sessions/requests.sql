@@ -18,7 +18,7 @@ BEGIN
 		RAISE EXCEPTION USING
 			ERRCODE = 'invalid_parameter_value',
 			MESSAGE = 'argument "request_key" is not valid',
-			DETAIL = format('Given %s characters; allowed 1 to 200.', length(request_key));
+			DETAIL = format('It must have 1 to 200 characters, but has %s.', length(request_key));
 	END IF;
 	-- The first request may still be at work, or its connection lost in an open transaction.
 	PERFORM federated.limit_idle();
@@ -27,7 +27,7 @@ BEGIN
 	IF known.session_id IS NOT NULL AND known.digest <> asked THEN
 		RAISE EXCEPTION USING
 			ERRCODE = 'unique_violation',
-			MESSAGE = format('request key "%s" was used for another session', request_key);
+			MESSAGE = format('request key "%s" was already used for a different session', request_key);
 	ELSIF known.session_id IS NOT NULL THEN
 		PERFORM federated.make_durable();
 		RETURN known.session_id;
@@ -38,5 +38,5 @@ BEGIN
 END
 $$;
 COMMENT ON FUNCTION @extschema@.federated_start_session(text, bigint, integer, jsonb, text) IS
-	'The same with protection against duplicates: another call with the same request_key returns the first session';
+	'The same, but idempotent: another call with the same request_key returns the first session';
 GRANT EXECUTE ON FUNCTION @extschema@.federated_start_session(text, bigint, integer, jsonb, text) TO federated_creator;

@@ -292,7 +292,7 @@ SET search_path = pg_catalog, pg_temp
 AS $$
 BEGIN
 	-- Islands that cannot work with the server drop out.
-	reason := reason || coalesce('. On the server, ' || CASE WHEN final_status = 'failed' THEN federated.server_trouble() END, '');
+	reason := reason || coalesce('. On the coordinator, ' || CASE WHEN final_status = 'failed' THEN federated.server_trouble() END, '');
 	UPDATE federated.sessions s
 	SET status = final_status, reason = end_session.reason, finished_at = statement_timestamp(), paused_from = NULL, paused_at = NULL,
 		retry_after = NULL

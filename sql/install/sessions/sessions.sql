@@ -113,13 +113,13 @@ BEGIN
 		RAISE EXCEPTION USING
 			ERRCODE = 'invalid_parameter_value',
 			MESSAGE = 'name of a session is not valid',
-			DETAIL = format('Given %s characters; allowed 1 to 200.', length(name));
+			DETAIL = format('It must have 1 to 200 characters, but has %s.', length(name));
 	END IF;
 	IF total_rounds NOT BETWEEN 1 AND 1000000 THEN
 		RAISE EXCEPTION USING
 			ERRCODE = 'invalid_parameter_value',
 			MESSAGE = 'argument "total_rounds" is out of range',
-			DETAIL = format('Given %s; allowed 1 to 1000000.', total_rounds);
+			DETAIL = format('The value must be between 1 and 1000000, but is %s.', total_rounds);
 	END IF;
 END
 $$;
@@ -166,7 +166,7 @@ BEGIN
 	PERFORM federated.announce_missing_islands(new_session);
 	IF NOT federated.worker_enabled() THEN
 		RAISE NOTICE USING
-			MESSAGE = 'no worker runs this session',
+			MESSAGE = 'no background worker will run this session',
 			DETAIL = 'federated is not in shared_preload_libraries, or federated.worker is off.',
 			HINT = 'See SELECT * FROM federated.health(), or call federated.advance() yourself.';
 	END IF;
@@ -237,7 +237,7 @@ BEGIN
 END
 $$;
 COMMENT ON FUNCTION @extschema@.federated_pause_session(uuid, text) IS
-	'Pause a session. It issues no tasks, and its deadlines stop. Updates of the open round are still accepted';
+	'Pause a session. No tasks are issued and deadlines are suspended. Updates for the open round are still accepted';
 GRANT EXECUTE ON FUNCTION @extschema@.federated_pause_session(uuid, text) TO federated_creator;
 
 CREATE OR REPLACE FUNCTION @extschema@.federated_resume_session(id uuid) RETURNS void
@@ -253,7 +253,7 @@ BEGIN
 	-- Another cluster is another world: running the session on in both of them
 	-- is an operator's decision.
 	IF NOT federated.at_home(session) THEN
-		PERFORM federated.require_role('federated_admin', 'resume a session of another cluster');
+		PERFORM federated.require_role('federated_admin', 'resume a session from another cluster');
 	END IF;
 	PERFORM federated.require_books(session);
 

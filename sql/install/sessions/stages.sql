@@ -39,8 +39,10 @@ SET search_path = pg_catalog, pg_temp
 AS $$
 BEGIN
 	RETURN (
-		SELECT CASE WHEN o.correction = 'control' AND aggregation <> 'mean' THEN format('aggregation mean with %s, which keeps a mean of all gradients', server_optimizer)
-					WHEN aggregation = 'product_mean' AND server_optimizer <> 'fed_avg' THEN 'fed_avg with aggregation product_mean: it makes new factors, which are no step from the old ones' END
+		SELECT CASE WHEN o.correction = 'control' AND aggregation <> 'mean' THEN format('only aggregation mean with %s,'
+			' which tracks the mean of all gradients', server_optimizer)
+					WHEN aggregation = 'product_mean' AND server_optimizer <> 'fed_avg' THEN 'only fed_avg, because'
+						' aggregation product_mean computes new factors instead of an update to the old ones' END
 		FROM federated.server_optimizers o WHERE o.name = server_optimizer
 	);
 END
@@ -66,7 +68,7 @@ BEGIN
 	ELSIF chosen ->> 'aggregation' = 'fltrust'
 		AND NOT EXISTS (SELECT FROM federated.islands i WHERE i.host_id = config ->> 'trusted_island') THEN
 		PERFORM federated.refuse_config('trusted_island', coalesce(config -> 'trusted_island', 'null'),
-			'the host_id of a registered Island, which aggregation fltrust needs');
+			'the host_id of a registered Island, which aggregation fltrust requires');
 	END IF;
 END
 $$;
@@ -104,7 +106,7 @@ BEGIN
 			CONTINUE;
 		ELSIF config ? key THEN
 			PERFORM federated.refuse_config(key, config -> key,
-				format('at least %s, which aggregation %s needs as it is set', least, resolved ->> 'aggregation'));
+				format('at least %s, the minimum for aggregation %s with these settings', least, resolved ->> 'aggregation'));
 		END IF;
 		resolved := resolved || jsonb_build_object(key, least);
 	END LOOP;
@@ -154,7 +156,7 @@ BEGIN
 		WHERE federated.compares_updates(resolved) AND (config -> w.key)::bigint > w.most
 	LOOP
 		PERFORM federated.refuse_config(wanted.key, config -> wanted.key,
-			format('at most %s with aggregation %s, which compares every two updates and takes 10000 a round',
+			format('at most %s, because aggregation %s compares all pairs of updates and is limited to 10000 per round',
 				   wanted.most, resolved ->> 'aggregation'));
 	END LOOP;
 END

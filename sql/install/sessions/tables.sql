@@ -45,13 +45,14 @@ CREATE TABLE federated.server_optimizers (
 	reports		text[] NOT NULL DEFAULT '{}',
 	correction	text CHECK (correction IN ('control', 'drift'))
 );
-COMMENT ON TABLE federated.server_optimizers IS 'Server optimizers: how the server applies the combined update';
-COMMENT ON COLUMN federated.server_optimizers.states IS 'Vectors as long as the model that it keeps from round to round';
-COMMENT ON COLUMN federated.server_optimizers.private IS 'Whether it works with differential privacy: it reads nothing of the updates but their noised mean';
+COMMENT ON TABLE federated.server_optimizers IS 'Server optimizers: how the coordinator applies the aggregated update';
+COMMENT ON COLUMN federated.server_optimizers.states IS 'Model-sized state vectors that it keeps between rounds';
+COMMENT ON COLUMN federated.server_optimizers.private IS 'Whether it supports differential privacy, by reading only the noisy mean of the updates';
 COMMENT ON COLUMN federated.server_optimizers.settings IS 'Config keys that it reads, with their defaults; null: no default';
-COMMENT ON COLUMN federated.server_optimizers.reports IS 'Metrics that an update must come with, each as a path';
+COMMENT ON COLUMN federated.server_optimizers.reports IS 'Metrics that each update must include, as JSON paths';
 COMMENT ON COLUMN federated.server_optimizers.correction IS
-	'What Islands add to their gradients: the mean of all pulls less their own (control), or less their own alone (drift); NULL: nothing';
+	'Gradient correction on the Islands: the global control variate minus their own (control), or minus their own drift'
+	' (drift); NULL: none';
 
 CREATE TABLE federated.aggregation_rules (
 	name		text PRIMARY KEY,
@@ -63,10 +64,10 @@ CREATE TABLE federated.aggregation_rules (
 	remembers	boolean NOT NULL DEFAULT false
 );
 COMMENT ON TABLE federated.aggregation_rules IS 'Aggregation rules: how updates are weighted and combined';
-COMMENT ON COLUMN federated.aggregation_rules.measures IS 'What decides what each update counts: the length of each, what its Island reports, the distances or the products of each two; NULL: its samples alone';
+COMMENT ON COLUMN federated.aggregation_rules.measures IS 'Input to the weighting of updates: their norms, reported metrics, pairwise distances or pairwise dot products; NULL: only sample counts';
 COMMENT ON COLUMN federated.aggregation_rules.combine IS 'How values combine, coordinate by coordinate';
-COMMENT ON COLUMN federated.aggregation_rules.reports IS 'Metrics that an update must come with, each as a path';
-COMMENT ON COLUMN federated.aggregation_rules.remembers IS 'Whether it starts from what the updates of the last round made together';
+COMMENT ON COLUMN federated.aggregation_rules.reports IS 'Metrics that each update must include, as JSON paths';
+COMMENT ON COLUMN federated.aggregation_rules.remembers IS 'Whether it starts from the previous round''s aggregated update';
 COMMENT ON COLUMN federated.aggregation_rules.settings IS 'Config keys that it reads, with their defaults; null: no default';
 
 CREATE TABLE federated.sessions (
@@ -112,26 +113,27 @@ CREATE TABLE federated.sessions (
 );
 CREATE INDEX ON federated.sessions (status) WHERE status IN ('recruiting', 'training');
 COMMENT ON TABLE federated.sessions IS 'Sessions. status: recruiting, training, paused, completed, failed, cancelled';
-COMMENT ON COLUMN federated.sessions.config IS 'Complete: defaults, the algorithm''s preset and what was given';
-COMMENT ON COLUMN federated.sessions.given IS 'What was given of config; NULL: unknown, started before version 0.3.0';
+COMMENT ON COLUMN federated.sessions.config IS 'Complete config: defaults, the algorithm''s preset and the keys that were specified';
+COMMENT ON COLUMN federated.sessions.given IS 'Config keys that were specified; NULL if the session was started before version 0.3.0';
 COMMENT ON COLUMN federated.sessions.current_version_id IS 'Version that the next round starts from';
 COMMENT ON COLUMN federated.sessions.best_version_id IS 'Version with the best evaluation so far';
 COMMENT ON COLUMN federated.sessions.best_value IS 'Always NULL: see federated.session_list';
 COMMENT ON COLUMN federated.sessions.last_error IS 'Set while its steps fail. federated.session_list has the message';
-COMMENT ON COLUMN federated.sessions.stop_reason IS 'Why no further training round is opened, when that is before total_rounds';
+COMMENT ON COLUMN federated.sessions.stop_reason IS 'Why training stops before total_rounds';
 COMMENT ON COLUMN federated.sessions.reason IS 'Why it failed, was cancelled or is paused, or why it completed early. federated.session_list adds metric values and the reasons of drop-outs';
 COMMENT ON COLUMN federated.sessions.silence_from IS
-	'The silence of an Island counts from here at the earliest: start, resume, or end of a downtime';
+	'Earliest time from which missing heartbeats count: the start, a resume, or the end of a downtime';
 COMMENT ON COLUMN federated.sessions.outage_time IS
-	'By how much outages have moved its deadlines since its last round was opened: federated.outage_timeout at most';
+	'Time by which outages have extended its deadlines since its last round opened; at most federated.outage_timeout';
 COMMENT ON COLUMN federated.sessions.system_identifier IS 'Cluster in which it runs; elsewhere it waits for an operator';
-COMMENT ON COLUMN federated.sessions.remembered_round IS 'Latest round of which only an Island knew: the server was restored to an earlier state';
-COMMENT ON COLUMN federated.sessions.restores IS 'Restores that only its own Islands have noticed: they count for it like timelines';
+COMMENT ON COLUMN federated.sessions.remembered_round IS 'Latest round that an Island reported but the coordinator had lost in a restore';
+COMMENT ON COLUMN federated.sessions.restores IS 'Number of restores that only its own Islands detected. Each is treated'
+	' like a new timeline';
 COMMENT ON COLUMN federated.sessions.upper_session IS
-	'Session of the coordinator above whose rounds this region takes part in; NULL: it has rounds of its own';
-COMMENT ON COLUMN federated.sessions.upper_island IS 'As which Island the region takes part in upper_session';
-COMMENT ON COLUMN federated.sessions.books_checked IS 'Cluster, database and timeline for which an administrator has last said how many charges of privacy were lost';
-COMMENT ON COLUMN federated.sessions.retry_after IS 'After an error, or when the round was busy: not before';
+	'Session of the parent coordinator in which this region takes part; NULL for an ordinary session';
+COMMENT ON COLUMN federated.sessions.upper_island IS 'Island name of this region in upper_session';
+COMMENT ON COLUMN federated.sessions.books_checked IS 'Cluster, database and timeline for which an administrator last confirmed the number of lost privacy charges';
+COMMENT ON COLUMN federated.sessions.retry_after IS 'Earliest time of the next step, after an error or a lock conflict';
 
 CREATE TABLE federated.session_details (
 	session_id	uuid PRIMARY KEY REFERENCES federated.sessions ON DELETE CASCADE DEFERRABLE INITIALLY DEFERRED,
@@ -172,12 +174,13 @@ CREATE INDEX ON federated.participants (island_id);
 COMMENT ON TABLE federated.participants IS
 	'Islands in sessions. status: invited, training, gradient_sent, dropped, completed';
 COMMENT ON COLUMN federated.participants.reason IS 'Why it is dropped';
-COMMENT ON COLUMN federated.participants.left_at IS 'When it left for good; NULL while it may come back';
-COMMENT ON COLUMN federated.participants.total_samples IS 'Size of its data: as declared, otherwise as its last update said';
-COMMENT ON COLUMN federated.participants.rounds_completed IS 'Closed rounds of training that have an update of it';
-COMMENT ON COLUMN federated.participants.most_samples IS 'Most samples that it stated in them';
+COMMENT ON COLUMN federated.participants.left_at IS 'Time when it left permanently; NULL while it may still return';
+COMMENT ON COLUMN federated.participants.total_samples IS 'Sample count of its data: as declared, or else as reported'
+	' with its last update';
+COMMENT ON COLUMN federated.participants.rounds_completed IS 'Number of closed training rounds that include an update from it';
+COMMENT ON COLUMN federated.participants.most_samples IS 'Largest sample count that it reported in those rounds';
 COMMENT ON COLUMN federated.participants.last_update_id IS 'Its last update or evaluation in a round that has ended';
-COMMENT ON COLUMN federated.participants.remembered_round IS 'Latest round that it knew and the server did not';
+COMMENT ON COLUMN federated.participants.remembered_round IS 'Latest round that it reported but the coordinator had lost';
 COMMENT ON COLUMN federated.participants.measured_update_id IS 'The last one whose contribution was measured';
 
 CREATE TABLE federated.rounds (
@@ -214,17 +217,19 @@ CREATE INDEX ON federated.rounds (session_id) WHERE few_reports IS NULL;
 -- For the foreign keys: a workload is deleted with its versions, of which there may be thousands.
 CREATE INDEX ON federated.rounds (base_version_id);
 CREATE INDEX ON federated.rounds (result_version_id) WHERE result_version_id IS NOT NULL;
-COMMENT ON TABLE federated.rounds IS 'Rounds of sessions, with their timings, and sums and mean metrics over at least three Islands. federated_api.rounds has all that the caller may see';
+COMMENT ON TABLE federated.rounds IS 'Rounds of sessions, with timings, and with sums and mean metrics if they cover at'
+	' least three Islands. federated_api.rounds has everything that the caller may see';
 COMMENT ON COLUMN federated.rounds.base_version_id IS 'Version that the Islands receive and evaluate';
 COMMENT ON COLUMN federated.rounds.result_version_id IS 'Version that aggregation makes';
 COMMENT ON COLUMN federated.rounds.relation IS 'Table in schema federated that holds the pages of its small updates; large ones have their own';
 COMMENT ON COLUMN federated.rounds.evaluation IS 'Metrics of the received version on the Islands'' validation data: means weighted by the evaluated examples, whose sum is num_examples, or else by samples';
 COMMENT ON COLUMN federated.rounds.chunk_slices IS 'Slices of the result that one transaction makes, fixed when the round is frozen';
 COMMENT ON COLUMN federated.rounds.timings IS 'Seconds from opening to the first update (waiting), to the freeze (collecting), from there to the close (closing), and, summed over processes, of aggregating and writing';
-COMMENT ON COLUMN federated.rounds.sampling_rate IS 'Probability of a participant to be drawn for it, where that is secret; else 1';
-COMMENT ON COLUMN federated.rounds.weighed IS 'Whether a rule that decides by all updates together has said what each counts';
+COMMENT ON COLUMN federated.rounds.sampling_rate IS 'Probability that a participant is sampled, if sampling is secret; otherwise 1';
+COMMENT ON COLUMN federated.rounds.weighed IS 'Whether a rule that compares updates has assigned their weights';
 COMMENT ON COLUMN federated.rounds.compares IS 'Whether it evaluates the workload''s current version, to compare it with the session''s result';
-COMMENT ON COLUMN federated.rounds.tasks_given IS 'Islands that it asked; NULL until it has ended, and where they were drawn in secret';
+COMMENT ON COLUMN federated.rounds.tasks_given IS 'Number of Islands that were given a task; NULL until the round ends,'
+	' and if sampling is secret';
 COMMENT ON COLUMN federated.rounds.updates_accepted IS 'Updates that it accepted; NULL like tasks_given';
 COMMENT ON COLUMN federated.rounds.few_reports IS 'NULL until it has ended, then empty: federated.round_details lists the metrics of fewer than three Islands';
 COMMENT ON COLUMN federated.rounds.training IS 'Metrics of the local training: means weighted by samples';
@@ -254,7 +259,8 @@ CREATE UNIQUE INDEX ON federated.tasks (given_round_id, island_id) WHERE given_r
 COMMENT ON TABLE federated.tasks IS 'The selected Islands of each round, with the state of their tasks';
 COMMENT ON COLUMN federated.tasks.reason IS 'Why it was declined or dropped';
 COMMENT ON COLUMN federated.tasks.fetched_at IS 'When the Island first received it';
-COMMENT ON COLUMN federated.tasks.given_round_id IS 'The earlier round in which it was given, whose model it is about; NULL: this one';
+COMMENT ON COLUMN federated.tasks.given_round_id IS 'Earlier round in which the task was issued, and whose model it uses;'
+	' NULL: this round';
 
 CREATE TABLE federated.updates (
 	id			bigint GENERATED ALWAYS AS IDENTITY PRIMARY KEY,
@@ -290,17 +296,17 @@ CREATE INDEX ON federated.updates (state) WHERE state IN ('abandoned', 'lost');
 CREATE INDEX ON federated.updates (vector_id) WHERE vector_id IS NOT NULL;
 COMMENT ON TABLE federated.updates IS 'Updates of Islands: state, samples, metrics, norm and contribution';
 COMMENT ON COLUMN federated.updates.state IS
-	'uploading, accepted; abandoned: begun again with other bytes; lost: unlogged and gone in a crash';
+	'uploading or accepted; abandoned: restarted with different content; lost: unlogged and lost in a crash';
 COMMENT ON COLUMN federated.updates.digest IS 'SHA-256 over the SHA-256 of every slice, as sent; of a masked update the hash of its manifest';
 COMMENT ON COLUMN federated.updates.secagg_attempt IS 'Attempt of secure aggregation that it belongs to; NULL: it is not masked';
 COMMENT ON COLUMN federated.updates.vector_id IS 'Its pages, while the round has them; NULL for an evaluation';
 COMMENT ON COLUMN federated.updates.norm IS 'L2 norm of the delta, for rules that bound or compare norms; NULL for an evaluation';
 COMMENT ON COLUMN federated.updates.position IS 'Place in the frozen set: participants in bytewise order of host_id';
-COMMENT ON COLUMN federated.updates.num_samples IS 'As the Island says';
+COMMENT ON COLUMN federated.updates.num_samples IS 'Sample count that the Island reported';
 COMMENT ON COLUMN federated.updates.weight IS 'Weight in the combination, fixed with the set';
-COMMENT ON COLUMN federated.updates.counted_samples IS 'Samples that weigh and are paid: what the Island says, up to its approved ceiling; fixed with the set';
+COMMENT ON COLUMN federated.updates.counted_samples IS 'Sample count used for weighting and payment: the reported count, up to the Island''s approved cap';
 COMMENT ON COLUMN federated.updates.account_id IS 'Account that is paid for it; fixed with the set';
-COMMENT ON COLUMN federated.updates.cosine IS 'Cosine of the angle between the update and what the round''s updates made together';
+COMMENT ON COLUMN federated.updates.cosine IS 'Cosine similarity between the update and the aggregated update';
 COMMENT ON COLUMN federated.updates.norm_share IS 'Its weighted norm over the sum of all; unweighted where the aggregation ignores weights';
 COMMENT ON COLUMN federated.updates.leave_one_out IS 'How far the mean would move without it, over the norm of the mean; NULL for other aggregations and for a single update';
 
@@ -314,7 +320,7 @@ CREATE TABLE federated.rejections (
 	detail		text
 );
 CREATE INDEX ON federated.rejections (session_id);
-COMMENT ON TABLE federated.rejections IS 'Updates and slices that were refused, with the reason';
+COMMENT ON TABLE federated.rejections IS 'Rejected updates and slices, with the reason';
 
 CREATE TABLE federated.chunks (
 	round_id		bigint NOT NULL REFERENCES federated.rounds ON DELETE CASCADE,
@@ -327,7 +333,7 @@ CREATE TABLE federated.chunks (
 	pid				integer NOT NULL,
 	PRIMARY KEY (round_id, first_slice)
 );
-COMMENT ON TABLE federated.chunks IS 'Parts of a result that is being computed, and how long each took';
+COMMENT ON TABLE federated.chunks IS 'Chunks of a running aggregation, with the time that each took';
 COMMENT ON COLUMN federated.chunks.compute_seconds IS 'Reading the updates and computing';
 COMMENT ON COLUMN federated.chunks.write_seconds IS 'Writing the result''s pages';
 

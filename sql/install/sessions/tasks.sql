@@ -166,7 +166,7 @@ BEGIN
 END
 $$;
 COMMENT ON FUNCTION @extschema@.federated_next_task(uuid, text) IS
-	'The same for one workload, by its name. NULL session_id: any session';
+	'The same, restricted to the workload with this name. A NULL session_id means any session';
 GRANT EXECUTE ON FUNCTION @extschema@.federated_next_task(uuid, text) TO federated_island;
 
 CREATE OR REPLACE FUNCTION @extschema@.federated_next_task(session_id uuid DEFAULT NULL) RETURNS json
@@ -213,7 +213,7 @@ BEGIN
 END
 $$;
 COMMENT ON FUNCTION @extschema@.federated_decline_task(bigint, text) IS
-	'Decline a task with a reason. The Island is out of this round and may take part in the next';
+	'Decline a task with a reason. The Island skips this round and may take part in the next';
 GRANT EXECUTE ON FUNCTION @extschema@.federated_decline_task(bigint, text) TO federated_island;
 
 CREATE OR REPLACE FUNCTION @extschema@.federated_leave(session_id uuid, reason text DEFAULT NULL) RETURNS void

@@ -72,13 +72,14 @@ BEGIN
 		RETURN;
 	ELSIF (config -> 'patience')::integer < cardinality(federated.turns(config)) THEN
 		PERFORM federated.refuse_config('patience', config -> 'patience',
-			format('at least %s with so many turns, as each changes only a part of the model', cardinality(federated.turns(config))));
+			format('at least %s, the number of alternating tensor groups, because each round trains only one group',
+				   cardinality(federated.turns(config))));
 	END IF;
 	FOREACH pattern IN ARRAY federated.turns(config)
 	LOOP
 		IF NOT EXISTS (SELECT FROM federated.trained_tensors(workload.id) t WHERE t.name ~ pattern) THEN
 			PERFORM federated.refuse_config(key, config -> key,
-				format('expressions that match trained tensors of workload "%s"; "%s" matches none', workload.name, pattern));
+				format('expressions that match trainable tensors of workload "%s", but "%s" matches none', workload.name, pattern));
 		END IF;
 	END LOOP;
 EXCEPTION WHEN invalid_regular_expression THEN

@@ -85,9 +85,9 @@ CREATE OR REPLACE AGGREGATE @extschema@.federated_cosine(a bytea, b bytea) (
 	SFUNC = federated.cosine_accum, STYPE = internal, SSPACE = 64, FINALFUNC = federated.cosine_final,
 	COMBINEFUNC = federated.sums_combine, SERIALFUNC = federated.sums_serial, DESERIALFUNC = federated.sums_deserial,
 	PARALLEL = SAFE);
-COMMENT ON AGGREGATE @extschema@.federated_mean(bytea, float8) IS 'Aggregate: weighted mean of pages, value by value';
-COMMENT ON AGGREGATE @extschema@.federated_mean(bytea) IS 'Aggregate: mean of pages, value by value';
-COMMENT ON AGGREGATE @extschema@.federated_sum(bytea, float8) IS 'Aggregate: weighted sum of pages, value by value';
+COMMENT ON AGGREGATE @extschema@.federated_mean(bytea, float8) IS 'Aggregate: element-wise weighted mean of pages';
+COMMENT ON AGGREGATE @extschema@.federated_mean(bytea) IS 'Aggregate: element-wise mean of pages';
+COMMENT ON AGGREGATE @extschema@.federated_sum(bytea, float8) IS 'Aggregate: element-wise weighted sum of pages';
 COMMENT ON AGGREGATE @extschema@.federated_norm(bytea) IS 'Aggregate: Euclidean norm of all values of all rows';
 COMMENT ON AGGREGATE @extschema@.federated_dot(bytea, bytea) IS 'Aggregate: dot product over all values of all rows';
 COMMENT ON AGGREGATE @extschema@.federated_cosine(bytea, bytea) IS
@@ -136,7 +136,7 @@ BEGIN
 		RAISE EXCEPTION USING
 			ERRCODE = 'data_corrupted',
 			MESSAGE = format('pages of vector %s are missing in "%s"', vector.id, vector.relation),
-			DETAIL = format('%s of %s are there.', present, expected);
+			DETAIL = format('Only %s of %s pages were found.', present, expected);
 	END IF;
 END
 $$;
@@ -162,13 +162,13 @@ BEGIN
 	ELSIF found_row.state NOT IN ('open', 'aggregating') THEN
 		RAISE EXCEPTION USING
 			ERRCODE = 'object_not_in_prerequisite_state',
-			MESSAGE = format('the updates of round %s are gone', found_row.round_no),
-			DETAIL = format('The round is %s; updates are kept until their round ends.', found_row.state);
+			MESSAGE = format('the updates of round %s are no longer stored', found_row.round_no),
+			DETAIL = format('The round is %s, and updates are deleted when their round ends.', found_row.state);
 	ELSIF federated.uses_secagg(session.config) THEN
 		RAISE EXCEPTION USING
 			ERRCODE = 'object_not_in_prerequisite_state',
 			MESSAGE = format('the updates of round %s are masked', found_row.round_no),
-			DETAIL = 'With secure aggregation a single update is noise; only the sum of all means something.';
+			DETAIL = 'With secure aggregation, individual updates are indistinguishable from noise; only their sum is meaningful.';
 	END IF;
 	RETURN found_row;
 END
@@ -216,7 +216,8 @@ BEGIN
 END
 $$;
 COMMENT ON FUNCTION @extschema@.federated_update_pages(uuid, integer) IS
-	'Return the accepted updates of an open round, with 2,016 float32 values per row. NULL: the newest round. weight: the share of the samples until the round closes';
+	'Return the accepted updates of an open round, by default the newest, with 2,016 float32 values per row. Until the'
+	' round closes, weight is the update''s fraction of the samples';
 GRANT EXECUTE ON FUNCTION @extschema@.federated_update_pages(uuid, integer) TO federated_admin;
 
 CREATE OR REPLACE FUNCTION @extschema@.federated_version_pages(version_id bigint)
@@ -251,5 +252,5 @@ BEGIN
 	END IF;
 END
 $$;
-COMMENT ON CAST (bytea AS real[]) IS 'Little-endian float32 as numbers';
-COMMENT ON CAST (real[] AS bytea) IS 'Numbers as little-endian float32';
+COMMENT ON CAST (bytea AS real[]) IS 'Convert little-endian float32 bytes to an array of numbers';
+COMMENT ON CAST (real[] AS bytea) IS 'Convert an array of numbers to little-endian float32 bytes';

@@ -65,8 +65,10 @@ DECLARE
 BEGIN
 	SELECT count(*), coalesce(array_agg(n.address) FILTER (WHERE NOT n.answers), '{}') INTO total, away FROM federated.nodes() n;
 	RETURN QUERY SELECT 'nodes', away = '{}',
-		format('%s of %s nodes of Citus answer%s', total - cardinality(away), total, ', but not ' || nullif(array_to_string(away, ', '), '')),
-		CASE WHEN away <> '{}' THEN format('Start PostgreSQL on %s, or repair the network. Sessions whose models lie on nodes wait for it.', array_to_string(away, ', ')) END
+		format('%s of %s Citus nodes are reachable%s',
+			   total - cardinality(away), total, '; unreachable: ' || nullif(array_to_string(away, ', '), '')),
+		CASE WHEN away <> '{}' THEN format('Start PostgreSQL on %s, or repair the network. Sessions with distributed'
+										   ' models wait until then.', array_to_string(away, ', ')) END
 	WHERE total > 0;
 END
 $$;
@@ -97,7 +99,7 @@ AS $$
 BEGIN
 	RAISE EXCEPTION USING
 		ERRCODE = CASE WHEN code = 'XX000' AND message ~ 'connection' THEN '08006' ELSE code END,
-		MESSAGE = 'a node of Citus cannot be used',
+		MESSAGE = 'a Citus node is unavailable',
 		DETAIL = message;
 END
 $$;

@@ -210,7 +210,7 @@ BEGIN
 	RETURNING d.webhook_id INTO subscription;
 
 	IF gone THEN
-		PERFORM federated.disable_webhook(subscription, 'the receiver answered 410 Gone');
+		PERFORM federated.disable_webhook(subscription, 'the receiver responded with 410 Gone');
 	ELSIF ok THEN
 		UPDATE federated.webhooks w SET failures = 0, retry_after = NULL WHERE w.id = subscription AND w.failures > 0;
 	ELSE
@@ -280,13 +280,13 @@ BEGIN
 	IF NOT FOUND THEN
 		RAISE EXCEPTION USING
 			ERRCODE = 'object_not_in_prerequisite_state',
-			MESSAGE = format('delivery %s is still to be sent', delivery),
-			DETAIL = format('Its state was "%s"; dead and delivered ones can be sent again.', found_row.state);
+			MESSAGE = format('delivery %s has not finished yet', delivery),
+			DETAIL = format('Its state is "%s". Only dead and delivered deliveries can be replayed.', found_row.state);
 	END IF;
 END
 $$;
 COMMENT ON FUNCTION @extschema@.federated_replay_webhook(uuid) IS
-	'Send a delivery again, with its old id, and enable its subscription';
+	'Send a delivery again with its original id, and enable its subscription';
 
 CREATE OR REPLACE FUNCTION @extschema@.federated_replay_dead_webhooks(id bigint) RETURNS bigint
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
@@ -356,8 +356,9 @@ DECLARE
 					AND NOT EXISTS (SELECT FROM federated.live_webhooks l WHERE l.id = w.id));
 BEGIN
 	RETURN QUERY SELECT 'webhooks', late = 0 AND dead = 0 AND mute = 0,
-		format('%s to be sent, %s of them late; %s dead; %s subscriptions without a secret made here', waiting, late, dead, mute),
-		CASE WHEN mute > 0 THEN 'A dump holds no secrets, and a copy leaves sending to the original: SELECT federated_rotate_webhook_secret(id) and tell the receiver.'
+		format('%s pending (%s overdue); %s dead; %s subscriptions without a valid secret', waiting, late, dead, mute),
+		CASE WHEN mute > 0 THEN 'Secrets are not dumped, and are not valid in a copy of the database. Run SELECT'
+			' federated_rotate_webhook_secret(id) and give the new secret to the receiver.'
 			 WHEN late > 0 AND NOT federated.setting('webhooks')::boolean THEN 'Set federated.webhooks = on and reload.'
 			 WHEN late > 0 THEN 'SELECT webhook_id, status, error FROM federated.webhook_deliveries WHERE state = ''pending''; max_worker_processes may be too low.'
 			 WHEN dead > 0 THEN 'SELECT webhook_id, status, error FROM federated.webhook_deliveries WHERE state = ''dead''; then federated_replay_dead_webhooks(id) or federated_unsubscribe(id).' END;
@@ -369,7 +370,8 @@ CREATE OR REPLACE FUNCTION federated.measure_webhooks() RETURNS SETOF federated.
 LANGUAGE sql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
-	SELECT 'webhooks', 'gauge', 'Subscriptions: enabled, disabled.', jsonb_build_object('state', state), count(w.id)
+	SELECT 'webhooks', 'gauge', 'Webhook subscriptions by state: enabled or disabled.',
+		jsonb_build_object('state', state), count(w.id)
 	FROM unnest('{enabled,disabled}'::text[]) state
 	LEFT JOIN federated.webhooks w ON (CASE WHEN w.disabled_at IS NULL THEN 'enabled' ELSE 'disabled' END) = state GROUP BY state
 	UNION ALL

@@ -38,16 +38,18 @@ DECLARE
 BEGIN
 	PERFORM federated.require_argument('url', url);
 	IF length(url) > 2000 THEN
-		PERFORM federated.refuse_url('is too long', format('Given %s characters; allowed are 2000.', length(url)));
+		PERFORM federated.refuse_url('is too long', format('It must have at most 2000 characters, but has %s.', length(url)));
 	ELSIF url ~ '^[^/]*//[^/?#]*@' THEN
-		PERFORM federated.refuse_url('holds a name or password',
-			'Requests are signed: see the header Federated-Signature. A secret path is possible.');
+		PERFORM federated.refuse_url('must not contain a user name or password',
+			'Authenticate requests by their Federated-Signature header, or use a secret path.');
 	ELSIF part IS NULL OR url ~ E'[#\\\\"<>]' THEN
-		PERFORM federated.refuse_url('is not valid', 'Expected https://HOST[:PORT][/PATH][?QUERY], in ASCII, without a fragment.');
+		PERFORM federated.refuse_url('is not valid', 'It must have the form https://HOST[:PORT][/PATH][?QUERY], in ASCII'
+									 ' and without a fragment.');
 	ELSIF scheme = 'http' AND NOT federated.setting('webhook_allow_http')::boolean THEN
-		PERFORM federated.refuse_url('is not https', 'Only https is allowed while federated.webhook_allow_http is off.');
+		PERFORM federated.refuse_url('must use https', 'Only https is allowed while federated.webhook_allow_http is off.');
 	ELSIF port NOT IN (80, 443) AND port NOT BETWEEN 1024 AND 65535 THEN
-		PERFORM federated.refuse_url('has a port that is not allowed', format('Given %s; allowed are 80, 443 and 1024 to 65535.', port));
+		PERFORM federated.refuse_url('has a port that is not allowed', format('The port must be 80, 443 or between 1024'
+			' and 65535, but is %s.', port));
 	END IF;
 	RETURN format('%s://%s:%s', scheme, rtrim(lower(part[2]), '.'), port);
 END
@@ -67,7 +69,7 @@ BEGIN
 		RAISE EXCEPTION USING
 			ERRCODE = 'invalid_parameter_value',
 			MESSAGE = 'argument "events" is not valid',
-			DETAIL = format('Given %s kinds; allowed are 1 to 50.', cardinality(events));
+			DETAIL = format('It must list 1 to 50 event kinds, but lists %s.', cardinality(events));
 	END IF;
 	FOREACH kind IN ARRAY events
 	LOOP
@@ -76,7 +78,7 @@ BEGIN
 			RAISE EXCEPTION USING
 				ERRCODE = 'invalid_parameter_value',
 				MESSAGE = 'argument "events" is not valid',
-				DETAIL = format('Given %s; allowed are kinds of events, such as round_closed, and * for all.',
+				DETAIL = format('The value is %s, but must list event kinds, such as round_closed, or * for all.',
 								coalesce(format('"%s"', left(kind, 100)), 'null'));
 		END IF;
 	END LOOP;
@@ -145,8 +147,8 @@ BEGIN
 		RAISE EXCEPTION USING
 			ERRCODE = 'object_not_in_prerequisite_state',
 			MESSAGE = 'too many webhooks',
-			DETAIL = format('"%s" has %s; federated.webhook_limit is %s.', owner, held, allowed),
-			HINT = 'federated_unsubscribe(id) removes one; those of ended sessions do not count.';
+			DETAIL = format('"%s" already has %s webhooks, and federated.webhook_limit is %s.', owner, held, allowed),
+			HINT = 'Remove one with federated_unsubscribe(id). Webhooks of sessions that have ended do not count.';
 	END IF;
 END
 $$;
@@ -166,8 +168,8 @@ BEGIN
 	IF num_nonnulls(session_id, workload_id) = 2 OR num_nonnulls(session_id, workload_id) = 0 AND NOT federated.caller_is('federated_admin') THEN
 		RAISE EXCEPTION USING
 			ERRCODE = 'invalid_parameter_value',
-			MESSAGE = 'a webhook is about one session or one workload',
-			DETAIL = format('Given session_id %s and workload_id %s. Without both it is about everything, which only administrators may subscribe to.',
+			MESSAGE = 'cannot subscribe to both a session and a workload',
+			DETAIL = format('session_id is %s and workload_id is %s. Specify only one. Administrators may omit both to subscribe to all events.',
 							coalesce(session_id::text, 'null'), coalesce(workload_id::text, 'null'));
 	ELSIF num_nonnulls(session_id, workload_id) = 0 THEN
 		NULL;
@@ -190,14 +192,14 @@ BEGIN
 END
 $$;
 COMMENT ON FUNCTION @extschema@.federated_subscribe(text, text[], uuid, bigint) IS
-	'Send events of a session, of the sessions of a workload, or, for administrators, of everything to a URL. The secret that signs the requests is shown only once';
+	'Send the events of a session, of a workload''s sessions or (for administrators) all events to a URL. The secret that signs the requests is shown only once';
 
 CREATE OR REPLACE FUNCTION @extschema@.federated_unsubscribe(id bigint) RETURNS void
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pg_catalog, pg_temp
 AS $$
 DECLARE
-	webhook CONSTANT federated.webhooks := federated.get_webhook(id, 'end a webhook');
+	webhook CONSTANT federated.webhooks := federated.get_webhook(id, 'delete a webhook');
 BEGIN
 	-- Whoever logs an event for it waits for us.
 	PERFORM federated.limit_idle();
@@ -205,7 +207,7 @@ BEGIN
 	PERFORM federated.log_webhook(webhook, 'webhook_unsubscribed');
 	DELETE FROM federated.webhooks w WHERE w.id = webhook.id;
 	IF NOT FOUND THEN
-		PERFORM federated.get_webhook(id, 'end a webhook');
+		PERFORM federated.get_webhook(id, 'delete a webhook');
 	END IF;
 END
 $$;
@@ -226,7 +228,7 @@ BEGIN
 		RAISE EXCEPTION USING
 			ERRCODE = 'invalid_parameter_value',
 			MESSAGE = 'argument "overlap" is out of range',
-			DETAIL = format('Given %s; allowed 0 to 30 days.', overlap);
+			DETAIL = format('The value must be between 0 and 30 days, but is %s.', overlap);
 	END IF;
 	PERFORM federated.log_webhook(webhook, 'webhook_secret_rotated');
 	-- One rotation after the other; who has the chain is not waited for. Outcomes of requests are not recorded meanwhile.

@@ -18,14 +18,16 @@ CREATE TABLE federated.webhooks (
 );
 CREATE INDEX ON federated.webhooks (session_id) WHERE session_id IS NOT NULL;
 CREATE INDEX ON federated.webhooks (workload_id) WHERE workload_id IS NOT NULL;
-COMMENT ON TABLE federated.webhooks IS 'Subscriptions to events: of a session, of a workload, or, without either, of everything';
-COMMENT ON COLUMN federated.webhooks.receiver IS 'Scheme, host and port of the URL: what shares one limit of requests at a time';
+COMMENT ON TABLE federated.webhooks IS 'Webhook subscriptions to the events of a session, of a workload or, if neither is'
+	' set, to all events';
+COMMENT ON COLUMN federated.webhooks.receiver IS 'Scheme, host and port of the URL. The concurrency limit applies per receiver';
 COMMENT ON COLUMN federated.webhooks.events IS 'Kinds of events; {*} is every kind';
 COMMENT ON COLUMN federated.webhooks.workload_id IS 'The sessions of this workload; session_id is NULL then';
-COMMENT ON COLUMN federated.webhooks.covers_all IS 'Made by an administrator: also the sessions of others, and what is in no session';
-COMMENT ON COLUMN federated.webhooks.disabled_at IS 'Since when nothing is sent or queued';
-COMMENT ON COLUMN federated.webhooks.failures IS 'Requests in a row that failed';
-COMMENT ON COLUMN federated.webhooks.retry_after IS 'After failures in a row: no request before';
+COMMENT ON COLUMN federated.webhooks.covers_all IS 'Whether an administrator created it, so that it also covers other'
+	' users'' sessions and events without a session';
+COMMENT ON COLUMN federated.webhooks.disabled_at IS 'Time when it was disabled; nothing is sent or queued after that';
+COMMENT ON COLUMN federated.webhooks.failures IS 'Number of consecutive failed requests';
+COMMENT ON COLUMN federated.webhooks.retry_after IS 'Earliest time of the next request, after consecutive failures';
 
 CREATE TABLE federated.webhook_secrets (
 	id			bigint GENERATED ALWAYS AS IDENTITY PRIMARY KEY,
@@ -61,10 +63,10 @@ CREATE INDEX webhook_deliveries_done ON federated.webhook_deliveries (finished_a
 CREATE INDEX webhook_deliveries_dead ON federated.webhook_deliveries (webhook_id) WHERE state = 'dead';
 COMMENT ON TABLE federated.webhook_deliveries IS
 	'Deliveries of events to webhooks. state: pending, sending, delivered, dead';
-COMMENT ON COLUMN federated.webhook_deliveries.id IS 'Sent along, the same at every attempt: by it a receiver drops repeats';
+COMMENT ON COLUMN federated.webhook_deliveries.id IS 'Sent with every attempt, so that a receiver can discard duplicates';
 COMMENT ON COLUMN federated.webhook_deliveries.event_id IS 'Event of federated.events. When that is purged, its deliveries go first';
 COMMENT ON COLUMN federated.webhook_deliveries.state IS 'pending; sending: leased; delivered: answered with 2xx; dead: given up';
 COMMENT ON COLUMN federated.webhook_deliveries.due_at IS 'Not sent before; while it is being sent, when the lease ends';
-COMMENT ON COLUMN federated.webhook_deliveries.attempts IS 'How often it was leased to be sent';
-COMMENT ON COLUMN federated.webhook_deliveries.status IS 'HTTP status of the last answer; NULL: there was none';
-COMMENT ON COLUMN federated.webhook_deliveries.error IS 'Why the last attempt failed, in words of ours';
+COMMENT ON COLUMN federated.webhook_deliveries.attempts IS 'Number of delivery attempts';
+COMMENT ON COLUMN federated.webhook_deliveries.status IS 'HTTP status of the last response; NULL if there was none';
+COMMENT ON COLUMN federated.webhook_deliveries.error IS 'Why the last attempt failed';

@@ -136,19 +136,19 @@ fed_sums_problem(const uint8_t *bytes, size_t len, size_t *size)
 	if (len < AT_SUMS)
 		return "it is too short";
 	if (memcmp(bytes, magic, sizeof(magic)) != 0)
-		return "it does not begin like one";
+		return "it has the wrong magic number";
 	if (fed_load_le16(bytes + AT_VERSION) != FORM_VERSION)
-		return "it is of another version";
+		return "it has an unsupported version";
 	kind = fed_load_le16(bytes + AT_KIND);
 	if (kind < FED_SUMS_WEIGHTED || kind > FED_SUMS_COSINE)
-		return "it is of no known kind";
+		return "it has an unknown kind";
 	count = count_sums((FedSumsKind) kind, fed_load_le32(bytes + AT_VALUES));
 	if (count == 0)
 		return "its number of values is out of range";
 	if (len != AT_SUMS + count * sizeof(double))
-		return "its length does not fit its number of values";
+		return "its length does not match its number of values";
 	if (fed_load_le64(bytes + AT_ROWS) == 0)
-		return "it is of no rows";
+		return "it covers no rows";
 	for (size_t i = 0; i < count; i++)
 	{
 		if (!isfinite(load_sum(bytes, i)))

@@ -108,6 +108,6 @@ fed_tensor_size(const char *name, FedDtype dtype, size_t rank, const uint64_t *s
 	*count = empty ? 0 : product;
 	return fed_dtype_bytes(dtype, *count, bytes) ||
 		fed_model_fail(err, FED_MODEL_BAD_SHAPE,
-					   "tensor \"%.*s\" ends inside a byte: it has %" PRIu64 " elements of %u bits",
+					   "tensor \"%.*s\" does not end on a byte boundary: it has %" PRIu64 " elements of %u bits",
 					   SHOW(name), *count, dtypes[dtype].bits);
 }

@@ -10,8 +10,8 @@
 #include <string.h>
 
 #define ENTRY_NAME 30			/* in a zip archive's first header, after 2 bytes of length at 26 */
-#define WEB_PAGE "it is a web page, not the model; download the file again, logged in if that is needed"
-#define JSON_TEXT "it is JSON text, not the model"
+#define WEB_PAGE "it is a web page, not a model; download the file again, logging in first if necessary"
+#define JSON_TEXT "it is JSON text, not a model"
 
 static const struct
 {
@@ -20,9 +20,9 @@ static const struct
 	const char *words;
 }			kinds[] = {
 	{"version https://git-lfs.github.com/", 35,
-	"it is a Git LFS pointer, not the model; \"git lfs pull\" fetches the model"},
+	"it is a Git LFS pointer, not a model; run \"git lfs pull\" to fetch the model"},
 	{"GGUF", 4,
-	"it is a GGUF file; import the safetensors files that it was made of"},
+	"it is a GGUF file; import the safetensors files that it was converted from"},
 	{"\x89HDF\r\n\x1a\n", 8,
 	"it is an HDF5 file; save the weights with safetensors and import that file"},
 	{"<!DOCTYPE", 9, WEB_PAGE},

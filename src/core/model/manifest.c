@@ -40,7 +40,7 @@ check_names(const FedModel *model, FedModelError *err)
 	{
 		if (compare_names(&model->tensors[i - 1], &model->tensors[i]) == 0)
 			return fed_model_fail(err, FED_MODEL_BAD_NAME,
-								  "tensor \"%.*s\" is given twice",
+								  "tensor \"%.*s\" is defined twice",
 								  SHOW(model->tensors[i].name));
 	}
 	return true;

@@ -114,7 +114,7 @@ finish(FedMembers *m, FedModelError *err)
 	if (m->pos == m->end)
 		return FED_MEMBERS_DONE;
 	fed_model_fail(err, FED_MODEL_BAD_JSON,
-				   "the header goes on after the end of its JSON object, at byte %zu",
+				   "the header has extra data after its JSON object, at byte %zu",
 				   (size_t) (m->pos - m->start));
 	return FED_MEMBERS_ERROR;
 }

@@ -67,7 +67,7 @@ find_metadata(const char *header, size_t len, FedSpan *found, bool *alone, FedMo
 			return true;
 		}
 		if (!fed_is_object(value))
-			return fed_model_fail(err, FED_MODEL_BAD_HEADER, "the value of %.*s is no object", SHOW_SPAN(key));
+			return fed_model_fail(err, FED_MODEL_BAD_HEADER, "the value of %.*s is not an object", SHOW_SPAN(key));
 	}
 	return step == FED_MEMBERS_DONE;
 }
@@ -105,7 +105,7 @@ merge(FedSpan old, const char *prefix, const FedMetadata *metadata, size_t n, Fe
 		text = json_dumps(object, JSON_COMPACT);
 	json_decref(object);
 	if (text == NULL)
-		fed_model_fail(err, FED_MODEL_BAD_METADATA, "the metadata is not valid, not UTF-8, or too long for memory");
+		fed_model_fail(err, FED_MODEL_BAD_METADATA, "the metadata is invalid, not UTF-8, or too large for memory");
 	else if (strlen(text) > FED_MODEL_MAX_METADATA)
 	{
 		fed_model_fail(err, FED_MODEL_TOO_LARGE, "__metadata__ has %zu bytes; at most %zu are allowed",

@@ -127,7 +127,7 @@ read_dtype(const json_t *value, FedTensor *tensor, FedModelError *err)
 							  SHOW(tensor->name));
 	if (!fed_dtype_parse(json_string_value(value), &tensor->dtype))
 		return fed_model_fail(err, FED_MODEL_BAD_DTYPE,
-							  "tensor \"%.*s\" has the unknown dtype \"%.*s\"",
+							  "tensor \"%.*s\" has unknown dtype \"%.*s\"",
 							  SHOW(tensor->name),
 							  SHOW(json_string_value(value)));
 	return true;
@@ -209,7 +209,7 @@ check_tensor(FedTensor *tensor, uint64_t data_bytes, FedModelError *err)
 							  SHOW(tensor->name), tensor->end, data_bytes);
 	if (tensor->end - tensor->begin != bytes)
 		return fed_model_fail(err, FED_MODEL_BAD_OFFSETS,
-							  "tensor \"%.*s\" has data of %" PRIu64 " bytes, but its shape and dtype %s need %" PRIu64,
+							  "tensor \"%.*s\" has %" PRIu64 " bytes of data, but its shape and dtype %s require %" PRIu64,
 							  SHOW(tensor->name), tensor->end - tensor->begin,
 							  fed_dtype_name(tensor->dtype), bytes);
 	return true;
@@ -243,7 +243,7 @@ read_fields(const json_t *object, FedTensor *tensor, FedModelError *err)
 	}
 	if (json_object_size(object) != 3)
 		return fed_model_fail(err, FED_MODEL_BAD_HEADER,
-							  "tensor \"%.*s\" has fields besides dtype, shape and data_offsets",
+							  "tensor \"%.*s\" has fields other than dtype, shape and data_offsets",
 							  SHOW(tensor->name));
 	return true;
 }
@@ -339,7 +339,7 @@ read_members(FedModel *model, FedMembers *members, FedModelError *err)
 			free(name);
 			if (seen_metadata)
 				return fed_model_fail(err, FED_MODEL_BAD_NAME,
-									  METADATA_KEY " is given twice");
+									  METADATA_KEY " is defined twice");
 			seen_metadata = true;
 			if (!read_metadata(value, err))
 				return false;

@@ -28,11 +28,11 @@ fed_safetensors_split(const void *file, uint64_t file_len,
 	header_len = fed_load_le64(file);
 	if (header_len > FED_MODEL_MAX_HEADER)
 		return fed_model_fail(err, FED_MODEL_TOO_LARGE,
-							  "not a safetensors file, or a broken one: its first 8 bytes announce a header of %" PRIu64 " bytes; at most %zu are allowed",
+							  "not a valid safetensors file: its first 8 bytes declare a header of %" PRIu64 " bytes; at most %zu are allowed",
 							  header_len, FED_MODEL_MAX_HEADER);
 	if (header_len > file_len - LENGTH_BYTES)
 		return fed_model_fail(err, FED_MODEL_TRUNCATED,
-							  "the file is cut short: its header has %" PRIu64 " bytes, but only %" PRIu64 " follow",
+							  "the file is truncated: its header has %" PRIu64 " bytes, but only %" PRIu64 " follow",
 							  header_len, file_len - LENGTH_BYTES);
 
 	out->header = (const char *) file + LENGTH_BYTES;

@@ -49,7 +49,7 @@ fed_envelope_seal(const uint8_t key[FED_KEY_BYTES],
 		memcpy(envelope, nonce, FED_NONCE_BYTES);
 	else if (RAND_priv_bytes(envelope, FED_NONCE_BYTES) != 1)
 		return fed_secagg_fail(err, FED_SECAGG_FAILED,
-							   "libcrypto has no random bytes");
+							   "libcrypto could not generate random bytes");
 	make_aad(aad, ctx, owner, holder);
 	plain[0] = plain[1 + FED_SHARE_BYTES] = (uint8_t) holder;
 	memcpy(plain + 1, sk_share, FED_SHARE_BYTES);
@@ -67,7 +67,7 @@ fed_envelope_seal(const uint8_t key[FED_KEY_BYTES],
 	EVP_CIPHER_CTX_free(gcm);
 	OPENSSL_cleanse(plain, sizeof(plain));
 	return ok || fed_secagg_fail(err, FED_SECAGG_FAILED,
-								 "libcrypto could not seal an envelope");
+								 "libcrypto could not encrypt a share");
 }
 
 /* The plain bytes, once tag and context have been found right. */
@@ -120,6 +120,6 @@ fed_envelope_open(const uint8_t key[FED_KEY_BYTES],
 	}
 	OPENSSL_cleanse(plain, sizeof(plain));
 	return ok || fed_secagg_fail(err, FED_SECAGG_REFUSED,
-								 "the envelope from %" PRIu32 " to %" PRIu32 " does not open",
+								 "could not decrypt the share from Island %" PRIu32 " to Island %" PRIu32 "",
 								 owner, holder);
 }

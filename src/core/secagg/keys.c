@@ -18,7 +18,7 @@ fresh(uint8_t *bytes, int len, FedSecaggError *err)
 {
 	if (RAND_priv_bytes(bytes, len) != 1)
 		return fed_secagg_fail(err, FED_SECAGG_FAILED,
-							   "libcrypto has no random bytes");
+							   "libcrypto could not generate random bytes");
 	return true;
 }
 
@@ -42,7 +42,7 @@ public_of(int type, const uint8_t *secret, uint8_t *public_key,
 
 	EVP_PKEY_free(key);
 	return ok || fed_secagg_fail(err, FED_SECAGG_FAILED,
-								 "libcrypto could not make a public key");
+								 "libcrypto could not derive a public key");
 }
 
 bool
@@ -120,9 +120,9 @@ fed_x25519_agree_as(const FedX25519 *own,
 	OPENSSL_cleanse(shared, FED_KEY_BYTES);
 	if (!made)
 		return fed_secagg_fail(err, FED_SECAGG_FAILED,
-							   "libcrypto could not take an X25519 key");
+							   "libcrypto could not load an X25519 key");
 	return fed_secagg_fail(err, FED_SECAGG_REFUSED,
-						   "an X25519 key of low order");
+						   "the X25519 key has low order");
 }
 
 bool
@@ -195,9 +195,9 @@ fed_ed25519_verify(const uint8_t public_key[FED_KEY_BYTES],
 	EVP_PKEY_free(key);
 	if (!ready)
 		return fed_secagg_fail(err, FED_SECAGG_FAILED,
-							   "libcrypto could not take an Ed25519 key");
+							   "libcrypto could not load an Ed25519 key");
 	return ok || fed_secagg_fail(err, FED_SECAGG_REFUSED,
-								 "the signature is not of this key and message");
+								 "the signature does not match the key and message");
 }
 
 bool

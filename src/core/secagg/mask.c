@@ -141,7 +141,7 @@ fed_mask_apply(FedMask *mask, uint64_t stream, uint64_t first,
 {
 	if (first % 4 != 0)
 		return fed_secagg_fail(err, FED_SECAGG_MALFORMED,
-							   "a range that is masked must begin at a multiple of 4");
+							   "a masked range must start at a multiple of 4");
 	for (size_t len, done = 0; done < count; done += len)
 	{
 		len = piece(mask, stream, first + done, count - done);

@@ -70,17 +70,17 @@ check_request(const FedPrivateRequest *request, FedSecaggError *err)
 {
 	if (!(request->z > 0) || !isfinite(request->z))
 		return fed_secagg_fail(err, FED_SECAGG_OUT_OF_RANGE,
-							   "the noise multiplier must be above 0");
+							   "the noise multiplier must be greater than 0");
 	if (request->adaptive && (!(request->divisor > 0) || !isfinite(request->divisor)))
 		return fed_secagg_fail(err, FED_SECAGG_OUT_OF_RANGE,
-							   "the divisor must be above 0");
+							   "the divisor must be greater than 0");
 	if (request->n_max < FED_SECAGG_MIN_COHORT || request->n_max > FED_SECAGG_MAX_COHORT)
 		return fed_secagg_fail(err, FED_SECAGG_OUT_OF_RANGE,
-							   "a cohort of %" PRIu32 " is not %d to %d", request->n_max,
+							   "the cohort size is %" PRIu32 ", but must be between %d and %d", request->n_max,
 							   FED_SECAGG_MIN_COHORT, FED_SECAGG_MAX_COHORT);
 	if (request->max_colluding > fed_private_max_colluding(request->min_updates))
 		return fed_secagg_fail(err, FED_SECAGG_OUT_OF_RANGE,
-							   "%" PRIu32 " colluding Islands, at most %" PRIu32 " of %" PRIu32 " updates",
+							   "cannot tolerate %" PRIu32 " colluding Islands: the maximum is %" PRIu32 " for %" PRIu32 " updates",
 							   request->max_colluding,
 							   fed_private_max_colluding(request->min_updates),
 							   smallest_sum(request->min_updates));
@@ -105,11 +105,12 @@ choose_exponent(const FedPrivateRequest *request, FedPrivateGrid *grid,
 		if (variance >= LEAST_VARIANCE)
 			return true;
 		return fed_secagg_fail(err, FED_SECAGG_OUT_OF_RANGE,
-							   "noise of variance %" PRIu64 " is too little for a cohort of %" PRIu32 ": the noise multiplier %g must be larger",
+							   "noise variance %" PRIu64 " is too small for a cohort of %" PRIu32 ": the noise multiplier"
+							   " must be larger than %g",
 							   variance, request->n_max, request->z);
 	}
 	return fed_secagg_fail(err, FED_SECAGG_OUT_OF_RANGE,
-						   "no grid has room for a cohort of %" PRIu32 " and the noise multiplier %g",
+						   "no quantization grid fits a cohort of %" PRIu32 " with noise multiplier %g",
 						   request->n_max, request->z);
 }
 
@@ -135,7 +136,7 @@ fed_private_grid(const FedPrivateRequest *request, FedPrivateGrid *grid, FedSeca
 	if (grid->aux_noise_var < LEAST_VARIANCE ||
 		!has_room(request->n_max, FED_AUX_FRACTION_UNIT, grid->aux_noise_var))
 		return fed_secagg_fail(err, FED_SECAGG_OUT_OF_RANGE,
-							   "no grid has room for the noise of the count (standard deviation %g)",
+							   "no quantization grid fits the noise of the count (standard deviation %g)",
 							   grid->sigma_b);
 	return choose_exponent(request, grid, err);
 }
@@ -158,7 +159,7 @@ walk_on(Walk *walk, FedSecaggError *err)
 	walk->next += walk->len;
 	walk->len = walk->n - walk->next < BLOCK ? (size_t) (walk->n - walk->next) : BLOCK;
 	return walk->len == 0 || walk->read(walk->arg, walk->next, walk->len, walk->block) ||
-		fed_secagg_fail(err, FED_SECAGG_FAILED, "the update cannot be read");
+		fed_secagg_fail(err, FED_SECAGG_FAILED, "could not read the update");
 }
 
 static bool
@@ -218,13 +219,13 @@ fed_private_scale(FedPrivateReader read, void *arg, uint64_t n, double C, uint64
 	if (!(C > 0) || !isfinite(C) || Q < 1 || Q > UINT64_C(1) << MOST_EXPONENT ||
 		!isfinite((double) Q / C))
 		return fed_secagg_fail(err, FED_SECAGG_OUT_OF_RANGE,
-							   "no grid of %" PRIu64 " steps up to a norm of %g",
+							   "invalid quantization grid: %" PRIu64 " steps up to a norm of %g",
 							   Q, C);
 	if (!find_norm(&walk, &norm, err))
 		return false;
 	if (!isfinite(norm))
 		return fed_secagg_fail(err, FED_SECAGG_MALFORMED,
-							   "the update holds NaN or infinity");
+							   "the update contains NaN or infinity");
 	scale->within = norm <= C;
 	scale->factor = scale->within ? (double) Q / C : (double) Q / norm;
 	for (ok = sum_steps(&walk, scale->factor, &total, err); ok && total > (uint128) Q * Q;

@@ -30,7 +30,7 @@ parse_entry(const uint8_t *bytes, uint32_t revealer, uint32_t n,
 
 	if (owner < 1 || owner > n)
 		return fed_secagg_fail(err, FED_SECAGG_MALFORMED,
-							   "reveal: owner %" PRIu32 " is not one of 1 to %" PRIu32,
+							   "reveal: owner %" PRIu32 " is not between 1 and %" PRIu32,
 							   owner, n);
 	if (owner <= before)
 		return fed_secagg_fail(err, FED_SECAGG_MALFORMED,
@@ -42,7 +42,7 @@ parse_entry(const uint8_t *bytes, uint32_t revealer, uint32_t n,
 							   bytes[4], owner);
 	if (bytes[5] != revealer)
 		return fed_secagg_fail(err, FED_SECAGG_MALFORMED,
-							   "reveal: a share of holder %u from Island %" PRIu32,
+							   "reveal: a share for holder %u was sent by Island %" PRIu32,
 							   bytes[5], revealer);
 	entry->owner = owner;
 	entry->kind = (FedRevealKind) bytes[4];
@@ -60,7 +60,7 @@ fed_reveal_parse(const uint8_t *bytes, size_t len, uint32_t revealer,
 
 	if (len % FED_REVEAL_BYTES != 0 || found > FED_SECAGG_MAX_COHORT)
 		return fed_secagg_fail(err, FED_SECAGG_MALFORMED,
-							   "reveal: %zu bytes are not at most %d entries of %d",
+							   "reveal: invalid length of %zu bytes; expected at most %d entries of %d bytes",
 							   len, FED_SECAGG_MAX_COHORT, FED_REVEAL_BYTES);
 	for (size_t i = 0; i < found; i++)
 	{
@@ -88,8 +88,8 @@ fed_reveal_check(const FedReveal *entries, size_t count,
 
 		if (there != due)
 			return fed_secagg_fail(err, FED_SECAGG_REFUSED,
-								   due ? "reveal: no share of owner %" PRIu32 :
-								   "reveal: a share of owner %" PRIu32 ", which is not due",
+								   due ? "reveal: missing share of owner %" PRIu32 :
+								   "reveal: unexpected share of owner %" PRIu32 "",
 								   v);
 		if (there && entries[next++].kind != kind)
 			return fed_secagg_fail(err, FED_SECAGG_REFUSED,
@@ -98,6 +98,6 @@ fed_reveal_check(const FedReveal *entries, size_t count,
 	}
 	if (next != count)
 		return fed_secagg_fail(err, FED_SECAGG_MALFORMED,
-							   "reveal: owners are not ascending");
+							   "reveal: owners are not in ascending order");
 	return true;
 }

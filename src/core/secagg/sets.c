@@ -40,7 +40,7 @@ fed_set_from_list(FedSecaggSet *set, const int64_t *list, size_t len,
 	{
 		if (list[i] < 1 || list[i] > n || list[i] > FED_SECAGG_MAX_COHORT)
 			return fed_secagg_fail(err, FED_SECAGG_MALFORMED,
-								   "%s: index %" PRId64 " is not one of 1 to %" PRIu32,
+								   "%s: index %" PRId64 " is not between 1 and %" PRIu32,
 								   name, list[i], n);
 		if (list[i] <= before)
 			return fed_secagg_fail(err, FED_SECAGG_MALFORMED,

@@ -74,7 +74,7 @@ fed_shamir_fresh(FedShare *coefficients, uint32_t t, FedSecaggError *err)
 	if (t > 1 && RAND_priv_bytes((uint8_t *) coefficients,
 								 (int) ((t - 1) * sizeof(FedShare))) != 1)
 		return fed_secagg_fail(err, FED_SECAGG_FAILED,
-							   "libcrypto has no random bytes");
+							   "libcrypto could not generate random bytes");
 	return true;
 }
 
@@ -105,7 +105,7 @@ fed_shamir_deal(const FedShare secret, const FedShare *coefficients,
 {
 	if (t < 1 || t > n || n > MAX_SHARES)
 		return fed_secagg_fail(err, FED_SECAGG_OUT_OF_RANGE,
-							   "no sharing of %" PRIu32 " of %" PRIu32 " shares",
+							   "invalid secret sharing: threshold %" PRIu32 " with %" PRIu32 " shares",
 							   t, n);
 	for (uint32_t x = 1; x <= n; x++)
 		evaluate(secret, coefficients, t, (uint8_t) x, shares[x - 1]);
@@ -122,11 +122,11 @@ check_indices(const uint8_t *x, uint32_t k, FedSecaggError *err)
 	{
 		if (x[i] < 1 || x[i] > MAX_SHARES)
 			return fed_secagg_fail(err, FED_SECAGG_MALFORMED,
-								   "a share of holder %u: holders are 1 to %d",
+								   "share holder %u is not between 1 and %d",
 								   x[i], MAX_SHARES);
 		if (seen[x[i]])
 			return fed_secagg_fail(err, FED_SECAGG_MALFORMED,
-								   "two shares of holder %u", x[i]);
+								   "duplicate share of holder %u", x[i]);
 		seen[x[i]] = true;
 	}
 	return true;
@@ -202,7 +202,7 @@ fed_shamir_combine(const uint8_t *x, const FedShare *shares, uint32_t t,
 
 	if (t < 1 || t > MAX_SHARES)
 		return fed_secagg_fail(err, FED_SECAGG_OUT_OF_RANGE,
-							   "no secret of %" PRIu32 " shares", t);
+							   "invalid threshold of %" PRIu32 " shares", t);
 	if (!check_indices(x, t, err))
 		return false;
 	for (uint32_t i = 0; i < t; i++)
@@ -346,7 +346,7 @@ fed_shamir_recover(const uint8_t *x, const FedShare *shares,
 
 	if (t < 1 || k > MAX_SHARES || k < t)
 		return fed_secagg_fail(err, FED_SECAGG_OUT_OF_RANGE,
-							   "%" PRIu32 " shares, %" PRIu32 " are needed",
+							   "only %" PRIu32 " shares are available, but %" PRIu32 " are required",
 							   k, t);
 	if (!check_indices(x, k, err))
 		return false;
@@ -362,7 +362,7 @@ fed_shamir_recover(const uint8_t *x, const FedShare *shares,
 	{
 		OPENSSL_cleanse(secret, sizeof(FedShare));
 		return fed_secagg_fail(err, FED_SECAGG_REFUSED,
-							   "none of %" PRIu32 " subsets of %" PRIu32 " shares gives the secret",
+							   "none of %" PRIu32 " subsets of %" PRIu32 " shares reconstructs the secret",
 							   search.tried, k);
 	}
 	find_deviating(&f, k, deviates);

@@ -59,18 +59,18 @@ static const char *
 judge_segment(const char *segment, size_t len)
 {
 	if (len < 1 || len > FED_TASK_SEGMENT)
-		return "a segment of a name has 1 to 63 characters";
+		return "each segment of a name must have 1 to 63 characters";
 	for (size_t i = 0; i < len; i++)
 	{
 		if (!is_letter(segment[i]) && !is_digit(segment[i]) && segment[i] != '_')
 			return "a name has a character other than a-z, 0-9 and _";
 		if (is_digit(segment[0]) && !is_digit(segment[i]))
-			return "a key of an object begins with a letter";
+			return "an object key must start with a letter";
 	}
 	if (segment[0] == '_')
-		return "a key of an object begins with a letter";
+		return "an object key must start with a letter";
 	if (segment[0] == '0' && len > 1)
-		return "an index has no leading zeros";
+		return "an index must not have leading zeros";
 	return NULL;
 }
 
@@ -78,7 +78,7 @@ static const char *
 judge_name(const char *name)
 {
 	if (is_digit(name[0]))
-		return "a name begins with a letter";
+		return "a name must start with a letter";
 	for (;;)
 	{
 		size_t		len = segment_length(name);
@@ -128,7 +128,7 @@ read_integer(const char *text, size_t len, int64_t *out)
 		if (digit > 9)
 			return form;
 		if (value > (limit - digit) / 10)
-			return "an integer is beyond 64 bits";
+			return "an integer exceeds 64 bits";
 		value = value * 10 + digit;
 	}
 	*out = negative ? (int64_t) (0 - value) : (int64_t) value;
@@ -142,7 +142,7 @@ read_real(const char *text, size_t len, double *out)
 	uint64_t	bits = 0;
 
 	if (len != 16)
-		return "a real has 16 hexadecimal digits";
+		return "a real must have 16 hexadecimal digits";
 	for (size_t i = 0; i < len; i++)
 	{
 		if (is_digit(text[i]))
@@ -150,13 +150,13 @@ read_real(const char *text, size_t len, double *out)
 		else if (text[i] >= 'a' && text[i] <= 'f')
 			bits = bits << 4 | (uint64_t) (text[i] - 'a' + 10);
 		else
-			return "a real has 16 hexadecimal digits, in lower case";
+			return "a real must have 16 hexadecimal digits in lower case";
 	}
 	memcpy(out, &bits, sizeof(*out));
 	if (!isfinite(*out))
 		return "a real is not finite";
 	if (bits == UINT64_C(1) << 63)
-		return "a real is -0, which is written as 0";
+		return "a real is -0, which must be written as 0";
 	return NULL;
 }
 
@@ -167,7 +167,7 @@ read_value(const char *value, size_t len, FedTaskEntry *entry)
 	const char *content = value + 2;
 
 	if (len < 2 || value[1] != ':')
-		return "a value begins with b:, i:, f: or s:";
+		return "a value must start with b:, i:, f: or s:";
 	len -= 2;
 	switch (value[0])
 	{
@@ -175,7 +175,7 @@ read_value(const char *value, size_t len, FedTaskEntry *entry)
 			entry->type = FED_TASK_BOOLEAN;
 			entry->boolean = content[0] == '1';
 			if (len != 1 || (content[0] != '0' && content[0] != '1'))
-				return "a boolean is 0 or 1";
+				return "a boolean must be 0 or 1";
 			return NULL;
 		case 'i':
 			entry->type = FED_TASK_INTEGER;
@@ -189,7 +189,7 @@ read_value(const char *value, size_t len, FedTaskEntry *entry)
 			entry->string_len = len;
 			return judge_string(content, len);
 		default:
-			return "a value begins with b:, i:, f: or s:";
+			return "a value must start with b:, i:, f: or s:";
 	}
 }
 
@@ -205,7 +205,7 @@ read_line(char *line, size_t len, FedTaskEntry *entry)
 	*equals = '\0';
 	entry->name = line;
 	if (strlen(line) != (size_t) (equals - line))
-		return "a name has a zero byte";
+		return "a name contains a null byte";
 	reason = judge_name(line);
 	if (reason != NULL)
 		return reason;
@@ -273,7 +273,7 @@ add_child(Container *container, const char *segment)
 	if (container->children == 0)
 		container->array = index;
 	else if (container->array != index)
-		return "indices and keys in one object";
+		return "an object mixes indices and keys";
 	container->children++;
 	if (number > container->highest)
 		container->highest = number;
@@ -325,7 +325,7 @@ follow(Container *path, size_t *depth, const char *before, const char *name)
 	if (before != NULL)
 		shared = shared_segments(before, name, &rest, &ended);
 	if (ended)
-		return "a name has a value and names below it";
+		return "a name has both a value and child names";
 	while (reason == NULL && *depth > shared + 1)
 		reason = judge_end(&path[--*depth]);
 	while (reason == NULL && rest != NULL)
@@ -386,7 +386,7 @@ fed_task_text_parse(const char *text, size_t len, FedSecaggError *err)
 	if (len < 1 || len > FED_TASK_TEXT_BYTES)
 	{
 		fed_secagg_fail(err, FED_SECAGG_MALFORMED,
-						"task text: %zu bytes are not 1 to %d", len, FED_TASK_TEXT_BYTES);
+						"task text: its length is %zu bytes, but must be between 1 and %d", len, FED_TASK_TEXT_BYTES);
 		return NULL;
 	}
 	if (text[len - 1] != '\n')

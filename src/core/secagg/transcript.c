@@ -151,7 +151,7 @@ fed_secagg_c0(const FedSecaggParams *params, uint8_t c0[FED_SHA256_BYTES],
 
 	if (params->n_vectors > FED_SECAGG_MAX_VECTORS)
 		return fed_secagg_fail(err, FED_SECAGG_OUT_OF_RANGE,
-							   "%" PRIu32 " vectors, at most %d",
+							   "%" PRIu32 " vectors exceed the maximum of %d",
 							   params->n_vectors, FED_SECAGG_MAX_VECTORS);
 	start(&hash, "FSA1 params");
 	put(&hash, params->session, FED_SESSION_BYTES);
@@ -249,7 +249,7 @@ check_roster_keys(const FedSecaggAdv *members, uint32_t n, FedSecaggError *err)
 			if (memcmp(roster_key(members, i), roster_key(members, j),
 					   FED_KEY_BYTES) == 0)
 				return fed_secagg_fail(err, FED_SECAGG_REFUSED,
-									   "roster: a key of member %" PRIu32 " is also one of member %" PRIu32,
+									   "roster: member %" PRIu32 " has the same key as member %" PRIu32,
 									   i / 2 + 1, j / 2 + 1);
 		if (!fed_x25519_check(roster_key(members, i), NULL))
 			return fed_secagg_fail(err, FED_SECAGG_REFUSED,
@@ -265,12 +265,12 @@ fed_roster_check(const FedSecaggAdv *members, uint32_t n, uint32_t n_max,
 {
 	if (n < FED_SECAGG_MIN_COHORT || n > n_max || n > FED_SECAGG_MAX_COHORT)
 		return fed_secagg_fail(err, FED_SECAGG_REFUSED,
-							   "roster: %" PRIu32 " members are not %d to %" PRIu32 ", and at most %d",
+							   "roster: it has %" PRIu32 " members, but must have between %d and %" PRIu32 ", and never more than %d",
 							   n, FED_SECAGG_MIN_COHORT, n_max, FED_SECAGG_MAX_COHORT);
 	for (uint32_t i = 1; i < n; i++)
 		if (memcmp(members[i - 1].pid, members[i].pid, FED_PID_BYTES) >= 0)
 			return fed_secagg_fail(err, FED_SECAGG_REFUSED,
-								   "roster: member %" PRIu32 " is not in the order of pids",
+								   "roster: member %" PRIu32 " is not sorted by pid",
 								   i + 1);
 	return check_roster_keys(members, n, err);
 }

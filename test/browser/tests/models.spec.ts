@@ -76,7 +76,7 @@ test.describe('lineage', () => {
     await versionRow(page, base).getByRole('button').click();
     await rollBack(request, base); // somebody else was quicker
     await page.getByRole('dialog').getByRole('button', { name: `Make version ${base} current` }).click();
-    await expect(page.getByRole('dialog').getByRole('alert')).toContainText(`Version ${base} is current already.`);
+    await expect(page.getByRole('dialog').getByRole('alert')).toContainText(`Version ${base} is already current.`);
     await rollBack(request, result);
   });
 

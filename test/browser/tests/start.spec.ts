@@ -283,7 +283,7 @@ test('an error of the server is shown at its field, which has the focus', async 
   const field = page.getByLabel('Learning rate', { exact: true });
   await expect(field).toBeFocused();
   await expect(field).toHaveAttribute('aria-invalid', 'true');
-  await expect(field).toHaveAccessibleDescription(/Config key "learning_rate" is not valid\. Given -1; allowed/);
+  await expect(field).toHaveAccessibleDescription(/Config key "learning_rate" is not valid\. The value is -1\. Allowed/);
 
   await field.fill('0.1');
   await expect(field).toHaveAttribute('aria-invalid', 'false');
@@ -292,7 +292,7 @@ test('an error of the server is shown at its field, which has the focus', async 
   await patience.fill('often');
   await page.getByRole('button', { name: 'Start the session' }).click();
   await expect(patience).toBeFocused();
-  await expect(patience).toHaveAccessibleDescription(/Given "often"/);
+  await expect(patience).toHaveAccessibleDescription(/The value is "often"/);
 
   await want(page, 'Stop early').uncheck(); // what was typed there does not count then
   await expect(patience).toHaveCount(0);

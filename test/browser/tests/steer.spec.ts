@@ -25,7 +25,7 @@ test('an Island that dies is shown as dropped out, and as back when it is', asyn
   killIsland();
   try {
     await expect(statusIn(ours)).toHaveText('Dropped out');
-    await expect(ours).toContainText(`not heard from for more than ${SILENCE} s`);
+    await expect(ours).toContainText(`sent no heartbeat for more than ${SILENCE} s`);
     await said;
   } finally {
     startIsland();

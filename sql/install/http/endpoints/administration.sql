@@ -1,13 +1,13 @@
 -- Endpoints: administration.
 
 SELECT federated.define_endpoint('register_island', 'host_id text, capabilities jsonb DEFAULT ''{}''', 'json', 'VOLATILE', '{admin}',
-	'Register a host that may train; answers 201', $$
+	'Register an Island. Responds with 201', $$
 	PERFORM @extschema@.federated_register_island(host_id, capabilities);
 	PERFORM federated.respond(201);
 	RETURN (SELECT row_to_json(i) FROM federated_api.islands i WHERE i.host_id = register_island.host_id);$$);
 
 SELECT federated.define_endpoint('suspend_island', 'host_id text, reason text', 'json', 'VOLATILE', '{admin}',
-	'Refuse every call of an Island until it is reinstated', $$
+	'Reject all calls from an Island until it is reinstated', $$
 	PERFORM @extschema@.federated_suspend_island(host_id, reason);
 	RETURN (SELECT row_to_json(i) FROM federated_api.islands i WHERE i.host_id = suspend_island.host_id);$$);
 
@@ -17,14 +17,14 @@ SELECT federated.define_endpoint('reinstate_island', 'host_id text', 'json', 'VO
 	RETURN (SELECT row_to_json(i) FROM federated_api.islands i WHERE i.host_id = reinstate_island.host_id);$$);
 
 SELECT federated.define_endpoint('remove_island', 'host_id text', 'json', 'VOLATILE', '{admin}',
-	'Remove an Island that has taken part in no session, and revoke its tokens', $$
+	'Remove an Island that has never taken part in a session, and revoke its tokens', $$
 	PERFORM @extschema@.federated_remove_island(host_id);
 	RETURN json_build_object('status', 'removed');$$);
 
 -- Tokens
 
 SELECT federated.define_endpoint('invite_island', 'host_id text, ttl interval DEFAULT ''7 days''', 'json', 'VOLATILE', '{admin}',
-	'An invitation for "fed island enroll", which works once. Answers 201', $$
+	'Create a single-use invitation for "fed island enroll". Responds with 201', $$
 	DECLARE
 		invitation CONSTANT json := federated.invite_island(host_id, ttl);
 	BEGIN
@@ -33,7 +33,8 @@ SELECT federated.define_endpoint('invite_island', 'host_id text, ttl interval DE
 	END;$$);
 
 SELECT federated.define_endpoint('invite_site', 'workload_id bigint, host_id text, ttl interval DEFAULT ''7 days'', ca text DEFAULT NULL', 'json',
-	'VOLATILE', '{admin,creator}', 'A short code with which "fed join" takes part in a workload, once; answers 201', $$
+	'VOLATILE', '{admin,creator}', 'Create a single-use invitation code with which a site joins a workload through "fed'
+		' join". Responds with 201', $$
 	DECLARE
 		code CONSTANT text := @extschema@.federated_invite_site(workload_id, host_id, ttl, ca);
 	BEGIN
@@ -43,15 +44,15 @@ SELECT federated.define_endpoint('invite_site', 'workload_id bigint, host_id tex
 
 -- Volatile, so that no code can stand in an address.
 SELECT federated.define_endpoint('invitation', 'code text', 'json', 'VOLATILE', '{anonymous}',
-	'What a short code invites to. Needs no token, and does not use it up', $$
+	'Describe the invitation behind a code. Needs no token and does not use up the code', $$
 	RETURN federated.open_invitation(code);$$);
 
 SELECT federated.define_endpoint('invitation_authority', 'place text', 'json', 'VOLATILE', '{anonymous}',
-	'The private authority''s certificate that comes with an invitation, with an HMAC under the code', $$
+	'Return the private CA certificate of an invitation, with an HMAC keyed by the invitation code', $$
 	RETURN federated.invitation_authority(place);$$);
 
 SELECT federated.define_endpoint('issue_token', 'subject text, role text, ttl interval DEFAULT ''30 days''', 'json', 'VOLATILE', '{admin}',
-	'A token for a user (role admin, creator, viewer or auditor) or a host (role island); answers 201', $$
+	'Issue a token for a user (role admin, creator, viewer or auditor) or an Island (role island). Responds with 201', $$
 	DECLARE
 		issued CONSTANT json := federated.issue_token(subject, role, ttl);
 	BEGIN
@@ -60,35 +61,36 @@ SELECT federated.define_endpoint('issue_token', 'subject text, role text, ttl in
 	END;$$);
 
 SELECT federated.define_endpoint('revoke_token', 'jti uuid', 'json', 'VOLATILE', '{admin}',
-	'Revoke a token and all tokens that it was renewed from or to', $$
+	'Revoke a token together with all its earlier and later renewals', $$
 	PERFORM @extschema@.federated_revoke_token(jti);
 	RETURN json_build_object('status', 'revoked');$$);
 
 SELECT federated.define_endpoint('rotate_token_secret', 'keep_old boolean DEFAULT true', 'json', 'VOLATILE', '{admin}',
-	'Sign new tokens with a new secret. keep_old false: all older tokens become invalid', $$
+	'Sign new tokens with a new secret. If keep_old is false, all older tokens become invalid', $$
 	PERFORM @extschema@.federated_rotate_token_secret(keep_old);
 	RETURN json_build_object('status', 'rotated');$$);
 
 -- Monitoring
 
 SELECT federated.define_endpoint('health', '', 'TABLE ("check" text, ok boolean, detail text, hint text)', 'STABLE', '{admin,viewer}',
-	'Check the coordinator. Returns problems with their remedies', $$
+	'Run the coordinator''s health checks. Returns each problem with its remedy', $$
 	RETURN QUERY SELECT * FROM federated.health();$$);
 
 SELECT federated.define_endpoint('island_states', '',
 	'TABLE (host_id text, state text, registered_at timestamptz, last_seen timestamptz, suspend_reason text, client text, removable boolean, workloads json, measured json, problem json)',
-	'STABLE', '{admin,viewer}', 'Each Island: whether it is there, what it can train and why not, how its data fit, and what went wrong last', $$
+	'STABLE', '{admin,viewer}', 'Status of each Island: connection state, workloads that it can or cannot train, data'
+		' summary, and last error', $$
 	RETURN QUERY SELECT * FROM federated.island_states();$$);
 
 SELECT federated.define_endpoint('worker_status', '', 'json', 'STABLE', '{admin,viewer}',
-	'The worker of this database', $$
+	'Status of the background worker of this database', $$
 	RETURN (SELECT row_to_json(w) FROM federated.worker_status() w);$$);
 
 SELECT federated.define_endpoint('metrics', '', 'federated_api."text/plain"', 'STABLE', '{admin,viewer}',
-	'Metrics of the coordinator in the text format of Prometheus', $$
+	'Coordinator metrics in the Prometheus text format', $$
 	RETURN federated.metrics();$$);
 
 SELECT federated.define_endpoint('declare_restore', 'reason text', 'json', 'VOLATILE', '{admin}',
-	'Declare that the server was restored to an earlier state. Private sessions then wait for charge_lost_rounds', $$
+	'Declare that the server was restored to an earlier state. Differentially private sessions then wait for charge_lost_rounds', $$
 	PERFORM @extschema@.federated_declare_restore(reason);
 	RETURN json_build_object('status', 'declared');$$);

@@ -7,17 +7,17 @@ SELECT federated.define_endpoint('verify_events', 'session_id uuid DEFAULT NULL'
 	RETURN QUERY SELECT * FROM @extschema@.federated_verify_events(session_id);$$);
 
 SELECT federated.define_endpoint('event_anchors', '', 'jsonb', 'STABLE', '{admin,viewer,auditor}',
-	'Export the ends of all event chains, to be stored elsewhere', $$
+	'Export the heads of all event chains, to be stored elsewhere', $$
 	RETURN @extschema@.federated_event_anchors();$$);
 
 SELECT federated.define_endpoint('check_anchors', 'anchors jsonb',
 	'TABLE (session uuid, ok boolean, verified bigint, "position" bigint, event_id bigint, problem text)', 'STABLE',
 	'{admin,viewer,auditor}',
-	'Verify the chains of an earlier answer of event_anchors', $$
+	'Verify that all chains still contain the anchors of an earlier event_anchors export', $$
 	RETURN QUERY SELECT * FROM @extschema@.federated_check_anchors(anchors);$$);
 
 SELECT federated.define_endpoint('verify_since', 'anchors jsonb',
 	'TABLE (session uuid, ok boolean, verified bigint, "position" bigint, event_id bigint, problem text)', 'STABLE',
 	'{admin,viewer,auditor}',
-	'Verify the events after an earlier answer of event_anchors', $$
+	'Verify the events added since an earlier event_anchors export', $$
 	RETURN QUERY SELECT * FROM @extschema@.federated_verify_since(anchors);$$);

@@ -1,11 +1,12 @@
 -- Endpoints: islands.
 
 SELECT federated.define_endpoint('heartbeat', 'capabilities jsonb DEFAULT NULL', 'json', 'VOLATILE', '{island}',
-	'Report that the Island is running, with its capabilities', $$
+	'Send a heartbeat, optionally with the Island''s capabilities', $$
 	RETURN @extschema@.federated_heartbeat(capabilities);$$);
 
 SELECT federated.define_endpoint('away', 'seconds integer DEFAULT NULL', 'json', 'VOLATILE', '{island}',
-	'Report that the Island will not call for this number of seconds. Without a number, it gets no tasks until it calls again', $$
+	'Announce that the Island will be offline for this number of seconds. Without a number, it gets no tasks until it'
+	' connects again', $$
 	PERFORM @extschema@.federated_away(seconds);
 	RETURN json_build_object('status', 'away');$$);
 
@@ -15,12 +16,12 @@ SELECT federated.define_endpoint('accept_workload', 'workload_id bigint, num_sam
 	RETURN json_build_object('status', 'accepted');$$);
 
 SELECT federated.define_endpoint('refuse_workload', 'workload_id bigint, workload text DEFAULT NULL', 'json', 'VOLATILE', '{island}',
-	'Withdraw the consent to train a workload. With a null id, workload is its name', $$
+	'Withdraw consent to train a workload. If workload_id is null, the argument workload gives its name', $$
 	PERFORM @extschema@.federated_refuse_workload(workload_id, workload);
 	RETURN json_build_object('status', 'refused');$$);
 
 SELECT federated.define_endpoint('next_task', 'session_id uuid DEFAULT NULL, workload text DEFAULT NULL', 'json', 'VOLATILE', '{island}',
-	'The oldest open task of the Island, or null', $$
+	'Return the Island''s oldest open task, or null', $$
 	RETURN @extschema@.federated_next_task(session_id, workload);$$);
 
 SELECT federated.define_endpoint('decline_task', 'round_id bigint, reason text', 'json', 'VOLATILE', '{island}',
@@ -34,11 +35,11 @@ SELECT federated.define_endpoint('leave', 'session_id uuid, reason text DEFAULT 
 	RETURN json_build_object('status', 'left');$$);
 
 SELECT federated.define_endpoint('begin_update', 'round_id bigint, digest text, encoding text DEFAULT ''f32''', 'json', 'VOLATILE', '{island}',
-	'Begin or resume sending an update, known by its digest: SHA-256 over the SHA-256 of every slice, in hexadecimal digits', $$
+	'Start or resume uploading an update. digest is the SHA-256 of the SHA-256 digests of all slices, in hexadecimal', $$
 	RETURN federated.verdict(@extschema@.federated_begin_update(round_id, federated.hex_digest('digest', digest), encoding));$$);
 
 SELECT federated.define_endpoint('put_slice', 'bytea', 'json', 'VOLATILE', '{island}',
-	'A slice of an update, as the body. Headers: X-Federated-Update, X-Federated-Slice, X-Federated-Digest', $$
+	'Upload one slice of an update as the request body. Headers: X-Federated-Update, X-Federated-Slice, X-Federated-Digest', $$
 	RETURN federated.verdict(@extschema@.federated_put_slice(
 		federated.header_number('X-Federated-Update'), federated.header_number('X-Federated-Slice', 2147483647)::integer,
 		federated.hex_digest('X-Federated-Digest', federated.request_header('X-Federated-Digest')), $1));$$);
@@ -49,25 +50,26 @@ SELECT federated.define_endpoint('commit_update', 'update_id bigint, digest text
 																 signature));$$);
 
 SELECT federated.define_endpoint('submit_update', 'bytea', 'json', 'VOLATILE', '{island}',
-	'A whole update in one request, as the body. Headers: X-Federated-Round, X-Federated-Samples, X-Federated-Metrics (JSON in ASCII) and, if it is not f32, X-Federated-Encoding', $$
+	'Upload a whole update as the request body. Headers: X-Federated-Round, X-Federated-Samples, X-Federated-Metrics'
+	' (JSON in ASCII) and, unless the encoding is f32, X-Federated-Encoding', $$
 	RETURN federated.verdict(@extschema@.federated_submit_update(
 		federated.header_number('X-Federated-Round'), $1, federated.header_number('X-Federated-Samples'),
 		federated.request_header('X-Federated-Metrics')::jsonb, federated.request_header('X-Federated-Encoding', 'f32')));$$);
 
 SELECT federated.define_endpoint('submit_evaluation',
 	'round_id bigint, num_samples bigint, metrics jsonb, digest text DEFAULT NULL, signature bytea DEFAULT NULL', 'json', 'VOLATILE', '{island}',
-	'Submit the result of a task of kind evaluate', $$
+	'Submit the result of an evaluation task', $$
 	RETURN federated.verdict(@extschema@.federated_submit_evaluation(round_id, num_samples, metrics,
 		CASE WHEN digest IS NOT NULL THEN federated.hex_digest('digest', digest) END, signature));$$);
 
 -- Tokens
 
 SELECT federated.define_endpoint('renew_token', '', 'json', 'VOLATILE', '{island}',
-	'A new token with its full lifetime. The old one stays valid until it expires', $$
+	'Issue a new token with a full lifetime. The old one stays valid until it expires', $$
 	RETURN federated.renew_token();$$);
 
 SELECT federated.define_endpoint('enroll', 'capabilities jsonb DEFAULT NULL', 'json', 'VOLATILE', '{invited}',
-	'Exchange an invitation for the first token of the Island; answers 201', $$
+	'Exchange an invitation for the Island''s first token. Responds with 201', $$
 	DECLARE
 		issued CONSTANT json := federated.enroll(capabilities);
 	BEGIN
@@ -76,5 +78,6 @@ SELECT federated.define_endpoint('enroll', 'capabilities jsonb DEFAULT NULL', 'j
 	END;$$);
 
 SELECT federated.define_endpoint('remember_round', 'session_id uuid, round integer', 'json', 'VOLATILE', '{island}',
-	'The last round of a session that the calling Island knows; "forgotten" says whether the server has lost it in a restore', $$
+	'Report the last round of a session that the calling Island took part in. "forgotten" is true if the coordinator lost'
+	' that round in a restore', $$
 	RETURN json_build_object('forgotten', @extschema@.federated_remember_round(session_id, round));$$);

@@ -1,7 +1,7 @@
 -- Endpoints: models.
 
 SELECT federated.define_endpoint('create_workload', 'name text, requirements jsonb DEFAULT ''{}'', trainable text DEFAULT NULL',
-	'json', 'VOLATILE', '{creator}', 'Create a workload; answers 201', $$
+	'json', 'VOLATILE', '{creator}', 'Create a workload. Responds with 201', $$
 	DECLARE
 		new_id CONSTANT bigint := @extschema@.federated_create_workload(name, requirements, trainable);
 	BEGIN
@@ -10,32 +10,34 @@ SELECT federated.define_endpoint('create_workload', 'name text, requirements jso
 	END;$$);
 
 SELECT federated.define_endpoint('ensure_workload', 'name text, trainable text DEFAULT NULL', 'json', 'VOLATILE', '{creator}',
-	'The workload with this name. It is created if it does not exist', $$
+	'Return the workload with this name, creating it if it does not exist', $$
 	RETURN @extschema@.federated_ensure_workload(name, trainable);$$);
 
 SELECT federated.define_endpoint('set_training', 'workload_id bigint, training jsonb', 'json', 'VOLATILE', '{creator}',
-	'Say how Islands train a workload: recipe, base and options; answers the workload', $$
+	'Set the recipe, base model and options with which Islands train a workload. Returns the workload', $$
 	PERFORM @extschema@.federated_set_training(workload_id, training);
 	RETURN (SELECT row_to_json(w) FROM federated_api.workloads w WHERE w.id = workload_id);$$);
 
 SELECT federated.define_endpoint('delete_workload', 'workload_id bigint, with_models boolean DEFAULT false', 'json', 'VOLATILE', '{creator}',
-	'Delete a workload that has no sessions; with its models only if with_models is true', $$
+	'Delete a workload that has no sessions. If it has model versions, with_models must be true', $$
 	RETURN @extschema@.federated_delete_workload(workload_id, with_models);$$);
 
 SELECT federated.define_endpoint('eligible_islands', 'workload_id bigint', 'TABLE (host_id text, eligible boolean, reason text)',
-	'STABLE', '{admin,creator,viewer}', 'All Islands: whether they can take part in a session of the workload, and the reason if not', $$
+	'STABLE', '{admin,creator,viewer}', 'List all Islands: whether they can take part in a session of the workload, and'
+		' the reason if not', $$
 	RETURN QUERY SELECT * FROM @extschema@.federated_eligible_islands(workload_id);$$);
 
 SELECT federated.define_endpoint('site_data', 'workload_id bigint', 'TABLE (host_id text, data jsonb)',
-	'STABLE', '{admin,creator}', 'What sites have told of their data when they agreed to train the workload', $$
+	'STABLE', '{admin,creator}', 'Return the data summaries that sites reported when they joined the workload', $$
 	RETURN QUERY SELECT * FROM @extschema@.federated_site_data(workload_id);$$);
 
 SELECT federated.define_endpoint('find_version', 'workload_id bigint, version integer DEFAULT NULL', 'bigint', 'STABLE',
-	'{admin,creator,viewer,island}', 'Id of a version of a workload by its number; the current one when no number is given', $$
+	'{admin,creator,viewer,island}', 'Return the id of the version with this number, or of the current version if no'
+		' number is given', $$
 	RETURN @extschema@.federated_find_version(workload_id, version);$$);
 
 SELECT federated.define_endpoint('model', 'version_id bigint', 'json', 'STABLE', '{admin,creator,island}',
-	'A version as JSON: status, sizes, digest, metrics, tensors', $$
+	'Describe a version as JSON: status, sizes, digest, metrics, tensors', $$
 	RETURN @extschema@.federated_model(version_id);$$);
 
 SELECT federated.define_endpoint('model_header', 'version_id bigint', 'federated_api."application/octet-stream"', 'STABLE',
@@ -45,14 +47,14 @@ SELECT federated.define_endpoint('model_header', 'version_id bigint', 'federated
 SELECT federated.define_endpoint('model_slice',
 	'version_id bigint, slice integer, section text DEFAULT ''vector'', encoding text DEFAULT ''f32''',
 	'federated_api."application/octet-stream"', 'STABLE', '{admin,creator,island}',
-	'One slice of the weights: 262,080 little-endian values in encoding f32, f16 or bf16, the last one shorter', $$
+	'Download one slice of the weights: 262,080 little-endian values (fewer in the last slice) in encoding f32, f16 or bf16', $$
 	RETURN @extschema@.federated_model_slice(version_id, slice, section, encoding);$$);
 
 -- nginx asks for the file in parts, because PostgREST needs several times the
 -- memory of an answer. By the ETag it notices parts of different versions.
 SELECT federated.define_endpoint('export_model', 'workload_id bigint, version integer DEFAULT NULL',
 	'federated_api."application/octet-stream"', 'STABLE', '{admin,creator}',
-	'A version as a safetensors file, also from a byte on (Range); null: the current one', $$
+	'Download a version as a safetensors file, by default the current one. Supports the Range header', $$
 	DECLARE
 		most CONSTANT bigint := 256 * 1048576; -- at once
 		range CONSTANT text[] := regexp_match(federated.request_header('X-Federated-Range', ''), '^bytes=([0-9]{1,18})-([0-9]{1,18})$');
@@ -71,20 +73,21 @@ SELECT federated.define_endpoint('export_model', 'workload_id bigint, version in
 		ELSIF part.total > most THEN
 			RAISE EXCEPTION USING
 				ERRCODE = 'program_limit_exceeded',
-				MESSAGE = 'the model is too large for one answer',
-				DETAIL = format('It has %s bytes; at most %s are answered without nginx.', part.total, most),
+				MESSAGE = 'the model is too large for a single response',
+				DETAIL = format('It has %s bytes, but responses without nginx are limited to %s bytes.', part.total, most),
 				HINT = 'Use "fed model export --url", which has no limit.';
 		END IF;
 		RETURN @extschema@.federated_export_model(workload_id, version);
 	END;$$);
 
 SELECT federated.define_endpoint('begin_import', 'workload_id bigint, header text, data_bytes bigint, data_digest text DEFAULT NULL', 'json', 'VOLATILE', '{creator}',
-	'Start or resume the import of a model of any size. Returns the slices that the server already has', $$
+	'Start or resume the import of a model of any size. Returns the slices that the coordinator already has', $$
 	RETURN @extschema@.federated_begin_import(workload_id, convert_to(header, 'UTF8'), data_bytes,
 		CASE WHEN data_digest IS NOT NULL THEN federated.hex_digest('data_digest', data_digest) END);$$);
 
 SELECT federated.define_endpoint('put_model_slice', 'bytea', 'json', 'VOLATILE', '{creator}',
-	'A slice of an import, as the body. Headers: X-Federated-Version, X-Federated-Section, X-Federated-Slice, X-Federated-Digest', $$
+	'Upload one slice of an import as the request body. Headers: X-Federated-Version, X-Federated-Section,'
+	' X-Federated-Slice, X-Federated-Digest', $$
 	PERFORM @extschema@.federated_put_model_slice(
 		federated.header_number('X-Federated-Version'), federated.request_header('X-Federated-Section'),
 		federated.header_number('X-Federated-Slice', 2147483647)::integer,
@@ -96,7 +99,7 @@ SELECT federated.define_endpoint('commit_import', 'version_id bigint', 'json', '
 	RETURN json_build_object('version', @extschema@.federated_commit_import(version_id));$$);
 
 SELECT federated.define_endpoint('import_model', 'bytea', 'json', 'VOLATILE', '{creator}',
-	'A safetensors file in one request, as the body. Header: X-Federated-Workload; answers 201', $$
+	'Import a safetensors file sent as the request body. Header: X-Federated-Workload. Responds with 201', $$
 	DECLARE
 		version CONSTANT integer := @extschema@.federated_import_model(federated.header_number('X-Federated-Workload'), $1);
 	BEGIN

@@ -3,7 +3,7 @@
 SELECT federated.define_endpoint('lineage', 'version_id bigint',
 	'TABLE (direction text, depth integer, id bigint, version integer, parent_version integer, status text, published boolean,
 			current boolean, tags text[], session_id uuid, round integer)',
-	'STABLE', '{admin,creator,viewer,auditor}', 'A version, its ancestors up to the import and all its descendants', $$
+	'STABLE', '{admin,creator,viewer,auditor}', 'List a version, its ancestors back to the import, and all its descendants', $$
 	RETURN QUERY SELECT * FROM @extschema@.federated_lineage(version_id);$$);
 
 SELECT federated.define_endpoint('diff', 'version_id bigint, other_version_id bigint',
@@ -13,24 +13,24 @@ SELECT federated.define_endpoint('diff', 'version_id bigint, other_version_id bi
 	RETURN QUERY SELECT * FROM @extschema@.federated_diff(version_id, other_version_id);$$);
 
 SELECT federated.define_endpoint('model_card', 'version_id bigint', 'federated_api."text/plain"', 'STABLE',
-	'{admin,creator,island,viewer,auditor}', 'A version described in Markdown; ask for text/plain', $$
+	'{admin,creator,island,viewer,auditor}', 'Return the model card of a version in Markdown. Requires Accept: text/plain', $$
 	RETURN @extschema@.federated_model_card(version_id);$$);
 
 SELECT federated.define_endpoint('statement', 'version_id bigint', 'jsonb', 'STABLE',
-	'{admin,creator,island,viewer,auditor}', 'Describe a version as JSON: the facts that its model card is written from', $$
+	'{admin,creator,island,viewer,auditor}', 'Return the provenance of a version as JSON: the facts behind its model card', $$
 	RETURN @extschema@.federated_statement(version_id);$$);
 
 SELECT federated.define_endpoint('set_held_out', 'version_id bigint, metrics jsonb', 'json', 'VOLATILE', '{creator}',
-	'Store what a version has reached on data that no Island has; answers the version', $$
+	'Store the metrics of a version on a central test set. Returns the version', $$
 	PERFORM @extschema@.federated_set_held_out(version_id, metrics);
 	RETURN (SELECT row_to_json(v) FROM federated_api.versions v WHERE v.version_id = version_id);$$);
 
 SELECT federated.define_endpoint('find_tag', 'workload_id bigint, tag text', 'bigint', 'STABLE',
-	'{admin,creator,viewer,island}', 'Id of the version of a workload that has a tag', $$
+	'{admin,creator,viewer,island}', 'Return the id of the version with this tag', $$
 	RETURN @extschema@.federated_find_tag(workload_id, tag);$$);
 
 SELECT federated.define_endpoint('rollback', 'workload_id bigint, version integer', 'json', 'VOLATILE', '{creator}',
-	'Make another published version current, an earlier or a later one', $$
+	'Make an earlier or later published version the current one', $$
 	PERFORM @extschema@.federated_rollback(workload_id, version);
 	RETURN (SELECT row_to_json(v) FROM federated_api.versions v WHERE v.workload_id = workload_id AND v.version = version);$$);
 
@@ -49,6 +49,6 @@ SELECT federated.define_endpoint('untag', 'workload_id bigint, tag text', 'json'
 	END;$$);
 
 SELECT federated.define_endpoint('delete_version', 'workload_id bigint, version integer', 'json', 'VOLATILE', '{creator}',
-	'Delete the weights of a version that nothing needs. Its row stays; of an unfinished import nothing does, and the answer is null', $$
+	'Delete the weights of an unused version and keep its row. An unfinished import is deleted completely, and the response is null', $$
 	PERFORM @extschema@.federated_delete_version(workload_id, version);
 	RETURN (SELECT row_to_json(v) FROM federated_api.versions v WHERE v.workload_id = workload_id AND v.version = version);$$);

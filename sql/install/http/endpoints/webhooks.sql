@@ -2,7 +2,7 @@
 
 SELECT federated.define_endpoint('subscribe', 'url text, events text[], session_id uuid DEFAULT NULL, workload_id bigint DEFAULT NULL',
 	'json', 'VOLATILE', '{creator}',
-	'Send events to a URL; answers 201 and the secret, which is shown only once', $$
+	'Send events to a URL. Responds with 201 and the signing secret, which is shown only once', $$
 	DECLARE
 		made record;
 	BEGIN
@@ -17,14 +17,14 @@ SELECT federated.define_endpoint('unsubscribe', 'id bigint', 'json', 'VOLATILE',
 	RETURN json_build_object('status', 'unsubscribed');$$);
 
 SELECT federated.define_endpoint('rotate_webhook_secret', 'id bigint, overlap interval DEFAULT ''1 day''', 'json', 'VOLATILE', '{creator}',
-	'Create a new secret, which is shown only once. The old one signs as well during overlap', $$
+	'Create a new signing secret, which is shown only once. During overlap, requests are signed with both secrets', $$
 	RETURN json_build_object('id', id, 'secret', @extschema@.federated_rotate_webhook_secret(id, overlap));$$);
 
 SELECT federated.define_endpoint('replay_webhook', 'delivery uuid', 'json', 'VOLATILE', '{creator}',
-	'Send a delivery once more', $$
+	'Retry a delivery', $$
 	PERFORM @extschema@.federated_replay_webhook(delivery);
 	RETURN (SELECT row_to_json(d) FROM federated_api.webhook_deliveries d WHERE d.id = delivery);$$);
 
 SELECT federated.define_endpoint('replay_dead_webhooks', 'id bigint', 'json', 'VOLATILE', '{creator}',
-	'Send all dead deliveries of a subscription again, and enable it', $$
+	'Retry all dead deliveries of a subscription, and enable it', $$
 	RETURN json_build_object('replayed', @extschema@.federated_replay_dead_webhooks(id));$$);
