@@ -106,7 +106,9 @@ def test_from_a_file_and_a_code_to_a_model(cluster: Cluster, url: str, tmp_path:
     (tmp_path / "lost").chmod(0o755)
     mine = {"code": codes["clinic-b"], "FEDERATED_FED": str(tmp_path / "lost")}
     assert "lost" in said(fed(tmp_path / "home", "join", url, files["clinic-b"], "--yes", **mine))
-    assert "has already been used" in said(fed(tmp_path, "join", url, files["clinic-b"], "--yes", code=codes["clinic-b"]))
+    assert "has already been used" in said(
+        fed(tmp_path, "join", url, files["clinic-b"], "--yes", code=codes["clinic-b"])
+    )
 
     sites = [fed(tmp_path / "home", "join", url, files[name], "--yes", code=code) for name, code in codes.items()]
     sites.append(fed(tmp_path / "home", "join", "--resume", "clinic-c"))

@@ -70,7 +70,9 @@ def test_a_session_that_nobody_can_pay(cluster: Cluster, server: federated.Serve
         admin.execute("ALTER ROLE alice SET federated.credit_limit = 0")
     try:
         poor = federated.connect(cluster.dsn("alice"))
-        with pytest.raises(FederatedError, match=r'"alice" does not have enough credits\. The balance is 0 and 10 credits'):
+        with pytest.raises(
+            FederatedError, match=r'"alice" does not have enough credits\. The balance is 0 and 10 credits'
+        ):
             poor.start(workload, 1, price={"per_round": 5}, budget=10)
     finally:
         with cluster.connect() as admin:
@@ -171,9 +173,16 @@ def test_a_start_whose_answer_is_lost_is_not_sent_again(
         return found
 
     monkeypatch.setattr(connection, "execute", lose_the_answer)
-    with pytest.raises(FederatedError, match="the server is away"):
+    with pytest.raises(FederatedError, match="the coordinator is unreachable"):
         server.start(workload, 1, name="once")
     assert len(server.query("SELECT * FROM federated.sessions WHERE name = 'once'")) == 1
+
+
+def test_a_session_may_start_before_its_islands(
+    server: federated.Server, workload: str, recwarn: pytest.WarningsRecorder
+) -> None:
+    server.start(workload, 1, name="early").cancel()
+    assert [str(warning.message) for warning in recwarn] == []
 
 
 def test_measures_stay_with_the_versions(cluster: Cluster, server: federated.Server, workload: str) -> None:
