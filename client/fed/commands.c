@@ -18,7 +18,7 @@ const FedCommand fed_commands[] = {
 	{NULL, "leave", NULL, "withdraw consent to train"},
 
 	{"Workloads and models", "workload create", NULL, "create a workload that sites train with a recipe"},
-	{NULL, "workload invite", NULL, "print an invitation code for a site"},
+	{NULL, "workload invite", NULL, "print an invitation code for a site", fed_cmd_workload_invite},
 	{NULL, "workload list", fed_cmd_workload_list, "list workloads"},
 	{NULL, "island list", fed_cmd_island_list, "list Islands, or show which can train a workload"},
 	{NULL, "model list", fed_cmd_model_list, "list the model versions of a workload"},
@@ -96,7 +96,7 @@ fed_print_commands(FILE *out, const char *object)
 		fprintf(out, "usage: fed %s COMMAND [ARGUMENT]... [OPTION]...\n", object);
 	for (const FedCommand *c = fed_commands; c->name != NULL; c++)
 	{
-		bool		missing = c->run == NULL && !installed;
+		bool		missing = c->run == NULL && c->fallback == NULL && !installed;
 
 		if (object != NULL && (strncmp(c->name, object, strlen(object)) != 0 || c->name[strlen(object)] != ' '))
 			continue;

@@ -13,6 +13,7 @@ typedef struct FedCommand
 	const char *name;			/* one or two words; NULL ends the table */
 	int			(*run) (int argc, char **argv); /* NULL: the Python package has it */
 	const char *summary;
+	int			(*fallback) (int argc, char **argv);	/* runs if the Python package is missing */
 } FedCommand;
 
 extern const FedCommand fed_commands[];
@@ -51,6 +52,7 @@ extern int	fed_cmd_session_resume(int argc, char **argv);
 extern int	fed_cmd_session_show(int argc, char **argv);
 extern int	fed_cmd_session_start(int argc, char **argv);
 extern int	fed_cmd_session_watch(int argc, char **argv);
+extern int	fed_cmd_workload_invite(int argc, char **argv);
 extern int	fed_cmd_workload_list(int argc, char **argv);
 
 #endif							/* FED_FED_COMMANDS_H */

@@ -119,8 +119,10 @@ run(const FedCommand *command, int argc, char **argv)
 	int			skipped = strchr(command->name, ' ') == NULL ? 2 : 3;
 	FedError	err;
 
-	if (command->run == NULL)
+	if (command->run == NULL && command->fallback == NULL)
 		return hand_on(argv, command->name);
+	if (command->run == NULL)
+		execvp(fed_python_program(), argv);
 	/* The package calls this command "export". */
 	if (command->run == fed_cmd_model_export && has_export_format(argc, argv))
 		return hand_on(argv + 1, "--as");
@@ -128,7 +130,7 @@ run(const FedCommand *command, int argc, char **argv)
 		return fed_fail(NULL, &err);
 	catch_signals();
 	fed_find_authorities();
-	return command->run(argc - skipped, argv + skipped);
+	return (command->run != NULL ? command->run : command->fallback) (argc - skipped, argv + skipped);
 }
 
 static int

@@ -45,6 +45,8 @@ print_help(const FedCommand *command)
 		words[3] = "--help";
 	}
 	execvp(fed_python_program(), words);
+	if (command->fallback != NULL)
+		exit(command->fallback(1, words + (verb == NULL ? 2 : 3)));
 	printf("Needs " FED_NEEDS_PACKAGE ".\n");
 	exit(FED_EXIT_OK);
 }

@@ -675,6 +675,12 @@ fed_list_sessions(FedTransport *t, char **document, FedError *err)
 }
 
 bool
+fed_public_url(FedTransport *t, char **url, FedError *err)
+{
+	CALL(t->ops->public_url(t, url, why));
+}
+
+bool
 fed_list_rows(FedTransport *t, const FedListing *listing, json_t **rows, FedError *err)
 {
 	CALL(t->ops->list_rows(t, listing, rows, why));

@@ -125,6 +125,7 @@ typedef struct FedTransportOps
 								   char **document, FedError *err);	/* {id, name} of those with this name or id */
 	bool		(*list_sessions) (FedTransport *t, char **document,
 								  FedError *err);
+	bool		(*public_url) (FedTransport *t, char **url, FedError *err);	/* only over libpq */
 	bool		(*list_rows) (FedTransport *t, const FedListing *listing,
 							  json_t **rows, FedError *err);
 	bool		(*start_session) (FedTransport *t, const FedNamedCall *call,
@@ -333,6 +334,9 @@ extern bool fed_session(FedTransport *t, const char *id, char **document,
 
 /* *document: a JSON array of objects, newest first, malloc'd. */
 extern bool fed_list_sessions(FedTransport *t, char **document, FedError *err);
+
+/* The setting federated.public_url, malloc'd; empty if it is not set. Only over libpq. */
+extern bool fed_public_url(FedTransport *t, char **url, FedError *err);
 
 /* *rows: a new array of all rows, also if the server sends them in pages. */
 extern bool fed_list_rows(FedTransport *t, const FedListing *listing, json_t **rows, FedError *err);

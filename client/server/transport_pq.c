@@ -448,6 +448,12 @@ pq_find_workloads(FedTransport *base, const char *given, char **document, FedErr
 }
 
 static bool
+pq_public_url(FedTransport *base, char **url, FedError *err)
+{
+	return take_text(call(base, "SELECT coalesce(current_setting('federated.public_url', true), '')", false, 0, NULL, err), url, err);
+}
+
+static bool
 pq_list_sessions(FedTransport *base, char **document, FedError *err)
 {
 	return take_text(call(base, "SELECT coalesce(json_agg(to_json(s) ORDER BY s.created_at DESC), '[]')"
@@ -497,6 +503,7 @@ static const FedTransportOps pq_ops = {
 	.model_slice = pq_model_slice,
 	.find_workloads = pq_find_workloads,
 	.list_sessions = pq_list_sessions,
+	.public_url = pq_public_url,
 	.list_rows = pq_list_rows,
 	.start_session = pq_named_call,
 };

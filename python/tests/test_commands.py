@@ -134,4 +134,6 @@ def test_without_the_package() -> None:
     assert refused.returncode == 2 and "pip install" in refused.stderr
     listed = run(_program.path(), "--help").stdout
     assert "pip install" in listed
-    assert {*re.findall(r"^  (\w+(?: \w+)?)  .* \*$", listed, re.MULTILINE), "export"} == {*COMMANDS}
+    assert {*re.findall(r"^  (\w+(?: \w+)?)  .* \*$", listed, re.MULTILINE), "export"} == {*COMMANDS} - {
+        "workload invite"
+    }

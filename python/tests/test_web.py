@@ -5,7 +5,9 @@ from __future__ import annotations
 import copy
 import http.server
 import importlib
+import json
 import os
+import re
 import subprocess
 import threading
 import time
@@ -20,7 +22,7 @@ import pytest
 from conftest import in_background
 
 import federated
-from federated import FederatedError, Task
+from federated import FederatedError, Task, _program, commands
 from federated._simulation.cluster import Cluster
 
 TREE = Path(os.environ.get("FEDERATED_TREE", Path(__file__).parents[2]))
@@ -234,3 +236,38 @@ def test_mistakes(cluster: Cluster, url: str, monkeypatch: pytest.MonkeyPatch) -
         server.query("SELECT 1")
     with pytest.raises(FederatedError, match='there is no workload "nothing"'):
         server.start("nothing")
+
+
+@pytest.mark.parametrize("over_http", [False, True])
+def test_inviting_without_the_python_package(
+    cluster: Cluster, url: str, tmp_path: Path, capsys: pytest.CaptureFixture[str], over_http: bool
+) -> None:
+    """A coordinator from Debian's packages has only the C program, which must print the same invitation."""
+    name = f"invited-{over_http}".lower()
+    with cluster.connect() as admin:
+        admin.execute("SELECT federated_set_training(federated_create_workload(%s), %s)", [name, '{"recipe": "table"}'])
+    (tmp_path / "token").touch(0o600)
+    (tmp_path / "token").write_text(token(cluster, "operator", "admin"))
+    dsn = f"{cluster.dsn()} options='-c federated.public_url=https://fed.example.org/fl'"
+    where = ["--url", url, "--token-file", str(tmp_path / "token")] if over_http else ["--dsn", dsn]
+
+    def in_c(*arguments: str) -> subprocess.CompletedProcess[str]:
+        command = [_program.path(), "workload", "invite", *arguments, *where]
+        env = {**os.environ, "FEDERATED_PYTHON": "/nonexistent"}
+        return subprocess.run(command, env=env, capture_output=True, text=True)
+
+    assert commands.run(["workload", "invite", name, name, *where]) == 0
+    done = in_c(name, name)
+    assert done.stderr == capsys.readouterr().err and "ADDRESS" not in done.stderr
+    assert re.fullmatch("([0-9A-Z]{4}-){3}[0-9A-Z]{4}\n", done.stdout)
+    with cluster.connect() as admin:
+        opened = admin.execute("SELECT federated.open_invitation(%s) ->> 'workload'", [done.stdout.strip()])
+        assert opened.fetchone() == (name,)
+
+    assert commands.run(["workload", "invite", name, name, "--json", *where]) == 0
+    printed = json.loads(in_c(name, name, "--json").stdout)
+    assert {**json.loads(capsys.readouterr().out), "code": printed["code"]} == printed
+
+    refused = in_c("missing", name)
+    assert refused.returncode == 1 and '"missing"' in refused.stderr and not refused.stdout
+    assert '"ca"' in in_c(name, name, "--authority", os.devnull).stderr

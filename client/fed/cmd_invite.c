@@ -1,0 +1,106 @@
+/*
+ * cmd_invite.c
+ *		fed workload invite without the Python package, which a coordinator from Debian's packages does not have.
+ */
+#include <stdlib.h>
+#include <string.h>
+
+#include "commands.h"
+#include "common/file.h"
+#include "common/json.h"
+#include "common/log.h"
+#include "server.h"
+#include "server/workload.h"
+
+#define MAX_CA_BYTES 65536
+
+static const char usage[] =
+"usage: fed workload invite WORKLOAD ISLAND\n"
+"  Prints an invitation for one site: how to run fed join, and its code. ISLAND is a name such as clinic-north.\n"
+"  --authority FILE      certificate of your private CA, which the site then trusts\n"
+FED_COMMON_USAGE;
+
+/* The answer of the HTTP API: the code and, if the coordinator knows it, its url. SQL returns only the code. */
+static json_t *
+invite(FedTransport *t, bool over_http, const char *workload, const char *island, const char *ca, FedError *err)
+{
+	char	   *answer = NULL;
+	char	   *url = NULL;
+	json_t	   *invitation = NULL;
+	int64_t		id;
+
+	if (fed_need_workload(t, workload, &id, err) && (over_http || fed_public_url(t, &url, err)) &&
+		fed_named_call(t, &(FedNamedCall) {"invite_site", 3, {FED_NUMBER("workload_id", id), FED_TEXT("host_id", island),
+					   FED_TEXT("ca", ca)}, .once = true}, &answer, err))
+		invitation = over_http ? fed_json_parse(answer, "the invitation", FED_ERR_PROTOCOL, err) :
+			json_pack("{s:s, s:s*}", "code", answer, "url", url != NULL && *url != '\0' ? url : NULL);
+	free(answer);
+	free(url);
+	if (invitation == NULL || fed_json_text(invitation, "code") != NULL)
+		return invitation;
+	json_decref(invitation);
+	fed_error_set(err, FED_ERR_PROTOCOL, "the invitation has no code");
+	return NULL;
+}
+
+/* The same text as python/federated/commands/invite.py. Scripts read only the code, and logs get only the rest. */
+static void
+print_message(const char *workload, const char *island, const char *url, const char *code)
+{
+	const char *scheme_end = url == NULL ? NULL : strstr(url, "://");
+
+	fprintf(stderr, "Send this to %s, by telephone or in an encrypted message:\n\n"
+			"You are invited to train \"%s\" as %s. Your data stay on your machine. Run\n"
+			"    fed join %s FILE\n"
+			"with your data file. It shows what would be sent, and asks before it sends anything.\n"
+			"It needs this code, which works once and expires in 7 days:\n",
+			island, workload, island, scheme_end == NULL ? "ADDRESS" : scheme_end + 3);
+	puts(code);
+}
+
+static void
+print_json(const char *island, const char *url, const char *code)
+{
+	json_t	   *row = json_pack("{s:s, s:s, s:s?}", "host_id", island, "code", code, "url", url);
+
+	json_dumpf(row, stdout, 0);
+	putchar('\n');
+	json_decref(row);
+}
+
+int
+fed_cmd_workload_invite(int argc, char **argv)
+{
+	const char *ca_path = NULL;
+	const FedOption options[] = {{"--authority", &ca_path}, {NULL}};
+	FedCommon	common = {0};
+	FedError	err = {0};
+	const char *names[2];
+	char	   *ca = NULL;
+	size_t		ca_length;
+	FedTransport *t;
+	json_t	   *invitation = NULL;
+	int			code = FED_EXIT_OK;
+
+	fed_options_parse(argc, argv, usage, options, &common, names, 2);
+	fed_log_configure(false, common.json);
+	if (ca_path != NULL && (ca = fed_read_file(ca_path, MAX_CA_BYTES, &ca_length, &err)) == NULL)
+		return fed_fail("--authority", &err);
+	t = fed_open_coordinator(&common, &code);
+	if (t != NULL && (invitation = invite(t, common.url != NULL, names[0], names[1], ca, &err)) == NULL)
+		code = fed_fail("could not invite the site", &err);
+	if (invitation != NULL)
+	{
+		const char *url = fed_json_text(invitation, "url") != NULL ? fed_json_text(invitation, "url") : common.url;
+
+		if (common.json)
+			print_json(names[1], url, fed_json_text(invitation, "code"));
+		else
+			print_message(names[0], names[1], url, fed_json_text(invitation, "code"));
+	}
+	json_decref(invitation);
+	if (t != NULL)
+		fed_transport_free(t);
+	free(ca);
+	return code;
+}
