@@ -1,112 +1,148 @@
-# shellcheck shell=bash disable=SC2154 # globals shared with the other files here
-# scripts/demo --chat: three sites teach a small language model which desk has a product, in the way that people go:
-# fed workload create, invitations, fed join, and the promised request that starts the session.
+# shellcheck shell=bash disable=SC2154 # top and bindir are from scripts/lib
+# scripts/demo --chat: three sites teach a small language model which desk has a product. It takes the steps that people
+# take: fed workload create, invitations, fed join, and a session.
+#
+# With PostgREST the sites join over HTTPS, and a POST starts the session. Without it the coordinator is fed serve.
 
 chat_sites="north south west"
+chat_base=${FEDERATED_DEMO_BASE:-HuggingFaceTB/SmolLM2-135M-Instruct} # tests name a tiny one
+chat_config='{"min_participants": 3, "local_epochs": 3, "learning_rate": 0.0005, "batch_size": 8}'
 
-# chat_fed COMMAND...: one of those that fed has in Python.
+# chat_fed COMMAND...: one of the Python package's.
 chat_fed() { "$chat_python" -m federated.commands "$@"; }
 
-# chat_join NAME CODE: a site with its file, in a home of its own and with its share of the cores.
-chat_join() {
-	local threads=$((($(nproc) + 2) / 3))
-	mkdir "$work/$1"
-	(umask 077 && printf '%s\n' "$2" >"$work/$1/code")
-	XDG_DATA_HOME=$work/$1 OMP_NUM_THREADS=$threads setsid "$chat_python" -m federated.commands join "$(<"$work/http/url")" \
-		"$work/data/$1.csv" --yes --code-file "$work/$1/code" >"$work/$1/log" 2>&1 </dev/null &
+# chat_start NAME COMMAND...: the same in the background, with its log in NAME/.
+chat_start() {
+	mkdir -p "$work/$1"
+	PYTHONUNBUFFERED=1 setsid "$chat_python" -m federated.commands "${@:2}" >"$work/$1/log" 2>&1 </dev/null &
 	printf '%s\n' "$!" >"$work/$1/group"
 	disown
+}
+
+# require_running NAME...
+require_running() {
+	local name
+	for name in "$@"; do
+		kill -0 "$(<"$work/$name/group")" 2>/dev/null || {
+			cat "$work/$name/log" >&2
+			die "$name has exited"
+		}
+	done
+}
+
+# chat_serve: sets chat_address. The login that fed serve saves must not replace the user's own.
+chat_serve() {
+	local port
+	port=$(free_ports 1)
+	unset "${!PG@}"
+	export XDG_CONFIG_HOME=$work/config PG_CONFIG=$bindir/pg_config
+	say "PostgREST is not installed, so the coordinator is fed serve"
+	chat_start coordinator serve "$work/trial" --port "$port"
+	until grep -qs 'The coordinator runs' "$work/coordinator/log"; do
+		require_running coordinator
+		sleep 0.2
+	done
+	chat_address=127.0.0.1:$port
+}
+
+# chat_serve_https: sets chat_address.
+chat_serve_https() {
+	found_federation "$work"
+	open_http "$work"
+	superuser "$work" sql -c "ALTER DATABASE $database SET federated.owner_invites = on"
+	become_creator "$work"
+	chat_address=$(<"$work/http/url")
+}
+
+# chat_join NAME: a site with its file, in a home of its own and with its share of the cores.
+chat_join() {
+	mkdir "$work/$1"
+	(umask 077 && chat_fed workload invite support "$1" >"$work/$1/code" 2>"$work/$1/log") || die "$(<"$work/$1/log")"
+	XDG_DATA_HOME=$work/$1 OMP_NUM_THREADS=$((($(nproc) + 2) / 3)) \
+		chat_start "$1" join "$chat_address" "$work/data/$1.csv" --yes --code-file "$work/$1/code"
+}
+
+chat_wait_for_sites() {
+	until [ "$("$bindir/fed" island list --workload support --json | grep -o '"eligible": *true' | wc -l)" = 3 ]; do
+		# shellcheck disable=SC2086 # a list of words
+		require_running $chat_sites
+		sleep 1
+	done
 }
 
 # chat_ask: a question about a product of each desk, which no site has trained with.
 chat_ask() {
 	local question
-	for question in "${chat_questions[@]}"; do
+	while read -r question; do
 		printf '  %s\n    ' "$question"
-		chat_fed ask support "$question" --longest 40 2>"$work/ask.log" || {
+		chat_fed ask support "$question" --max-new-tokens 40 2>"$work/ask.log" </dev/null || {
 			tail -n 20 "$work/ask.log" >&2
 			die "fed ask failed"
 		}
-	done
-}
-
-# chat_wait WORKLOAD: until all sites take part.
-chat_wait() {
-	local site
-	until [ "$(sql -c "SELECT count(*) FROM federated_eligible_islands($1) WHERE eligible")" = 3 ]; do
-		for site in $chat_sites; do
-			kill -0 "$(<"$work/$site/group")" 2>/dev/null || {
-				cat "$work/$site/log" >&2
-				die "the Island $site has exited"
-			}
-		done
-		sleep 1
-	done
-}
-
-chat_stop() {
-	local site
-	for site in $chat_sites; do end_group "$work/$site/group"; done
-	remove_federation "$work"
-	rm -rf "$work"
-}
-
-# chat_prepare: programs, a private server behind HTTPS, and each site's file.
-chat_prepare() {
-	install_packages http test
-	# shellcheck source=/dev/null
-	for file in scripts/lib/{build,cluster} examples/demo/federation; do . "$top/$file.sh"; done
-	choose_demo_installation "$work/installation"
-	say "building the extension and fed"
-	build_with_progress "$work/build.log" 900 || die "the build failed: $(tail -n 20 "$work/build.log")"
-	chat_python=${FEDERATED_TORCH_VENV:-$work/venv}/bin/python
-	if [ -z "${FEDERATED_TORCH_VENV:-}" ]; then
-		say "installing the Python package with its recipes"
-		make_torch_venv "$work/venv"
-		"$work/venv/bin/pip" install --quiet "$top/python[recipes]" >"$work/pip.log" 2>&1 || die "$(tail -n 20 "$work/pip.log")"
-	fi
-	if ! postgrest_command >/dev/null; then
-		say "PostgREST is not on the PATH; using the stand-in from the tests"
-		cp -r "$top/test/http" "$work/standin"
-		export POSTGREST=$work/standin/postgrest-standin
-	fi
-	found_federation "$work"
-	open_http "$work"
-	become_creator "$work"
-	"$chat_python" -B "$top/examples/chat/data.py" "$work/data"
-	mapfile -t chat_questions < <("$chat_python" -c '
+	done < <("$chat_python" -c '
 import csv, sys
 print(*(row["prompt"] for row in list(csv.DictReader(open(sys.argv[1])))[::8]), sep="\n")' "$work/data/test.csv")
 }
 
+# chat_train ROUNDS
+chat_train() {
+	local name="Customer support fine-tune"
+	if [ -e "$work/http/url" ]; then
+		say "POST $chat_address/api/v1/federated/sessions"
+		workload=support python=$chat_python start_session_over_http "$work" "$name" "$1" "$chat_config" >/dev/null
+	else
+		"$bindir/fed" session start "$name" --workload support --rounds "$1" --config "$chat_config" >/dev/null
+	fi
+	"$bindir/fed" session watch "$name"
+}
+
+chat_stop() {
+	local name
+	for name in $chat_sites coordinator; do end_group "$work/$name/group"; done
+	remove_federation "$work"
+	rm -rf "$work"
+}
+
+# chat_install: sets chat_python.
+chat_install() {
+	choose_demo_installation "$work/installation"
+	say "Building the extension and fed"
+	build_with_progress "$work/build.log" 900 || die "the build failed: $(tail -n 20 "$work/build.log")"
+	chat_python=${FEDERATED_TORCH_VENV:-$work/venv}/bin/python
+	if [ -z "${FEDERATED_TORCH_VENV:-}" ]; then
+		say "Installing the Python package with its recipes"
+		make_torch_venv "$work/venv"
+		"$work/venv/bin/pip" install --quiet "$top/python[recipes]" >"$work/pip.log" 2>&1 || die "$(tail -n 20 "$work/pip.log")"
+	fi
+}
+
 # run_chat ROUNDS
 run_chat() {
-	local id site session
+	local site file serve=chat_serve packages=(torch)
 	say "This takes 10 to 20 minutes. It downloads PyTorch (200 MB) and the model SmolLM2-135M-Instruct (270 MB)."
+	if [ -n "${POSTGREST:-}" ]; then require_postgrest; fi
+	if postgrest_command >/dev/null; then serve=chat_serve_https packages+=(http); fi
+	install_packages "${packages[@]}"
+	# shellcheck source=/dev/null
+	for file in scripts/lib/{build,cluster} examples/demo/federation; do . "$top/$file.sh"; done
 	work=$(scratch_dir demo)
 	claim "$work"
 	trap chat_stop EXIT
 	trap 'exit 130' INT TERM
-	# What PyTorch leaves behind goes with it.
+	# PyTorch's temporary files are removed with it.
 	export TMPDIR=$work/tmp
 	mkdir --mode=1777 "$TMPDIR"
-	chat_prepare
-	chat_fed workload create support --recipe chat --base HuggingFaceTB/SmolLM2-135M-Instruct
-	id=$(sql -c "SELECT id FROM federated.workloads WHERE name = 'support'")
+	chat_install
+	"$serve"
+	"$chat_python" -B "$top/examples/chat/data.py" "$work/data"
+	chat_fed workload create support --recipe chat --base "$chat_base"
 	say "Answers before training:"
 	chat_ask
 	say "Three sites join, each with 12 generated conversations about real Debian packages of three sections. North sees:"
-	for site in $chat_sites; do
-		chat_join "$site" "$(superuser "$work" sql -c "SELECT federated_invite_site($id, '$site')")"
-	done
-	chat_wait "$id"
-	sed -n 's/^/    /; /takes part/q; p' "$work/north/log"
-	say "POST $(<"$work/http/url")/api/v1/federated/sessions"
-	session=$(http_curl "$work/http" "$work/creator/token" /api/v1/federated/sessions -H 'Content-Type: application/json' -d '{
-		"name": "Customer support fine-tune", "base_workload_id": '"$id"', "total_rounds": '"$1"',
-		"config": {"local_epochs": 3, "learning_rate": 0.0005, "batch_size": 8}}' |
-		/usr/bin/python3 -c 'import json, sys; print(json.load(sys.stdin)["id"])')
-	"$bindir/fed" session watch "$session"
+	for site in $chat_sites; do chat_join "$site"; done
+	chat_wait_for_sites
+	sed 's/^/    /' "$work/north/log"
+	chat_train "$1"
 	say "Answers after training:"
 	chat_ask
 	XDG_DATA_HOME=$work/north chat_fed status

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import re
+import shutil
 import subprocess
 import sys
 from pathlib import Path
@@ -40,6 +41,30 @@ def test_text_lora(tmp_path: Path) -> None:
     assert accuracy["federated"] > 0.25, "more than twice as good as chance"
     assert all(accuracy["federated"] > accuracy[site] for site in accuracy.keys() & {"north", "south", "west"})
     assert (tmp_path / "sections-federated" / "adapter_config.json").exists()
+
+
+@pytest.mark.skipif(not SLOW, reason="needs FEDERATED_TEST_SLOW=1")
+@pytest.mark.parametrize("postgrest", [False, True])
+def test_chat_demo(common_path: Path, postgrest: bool) -> None:
+    """With a tiny base model. Without PostgREST the coordinator is fed serve."""
+    from chat_bases import TEMPLATES, write_base
+
+    if not postgrest and shutil.which("postgrest"):
+        pytest.skip("PostgREST is installed")
+    env = {name: value for name, value in os.environ.items() if name != "POSTGREST"}
+    env |= {"FEDERATED_DEMO_BASE": str(write_base(common_path / "base", TEMPLATES["turns"][0]))}
+    env["FEDERATED_TORCH_VENV"] = sys.prefix
+    env["XDG_CONFIG_HOME"] = str(common_path / "config")
+    if postgrest:
+        standin = shutil.copytree(EXAMPLES.parent / "test/http", common_path / "standin") / "postgrest-standin"
+        env["POSTGREST"] = os.environ.get("POSTGREST") or str(standin)
+    demo = [str(EXAMPLES.parent / "scripts/demo"), "--chat", "--rounds", "1"]
+    done = subprocess.run(demo, env=env, capture_output=True, text=True)
+    print(done.stdout)
+    assert done.returncode == 0, done.stderr
+    assert ("POST https://" if postgrest else "the coordinator is fed serve") in done.stdout
+    assert "round 1/1 completed" in done.stdout and "Answers after training" in done.stdout
+    assert not (common_path / "config").exists(), "the user's own login stays as it is"
 
 
 def test_flower_quickstart(tmp_path: Path) -> None:
