@@ -111,7 +111,7 @@ broken('first event gone', "DELETE FROM federated.events WHERE $mine AND positio
 broken('middle event gone', "DELETE FROM federated.events $at_middle", $next, "gap: the event at position $middle is missing");
 broken('two events gone', "DELETE FROM federated.events WHERE $mine AND position IN ($middle, $next)", $next + 1,
 	"gap: events at position $middle to $next are missing");
-broken('last event gone', "DELETE FROM federated.events WHERE $mine AND position = $last", $last - 1, "tail missing: the head says $last");
+broken('last event gone', "DELETE FROM federated.events WHERE $mine AND position = $last", $last - 1, "tail missing: the head is at position $last");
 broken('two events changed places', "UPDATE federated.events SET position = $middle + $next - position WHERE $mine AND position IN ($middle, $next)",
 	$middle, 'hash differs');
 broken('an event put in', "INSERT INTO federated.events (session_id, actor, kind, position, hash)
