@@ -23,7 +23,7 @@
 
 static const char usage[] =
 "usage: fed island run --host-id H (--train CMD | --worker CMD | --region CONNINFO) [OPTION]...\n"
-"       fed island step --back S --host-id H ...\n"
+"       fed island step --interval S --host-id H ...\n"
 "  Runs an Island: downloads the model for each task, runs the trainer and sends the update.\n"
 "  --host-id H           registered name of the Island\n"
 "  --train CMD           shell command that trains; it receives FED_MODEL, FED_TASK, FED_UPDATE and FED_RESULT\n"
@@ -47,8 +47,8 @@ static const char usage[] =
 "  --once SESSION        exit after this session\n"
 "  --exit-when-done      exit after the session of the first task\n"
 "  --on-version CMD      shell command to run on the result of each session that the Island took part in\n"
-"  --back S              for step, which exits when no task is due: seconds until the next run.\n"
-"                        The coordinator does not drop the Island during that time\n"
+"  --interval S          for step, which exits when no task is due: seconds until the next run.\n"
+"                        The coordinator does not drop the Island during that time. --back is an alias\n"
 FED_COMMON_USAGE;
 
 /* What the options say, as text, and what is made of it for as long as the Island runs. */
@@ -330,7 +330,7 @@ run_or_step(int argc, char **argv, bool step)
 	const char *download_encoding = NULL;
 	const FedOption options[] = {
 		{"--host-id", &island.host_id, NULL, NULL, NULL}, {"--train", &given.command, NULL, NULL, NULL},
-		{"--worker", &given.worker, NULL, NULL, NULL},
+		{"--worker", &given.worker, NULL, NULL, NULL}, {"--interval", &back, NULL, NULL, NULL},
 		{"--region", &given.region, NULL, NULL, NULL}, {"--region-config", &given.region_config, NULL, NULL, NULL},
 		{"--state-dir", &given.state, NULL, NULL, NULL}, {"--train-timeout", &timeout, NULL, NULL, NULL},
 		{"--accept", NULL, NULL, add_accept, &island.accepts}, {"--capabilities", &capabilities, NULL, NULL, NULL},
@@ -349,9 +349,9 @@ run_or_step(int argc, char **argv, bool step)
 	fed_options_parse(argc, argv, usage, options, &common, NULL, 0);
 	if (island.only != NULL && island.only[0] == '\0')
 		return fed_usage_error(usage, "--only requires a workload name, not \"\"");
-	island.back = fed_option_seconds("--back", back, 0);
+	island.back = fed_option_seconds("--interval", back, 0);
 	if (step != (back != NULL) || island.back > MAX_BACK)
-		return fed_usage_error(usage, "--back is required by fed island step, is not allowed elsewhere, and must be at"
+		return fed_usage_error(usage, "--interval is required by fed island step, is not allowed elsewhere, and must be at"
 							   " most %d seconds", MAX_BACK);
 	if (poll != NULL && common.url == NULL)
 		fed_warn_ignored("--poll", "without --url, because the database announces new tasks");

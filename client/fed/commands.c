@@ -43,7 +43,7 @@ const FedCommand fed_commands[] = {
 	{NULL, "island keygen", fed_cmd_island_keygen, "create an identity key for secure aggregation"},
 	{NULL, "island trust", fed_cmd_island_trust, "manage the trusted identity keys of other Islands"},
 	{NULL, "island policy", fed_cmd_island_policy, "check a policy file"},
-	{NULL, "keep", NULL, "install each session's result (for use with --on-version)"},
+	{NULL, "install-model", NULL, "install each session's result (for use with --on-version)"},
 
 	{"Setup", "serve", NULL, "run a coordinator from a folder, without root"},
 	{NULL, "login", fed_cmd_login, "save a coordinator's address, CA and token for later commands"},
@@ -124,7 +124,7 @@ static const char completion_script[] =
 "fi\n"
 "_fed() {\n"
 "\tlocal program=${COMP_WORDS[0]} word=${COMP_WORDS[COMP_CWORD]} names verbs choices=''\n"
-"\tnames=$(\"$program\" --help 2>/dev/null | sed -nE 's/^  ([a-z]+( [a-z]+)?)  .*/\\1/p')\n"
+"\tnames=$(\"$program\" --help 2>/dev/null | sed -nE 's/^  ([a-z-]+( [a-z]+)?)  .*/\\1/p')\n"
 "\tverbs=$(printf '%s\\n' \"$names\" | awk -v object=\"${COMP_WORDS[1]}\" '$1 == object && NF == 2 { print $2 }')\n"
 "\tif [ \"$COMP_CWORD\" = 1 ]; then\n"
 "\t\tchoices=$(printf '%s\\n' \"$names\" | cut -d ' ' -f 1 | sort -u)\n"

@@ -152,8 +152,8 @@ dispatch(int argc, char **argv)
 		if (strcmp(name, c->name) == 0 && strchr(argv[1], ' ') == NULL)
 			return run(c, argc, argv);
 	}
-	/* Release 0.3.0 listed "fed model export --as" under this name too. */
-	if (strcmp(name, "export") == 0)
+	/* Release 0.3.0 had these names for "fed model export --as" and "fed install-model". */
+	if (strcmp(name, "export") == 0 || strcmp(name, "keep") == 0)
 		return hand_on(argv, name);
 	return refuse_command(argv[1], argv[2]);
 }

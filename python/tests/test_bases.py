@@ -88,7 +88,7 @@ def test_only_the_files_that_are_loaded_count(base):
     of_0_3_0 = {"files": {**known["files"], "consolidated.safetensors": "0" * 64}}
     assert bases.difference(of_0_3_0, base) is None
     without_weights = {"files": {"config.json": known["files"]["config.json"]}}
-    assert bases.difference(without_weights, base) == "model.safetensors is not among its files"
+    assert bases.difference(without_weights, base) == "it has the unexpected file model.safetensors"
 
 
 def test_a_base_without_safetensors_gets_advice(base):

@@ -376,7 +376,7 @@ def test_a_bad_line_is_left_out_with_its_reason(account, line, reason):
 
 def test_the_length_is_limited_by_the_base(base):
     talk = [TALK[0], said("assistant", "7" * 700)]
-    assert chat_on(base(TOOLS), longest=2000).length_problem(talk).endswith("the base model takes at most 600")
+    assert chat_on(base(TOOLS), longest=2000).length_problem(talk).endswith("the base model's context length is 600")
 
 
 def test_a_strict_template_takes_a_greeting_and_a_system_message(account):

@@ -40,6 +40,7 @@ def test_both_know_all_commands(programs: Path) -> None:
     assert re.findall(r"^  workload (\w+)", fed("workload", "-h").stdout, re.MULTILINE) == ["create", "invite", "list"]
     for form in (["model", "export", "w", "d", "--as=peft"], ["export"]):
         assert fed(*form, "-h").stdout.startswith("usage: fed model export WORKLOAD DIR --as FORMAT")
+    assert fed("keep", "-h").stdout.startswith("usage: fed install-model DIR")
 
 
 @pytest.mark.parametrize(
@@ -66,6 +67,7 @@ def test_did_you_mean(programs: Path, typed: str, unknown: str, meant: str | Non
     ("line", "offered"),
     [
         ("lo", "login logout"),
+        ("ins", "install-model"),
         ("session s", "start show"),
         ("session start x --ro", "--rounds"),
         ("workload invite --au", "--authority"),
@@ -82,7 +84,7 @@ def test_completion(programs: Path, line: str, offered: str) -> None:
 
 
 def test_the_man_page_has_every_command(programs: Path) -> None:
-    names = re.findall(r"^  (\w+(?: \w+)?)  ", run(_program.path(), "--help").stdout, re.MULTILINE)
+    names = re.findall(r"^  (\w[\w-]*(?: \w+)?)  ", run(_program.path(), "--help").stdout, re.MULTILINE)
     page = run(_program.path(), "manpage", path=programs)
     assert page.returncode == 0 and re.findall(r'^\.SS "fed (.*?):', page.stdout, re.MULTILINE) == names
     assert page.stdout.count("\n.nf\n\\&usage: fed ") == len(names) and r"\&  \-\-authority FILE" in page.stdout
@@ -134,6 +136,6 @@ def test_without_the_package() -> None:
     assert refused.returncode == 2 and "pip install" in refused.stderr
     listed = run(_program.path(), "--help").stdout
     assert "pip install" in listed
-    assert {*re.findall(r"^  (\w+(?: \w+)?)  .* \*$", listed, re.MULTILINE), "export"} == {*COMMANDS} - {
+    assert {*re.findall(r"^  (\w[\w-]*(?: \w+)?)  .* \*$", listed, re.MULTILINE), "export", "keep"} == {*COMMANDS} - {
         "workload invite"
     }

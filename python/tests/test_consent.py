@@ -128,7 +128,7 @@ def test_keys_are_verified_without_a_restart(joined: Clinic, tmp_path: Path) -> 
         words = joined.fed("keys", names[0]).splitlines()[1]
         assert verified() == [False] * 3
         for name in names[:2]:
-            assert "without a restart" in joined.fed("keys", name, "--words", words)
+            assert "no restart is needed" in joined.fed("keys", name, "--words", words)
         until(lambda: verified() == [True, True, False])
 
         # The third site is training when the roster arrives. Its trainer never ends, and must not delay the refusal.
@@ -209,7 +209,7 @@ def test_a_base_loads_no_other_weights_of_the_site(base: Path) -> None:
         ("config.json", {"transformers_weights": "private.safetensors"}),
     ):
         (base / name).write_text(json.dumps(content))
-        with pytest.raises(FederatedError, match="as a file of weights, which is not one of its own"):
+        with pytest.raises(FederatedError, match=r"refers to the weights file .* not part of the model"):
             loading.from_files(object, base)
         (base / name).write_text("{}")
     (base / "model.safetensors").rename(base / "pytorch_model.bin")

@@ -142,7 +142,7 @@ def test_a_site_whose_updates_are_no_numbers_is_named(secure: bool) -> None:
     def diverge(weights: Weights, task: Task) -> None:
         weights["slope"] = np.array([np.nan if task.host_id == "south" else 1])
 
-    with pytest.raises(SessionError, match=r"'south' declines its task: .*NaN or infinite"):
+    with pytest.raises(SessionError, match=r"'south' declined its task: .*NaN or infinite"):
         federated.simulate("line", start(), diverge, sites=SITES, show=False, secure_aggregation=secure)
 
 

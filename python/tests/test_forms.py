@@ -318,7 +318,7 @@ def test_a_base_that_is_missing_or_another_one(server: federated.Server, tmp_pat
     with pytest.raises(FederatedError, match="format must be one of peft, merged, ollama, but is 'gguf'"):
         version.save(tmp_path / "out", "gguf")
     (tmp_path / "config.json").write_text("{}")
-    with pytest.raises(FederatedError, match=r"is not that of the workload, .*: config\.json differs"):
+    with pytest.raises(FederatedError, match=r"does not match the workload's base model .*: config\.json differs"):
         print(Base(str(tmp_path), files={"config.json": "0" * 64}).folder)
 
 
@@ -368,7 +368,10 @@ def test_questions(
     lines = (tmp_path / "list-answers.csv").read_text("utf-8-sig").splitlines()
     assert lines[0] == "question,version 2" and lines[1].startswith('"Has she, who coughs, a fever?",')
     assert len(lines) == 3
-    for out, reason in (("answers.xlsx", "is the name of a workbook"), ("nowhere/answers.csv", "cannot be written")):
+    for out, reason in (
+        ("answers.xlsx", "has the extension of an Excel file"),
+        ("nowhere/answers.csv", "cannot be written"),
+    ):
         assert fed(["ask", workload, "--file", str(table), "--out", str(tmp_path / out), *where]) == 1
         assert reason in capsys.readouterr().err
     book = pytest.importorskip("openpyxl").Workbook()

@@ -135,7 +135,9 @@ def test_from_a_file_and_a_code_to_a_model(cluster: Cluster, url: str, tmp_path:
         assert len(words) == 8
         others = fed(tmp_path / "home", "keys", "clinic-a", "--words", " ".join(reversed(words)))
         assert "Do not trust" in said(others) and others.returncode == 1
-        assert "Their keys are trusted" in said(fed(tmp_path / "home", "keys", "clinic-a", "--words", " ".join(words)))
+        assert "Their keys are now trusted" in said(
+            fed(tmp_path / "home", "keys", "clinic-a", "--words", " ".join(words))
+        )
         assert len(json.loads((tmp_path / "home/federated/clinic-a/trust").read_text())) == 2
         # No more than the promised body.
         body = {
@@ -221,7 +223,7 @@ def test_rows_of_a_table(
     assert title == "Years;dose;ill;stay (version 2);stay (version 1);note"
     assert known.startswith("90;1,5;yes;2,5 days;") and unknown == "30;;no;2,5 days;2,5 days;dose is missing"
     assert commands.run(ask) == 1
-    assert capsys.readouterr().err == 'fed: "ward stays" has no base model: --compare needs the number of a version\n'
+    assert capsys.readouterr().err == 'fed: "ward stays" has no base model, so --compare needs a version number\n'
 
 
 def test_a_query(cluster: Cluster, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

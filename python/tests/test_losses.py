@@ -179,7 +179,7 @@ def test_a_directory_whose_first_start_has_failed(common_path: Path, monkeypatch
 
 def test_a_server_that_does_not_start_is_reported_at_once() -> None:
     begun = time.monotonic()
-    with pytest.raises(federated.FederatedError, match=r"does not start: .*no_such_setting"):
+    with pytest.raises(federated.FederatedError, match=r"failed to start: .*no_such_setting"):
         Cluster(no_such_setting="on")
     assert time.monotonic() - begun < 50
 
@@ -221,5 +221,5 @@ def test_a_killed_site_ends_the_simulation() -> None:
         if task.host_id == "south":
             os.kill(os.getpid(), signal.SIGKILL)
 
-    with pytest.raises(SessionError, match="the process of site 'south' has ended"):
+    with pytest.raises(SessionError, match="the process of site 'south' exited"):
         federated.simulate("w", start(), kill, sites=SITES, processes=2, show=False)

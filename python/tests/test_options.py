@@ -176,7 +176,7 @@ MODES = [
     Mode("status", "", {"--json": r'^\[{"host_id": "site", .* "state": "joined"'}, prepare=INVITE, joined=True),
     Mode("keys", "site", {"--words 'a b'": "python/tests/test_join.py"}, exit_code=1),
     Mode("leave", "site", prepare=INVITE, joined=True),
-    Mode("keep", "models", {"--base project": "exit 1", "--settings settings.json": "fed ask risk --file"}),
+    Mode("install-model", "models", {"--base project": "exit 1", "--settings settings.json": "fed ask risk --file"}),
     Mode(
         "ask",
         "chat Fever",
@@ -348,13 +348,13 @@ MODES = [
     Mode(
         "island run",
         f"{AS_NORTH} --accept toy:1 --heartbeat 0.1 --exit-when-done",
-        {**ISLAND, "--back 60": REFUSED},
+        {**ISLAND, "--interval 60": REFUSED},
         ISLAND_PROBE,
         NO_CAPABILITIES + NEW_SESSION.replace(": 9", ": 1").replace("id, 2,", "id, 1,"),
     ),
     Mode(
         "island step",
-        f"{AS_NORTH} --back 60",
+        f"{AS_NORTH} --interval 60",
         {**ISLAND, "--accept toy:7": "accepted"},
         ISLAND_PROBE,
         NO_CAPABILITIES + ENDED_SESSION,
@@ -397,7 +397,7 @@ MODES = [
 @cache
 def command_names() -> list[str]:
     listed = subprocess.run([_program.path(), "--help"], capture_output=True, text=True, check=True).stdout
-    return re.findall(r"^  (\w+(?: \w+)?)  ", listed, re.MULTILINE)
+    return re.findall(r"^  (\w[\w-]*(?: \w+)?)  ", listed, re.MULTILINE)
 
 
 # Commands that connect: each is run once with each connection setting. The last is the Python half of a command.
@@ -603,7 +603,7 @@ def test_no_option_is_ignored(
     monkeypatch.setattr("federated.site.running.Site.run", lambda site: 0)
     monkeypatch.setattr("federated.site.service.systemctl", lambda *words: False)
     monkeypatch.setattr("federated.site.service.install", lambda home: print("as a service") or 0)
-    if mode.command == "keep":
+    if mode.command == "install-model":
         for name, value in {"MODEL": "table/model.safetensors", "WORKLOAD": "risk", "VERSION": "2"}.items():
             monkeypatch.setenv(f"FED_{name}", value)
     checked = {word for extra in mode.effects for word in shlex.split(extra)} | {*mode.words}

@@ -103,7 +103,7 @@ def test_a_wrong_base_is_named(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) 
     known = bases.describe(str(tmp_path))
     assert bases.fetch({**known, "name": str(tmp_path)}) == tmp_path
     (tmp_path / "model.safetensors").write_text("others")
-    with pytest.raises(FederatedError, match=r"is not that of the workload.*model.safetensors differs"):
+    with pytest.raises(FederatedError, match=r"does not match the workload's base model.*model.safetensors differs"):
         bases.fetch({**known, "name": str(tmp_path)})
     # In place of the Hub, whose commit this folder does not have.
     monkeypatch.setenv("FEDERATED_BASE", str(tmp_path))
@@ -185,7 +185,7 @@ def test_columns_of_dates(tmp_path: Path) -> None:
     (tmp_path / "stays.csv").write_text(f"admitted;days\n{rows}1.2.1924;3\nsoon;3\n")
     data = table.examples(read(tmp_path / "stays.csv", table.columns))
     assert data.left_out == {
-        30: "Admitted is 1924-02-01, outside 2024-01-01 to 2025-12-31",
+        30: "Admitted is 1924-02-01, outside the range 2024-01-01 to 2025-12-31",
         31: 'Admitted: "soon" is not a date such as 2025-04-30',
     }
     shown = {table.show(example) for example in [*data.trained, *data.held_out]}

@@ -292,7 +292,7 @@ def test_what_fed_serve_refuses(
     assert (trial.tls / "cert.pem").read_text() == certificate
     assert f"listen on {trial.address}: another program uses this port" in refusal("new", "--port", trial.port)
     assert "is not empty" in refusal(".")
-    assert "is not a folder of fed serve" in refusal("new", "--dump", "trial.sql")
+    assert "was not created by fed serve" in refusal("new", "--dump", "trial.sql")
     for option, value in (("--port", "0"), ("--port", "http"), ("--listen", "all"), ("--host", "a:1")):
         assert f"fed: {option} must be " in refusal("new", option, value)
     Path("old/data").mkdir(parents=True)
@@ -316,7 +316,7 @@ def test_another_login_stays(trial: Trial, tmp_path: Path, monkeypatch: pytest.M
     (tmp_path / ".s.PGSQL.1").touch()
     for other in ({"url": "https://fed.example.org"}, {"dsn": f"host={tmp_path} port=1"}):
         file.write_text(json.dumps(other))
-        assert "You stay logged in to another" in serve.log_in(trial) and json.loads(file.read_text()) == other
+        assert "You are still logged in to another" in serve.log_in(trial) and json.loads(file.read_text()) == other
     (tmp_path / ".s.PGSQL.1").unlink()
     monkeypatch.setenv("PGHOST", str(tmp_path))
     assert "variables take precedence" in serve.log_in(trial) and trial.user in file.read_text()

@@ -432,7 +432,7 @@ def test_reordered_columns_are_a_change() -> None:
 
 @pytest.mark.parametrize(
     ("rows", "accuracy", "words"),
-    [(100, 0.4, "baseline of 0.6"), (100, 0.58, "version 3 had 0.8"), (100, 0.75, ""), (9, 0, "")],
+    [(100, 0.4, "baseline of 0.6"), (100, 0.58, "down from 0.8 for version 3"), (100, 0.75, ""), (9, 0, "")],
 )
 def test_a_weak_model(rows: int, accuracy: float, words: str) -> None:
     report = {"examples": rows, "metrics": {"accuracy": accuracy, "majority_accuracy": 0.6}}

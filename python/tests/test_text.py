@@ -271,7 +271,7 @@ def test_fed_ask_reads_the_texts_as_they_were_trained(server, cluster, bert, tmp
     file.write_text("Subject,Description\nmy chest,pulse valve\n")
     assert run(["ask", "wards", "--file", str(file), *dsn]) == run(["ask", "wards", "rash", "--compare", *dsn]) == 1
     said = capsys.readouterr().err
-    assert "Which column has the texts?" in said and "a base has no labels" in said
+    assert "Which column has the texts?" in said and "the base model is not a classifier" in said
     with pytest.raises(FederatedError, match="Ollama cannot run a classifier"):
         server.version("wards").save(tmp_path / "wards", "ollama")
     folder = server.version("wards").save(tmp_path / "wards", "merged")

@@ -151,7 +151,7 @@ def recording(target: str | None = None) -> Iterator[tuple[str, list[str]]]:
 
 def test_a_token_goes_to_its_server_alone(monkeypatch: pytest.MonkeyPatch) -> None:
     with recording() as (other, strangers), recording(f"{other}/elsewhere") as (moved, _), recording() as (own, asked):
-        with pytest.raises(FederatedError, match=f"HTTP status 307, which leads to {other}/elsewhere"):
+        with pytest.raises(FederatedError, match=f"HTTP status 307, a redirect to {other}/elsewhere"):
             federated.connect(url=moved, token="t")
         monkeypatch.setenv("http_proxy", other)
         monkeypatch.delenv("no_proxy", raising=False)
@@ -166,7 +166,7 @@ def test_a_page_to_sign_in_is_no_answer(monkeypatch: pytest.MonkeyPatch, tmp_pat
         monkeypatch.setattr(Recorder, "kind", "text/html; charset=latin-1")
         monkeypatch.setattr("federated._connections.web.PATIENCE", 0)
         for ask in (server.runs, lambda: federated.connect(url=url, token="t")):
-            with pytest.raises(FederatedError, match="a web page answers in its place"):
+            with pytest.raises(FederatedError, match="received a web page instead of an API response"):
                 ask()
     (tmp_path / "ca.der").write_bytes(b"\x30\x82")
     for name in ("ca.der", "missing"):
@@ -216,7 +216,7 @@ def test_a_token_that_others_can_read(tmp_path: Path) -> None:
     file.write_text("t")
     file.chmod(0o640)
     with recording() as (url, asked):
-        with pytest.raises(FederatedError, match=f"is open to other users of this machine: chmod 600 '{file}'"):
+        with pytest.raises(FederatedError, match=f"is accessible to other users; run chmod 600 '{file}'"):
             federated.connect(url=url, token_file=file)
         assert not asked
         file.chmod(0o600)

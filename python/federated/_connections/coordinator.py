@@ -79,8 +79,8 @@ class Database(Coordinator):
     def refusal(self, problem: str) -> FederatedError:
         """The error for a first connection that has failed."""
         return with_exit_code(
-            f"no connection to the coordinator: {problem}\n"
-            "Name it with a libpq connection string such as 'host=… dbname=…', the PG* variables, or its URL",
+            f"no connection to the coordinator: {problem}\nSpecify it with a libpq connection string such as 'host=…"
+            " dbname=…', with the PG* variables, or with its URL",
             NO_CONNECTION,
         )
 

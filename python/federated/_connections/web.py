@@ -69,7 +69,7 @@ class Web(Coordinator):
         super().__init__(env)
         parts = urllib.parse.urlsplit(url)
         if parts.scheme != "https" and parts.hostname not in LOCAL and not insecure:
-            raise FederatedError(f"url is {url!r}, but must begin with https://, because it receives a token")
+            raise FederatedError(f"url is {url!r}, but must begin with https:// to protect the token")
         self.url = url.rstrip("/")
         self.token = token
         context = context or trusting(ca_file)
@@ -136,11 +136,11 @@ class Web(Coordinator):
             except (OSError, http.client.HTTPException, ValueError) as error:
                 reason = getattr(error, "reason", error)
                 if isinstance(reason, ssl.SSLCertVerificationError):
-                    advice = "For a private CA, name its certificate with --ca-file"
+                    advice = "If the coordinator uses a private CA, pass the CA certificate with --ca-file"
                     raise with_exit_code(f"no connection to {self.url}: {reason}. {advice}", NO_CONNECTION) from None
                 if time.monotonic() >= deadline:
                     said = getattr(reason, "strerror", None) or reason
-                    advice = "Check the address, and whether this machine reaches it"
+                    advice = "Check the address and your network connection"
                     raise with_exit_code(f"no connection to {self.url}: {said}. {advice}", NO_CONNECTION) from None
             time.sleep(0.3)
 
@@ -149,7 +149,9 @@ def content(answer: http.client.HTTPResponse) -> Any:
     """JSON, or text. A server has no pages: they are of something between."""
     kind, found = answer.headers.get_content_type(), answer.read().decode(errors="replace")
     if kind == "text/html":
-        raise http.client.HTTPException("a web page answers in its place, such as one of a proxy to sign in")
+        raise http.client.HTTPException(
+            "received a web page instead of an API response, perhaps the login page of a proxy"
+        )
     return json.loads(found) if "json" in kind else found
 
 
@@ -160,7 +162,7 @@ def words(error: urllib.error.HTTPError) -> str:
         return sentences(said["message"], said.get("details"), said.get("hint"))
     except (ValueError, KeyError, TypeError):
         place = error.headers.get("Location")
-        return f"{error.url} answers with HTTP status {error.code}" + (f", which leads to {place}" if place else "")
+        return f"{error.url} returned HTTP status {error.code}" + (f", a redirect to {place}" if place else "")
 
 
 def token_of(token: str | None, token_file: str | Path | None) -> str:
@@ -171,6 +173,6 @@ def token_of(token: str | None, token_file: str | Path | None) -> str:
     if token is None:
         file = Path(str(file))
         if file.exists() and file.stat().st_mode & 0o077:
-            raise FederatedError(f'"{file}" is open to other users of this machine: chmod 600 {shlex.quote(str(file))}')
+            raise FederatedError(f'"{file}" is accessible to other users; run chmod 600 {shlex.quote(str(file))}')
         token = file.read_text()
     return token.strip()

@@ -124,7 +124,7 @@ class Conversation:
         try:
             self.on_event(message)
         except Exception as error:
-            warnings.warn(f"on_event has failed: {error!r}", stacklevel=2)
+            warnings.warn(f"on_event raised an exception: {error!r}", stacklevel=2)
 
     def collect(self) -> None:
         assert self.process.stderr is not None
@@ -141,7 +141,7 @@ class Conversation:
         status = self.process.wait()
         self.listeners[1].join(5)
         if status != 0:
-            raise FederatedError(_program.reason("".join(self.last_words)) or f"fed has ended with status {status}")
+            raise FederatedError(_program.reason("".join(self.last_words)) or f"fed exited with status {status}")
 
     def answer(self, failure: str | None = None) -> None:
         """The task is done, or failed. The server gets the words only if the Island's policy shares them."""

@@ -100,10 +100,10 @@ class Island(Aliased):
         model = adapt(net)
         train = train or model.train
         if train is None:
-            raise FederatedError("run() needs a function that trains")
+            raise FederatedError("run() needs a training function: pass train=")
         samples = model.samples if samples is None else samples
         if samples is None:
-            raise FederatedError("run() needs samples: how much data is trained on, or the data")
+            raise FederatedError("run() needs samples=, either the training data or the number of samples")
         worker = Worker(self.host_id, model, train, evaluate or model.evaluate, samples)
         arguments = self._arguments(workload, worker.samples) + (["--exit-when-done"] if until_done else [])
         worker.fetch = partial(self._fetch, workload)

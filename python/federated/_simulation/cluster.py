@@ -79,9 +79,9 @@ def mismatch(pg_config: str, major: str | None, version: str | None) -> str | No
     """Why an installation of PostgreSQL cannot be used; None if it can."""
     folder, control = ask(pg_config, "--bindir"), ask(pg_config, "--sharedir") / "extension/federated.control"
     if not (folder / "initdb").exists():
-        return f"{folder} has no server"
+        return f"{folder} does not contain a PostgreSQL server"
     if not control.exists():
-        return f"the server in {folder} has no extension federated"
+        return f"the server in {folder} does not have the extension federated"
     if major and (found := re.findall(r"\d+", str(ask(pg_config, "--version")))[0]) != major:
         return f"the server in {folder} is PostgreSQL {found}"
     if version and (found := re.findall(r"default_version *= *'(.*)'", control.read_text())[0]) != version:
@@ -97,7 +97,7 @@ def find_programs(data: Path | None = None, version: str | None = None) -> Path:
         if (problem := mismatch(program, major, version)) is None:
             return ask(program, "--bindir")
         problems.append(problem)
-    seen = "; ".join(dict.fromkeys(problems)) or "there is no pg_config"
+    seen = "; ".join(dict.fromkeys(problems)) or "pg_config was not found"
     if major:
         raise FederatedError(
             f'"{data}" needs PostgreSQL {major} with the extension federated, but {seen}.'
@@ -139,7 +139,9 @@ def server_user() -> dict[str, Any]:
         except KeyError:
             continue
         return {"user": user.pw_uid, "group": user.pw_gid, "extra_groups": []}
-    raise FederatedError("PostgreSQL does not run as root, and there is no user postgres or nobody")
+    raise FederatedError(
+        'PostgreSQL cannot run as root, and neither the user "postgres" nor "nobody" exists; run this as another user'
+    )
 
 
 def give_to_server(*paths: Path) -> None:
@@ -245,7 +247,9 @@ class Cluster:
                 break
             except psycopg.OperationalError as error:
                 if self.has_ended():
-                    raise FederatedError(f"the private PostgreSQL server does not start: {self.last_words()}") from None
+                    raise FederatedError(
+                        f"the private PostgreSQL server failed to start: {self.last_words()}"
+                    ) from None
                 if time.monotonic() > deadline:
                     raise FederatedError(f"could not connect to the private PostgreSQL server: {error}") from None
                 time.sleep(0.05)

@@ -124,8 +124,8 @@ class Federation:
             # Nothing came from it, so it was killed.
             if process.exitcode and not self.errors:
                 raise SessionError(
-                    f"the process of site {process.name!r} has ended with status {process.exitcode},"
-                    " perhaps for lack of memory: try fewer processes"
+                    f"the process of site {process.name!r} exited with status {process.exitcode}, perhaps because it"
+                    " ran out of memory; try a lower value for processes"
                 )
         if self.errors:
             raise self.errors[0]

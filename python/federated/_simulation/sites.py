@@ -41,7 +41,7 @@ class Site(Worker):
         if event["event"] == "accepted":
             self.has_sent = True
         elif "declined" in event and not self.has_sent:
-            self.tell(SessionError(f"site {self.host_id!r} declines its task: {event['declined']}"))
+            self.tell(SessionError(f"site {self.host_id!r} declined its task: {event['declined']}"))
 
     def prepare(self, task: Task) -> None:
         seed = zlib.crc32(f"{task.seed} {self.host_id} {task.round}".encode())

@@ -38,7 +38,7 @@ class Trial(Cluster):
 
     def __init__(self, directory: Path, listen: str, port: int, host: str) -> None:
         if not (directory / "data/PG_VERSION").exists() and {path.name for path in directory.glob("*")} - OWN:
-            raise FederatedError(f'"{directory}" is not empty, and is not a folder of fed serve. Name a new folder')
+            raise FederatedError(f'"{directory}" is not empty and was not created by fed serve. Choose a new folder')
         self.listen, self.port, self.host = listen, port, host
         self.address = host_and_port(host, port)
         self.tls = directory.absolute() / "tls"
@@ -126,9 +126,9 @@ def make_certificates(folder: Path, host: str, programs: Path) -> None:
 def dump(directory: Path, file: Path) -> None:
     """Writes a stopped trial's data as an SQL script for another coordinator, without the sites' logins."""
     if not (directory / "data/PG_VERSION").exists():
-        raise FederatedError(f'"{directory}" is not a folder of fed serve')
+        raise FederatedError(f'"{directory}" was not created by fed serve')
     if file.exists():
-        raise FederatedError(f'"{file}" exists already. Name a new file')
+        raise FederatedError(f'"{file}" already exists. Choose a new file name')
     # A worker would go on with sessions whose Islands cannot connect.
     cluster = Cluster(directory, **{"federated.worker": "off"})
     command = [str(cluster.programs / "pg_dump"), "--no-owner", "--no-privileges", "--exclude-schema=federated_trial"]

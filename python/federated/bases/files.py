@@ -83,13 +83,13 @@ def download(name: str, revision: str | None) -> Path:
         name, cause = one_line(name), one_line(str(error).partition("\n")[0]).rstrip(".")
         if isinstance(error, GatedRepoError) or isinstance(error.__cause__, GatedRepoError):
             raise FederatedError(
-                f'the base model "{name}" is gated. Accept its license on its page of the Hugging Face Hub, then run'
-                ' "hf auth login" or set HF_TOKEN to an access token of that account'
+                f'the base model "{name}" is gated. Accept its license on the Hugging Face Hub, then run "hf auth'
+                ' login" or set HF_TOKEN to an access token of that account'
             ) from None
         origin = "" if revision or "/" in name else " If it is the creator's own model, ask for a copy."
         raise FederatedError(
-            f'the base model "{name}" cannot be fetched: {cause}.{origin}'
-            " A folder with it can be named in FEDERATED_BASE"
+            f'the base model "{name}" could not be downloaded:'
+            f" {cause}.{origin} To use a local copy, set FEDERATED_BASE to its folder"
         ) from None
 
 
@@ -103,8 +103,8 @@ def describe(name: str, revision: str | None = None) -> dict[str, Any]:
     folder = place(name, revision)
     if not weights_of(folder):
         raise FederatedError(
-            f'the base model "{name}" has no file model.safetensors. If it has pytorch_model.bin or an adapter, load it'
-            " with transformers, write the whole model with save_pretrained() and name that folder"
+            f'the base model "{name}" has no file model.safetensors. If it has pytorch_model.bin or an adapter, load'
+            " it with transformers, save the full model with save_pretrained() and use that folder"
         )
     files = digests(folder)
     if Path(name).is_dir():
@@ -158,7 +158,9 @@ def fetch(base: Mapping[str, Any]) -> Path:
     problem = difference(base, folder)
     if problem is not None:
         wanted = f'"{base["name"]}" {base.get("revision", "")}'
-        raise FederatedError(one_line(f"the base model in {folder} is not that of the workload, {wanted}: {problem}"))
+        raise FederatedError(
+            one_line(f"the base model in {folder} does not match the workload's base model {wanted}: {problem}")
+        )
     return folder
 
 
@@ -192,4 +194,4 @@ def difference(base: Mapping[str, Any], folder: Path) -> str | None:
         if matches(file, COMPARED) and own.get(file) != known[file]:
             return f"{file} {'differs' if file in own else 'is missing'}"
     strangers = [path.name for path in weights_of(folder) if path.name not in known]
-    return f"{strangers[0]} is not among its files" if strangers else None
+    return f"it has the unexpected file {strangers[0]}" if strangers else None

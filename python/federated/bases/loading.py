@@ -101,7 +101,7 @@ def refuse_other_weights(folder: Path, config: dict[str, Any]) -> None:
     own = [index.name, *(path.name for path in weights_of(folder))]
     for name in named:
         if name not in own:
-            raise ValueError(f"it names {name!r:.80} as a file of weights, which is not one of its own")
+            raise ValueError(f"it refers to the weights file {name!r:.80}, which is not part of the model")
 
 
 def from_files(kind: Any, folder: Path, **options: Any) -> Any:
@@ -113,11 +113,15 @@ def from_files(kind: Any, folder: Path, **options: Any) -> Any:
             if config.get(key) not in BUILT_IN_ATTENTION:
                 raise ValueError(f'its config.json has "{key}": {config[key]!r:.80}; remove that key')
         if (folder / "adapter_config.json").exists():
-            raise ValueError("it is an adapter; merge it with its own base first")
+            raise ValueError("it is an adapter; merge it into its base model first")
         refuse_other_weights(folder, config)
         return kind.from_pretrained(folder, trust_remote_code=False, **options)
     except (OSError, ValueError, ImportError, SafetensorError) as error:
-        reason = "it needs code of its own, which is never run" if "trust_remote_code" in str(error) else str(error)
+        reason = (
+            "it requires custom code (trust_remote_code), which is never run"
+            if "trust_remote_code" in str(error)
+            else str(error)
+        )
         raise FederatedError(
             f"the model in {folder} cannot be loaded by {kind.__name__}: {one_line(reason.strip().splitlines()[0])}"
         ) from None
@@ -156,7 +160,7 @@ def load(
     if lacking:
         raise FederatedError(
             f"the model in {folder} lacks {len(lacking)} of the weights of a {type(net).__name__}, such as"
-            f" {lacking[0]}. They would be random; choose a base that was trained for this task"
+            f" {lacking[0]}. They would be initialized randomly; choose a base model that was trained for this task"
         )
     return net
 

@@ -22,10 +22,12 @@ COMMANDS = {
     "workload invite": "invite",
     "trace": "trace",
     "new": "new",
-    "keep": "keep",
+    "install-model": "keep",
     "serve": "serve",
     # fed model export --as
     "export": "export",
+    # The name of install-model in 0.3.0.
+    "keep": "keep",
 }
 
 

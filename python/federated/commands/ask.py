@@ -44,26 +44,37 @@ Columns = dict[str, dict[int, str]]
 def command(arguments: list[str]) -> int:
     """The exit status is fed's."""
     forms = ("WORKLOAD QUESTION [OPTION]...", "WORKLOAD --file FILE [OPTION]...", "WORKLOAD --coefficients [OPTION]...")
-    asked = parser("ask", "Gets answers or predictions from a trained model, and compares it with another.", *forms)
+    asked = parser(
+        "ask", "Gets answers or predictions from a trained model, optionally compared with another model.", *forms
+    )
     add = asked.add_argument
-    add("workload", metavar="WORKLOAD", help="a workload, or a folder from fed model export --as or fed keep")
+    add("workload", metavar="WORKLOAD", help="a workload, or a folder from fed model export --as or fed install-model")
     add("question", metavar="QUESTION", nargs="?")
-    add("--file", type=Path, help="a table with the questions, texts or rows: CSV or Excel")
+    add("--file", type=Path, help="CSV or Excel file with the questions, texts or rows")
     add("--out", type=Path, metavar="FILE", help="with --file: CSV file for the answers (default: FILE-answers.csv)")
     add("--version", type=int, metavar="N", help="model version to ask (default: the current one)")
     add("--compare", nargs="?", const=BASE, metavar="N", help="also ask the base model, or version N")
-    add("--base", metavar="MODEL", help="the base model, if the workload does not name it")
-    add("--max-new-tokens", "--longest", type=int, metavar="N", help=f"limit of an answer (default {MAX_NEW_TOKENS})")
+    add("--base", metavar="MODEL", help="the base model, if the workload does not specify one")
+    add(
+        "--max-new-tokens",
+        "--longest",
+        type=int,
+        metavar="N",
+        help=f"maximum length of an answer, in tokens (default {MAX_NEW_TOKENS})",
+    )
     add_answers(asked)
     table = asked.add_argument_group("For the recipes table and text")
     table.add_argument(
-        "--threshold", type=float, metavar="P", help="lowest probability that predicts the positive class (default 0.5)"
+        "--threshold",
+        type=float,
+        metavar="P",
+        help="probability at or above which the positive class is predicted (default 0.5)",
     )
     table.add_argument("--coefficients", action="store_true", help="print the coefficients of a linear model")
-    add_maps(table, "replace values of the file, such as smoker:WAHR=yes")
+    add_maps(table, "replace values in the file, such as smoker:WAHR=yes")
     given = asked.parse_args(arguments)
     if (given.question is not None) + (given.file is not None) + given.coefficients != 1:
-        asked.error("exactly one of QUESTION, --file and --coefficients is needed")
+        asked.error("exactly one of QUESTION, --file and --coefficients is required")
     if given.coefficients and (unused := given_options(given, "--out", "--threshold", "--map", "--answer")):
         asked.error(f"{unused[0]} needs --file, and cannot be used with --coefficients")
     if given.file is None:
@@ -72,7 +83,7 @@ def command(arguments: list[str]) -> int:
     if folder is not None:
         if given_options(given, "--compare", "--version"):
             raise FederatedError(
-                f"{folder} has only one model. To ask other versions on the server, add --url or --dsn"
+                f"{folder} has only one model. To use other versions from the coordinator, add --url or --dsn"
             )
         warn_ignored(given, f"on the model in {folder}", "--base", *CONNECTION)
     version = None if folder else version_of(given)
@@ -103,7 +114,7 @@ class Asked:
         if self.version is None or compare in (None, BASE):
             return [self.version] if self.version else []
         if not compare.isdecimal():
-            raise FederatedError(f'--compare is "{compare}"; it must be the number of a version, or "{BASE}"')
+            raise FederatedError(f'--compare is "{compare}", but must be a version number or "{BASE}"')
         return [self.version, find_version(self.version.server, self.version.facts["workload_id"], int(compare))]
 
     def models(self) -> Iterator[tuple[str, tuple[Any, Any]]]:
@@ -127,7 +138,7 @@ class Asked:
 
     def text_predictors(self) -> Iterator[tuple[str, TextPredictor]]:
         if self.given.compare == BASE and self.training.get("recipe_revision", 1) > 1:
-            raise FederatedError("a base has no labels, so --compare needs the number of a version")
+            raise FederatedError("the base model is not a classifier, so --compare needs a version number")
         return ((name, TextPredictor(self.training, *opened)) for name, opened in self.models())
 
     def answer(self) -> None:
@@ -156,7 +167,9 @@ class Asked:
                 {"table": self.predict, "text": self.classify_file}.get(recipe or "", self.answer_questions)
             )
         elif is_table:
-            raise FederatedError(f'"{self.given.workload}" answers rows of a table: name a file with --file')
+            raise FederatedError(
+                f'"{self.given.workload}" is a table model and cannot answer a question; pass rows with --file'
+            )
         elif recipe == "text":
             for name, classifier in self.text_predictors():
                 (row,) = classifier.predict([self.given.question], self.given.threshold)
@@ -180,7 +193,7 @@ class Asked:
         out = self.given.out or self.given.file.with_name(f"{self.given.file.stem}-answers.csv")
         refuse_unwritable(out)
         if out.exists() and self.given.file.exists() and out.samefile(self.given.file):
-            raise FederatedError(f'--out "{out}" would overwrite the file that is read; name another')
+            raise FederatedError(f'--out "{out}" would overwrite the input file; choose another name')
         while True:
             try:
                 sheet, answers = ask()
@@ -238,7 +251,7 @@ class Asked:
     def predictors(self) -> dict[str, Predictor]:
         """The table models that are asked, by name."""
         if self.given.compare == BASE:
-            raise FederatedError(f'"{self.given.workload}" has no base model: --compare needs the number of a version')
+            raise FederatedError(f'"{self.given.workload}" has no base model, so --compare needs a version number')
         if self.folder is not None:
             return {self.folder.resolve().name: load(self.folder)}
         predictors = {}
@@ -315,7 +328,7 @@ def version_of(given: argparse.Namespace) -> Version:
     except FederatedError as error:
         if given.dsn or given.url:
             raise
-        message = f'"{given.workload}" is not a folder with a model, and the coordinator cannot be asked: {error}'
+        message = f'"{given.workload}" is not a model folder, and looking it up on the coordinator failed: {error}'
         if joined := sorted({home.settings["workload"] for home in homes()}):
             message = f'there is no model "{given.workload}" here; this machine has joined {", ".join(joined)}'
         raise with_exit_code(message, error.exit_code) from None
@@ -340,7 +353,7 @@ def place_of(given: argparse.Namespace) -> Path | None:
 def refuse_unwritable(out: Path) -> None:
     """Before the answers take hours."""
     if out.suffix.lower() in WORKBOOKS:
-        raise FederatedError(f'the answers are written as CSV, and "{out}" is the name of a workbook')
+        raise FederatedError(f'the answers are written as CSV, but "{out}" has the extension of an Excel file')
     if not os.access(out if out.exists() else out.parent, os.W_OK):
         raise FederatedError(f'"{out}" cannot be written')
 

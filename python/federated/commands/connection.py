@@ -43,7 +43,7 @@ def add_server(command: Parser) -> None:
     add(
         "--ca-file",
         metavar="FILE",
-        help="certificates of a private CA (default: CURL_CA_BUNDLE, SSL_CERT_FILE or the system's)",
+        help="CA bundle for a private CA (default: CURL_CA_BUNDLE, SSL_CERT_FILE or the system's)",
     )
     add("--insecure", action="store_true", help="do not verify the identity of a remote coordinator")
     add("--json", action="store_true", help="print JSON, one document per line")
@@ -92,12 +92,16 @@ def text_of(option: str, path: str | Path) -> str:
     except OSError as error:
         raise FederatedError(f'{option} "{path}" cannot be read: {error.strerror}') from None
     except UnicodeDecodeError:
-        raise FederatedError(f'{option} "{path}" is not text') from None
+        raise FederatedError(f'{option} "{path}" is not a text file') from None
 
 
 def add_answers(command: argparse._ActionsContainer) -> None:
     command.add_argument(
-        "--answer", action="append", default=[], metavar="KEY=VALUE", help="answer to a question about the file"
+        "--answer",
+        action="append",
+        default=[],
+        metavar="KEY=VALUE",
+        help="answer a question about the file's format or columns in advance",
     )
 
 

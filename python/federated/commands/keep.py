@@ -1,4 +1,4 @@
-"""fed keep DIR: what an Island does with the result of a session, so that people there can use it."""
+"""fed install-model DIR: installs the result of a session at a site."""
 
 from __future__ import annotations
 
@@ -14,21 +14,23 @@ from .options import Parser
 def command(arguments: list[str]) -> int:
     """The exit status is fed's."""
     asked = Parser(
-        "keep",
-        "Keeps the result of each session in a folder, and in Ollama if that is installed. Use it as"
-        " fed island run --on-version 'fed keep DIR'.",
+        "install-model",
+        "Installs the result of each session in a folder, and in Ollama if that is available."
+        " Use it as fed island run --on-version 'fed install-model DIR'.",
     )
     asked.add_argument("folder", metavar="DIR", type=Path)
-    asked.add_argument("--base", metavar="MODEL", help="the base model, if the adapter does not name it")
-    asked.add_argument("--settings", metavar="FILE", type=Path, help="settings of an Island, which name the base")
+    asked.add_argument("--base", metavar="MODEL", help="the base model, if the adapter does not specify one")
+    asked.add_argument(
+        "--settings", metavar="FILE", type=Path, help="the Island's settings file, which specifies the base model"
+    )
     given = asked.parse_args(arguments)
     if not {"FED_MODEL", "FED_WORKLOAD", "FED_VERSION"} <= os.environ.keys():
-        raise FederatedError("fed keep is a command for fed island run --on-version, which says where the model is")
+        raise FederatedError("fed install-model must be run by fed island run --on-version, which passes it the model")
     settings = json.loads(given.settings.read_text()) if given.settings else {}
     is_current = os.environ.get("FED_CURRENT") != "0"
     earlier = (kept(given.folder) or {}).get("folders", {}).get(os.environ["FED_WORKLOAD"])
     if not is_current:
-        outcome = f"{earlier} stays" if earlier else "it is kept, as there is no other model"
+        outcome = f"keeping {earlier}" if earlier else "installing it anyway, because there is no other model"
         print(f"version {os.environ['FED_VERSION']} is not the current version; {outcome}")
     if is_current or not earlier:
         print(keep(given.folder, given.base, settings.get("training"), os.environ, settings)["use"])

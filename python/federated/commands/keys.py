@@ -19,25 +19,28 @@ CONSONANTS, VOWELS = "bdfghjklmnprstvz", "aiou"
 def command(arguments: list[str]) -> int:
     asked = about_island(
         "keys",
-        "Shows eight words for the sites' keys for secure aggregation. If all sites see the same words,"
-        " nobody has replaced a key. Compare them by telephone.",
+        "Shows an eight-word fingerprint of the sites' keys for secure aggregation."
+        " Compare it with the other sites by telephone. If all sites see the same words, no key has been replaced.",
     )
     asked.add_argument("--words", help="the words that another site has read out; skips the question")
     given = asked.parse_args(arguments)
     home = Home(given.island)
     keys = keys_of(home)
     found = words_of(keys)
-    print(one_line(f'Sites that have joined "{home.settings["workload"]}": {len(keys)}. The words for their keys:'))
+    print(
+        one_line(f'Sites that have joined "{home.settings["workload"]}": {len(keys)}. The fingerprint of their keys:')
+    )
     print(f"    {found}", flush=True)
     if given.words is not None and given.words.casefold().split() != found.split():
         raise FederatedError(
-            "the words differ: another site has joined since, or somebody has replaced a key. Do not trust these keys"
+            "the words differ: either another site has joined in the meantime, or a key has been replaced."
+            " Do not trust these keys"
         )
     if given.words is None and not (sys.stdin.isatty() and agreed()):
-        print(f"No key was verified. If all sites see these words: fed keys {home.host_id} --words '{found}'")
+        print(f"No key was verified. If all sites see these words, run: fed keys {home.host_id} --words '{found}'")
         return 0
     trust(home, keys)
-    print("Their keys are trusted now, without a restart. Repeat this step when another site joins.")
+    print("Their keys are now trusted; no restart is needed. Repeat this step when another site joins.")
     return 0
 
 

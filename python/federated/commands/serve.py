@@ -27,9 +27,11 @@ TIDY_SECONDS = 5.0
 
 
 def parser() -> Parser:
-    found = Parser("serve", "Runs a coordinator from a folder until Ctrl-C, and logs you in to it. It needs no root.")
+    found = Parser(
+        "serve", "Runs a coordinator with its data in a folder until Ctrl-C, and logs you in to it. Does not need root."
+    )
     add = found.add_argument
-    add("directory", metavar="DIR", type=Path, help="folder for its data, created if it is new")
+    add("directory", metavar="DIR", type=Path, help="folder for the coordinator's data; created if it does not exist")
     add("--listen", metavar="ADDRESS", help="IP address to listen on; 0.0.0.0 for all (default: 127.0.0.1)")
     add("--port", help=f"port for the sites; the API and the dashboard use the next one (default: {PORT})")
     add("--host", help="name or address by which the sites reach this machine (default: its own address)")
@@ -59,7 +61,7 @@ def command(arguments: list[str]) -> int:
             flush=True,
         )
         run(trial)
-    print("\nThe coordinator has stopped. The same command starts it again.")
+    print("\nThe coordinator has stopped. Run the same command to start it again.")
     return 0
 
 
@@ -89,7 +91,8 @@ def reach(trial: Trial) -> list[str]:
     file = trial.directory / "address"
     if file.exists() and (before := file.read_text().strip()) != trial.address:
         warn(
-            f"the address was {before} last time. Sites that joined then may need the same --listen, --port and --host"
+            f"the address has changed from {before}."
+            " Sites that joined earlier may need the previous --listen, --port and --host"
         )
     file.write_text(f"{trial.address}\n")
     is_local = ipaddress.ip_address(trial.listen).is_loopback
@@ -102,7 +105,7 @@ def log_in(trial: Trial) -> str:
     file = Path(config if config.startswith("/") else Path.home() / ".config", "federated/login/login.json")
     option = f"--dsn {shlex.quote(trial.user_dsn())}"
     if is_elsewhere(file, trial):
-        return f"You stay logged in to another coordinator. For this one, add {option} to your commands."
+        return f"You are still logged in to another coordinator. To use this one, add {option} to your commands."
     file.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
     new = file.with_suffix(f".{os.getpid()}")
     new.touch(0o600)
@@ -128,12 +131,12 @@ def is_elsewhere(file: Path, trial: Trial) -> bool:
 def serve_http(trial: Trial, stack: ExitStack) -> str:
     """The trial goes on without the API if that fails."""
     if not trial.url:
-        return f"It has no API and no dashboard: {trial.no_http}."
+        return f"The API and the dashboard are not available: {trial.no_http}."
     try:
         stack.enter_context(trial_http.serving(trial, trial.tls, trial.listen, trial.port + 1))
     except FederatedError as error:
-        return f"It has no API and no dashboard: {error}."
-    api = f"The API is at {trial.url}, with the CA {trial.tls}/ca.pem."
+        return f"The API and the dashboard are not available: {error}."
+    api = f"The API is at {trial.url}, and its CA certificate is {trial.tls}/ca.pem."
     if not (trial_http.shared(trial.programs) / "dashboard").is_dir():
         return f"{api} This installation was built without the dashboard."
     with trial.connect() as admin:

@@ -56,5 +56,5 @@ def weakness(report: Mapping[str, Any], previous: Mapping[str, Any]) -> str | No
     if accuracy < metrics["majority_accuracy"] - error:
         return f"{measured}, below the majority-class baseline of {metrics['majority_accuracy']:.3g}"
     if accuracy < (previous.get("accuracy") or 0) - max(0.1, 2 * error):
-        return f"{measured}, and version {previous['version']} had {previous['accuracy']:.3g}"
+        return f"{measured}, down from {previous['accuracy']:.3g} for version {previous['version']}"
     return None

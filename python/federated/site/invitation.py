@@ -60,7 +60,7 @@ def authority(url: str, code: str) -> str | None:
     own = hmac.new(digest("authority", code), str(found["ca"]).encode(), "sha256").hexdigest()
     if not hmac.compare_digest(own.encode(), str(found["mac"]).encode()):
         raise FederatedError(
-            f"{url} is not the coordinator that this code is from: its certificate was not made with it"
+            f"{url} is not the coordinator that issued this invitation code: its certificate does not match the code"
         )
     return str(found["ca"])
 
@@ -73,11 +73,11 @@ def look(url: str, code: str, ca_file: Path | None) -> dict[str, Any]:
         found = Web(url, "", ca_file).request("rpc/invitation", {"code": code})
     except FederatedError as error:
         if "certificate verify failed" in str(error):
-            advice = "If a proxy in your network intercepts TLS, name its certificate with --ca-file"
+            advice = "If a proxy in your network intercepts TLS, pass its CA certificate with --ca-file"
             raise FederatedError(f"{error}. {advice}") from None
         raise
     if not isinstance(found, dict) or "host_id" not in found:
-        raise FederatedError(f"{url} is not a coordinator: it does not say what the code invites to")
+        raise FederatedError(f"{url} is not a coordinator: its response does not describe an invitation")
     return found
 
 

@@ -53,7 +53,7 @@ class Chat(Recipe):
         except Exception as error:
             raise FederatedError(
                 f'the chat template of "{self.training["base"]["name"]}" cannot be used for training: {error}.'
-                " Choose another base, or a copy of it with another chat_template.jinja"
+                " Choose another base model, or a copy of this one with a different chat_template.jinja"
             ) from None
         return encoder
 
@@ -77,7 +77,10 @@ class Chat(Recipe):
                 and not (problem(messages) or self.length_problem(shorter))
             ):
                 messages, why = shorter, None
-                remarks["Conversations whose opening greeting is skipped, since the base model cannot take it"] += 1
+                remarks[
+                    "Conversations whose opening greeting is skipped, because the base model's chat template does not"
+                    " allow it"
+                ] += 1
             if why:
                 left_out[line] = why
             else:
@@ -94,7 +97,7 @@ class Chat(Recipe):
             return str(error)
         limit = self.given.get("longest") or self.given["max_length"]
         if self.context_length < min(length, limit):
-            return f"{length} tokens, but the base model takes at most {self.context_length}"
+            return f"{length} tokens, but the base model's context length is {self.context_length}"
         return f"{length} tokens, but the workload's option max_length is {limit}" if length > limit else None
 
     @cached_property
@@ -137,7 +140,7 @@ class Chat(Recipe):
                 yield f"(sequence {number} of {len(sequences)})"
             parts = [(is_learned, self.tokenizer.decode(ids)) for is_learned, ids in stretches(tokens)]
             yield from "".join(f"⟦{text}⟧" if is_learned else text for is_learned, text in parts).split("\n")
-        yield "(Only the text between ⟦ and ⟧ is learned.)"
+        yield "(The loss covers only the text between ⟦ and ⟧.)"
 
     def example_length(self, example: Any) -> int:
         """With the padding of its sequences."""
