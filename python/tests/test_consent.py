@@ -19,7 +19,8 @@ from test_web import token
 
 import federated
 from federated import FederatedError, _program
-from federated.bases import files, loading
+from federated.bases import Base, files, loading
+from federated.results import forms
 from federated.site import consent, membership, policy
 from federated.site.home import Home
 
@@ -215,3 +216,18 @@ def test_a_base_loads_no_other_weights_of_the_site(base: Path) -> None:
     (base / "model.safetensors").rename(base / "pytorch_model.bin")
     with pytest.raises(FederatedError, match=r"it has no file model\.safetensors"):
         files.fetch({"name": str(base), "files": {"other": "0" * 64}})
+
+
+def test_a_model_file_makes_the_site_load_nothing_else(base: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    pytest.importorskip("transformers")
+    monkeypatch.setattr(forms, "load_tokenizer", lambda _: SimpleNamespace())
+    monkeypatch.setattr(forms, "template_of", lambda *_: None)
+    own_code = {"model_type": "own", "architectures": ["AutoModel"], "auto_map": {"AutoConfig": "own.Config"}}
+    for name, config, message in (
+        ("config.json", own_code, "code of its own, which is never run"),
+        ("adapter_config.json", {"megatron_config": {"a": 1}, "megatron_core": "marker"}, "import a module"),
+        ("adapter_config.json", {"peft_type": "XLORA", "adapters": {"other": "private"}}, "load other adapters"),
+    ):
+        (base / name).write_text(json.dumps(config))
+        with pytest.raises(FederatedError, match=message):
+            forms.open_model(base, Base(str(base)))

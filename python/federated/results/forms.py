@@ -106,7 +106,7 @@ def open_model(source: Path, base: Base, trained: bool = True) -> tuple[Any, Any
     if (source / ADAPTER).exists():
         return (merge(source, base) if trained else load_base(source, base)), tokenizer
     (kind, *_) = json.loads((source / CONFIG).read_text())["architectures"]
-    return getattr(transformers, kind).from_pretrained(source if trained else place, dtype="auto"), tokenizer
+    return from_files(getattr(transformers, kind), source if trained else place, dtype="auto"), tokenizer
 
 
 def open_folder(folder: Path) -> tuple[Any, Any]:
@@ -142,6 +142,11 @@ def load_base(adapter: Path, base: Base) -> Any:
 
 def merge(adapter: Path, base: Base) -> Any:
     """Base and adapter as one. Sums are made in float32, so that small changes are rounded once."""
+    config = json.loads((adapter / ADAPTER).read_text())
+    # The workload's creator wrote this config, and sites merge without being asked.
+    if config.get("megatron_config") or config.get("peft_type") == "XLORA":
+        raise FederatedError("the adapter's config makes PEFT import a module or load other adapters, so it is refused")
+
     import peft
 
     net = load_base(adapter, base)
