@@ -11,7 +11,7 @@ choose_own() {
 	[ -r "$1" ] || die "--model: no permission to read '$1'"
 	own_model=$(realpath "$1") own_trainer=$2 own_directory=$PWD
 	example='' workload=demo net='' privacy=no usual_islands=3 usual_rounds=10 title="${1##*/}"
-	what_is_dealt="each runs $2"
+	data_description="each running $2"
 }
 
 # name_own ISLANDS: sets own_names, the Islands': as given with commas, or island-a, island-b and so on for a number.

@@ -181,17 +181,22 @@ print(json.dumps({"name": name, "base_workload_id": json.loads(found)[0]["id"],
 		"$python" -c 'import json, sys; print(json.load(sys.stdin)["id"])'
 }
 
-# print_keep_http DIR: how to look at it in a browser; the tokens stay in their files.
+# print_keep_http DIR: how to reach it from a browser and with curl. The tokens stay in files, off command lines.
 print_keep_http() {
+	local url
+	url=$(<"$1/http/url")
+	(umask 077 && printf 'Authorization: Bearer %s\n' "$(<"$1/creator/token")" >"$1/creator/header")
 	cat <<-TXT
 
-		the training dashboard$(dashboard_installed || printf ', after "make dashboard" and "make install",') is at
-		  $(<"$1/http/url")/training/
-		Its CA certificate is $1/http/tls/ca.pem. Sign in with the token in
-		  $1/viewer/token    for read-only access
-		  $1/creator/token   to start, pause and cancel sessions as well
-		From the shell, run for example
-		  $fed session list --url $(<"$1/http/url") --token-file $1/creator/token --ca-file $1/http/tls/ca.pem
+		The dashboard$(dashboard_installed || printf ', after "make dashboard" and "make install",') is at
+		  $url/training/
+		Its certificate is signed by $1/http/tls/ca.pem. Sign in with one of these tokens:
+		  $1/viewer/token    to watch
+		  $1/creator/token   to start, pause and cancel sessions too
+		With fed:
+		  $fed session list --url $url --token-file $1/creator/token --ca-file $1/http/tls/ca.pem
+		For the curl example in README.md:
+		  export COORDINATOR=$url AUTH_HEADER=$1/creator/header CURL_CA_BUNDLE=$1/http/tls/ca.pem
 	TXT
 }
 

@@ -3,7 +3,7 @@
 
 # choose_example NAME NET PRIVACY SECURE: sets example, workload, net (the example's own if NET is empty),
 # privacy (no, unless PRIVACY is yes and the example has some) and, for the messages, title,
-# what_is_dealt, held_out; usual_islands and usual_rounds, the least_accuracy that they must reach, and
+# data_description, counts_header, held_out; usual_islands and usual_rounds, the least_accuracy that they must reach, and
 # the most_loss against central training. Dies if there is no such example or network.
 choose_example() {
 	local nets
@@ -11,11 +11,11 @@ choose_example() {
 	case $1 in
 		digits)
 			nets="mlp cnn" title="Handwritten digits" held_out="held-out digits" usual_rounds=10 least_accuracy=0.93
-			what_is_dealt="images by digit:       0   1   2   3   4   5   6   7   8   9"
+			data_description="each with its own images, mostly of a few digits" counts_header=$(printf '%3d ' {0..9})
 			;;
 		hospital)
 			nets="logistic" title="Breast cancer, yes or no" held_out="held-out patients" usual_rounds=12 least_accuracy=0.9
-			what_is_dealt="patients, and malignant cases in the training set:"
+			data_description="each with its own patients" counts_header=malignant
 			if [ "$3" = yes ]; then privacy=yes usual_rounds=40 least_accuracy=0.65 most_loss=1; fi
 			# five bear that one is lost and that another colludes with the server; fewer do not bear both
 			if [ "$privacy$4" = yesyes ]; then usual_islands=5; fi

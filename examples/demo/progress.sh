@@ -1,6 +1,5 @@
 # shellcheck shell=bash disable=SC2154 # globals shared with the other files here
-# For somebody who watches: how long a script still takes, and where to go from there. Where standard output is no
-# terminal, nothing is added, so that logs stay the same.
+# The demo's progress. Estimates of the remaining time appear only on a terminal, so that logs are reproducible.
 
 if [ -t 1 ]; then watched=yes; else watched=no; fi
 
@@ -46,14 +45,14 @@ build_with_progress() {
 	return "$status"
 }
 
-# print_next: for those who watch, what to do after the demo.
-print_next() {
-	if [ "$watched" = no ]; then return; fi
-	cat <<-'TXT'
-
-		Three things to do next:
-		  1. Train a model of your own here:   scripts/demo --model FILE --train COMMAND   (docs/tutorial.md)
-		  2. See it in SQL and keep it up:     scripts/demo --keep
-		  3. Install it on your servers:       docs/install.md
-	TXT
+# one_line_per_round: shortens the output of fed session watch, which has a line for each change of an Island.
+one_line_per_round() {
+	local line last=''
+	while IFS= read -r line; do
+		if [[ $line =~ ^round\ [^\ ]+\ [a-z]+ ]]; then
+			[ "${BASH_REMATCH[0]}" != "$last" ] || continue
+			last=${BASH_REMATCH[0]} line=${line%% | *}
+		fi
+		say "  $line"
+	done
 }

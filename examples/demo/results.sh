@@ -1,22 +1,7 @@
 # shellcheck shell=bash disable=SC2034,SC2154 # globals shared with the other files here
-# What the demo says after the session: the document, a table of rounds, the comparison, one line.
+# What the demo prints after the session: a table of rounds, the comparison with training alone, and what to do next.
 #
-# Run as the session's creator (become_creator). Globals used: session, workload, fed, python, net, held_out,
-# example.
-
-# print_document: the session document, its keys in order, one line per participant and per round.
-print_document() {
-	sql -c "SELECT federated_session('$session')" | "$python" -c '
-import json, sys
-lines = []
-for key, value in json.load(sys.stdin).items():
-    if isinstance(value, list) and value:
-        text = "[\n    " + ",\n    ".join(map(json.dumps, value)) + "]"
-    else:
-        text = json.dumps(value)
-    lines.append(f"  {json.dumps(key)}: {text}")
-print("{\n" + ",\n".join(lines) + "\n}")'
-}
+# Run as the session's creator (become_creator). Globals used: session, workload, fed, python, net, held_out, example.
 
 # list_versions STATUS,...: a line "rounds trained, version, updates, metrics at the Islands" for the base model and for
 # each round's, if its version has one of these states; tab-separated, "-" for what is not there. A round's evaluation
@@ -61,7 +46,7 @@ print_row() { printf '%8s %8s %8s  %-32s %s\n' "$@"; }
 # print_rounds DIR: the table; leaves the last version and its accuracy in the globals of these names.
 print_rounds() {
 	local trained number updates metrics held
-	print_row round version updates "on the Islands' validation parts" "accuracy on $held_out"
+	print_row round version updates "on the Islands' validation data" "accuracy on $held_out"
 	list_versions ready >"$1/versions/list"
 	[ -s "$1/versions/list" ] || return 0
 	measure_versions "$1"
@@ -80,9 +65,27 @@ print_metrics() {
 	done < <(list_versions ready,retired)
 }
 
+# print_bar LABEL ACCURACY
+print_bar() {
+	awk -v label="$1" -v value="$2" 'BEGIN {
+		printf "  %-22s %5.1f%%  %s\n", label, 100 * value, substr("########################################", 1, int(40 * value + 0.5)) }'
+}
+
+# print_comparison TOGETHER ALONE CENTRAL < OUTPUT OF baselines.py
+print_comparison() {
+	local name accuracy
+	sed -n 's/^\([^ ]*\) alone: .* /\1 /p' | while read -r name accuracy; do print_bar "$name alone" "$accuracy"; done
+	print_bar "together (federated)" "$1"
+	print_bar "all data in one place" "$3"
+	awk -v together="$1" -v alone="$2" 'BEGIN {
+		printf "Together the Islands reach %.1f%% without sharing their data. Alone they reach %.1f%% on average.\n", 100 * together, 100 * alone }'
+}
+
+print_next() { printf '\nNext, %s\n\n' "$1"; }
+
 # print_privacy: what the session spent, and what that is worth.
 print_privacy() {
-	printf '\n%s\n' "differential privacy:"
+	printf '\n%s\n' "Differential privacy:"
 	sql -F ' ' -c "SELECT p ->> 'statement', coalesce(p ->> 'warning', ''), 'The coordinator sees: ' || (p ->> 'coordinator_sees')
 		FROM (SELECT federated_session('$session') -> 'privacy' AS p) s" | tr -s ' ' | fold -s -w 100
 	sql -c "SELECT 'privacy: epsilon=' || round((p ->> 'epsilon')::numeric, 3) || ' budget=' || (p ->> 'epsilon_budget')

@@ -17,7 +17,7 @@ import federated
 from federated._simulation.cluster import Cluster
 
 DOCS = Path(os.environ.get("FEDERATED_TREE", Path(__file__).parents[2]), "docs")
-PAGES = ("python.md", "tutorial.md", "lora.md")
+PAGES = ("../README.md", "python.md", "tutorial.md", "lora.md")
 
 
 @pytest.fixture(scope="module")
@@ -48,6 +48,12 @@ def wait_for_island(cluster: Cluster, name: str) -> None:
     while not any(row["ready"] for row in server.islands("points") if row["host_id"] == name):
         assert time.monotonic() < deadline, f"{name} is not ready"
         time.sleep(0.2)
+
+
+def test_readme(scripts: Path) -> None:
+    done = run(scripts, "line.py")
+    assert done.returncode == 0, done.stderr
+    assert f"ends with `{done.stdout.splitlines()[-1]}`" in (DOCS.parent / "README.md").read_text()
 
 
 def test_tutorial(scripts: Path) -> None:

@@ -881,11 +881,12 @@ SCRIPTS = {
     },
     "scripts/demo": {
         **all_of("test/runner/parts/sessions.sh", "--model", "--train", "--islands", "--example", "--plain"),
-        **all_of("test/runner/parts/sessions.sh", "--secure", "--http", "--kill", "--rounds"),
+        **all_of("test/runner/parts/sessions.sh", "--secure", "--http", "--kill", "--keep", "--rounds"),
         "--net": "test/runner/parts/python.sh",
         "--chat": "test/scripts/installation",
-        # No test runs a whole demo with these two.
-        "--keep": "keep=yes",
+        "--psql": "test/demo/psql.py",
+        **all_of("--psql cannot be combined", "--psql --chat", "--psql --rounds=3", "--psql --keep"),
+        # No test runs a whole demo with it.
         "--config=[1]": "config=[1]",
         "--plain --rounds=0": "warning: --plain has no effect",
         "--example=hospital --net=cnn": "--net of the example hospital must be",
@@ -907,7 +908,7 @@ def test_the_shell_programs(script: str, files: Path) -> None:
     end = {"scripts/demo": "\nkinds=()", "packaging/get/install": '\nmain "$@"'}.get(script, "\n# Tests load")
     assert end in text
     code = text.partition(end)[0].replace("${BASH_SOURCE[0]}", "$0").replace('run_chat "', ': "')
-    code += '\necho "keep=$keep config=$given"' if script == "scripts/demo" else '\nread_options "$@"'
+    code += '\necho "config=$given"' if script == "scripts/demo" else '\nread_options "$@"'
 
     def run(*words: str) -> str:
         shell = "sh" if text.startswith("#!/bin/sh") else "bash"

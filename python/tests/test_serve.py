@@ -377,6 +377,7 @@ def test_the_manual(common_path: Path, capsys: pytest.CaptureFixture[str], monke
         Path("code").write_text(codes[0])
         looked = fed("join", f"localhost:{port}", "north/patients.csv", "--dry-run", "--code-file", "code")
         assert "the code is still valid" in looked and not Home("north").folder.exists()
+        assert manual("fed join").replace("HOST:PORT", "fed.example.org") in (TREE / "README.md").read_text()
         join = manual("fed join").replace("HOST:PORT", f"localhost:{port}") + " --yes"
         north, _ = (
             terminals.start(join, *site) for site in zip(("north", "south"), ["takes part"] * 2, codes, strict=True)

@@ -19,7 +19,7 @@ parts_table() {
 		quality    | ci    | installed bench torch  |                              | bench/run quality --quick: the recipes' models on the public data sets in FEDERATED_DATA
 		client     | quick |                        | client/test/*_test.c         | the client library
 		secagg     | quick | installed              | test/secagg/test_*.py        | secure aggregation: the server against scripted Islands
-		demo       | ci    | installed              |                              | scripts/demo, also with secure aggregation, and with the hospitals
+		demo       | ci    | installed              |                              | scripts/demo, also with psql, with secure aggregation, and with the hospitals
 		layers     | ci    |                        |                              | which file includes what (scripts/check-layers)
 		lint       | ci    |                        |                              | shellcheck, ruff and mypy
 		docs       | ci    | installed              |                              | tables of docs/reference, links, and the commands that README.md and docs/ print

@@ -4,9 +4,20 @@
 # accuracy_of LOG: that of a demo's model.
 accuracy_of() { sed -n 's/^demo: .* accuracy=\([0-9.]*\) .*/\1/p' "$1"; }
 
+# check_demo_output LOG
+check_demo_output() {
+	! grep '[{}]' "$1" || die "the demo prints JSON"
+	[ "$(grep -c ' alone  .*%' "$1")" = 3 ] && grep -q '^Together the Islands reach 9' "$1" || die "the comparison is missing"
+	grep -q '^Next, ' "$1" || die "the next step is missing"
+	tail -n 1 "$1" | grep -qE '^demo: status=completed rounds=10/10 islands=3 accuracy=\S+ central=\S+ alone=\S+ seconds=\S+ model=\S+$' ||
+		die "the last line is not the documented one"
+}
+
 # Masked integers instead of values must cost no more than half a point of accuracy.
 part_demo() {
 	"$top/scripts/demo" | tee "$work/plain.log"
+	check_demo_output "$work/plain.log"
+	/usr/bin/python3 -B "$top/test/demo/psql.py"
 	"$top/scripts/demo" --secure | tee "$work/secure.log"
 	awk -v plain="$(accuracy_of "$work/plain.log")" -v secure="$(accuracy_of "$work/secure.log")" \
 		'BEGIN { exit !(secure >= plain - 0.005) }' || die "accuracy differs by secure aggregation"
@@ -42,10 +53,25 @@ choose_postgrest() {
 	export POSTGREST=$work/$1-standin/postgrest-standin
 }
 
+# stop_kept_demo LOG: with the command that scripts/demo --keep has printed.
+stop_kept_demo() { sed -n 's|^  \(/.*/stop\)$|\1|p' "$1" | sh; }
+
+# post_as_in_readme LOG: to the federation of scripts/demo --http --keep.
+post_as_in_readme() {
+	eval "$(grep '^  export COORDINATOR=' "$1")"
+	no_proxy='*' bash -ec "$("$top/test/docs/commands" "$top/README.md" /api/v1/federated/sessions)" | /usr/bin/python3 -c '
+import json, sys
+session = json.load(sys.stdin)
+assert (session["name"], session["status"], session["total_rounds"]) == ("Second try", "recruiting", 10), session
+print(json.dumps(session)[:400])'
+}
+
 part_http() {
 	choose_postgrest http
 	"$top/scripts/demo" --rounds 5 | tee "$work/direct.log"
-	"$top/scripts/demo" --rounds 5 --http --kill | tee "$work/http.log"
+	trap 'stop_kept_demo "$work/http.log"' EXIT
+	"$top/scripts/demo" --rounds 5 --http --kill --keep | tee "$work/http.log"
+	(post_as_in_readme "$work/http.log")
 	# two sessions: the metadata says so, the tensors must not, whatever was killed
 	/usr/bin/python3 -B "$top/test/http/same_tensors.py" "$(model_of "$work/direct.log")" "$(model_of "$work/http.log")"
 }
