@@ -59,7 +59,7 @@ chat_join() {
 	mkdir "$work/$1"
 	(umask 077 && chat_fed workload invite support "$1" >"$work/$1/code" 2>"$work/$1/log") || die "$(<"$work/$1/log")"
 	XDG_DATA_HOME=$work/$1 OMP_NUM_THREADS=$((($(nproc) + 2) / 3)) \
-		chat_start "$1" join "$chat_address" "$work/data/$1.csv" --yes --code-file "$work/$1/code"
+		chat_start "$1" join "$chat_address" "$work/data/$1.csv" --yes --compare no --code-file "$work/$1/code"
 }
 
 chat_wait_for_sites() {

@@ -38,9 +38,8 @@ def test_four_hospitals(cluster, url, tmp_path):  # noqa: F811
     )
     admin = federated.connect(url=url, token=token(cluster, "root", "admin"))
     files = {name: HEART / f"processed.{name}.data" for name in ROWS}
-    sites = [
-        fed(tmp_path, "join", url, file, "--yes", code=admin.invite("heart", name)) for name, file in files.items()
-    ]
+    options = {name: ["--yes"] if name == "switzerland" else ["--yes", "--compare", "no"] for name in ROWS}
+    sites = [fed(tmp_path, "join", url, files[name], *options[name], code=admin.invite("heart", name)) for name in ROWS]
     try:
         until(lambda: sum(row["ready"] for row in admin.islands("heart")) == 4, sites)
         told = {row["host_id"]: (row["examples"], row["left_out"]) for row in admin.sites("heart")}
@@ -54,6 +53,9 @@ def test_four_hospitals(cluster, url, tmp_path):  # noqa: F811
         assert first.rounds[-1].keys() >= {"auc", "recall", "precision", "accuracy", "majority_accuracy"}
         until(lambda: (tmp_path / "federated/hungarian/models/newest.json").exists(), sites)
         assert "actual yes" in said(fed(tmp_path, "status", "hungarian"))
+        state = tmp_path / "federated/switzerland/comparison/state.json"
+        until(lambda: state.exists() and '"verdict"' in state.read_text(), sites)
+        until(lambda: "Cannot tell whether joining paid: " in said(fed(tmp_path, "status", "switzerland")), sites)
     finally:
         for site in sites:
             site.terminate()

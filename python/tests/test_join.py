@@ -110,8 +110,9 @@ def test_from_a_file_and_a_code_to_a_model(cluster: Cluster, url: str, tmp_path:
         fed(tmp_path, "join", url, files["clinic-b"], "--yes", code=codes["clinic-b"])
     )
 
-    sites = [fed(tmp_path / "home", "join", url, files[name], "--yes", code=code) for name, code in codes.items()]
-    sites.append(fed(tmp_path / "home", "join", "--resume", "clinic-c"))
+    options = ["--yes", "--compare", "no"]
+    sites = [fed(tmp_path / "home", "join", url, files[name], *options, code=code) for name, code in codes.items()]
+    sites.append(fed(tmp_path / "home", "join", "--resume", "clinic-c", "--compare", "no"))
     try:
         deadline = time.monotonic() + 120
         while sum(row["ready"] for row in creator.islands("risk")) < 3:

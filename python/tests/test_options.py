@@ -145,6 +145,8 @@ SITE_DATA = {
     "--recipe ward:Notes": 'not with "ward:Notes"',
     "--max-epochs 7": "Local epochs: at most 7 ",
     "--require noise": "Noise: yes",
+    "--use tuned": "You use the tuned model",
+    "--compare no": "python/tests/test_comparison.py",
 }
 
 MODES = [
@@ -167,7 +169,7 @@ MODES = [
             **all_of("python/tests/test_site.py", "--answer a=b", "--map a:1=2", "--ca-file f", "--policy f"),
             **all_of("python/tests/test_site.py", "--recipe r", "--code-file f", "--dry-run", "--yes"),
             **all_of("python/tests/test_consent.py", "--max-epochs 7", "--require noise"),
-            "--group colour": SITE_DATA["--group colour"],
+            **{option: SITE_DATA[option] for option in ("--group colour", "--use tuned", "--compare no")},
             "--background": "as a service",
         },
         prepare=INVITE,

@@ -389,6 +389,7 @@ def test_the_manual(common_path: Path, capsys: pytest.CaptureFixture[str], monke
         assert "completed" in terminals.run(manual("--watch") + """ --config '{"publish": "last"}'""")
         until(lambda: "version 11, the current one" in fed("status", "north"))
         assert 'The last session, "heart", completed' in fed("status", "north")
+        until(lambda: "whether joining paid" in fed("status", "north"))
         assert ": 2. " in fed("keys", "north")
         north.terminate(), north.wait()
         assert "has not been told" not in fed("leave", "north")

@@ -14,7 +14,7 @@ import subprocess
 import sys
 import threading
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
 from typing import Any
 
@@ -87,11 +87,11 @@ class Clinic:
         with self.cluster.connect() as admin:
             return (admin.execute(query, values).fetchone() or [None])[0]
 
-    def invitation(self) -> list[str]:
+    def invitation(self, options: Sequence[str] = ("--compare", "no")) -> list[str]:
         """The arguments of fed join for a new one."""
         admin = federated.connect(url=self.api.url, token=token(self.cluster, "root", "admin"))
         (self.folder / "code").write_text(admin.invite(self.name, self.name))
-        return [self.api.url, str(self.file), "--code-file", str(self.folder / "code")]
+        return [self.api.url, str(self.file), "--code-file", str(self.folder / "code"), *options]
 
     def fed(self, *arguments: str | Path, status: int = 0) -> str:
         self.capsys.readouterr()

@@ -34,6 +34,7 @@ class Run(Aliased):
     As the last expression of a notebook cell, it plots the session's progress until the session ends.
 
     Attributes:
+        comparison: After `simulate(compare=True)`, the report of each site by name. Otherwise empty.
         id: The id of the session.
         server: The `Server` that runs the session.
     """
@@ -59,6 +60,7 @@ class Run(Aliased):
         self.server = server
         self._way: Coordinator = server._way
         self.id = session
+        self.comparison: dict[str, dict[str, Any]] = {}
         self._judge = judge
         self._on_round: list[Callable[[dict[str, Any]], None]] = []
         self._told = 0

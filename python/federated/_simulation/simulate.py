@@ -16,6 +16,8 @@ from .._island.worker import Evaluate, Train
 from .._values import whole
 from ..errors import FederatedError
 from ..models import Model, adapt
+from .compare import check_sites, compare_sites
+from .datasets import Split, split
 from .federation import Federation
 from .sites import Site
 
@@ -30,6 +32,7 @@ def simulate(
     evaluate: Evaluate | None = None,
     held_out: Callable[[Any], Any] | None = None,
     patience: SupportsIndex | None = None,
+    compare: bool = False,
     show: bool = True,
     processes: SupportsIndex = 1,
     directory: str | Path | None = None,
@@ -49,6 +52,9 @@ def simulate(
         evaluate: `evaluate(net)` or `evaluate(net, task)` returns the metrics of the global model at a site.
         held_out: `held_out(net)` evaluates each round's model on data that no Island has. See `Server.start()`.
         patience: Early stopping: end the session after this many rounds without improvement.
+        compare: Afterwards, print for each site whether the joint model beats training alone, and keep the reports in
+            `Run.comparison`. A fifth of each site's data is held out for this, unless the data have the form
+            `{"train": …, "test": …}`.
         show: Show the progress of the session.
         processes: How many sites train in parallel. By default they train one after another in this process. Above 1
             each site has its own process, so changes that the functions make outside the model are lost.
@@ -62,7 +68,10 @@ def simulate(
     if processes > 1:
         refuse_gpu()
     turn = multiprocessing.get_context("fork").Semaphore(processes) if processes > 1 else threading.Lock()
-    workers = workers_of(sites, model, train, evaluate, turn)
+    splits = splits_of(sites, compare)
+    workers = workers_of({name: one.data for name, one in splits.items()} or sites, model, train, evaluate, turn)
+    if compare:
+        check_sites(workers, splits, config)
     place = None if directory is None else Path(directory)
     federation = Federation([worker.host_id for worker in workers], place)
     run = None
@@ -78,6 +87,9 @@ def simulate(
         else:
             run = go_on(server, run, held_out=held_out, model=model, patience=patience)
         run._watch(show, federation.check)
+        if compare:
+            federation.stop()
+            run.comparison = compare_sites(run, workers, splits)
     except BaseException as error:
         federation.stop()
         if run is not None and isinstance(error, KeyboardInterrupt):
@@ -92,6 +104,13 @@ def simulate(
         raise
     federation.stop()
     return run
+
+
+def splits_of(sites: Any, compare: Any) -> dict[str, Split]:
+    if not isinstance(compare, bool):
+        raise FederatedError(f"compare must be True or False, but is {compare!r:.80}")
+    is_needed = compare and isinstance(sites, Mapping)
+    return {str(name): split(data, f"sites[{name!r}]") for name, data in sites.items()} if is_needed else {}
 
 
 def interrupt(run: Run, is_kept: bool) -> None:

@@ -4,10 +4,14 @@ from __future__ import annotations
 
 import shlex
 from datetime import datetime, timezone
+from pathlib import Path
 
 from ..results.forms import FORMS
 from ..results.ollama import model_name
-from .connection import parser, print_json, server_of
+from ..site.following import tuning_site
+from ..site.models import TUNED_FILE, export_tuned, kept
+from .connection import CONNECTION, parser, print_json, server_of
+from .options import given_options, warn
 
 NEXT = {
     "peft": "load it on top of its base model with PeftModel.from_pretrained()",
@@ -26,15 +30,23 @@ def command(arguments: list[str]) -> int:
     asked.add_argument("--version", type=int, metavar="N", help="version to export (default: the current one)")
     asked.add_argument("--base", metavar="MODEL", help="the base model, if the workload does not specify one")
     given = asked.parse_args(arguments)
-    version = server_of(given).version(given.workload, given.version)
-    version.save(given.folder, given.form, given.base)
-    message = f"version {version.number} of {given.workload} was exported to {given.folder}"
+    home = None if given_options(given, "--version", *CONNECTION) else tuning_site(given.workload)
+    if home is None:
+        version = server_of(given).version(given.workload, given.version)
+        version.save(given.folder, given.form, given.base)
+        training, name = version.training, f"version {version.number} of {given.workload}"
+    else:
+        model = kept(home.models) or {}
+        export_tuned(home.folder / TUNED_FILE, model, Path(given.folder), given.form, given.base)
+        training, name = model["training"], f"version {model['version']} of {given.workload}, tuned at {home.host_id},"
+        warn("this model has no privacy guarantee; do not share it. For the joint model, add --url or --dsn")
+    message = f"{name} was exported to {given.folder}"
     if given.json:
         # The same keys as without --as.
         now = datetime.now(timezone.utc).isoformat(timespec="milliseconds").replace("+00:00", "Z")
         print_json(time=now, level="info", event="exported", message=message)
         return 0
     print(message)
-    advice = NEXT["table" if version.training.get("recipe") == "table" else given.form]
+    advice = NEXT["table" if training.get("recipe") == "table" else given.form]
     print(advice.format(folder=shlex.quote(given.folder), name=model_name(given.workload)))
     return 0

@@ -13,7 +13,7 @@ from .._connections.trial import is_trial
 from .._connections.web import trusting
 from ..data.sheet import GROUP, MAP
 from ..errors import FederatedError
-from ..site import consent, membership, policy, service
+from ..site import comparing, consent, membership, policy, service
 from ..site.home import Home, State
 from ..site.invitation import authority, certificate_file, locate
 from ..site.running import Site
@@ -35,6 +35,8 @@ def parser() -> Parser:
     add_answers(found)
     add_maps(found, "replace values of your file, such as ill:WAHR=yes")
     add("--group", metavar="COLUMN", help="column of patients or customers, whose rows belong together")
+    add("--compare", choices=("yes", "no"), metavar="yes|no", help="also train alone, to show whether joining paid")
+    add("--use", choices=("joint", "tuned"), metavar="joint|tuned", help="use the joint model, or tune it on your data")
     add("--code-file", metavar="FILE", type=Path, help="file with the invitation code (default: ask for it)")
     add("--ca-file", metavar="FILE", type=Path, help="certificates of a private CA, or of a proxy that intercepts TLS")
     add("--max-epochs", metavar="N", type=epochs, help="decline sessions with more local epochs in a round")
@@ -95,6 +97,7 @@ def join(options: argparse.Namespace) -> int:
     home = Home(invitation["host_id"])
     home.refuse_other(url, invitation["workload"])
     site = Site(home, with_options(membership.first_settings(home, url, invitation, options.file), options))
+    site.settings = comparing.with_choices(site.settings, home, options.compare, options.use)
     consent.refuse_forbidden(invitation["training"], site.settings["policy"])
     consent.refuse_unnamed(invitation["training"]["recipe"], options.recipe)
     if not options.dry_run and not options.background:
@@ -118,7 +121,7 @@ def join(options: argparse.Namespace) -> int:
 def resume(home: Home, options: argparse.Namespace) -> int:
     saved = home.settings
     ignore_ca_file(options, saved["url"])
-    site = Site(home, with_options(saved, options))
+    site = Site(home, comparing.with_choices(with_options(saved, options), home, options.compare, options.use))
     if not options.dry_run and not options.background:
         membership.make_room(home, for_service=False)
     if options.ca_file:
@@ -143,6 +146,8 @@ def resume(home: Home, options: argparse.Namespace) -> int:
         if not agreed(site, options):
             print("Nothing was changed, and nothing of your data was sent.")
             return 0
+    elif options.compare or options.use:
+        announce(site)
     membership.make_room(home, options.background)
     if options.ca_file:
         home.write(home.ca, text_of("--ca-file", options.ca_file))
@@ -183,6 +188,15 @@ def read(site: Site, options: argparse.Namespace) -> None:
     given = {*answers_of(options), *([GROUP] if options.group else [])}
     if site.is_built_in or options.map or options.group:
         site.refuse_unused_answers(given)
+    if not site.recipe.has_example_losses and (site.settings.get("compare") or site.settings.get("use") == "tuned"):
+        if options.compare == "yes" or options.use == "tuned":
+            raise FederatedError("--compare yes and --use tuned need a recipe that defines example_losses")
+        site.settings |= {"compare": False, "use": "joint"}
+
+
+def announce(site: Site) -> None:
+    for line in comparing.announcement({**site.settings, "summary": site.settings.get("summary") or site.home.summary}):
+        print(line, flush=True)
 
 
 def agreed(site: Site, options: argparse.Namespace) -> bool:
@@ -190,6 +204,7 @@ def agreed(site: Site, options: argparse.Namespace) -> bool:
     if not site.has_read:
         read(site, options)
     site.show(options.dry_run, partial(print, flush=True))
+    announce(site)
     if options.dry_run or options.yes:
         return not options.dry_run
     if not sys.stdin.isatty():

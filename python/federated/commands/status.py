@@ -12,7 +12,7 @@ from .._client.display import confidence, metric_words, one_line
 from .._client.tables import Table
 from .._connections.coordinator import Coordinator
 from ..errors import FederatedError
-from ..site import consent, evaluation, membership
+from ..site import comparing, consent, evaluation, membership
 from ..site.dataset import is_query
 from ..site.following import lag
 from ..site.home import Home, State, homes
@@ -52,6 +52,11 @@ def command(arguments: list[str]) -> int:
 
 def report(home: Home) -> Iterator[str]:
     yield from map(one_line, describe(home))
+    yield from own_evaluation(home)
+    yield from map(one_line, comparing.describe(home))
+
+
+def own_evaluation(home: Home) -> Iterator[str]:
     model = kept(home.models)
     if not model or "held_out" not in model:
         return
@@ -75,6 +80,7 @@ def as_json(home: Home) -> dict[str, Any]:
         "running": home.runs(),
         "version": model.get("version"),
         "folder": model.get("folder"),
+        "comparison": comparing.shareable(home),
         "messages": list(report(home)),
     }
 
@@ -117,7 +123,10 @@ def describe(home: Home) -> Iterator[str]:
     if model is None:
         yield no_model
     else:
-        yield f"It uses version {model['version']}{', the current one' * is_current}: {model['use']}."
+        which = ", the current one" * is_current + ", tuned here" * ("joint" in model)
+        yield f"It uses version {model['version']}{which}: {model['use']}."
+        if "joint" in model:
+            yield f"The tuned model has no privacy guarantee; do not share it. The joint model is in {model['joint']}."
         if previous := model.get("previous"):
             yield f"The model before it, version {previous['version']}, is in {previous['folder']}."
         if outdated:
@@ -127,7 +136,8 @@ def describe(home: Home) -> Iterator[str]:
 
 def problems_of(home: Home) -> dict[str, str]:
     """The Island itself notices a missing file only at its next session."""
-    found = {key: text for key, text in home.status.items() if key in ("problem", "install_problem")}
+    kinds = ("problem", "install_problem", *["comparison_problem"] * comparing.is_pending(home))
+    found = {key: text for key, text in home.status.items() if key in kinds}
     file = home.settings.get("file")
     if file and home.state is not State.LEFT and not os.access(file, os.R_OK):
         found.setdefault("problem", f'the file "{file}" cannot be read')

@@ -16,7 +16,7 @@ from .._client.display import one_line
 from .._client.versions import training_at
 from .._connections.coordinator import Coordinator
 from ..errors import FederatedError
-from . import evaluation
+from . import comparing, evaluation
 from .consent import definition
 from .home import Home, State, homes
 from .models import kept
@@ -59,11 +59,28 @@ def model_in_use(workload: str) -> Path | None:
                 print(f"fed: this is the model of {home.host_id}, version {model['version']}", file=sys.stderr)
             for problem in filter(None, (warning(home), evaluation.warning(home))):
                 print(one_line(f"fed: warning: {problem}"), file=sys.stderr)
-            return Path(model["folder"])
+            if comparing.in_use(home, model) == "tuned":
+                return Path(model["folder"])
+            if home.settings.get("use") == "tuned":
+                print("fed: warning: the tuned model is not ready yet, so this is the joint one", file=sys.stderr)
+            return Path(model.get("joint", model["folder"]))
     if joined:
         raise FederatedError(
             f'no model of "{workload}" has arrived here yet; see fed status. To ask the coordinator, add --url or --dsn'
         )
+    return None
+
+
+def tuning_site(workload: str) -> Home | None:
+    """The Island on this machine that has chosen the tuned model of this workload, if there is one."""
+    for home in homes():
+        if home.settings["workload"] == workload and home.settings.get("use") == "tuned":
+            if "joint" not in (kept(home.models) or {}):
+                raise FederatedError(
+                    f"the tuned model of {home.host_id} is not ready yet; see fed status."
+                    " For the joint model, add --url or --dsn"
+                )
+            return home
     return None
 
 
@@ -75,6 +92,7 @@ class Follower:
         # The version whose installation failed last, and when it is repeated.
         self.failed: int | None = None
         self.pause = self.retry_at = 0.0
+        self.comparison = comparing.Background(home)
 
     def follow(self, way: Coordinator, workload: Mapping[str, Any]) -> None:
         model = kept(self.home.models)
@@ -82,10 +100,12 @@ class Follower:
         version = self.wanted(way, workload, model)
         if version is None:
             self.home.note(install_problem=None)
+            self.comparison.resume(way)
             return
         number = version["version"]
         if number == self.failed and time.monotonic() < self.retry_at:
             return
+        self.comparison.stop()
         try:
             use = self.install(way, version, training_at(workload, number))
         except (FederatedError, OSError) as error:
@@ -95,6 +115,8 @@ class Follower:
         self.home.record(event="installed", workload=workload["name"], version=number, digest=version["digest"])
         self.home.note(outdated=None, install_problem=None)
         print(one_line(f"{self.home.host_id} uses version {number} now: {use}"), flush=True)
+        self.comparison.retry_at = 0
+        self.comparison.resume(way)
 
     def wanted(
         self, way: Coordinator, workload: Mapping[str, Any], model: Mapping[str, Any] | None
@@ -108,6 +130,9 @@ class Follower:
                 return version if version["parent_id"] else None
             # A restored coordinator reuses numbers. Version 0.3.0 noted no digest.
             if model["version"] != version["version"] or model.get("digest") not in (None, version["digest"]):
+                return version
+            if "joint" in model and self.home.settings.get("use") != "tuned":
+                # The site has changed its choice, and Ollama still has the tuned model.
                 return version
         return None
 

@@ -14,9 +14,10 @@ from typing import Any
 
 from ..bases import base_of
 from ..errors import FederatedError
+from ..results.cards import card_of
 from ..results.forms import FORMS, unpack
 from ..results.ollama import into_ollama, model_names
-from ..results.origins import origin_of, write_origin
+from ..results.origins import origin_of, refuse_strangers, replace_export, write_origin
 from ..results.predictor import PREDICTING, load, write_training
 from . import dataset
 
@@ -24,6 +25,15 @@ from . import dataset
 NEWEST = "newest.json"
 # What is not complete yet. No model has this name.
 NEW = ".new"
+# In the Island's folder: the weights of its tuned model, in the form of a workload's file.
+TUNED_FILE = "comparison/tuned.safetensors"
+TUNED_CARD = """# {workload}, version {version}, tuned at one site
+
+This is the joint model after further training on the data of one site.
+
+**It has no privacy guarantee.** It was tuned without noise, so no epsilon of the joint model applies to it, and it may
+reveal that site's data. It is never sent to the coordinator. Protect it like the data themselves, and do not share it.
+"""
 
 
 def keep(
@@ -32,20 +42,26 @@ def keep(
     training: Mapping[str, Any] | None,
     told: Mapping[str, str],
     settings: Mapping[str, Any] | None = None,
+    is_tuned: bool = False,
 ) -> dict[str, Any]:
     """Makes a model ready for use, and returns what kept() says now.
 
     The model before it is removed once the new one is complete. A site that has joined, with `settings`, keeps that
-    one as the previous model.
+    one as the previous model. A tuned model follows the joint one of its version, which stays too.
     """
     folder, workload = folder.absolute(), told["FED_WORKLOAD"]
     before = kept(folder) or {}
     folders, made = before.get("folders", {}), before.get("ollama", {})
     new = folder / NEW
     can_answer = write(Path(told["FED_MODEL"]), new, base, training)
-    places = (folder / f"{name}-{told['FED_VERSION']}" for name in model_names(workload))
-    ours = {folders.get(workload), Path(before.get("previous", {}).get("folder", "")).name} - {None, ""}
-    place = next(place for place in places if not place.exists() or place.name in ours)
+    about: dict[str, Any] = {"workload": workload, "version": int(told["FED_VERSION"]), "training": training}
+    if (training or {}).get("recipe") in PREDICTING and settings and "file" in settings:
+        about["held_out"] = held_out_report(new, settings)
+    if is_tuned:
+        write_tuned_card(new, about)
+    places = (folder / f"{name}-{told['FED_VERSION']}{'-tuned' * is_tuned}" for name in model_names(workload))
+    ours = {folders.get(workload), *earlier_folders(before)} - {None}
+    place = next(place for place in places if not place.exists() or place.name in ours or is_tuned)
     use = f"the model is in {place}"
     if can_answer:
         # Of an Island that has joined, fed ask knows the place.
@@ -58,12 +74,11 @@ def keep(
             use = f"ollama run {made[workload][0]}"
         except FederatedError as error:
             use += f"; Ollama did not take it: {error}"
-    about: dict[str, Any] = {"workload": workload, "version": int(told["FED_VERSION"]), "training": training}
-    if (training or {}).get("recipe") in PREDICTING and settings and "file" in settings:
-        about["held_out"] = held_out_report(new, settings)
     if settings:
-        about |= {"digest": told.get("FED_DIGEST"), "previous": previous_of(before, place)}
-        ours.discard(Path(about["previous"].get("folder", "")).name)
+        joint = Path(before.get("joint", before["folder"])) if is_tuned else place
+        about |= {"digest": told.get("FED_DIGEST"), "previous": previous_of(before, joint)}
+        about |= {"joint": str(joint)} if is_tuned else {}
+        ours -= earlier_folders(about)
     shutil.rmtree(place, ignore_errors=True)
     new.rename(place)
     found = {**about, "folder": str(place), "use": use, "folders": {**folders, workload: place.name}, "ollama": made}
@@ -75,9 +90,14 @@ def keep(
     return found
 
 
+def earlier_folders(model: Mapping[str, Any]) -> set[str]:
+    """The names of those that are kept beside a model: the previous model, and the joint one of a tuned model."""
+    return {Path(path).name for path in (model.get("previous", {}).get("folder"), model.get("joint")) if path}
+
+
 def previous_of(before: Mapping[str, Any], place: Path) -> dict[str, Any]:
-    """The model that was in use before the one at `place`; empty if there was none."""
-    if Path(before.get("folder", place)).name == place.name:
+    """The model that was in use before the joint model at `place`; empty if there was none."""
+    if Path(before.get("joint") or before.get("folder", place)).name == place.name:
         return dict(before.get("previous", {}))
     if Path(before["folder"]).exists():
         # A folder of version 0.3.0 does not say how its model was trained.
@@ -116,7 +136,26 @@ def kept(folder: Path) -> dict[str, Any] | None:
     return dict(json.loads(about.read_text())) if about.exists() else None
 
 
-def write(model: Path, folder: Path, base: str | None, training: Mapping[str, Any] | None) -> bool:
+def write_tuned_card(folder: Path, model: Mapping[str, Any]) -> None:
+    card = card_of(folder, TUNED_CARD.format(**model), {"base": model["training"].get("base")})
+    (folder / "README.md").write_text(card)
+
+
+def export_tuned(file: Path, model: Mapping[str, Any], folder: Path, form: str, base: str | None) -> None:
+    """Writes the tuned model in an export format. `file` has its weights."""
+    if "base" not in model["training"] and (form != "merged" or base is not None):
+        raise FederatedError(f'workload "{model["workload"]}" has no base model; export it in the format "merged"')
+    refuse_strangers(folder)
+    folder.mkdir(parents=True, exist_ok=True)
+    with tempfile.TemporaryDirectory(dir=folder) as new:
+        write(file, Path(new, NEW), base, model["training"], form)
+        write_tuned_card(Path(new, NEW), model)
+        replace_export(folder, Path(new, NEW))
+
+
+def write(
+    model: Path, folder: Path, base: str | None, training: Mapping[str, Any] | None, form: str = "merged"
+) -> bool:
     """Whether it has all that it needs to answer: the base has to be known."""
     # Of a run that was cut short.
     shutil.rmtree(folder, ignore_errors=True)
@@ -129,7 +168,8 @@ def write(model: Path, folder: Path, base: str | None, training: Mapping[str, An
             shutil.copytree(source, folder)
             write_training(folder, training)
             return False
-        FORMS["merged"](source, folder, tuned)
+        folder.mkdir(parents=True)
+        FORMS[form](source, folder, tuned)
         write_training(folder, training)
         write_origin(folder, origin_of(source))
         return True

@@ -233,6 +233,7 @@ class CheckedTasks(Conversation):
                 task = self.waiting.get(timeout=max(0, self.look_at - time.monotonic()))
             except queue.Empty:
                 continue
+            self.follower.comparison.stop()
             if task is None:
                 return None
             if task["FED_SESSION"] in self.checked_sessions or self.begin_session(task):

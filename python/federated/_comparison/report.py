@@ -1,0 +1,111 @@
+"""The result of a comparison, as JSON and as text. It has means over examples, and nothing of a single one."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Iterator, Mapping
+from typing import Any
+
+import numpy as np
+
+from .scores import TEMPERATURES, Scores
+from .statistics import CANNOT_TELL, MIN_GROUPS, NO_GAIN, PAID, Z_GAIN, gain, memorisation
+from .training import Alone, LocalTrainer, numbered
+
+NAMES = {"base": "base model", "alone": "trained alone", "joint": "joint model", "tuned": "joint model, tuned here"}
+
+
+def audit(trainer: LocalTrainer, joint: Any, held_out: Scores) -> dict[str, Any]:
+    """The memorisation test of the joint model's weights."""
+    rows = trainer.members()
+    groups = len({trainer.groups[row] for row in rows}), len(set(trainer.held_out_groups))
+    return memorisation(trainer.scores(joint, rows), held_out, *groups)
+
+
+def comparison(alone: Alone, joint: Scores, tuned: Scores, held_out_groups: Any) -> dict[str, Any]:
+    """The metrics of each model, and the verdict: joining has paid if the joint or the tuned model shows a gain."""
+    number, temperature = alone.best
+    groups, models = numbered(held_out_groups), {"joint": joint, "tuned": tuned}
+    with np.errstate(invalid="ignore"):
+        gains = {name: gain(one, alone.held_out, alone.best, groups, Z_GAIN[name]) for name, one in models.items()}
+    verdicts = {one["verdict"] for one in gains.values()}
+    base = metrics(alone.held_out[0])
+    if np.isfinite(joint.labels).all():
+        base["majority_accuracy"] = float(np.unique(joint.labels, return_counts=True)[1].max() / len(groups))
+    how: dict[str, float] = {"rounds": len(alone.validation), "best_round": number}
+    how |= {"temperature": TEMPERATURES[temperature]} if joint.losses.shape[1] > 1 else {}
+    found = {
+        "verdict": next(verdict for verdict in (PAID, CANNOT_TELL, NO_GAIN) if verdict in verdicts),
+        "examples": len(groups),
+        "groups": int(groups.max()) + 1,
+        "models": {
+            "base": base,
+            "alone": {**metrics(alone.held_out[number], temperature), **how},
+            **{name: {**metrics(scores), **gains[name]} for name, scores in models.items()},
+        },
+    }
+    return dict(for_json(found))
+
+
+def metrics(scores: Scores, temperature: int = 0) -> dict[str, float]:
+    accuracy = {"accuracy": float(scores.correct.mean())} if np.isfinite(scores.correct).all() else {}
+    return {"loss": float(scores.mean_losses[temperature]), **accuracy}
+
+
+def for_json(value: Any) -> Any:
+    """JSON has neither NaN nor infinity."""
+    if isinstance(value, dict):
+        return {key: for_json(part) for key, part in value.items()}
+    if isinstance(value, list):
+        return list(map(for_json, value))
+    return None if isinstance(value, float) and not math.isfinite(value) else value
+
+
+def table(title: str, report: Mapping[str, Any], in_use: str | None = None) -> Iterator[str]:
+    """`title` says whose held-out examples these are: "tickets, version 11, on your"."""
+    models = report["models"]
+    has_accuracy = "accuracy" in models["joint"]
+    rows = [(f"{title} {report['examples']:,} held-out examples", "loss", "accuracy" * has_accuracy)]
+    for key, name in NAMES.items():
+        model = models[key]
+        if "majority_accuracy" in model:
+            rows.append(("  always the most common class", "", f"{model['majority_accuracy']:.1%}"))
+        else:
+            accuracy = f"{model['accuracy']:.1%}" if "accuracy" in model else ""
+            loss = "diverged" if model["loss"] is None else f"{model['loss']:#.3g}"
+            rows.append((f"  {name}{' (in use)' * (key == in_use)}", loss, accuracy))
+    width = max(len(name) for name, _, _ in rows)
+    return (f"{name:{width}}  {loss:>8}  {accuracy:>8}".rstrip() for name, loss, accuracy in rows)
+
+
+def verdict(report: Mapping[str, Any], in_use: str = "tuned") -> str:
+    """About the model in use, unless the other one decides."""
+    models = report["models"]
+    key = next(key for key in (in_use, "joint", "tuned") if models[key]["verdict"] == report["verdict"])
+    found = models[key]
+    if None in (models["alone"]["loss"], found["loss"]):
+        return "Cannot tell whether joining paid: the training has diverged. A lower learning_rate may help."
+    if report["verdict"] == CANNOT_TELL:
+        needed = min(models[one]["examples_needed"] or math.inf for one in ("joint", "tuned"))
+        groups = f" in {report['groups']:,} groups" * (report["groups"] < report["examples"])
+        few = "are too few" if report["groups"] < MIN_GROUPS else "do not show a clear difference"
+        return (
+            f"Cannot tell whether joining paid: {report['examples']:,} held-out examples{groups} {few}."
+            f" About {needed:,} are needed."
+        )
+    interval = "95% interval of the gain: {:.2g} to {:.2g}".format(*found["interval"])
+    if report["verdict"] == NO_GAIN:
+        return f"Joining did not pay: training alone is about as good or better ({key} model, {interval})."
+    return f"Joining paid: the {key} model has a lower loss than training alone ({interval})."
+
+
+def memorisation_note(found: Mapping[str, Any]) -> str:
+    if found["alarm"]:
+        return (
+            "Warning: the joint model has memorised training examples of this site: their loss tells them from held-out"
+            f" ones (AUC {found['auc']:.2f}). Do not share or publish the model. Train it again with fewer rounds or"
+            " local_epochs, or with differential privacy."
+        )
+    if found["threshold"] > 1:
+        return "Memorisation: there are too few held-out examples for the test."
+    return f"Memorisation: no alarm (AUC {found['auc']:.2f}). This does not prove that the model is private."

@@ -1,0 +1,233 @@
+"""Training at one site without the coordinator: alone from the start, and tuning the joint model."""
+
+from __future__ import annotations
+
+import contextlib
+import shutil
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field, fields
+from functools import cached_property, partial
+from pathlib import Path
+from typing import Any
+
+import numpy as np
+
+from ..errors import FederatedError
+from ..models.model import Arrays, Model
+from .scores import TEMPERATURES, Array, Scores, recipe_scores
+
+# The share of the training groups on which stopping rounds and the temperature of "alone" are chosen.
+VALIDATION = 0.2
+# The most groups that are evaluated for these choices, and the most training examples in the memorisation test.
+SAMPLE = 1000
+# The prior standard deviation of the logarithm of that temperature. A few validation examples alone would mislead.
+TEMPERATURE_PRIOR = 0.3
+MAX_TUNING_ROUNDS = 5
+# The keys of a session's config that say how a site trains, with the coordinator's defaults.
+DEFAULTS = {"local_epochs": 1, "learning_rate": 0.01, "batch_size": 32, "hyperparameters": {}}
+
+
+@dataclass
+class LocalTask:
+    """A task that no coordinator has sent."""
+
+    data: Any
+    config: dict[str, Any]
+    received: Arrays
+    round: int
+    total_rounds: int
+    host_id: str
+    folder: Path
+    trains = True
+    evaluates = has_term = _has_term = False
+    correction: Arrays = field(default_factory=dict)
+
+    def __getattr__(self, name: str) -> Any:
+        config = self.__dict__.get("config", {})
+        try:
+            return {**config.get("hyperparameters", {}), **config}[name]
+        except KeyError:
+            raise AttributeError(f'a task for local training has no "{name}"') from None
+
+    @property
+    def active(self) -> list[str]:
+        return sorted(self.received)
+
+    @property
+    def directory(self) -> Path:
+        self.folder.mkdir(parents=True, exist_ok=True)
+        return self.folder
+
+    def log(self, **metrics: Any) -> None:
+        """Nothing is sent."""
+
+    def proximal(self, net: Any = None) -> float:
+        return 0.0
+
+
+@dataclass
+class LocalTrainer:
+    """A site's model and data. Weights go in and out as arrays, so that one copy of the base serves all models."""
+
+    model: Model
+    train: Callable[[Any, Any], Any]
+    config: dict[str, Any]
+    host_id: str
+    # For task.directory.
+    folder: Path
+    # The group of each training example and of each held-out one.
+    groups: Sequence[Any]
+    held_out_groups: Sequence[Any]
+    # task.data with the training examples of these indices.
+    subset: Callable[[Sequence[int]], Any]
+    score_trained: Callable[[Any, Sequence[int]], Scores]
+    score_held_out: Callable[[Any], Scores]
+
+    @cached_property
+    def is_validation(self) -> Array:
+        """For each training example. Whole groups are drawn, or the validation loss would reward memorising them."""
+        numbers = numbered(self.groups)
+        count = numbers.max() + 1
+        if count < 2:
+            raise FederatedError("all training examples belong to one group, so none can be set aside for validation")
+        drawn = np.random.default_rng(0).permutation(count)[: min(SAMPLE, max(1, round(VALIDATION * count)))]
+        return np.isin(numbers, drawn)
+
+    def one_round(self, name: str, weights: Arrays, number: int, total: int, rows: Array | None = None) -> Arrays:
+        """The weights after a round on these training examples, by default on all. The model keeps them."""
+        data = self.subset(range(len(self.groups)) if rows is None else rows.tolist())
+        if number == 1:
+            shutil.rmtree(self.folder / name, ignore_errors=True)
+        self.model.load(weights)
+        self.model.begin_training()
+        task = LocalTask(data, self.config, weights, number, total, self.host_id, self.folder / name)
+        self.train(self.model.target, task)
+        return weights_of(self.model, weights)
+
+    def twin_round(self, name: str, weights: Arrays, number: int, total: int) -> tuple[Arrays, Array]:
+        """A round without the validation examples. Returns the weights, and the validation loss by temperature."""
+        weights = self.one_round(name, weights, number, total, np.flatnonzero(~self.is_validation))
+        losses = self.scores(rows=np.flatnonzero(self.is_validation)).mean_losses
+        penalty = (np.log(TEMPERATURES[: len(losses)]) / TEMPERATURE_PRIOR) ** 2 / 2
+        return weights, losses + penalty / self.is_validation.sum()
+
+    def tune(self, joint: Arrays) -> tuple[Arrays, int]:
+        """The tuned weights, which the model keeps, and their rounds: one, and more while a twin's loss falls.
+
+        The joint model has seen the twin's validation examples. That shortens the tuning, which is the safe side.
+        """
+        twin, best, rounds = joint, np.inf, 1
+        for number in range(1, MAX_TUNING_ROUNDS + 1):
+            twin, losses = self.twin_round("tuned twin", twin, number, MAX_TUNING_ROUNDS)
+            if not losses[0] < best:
+                break
+            best, rounds = losses[0], number
+        for number in range(1, rounds + 1):
+            joint = self.one_round("tuned", joint, number, MAX_TUNING_ROUNDS)
+        return joint, rounds
+
+    def scores(self, weights: Arrays | None = None, rows: Array | None = None) -> Scores:
+        """Of these weights or the model's own, on these training examples or the held-out ones."""
+        if weights is not None:
+            self.model.load(weights)
+        function: Any = self.score_held_out if rows is None else lambda net: self.score_trained(net, rows.tolist())
+        scores: Scores = self.model.measure(function)
+        return scores
+
+    def members(self) -> Array:
+        """Training examples for the memorisation test."""
+        return np.random.default_rng(0).permutation(len(self.groups))[:SAMPLE]
+
+
+def recipe_trainer(
+    recipe: Any, model: Model, data: Any, config: Mapping[str, Any], host_id: str, folder: Path
+) -> LocalTrainer:
+    """`config` is the session's. The rate of a session with DP-SGD suits only clipped and noised gradients."""
+    from ..recipes import Examples
+
+    is_private = "privacy" in recipe.training or recipe.given.get("epsilon")
+    chosen = {} if is_private else {**recipe.training.get("config", {}), **config}
+    local = {key: value for key, value in {**DEFAULTS, **type(recipe).config, **chosen}.items() if key in DEFAULTS}
+
+    def subset(rows: Sequence[int]) -> Examples:
+        return Examples([data.trained[row] for row in rows], [], {})
+
+    return LocalTrainer(
+        model,
+        recipe.train,
+        {**local, "seed": 0},
+        host_id,
+        folder,
+        data.groups or range(len(data.trained)),
+        data.held_out_groups or range(len(data.held_out)),
+        subset,
+        lambda net, rows: recipe_scores(recipe, net, subset(rows).trained),
+        partial(recipe_scores, recipe, examples=data.held_out),
+    )
+
+
+def numbered(groups: Sequence[Any]) -> Array:
+    numbers: dict[Any, int] = {}
+    return np.array([numbers.setdefault(group, len(numbers)) for group in groups])
+
+
+def weights_of(model: Model, names: Any) -> Arrays:
+    """A copy: the model's own arrays change when it is trained."""
+    return {name: np.array(value) for name, value in model.read(names).items()}
+
+
+@dataclass
+class Alone:
+    """The model that a site would have without joining.
+
+    It trains on all training examples, as the joint model did. A twin trains beside it without the validation
+    examples, on which it then chooses the stopping round and the temperature for both.
+    """
+
+    weights: Arrays
+    twin: Arrays
+    # The untrained model's scores on the held-out examples, then those after each round.
+    held_out: list[Scores]
+    # After each round: the twin's validation loss at each temperature.
+    validation: list[Array]
+
+    @classmethod
+    def start(cls, trainer: LocalTrainer, base: Arrays) -> Alone:
+        return cls(base, base, [trainer.scores(base)], [])
+
+    @property
+    def best(self) -> tuple[int, int]:
+        """The round, and the index of the temperature."""
+        row, column = np.unravel_index(np.argmin(self.validation), np.shape(self.validation))
+        return int(row) + 1, int(column)
+
+    def train(self, trainer: LocalTrainer, rounds: int, patience: int) -> Iterator[int]:
+        """Continues up to so many rounds in all, and yields the number of each one when it is done."""
+        while (done := len(self.validation)) < rounds and not (done and done - self.best[0] >= patience):
+            self.twin, losses = trainer.twin_round("twin", self.twin, done + 1, rounds)
+            self.validation.append(losses)
+            self.weights = trainer.one_round("alone", self.weights, done + 1, rounds)
+            self.held_out.append(trainer.scores())
+            yield done + 1
+
+    def save(self, path: Path, key: str) -> None:
+        """Atomically. `key` identifies the data and settings."""
+        arrays: dict[str, Any] = {"key": key, "validation": self.validation}
+        arrays |= {part.name: [getattr(one, part.name) for one in self.held_out] for part in fields(Scores)}
+        arrays |= {f"{kind}/{name}": value for kind in ("weights", "twin") for name, value in vars(self)[kind].items()}
+        new = path.with_suffix(".new.npz")
+        np.savez(new, **arrays)
+        new.replace(path)
+
+    @classmethod
+    def load(cls, path: Path, key: str) -> Alone | None:
+        """None if the checkpoint is missing, damaged, or of other data or settings."""
+        with contextlib.suppress(Exception), np.load(path) as file:
+            if file["key"] == key:
+                weights, twin = (
+                    {name.removeprefix(kind): file[name] for name in file if name.startswith(kind)}
+                    for kind in ("weights/", "twin/")
+                )
+                rounds = zip(*(file[part.name] for part in fields(Scores)), strict=True)
+                return cls(weights, twin, [Scores(*arrays) for arrays in rounds], list(file["validation"]))
+        return None

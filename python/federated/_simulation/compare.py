@@ -1,0 +1,169 @@
+"""simulate(compare=True): whether joining pays for each site, with any model and training function."""
+
+from __future__ import annotations
+
+import contextlib
+import sys
+import tempfile
+from collections.abc import Callable, Mapping
+from functools import partial
+from pathlib import Path
+from typing import Any
+
+import numpy as np
+
+from .._client.run import Run
+from .._comparison.report import audit, comparison, memorisation_note, table, verdict
+from .._comparison.scores import Scores
+from .._comparison.training import DEFAULTS, Alone, LocalTask, LocalTrainer, recipe_trainer, weights_of
+from .._island.task import numbers
+from .._island.worker import takes_task
+from .._values import count
+from ..errors import FederatedError
+from ..models.files import load_arrays
+from ..models.model import Arrays, is_a
+from .datasets import Split, has_columns, take
+from .sites import Site
+
+Scorer = Callable[[Any, Any], Scores]
+NO_LOSS = (
+    'compare=True needs the loss of each example: let evaluate(net, task) return the mean "loss" on task.data,'
+    " or pass a PyTorch module and examples of the form (x, y)"
+)
+# Keys of the session's config that do not apply to training at one site.
+OVERRIDES = {"proximal_mu": 0, "warmup_rounds": 0, "learning_rate_schedule": "constant"}
+
+
+def by_logits(net: Any, examples: Any) -> Scores:
+    """Takes net(x) for logits if y is a class, and otherwise for a prediction of y."""
+    import torch
+
+    loader = torch.utils.data.DataLoader
+    if has_columns(examples):
+        examples = torch.utils.data.TensorDataset(*map(torch.as_tensor, examples))
+    is_loader = isinstance(examples, loader)
+    batches = loader(examples.dataset, 256, collate_fn=examples.collate_fn) if is_loader else loader(examples, 256)
+    device = next(net.parameters()).device
+    outputs, truth = (torch.cat(part) for part in zip(*((net(x.to(device)).cpu(), y) for x, y in batches), strict=True))
+    if outputs.numel() != truth.numel():
+        return Scores.of_logits(outputs, truth.flatten())
+    if outputs.numel() == len(truth) and set(truth.unique().tolist()) <= {0, 1}:
+        return Scores.of_logits(torch.nn.functional.pad(outputs.reshape(-1, 1), (1, 0)), truth.flatten().long())
+    return Scores.of_losses((outputs.reshape(truth.shape) - truth).square().reshape(len(truth), -1).mean(1).float())
+
+
+def by_evaluate(site: Site, data: Split, config: dict[str, Any], folder: Path, net: Any, examples: Any) -> Scores:
+    """Calls the user's function on one example at a time."""
+    assert site.evaluate is not None
+    found = []
+    for row in range(count(examples)):
+        task = LocalTask(data.wrap(take(examples, [row])), config, {}, 1, 1, site.host_id, folder)
+        found.append(numbers(site.evaluate(net, task), site.evaluate, also_infinite=True))
+    return Scores.of_losses([one["loss"] for one in found], correct=[one.get("accuracy", np.nan) for one in found])
+
+
+def by_trainer(trainer: Any, examples: Any) -> Scores:
+    """The loss of a Hugging Face Trainer on one example at a time."""
+    from ..models.copies import prepared
+
+    examples, net = prepared(trainer, examples), trainer.model.eval()
+    batches = (next(iter(trainer.get_test_dataloader(take(examples, [row])))) for row in range(len(examples)))
+    return Scores.of_losses([float(trainer.prediction_step(net, batch, True)[0]) for batch in batches])
+
+
+def scorer(site: Site, data: Split, config: dict[str, Any], folder: Path) -> Scorer:
+    """The user's own loss decides. Logits are faster and allow calibration, so they are used if they give the same."""
+    if is_a(site.model.target, "transformers", "Trainer"):
+        return by_trainer
+    sample = take(data.trained, range(min(16, count(data.trained))))
+    own: Scorer = partial(by_evaluate, site, data, config, folder)
+    logits = losses = None
+    if is_a(site.model.target, "torch.nn", "Module"):
+        with contextlib.suppress(Exception):
+            logits = site.model.measure(by_logits, sample).losses[:, 0]
+    if site.evaluate is not None and takes_task(site.evaluate):
+        try:
+            losses = site.model.measure(own, sample).losses[:, 0]
+        except Exception as error:
+            if logits is None:
+                raise FederatedError(NO_LOSS) from error
+    if logits is None and losses is None:
+        raise FederatedError(NO_LOSS)
+    return by_logits if losses is None or (logits is not None and np.allclose(logits, losses, 1e-3, 1e-5)) else own
+
+
+def trainer_of(site: Site, data: Split, config: Mapping[str, Any], folder: Path) -> LocalTrainer:
+    """Raises if the site's model cannot be compared."""
+    recipe: Any = getattr(site.train, "__self__", None)
+    if is_a(recipe, "federated.recipes.recipe", "Recipe") and recipe.has_example_losses:
+        return recipe_trainer(recipe, site.model, data.data, config, site.host_id, folder)
+    if any(is_a(site.model.target, "flwr.client", name) for name in ("NumPyClient", "Client", "ClientApp")):
+        raise FederatedError("compare=True cannot be used with a Flower client, which keeps its data to itself")
+
+    def train(net: Any, task: Any) -> None:
+        if is_a(net, "transformers", "Trainer"):
+            from ..models.copies import prepared
+
+            net.train_dataset = prepared(net, task.data)
+        site.prepare(task)
+        site.train(net, task)
+
+    local = {**config, **OVERRIDES}
+    score = scorer(site, data, local, folder)
+    return LocalTrainer(
+        site.model,
+        train,
+        local,
+        site.host_id,
+        folder,
+        range(count(data.trained)),
+        range(count(data.held_out)),
+        lambda rows: data.wrap(take(data.trained, rows)),
+        lambda net, rows: score(net, take(data.trained, rows)),
+        lambda net: score(net, data.held_out),
+    )
+
+
+def check_sites(sites: list[Site], splits: Mapping[str, Split], config: Mapping[str, Any]) -> None:
+    """Finds a mistake before the session has taken its time."""
+    with tempfile.TemporaryDirectory() as folder:
+        for site in sites:
+            trainer_of(site, splits[site.host_id], {**DEFAULTS, **config}, Path(folder))
+
+
+def compare_sites(run: Run, sites: list[Site], splits: Mapping[str, Split]) -> dict[str, dict[str, Any]]:
+    """Prints the table of each site, and returns the reports."""
+    config, rows, reports = run.document["config"], run.rounds, {}
+    rounds = max(1, len(rows) - 1)
+    print(f"each site now trains alone and tunes, which takes as long as {2 * rounds + 3} rounds", file=sys.stderr)
+    with tempfile.TemporaryDirectory() as temporary:
+        versions = {"base": run._version(rows[0]["version_id"]), "joint": run.best()}
+        files = [version.save(Path(temporary, f"{name}.safetensors")) for name, version in versions.items()]
+        names = list(load_arrays(files[0]))
+        for number, site in enumerate(sites):
+            site.model.rest(())
+            base, joint = (restored(site, file, names) for file in files)
+            trainer = trainer_of(site, splits[site.host_id], config, Path(temporary, str(number)))
+            report = reports[site.host_id] = compare_site(trainer, base, joint, rounds, config.get("patience"))
+            print(*table(f"{site.host_id}, on its", report), sep="\n")
+            print(verdict(report), memorisation_note(report["memorisation"]), "", sep="\n", flush=True)
+    return reports
+
+
+def restored(site: Site, file: Path, names: list[str]) -> Arrays:
+    site.model.restore(file)
+    return weights_of(site.model, names)
+
+
+def compare_site(
+    trainer: LocalTrainer, base: Arrays, joint: Arrays, rounds: int, patience: int | None
+) -> dict[str, Any]:
+    scores = trainer.scores(joint)
+    if len(scores.losses) > 1 and np.ptp(scores.losses[:, 0]) == 0 and scores.losses[0, 0] != 0:
+        raise FederatedError("compare=True got the same loss for every example; evaluate() must use task.data")
+    alone = Alone.start(trainer, base)
+    list(alone.train(trainer, rounds, patience or rounds))
+    _, tuning_rounds = trainer.tune(joint)
+    report = comparison(alone, scores, trainer.scores(), trainer.held_out_groups)
+    report["models"]["tuned"]["rounds"] = tuning_rounds
+    return {**report, "memorisation": audit(trainer, joint, scores)}
