@@ -6,12 +6,13 @@ import signal
 import statistics
 import sys
 from collections.abc import Callable, Iterator
+from functools import partial
 from pathlib import Path
 
 import numpy as np
 
 from lib.report import table
-from quality import datasets
+from quality import datasets, joining
 from quality.language import measure_chat
 from quality.sources import SOURCES
 from quality.tables import Scores, measure
@@ -56,14 +57,14 @@ def summarised(runs: list[Scores], statistic: Callable[[list[float]], float]) ->
     return {way: {metric: statistic([run[way][metric] for run in runs]) for metric in metrics} for way, metrics in runs[0].items()}
 
 
-def report(name: str, runs: list[Scores]) -> list[bool]:
+def report(name: str, source: str, runs: list[Scores], required: Callable[[Scores], Iterator[tuple[str, float, float]]]) -> list[bool]:
     """Prints the table and a line of TAP for each requirement. Returns whether each is met."""
     means, spreads = summarised(runs, statistics.fmean), summarised(runs, lambda values: float(np.std(values)))
-    metrics = list(means["federated"])
+    metrics = list(means.get("federated") or next(iter(means.values())))
     rows = [[way, *(f"{own[one]:.3f} ± {spreads[way][one]:.3f}" if one in own else "" for one in metrics)] for way, own in means.items()]
-    print(f"### {name}\n\n{SOURCES[name][1]}. Mean ± standard deviation, seeds: {len(runs)}.\n\n{table(['', *metrics], rows)}\n")
+    print(f"### {name}\n\n{source}. Mean ± standard deviation, seeds: {len(runs)}.\n\n{table(['', *metrics], rows)}\n")
     met = []
-    for number, (what, value, bound) in enumerate(requirements(name, means), 1):
+    for number, (what, value, bound) in enumerate(required(means), 1):
         met.append(value >= bound)
         print(f"{'ok' if met[-1] else 'not ok'} {number} - {name}: {what}: {value:.3f}, at least {bound:.3f}")
     print(flush=True)
@@ -79,12 +80,16 @@ def main() -> int:
     # So that servers are stopped on the way out.
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))
     results, met = {}, []
-    for name, (files, _) in SOURCES.items():
+    for name, (files, source) in SOURCES.items():
         if lacking := [file for file in files if not (given.data / name / file).is_file()]:
             print(f"1..0 # SKIP {name}: {given.data / name} lacks {', '.join(lacking)}\n")
             continue
         results[name] = [measured(name, given.data / name, seed, given.quick) for seed in range(SEEDS[name][given.quick])]
-        met += report(name, results[name])
+        met += report(name, source, results[name], partial(requirements, name))
+        if name in joining.SEEDS:
+            title = f"{name}, by site"
+            results[title] = [joining.measure_joining(name, given.data / name, seed) for seed in range(joining.SEEDS[name][given.quick])]
+            met += report(title, source, results[title], partial(joining.joining_requirements, name, is_quick=given.quick))
     given.results.mkdir(parents=True, exist_ok=True)
     (given.results / "quality.json").write_text(json.dumps(results, indent=2, ensure_ascii=False) + "\n")
     return int(not results or not all(met))

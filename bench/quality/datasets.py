@@ -21,6 +21,8 @@ class Split:
     maps: dict[str, dict[str, str]] = field(default_factory=dict)
     # The rows on which the best round is chosen.
     validation: pd.DataFrame = field(default_factory=pd.DataFrame)
+    # The test set, divided like the training rows.
+    site_tests: dict[str, pd.DataFrame] = field(default_factory=dict)
 
     @property
     def pooled(self) -> pd.DataFrame:
@@ -46,7 +48,8 @@ def heart(folder: Path, random: np.random.Generator) -> Split:
     parts = {name: train_and_test(read(folder / f"processed.{name}.data", names), random) for name in HOSPITALS}
     maps = {"num": {"0": "no", **dict.fromkeys("1234", "yes")}}
     sites = {name: train for name, (train, _) in parts.items()}
-    return Split(sites, pd.concat(test for _, test in parts.values()), "num", sites["cleveland"], maps)
+    tests = {name: test for name, (_, test) in parts.items()}
+    return Split(sites, pd.concat(tests.values()), "num", sites["cleveland"], maps, site_tests=tests)
 
 
 def adult(folder: Path, random: np.random.Generator) -> Split:
@@ -67,10 +70,14 @@ def concrete(folder: Path, random: np.random.Generator) -> Split:
 
 def banking77(folder: Path, random: np.random.Generator) -> Split:
     """Each label's queries are spread over the sites by a Dirichlet distribution with concentration 0.5."""
-    train = read(folder / "train.csv")
+    train, test = read(folder / "train.csv"), read(folder / "test.csv")
     shares = {label: random.dirichlet([0.5] * 3) for label in sorted(set(train["category"]))}
-    site = np.array([random.choice(3, p=shares[label]) for label in train["category"]])
-    return Split({name: train[site == index] for index, name in enumerate(THREE_SITES)}, read(folder / "test.csv"), "category")
+
+    def spread(rows: pd.DataFrame) -> dict[str, pd.DataFrame]:
+        site = np.array([random.choice(3, p=shares[label]) for label in rows["category"]])
+        return {name: rows[site == index] for index, name in enumerate(THREE_SITES)}
+
+    return Split(spread(train), test, "category", site_tests=spread(test))
 
 
 def medquad(folder: Path, random: np.random.Generator, each: int, characters: int) -> Split:
