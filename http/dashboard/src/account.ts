@@ -21,14 +21,14 @@ function decodePayload(part: string): Record<string, unknown> {
 export function readToken(text: string): Account {
   // As a terminal breaks it, or as the header that curl reads from a file.
   const token = text.trim().replace(/^(Authorization:\s*)?(Bearer\s+)?/i, '').replace(/\s/g, '');
-  if (token === '') throw new Error('Paste a token, or choose the file that holds it.');
+  if (token === '') throw new Error('Paste a token, or choose a token file.');
   const parts = token.split('.');
   let payload: Record<string, unknown>;
   try {
     if (parts.length !== 3) throw new Error();
     payload = decodePayload(parts[1]!);
   } catch {
-    throw new Error('This is not a token: three parts with dots between them are expected.');
+    throw new Error('This is not a token. A token has three parts separated by dots.');
   }
   const role = String(payload.role ?? '').replace(/^federated_/, '');
   const subject = String(payload.sub ?? payload.host_id ?? '');

@@ -19,7 +19,7 @@ import { useStore } from './store';
 function Unknown() {
   return (
     <>
-      <PageTitle>No such page</PageTitle>
+      <PageTitle>Page not found</PageTitle>
       <p>
         <Link to={sessionsPath()}>All sessions</Link>
       </p>
@@ -60,7 +60,7 @@ export function App() {
   return (
     <>
       <a class="skip" href="#main" onClick={skip}>
-        Skip to the content
+        Skip to content
       </a>
       <Header who={who} at={at} />
       <ConnectionNotice />

@@ -182,6 +182,9 @@ export async function listStages(): Promise<Stages> {
 export const listEligible = (workloadId: number, signal: AbortSignal): Promise<EligibleIsland[]> =>
   get('/rpc/eligible_islands', { query: { workload_id: workloadId }, signal });
 
+export const listSiteData = (workloadId: number, signal: AbortSignal): Promise<{ host_id: string; data: Record<string, unknown> }[]> =>
+  get('/rpc/site_data', { query: { workload_id: workloadId }, signal });
+
 export const listIslands = (signal: AbortSignal): Promise<IslandRow[]> => get('/rpc/island_states', { signal });
 
 export const listHealth = (signal: AbortSignal): Promise<Check[]> => get('/rpc/health', { signal });

@@ -9,16 +9,16 @@ const quoted = (word: string): string => (/^[\w.@:/-]+$/.test(word) ? word : `'$
 
 export const importCommand = (workload: string): string => `fed model import ${quoted(workload)} model.safetensors --create \\\n  --url ${serverUrl()} --token-file my.token`;
 
-// The forms of `fed model export`, by what they are for. Without a form it writes a file as it is trained here.
-export const FORMS: Record<string, string> = {
-  '': 'PyTorch and others, as a safetensors file',
+// The formats of `fed model export`. Without one it writes the trained tensors as they are stored.
+export const EXPORT_FORMATS: Record<string, string> = {
+  '': 'safetensors file, for PyTorch and others',
   ollama: 'Ollama',
-  merged: 'transformers, vLLM or llama.cpp, as a whole model',
-  peft: 'PEFT or vLLM, as an adapter beside its base model',
+  merged: 'Merged model, for transformers, vLLM or llama.cpp',
+  peft: 'LoRA adapter, for PEFT or vLLM',
 };
 
-export function exportCommand(workload: string, version: number, form: string): string {
-  const what = form === '' ? 'model.safetensors' : `${fileName(workload)}-${form} --as ${form}`;
+export function exportCommand(workload: string, version: number, format: string): string {
+  const what = format === '' ? 'model.safetensors' : `${fileName(workload)}-${format} --as ${format}`;
   return `fed model export ${quoted(workload)} ${what} --version ${version} \\\n  --url ${serverUrl()} --token-file my.token`;
 }
 
@@ -29,4 +29,4 @@ export const createCommand = (): string =>
 // another name of it.
 export const joinCommand = (url = serverUrl()): string => `fed join ${url.replace(/^https:\/\//, '')} my-data.csv`;
 
-export const enrolCommand = (hostId: string, url = serverUrl()): string => `fed island enroll --url ${url} --invite - --token-file ${hostId}.token`;
+export const enrollCommand = (hostId: string, url = serverUrl()): string => `fed island enroll --url ${url} --invite - --token-file ${hostId}.token`;

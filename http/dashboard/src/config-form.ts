@@ -14,13 +14,13 @@ export function showValue(value: unknown): string {
   return typeof value === 'string' ? value : JSON.stringify(value);
 }
 
-// "above 0, up to 1000"; a bound that no one reaches is no news.
+// "greater than 0 and at most 1000"; a bound that no one reaches is no news.
 export function rangeWords(rule: ConfigKey): string {
   const { minimum, maximum, exclusive } = rule;
   if ((rule.type !== 'integer' && rule.type !== 'number') || minimum === null) return '';
   const least = formatExact(minimum);
-  if (maximum === null || maximum > Number.MAX_SAFE_INTEGER) return exclusive ? `above ${least}` : `${least} or more`;
-  return exclusive ? `above ${least}, up to ${formatExact(maximum)}` : `${least} to ${formatExact(maximum)}`;
+  if (maximum === null || maximum > Number.MAX_SAFE_INTEGER) return exclusive ? `greater than ${least}` : `at least ${least}`;
+  return exclusive ? `greater than ${least} and at most ${formatExact(maximum)}` : `between ${least} and ${formatExact(maximum)}`;
 }
 
 // A line or a comma each. Commas in brackets belong to a regular expression.
@@ -55,7 +55,7 @@ export function jsonOf(rule: ConfigKey, text: string): string {
       try {
         JSON.parse(value);
       } catch (error) {
-        throw new Unreadable(`This is not JSON: ${error instanceof Error ? error.message : String(error)}`);
+        throw new Unreadable(`Invalid JSON: ${error instanceof Error ? error.message : String(error)}`);
       }
       return value;
     default:

@@ -5,16 +5,16 @@ type Part = Partial<ConfigKey> & { key: string; description: string };
 
 const PARTS: Record<string, Part[]> = {
   price: [
-    { key: 'per_round', description: 'For each accepted update of a training round' },
-    { key: 'per_thousand_samples', description: 'For 1000 samples that an update was trained on' },
-    { key: 'max_samples', type: 'integer', description: 'Needed if samples are paid' },
-    { key: 'contribution_pool', description: 'For each round, divided among its updates by what they contributed' },
-    { key: 'contribution', type: 'text', choices: ['cosine', 'norm_share', 'leave_one_out'], description: 'Measure of what an update contributed' },
+    { key: 'per_round', description: 'Paid for each accepted training update' },
+    { key: 'per_thousand_samples', description: 'Paid for every 1000 samples that an update was trained on' },
+    { key: 'max_samples', type: 'integer', description: 'Required if you pay per sample' },
+    { key: 'contribution_pool', description: 'Credits split among each round’s updates in proportion to their contributions' },
+    { key: 'contribution', type: 'text', choices: ['cosine', 'norm_share', 'leave_one_out'], description: 'Metric that scores each update’s contribution' },
   ],
   target: [
     { key: 'metric', type: 'text', description: 'For example accuracy or loss' },
-    { key: 'value', description: 'Measured by the Islands before each round' },
-    { key: 'goal', type: 'text', choices: ['max', 'min'], description: 'If not set: less for a loss, error or perplexity, else more' },
+    { key: 'value', description: 'Training stops when the Islands’ evaluation reaches this value' },
+    { key: 'goal', type: 'text', choices: ['max', 'min'], description: 'Defaults to min for a loss, error or perplexity, and to max otherwise' },
   ],
 };
 

@@ -3,13 +3,13 @@ import { formatMetric, formatShare, listWords } from './format';
 import type { Contribution } from './types';
 
 export const MEANING: [string, string][] = [
-  ['Share', 'The length of this update as a share of all updates, whatever their direction.'],
-  ['Direction', 'Compared with the step that the model made: 1 is the same direction, −1 the opposite one. Near 0 it is neither.'],
-  ['Influence', 'How much the step would differ without this update. With three Islands 100% and more is normal.'],
+  ['Norm share', 'This update’s weighted norm, as a percentage of the total for the round.'],
+  ['Cosine similarity', 'Similarity to the aggregated update: 1 means the same direction, 0 orthogonal and −1 the opposite direction.'],
+  ['Leave-one-out influence', 'How much the aggregated update would change without this one. With three Islands, values above 100% are normal.'],
 ];
 
 export function directionWords(cosine: number): string {
-  const word = cosine >= 0.1 ? 'with the others' : cosine > -0.1 ? 'neither way' : 'against the others';
+  const word = cosine >= 0.1 ? 'aligned' : cosine > -0.1 ? 'orthogonal' : 'opposed';
   return `${word} (${formatMetric(Number(cosine.toFixed(2)))})`;
 }
 
@@ -26,8 +26,8 @@ export function judge(rows: Contribution[]): Judgement {
   const against = rows.filter(({ cosine }) => cosine !== null && cosine < -0.1);
   const heavy = rows.filter(({ norm_share }) => norm_share !== null && norm_share > Math.max(0.5, 3 / rows.length));
   if (against.length > 0) {
-    return { isGood: false, text: `${names(against)} pulled against the others. If that happens in every round, look at the data and their labels there.` };
+    return { isGood: false, text: `Updates from ${names(against)} point away from the aggregated update. If this happens in every round, check the data and labels there.` };
   }
-  if (heavy.length > 0) return { isGood: false, text: `${names(heavy)} made most of the step. Compare its learning rate and data with those of the others.` };
-  return { isGood: true, text: 'Nothing stands out: no Island pulled against the others.' };
+  if (heavy.length > 0) return { isGood: false, text: `${names(heavy)} dominated this round. Compare its learning rate and data with those of the other Islands.` };
+  return { isGood: true, text: 'No outliers: no update opposes or dominates the aggregated update.' };
 }

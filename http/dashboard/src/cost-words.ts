@@ -9,15 +9,15 @@ const sure = (posterior: number): string => (posterior > 0.999 ? 'more than 99.9
 function noiseWords({ noise_length, longest_step }: PlannedPrivacy): string[] {
   if (noise_length === null || longest_step === null) return [];
   const ratio = noise_length / longest_step;
-  const verdict = ratio > 4 ? 'The model will hardly learn.' : ratio > 1 ? 'Training will be slow and unsteady.' : 'The model can learn.';
-  return [`In each round the noise is ${formatMetric(Number(ratio.toPrecision(2)))} times as long as the longest step of the model. ${verdict}`];
+  const verdict = ratio > 4 ? 'The model will barely learn.' : ratio > 1 ? 'Training will be slow and unstable.' : 'The model should be able to learn.';
+  return [`In each round, the norm of the noise is ${formatMetric(Number(ratio.toPrecision(2)))} times that of the largest possible update. ${verdict}`];
 }
 
 export function privacyCost(cost: PlannedPrivacy, { participants }: SessionPlan, rounds: number): string[] {
   return [
-    `${plural(cost.rounds, 'round')} with ${plural(participants, 'Island')} spend epsilon ${formatMetric(roundedUp(cost.epsilon))}. Less is more private.`,
-    ...(cost.rounds < rounds ? [`The session ends after ${cost.rounds} of ${plural(rounds, 'round')}: another one would exceed the epsilon budget.`] : []),
-    `Somebody who is 50% sure of a fact about one participant can become ${sure(cost.best_posterior)} sure of it.`,
+    `${plural(cost.rounds, 'round')} with ${plural(participants, 'Island')} will spend epsilon ${formatMetric(roundedUp(cost.epsilon))}. Lower values mean stronger privacy.`,
+    ...(cost.rounds < rounds ? [`The session will end after ${cost.rounds} of ${plural(rounds, 'round')}, because another round would exceed the epsilon budget.`] : []),
+    `An attacker’s confidence in a guess about one Island can rise from 50% to ${sure(cost.best_posterior)}.`,
     ...noiseWords(cost),
   ];
 }
@@ -25,9 +25,9 @@ export function privacyCost(cost: PlannedPrivacy, { participants }: SessionPlan,
 export function creditsCost(cost: PlannedCredits, { participants }: SessionPlan, rounds: number): string[] {
   return [
     `Islands earn ${priceWords(cost.price)}.`,
-    `${plural(cost.rounds, 'round')} with ${plural(participants, 'Island')} can cost ${formatCredits(cost.expected)} credits.`,
-    ...(cost.rounds < rounds ? [`The session ends after ${cost.rounds} of ${plural(rounds, 'round')}, when its budget is used up.`] : []),
-    `${formatCredits(cost.reserved)} credits are reserved at the start. You get the rest back at the end.`,
-    ...(cost.balance === null ? [] : [`Your account has ${formatCredits(cost.balance)} credits.`]),
+    `${plural(cost.rounds, 'round')} with ${plural(participants, 'Island')} can cost up to ${formatCredits(cost.expected)} credits.`,
+    ...(cost.rounds < rounds ? [`The session will end after ${cost.rounds} of ${plural(rounds, 'round')}, when its budget is used up.`] : []),
+    `${formatCredits(cost.reserved)} credits are reserved at the start. Unspent credits are refunded at the end.`,
+    ...(cost.balance === null ? [] : [`Your balance is ${formatCredits(cost.balance)} credits.`]),
   ];
 }

@@ -2,31 +2,31 @@
 import { formatCount, formatCredits } from './format';
 import type { Price, StatementLine } from './types';
 
-const SHARES: Record<string, string> = { cosine: 'cosine', norm_share: 'norm share', leave_one_out: 'effect of leaving out' };
+const SHARES: Record<string, string> = { cosine: 'cosine similarity', norm_share: 'norm share', leave_one_out: 'leave-one-out influence' };
 
 // What an update earns; the parts add up.
 export function priceWords(price: Price | null | undefined): string {
   const parts = [
     price?.per_round ? `${formatCredits(price.per_round)} per update` : '',
     price?.per_thousand_samples
-      ? `${formatCredits(price.per_thousand_samples)} per 1000 samples${price.max_samples ? `, at most ${formatCount(price.max_samples)} samples` : ''}`
+      ? `${formatCredits(price.per_thousand_samples)} per 1000 samples${price.max_samples ? ` (up to ${formatCount(price.max_samples)} samples)` : ''}`
       : '',
     price?.contribution_pool
-      ? `${formatCredits(price.contribution_pool)} per round shared by ${SHARES[price.contribution ?? 'cosine'] ?? price.contribution}`
+      ? `${formatCredits(price.contribution_pool)} per round split by ${SHARES[price.contribution ?? 'cosine'] ?? price.contribution}`
       : '',
   ].filter(Boolean);
-  return parts.join(', and ') || 'nothing';
+  return parts.join(', plus ') || 'nothing';
 }
 
 const KINDS: Record<string, string> = {
   grant: 'Grant',
   reserve: 'Reserved for a session',
   payment: 'Payment',
-  refund: 'Refund of what was left',
+  refund: 'Refund of unspent credits',
 };
 
 export function lineWords(line: StatementLine): string {
   const round = line.round === null ? '' : `, round ${line.round}`;
-  const host = line.host_id === null ? '' : ` for ${line.host_id}`;
+  const host = line.host_id === null ? '' : ` to ${line.host_id}`;
   return `${KINDS[line.kind] ?? line.kind}${host}${round}${line.note ? `: ${line.note}` : ''}`;
 }

@@ -9,8 +9,9 @@ export function declaredWords({ samples, data }: Pick<Accepted, 'samples' | 'dat
   const said = (name: string): number => (typeof data?.[name] === 'number' ? data[name] : 0);
   return [
     samples !== null && plural(samples, 'sample'),
-    said('left_out') > 0 && `${formatCount(said('left_out'))} of ${plural(said('examples'), 'example')} left out`,
-    said('seconds_a_round') > 0 && `${formatDuration(said('seconds_a_round'))} a round`,
+    samples === null && said('examples') > 0 && said('left_out') === 0 && plural(said('examples'), 'example'),
+    said('left_out') > 0 && `${formatCount(said('left_out'))} of ${plural(said('examples'), 'example')} skipped`,
+    said('seconds_a_round') > 0 && `${formatDuration(said('seconds_a_round'))} per round`,
   ]
     .filter(Boolean)
     .join(', ');
@@ -21,8 +22,8 @@ const examples = ({ num_examples: count }: Metrics): string | null => (count ? p
 export function measuredWords({ evaluation, mean, cosine }: Measured): string {
   const name = sortMetrics(Object.keys(evaluation ?? {})).find((metric) => mean[metric] !== undefined);
   return [
-    name !== undefined && `${name} ${formatMetric(evaluation![name]!)} on its ${examples(evaluation!) ?? 'data'}, ${formatMetric(mean[name]!)} on all${mean.num_examples ? ` ${formatCount(mean.num_examples)}` : ''}`,
-    cosine !== null && `its update goes ${directionWords(cosine)}`,
+    name !== undefined && `${name} ${formatMetric(evaluation![name]!)} on its ${examples(evaluation!) ?? 'data'}, ${formatMetric(mean[name]!)} across all Islands${mean.num_examples ? ` (${examples(mean)})` : ''}`,
+    cosine !== null && `update direction: ${directionWords(cosine)}`,
   ]
     .filter(Boolean)
     .join('; ');

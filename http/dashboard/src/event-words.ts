@@ -34,7 +34,6 @@ const count = (value: Known): string => known(value, formatCount);
 const metric = (value: Known): string => known(value, formatMetric);
 const duration = (value: Known): string => known(value, formatDuration, 'a while');
 const credits = (value: Known): string => known(value, (amount) => `${formatCredits(amount)} ${amount === 1 ? 'credit' : 'credits'}`, 'credits');
-const has = (value: Known): string => (value === 1 ? 'has' : 'have');
 
 const islandsOf = (names: string[]): string => (names.length > 4 ? plural(names.length, 'Island') : listWords(names));
 
@@ -45,70 +44,70 @@ const attempted = (d: Detail): string => roundOf(d) + ((d.attempt ?? 1) > 1 || d
 
 // What was there for the stage that begins, and what Islands do in it.
 const SECAGG: Record<string, (d: Detail) => string> = {
-  advertise: () => 'Islands send the keys for secure aggregation',
-  share: (d) => `${plural(d.n, 'Island')} ${has(d.n)} sent keys${d.t == null ? '' : `, ${d.t} of them needed to the end`}; they share their secrets`,
-  mask: (d) => `${plural(d.shared, 'Island')} ${has(d.shared)} shared; they train and send masked updates`,
-  agree: (d) => `${plural(d.summed, 'masked update')} will be summed; Islands sign the list`,
+  advertise: () => 'Islands are sending their keys for secure aggregation',
+  share: (d) => `${plural(d.n, 'Island')} sent keys${d.t == null ? '' : ` (threshold: ${d.t})`}; secret sharing started`,
+  mask: (d) => `${plural(d.shared, 'Island')} sent secret shares; waiting for masked updates`,
+  agree: (d) => `${plural(d.summed, 'masked update')} will be summed; waiting for Islands to sign the list`,
   reveal: (d) =>
-    (d.agreed == null ? `${plural(d.summed, 'masked update')} will be summed` : `${plural(d.agreed, 'Island')} ${has(d.agreed)} signed`) +
-    '; Islands reveal the shares that open the sum',
-  sum: (d) => `${plural(d.revealed, 'Island')} ${has(d.revealed)} revealed shares; the sum is opened`,
+    (d.agreed == null ? `${plural(d.summed, 'masked update')} will be summed` : `${plural(d.agreed, 'Island')} signed the list`) +
+    '; waiting for shares to unmask the sum',
+  sum: (d) => `${plural(d.revealed, 'Island')} revealed shares; unmasking the sum`,
   done: () => 'the sum is ready',
   aborted: (d) => `aborted${because(d)}`,
   failed: (d) => `secure aggregation failed${because(d)}`,
 };
 
 // What a round that is extended has too few of.
-const LACKING: Record<string, string> = { advertise: 'Islands had sent keys', share: 'Islands had shared', mask: 'masked updates were in' };
+const LACKING: Record<string, string> = { advertise: 'keys', share: 'sets of secret shares', mask: 'masked updates' };
 
 export const WORDS: Record<string, (d: Detail, actor: string) => string> = {
   session_created: (d, actor) => `${actor} started the session: ${plural(d.total_rounds, 'round')} of ${d.workload}`,
-  session_started: (d) => `Training begins with ${plural(d.participants, 'Island')}`,
-  session_paused: (d) => `Paused${because(d)}`,
-  session_resumed: (d, actor) => `${actor} resumed it after ${duration(d.seconds_paused)}`,
-  session_completed: (d) => `Session complete${because(d)}`,
+  session_started: (d) => `Training started with ${plural(d.participants, 'Island')}`,
+  session_paused: (d) => `Session paused${because(d)}`,
+  session_resumed: (d, actor) => `${actor} resumed the session after ${duration(d.seconds_paused)}`,
+  session_completed: (d) => `Session completed${because(d)}`,
   session_failed: (d) => `Session failed${because(d)}`,
   session_cancelled: (d) => `Session cancelled${because(d)}`,
   participant_invited: (d) => `${d.host_id} was invited`,
   participant_uninvited: (d) => `${d.host_id} left before training began${because(d)}`,
   participant_dropped: (d) => `${d.host_id} dropped out${because(d)}`,
-  participant_returned: (d) => `${d.host_id} is back`,
+  participant_returned: (d) => `${d.host_id} reconnected`,
   round_opened: (d) => `${roundOf(d)} opened${d.islands?.length ? ` for ${islandsOf(d.islands)}` : ''}`,
-  round_frozen: (d) => `${roundOf(d)}: combining ${plural(d.updates, d.kind === 'evaluate' ? 'result' : 'update')}`,
+  round_frozen: (d) => `${roundOf(d)}: aggregating ${plural(d.updates, d.kind === 'evaluate' ? 'result' : 'update')}`,
   round_closed: (d) => `${roundOf(d)} closed${d.samples ? ` with ${plural(d.samples, 'sample')}` : ''}${d.round == null ? '' : roundEvaluationWords(d.round, d.evaluation ?? {}, 3)}`,
-  model_received: (d) => `The model of ${d.kind === 'evaluate' ? 'the final evaluation' : `round ${count(d.upper_round)}`} of the coordinator above has arrived`,
-  round_extended: (d) => `${roundOf(d)} extended${d.updates == null || d.needed == null ? '' : `: ${d.updates} of ${d.needed} needed ${LACKING[d.secagg_state] ?? 'updates were in'}`}`,
-  update_accepted: (d, actor) => `${actor} sent its update of round ${count(d.round)}${samples(d)}`,
+  model_received: (d) => `Received the parent coordinator’s model for ${d.kind === 'evaluate' ? 'the final evaluation' : `round ${count(d.upper_round)}`}`,
+  round_extended: (d) => `${roundOf(d)} extended${d.updates == null || d.needed == null ? '' : `: only ${d.updates} of ${d.needed} required ${LACKING[d.secagg_state] ?? 'updates'} received`}`,
+  update_accepted: (d, actor) => `${actor} sent its update for round ${count(d.round)}${samples(d)}`,
   evaluation_accepted: (d, actor) => `${actor} sent its evaluation${samples(d)}`,
-  updates_lost: (d) => `${roundOf(d)}: ${plural(d.updates, 'update')} lost in a crash, asked for again`,
+  updates_lost: (d) => `${roundOf(d)}: ${plural(d.updates, 'update')} lost in a crash and requested again`,
   metric_missing: (d) => `${roundOf(d)}: ${d.problem}`,
   version_published: (d) => `Version ${count(d.version)} published${metrics(d.metrics)}`,
   clock_set_back: (d) => `The coordinator's clock was set back by ${duration(d.seconds)}; deadlines and heartbeats were corrected`,
-  downtime_credited: (d) => `The coordinator was down for ${duration(d.seconds)}; deadlines moved by that time`,
-  outage_noticed: (d) => `Nobody is dropped and no deadline passes for now${because(d)}`,
-  restore_noticed: (d) => `The server was restored to an earlier state${because(d)}`,
-  timeline_changed: (d) => `The server was promoted or recovered (timeline ${count(d.from)} to ${count(d.to)})`,
-  model_rolled_back: (d, actor) => `${actor} made version ${count(d.to)} current, instead of ${count(d.from)}`,
-  version_tagged: (d, actor) => `${actor} tagged version ${count(d.version)} "${d.tag}"${d.from_version == null ? '' : `, which version ${d.from_version} had`}`,
+  downtime_credited: (d) => `The coordinator was down for ${duration(d.seconds)}; deadlines were extended accordingly`,
+  outage_noticed: (d) => `Deadlines and heartbeat timeouts are temporarily suspended${because(d)}`,
+  restore_noticed: (d) => `The coordinator was restored to an earlier state${because(d)}`,
+  timeline_changed: (d) => `The PostgreSQL server was promoted or recovered (timeline ${count(d.from)} to ${count(d.to)})`,
+  model_rolled_back: (d, actor) => `${actor} changed the current version from ${count(d.from)} to ${count(d.to)}`,
+  version_tagged: (d, actor) => `${actor} tagged version ${count(d.version)} as "${d.tag}"${d.from_version == null ? '' : ` (moved from version ${d.from_version})`}`,
   version_untagged: (d, actor) => `${actor} removed the tag "${d.tag}" from version ${count(d.version)}`,
-  held_out_set: (d, actor) => `${actor} measured version ${count(d.version)} on data that no Island has${metrics(d.metrics)}`,
+  held_out_set: (d, actor) => `${actor} evaluated version ${count(d.version)} on held-out data${metrics(d.metrics)}`,
   version_deleted: (d, actor) => `${actor} deleted the weights of version ${count(d.version)}`,
   credits_reserved: (d) => `${credits(d.credits)} reserved for this session`,
   credits_paid: (d) => `${roundOf(d)}: ${credits(d.credits)} paid for ${plural(d.updates, 'update')}`,
   credits_refunded: (d) => `${credits(d.credits)} refunded to the owner`,
   credits_granted: (d, actor) =>
     (d.credits ?? 0) < 0 ? `${actor} withdrew ${credits(-d.credits!)} from ${d.holder}` : `${actor} granted ${d.holder} ${credits(d.credits)}`,
-  budget_low: (d) => `The budget runs low: ${credits(d.credits)} left, the next round can cost ${known(d.next_round, formatCredits)}`,
-  privacy_charged: (d) => `${roundOf(d)}: noise with multiplier ${metric(d.noise_multiplier)}${d.epsilon == null ? '' : `, epsilon ${formatMetric(d.epsilon)} spent so far`}`,
-  privacy_settled: (d) => `Privacy is settled for ${plural(d.participants, 'participant')}: delta ${metric(d.delta)}, sums divided by ${metric(d.divisor)}`,
+  budget_low: (d) => `The budget is running low: ${credits(d.credits)} left, and the next round can cost up to ${credits(d.next_round)}`,
+  privacy_charged: (d) => `${roundOf(d)}: noise multiplier ${metric(d.noise_multiplier)}${d.epsilon == null ? '' : `, epsilon ${formatMetric(d.epsilon)} spent so far`}`,
+  privacy_settled: (d) => `Privacy parameters fixed for ${plural(d.participants, 'Island')}: delta ${metric(d.delta)}, divisor ${metric(d.divisor)}`,
   secagg_stage: (d) => `${attempted(d)}: ${SECAGG[d.state]?.(d) ?? `secure aggregation is in state ${d.state}`}`,
   secagg_share_deviates: (d) =>
-    `${attempted(d)}: ${places(d.revealers)} of the roster revealed shares that do not match the secret of Island ${count(d.owner)}; at least one of them is wrong`,
+    `${attempted(d)}: ${places(d.revealers)} (by roster position) revealed inconsistent shares of the secret of Island ${count(d.owner)}; at least one share is wrong`,
   identity_set: (d, actor) => `${actor} ${d.replaced == null ? 'registered' : 'replaced'} the identity key of ${d.host_id}`,
   price_set: (d, actor) => `${actor} set the price of ${d.workload}: ${priceWords(d.price)}`,
-  training_set: (d, actor) => `${actor} set how ${d.workload} is trained`,
-  samples_approved: (d, actor) => `${actor} lets ${d.max_samples ?? 'all'} samples of ${d.host_id} count${d.workload == null ? '' : ` in ${d.workload}`}`,
-  step_failed: (d) => `A step failed: ${d.message}`,
+  training_set: (d, actor) => `${actor} changed the recipe settings of ${d.workload}`,
+  samples_approved: (d, actor) => `${actor} set the approved sample count of ${d.host_id}${d.workload == null ? '' : ` in ${d.workload}`} to ${/^\d+$/.test(String(d.max_samples)) ? d.max_samples : 'unlimited'}`,
+  step_failed: (d) => `The coordinator could not advance the session: ${d.message}`,
 };
 
 // Indices in the roster, under which Islands go among themselves.
@@ -132,10 +131,10 @@ export const ROUTINE = ['round_opened', 'round_frozen', 'update_accepted', 'eval
 
 // What came of verifying the chain of events.
 export function verdictText({ ok, verified, position, event_id, problem }: ChainVerdict): string {
-  if (ok) return `${plural(verified, 'event')} verified: each is what was written, in the order in which it was written.`;
+  if (ok) return `${plural(verified, 'event')} verified. The log has not been altered or reordered.`;
   const place = position === null ? '' : ` at position ${formatCount(position)}`;
   const which = event_id === null ? '' : ` (event ${event_id})`;
-  return `The chain is broken${place}${which}: ${problem}. Right before that: ${plural(verified, 'event')}.`;
+  return `The hash chain is broken${place}${which}: ${problem}. ${plural(verified, 'earlier event')} passed verification.`;
 }
 
 export type EventTone = 'good' | 'bad' | 'warn' | 'plain';

@@ -23,7 +23,7 @@ export const metricNames = (rounds: Round[]): string[] =>
 // Why there is no chart.
 export function withoutMetrics(session: Session): string {
   if (roundsDone(session) > 0) return 'The Islands have reported no metrics.';
-  return isActive(session) ? 'The first values come with the first round.' : 'The session ended before its first round was done.';
+  return isActive(session) ? 'Metrics will appear after the first round.' : 'The session ended before completing a round.';
 }
 
 type Points = Map<number, number>;

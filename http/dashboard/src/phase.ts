@@ -5,7 +5,7 @@ import type { IslandRow, ParticipantStatus, Round, Session, SessionStatus } from
 import { isActive } from './types';
 
 // A participant of a session that ended early stays in the state it was in.
-export type ShownStatus = SessionStatus | ParticipantStatus | IslandRow['state'] | 'ended';
+export type ShownStatus = SessionStatus | ParticipantStatus | IslandRow['state'] | 'unseen' | 'ended';
 
 export const STATUS_WORDS: Record<ShownStatus, string> = {
   recruiting: 'Recruiting',
@@ -19,13 +19,17 @@ export const STATUS_WORDS: Record<ShownStatus, string> = {
   dropped: 'Dropped out',
   ended: 'Ended',
   alive: 'Connected',
-  silent: 'Silent',
+  silent: 'Unresponsive',
+  unseen: 'Never connected',
   suspended: 'Suspended',
 };
 
 export function participantStatus(session: Session, status: ParticipantStatus): ShownStatus {
   return isActive(session) || status === 'dropped' || status === 'completed' ? status : 'ended';
 }
+
+// An Island that was only just invited is not unresponsive.
+export const islandStatus = ({ state, last_seen }: Pick<IslandRow, 'state' | 'last_seen'>): ShownStatus => (state === 'silent' && last_seen === null ? 'unseen' : state);
 
 export interface Phase {
   text: string;
@@ -46,7 +50,7 @@ export const roundsDone = (session: Session): number =>
 function recruitingText(session: Session): string {
   const there = session.recruiting?.ready ?? session.participants.filter((p) => p.status !== 'dropped').length;
   const wanted = session.recruiting?.needed ?? Number(session.config.min_participants ?? 1);
-  return `Waiting for Islands: ${there} of at least ${wanted} ${there === 1 ? 'is' : 'are'} ready`;
+  return `Waiting for Islands: ${there} ready, ${wanted} required`;
 }
 
 // Masked updates are combined only after Islands have opened their sum.
@@ -56,9 +60,9 @@ function roundText(round: Round, session: Session): string {
   const evaluates = round.kind === 'evaluate';
   const name = evaluates ? 'Final evaluation' : `Round ${round.round}`;
   const one = evaluates ? 'result' : 'update';
-  if (round.state === 'open' && (round.tasks === null || round.updates === null)) return `${name}: Islands train`;
-  if (round.state === 'open') return `${name}: ${round.updates} of ${plural(round.tasks, one)} in`;
-  return isOpening(session) ? `${name}: Islands open the sum of ${plural(round.updates, `masked ${one}`)}` : `${name}: combining ${plural(round.updates, one)}`;
+  if (round.state === 'open' && (round.tasks === null || round.updates === null)) return `${name}: Islands are training`;
+  if (round.state === 'open') return `${name}: ${round.updates} of ${plural(round.tasks, one)} received`;
+  return isOpening(session) ? `${name}: unmasking the sum of ${plural(round.updates, `masked ${one}`)}` : `${name}: aggregating ${plural(round.updates, one)}`;
 }
 
 const ENDINGS: Partial<Record<SessionStatus, string>> = {
@@ -95,7 +99,7 @@ export function changes(before: Session, after: Session): string[] {
     const was = earlier.get(p.host_id);
     if (was === undefined) said.push(`${p.host_id} has joined.`);
     else if (was !== 'dropped' && p.status === 'dropped') said.push(`${p.host_id} has dropped out${p.reason ? `: ${p.reason}` : ''}.`);
-    else if (was === 'dropped' && p.status !== 'dropped') said.push(`${p.host_id} is back.`);
+    else if (was === 'dropped' && p.status !== 'dropped') said.push(`${p.host_id} has reconnected.`);
   }
   return said;
 }

@@ -7,14 +7,14 @@ export const isPrivate = (privacy: SessionPrivacy | undefined): privacy is Sessi
 const NOISE: Record<string, string> = {
   central: 'The coordinator clips updates and adds noise to their sum',
   local: 'Each Island clips its update and adds noise to it',
-  distributed: 'Each Island adds its part of the noise and masks it with its update. The coordinator sees only sums',
+  distributed: 'Each Island adds part of the noise to its update before masking it. The coordinator sees only the noisy sum',
 };
 
 export const trustWords = (privacy: SessionPrivacy): string => NOISE[privacy.mode] ?? `Noise is added in mode ${privacy.mode}`;
 
 const SECAGG_MODE: Record<string, string> = {
-  active: 'secure aggregation of mode active, which protects against a dishonest coordinator if the owners have compared their Islands’ keys',
-  semi_honest: 'a coordinator that follows the protocol: a dishonest one sees single updates, each with only its own part of the noise',
+  active: 'secure aggregation in active mode, which protects against a malicious coordinator if the sites have verified each other’s keys',
+  semi_honest: 'a coordinator that follows the protocol: a malicious one could see individual updates, each with only part of the noise',
 };
 
 // Against whom noise that Islands add protects, and what that rests on; empty in
@@ -22,13 +22,13 @@ const SECAGG_MODE: Record<string, string> = {
 export function protectionOf({ mode, max_colluding: colluding, honest_updates: honest, secagg_mode }: SessionPrivacy): string[] {
   if (mode !== 'distributed') return [];
   const together =
-    colluding == null ? '' : colluding === 0 ? ', as long as no Island colludes with it' : `, also together with up to ${plural(colluding, 'Island')} that collude${colluding === 1 ? 's' : ''} with it`;
+    colluding == null ? '' : colluding === 0 ? ', as long as no Island colludes with it' : `, even if it colludes with up to ${plural(colluding, 'Island')}`;
   const rests = [
-    honest == null ? '' : `the noise of at least ${plural(honest, 'Island')} in each sum that follow${honest === 1 ? 's' : ''} the protocol`,
-    secagg_mode == null ? '' : (SECAGG_MODE[secagg_mode] ?? `secure aggregation of mode ${secagg_mode}`),
+    honest == null ? '' : `at least ${plural(honest, 'honest Island')} adding noise to each sum`,
+    secagg_mode == null ? '' : (SECAGG_MODE[secagg_mode] ?? `secure aggregation in ${secagg_mode} mode`),
   ].filter((assumption) => assumption !== '');
   return [
-    `It protects participants from the readers of models and from the coordinator${together}.`,
+    `The guarantee holds against anyone who obtains the model, and against the coordinator${together}.`,
     ...(rests.length === 0 ? [] : [`This relies on ${rests.join(', and on ')}.`]),
   ];
 }
@@ -62,4 +62,4 @@ const number = (value: unknown): number | null => (typeof value === 'number' ? v
 export const chargesOf = (events: FedEvent[]): Charge[] =>
   events.map(({ id, detail }) => ({ id, round: Number(detail.round), epsilon: number(detail.epsilon), clipNorm: number(detail.clip_norm) }));
 
-export const roundsWords = (rounds: number): string => (rounds === 0 ? 'no round yet' : plural(rounds, 'round'));
+export const roundsWords = (rounds: number): string => (rounds === 0 ? 'none yet' : plural(rounds, 'round'));

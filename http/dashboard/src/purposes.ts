@@ -11,25 +11,25 @@ export interface Purpose {
 }
 
 export const PURPOSES: Purpose[] = [
-  { id: 'usual', title: 'General', text: 'The server’s defaults.', on: [], texts: {} },
+  { id: 'usual', title: 'General', text: 'Uses the coordinator’s defaults.', on: [], texts: {} },
   {
     id: 'sensitive',
     title: 'Few sites, sensitive data',
-    text: 'For example hospitals. The coordinator sees only the sum of the updates, and averages of loss and accuracy.',
+    text: 'For hospitals, for example. With secure aggregation, the coordinator sees only the sum of the updates and the mean loss and accuracy.',
     on: ['mask'],
     texts: startsOfGroup('mask'),
   },
   {
     id: 'devices',
     title: 'Many devices',
-    text: 'A tenth of them trains in each round. Rounds do not wait long for slow devices, and updates are short.',
+    text: 'Samples 10% of the devices in each round, limits the wait for stragglers and compresses updates.',
     on: ['islands', 'traffic'],
     texts: { ...startsOfGroup('traffic'), participation_fraction: '0.1', grace: '60', update_encoding: 'int8' },
   },
   {
     id: 'language',
     title: 'Large language model',
-    text: 'Low learning rate and small batches, as usual for adapters, and half the traffic.',
+    text: 'Uses the low learning rate and small batches typical for LoRA, and halves network traffic.',
     on: ['traffic'],
     texts: { ...startsOfGroup('traffic'), learning_rate: '0.0002', batch_size: '4' },
   },

@@ -39,7 +39,7 @@ export function readNumber(text: string, most = Infinity): string | null {
   const given = plain(text);
   const [one, thousands] = [decimal(given), grouped(given)];
   if (one === null || thousands === null || Number(thousands) > most) return one ?? thousands;
-  throw new Unreadable(`“${text.trim()}” can be ${thousands} or ${one}0. Write it like that.`);
+  throw new Unreadable(`“${text.trim()}” is ambiguous. Enter either ${thousands} or ${one}0.`);
 }
 
 // A number as text that readNumber reads as the same.

@@ -41,21 +41,21 @@ export function stageText({ kind, mode, state, n, t, advertised, shared, committ
   const counted = (what: string, numbers: string): string => (numbers === '' ? what : `${what}: ${numbers}`);
   switch (state) {
     case 'advertise':
-      return counted('Islands send the keys of this attempt', of(advertised, null, 'Island'));
+      return counted('Islands are sending their keys', of(advertised, null, 'Island'));
     case 'share':
-      return counted('Islands give each other shares of their secrets', of(shared, n, 'Island'));
+      return counted('Islands are exchanging secret shares', of(shared, n, 'Island'));
     case 'mask':
       return kind === 'evaluate'
-        ? counted('Islands evaluate and send masked results', of(committed, shared, 'result'))
-        : counted('Islands train and send masked updates', of(committed, shared, 'update'));
+        ? counted('Islands are evaluating and sending masked results', of(committed, shared, 'result'))
+        : counted('Islands are training and sending masked updates', of(committed, shared, 'update'));
     case 'agree':
       return mode === 'semi_honest'
-        ? 'The server records what the sum costs in privacy'
-        : counted('Islands sign whose updates are summed', of(agreed, committed, 'signature')) + needed(t);
+        ? 'The coordinator is recording the privacy cost of this round'
+        : counted('Islands are signing the list of updates to sum', of(agreed, committed, 'signature')) + needed(t);
     case 'reveal':
-      return counted('Islands reveal the shares that open the sum', of(revealed, committed, 'Island')) + needed(t);
+      return counted('Islands are revealing their shares to unmask the sum', of(revealed, committed, 'Island')) + needed(t);
     case 'sum':
-      return 'The masks are removed from the sum';
+      return 'The coordinator is unmasking the sum';
     case 'done':
       return 'The sum is ready';
     default:
@@ -63,7 +63,7 @@ export function stageText({ kind, mode, state, n, t, advertised, shared, committ
   }
 }
 
-const needed = (t: number | null): string => (t === null ? '' : `, ${formatCount(t)} needed`);
+const needed = (t: number | null): string => (t === null ? '' : `, ${formatCount(t)} required`);
 
 // What is known without the list of attempts, which Islands may not read. The
 // evaluation after the last round is counted as one more.
@@ -90,8 +90,8 @@ export function mayDropOut(session: Session, { n, t }: Pick<SecaggAttempt, 'n' |
 }
 
 const PROTECTION: Record<string, string> = {
-  active: 'Protects against a dishonest coordinator',
-  semi_honest: 'Does not protect against a dishonest coordinator',
+  active: 'Protects against a malicious coordinator',
+  semi_honest: 'Does not protect against a malicious coordinator',
 };
 
 export const protectionWords = ({ mode }: SecureAggregation): string => PROTECTION[mode] ?? `Mode ${mode}`;
@@ -99,17 +99,17 @@ export const protectionWords = ({ mode }: SecureAggregation): string => PROTECTI
 // What a mode rests on.
 export const ASSUMPTION: Record<string, string> = {
   active:
-    'Mode active: Islands sign every message. Before they reveal anything, they check that enough others have seen the same lists. This requires that the owners have compared the Islands’ keys themselves, and that fewer than a third of a round’s Islands help the coordinator.',
+    'In active mode, Islands sign every message and confirm that they agree on the participants before unmasking. This assumes that the sites have verified each other’s keys, and that fewer than a third of a round’s Islands collude with the coordinator.',
   semi_honest:
-    'Mode semi_honest: this protects only if the coordinator follows the protocol. A dishonest coordinator can invent Islands or replace keys, and then reads every single update. Mode active needs an identity key for every Island.',
+    'In semi_honest mode, updates are protected only if the coordinator follows the protocol. A malicious coordinator could add fake Islands or replace keys, and then read individual updates. Active mode prevents this, but requires an identity key for every Island.',
 };
 
 const WEIGHTS: Record<string, string> = {
   declared: 'the coordinator sees sample counts',
-  hidden: 'the coordinator sees only the sum of samples',
-  unit: 'the same for every update',
+  hidden: 'the coordinator sees only the total sample count',
+  unit: 'equal for all updates',
 };
-const METRICS: Record<string, string> = { masked: 'the coordinator sees only sums', visible: 'the coordinator sees those of each Island', none: 'not sent' };
+const METRICS: Record<string, string> = { masked: 'the coordinator sees only sums', visible: 'the coordinator sees each Island’s metrics', none: 'not sent' };
 
 export const weightWords = ({ weights }: SecureAggregation): string => (weights == null ? '–' : (WEIGHTS[weights] ?? weights));
 export const metricWords = ({ metrics }: SecureAggregation): string => (metrics == null ? '–' : (METRICS[metrics] ?? metrics));

@@ -24,9 +24,9 @@ export function readRequest(text: string): SessionRequest {
   try {
     value = parseJson(text);
   } catch (error) {
-    throw new Error(`This file is not JSON: ${error instanceof Error ? error.message : String(error)}`);
+    throw new Error(`This file is not valid JSON: ${error instanceof Error ? error.message : String(error)}`);
   }
-  if (!isObject(value)) throw new Error('This file has no settings: a JSON object is expected.');
+  if (!isObject(value)) throw new Error('The settings file must contain a JSON object.');
   return isObject(value.config) ? (value as unknown as SessionRequest) : { config: value };
 }
 

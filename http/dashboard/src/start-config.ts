@@ -58,5 +58,5 @@ export function isEffective(choice: Choice, { texts, chosen }: Counting): boolea
 // Nobody shall believe that a session is protected, or cheap, because a box was ticked.
 export function withoutEffect(on: ReadonlySet<string>, choices: Choice[], counting: Counting): Texts {
   const idle = choices.filter((choice) => on.has(choice.id) && !isEffective(choice, counting));
-  return Object.fromEntries(idle.map((choice) => [boxOf(choice), 'This has no effect as it is set. Set what you want, or turn it off.']));
+  return Object.fromEntries(idle.map((choice) => [boxOf(choice), 'This option has no effect with the current values. Change them, or turn the option off.']));
 }

@@ -13,9 +13,9 @@ const ROUNDS: ConfigKey = { key: 'total_rounds', type: 'integer', minimum: 1, ex
 // What is missing is said here; whether what is there is right, the server says.
 function missing(texts: Texts): Texts {
   return {
-    ...(texts.name?.trim() ? {} : { name: 'Give the session a name.' }),
-    ...(texts.base_workload_id ? {} : { base_workload_id: 'Choose what is to be trained.' }),
-    ...(texts.total_rounds?.trim() ? {} : { total_rounds: 'Give the number of rounds, a whole number.' }),
+    ...(texts.name?.trim() ? {} : { name: 'Enter a name for the session.' }),
+    ...(texts.base_workload_id ? {} : { base_workload_id: 'Choose a workload.' }),
+    ...(texts.total_rounds?.trim() ? {} : { total_rounds: 'Enter the number of rounds.' }),
   };
 }
 

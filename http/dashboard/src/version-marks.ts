@@ -9,7 +9,7 @@ export function marksOf(version: Version, session: Session | undefined): string[
     version.current ? 'current' : '',
     session && version.version === session.base_version ? 'base of this session' : '',
     session && version.version === session.result_version ? 'result of this session' : '',
-    version.published_at === null ? 'between rounds' : '',
+    version.published_at === null ? 'intermediate' : '',
     STATUSES[version.status] ?? humanize(version.status).toLowerCase(),
   ].filter((mark): mark is string => Boolean(mark));
 }

@@ -38,10 +38,10 @@ test('a list has a line or a comma each, or is JSON', () => {
 });
 
 test('ranges in words', () => {
-  assert.equal(rangeWords(rule({ minimum: 0, exclusive: true, maximum: 1000 })), 'above 0, up to 1000');
-  assert.equal(rangeWords(rule({ minimum: 0, exclusive: true, maximum: 0.4999 })), 'above 0, up to 0.4999');
-  assert.equal(rangeWords(rule({ minimum: 1, maximum: 100 })), '1 to 100');
-  assert.equal(rangeWords(rule({ minimum: 0, maximum: 2 ** 63 })), '0 or more');
+  assert.equal(rangeWords(rule({ minimum: 0, exclusive: true, maximum: 1000 })), 'greater than 0 and at most 1000');
+  assert.equal(rangeWords(rule({ minimum: 0, exclusive: true, maximum: 0.4999 })), 'greater than 0 and at most 0.4999');
+  assert.equal(rangeWords(rule({ minimum: 1, maximum: 100 })), 'between 1 and 100');
+  assert.equal(rangeWords(rule({ minimum: 0, maximum: 2 ** 63 })), 'at least 0');
   assert.equal(rangeWords(rule({ type: 'object' })), '');
 });
 

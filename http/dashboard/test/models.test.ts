@@ -74,7 +74,7 @@ test('marks of versions', () => {
   const session = { base_version: 1, result_version: 2 } as Session;
   assert.deepEqual(marksOf(version(1, null, current), session), ['current', 'base of this session']);
   assert.deepEqual(marksOf(version(2, 1, { status: 'retired' }), session), ['result of this session', 'weights deleted']);
-  assert.deepEqual(marksOf(version(3, 1, { status: 'abandoned', published_at: null }), session), ['between rounds', 'abandoned']);
+  assert.deepEqual(marksOf(version(3, 1, { status: 'abandoned', published_at: null }), session), ['intermediate', 'abandoned']);
 });
 
 test('prices and the ledger in words', () => {
@@ -82,24 +82,25 @@ test('prices and the ledger in words', () => {
   assert.equal(priceWords({ per_round: 0.000001 }), '0.000001 per update');
   assert.equal(
     priceWords({ per_thousand_samples: 2, max_samples: 5000, contribution_pool: 6, contribution: 'norm_share' }),
-    '2 per 1000 samples, at most 5000 samples, and 6 per round shared by norm share',
+    '2 per 1000 samples (up to 5000 samples), plus 6 per round split by norm share',
   );
   const line = { kind: 'payment', round: 2, host_id: 'a', note: null } as StatementLine;
-  assert.equal(lineWords(line), 'Payment for a, round 2');
+  assert.equal(lineWords(line), 'Payment to a, round 2');
   assert.equal(lineWords({ ...line, kind: 'grant', round: null, host_id: null, note: 'contract 17' }), 'Grant: contract 17');
 });
 
 test('events of versions and credits in words', () => {
   const say = (kind: string, detail: Record<string, unknown>) => eventText({ id: 1, at: '', actor: 'alice', kind, detail } as FedEvent);
-  assert.equal(say('model_rolled_back', { from: 5, to: 3 }), 'alice made version 3 current, instead of 5');
-  assert.equal(say('version_tagged', { version: 3, tag: 'prod', from_version: 2 }), 'alice tagged version 3 "prod", which version 2 had');
-  assert.equal(say('version_tagged', { version: 3, tag: 'prod', from_version: null }), 'alice tagged version 3 "prod"');
+  assert.equal(say('model_rolled_back', { from: 5, to: 3 }), 'alice changed the current version from 5 to 3');
+  assert.equal(say('version_tagged', { version: 3, tag: 'prod', from_version: 2 }), 'alice tagged version 3 as "prod" (moved from version 2)');
+  assert.equal(say('version_tagged', { version: 3, tag: 'prod', from_version: null }), 'alice tagged version 3 as "prod"');
   assert.equal(say('credits_paid', { round: 1, updates: 2, credits: 1.5 }), 'Round 1: 1.5 credits paid for 2 updates');
   assert.equal(say('credits_refunded', { credits: 1 }), '1 credit refunded to the owner');
   assert.equal(say('credits_granted', { credits: -2, holder: 'bob' }), 'alice withdrew 2 credits from bob');
-  assert.equal(say('budget_low', { credits: 4, next_round: 6 }), 'The budget runs low: 4 credits left, the next round can cost 6');
+  assert.equal(say('budget_low', { credits: 4, next_round: 6 }), 'The budget is running low: 4 credits left, and the next round can cost up to 6 credits');
   assert.equal(say('price_set', { workload: 'w', price: {} }), 'alice set the price of w: nothing');
-  assert.equal(say('samples_approved', { host_id: 'a', workload: null, max_samples: 'any number' }), 'alice lets any number samples of a count');
+  assert.equal(say('samples_approved', { host_id: 'a', workload: null, max_samples: 'any number' }), 'alice set the approved sample count of a to unlimited');
+  assert.equal(say('samples_approved', { host_id: 'a', workload: 'w', max_samples: '500' }), 'alice set the approved sample count of a in w to 500');
   assert.equal(eventTone({ id: 1, at: '', actor: '', kind: 'budget_low', detail: {} }), 'warn');
 });
 
@@ -108,9 +109,9 @@ test('a verdict on the chain of events', () => {
   assert.match(verdictText(good), /^1 event verified/);
   assert.equal(
     verdictText({ ...good, ok: false, verified: 4, position: 5, event_id: 123, problem: 'hash differs' }),
-    'The chain is broken at position 5 (event 123): hash differs. Right before that: 4 events.',
+    'The hash chain is broken at position 5 (event 123): hash differs. 4 earlier events passed verification.',
   );
-  assert.match(verdictText({ ...good, ok: false, problem: 'tail missing' }), /^The chain is broken: tail missing\./);
+  assert.match(verdictText({ ...good, ok: false, problem: 'tail missing' }), /^The hash chain is broken: tail missing\./);
 });
 
 test('contributions are asked for only where there are some', () => {

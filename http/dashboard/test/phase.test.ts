@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { withoutMetrics } from '../src/metrics';
-import { changes, participantStatus, phaseOf, roundsDone, versionsText } from '../src/phase';
+import { changes, islandStatus, participantStatus, phaseOf, roundsDone, versionsText } from '../src/phase';
 import type { Participant, Round, Session } from '../src/types';
 
 const round = (given: Partial<Round>): Round => ({
@@ -23,20 +23,20 @@ const deadline = '2026-01-01T13:00:00Z';
 
 test('every phase has its words, and only an open round a deadline', () => {
   const there = [participant('a', 'invited'), participant('b', 'dropped')];
-  assert.equal(phaseOf(session({ status: 'recruiting', participants: there })).text, 'Waiting for Islands: 1 of at least 2 is ready');
+  assert.equal(phaseOf(session({ status: 'recruiting', participants: there })).text, 'Waiting for Islands: 1 ready, 2 required');
   const open = phaseOf(session({ rounds: [round({}), round({ round: 2, state: 'open', updates: 1, deadline })] }));
-  assert.equal(open.text, 'Round 2: 1 of 3 updates in');
+  assert.equal(open.text, 'Round 2: 1 of 3 updates received');
   assert.equal(open.deadline, deadline);
   const combining = phaseOf(session({ rounds: [round({ state: 'aggregating', updates: 2, deadline })] }));
-  assert.equal(combining.text, 'Round 1: combining 2 updates');
+  assert.equal(combining.text, 'Round 1: aggregating 2 updates');
   assert.equal(combining.deadline, null);
   const opening = session({ rounds: [round({ state: 'aggregating', updates: 3 })], secure_aggregation: { mode: 'active', state: 'reveal' } });
-  assert.equal(phaseOf(opening).text, 'Round 1: Islands open the sum of 3 masked updates');
+  assert.equal(phaseOf(opening).text, 'Round 1: unmasking the sum of 3 masked updates');
   const evaluating = { ...opening, rounds: [round({ kind: 'evaluate' as const, state: 'aggregating' as const, updates: 3 })] };
-  assert.equal(phaseOf(evaluating).text, 'Final evaluation: Islands open the sum of 3 masked results');
-  assert.equal(phaseOf({ ...opening, secure_aggregation: { mode: 'active', state: 'sum' } }).text, 'Round 1: combining 3 updates');
+  assert.equal(phaseOf(evaluating).text, 'Final evaluation: unmasking the sum of 3 masked results');
+  assert.equal(phaseOf({ ...opening, secure_aggregation: { mode: 'active', state: 'sum' } }).text, 'Round 1: aggregating 3 updates');
   const last = phaseOf(session({ rounds: [round({ round: 3, kind: 'evaluate', state: 'open', updates: 2 })] }));
-  assert.equal(last.text, 'Final evaluation: 2 of 3 results in');
+  assert.equal(last.text, 'Final evaluation: 2 of 3 results received');
   assert.equal(phaseOf(session({ rounds: [round({})] })).text, 'Preparing the next round');
   assert.match(phaseOf(session({ status: 'paused', rounds: [round({ state: 'open', deadline })] })).text, /^Paused in round 1/);
   assert.equal(phaseOf(session({ status: 'paused', rounds: [round({ state: 'open', deadline })] })).deadline, null);
@@ -54,9 +54,15 @@ test('a participant of a cancelled session does not seem to train', () => {
   assert.equal(participantStatus(session({ status: 'paused' }), 'training'), 'training');
 });
 
+test('an Island that has never connected is not called unresponsive', () => {
+  assert.equal(islandStatus({ state: 'silent', last_seen: null }), 'unseen');
+  assert.equal(islandStatus({ state: 'silent', last_seen: deadline }), 'silent');
+  assert.equal(islandStatus({ state: 'suspended', last_seen: null }), 'suspended');
+});
+
 test('a session that has ended promises nothing more', () => {
-  assert.equal(withoutMetrics(session({})), 'The first values come with the first round.');
-  assert.equal(withoutMetrics(session({ status: 'failed' })), 'The session ended before its first round was done.');
+  assert.equal(withoutMetrics(session({})), 'Metrics will appear after the first round.');
+  assert.equal(withoutMetrics(session({ status: 'failed' })), 'The session ended before completing a round.');
   assert.equal(withoutMetrics(session({ rounds: [round({})] })), 'The Islands have reported no metrics.');
   assert.equal(versionsText(session({})), '1 → …');
   assert.equal(versionsText(session({ status: 'failed' })), '1 → none');
@@ -74,7 +80,7 @@ test('what changed is said once', () => {
     'Session is now paused: lunch.',
     'Round 1 of 3 is done. After round 0: loss 0.25.',
     'a has dropped out: silent.',
-    'b is back.',
+    'b has reconnected.',
     'c has joined.',
   ]);
 });

@@ -23,7 +23,7 @@ test('epsilon against the budget, or against what is planned', () => {
 test('who adds the noise, also in a mode that is not known', () => {
   assert.match(trustWords(central), /^The coordinator/);
   assert.match(trustWords({ ...central, mode: 'local' }), /^Each Island/);
-  assert.match(trustWords({ ...central, mode: 'distributed' }), /^Each Island adds its part of the noise/);
+  assert.match(trustWords({ ...central, mode: 'distributed' }), /^Each Island adds part of the noise/);
   assert.match(trustWords({ ...central, mode: 'shuffled' }), /shuffled/);
 });
 
@@ -31,14 +31,14 @@ test('noise that Islands add: against whom it protects, and what that rests on',
   const distributed: SessionPrivacy = { ...central, mode: 'distributed' };
   assert.deepEqual(protectionOf(central), []);
   assert.deepEqual(protectionOf({ ...distributed, max_colluding: 1, honest_updates: 3, secagg_mode: 'active' }), [
-    'It protects participants from the readers of models and from the coordinator, also together with up to 1 Island that colludes with it.',
-    'This relies on the noise of at least 3 Islands in each sum that follow the protocol, and on secure aggregation of mode active, which protects against a dishonest coordinator if the owners have compared their Islands’ keys.',
+    'The guarantee holds against anyone who obtains the model, and against the coordinator, even if it colludes with up to 1 Island.',
+    'This relies on at least 3 honest Islands adding noise to each sum, and on secure aggregation in active mode, which protects against a malicious coordinator if the sites have verified each other’s keys.',
   ]);
-  assert.match(protectionOf({ ...distributed, max_colluding: 2 })[0]!, /up to 2 Islands that collude with it/);
+  assert.match(protectionOf({ ...distributed, max_colluding: 2 })[0]!, /colludes with up to 2 Islands/);
   assert.match(protectionOf({ ...distributed, max_colluding: 0 })[0]!, /as long as no Island colludes with it/);
-  assert.match(protectionOf({ ...distributed, secagg_mode: 'semi_honest' })[1]!, /dishonest one sees single updates/);
-  assert.match(protectionOf({ ...distributed, secagg_mode: 'sealed' })[1]!, /mode sealed/);
-  assert.deepEqual(protectionOf(distributed), ['It protects participants from the readers of models and from the coordinator.']);
+  assert.match(protectionOf({ ...distributed, secagg_mode: 'semi_honest' })[1]!, /malicious one could see individual updates/);
+  assert.match(protectionOf({ ...distributed, secagg_mode: 'sealed' })[1]!, /sealed mode/);
+  assert.deepEqual(protectionOf(distributed), ['The guarantee holds against anyone who obtains the model, and against the coordinator.']);
 });
 
 test('clip norms that move and ones that do not', () => {
@@ -54,6 +54,6 @@ test('charges from events, also from ones without epsilon', () => {
     { id: 7, round: 2, epsilon: 6.5, clipNorm: 0.5 },
     { id: 5, round: 1, epsilon: null, clipNorm: null },
   ]);
-  assert.equal(eventText(charged), 'Round 2: noise with multiplier 1.1, epsilon 6.5 spent so far');
-  assert.equal(roundsWords(0), 'no round yet');
+  assert.equal(eventText(charged), 'Round 2: noise multiplier 1.1, epsilon 6.5 spent so far');
+  assert.equal(roundsWords(0), 'none yet');
 });

@@ -15,8 +15,8 @@ test('numbers are read as people of any country write them', () => {
 
 test('what can be two numbers is refused, unless only one is allowed', () => {
   for (const text of ['1.000', '3,600', '10.000', '-1.125']) assert.throws(() => readNumber(text), Unreadable);
-  assert.throws(() => readNumber('1.125'), { message: '“1.125” can be 1125 or 1.1250. Write it like that.' });
-  assert.throws(() => readNumber('3.600', 10_000), { message: '“3.600” can be 3600 or 3.6000. Write it like that.' });
+  assert.throws(() => readNumber('1.125'), { message: '“1.125” is ambiguous. Enter either 1125 or 1.1250.' });
+  assert.throws(() => readNumber('3.600', 10_000), { message: '“3.600” is ambiguous. Enter either 3600 or 3.6000.' });
   assert.equal(readNumber('1.125', 1000), '1.125');
   assert.deepEqual(['1.000', 'often', undefined, '0,5'].map(numberIn), [0, 0, 0, 0.5]);
 });

@@ -68,7 +68,7 @@ test('of a session whose request nobody has kept, defaults are left out', () => 
 
 test('a file can be a config alone, and what it is not is said', () => {
   assert.deepEqual(readRequest('{"learning_rate": 1}'), { config: { learning_rate: 1 } });
-  assert.throws(() => readRequest('learning_rate = 1'), /not JSON/);
+  assert.throws(() => readRequest('learning_rate = 1'), /not valid JSON/);
   assert.throws(() => readRequest('[1]'), /JSON object/);
   assert.deepEqual(fillFrom({ config: { strange: 1 } }, schema).unknown, ['strange']);
 });

@@ -21,14 +21,14 @@ test('the line of stages has one that goes on, and mode semi_honest signs nothin
 
 test('each stage says what goes on, with its numbers', () => {
   const say = (state: string, given: Partial<SecaggAttempt> = {}) => stageText(attempt({ state, ...given }));
-  assert.equal(say('advertise', { n: null, t: null, advertised: 1 }), 'Islands send the keys of this attempt: 1 Island so far');
-  assert.equal(say('share', { shared: 2 }), 'Islands give each other shares of their secrets: 2 of 5 Islands');
-  assert.equal(say('mask'), 'Islands train and send masked updates: 3 of 5 updates');
-  assert.equal(say('mask', { kind: 'evaluate' }), 'Islands evaluate and send masked results: 3 of 5 results');
-  assert.equal(say('agree', { committed: 5, agreed: 2 }), 'Islands sign whose updates are summed: 2 of 5 signatures, 4 needed');
-  assert.match(say('agree', { mode: 'semi_honest' }), /costs in privacy/);
-  assert.equal(say('reveal', { committed: 5, revealed: 3 }), 'Islands reveal the shares that open the sum: 3 of 5 Islands, 4 needed');
-  assert.equal(say('sum'), 'The masks are removed from the sum');
+  assert.equal(say('advertise', { n: null, t: null, advertised: 1 }), 'Islands are sending their keys: 1 Island so far');
+  assert.equal(say('share', { shared: 2 }), 'Islands are exchanging secret shares: 2 of 5 Islands');
+  assert.equal(say('mask'), 'Islands are training and sending masked updates: 3 of 5 updates');
+  assert.equal(say('mask', { kind: 'evaluate' }), 'Islands are evaluating and sending masked results: 3 of 5 results');
+  assert.equal(say('agree', { committed: 5, agreed: 2 }), 'Islands are signing the list of updates to sum: 2 of 5 signatures, 4 required');
+  assert.match(say('agree', { mode: 'semi_honest' }), /privacy cost/);
+  assert.equal(say('reveal', { committed: 5, revealed: 3 }), 'Islands are revealing their shares to unmask the sum: 3 of 5 Islands, 4 required');
+  assert.equal(say('sum'), 'The coordinator is unmasking the sum');
   assert.equal(say('done'), 'The sum is ready');
   assert.equal(say('aborted'), 'This attempt was aborted');
   assert.equal(say('failed'), 'This attempt has failed');
@@ -38,7 +38,7 @@ test('who reads only the document sees the stage without numbers', () => {
   const round = (number: number, kind: Round['kind']) => ({ round: number, kind }) as Round;
   const document = { mode: 'active', round: 2, attempt: 1, state: 'reveal', islands: 5, threshold: 4 };
   const known = attemptInDocument({ secure_aggregation: document, rounds: [round(1, 'train'), round(2, 'train')] })!;
-  assert.equal(stageText(known), 'Islands reveal the shares that open the sum, 4 needed');
+  assert.equal(stageText(known), 'Islands are revealing their shares to unmask the sum, 4 required');
   assert.equal(stepsOf(known).find(({ place }) => place === 'here')?.name, 'Reveal');
   const named = (...rounds: Round[]) => roundName(attemptInDocument({ secure_aggregation: document, rounds })!);
   assert.equal(named(round(1, 'train'), round(2, 'train')), 'Round 2');
@@ -66,11 +66,11 @@ test('a failure is told while it matters', () => {
 });
 
 test('words of modes, weights, metrics, rounds and states, also of ones that are not known', () => {
-  assert.equal(protectionWords({ mode: 'semi_honest' }), 'Does not protect against a dishonest coordinator');
-  assert.match(ASSUMPTION.semi_honest!, /reads every single update/);
-  assert.match(ASSUMPTION.active!, /owners have compared the Islands’ keys themselves/);
+  assert.equal(protectionWords({ mode: 'semi_honest' }), 'Does not protect against a malicious coordinator');
+  assert.match(ASSUMPTION.semi_honest!, /read individual updates/);
+  assert.match(ASSUMPTION.active!, /sites have verified each other’s keys/);
   assert.equal(protectionWords({ mode: 'other' }), 'Mode other');
-  assert.equal(weightWords({ mode: 'active', weights: 'hidden' }), 'the coordinator sees only the sum of samples');
+  assert.equal(weightWords({ mode: 'active', weights: 'hidden' }), 'the coordinator sees only the total sample count');
   assert.equal(weightWords({ mode: 'active' }), '–');
   assert.equal(metricWords({ mode: 'active', metrics: 'none' }), 'not sent');
   assert.equal(metricWords({ mode: 'active', metrics: 'other' }), 'other');

@@ -3,7 +3,7 @@ import type { Locator, Page } from '@playwright/test';
 import { env } from './env';
 
 export const phase = (page: Page): Locator => page.getByTestId('phase');
-export const roundsBar = (page: Page): Locator => page.getByRole('progressbar', { name: 'Rounds done' });
+export const roundsBar = (page: Page): Locator => page.getByRole('progressbar', { name: 'Rounds completed' });
 export const card = (page: Page, host: string): Locator => page.getByRole('listitem').filter({ has: page.getByRole('heading', { name: host, exact: true }) });
 // A card has other words too that are those of a status.
 export const statusIn = (place: Locator): Locator => place.locator('.status');
@@ -24,7 +24,7 @@ export const sessionLink = (page: Page, id: string): Locator => page.locator(`a[
 export async function describeSession(page: Page, name: string, rounds: number): Promise<void> {
   await page.getByLabel('Name').fill(name);
   await page.getByLabel('Rounds', { exact: true }).fill(String(rounds));
-  await page.getByLabel('Model', { exact: true }).selectOption({ label: await page.locator('option', { hasText: env.workload }).first().innerText() });
+  await page.getByLabel('Workload', { exact: true }).selectOption({ label: await page.locator('option', { hasText: env.workload }).first().innerText() });
   await page.getByText('can take part now').waitFor();
 }
 

@@ -62,8 +62,8 @@ const PAGES: Record<string, (page: Page) => Promise<void>> = {
   start: async (page) => {
     await openAs(page, 'creator', '/training/start');
     await page.getByLabel('Rounds', { exact: true }).fill('10');
-    await page.getByLabel('Model', { exact: true }).selectOption({ label: await page.locator('option', { hasText: env.workload }).first().innerText() });
-    await want(page, 'Limit what the model reveals').check();
+    await page.getByLabel('Workload', { exact: true }).selectOption({ label: await page.locator('option', { hasText: env.workload }).first().innerText() });
+    await want(page, 'Participant-level differential privacy').check();
     await expect(page.getByText('spend epsilon')).toBeVisible();
     for (const choice of await page.getByRole('checkbox').all()) await choice.check();
     await page.getByRole('button', { name: 'Start the session' }).click();
@@ -81,14 +81,14 @@ const PAGES: Record<string, (page: Page) => Promise<void>> = {
   },
   finished: async (page) => {
     await openAs(page, 'creator', sessionPath(finished));
-    await page.getByText('Values of loss as a table').click();
+    await page.getByText('Show loss as a table').click();
     await page.getByRole('button', { name: 'Verify' }).click();
     await expect(page.getByText('events verified')).toBeVisible();
     for (const name of ['Contribution', 'Credits', 'Lineage', 'Model versions']) await expect(page.getByRole('region', { name })).toBeVisible();
   },
   private: async (page) => {
     await openAs(page, 'creator', sessionPath(secretive));
-    await page.getByText('What epsilon does not count').click();
+    await page.getByText('Not covered by epsilon').click();
     await expect(page.getByRole('table', { name: /each Island/ })).toBeVisible();
   },
   masked: async (page) => {
@@ -114,7 +114,7 @@ const PAGES: Record<string, (page: Page) => Promise<void>> = {
   },
   islands: async (page) => {
     await openAs(page, 'admin', '/training/islands');
-    await page.getByText('Invite an Island').click();
+    await page.getByText('Invite a site').click();
     await page.getByLabel('Name').fill('a b');
     await page.getByRole('button', { name: 'Create an invitation' }).click();
     await expect(page.locator('.error').first()).not.toBeEmpty();

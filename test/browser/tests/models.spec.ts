@@ -41,7 +41,7 @@ test.describe('lineage', () => {
     await expect(dialog).toHaveCount(0);
     await expect(head(page)).toHaveText(`Version ${base}`);
     await expect(versionRow(page, base)).toBeFocused();
-    await expect(page.getByTestId('announcer')).toContainText(`Version ${base} is current now.`);
+    await expect(page.getByTestId('announcer')).toContainText(`Version ${base} is now the current version.`);
     const files = page.getByRole('region', { name: 'Model versions' }).getByRole('row');
     await expect(files.filter({ has: page.locator('.mark-current') }).getByRole('rowheader')).toHaveText(new RegExp(`^${base}current`));
     expect(await currentVersion(request)).toBe(base);
@@ -96,8 +96,8 @@ test('credits: reserved, paid, the budget that runs low, the refund, the stateme
   const config = { ...SHORT, max_participants: 3, price: { per_round: 2 }, budget: 100 };
   const { id } = await startSession(request, 'Paid', 1000, config);
   await openAs(page, 'creator', sessionPath(id));
-  await expect(credits(page)).toContainText('An update earns 2 per update');
-  await expect(credits(page).getByRole('status')).toContainText('The budget runs low');
+  await expect(credits(page)).toContainText('Islands earn 2 per update');
+  await expect(credits(page).getByRole('status')).toContainText('The budget is running low');
   await waitForStatus(request, id, 'completed');
 
   const { paid, refunded } = (await getSession(request, id)).credits!;
@@ -117,7 +117,7 @@ test('credits: reserved, paid, the budget that runs low, the refund, the stateme
   await page.getByRole('link', { name: 'Credits' }).click();
   await expect(page.getByRole('heading', { level: 1 })).toHaveText('Credits');
   const lines = page.getByRole('table', { name: /^Statement of demo_creator/ }).getByRole('row');
-  if (refunded > 0) await expect(lines.nth(1)).toContainText('Refund of what was left');
+  if (refunded > 0) await expect(lines.nth(1)).toContainText('Refund of unspent credits');
   await expect(lines.filter({ hasText: 'Reserved for a session' }).first()).toContainText('-100');
   await expect(lines.getByRole('link').first()).toHaveAttribute('href', sessionPath(id));
 });
@@ -171,7 +171,7 @@ test('the chain of events is verified, and shown where it is broken', async ({ p
   sql(`SET session_replication_role = replica;
        UPDATE federated.events SET detail = detail || '{"participants": 7}' WHERE session_id = '${id}' AND kind = 'session_started'`);
   await region.getByRole('button', { name: 'Verify' }).click();
-  await expect(region.getByRole('status')).toContainText(/The chain is broken at position \d+ \(event \d+\): hash differs/);
-  await expect(events(page).filter({ hasText: 'The chain is broken here.' })).toContainText('Training begins with 7 Islands');
-  await expect(events(page).filter({ hasText: 'The chain is broken here.' })).toHaveCount(1);
+  await expect(region.getByRole('status')).toContainText(/The hash chain is broken at position \d+ \(event \d+\): hash differs/);
+  await expect(events(page).filter({ hasText: 'The hash chain is broken here.' })).toContainText('Training started with 7 Islands');
+  await expect(events(page).filter({ hasText: 'The hash chain is broken here.' })).toHaveCount(1);
 });

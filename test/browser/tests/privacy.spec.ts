@@ -16,14 +16,14 @@ test.beforeAll(async ({ playwright }) => {
 
 test('epsilon is shown round by round against its budget, with what it means', async ({ page }) => {
   await openAs(page, 'creator', sessionPath(id));
-  const panel = page.getByRole('region', { name: 'Privacy' });
+  const panel = page.getByRole('region', { name: 'Differential privacy' });
   await expect(panel.getByText('The coordinator clips updates')).toBeVisible();
   await expect(panel.getByText('6.573 of 7')).toBeVisible(); // of noise multiplier 1, twice
   await expect(panel.getByRole('progressbar', { name: 'Epsilon spent' })).toHaveAttribute('max', '7');
   await expect(panel.getByText(/^Participant-level \(epsilon = 6\.573, delta = 1e-05\)/)).toBeVisible();
-  const charges = panel.getByRole('table', { name: /Epsilon spent, by round/ });
-  await expect(charges.getByRole('row')).toHaveText([/With round/, /^20\.56\.573$/, /^10\.54\.377$/]);
-  await panel.getByText('What epsilon does not count').click();
+  const charges = panel.getByRole('table', { name: /Epsilon spent by round/ });
+  await expect(charges.getByRole('row')).toHaveText([/After round/, /^20\.56\.573$/, /^10\.54\.377$/]);
+  await panel.getByText('Not covered by epsilon').click();
   await expect(panel.getByText(/^The coordinator sees: Each update/)).toBeVisible();
   const odometers = panel.getByRole('table', { name: /each Island/ });
   await expect(odometers.getByRole('row')).toHaveCount(4);

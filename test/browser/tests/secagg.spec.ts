@@ -10,8 +10,8 @@ test('a session that is done: what the coordinator learns, and every attempt wit
   await waitForStatus(request, id, 'completed');
   await openAs(page, 'viewer', sessionPath(id));
   const panel = secagg(page);
-  await expect(panel.getByText('Protects against a dishonest coordinator')).toBeVisible();
-  await expect(panel.getByText('This requires that the owners have compared the Islands’ keys themselves')).toBeVisible();
+  await expect(panel.getByText('Protects against a malicious coordinator')).toBeVisible();
+  await expect(panel.getByText('This assumes that the sites have verified each other’s keys')).toBeVisible();
   await panel.getByText('What the coordinator still learns').click();
   await expect(panel.getByText('the sum of each round\'s updates, exactly')).toBeVisible();
   await expect(panel.getByText('each Island\'s number of samples')).toBeVisible();
@@ -22,15 +22,15 @@ test('a session that is done: what the coordinator learns, and every attempt wit
   await expect(steps).toHaveText(['Advertise, done', 'Share, done', 'Mask, done', 'Agree, done', 'Reveal, done', 'Sum, done', 'Done, done']);
   await expect(panel.locator('[aria-current="step"]')).toHaveText('Done, done');
   await expect(panel.getByRole('status')).toHaveCount(0); // nothing was given up
-  for (const fact of ['Islands3', 'Needed to the end3', 'May drop out0', 'Signed3', 'Revealed3']) {
+  for (const fact of ['Islands3', 'Threshold3', 'Dropouts tolerated0', 'Signatures3', 'Shares revealed3']) {
     await expect(panel.locator('dl.facts > div').filter({ hasText: new RegExp(`^${fact}$`) })).toBeVisible();
   }
 
-  const table = panel.getByRole('table', { name: 'Attempts, the newest first' });
+  const table = panel.getByRole('table', { name: 'Attempts, newest first' });
   await expect(table.getByRole('row')).toHaveText([/^Round/, /^Evaluation1Done333/, /^21Done333/, /^11Done333/]);
   await table.getByRole('button', { name: 'Details of Round 1, attempt 1' }).click();
   await expect(table.locator('code')).toHaveText([/^[0-9a-f]{64}$/, /^[0-9a-f]{64}$/, /^[0-9a-f]{64}$/, /^[0-9a-f]{64}$/]);
-  for (const words of ['they train and send masked updates', 'Islands sign the list', 'the sum is opened']) {
+  for (const words of ['waiting for masked updates', 'waiting for Islands to sign the list', 'unmasking the sum']) {
     await expect(events(page).filter({ hasText: words }).first()).toBeVisible();
   }
 });
@@ -53,9 +53,9 @@ test('a round that is under way, and an attempt that was given up', async ({ pag
     await openAs(page, 'creator', sessionPath(id));
     const panel = secagg(page);
     await expect(panel.getByRole('heading', { name: 'Round 1, attempt 1 of 3' })).toBeVisible();
-    await expect(panel.locator('[aria-current="step"]')).toHaveText('Mask, now');
-    await expect(panel.getByTestId('secagg-stage')).toHaveText(/^Islands train and send masked updates: \d of 3 updates$/);
-    await expect(panel.locator('time.countdown')).toHaveText(/to the deadline$/);
+    await expect(panel.locator('[aria-current="step"]')).toHaveText('Mask, in progress');
+    await expect(panel.getByTestId('secagg-stage')).toHaveText(/^Islands are training and sending masked updates: \d of 3 updates$/);
+    await expect(panel.locator('time.countdown')).toHaveText(/until the deadline$/);
 
     await tryAgain(id, 'the shares of an Island do not open');
     await expect(panel.getByRole('heading', { name: 'Round 1, attempt 2 of 3' })).toBeVisible();
@@ -77,11 +77,11 @@ test('mode semi_honest says that it does not protect against a coordinator that 
     await waitForStage(id, 'advertise'); // and stays there
     await openAs(page, 'creator', sessionPath(id));
     const panel = secagg(page);
-    await expect(panel.getByText('Does not protect against a dishonest coordinator')).toBeVisible();
-    await expect(panel.getByRole('status')).toContainText('reads every single update');
+    await expect(panel.getByText('Does not protect against a malicious coordinator')).toBeVisible();
+    await expect(panel.getByRole('status')).toContainText('read individual updates');
     const steps = panel.getByRole('list', { name: 'Stages of this attempt' }).getByRole('listitem');
-    await expect(steps).toHaveText(['Advertise, now', 'Share, to come', 'Mask, to come', 'Reveal, to come', 'Sum, to come', 'Done, to come']);
-    await expect(panel.getByTestId('secagg-stage')).toHaveText('Islands send the keys of this attempt: 0 Islands so far');
+    await expect(steps).toHaveText(['Advertise, in progress', 'Share, pending', 'Mask, pending', 'Reveal, pending', 'Sum, pending', 'Done, pending']);
+    await expect(panel.getByTestId('secagg-stage')).toHaveText('Islands are sending their keys: 0 Islands so far');
     await panel.getByText('What the coordinator still learns').click();
     await expect(panel.getByText('single updates, to a coordinator that lies')).toBeVisible();
   } finally {
@@ -98,7 +98,7 @@ test('a session without it shows nothing of it and asks for nothing', async ({ p
   const { id } = await startSession(request, 'Open', 1, { min_participants: 3, local_epochs: 1 });
   await waitForStatus(request, id, 'completed');
   await openAs(page, 'creator', sessionPath(id));
-  await expect(events(page).filter({ hasText: 'Session complete' })).toBeVisible();
+  await expect(events(page).filter({ hasText: 'Session completed' })).toBeVisible();
   await expect(page.getByRole('region', { name: 'Participants' })).toBeVisible();
   await expect(secagg(page)).toHaveCount(0);
   expect(asked.filter((path) => path.includes('/events'))).not.toEqual([]);

@@ -36,10 +36,10 @@ test('back and forward', async ({ page }) => {
 
 test('a session or page that does not exist', async ({ page }) => {
   await openAs(page, 'viewer', sessionPath('00000000-0000-4000-8000-000000000000'));
-  await expect(page.getByRole('heading', { name: 'No such session' })).toBeVisible();
+  await expect(page.getByRole('heading', { name: 'Session not found' })).toBeVisible();
   await expect(page.getByRole('alert')).toContainText('does not exist');
   await page.goto('/training/nowhere');
-  await expect(page.getByRole('heading', { name: 'No such page' })).toBeVisible();
+  await expect(page.getByRole('heading', { name: 'Page not found' })).toBeVisible();
 });
 
 test('a version is downloaded as a safetensors file', async ({ page }) => {
@@ -79,7 +79,7 @@ test('sessions are found by a part of their name, sorted, and laid over each oth
   const differences = page.getByRole('region', { name: 'Differences' });
   await expect(differences.getByRole('row', { name: /learning_rate/ })).toHaveText(/learning_rate0\.010\.1/);
   await expect(differences.getByRole('row', { name: /batch_size/ })).toHaveCount(0);
-  await expect(differences.getByRole('row', { name: /^Model/ })).toContainText(env.workload);
+  await expect(differences.getByRole('row', { name: /^Workload/ })).toContainText(env.workload);
 
   await page.goBack();
   await page.getByRole('button', { name: 'Clear the selection' }).click();
@@ -90,11 +90,11 @@ test('sessions are found by a part of their name, sorted, and laid over each oth
 test('sessions of one model', async ({ page }) => {
   await openAs(page, 'viewer', '/training/workloads');
   await page.getByRole('link', { name: env.workload, exact: true }).click();
-  await page.getByRole('link', { name: 'Sessions of this model' }).click();
-  await expect(page.getByRole('combobox', { name: 'Model' })).toHaveValue(env.workload);
+  await page.getByRole('link', { name: 'View sessions' }).click();
+  await expect(page.getByRole('combobox', { name: 'Workload' })).toHaveValue(env.workload);
   await expect(sessionLink(page, id)).toBeVisible();
   await page.goto('/training/?workload=another');
-  await expect(page.getByText('There is no session of another yet.')).toBeVisible();
+  await expect(page.getByText('Workload “another” has no sessions yet.')).toBeVisible();
 });
 
 test('many new events at once push none out of the list', async ({ page }) => {

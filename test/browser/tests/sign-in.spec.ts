@@ -47,7 +47,7 @@ test('a new tab does not ask for the token again, and both forget it', async ({ 
   await expect(page.getByRole('heading', { name: 'Sessions' })).toBeVisible();
   const other = await context.newPage();
   await other.goto('/training/workloads');
-  await expect(other.getByRole('heading', { name: 'Models' })).toBeVisible();
+  await expect(other.getByRole('heading', { name: 'Workloads' })).toBeVisible();
   await other.getByRole('button', { name: 'Sign out' }).click();
   for (const tab of [page, other]) await expect(tab.getByRole('heading', { name: 'Sign in' })).toBeVisible();
   await other.reload();

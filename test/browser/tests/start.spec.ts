@@ -12,7 +12,7 @@ test('a session runs live from the form to its end', async ({ page }) => {
   await openAs(page, 'creator', '/training/');
   await page.getByRole('main').getByRole('link', { name: 'Start a session' }).first().click();
   await describeSession(page, 'From the form', ROUNDS);
-  await page.getByLabel('Passes over the data per round').fill(String(EPOCHS));
+  await page.getByLabel('Local epochs').fill(String(EPOCHS));
   await page.getByLabel('Learning rate', { exact: true }).fill('0.05');
 
   expect(await submitSession(page)).toEqual({ local_epochs: EPOCHS, learning_rate: 0.05 });
@@ -20,7 +20,7 @@ test('a session runs live from the form to its end', async ({ page }) => {
   await expect(page).toHaveURL(/\/training\/sessions\/[0-9a-f-]{36}$/);
   await page.evaluate(() => document.body.setAttribute('data-same-page', ''));
   await expect(page.getByRole('heading', { name: 'From the form' })).toBeVisible();
-  await expect(phase(page)).toContainText(/of \d+ updates? in|combining/);
+  await expect(phase(page)).toContainText(/of \d+ updates? received|aggregating/);
   await expect(statusIn(cards(page).first())).toHaveText(/Waiting|Training|Update sent/);
   await expect.poll(async () => Number(await roundsBar(page).getAttribute('value'))).toBeGreaterThan(0);
   await expect(charts(page).first()).toBeVisible();
@@ -30,12 +30,12 @@ test('a session runs live from the form to its end', async ({ page }) => {
   await expect(page.getByRole('main')).toContainText(`${ROUNDS} of ${ROUNDS} rounds`);
   await expect(statusIn(cards(page).first())).toHaveText('Completed');
   await expect(cards(page).first()).toContainText(`${ROUNDS} rounds`);
-  await expect(events(page).first()).toContainText('Session complete');
+  await expect(events(page).first()).toContainText('Session completed');
   await expect(page.getByTestId('announcer')).toContainText('completed');
   for (const name of ['loss', 'accuracy']) {
     await expect(page.getByRole('img', { name: new RegExp(`Chart of ${name} by round: .*after round ${ROUNDS}`) })).toBeVisible();
   }
-  await page.getByText('Values of loss as a table').click();
+  await page.getByText('Show loss as a table').click();
   const table = page.getByRole('table', { name: /Loss of the model after each round/ });
   await expect(table.getByRole('row')).toHaveCount(1 + 1 + ROUNDS); // head, base version, rounds
   await expect(page.locator('body[data-same-page]')).toHaveCount(1);
@@ -44,35 +44,35 @@ test('a session runs live from the form to its end', async ({ page }) => {
 test('a private session, whose cost is said before it starts', async ({ page }) => {
   await openAs(page, 'creator', '/training/start');
   await describeSession(page, 'Private, from the form', 2);
-  await want(page, 'Limit what the model reveals').check();
-  const noise = wish(page, 'Limit what the model reveals');
+  await want(page, 'Participant-level differential privacy').check();
+  const noise = wish(page, 'Participant-level differential privacy');
   await noise.getByLabel('Noise multiplier').fill('2');
-  await expect(noise).toContainText(/2 rounds with 3 Islands spend epsilon \d/);
-  await expect(noise).toContainText(/times as long as the longest step/);
+  await expect(noise).toContainText(/2 rounds with 3 Islands will spend epsilon \d/);
+  await expect(noise).toContainText(/times that of the largest possible update/);
   expect(await submitSession(page)).toEqual({ dp_sigma: 2 });
   await expect(phase(page)).toHaveText('The session is complete');
-  await expect(page.getByRole('region', { name: 'Privacy' })).toContainText('The coordinator clips updates');
+  await expect(page.getByRole('region', { name: 'Differential privacy' })).toContainText('The coordinator clips updates');
 });
 
 test('a secure session', async ({ page }) => {
   await openAs(page, 'creator', '/training/start');
   await describeSession(page, 'Secure, from the form', 1);
-  await want(page, 'Hide each Island’s update').check();
-  await expect(page.getByLabel('Islands needed to start')).toHaveAttribute('placeholder', '3');
+  await want(page, 'Secure aggregation').check();
+  await expect(page.getByLabel('Minimum number of Islands')).toHaveAttribute('placeholder', '3');
   expect(await submitSession(page)).toEqual({ secure_aggregation: true, secagg_metric_bounds: { evaluation: { loss: 10, accuracy: 1 } } });
   await expect(phase(page)).toHaveText('The session is complete');
-  await expect(secagg(page).getByText('Protects against a dishonest coordinator')).toBeVisible();
+  await expect(secagg(page).getByText('Protects against a malicious coordinator')).toBeVisible();
   await expect(charts(page)).toHaveCount(2); // loss and accuracy
 });
 
 // A box, what it fills in by itself, and what of that the config of the session has.
 const BOXES: [title: string, shown: [label: string, value: string][], config: Record<string, unknown>][] = [
-  ['Change how the server applies updates', [['Server optimizer', 'fed_avgm']], { server_optimizer: 'fed_avgm', server_momentum: 0.9 }],
-  ['Save traffic', [['Encoding of downloads', 'bf16'], ['Encoding of updates', 'bf16']], { download_encoding: 'bf16', update_encoding: 'bf16' }],
-  ['Hide each Island’s update', [], { secure_aggregation: true, update_encoding: 'uint32' }],
-  ['Limit what the model reveals', [['Noise multiplier', '1']], { dp_sigma: 1, dp_clip_norm: 1, dp_mode: 'central' }],
-  ['Withstand broken or hostile Islands', [['How updates are combined', 'median']], { aggregation: 'median' }],
-  ['Stop early', [['Rounds without improvement', '5']], { patience: 5 }],
+  ['Server optimizer and weighting', [['Server optimizer', 'fed_avgm']], { server_optimizer: 'fed_avgm', server_momentum: 0.9 }],
+  ['Compression', [['Download encoding', 'bf16'], ['Update encoding', 'bf16']], { download_encoding: 'bf16', update_encoding: 'bf16' }],
+  ['Secure aggregation', [], { secure_aggregation: true, update_encoding: 'uint32' }],
+  ['Participant-level differential privacy', [['Noise multiplier', '1']], { dp_sigma: 1, dp_clip_norm: 1, dp_mode: 'central' }],
+  ['Byzantine-robust aggregation', [['Aggregation rule', 'median']], { aggregation: 'median' }],
+  ['Early stopping', [['Patience', '5']], { patience: 5 }],
 ];
 
 for (const [title, shown, config] of BOXES) {
@@ -80,12 +80,12 @@ for (const [title, shown, config] of BOXES) {
     await openAs(page, 'creator', '/training/start');
     await describeSession(page, title, 20);
     await want(page, title).check();
-    for (const [label, value] of shown) await expect(wish(page, title).getByLabel(label)).toHaveValue(value);
+    for (const [label, value] of shown) await expect(wish(page, title).getByLabel(label, { exact: true })).toHaveValue(value);
     await page.getByRole('button', { name: 'Start the session' }).click();
     await expect(phase(page)).toBeVisible();
     const id = page.url().split('/').at(-1)!;
     expect((await getSession(request, id)).config).toMatchObject(config);
-    if ('dp_sigma' in config) await expect(page.getByRole('region', { name: 'Privacy' })).toContainText('The coordinator clips updates');
+    if ('dp_sigma' in config) await expect(page.getByRole('region', { name: 'Differential privacy' })).toContainText('The coordinator clips updates');
     await cancelSession(request, id);
   });
 }
@@ -98,8 +98,8 @@ test('a ticked box pays what the workload does, unless another price is set', as
     await openAs(page, 'creator', '/training/start');
     await describeSession(page, 'Paid, from the form', 2);
     await want(page, 'Pay the Islands').check();
-    await expect(pay.getByLabel('Credits for each update')).toHaveValue('2');
-    await pay.getByLabel('Credits for each update').fill('1');
+    await expect(pay.getByLabel('Credits per update')).toHaveValue('2');
+    await pay.getByLabel('Credits per update').fill('1');
     await pay.getByLabel('Budget in credits').fill('30');
     await page.getByRole('button', { name: 'Start the session' }).click();
     await expect(phase(page)).toBeVisible();
@@ -124,34 +124,34 @@ test('a box that has no effect does not let the form start', async ({ page }) =>
   };
   await want(page, 'Pay the Islands').check();
   await refused('Pay the Islands');
-  await want(page, 'Withstand broken or hostile Islands').check();
-  await page.getByLabel('How updates are combined').selectOption('mean');
-  await refused('Withstand broken or hostile Islands');
-  await want(page, 'Limit what the model reveals').check();
+  await want(page, 'Byzantine-robust aggregation').check();
+  await page.getByLabel('Aggregation rule').selectOption('mean');
+  await refused('Byzantine-robust aggregation');
+  await want(page, 'Participant-level differential privacy').check();
   await page.getByLabel('Noise multiplier').fill('');
-  await refused('Limit what the model reveals');
-  await want(page, 'Choose the Islands').check();
-  await refused('Choose the Islands');
+  await refused('Participant-level differential privacy');
+  await want(page, 'Island selection').check();
+  await refused('Island selection');
 });
 
 test('Islands are chosen, tensors listed, and a rule brings its own settings', async ({ page, request }) => {
   await openAs(page, 'creator', '/training/start');
   await describeSession(page, 'Chosen', 2);
-  await want(page, 'Choose the Islands').check();
+  await want(page, 'Island selection').check();
   const invited = page.getByRole('group', { name: 'Islands to invite' });
   await expect(invited.getByRole('checkbox')).toHaveCount(3);
   for (const island of ['island-a', 'island-c']) await invited.getByLabel(island).check();
-  await want(page, 'Tune the training').check();
-  await page.getByLabel('Tensors that take turns').fill('weight$\nbias$');
+  await want(page, 'Advanced local training').check();
+  await page.getByLabel('Alternating tensor groups').fill('weight$\nbias$');
 
-  await want(page, 'Withstand broken or hostile Islands').check();
-  const robust = wish(page, 'Withstand broken or hostile Islands');
-  await expect(robust.getByLabel('Islands that may be hostile')).toHaveCount(0);
-  await robust.getByLabel('How updates are combined').selectOption('krum');
-  await robust.getByLabel('Islands that may be hostile').fill('1');
-  await robust.getByLabel('How updates are combined').selectOption('geometric_median');
-  await expect(robust.getByLabel('Islands that may be hostile')).toHaveCount(0); // and is not sent
-  await robust.getByLabel('Steps towards the median').fill('2');
+  await want(page, 'Byzantine-robust aggregation').check();
+  const robust = wish(page, 'Byzantine-robust aggregation');
+  await expect(robust.getByLabel('Malicious Islands to tolerate')).toHaveCount(0);
+  await robust.getByLabel('Aggregation rule').selectOption('krum');
+  await robust.getByLabel('Malicious Islands to tolerate').fill('1');
+  await robust.getByLabel('Aggregation rule').selectOption('geometric_median');
+  await expect(robust.getByLabel('Malicious Islands to tolerate')).toHaveCount(0); // and is not sent
+  await robust.getByLabel('Geometric median iterations').fill('2');
   expect(await submitSession(page)).toEqual({
     islands: ['island-a', 'island-c'],
     train_turns: ['weight$', 'bias$'],
@@ -165,17 +165,17 @@ test('Islands are chosen, tensors listed, and a rule brings its own settings', a
 test('defaults are those that will count, and too few Islands are said before the start', async ({ page }) => {
   await openAs(page, 'creator', '/training/start');
   await describeSession(page, 'Waiting', 2);
-  const needed = page.getByLabel('Islands needed to start');
+  const needed = page.getByLabel('Minimum number of Islands');
   await expect(needed).toHaveAttribute('placeholder', '2');
-  await want(page, 'Withstand broken or hostile Islands').check();
-  await page.getByLabel('How updates are combined').selectOption('krum');
+  await want(page, 'Byzantine-robust aggregation').check();
+  await page.getByLabel('Aggregation rule').selectOption('krum');
   await expect(needed).toHaveAttribute('placeholder', '5');
-  await expect(page.getByText('this session needs 5 Islands and only 3 are ready')).toBeVisible();
-  await want(page, 'Withstand broken or hostile Islands').uncheck();
+  await expect(page.getByText('the session requires 5 Islands, but only 3 are ready')).toBeVisible();
+  await want(page, 'Byzantine-robust aggregation').uncheck();
   await page.getByLabel('Algorithm').selectOption('fed_buff');
-  await want(page, 'Choose the Islands').check();
-  await expect(page.getByLabel('Updates that close a round')).toHaveAttribute('placeholder', '1');
-  await expect(page.getByText('this session needs')).toHaveCount(0);
+  await want(page, 'Island selection').check();
+  await expect(page.getByLabel('Asynchronous buffer size')).toHaveAttribute('placeholder', '1');
+  await expect(page.getByText('the session requires')).toHaveCount(0);
 });
 
 test.describe('in a browser that writes 1.000 for a thousand', () => {
@@ -188,8 +188,8 @@ test.describe('in a browser that writes 1.000 for a thousand', () => {
     await size.fill('1.000');
     await page.getByRole('button', { name: 'Start the session' }).click();
     await expect(size).toBeFocused();
-    await expect(size).toHaveAccessibleDescription(/“1\.000” can be 1000 or 1\.0000/);
-    await expect(size).toHaveAccessibleDescription(/1 to 1\s000\s000/);
+    await expect(size).toHaveAccessibleDescription(/“1\.000” is ambiguous\. Enter either 1000 or 1\.0000/);
+    await expect(size).toHaveAccessibleDescription(/between 1 and 1\s000\s000/);
     await size.fill('1 000');
     await page.getByLabel('Learning rate', { exact: true }).fill('0,4');
     await page.route('**/api/v1/federated/sessions', (route) => (route.request().method() === 'POST' ? route.abort() : route.fallback()));
@@ -201,13 +201,13 @@ test('a purpose fills in settings, and any can be found by its name', async ({ p
   await openAs(page, 'creator', '/training/start');
   await describeSession(page, 'For devices', 2);
   await page.getByRole('radio', { name: /Many devices/ }).check();
-  await expect(page.getByLabel('Share of Islands in a round')).toHaveValue('0.1');
+  await expect(page.getByLabel('Fraction of Islands per round')).toHaveValue('0.1');
   await page.getByRole('radio', { name: /Large language model/ }).check();
-  await expect(want(page, 'Choose the Islands')).not.toBeChecked();
+  await expect(want(page, 'Island selection')).not.toBeChecked();
   await page.getByLabel('Find a setting').fill('hyper');
-  await page.getByLabel('Other values for the trainer').fill('{"layers": 2}');
+  await page.getByLabel('Custom hyperparameters').fill('{"layers": 2}');
   await page.getByLabel('Find a setting').fill('');
-  await expect(want(page, 'Tune the training')).toBeChecked();
+  await expect(want(page, 'Advanced local training')).toBeChecked();
   expect(await submitSession(page)).toEqual({ learning_rate: 0.0002, batch_size: 4, download_encoding: 'bf16', update_encoding: 'bf16', hyperparameters: { layers: 2 } });
   await expect(phase(page)).toBeVisible();
   await cancelSession(request, page.url().split('/').at(-1)!);
@@ -225,7 +225,7 @@ test('a session whose answer is lost is not started twice', async ({ page, reque
   });
   const start = page.getByRole('button', { name: 'Start the session' });
   await start.click();
-  await expect(page.getByRole('alert').filter({ hasText: 'may have done it anyway. Try again: it is not started twice.' })).toBeFocused();
+  await expect(page.getByRole('alert').filter({ hasText: 'may still have succeeded. You can safely try again: the session will not start twice.' })).toBeFocused();
   expect(lost).toBe(201);
   await start.click();
   await expect(page.getByRole('heading', { name })).toBeVisible();
@@ -236,8 +236,8 @@ test('a session whose answer is lost is not started twice', async ({ page, reque
 test('what was typed is there after signing in again, after a link and the back button, and gone when it has started', async ({ page, request }) => {
   await openAs(page, 'creator', '/training/start');
   await describeSession(page, 'Kept', 3);
-  await want(page, 'Stop early').check();
-  await page.getByLabel('Rounds without improvement').fill('2');
+  await want(page, 'Early stopping').check();
+  await page.getByLabel('Patience').fill('2');
   await page.getByRole('link', { name: 'Credits' }).click();
   await expect(page.getByRole('heading', { name: 'Credits' })).toBeVisible();
   await page.goBack();
@@ -249,7 +249,7 @@ test('what was typed is there after signing in again, after a link and the back 
   await page.unroute('**/rpc/**');
   await page.getByLabel('Access token').fill(env.tokens.creator);
   await page.keyboard.press('Enter');
-  await expect(page.getByLabel('Rounds without improvement')).toHaveValue('2');
+  await expect(page.getByLabel('Patience')).toHaveValue('2');
   await page.getByRole('button', { name: 'Start the session' }).click();
   await expect(phase(page)).toBeVisible();
   await cancelSession(request, page.url().split('/').at(-1)!);
@@ -267,7 +267,7 @@ test('a key that only the server knows can be set', async ({ page }) => {
   await describeSession(page, 'Newer', 1);
   await want(page, 'Other settings').check();
   const field = page.getByLabel('Unheard of');
-  await expect(field).toHaveAccessibleDescription(/^Something new\. 1 to 9\./);
+  await expect(field).toHaveAccessibleDescription(/^Something new\. Must be between 1 and 9\./);
   await field.fill('3');
   expect(await submitSession(page)).toEqual({ unheard_of: 3 });
   await expect(field).toHaveAccessibleDescription(/Config key "unheard_of" is not known/);
@@ -277,7 +277,7 @@ test('an error of the server is shown at its field, which has the focus', async 
   await openAs(page, 'creator', '/training/start');
   await page.getByLabel('Name').fill('Refused');
   await page.getByLabel('Rounds', { exact: true }).fill('3');
-  await page.getByLabel('Model', { exact: true }).selectOption({ index: 1 });
+  await page.getByLabel('Workload', { exact: true }).selectOption({ index: 1 });
   await page.getByLabel('Learning rate', { exact: true }).fill('-1');
   await page.getByRole('button', { name: 'Start the session' }).click();
   const field = page.getByLabel('Learning rate', { exact: true });
@@ -287,14 +287,14 @@ test('an error of the server is shown at its field, which has the focus', async 
 
   await field.fill('0.1');
   await expect(field).toHaveAttribute('aria-invalid', 'false');
-  await want(page, 'Stop early').check();
-  const patience = page.getByLabel('Rounds without improvement');
+  await want(page, 'Early stopping').check();
+  const patience = page.getByLabel('Patience');
   await patience.fill('often');
   await page.getByRole('button', { name: 'Start the session' }).click();
   await expect(patience).toBeFocused();
   await expect(patience).toHaveAccessibleDescription(/The value is "often"/);
 
-  await want(page, 'Stop early').uncheck(); // what was typed there does not count then
+  await want(page, 'Early stopping').uncheck(); // what was typed there does not count then
   await expect(patience).toHaveCount(0);
   await page.getByLabel('Rounds', { exact: true }).fill('2000000');
   await page.getByRole('button', { name: 'Start the session' }).click();
@@ -306,9 +306,9 @@ test('a seed that no JavaScript number can hold is sent and shown to its last di
   await openAs(page, 'creator', '/training/start');
   await page.getByLabel('Name').fill('Seeded');
   await page.getByLabel('Rounds', { exact: true }).fill('1');
-  await page.getByLabel('Model', { exact: true }).selectOption({ index: 1 });
-  await want(page, 'Tune the training').check();
-  await page.getByText('Settings that are rarely changed').click();
+  await page.getByLabel('Workload', { exact: true }).selectOption({ index: 1 });
+  await want(page, 'Advanced local training').check();
+  await page.getByText('Advanced settings').click();
   await page.getByLabel('Seed').fill('9007199254740993');
   await page.getByRole('button', { name: 'Start the session' }).click();
   await expect(page.getByRole('region', { name: 'Config' })).toContainText('9007199254740993');
@@ -320,16 +320,16 @@ test('the most that a session can pay is said, and what does not allow to say it
   await describeSession(page, 'Paid', 10);
   await want(page, 'Pay the Islands').check();
   const pay = wish(page, 'Pay the Islands');
-  await pay.getByLabel('Credits for each update').fill('1.5');
+  await pay.getByLabel('Credits per update').fill('1.5');
   await expect(pay.getByLabel('Budget in credits')).toHaveAccessibleDescription(/Give a budget, or max_participants/);
   await pay.getByLabel('Budget in credits').fill('20');
-  await expect(pay).toContainText('The session ends after 4 of 10 rounds, when its budget is used up.');
+  await expect(pay).toContainText('The session will end after 4 of 10 rounds, when its budget is used up.');
   await pay.getByLabel('Budget in credits').fill('');
   await page.getByLabel('Maximum number of Islands').fill('3');
-  await expect(pay).toContainText('can cost 45 credits');
+  await expect(pay).toContainText('can cost up to 45 credits');
 
-  await want(page, 'Limit what the model reveals').check();
-  const noise = wish(page, 'Limit what the model reveals');
+  await want(page, 'Participant-level differential privacy').check();
+  const noise = wish(page, 'Participant-level differential privacy');
   await noise.getByLabel('Noise multiplier').fill('-1');
   await expect(noise).toContainText('Config key "dp_sigma" is not valid');
 });
@@ -338,10 +338,10 @@ test('what is missing is asked for, and an error without a field is at the top',
   await openAs(page, 'creator', '/training/start');
   await page.getByRole('button', { name: 'Start the session' }).click();
   await expect(page.getByLabel('Name')).toBeFocused();
-  await expect(page.getByLabel('Rounds', { exact: true })).toHaveAccessibleDescription(/whole number/);
+  await expect(page.getByLabel('Rounds', { exact: true })).toHaveAccessibleDescription(/Enter the number of rounds/);
   await page.getByLabel('Name').fill('Refused');
   await page.getByLabel('Rounds', { exact: true }).fill('3');
-  await page.getByLabel('Model', { exact: true }).selectOption({ index: 1 });
+  await page.getByLabel('Workload', { exact: true }).selectOption({ index: 1 });
   const body = { code: '53000', message: 'something else', details: null, hint: null };
   await page.route('**/api/v1/federated/sessions', (route) => route.fulfill({ status: 503, json: body }));
   await page.getByRole('button', { name: 'Start the session' }).click();
@@ -361,7 +361,7 @@ test('the keyboard alone starts a session', async ({ page, request }) => {
   };
 
   await expect(page.getByRole('heading', { name: 'Sessions' })).toBeVisible();
-  await tabTo('Skip to the content');
+  await tabTo('Skip to content');
   await expect(focused).toBeInViewport();
   await page.keyboard.press('Enter');
   await expect(page.locator('main')).toBeFocused();
@@ -373,7 +373,7 @@ test('the keyboard alone starts a session', async ({ page, request }) => {
   await page.keyboard.type('By keyboard');
   await tabTo('Rounds');
   await page.keyboard.type('2');
-  await tabTo('Model');
+  await tabTo('Workload');
   await page.keyboard.type(env.workload);
   await tabTo('Start the session');
   await page.keyboard.press('Enter');

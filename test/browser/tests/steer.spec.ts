@@ -50,7 +50,7 @@ test('pause and resume', async ({ page, request }) => {
   await expect(page.getByRole('button', { name: 'Resume' })).toBeFocused();
   await expect(phase(page)).toContainText('Paused');
   await expect(page.getByRole('main')).toContainText('lunch');
-  await expect(events(page).filter({ hasText: 'Paused: lunch' })).toBeVisible();
+  await expect(events(page).filter({ hasText: 'Session paused: lunch' })).toBeVisible();
   expect((await getSession(request, id)).status).toBe('paused');
 
   await page.getByRole('button', { name: 'Resume' }).click();
@@ -88,7 +88,7 @@ test('a viewer sees all and controls nothing', async ({ page }) => {
   await expect(page.getByRole('button', { name: /Pause|Cancel|Download/ })).toHaveCount(0);
   await expect(page.getByRole('link', { name: 'Start a session' })).toHaveCount(0);
   await page.goto('/training/start');
-  await expect(page.getByText('you need a token with the role creator')).toBeVisible();
+  await expect(page.getByText('sign in with a creator token')).toBeVisible();
 });
 
 test('an administrator controls the sessions of others', async ({ page }) => {
@@ -114,10 +114,10 @@ test('without an answer it says so, keeps what it has, and goes on by itself', a
   await openAs(page, 'creator', sessionPath(id));
   await expect(phase(page)).toContainText('Round');
   await context.setOffline(true);
-  await expect(page.getByText('the server cannot be reached')).toBeVisible();
+  await expect(page.getByText('The coordinator is unreachable')).toBeVisible();
   await expect(phase(page)).toContainText('Round');
   await context.setOffline(false);
-  await expect(page.getByText('the server cannot be reached')).toHaveCount(0);
+  await expect(page.getByText('The coordinator is unreachable')).toHaveCount(0);
 });
 
 test('an answer that was under way when somebody paused does not undo it', async ({ page }) => {

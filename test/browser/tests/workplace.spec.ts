@@ -23,7 +23,7 @@ test('a session is started again with its settings, changed or not', async ({ pa
 
 const saved = async (page: Page): Promise<unknown> => {
   const download = page.waitForEvent('download');
-  await page.getByRole('button', { name: 'Save as a file' }).click();
+  await page.getByRole('button', { name: 'Save settings' }).click();
   return JSON.parse(await readFile(await (await download).path(), 'utf8'));
 };
 
@@ -33,7 +33,7 @@ test('settings go into a file and come back from it', async ({ page, request }) 
   await openAs(page, 'creator', '/training/start');
   const choose = async (text: string) => page.locator('input[type=file]').setInputFiles({ name: 'any.json', mimeType: 'application/json', buffer: Buffer.from(text) });
   await choose('name: From a file');
-  await expect(page.getByText('This file is not JSON')).toBeVisible();
+  await expect(page.getByText('This file is not valid JSON')).toBeVisible();
   await choose(JSON.stringify(asked));
   await expect(page.getByLabel('Name')).toHaveValue(asked.name);
   expect(await saved(page)).toEqual(asked);
@@ -53,7 +53,7 @@ test('each Island has a curve beside the mean', async ({ page, request }) => {
     chart.locator('canvas').evaluate((canvas: HTMLCanvasElement) => canvas.getContext('2d')!.getImageData(0, 0, canvas.width, canvas.height).data.filter((value, place) => place % 4 === 3 && value > 0).length);
   await expect.poll(inkOf).toBeGreaterThan(0);
   const before = await inkOf();
-  await page.getByLabel('A curve for each Island').check();
+  await page.getByLabel('Show a curve for each Island').check();
   await expect(chart).toHaveAccessibleName(/Mean from .*island-a from .*island-b from .*island-c from /);
   await expect.poll(inkOf).toBeGreaterThan(before);
 });
@@ -77,21 +77,21 @@ test('a model is trained further, rolled back and taken along from its page', as
 
   const command = page.getByRole('region', { name: 'Export a version' });
   await expect(command).toContainText(`fed model export ${env.workload} model.safetensors --version ${result_version} `);
-  await page.getByLabel('Use it in').selectOption('Ollama');
+  await page.getByLabel('Export format').selectOption('Ollama');
   await expect(command).toContainText(`fed model export ${env.workload} ${env.workload}-ollama --as ollama --version ${result_version} `);
 
   await versionRow(page, base_version).getByRole('button', { name: 'Roll back' }).click();
   await page.getByRole('dialog').getByRole('button', { name: /current$/ }).click();
   await expect(versionRow(page, base_version)).toContainText('current');
-  await page.getByRole('button', { name: 'Train it further' }).click();
-  await expect(page.getByLabel('Model', { exact: true })).toHaveValue(String(await workloadId(request)));
+  await page.getByRole('button', { name: 'Start a session' }).click();
+  await expect(page.getByLabel('Workload', { exact: true })).toHaveValue(String(await workloadId(request)));
 });
 
 test('versions that cannot be read are an error, and no empty place', async ({ page, request }) => {
   const problem = { code: '42501', message: 'permission denied', details: null, hint: null };
   await page.route('**/versions?*published_at=not.is.null*', (route) => route.fulfill({ status: 403, json: problem }));
   await openAs(page, 'viewer', `/training/workloads/${await workloadId(request)}`);
-  await expect(page.getByRole('region', { name: 'Versions' }).getByRole('alert')).toHaveText('Permission denied.');
+  await expect(page.getByRole('region', { name: 'Model versions' }).getByRole('alert')).toHaveText('Permission denied.');
 });
 
 test('an Island is invited, suspended, let in again and removed', async ({ page, request }) => {
@@ -102,26 +102,26 @@ test('an Island is invited, suspended, let in again and removed', async ({ page,
   await expect(row(env.island)).toContainText('Connected');
   await expect(row(env.island)).toContainText(`${env.workload}: ready`);
   await expect(row(env.island)).toContainText('fed/');
-  await expect(row(env.island)).toContainText(/Last session: loss \S+ on its data, \S+ on all; its update goes/);
+  await expect(row(env.island)).toContainText(/Last session: loss \S+ on its data, \S+ across all Islands; update direction:/);
 
-  await page.getByText('Invite an Island').click();
+  await page.getByText('Invite a site').click();
   await page.getByLabel('Name').fill('new clinic');
   await page.getByRole('button', { name: 'Create an invitation' }).click();
   await expect(page.getByText('argument "host_id" is not valid', { exact: false })).toBeVisible();
   await page.getByLabel('Name').fill('new-clinic');
   await page.getByRole('button', { name: 'Create an invitation' }).click();
-  await expect(page.getByRole('region', { name: 'Command for the Island' })).toContainText(`--url ${env.baseUrl}`);
-  await expect(page.getByRole('region', { name: /^Code/ })).not.toBeEmpty();
+  await expect(page.getByRole('region', { name: 'Command for the site' })).toContainText(`--url ${env.baseUrl}`);
+  await expect(page.getByRole('region', { name: 'Invitation code' })).not.toBeEmpty();
 
-  // For a model with a ready trainer the code is short.
+  // For a workload with a recipe the code is short.
   sql(`SELECT federated_set_training((SELECT id FROM federated.workloads WHERE name = '${env.workload}'), '{"recipe": "table"}')`);
   await page.reload();
-  await page.getByText('Invite an Island').click();
+  await page.getByText('Invite a site').click();
   await page.getByLabel('Name').fill('new-clinic');
-  await page.getByLabel('Training program').selectOption(`Ready trainer for ${env.workload}`);
+  await page.getByLabel('Workload').selectOption({ label: env.workload });
   await page.getByRole('button', { name: 'Create an invitation' }).click();
-  await expect(page.getByRole('region', { name: 'Command for the Island' })).toContainText('fed join ');
-  await expect(page.getByRole('region', { name: /^Code/ })).toHaveText(/^([0-9A-Z]{4}-){3}[0-9A-Z]{4}$/);
+  await expect(page.getByRole('region', { name: 'Command for the site' })).toContainText('fed join ');
+  await expect(page.getByRole('region', { name: 'Invitation code' })).toHaveText(/^([0-9A-Z]{4}-){3}[0-9A-Z]{4}$/);
   sql(`SELECT federated_set_training((SELECT id FROM federated.workloads WHERE name = '${env.workload}'), NULL)`);
 
   const act = async (verb: string, reason?: string) => {
@@ -134,7 +134,7 @@ test('an Island is invited, suspended, let in again and removed', async ({ page,
   await act('Suspend', 'moved away');
   await expect(row('new-clinic')).toContainText('moved away');
   await act('Reinstate');
-  await expect(row('new-clinic')).toContainText('Silent');
+  await expect(row('new-clinic')).toContainText('Never connected');
   await act('Remove');
   await expect(row('new-clinic')).toHaveCount(0);
 
@@ -143,11 +143,55 @@ test('an Island is invited, suspended, let in again and removed', async ({ page,
   await expect(row(env.island).getByRole('button', { name: 'Remove' })).toHaveCount(0);
 });
 
+// A reload, unlike ALTER DATABASE, also reaches the open connections of the HTTP server.
+async function setOwnerInvites(value: 'on' | 'off'): Promise<void> {
+  sql(`ALTER SYSTEM SET federated.owner_invites = ${value}`);
+  sql('SELECT pg_reload_conf()');
+  await expect.poll(() => sql('SHOW federated.owner_invites')).toBe(value);
+}
+
+test('the owner of a workload invites a site and sees it, unless that is switched off', async ({ page, request }) => {
+  const id = await workloadId(request);
+  const islands = page.getByRole('region', { name: 'Islands' });
+  const invited = islands.getByRole('row', { name: 'clinic-east' });
+  await openAs(page, 'creator', `/training/workloads/${id}`);
+  await expect(islands).toContainText('This workload has no recipe');
+  await expect(islands.getByText('Invite a site')).toHaveCount(0);
+  sql(`SELECT federated_set_training(${id}, '{"recipe": "table"}')`);
+  try {
+    await page.reload();
+    await expect(islands.getByRole('row', { name: env.island })).toBeVisible();
+    await islands.getByText('Invite a site').click();
+    const name = islands.getByLabel('Island name');
+    await name.fill('clinic-east');
+    await name.press('Enter');
+    await expect(name).toHaveAccessibleDescription(/Only administrators can invite sites.*federated\.owner_invites/);
+    await expect(invited).toHaveCount(0);
+
+    await setOwnerInvites('on');
+    await name.press('Enter');
+    await expect(islands.getByRole('region', { name: 'Command for the site' })).toContainText('fed join ');
+    const code = await islands.getByRole('region', { name: 'Invitation code' }).innerText();
+    expect((await request.post('/rpc/invitation', { data: { code } })).status()).toBe(200);
+    await expect(invited).toContainText('has not accepted the workload');
+
+    await page.goto(`/training/#token=${env.tokens.viewer}`);
+    await expect(page.getByRole('banner').locator('.role')).toHaveText('viewer');
+    await page.goto(`/training/workloads/${id}`);
+    await expect(invited).toBeVisible();
+    await expect(islands.getByText('Invite a site')).toHaveCount(0);
+  } finally {
+    await setOwnerInvites('off');
+    sql(`SELECT federated_set_training(${id}, NULL)`);
+    sql("SELECT federated_remove_island(host_id) FROM federated.islands WHERE host_id = 'clinic-east'");
+  }
+});
+
 test('a viewer watches Islands and changes none', async ({ page }) => {
   await openAs(page, 'viewer', '/training/islands');
   await expect(page.getByRole('row', { name: env.island })).toBeVisible();
   await expect(page.getByRole('button', { name: /Suspend|Remove/ })).toHaveCount(0);
-  await expect(page.getByText('Invite an Island')).toHaveCount(0);
+  await expect(page.getByText('Invite a site')).toHaveCount(0);
 });
 
 test('the way back leads to the same place of a long list', async ({ page }) => {
@@ -157,7 +201,7 @@ test('the way back leads to the same place of a long list', async ({ page }) => 
   await openAs(page, 'viewer', '/training/');
   await page.getByRole('button', { name: 'Show older' }).click();
   await page.getByRole('link', { name: 'Session 99', exact: true }).click();
-  await expect(page.getByRole('heading', { name: 'No such session' })).toBeVisible();
+  await expect(page.getByRole('heading', { name: 'Session not found' })).toBeVisible();
   await page.goBack();
   await expect(page.getByRole('link', { name: 'Session 99', exact: true })).toBeInViewport();
 });

@@ -53,7 +53,7 @@ export function ActionDialog({ title, children, confirm, dismiss, danger, asksRe
             {dismiss}
           </button>
           <button type="submit" class={`button ${danger ? 'danger' : 'primary'}`} aria-disabled={busy}>
-            {busy ? 'One moment …' : confirm}
+            {busy ? 'Please wait …' : confirm}
           </button>
         </div>
       </form>

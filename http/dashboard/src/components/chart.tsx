@@ -109,7 +109,7 @@ function Values({ name, data: { rounds, curves } }: { name: string; data: Curves
   const first = Math.max(0, rounds.length - MOST_ROWS);
   return (
     <details onToggle={(event) => setOpen(event.currentTarget.open)}>
-      <summary>Values of {name} as a table</summary>
+      <summary>Show {name} as a table</summary>
       {open && (
         <table class="values">
           <caption>
@@ -152,11 +152,11 @@ export function Chart({ name, data }: { name: string; data: Curves }) {
         <h3>{humanize(name)}</h3>
         <Legend data={data} at={at} />
       </figcaption>
-      <div ref={place} class="plot" role="img" aria-label={describeChart(name, data)} title="Drag to look closer, double-click for all" />
+      <div ref={place} class="plot" role="img" aria-label={describeChart(name, data)} title="Drag to zoom, double-click to reset" />
       {mayBe && (
         <label class="turn small">
           <input type="checkbox" checked={isLogarithmic} onChange={() => setLogarithmic(!isLogarithmic)} />
-          Logarithmic axis
+          Log scale
         </label>
       )}
       <Values name={name} data={data} />

@@ -35,7 +35,7 @@ export function ChoiceGroup({ choice, isOn, onTurn, error, fields, children }: P
           {fields(choice.keys)}
           {choice.rare.length > 0 && (
             <details open={choice.keys.length === 0}>
-              <summary>Settings that are rarely changed</summary>
+              <summary>Advanced settings</summary>
               {fields(choice.rare)}
             </details>
           )}

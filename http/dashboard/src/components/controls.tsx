@@ -14,15 +14,15 @@ const DIALOGS: Record<Action, { title: string; text: string; confirm: string; di
   },
   resume: {
     title: 'Resume this session?',
-    text: 'It continues where it stopped. The open round gets its full timeout again.',
+    text: 'Training continues where it stopped, and the timeout of the open round restarts.',
     confirm: 'Resume',
     dismiss: 'Leave it paused',
   },
   cancel: {
     title: 'Cancel this session?',
-    text: 'It ends without a result and cannot be resumed. Versions made so far are kept.',
+    text: 'The session ends without a result and cannot be resumed. Existing model versions are kept.',
     confirm: 'Cancel the session',
-    dismiss: 'Keep it',
+    dismiss: 'Keep the session',
   },
 };
 

@@ -18,7 +18,7 @@ function PrivacyCost({ cost, plan, rounds }: { cost: PlannedPrivacy; plan: Sessi
       )}
       {cost.notices && cost.notices.length > 0 && (
         <details>
-          <summary>More about this choice</summary>
+          <summary>Details</summary>
           <ul>
             {cost.notices.map((notice) => (
               <li key={notice}>{sentence(notice)}</li>
@@ -40,7 +40,7 @@ interface Props {
 export function Cost({ id, plan, rounds }: Props) {
   const cost = id === 'noise' ? plan?.privacy : id === 'pay' ? plan?.credits : null;
   if (!plan || !cost) return null;
-  if (rounds === 0) return <p class="cost">Enter the number of rounds to see what they cost.</p>;
+  if (rounds === 0) return <p class="cost">Enter the number of rounds to see the cost.</p>;
   if ('epsilon' in cost) return <PrivacyCost cost={cost} plan={plan} rounds={rounds} />;
   return (
     <div class="cost">

@@ -6,7 +6,7 @@ export function Countdown({ deadline }: { deadline: string }) {
   const left = (Date.parse(deadline) - useNow()) / 1000;
   return (
     <time class="countdown" dateTime={deadline} title={formatAbsolute(deadline)}>
-      {left > 0 ? `${formatDuration(left)} to the deadline` : 'the deadline has passed'}
+      {left > 0 ? `${formatDuration(left)} until the deadline` : 'the deadline has passed'}
     </time>
   );
 }

@@ -18,13 +18,13 @@ export function Eligible({ islands, plan }: { islands: EligibleIsland[]; plan: S
       {plan && plan.ready.length < needed && (
         <p class="notice">
           <Icon name="dropped" />
-          With these settings this session needs {plural(needed, 'Island')} and {plan.ready.length === 0 ? 'none is' : `only ${plan.ready.length} ${plan.ready.length === 1 ? 'is' : 'are'}`} ready. It
+          With these settings, the session requires {plural(needed, 'Island')}, but {plan.ready.length === 0 ? 'none is' : `only ${plan.ready.length} ${plan.ready.length === 1 ? 'is' : 'are'}`} ready. It
           will wait for more.
         </p>
       )}
       {others.length > 0 && (
         <details>
-          <summary>{plural(others.length, 'Island')} cannot</summary>
+          <summary>{plural(others.length, 'Island')} cannot take part</summary>
           <MissingIslands islands={others} />
         </details>
       )}

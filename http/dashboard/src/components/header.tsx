@@ -28,7 +28,7 @@ export function Header({ who, at }: { who: Account | null; at: Route }) {
                 </Link>
               )}
               <Link to={workloadsPath} current={at.page === 'workloads'}>
-                Models
+                Workloads
               </Link>
               {mayWatch(who) && (
                 <Link to={islandsPath} current={at.page === 'islands'}>

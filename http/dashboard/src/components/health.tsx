@@ -11,12 +11,12 @@ export function Health({ checks }: { checks: Check[] }) {
     return (
       <p class="health good">
         <Icon name="completed" />
-        The server has no problems.
+        All health checks passed.
       </p>
     );
   }
   return (
-    <ul class="health" aria-label="Problems of the server">
+    <ul class="health" aria-label="Failed health checks">
       {wrong.map(({ check, detail, hint }) => (
         <li key={check} class="notice">
           <Icon name="dropped" />

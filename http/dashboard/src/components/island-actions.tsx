@@ -6,9 +6,9 @@ import { ActionDialog } from './action-dialog';
 import { focusPageTitle } from './page-title';
 
 const DIALOGS: Record<IslandAction, { verb: string; text: string }> = {
-  suspend: { verb: 'Suspend', text: 'The server drops it from open rounds and refuses its calls until you reinstate it.' },
-  reinstate: { verb: 'Reinstate', text: 'It can take part in sessions again.' },
-  remove: { verb: 'Remove', text: 'Its tokens become invalid, and its name can be used again.' },
+  suspend: { verb: 'Suspend', text: 'The coordinator drops this Island from open rounds and rejects its requests until you reinstate it.' },
+  reinstate: { verb: 'Reinstate', text: 'This Island will be able to take part in sessions again.' },
+  remove: { verb: 'Remove', text: 'This Island’s tokens will be revoked, and its name can be reused.' },
 };
 
 export function IslandActions({ island: { host_id, state, removable }, onChange }: { island: IslandRow; onChange: () => void }) {

@@ -34,7 +34,7 @@ export function IslandChoice({ name, label, islands, value, error, onChange }: P
         {error}
       </p>
       <p class="hint" id={`${id}-hint`}>
-        If you choose none, all that can take part are invited. <code>{name}</code>
+        If you select none, all eligible Islands are invited. <code>{name}</code>
       </p>
     </div>
   );

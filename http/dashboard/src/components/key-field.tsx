@@ -55,7 +55,7 @@ export function KeyField({ rule, completed, value, about, error, onChange }: Pro
   const hint = (
     <>
       {about && `${about}. `}
-      {rule.description}. {range && `${range.charAt(0).toUpperCase()}${range.slice(1)}. `}
+      {rule.description}. {range && `Must be ${range}. `}
       {rule.type === 'array' && 'One per line, or separated by commas. '}
       {!rule.choices && rule.type !== 'boolean' && preset !== undefined && `Default: ${preset}. `}
       <code>{rule.key}</code>

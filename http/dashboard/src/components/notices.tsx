@@ -12,10 +12,10 @@ export function ConnectionNotice() {
       {now && (
         <div class="connection-notice">
           <p>
-            <strong>{now.message}</strong> Retrying. No answer since {formatTime(now.since, Date.now())}.
+            <strong>{now.message}</strong> Retrying. No response since {formatTime(now.since, Date.now())}.
           </p>
           <button type="button" class="button small" onClick={retryNow}>
-            Try now
+            Retry now
           </button>
         </div>
       )}

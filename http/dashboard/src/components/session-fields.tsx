@@ -22,13 +22,13 @@ export function SessionFields({ workloads, algorithms, rules, algorithm, texts, 
   });
   return (
     <div class="fields two">
-      <Field name="name" label="Name" hint="How people will recognise it" error={problems.name}>
+      <Field name="name" label="Name" hint="Shown in the list of sessions" error={problems.name}>
         {(control) => <input {...control} type="text" required maxLength={200} autocomplete="off" {...input('name')} />}
       </Field>
-      <Field name="total_rounds" label="Rounds" hint="How often the Islands train and their updates are combined" error={problems.total_rounds}>
+      <Field name="total_rounds" label="Rounds" hint="In each round, the Islands train and the coordinator aggregates their updates" error={problems.total_rounds}>
         {(control) => <input {...control} type="text" required inputMode="numeric" autocomplete="off" {...input('total_rounds')} />}
       </Field>
-      <Field name="base_workload_id" label="Model" hint="Training starts from its current version" error={problems.base_workload_id}>
+      <Field name="base_workload_id" label="Workload" hint="Training starts from its current model version" error={problems.base_workload_id}>
         {(control) => (
           <select {...control} required {...input('base_workload_id')}>
             <option value="">Choose …</option>

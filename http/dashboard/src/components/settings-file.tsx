@@ -17,25 +17,25 @@ export function SettingsFile({ fill, write }: Props) {
   const read = (text: string) => {
     try {
       const unknown = fill(readRequest(text));
-      setProblem(unknown.length > 0 ? `This server does not have ${listWords(unknown)}. The rest is filled in.` : undefined);
-      announce(['Settings filled in.']);
+      setProblem(unknown.length > 0 ? `This coordinator does not support ${listWords(unknown)}. The other settings were loaded.` : undefined);
+      announce(['Settings loaded.']);
     } catch (error) {
       setProblem(describe(error));
     }
   };
   const keep = () => {
     const json = write();
-    setProblem(json === undefined ? 'Correct the marked fields first.' : undefined);
+    setProblem(json === undefined ? 'Correct the highlighted fields first.' : undefined);
     if (json !== undefined) saveJson(json, 'session');
   };
   return (
     <>
       <div class="buttons">
         <FileButton onText={read} onProblem={setProblem}>
-          Settings from a file …
+          Load settings …
         </FileButton>
         <button type="button" class="button" onClick={keep}>
-          Save as a file
+          Save settings
         </button>
       </div>
       {problem && (

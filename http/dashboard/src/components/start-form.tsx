@@ -107,7 +107,7 @@ function useSubmit(schema: Schema, form: StartState) {
     } catch (error) {
       setBusy(false);
       const found = placeError(error, schema, form);
-      if (found.field === null) setProblem(error instanceof Unreachable ? `${found.text} Try again: it is not started twice.` : found.text);
+      if (found.field === null) setProblem(error instanceof Unreachable ? `${found.text} You can safely try again: the session will not start twice.` : found.text);
       show(found.field === null ? {} : { [found.field]: found.text });
     }
   };
@@ -120,7 +120,7 @@ function Found(parts: Parts) {
   const all = [...form.always, ...form.choices.flatMap(keysOf)];
   const wanted = form.search.trim().toLowerCase();
   const found = form.counting.shown(all).filter(({ key, description }) => [key, labelOf(key), description].some((words) => words.toLowerCase().includes(wanted)));
-  return found.length > 0 ? <KeyFields rules={found} {...parts} /> : <p class="empty">No setting has this in its name or description.</p>;
+  return found.length > 0 ? <KeyFields rules={found} {...parts} /> : <p class="empty">No settings match your search.</p>;
 }
 
 function Settings(parts: Parts) {
@@ -174,7 +174,7 @@ export function StartForm({ schema }: { schema: Schema }) {
         {islands && <Eligible islands={islands} plan={planned.plan} />}
       </fieldset>
       <fieldset>
-        <legend>Purpose</legend>
+        <legend>Preset</legend>
         <PurposeChoice chosen={form.purpose} choose={form.choosePurpose} />
         <SettingsFile fill={form.fill} write={() => fileOf(form.counting.texts, schema.rules)} />
       </fieldset>

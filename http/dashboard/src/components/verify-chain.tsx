@@ -31,7 +31,7 @@ export function VerifyChain({ sessionId, verdict, onVerdict }: Props) {
     <div class="verify">
       <button type="button" class="button small" aria-disabled={busy} onClick={run}>
         {busy ? 'Verifying …' : 'Verify'}
-        <span class="visually-hidden"> the chain of events</span>
+        <span class="visually-hidden"> the event log</span>
       </button>
       <div role="status">
         {verdict && (

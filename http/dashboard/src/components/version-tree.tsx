@@ -134,7 +134,7 @@ export function VersionTree({ workload, session, title, mark = '' }: Props) {
     const target = asking!;
     await rollBack(workload.id, target.version);
     put({ ...data, versions: data.versions.map((version) => ({ ...version, current: version.version === target.version })) });
-    announce([`Version ${target.version} is current now.`]);
+    announce([`Version ${target.version} is now the current version.`]);
     retryNow(); // others on the page say what is current, too
   };
   // The button is gone when the version has become current.
@@ -145,7 +145,7 @@ export function VersionTree({ workload, session, title, mark = '' }: Props) {
   };
 
   return (
-    <Panel id="lineage" title={title} note={`What the versions of ${workload.name} were made from`}>
+    <Panel id="lineage" title={title} note={`How the model versions of ${workload.name} derive from each other`}>
       {lineageOf(data.versions).map((line) => (
         <Line
           key={line[0]!.version.version}
@@ -173,7 +173,7 @@ export function VersionTree({ workload, session, title, mark = '' }: Props) {
           onClose={close}
         >
           The next session of {workload.name} will start from version {asking.version}
-          {head !== undefined && ` instead of version ${head}`}. Versions and running sessions do not change. You can undo this.
+          {head !== undefined && ` instead of version ${head}`}. Existing versions and running sessions are not affected. You can undo this.
         </ActionDialog>
       )}
     </Panel>

@@ -36,7 +36,7 @@ const trainingTime = ({ started_at: began, finished_at: ended }: Session): strin
   began === null ? '–' : formatDuration(((ended === null ? Date.now() : Date.parse(ended)) - Date.parse(began)) / 1000);
 
 const FACTS: [name: string, fact: (session: Session) => ComponentChildren][] = [
-  ['Model', ({ workload_id, workload }) => <Link to={workloadPath(workload_id)}>{workload}</Link>],
+  ['Workload', ({ workload_id, workload }) => <Link to={workloadPath(workload_id)}>{workload}</Link>],
   ['Versions', versionsText],
   ['Status', ({ status }) => <Status status={status} />],
   ['Rounds', (session) => `${formatCount(roundsDone(session))} of ${formatCount(session.total_rounds)}`],
@@ -113,7 +113,7 @@ export function Compare({ ids }: { ids: string[] }) {
       {!sessions && !error && <p class="loading">Loading …</p>}
       {sessions && (
         <div class="main-column">
-          <Panel id="metrics" title="Evaluation" note="Of the model after each round">
+          <Panel id="metrics" title="Evaluation" note="Model metrics after each round">
             {names.length === 0 && <p class="empty">These sessions have no metrics yet.</p>}
             <div class="charts">
               {names.map((name) => {

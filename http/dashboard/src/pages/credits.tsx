@@ -44,9 +44,9 @@ function Table({ holder, lines }: { holder: string; lines: StatementLine[] }) {
       <caption class="visually-hidden">Statement of {holder}, newest first</caption>
       <thead>
         <tr>
-          <th scope="col">What</th>
+          <th scope="col">Description</th>
           <th scope="col" class="optional">
-            When
+            Time
           </th>
           <th scope="col" class="end">
             Credits
@@ -115,7 +115,7 @@ export function CreditsPage({ who }: { who: Account }) {
       {!balances && !error && <p class="loading">Loading …</p>}
       {balances && !chosen && (
         <div class="panel empty">
-          <p>You have no account yet. It is opened with the first grant of credits or the first session that has a price.</p>
+          <p>You have no account yet. One is created when you first receive credits or start a paid session.</p>
         </div>
       )}
       {chosen && <Statement key={chosen.account_id} balance={chosen} />}

@@ -11,6 +11,7 @@ import { Status } from '../components/status';
 import { Ago, Time } from '../components/time';
 import { declaredWords, measuredWords } from '../data-words';
 import { formatCount } from '../format';
+import { islandStatus, STATUS_WORDS } from '../phase';
 import { OFTEN, usePoll } from '../poll';
 import { Link, sessionPath, workloadPath } from '../route';
 import type { Accepted, IslandRow } from '../types';
@@ -18,7 +19,7 @@ import type { Accepted, IslandRow } from '../types';
 const MANY = 12; // from which on one looks for a name
 
 function Ready({ workloads }: { workloads: Accepted[] }) {
-  if (workloads.length === 0) return <span class="muted">It has not accepted any model.</span>;
+  if (workloads.length === 0) return <span class="muted">No workloads accepted</span>;
   return (
     <ul>
       {workloads.map((workload) => (
@@ -45,12 +46,12 @@ function Row({ island, mayAct, onChange }: RowProps) {
       <th scope="row">
         {host_id}
         <span class="muted">
-          {client && `${client} · `}since <Time at={registered_at} />
+          {client && `${client} · `}registered <Time at={registered_at} />
         </span>
       </th>
       <td>
-        <Status status={state} />
-        <span class="muted small-lines">{state === 'suspended' ? suspend_reason : last_seen === null ? 'has never connected' : <Ago at={last_seen} />}</span>
+        <Status status={islandStatus(island)} />
+        <span class="muted small-lines">{state === 'suspended' ? suspend_reason : last_seen !== null && <Ago at={last_seen} />}</span>
       </td>
       <td class="small-lines">
         <Ready workloads={workloads} />
@@ -82,7 +83,7 @@ function Table({ islands, mayAct, onChange }: { islands: IslandRow[]; mayAct: bo
         <tr>
           <th scope="col">Island</th>
           <th scope="col">State</th>
-          <th scope="col">Can train</th>
+          <th scope="col">Workloads</th>
           {mayAct && (
             <th scope="col" class="end">
               <span class="visually-hidden">Actions</span>
@@ -100,11 +101,10 @@ function Table({ islands, mayAct, onChange }: { islands: IslandRow[]; mayAct: bo
 }
 
 function countWords(islands: IslandRow[]): string {
-  const counted = (['alive', 'silent', 'suspended'] as const).map((state) => ({ state, count: islands.filter((island) => island.state === state).length }));
-  const words = { alive: 'connected', silent: 'silent', suspended: 'suspended' };
+  const counted = (['alive', 'silent', 'unseen', 'suspended'] as const).map((state) => ({ state, count: islands.filter((island) => islandStatus(island) === state).length }));
   return counted
     .filter(({ count }) => count > 0)
-    .map(({ state, count }) => `${formatCount(count)} ${words[state]}`)
+    .map(({ state, count }) => `${formatCount(count)} ${STATUS_WORDS[state].toLowerCase()}`)
     .join(', ');
 }
 
@@ -133,7 +133,7 @@ function Watched({ who }: { who: Account }) {
       {shown && shown.length > 0 && <Table islands={shown} mayAct={mayAdminister(who)} onChange={refresh} />}
       {shown?.length === 0 && (
         <div class="panel empty">
-          <p>{islands?.length === 0 ? 'There is no Island yet.' : 'No Island has this in its name.'}</p>
+          <p>{islands?.length === 0 ? 'No Islands are registered yet.' : 'No Islands match your search.'}</p>
         </div>
       )}
     </>
@@ -150,7 +150,7 @@ export function Islands({ who }: { who: Account }) {
         <Watched who={who} />
       ) : (
         <div class="panel empty">
-          <p>Your role is {who.role}. Islands are shown to administrators and viewers.</p>
+          <p>Your role is {who.role}. Only administrators and viewers can open this page. The page of each workload lists its Islands.</p>
         </div>
       )}
     </>

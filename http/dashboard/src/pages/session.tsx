@@ -47,7 +47,7 @@ export function SessionPage({ id, who }: { id: string; who: Account }) {
       </p>
       <div class="page-head">
         <div class="title-line">
-          <PageTitle>{session ? session.name : missing ? 'No such session' : 'Session'}</PageTitle>
+          <PageTitle>{session ? session.name : missing ? 'Session not found' : 'Session'}</PageTitle>
           {session && <Status status={session.status} />}
         </div>
         <div class="buttons">

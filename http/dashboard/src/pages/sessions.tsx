@@ -48,7 +48,7 @@ function Search({ at }: { at: At }) {
     <div class="search">
       {(workloads.length > 1 || at.workload) && (
         <label class="inline-field">
-          <span class="label">Model</span>
+          <span class="label">Workload</span>
           <select value={at.workload ?? ''} onChange={(event) => change({ workload: event.currentTarget.value })}>
             <option value="">All</option>
             {workloads.map(({ id, name }) => (
@@ -101,7 +101,7 @@ function Row({ session, marked, mark }: { session: SessionRow } & Marking) {
         <Status status={session.status} />
       </td>
       <td role="cell" class="cell-progress">
-        <RoundsBar done={done} total={session.total_rounds} label={`Rounds done of ${session.name}`} status={session.status} />
+        <RoundsBar done={done} total={session.total_rounds} label={`Rounds completed in ${session.name}`} status={session.status} />
         <span class="muted">
           {formatCount(done)} of {plural(session.total_rounds, 'round')}
         </span>
@@ -160,7 +160,7 @@ function Table({ sessions, ...marking }: { sessions: SessionRow[] } & Marking) {
 function Empty({ at: { status, workload, search }, who }: { at: At; who: Account }) {
   return (
     <div class="panel empty">
-      <p>{search ? 'No session has this in its name.' : status ? `No session is ${status}.` : workload ? `There is no session of ${workload} yet.` : 'There is no session yet.'}</p>
+      <p>{search ? 'No sessions match your search.' : status ? `No sessions have the status “${status}”.` : workload ? `Workload “${workload}” has no sessions yet.` : 'There are no sessions yet.'}</p>
       {!status && !search && mayCreate(who) && (
         <Link to={startPath} class="button primary">
           Start a session

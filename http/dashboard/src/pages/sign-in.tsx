@@ -14,7 +14,7 @@ async function check(text: string): Promise<void> {
     await tryToken(who.token);
   } catch (error) {
     if (error instanceof ApiError && error.status === 403) {
-      throw new Error(`The token is valid, but its role "${who.role}" may not use the dashboard.`);
+      throw new Error(`The token is valid, but its role "${who.role}" cannot use the dashboard.`);
     }
     throw error;
   }
@@ -33,7 +33,7 @@ function Visit() {
   if (!isOpen) return null;
   return (
     <button type="button" class="button" onClick={() => signIn(VISITOR)}>
-      Look around without a token
+      Continue without a token
     </button>
   );
 }
@@ -79,7 +79,7 @@ export function SignIn() {
           name="token"
           label="Access token"
           error={error}
-          hint="Issued by an administrator of this server. It is kept in the open tabs of this page only, until you sign out or close them."
+          hint="Ask an administrator for a token. Your browser keeps it only until you sign out or close the dashboard’s tabs."
           wide
         >
           {(control) => (

@@ -24,7 +24,7 @@ function Form() {
       {!schema && !error && <p class="loading">Loading …</p>}
       {schema && schema.workloads.length === 0 && (
         <div class="panel empty">
-          <p>There is no model to train yet. <Link to={workloadsPath}>Models</Link> has the commands that make one.</p>
+          <p>There is no workload to train yet. The <Link to={workloadsPath}>Workloads</Link> page shows how to create one.</p>
         </div>
       )}
       {schema && schema.workloads.length > 0 && <StartForm schema={schema} />}
@@ -45,7 +45,7 @@ export function Start({ who }: { who: Account }) {
         <Form />
       ) : (
         <div class="panel empty">
-          <p>Your role is {who.role}. To start sessions you need a token with the role creator.</p>
+          <p>Your role is {who.role}. To start a session, sign in with a creator token.</p>
         </div>
       )}
     </>

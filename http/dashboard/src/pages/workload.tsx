@@ -1,32 +1,30 @@
-// One workload: its versions, who may use them, and how to export one.
+// One workload: its Islands, its versions, who may use them, and how to export one.
 import { useState } from 'preact/hooks';
 import { mayCreate, mayDownload, type Account } from '../account';
-import { ifAllowed } from '../api';
-import { getCard, getWorkload, listCurrent, listEligible } from '../calls';
-import { exportCommand, FORMS } from '../commands';
+import { getCard, getWorkload, listCurrent } from '../calls';
+import { exportCommand, EXPORT_FORMATS } from '../commands';
 import { Alert } from '../components/alert';
 import { Command } from '../components/command';
-import { Eligible } from '../components/eligible';
 import { MetricWords } from '../components/metric-words';
 import { PageTitle } from '../components/page-title';
 import { Panel } from '../components/panel';
 import { Time } from '../components/time';
 import { VersionTree } from '../components/version-tree';
+import { WorkloadIslands } from '../components/workload-islands';
 import { beginWith } from '../draft';
 import { formatCount } from '../format';
 import { SELDOM, usePoll } from '../poll';
 import { Link, navigate, sessionsPath, startPath, workloadsPath } from '../route';
-import type { EligibleIsland, Version, Workload } from '../types';
+import type { Version, Workload } from '../types';
 
 interface Model {
   workload: Workload;
   version: Version | undefined; // the current one
-  islands: EligibleIsland[];
 }
 
 async function loadModel(id: number, signal: AbortSignal): Promise<Model | null> {
-  const [workload, current, islands] = await Promise.all([getWorkload(id, signal), listCurrent(signal), ifAllowed(listEligible(id, signal))]);
-  return workload ? { workload, version: current.find((version) => version.workload_id === id), islands } : null;
+  const [workload, current] = await Promise.all([getWorkload(id, signal), listCurrent(signal)]);
+  return workload ? { workload, version: current.find((version) => version.workload_id === id) } : null;
 }
 
 function Card({ version }: { version: Version }) {
@@ -69,10 +67,10 @@ function Facts({ model: { workload, version } }: { model: Model }) {
         </div>
         {workload.training && (
           <div>
-            <dt>Islands train it with</dt>
+            <dt>Recipe</dt>
             <dd>
-              recipe {workload.training.recipe}
-              {workload.training.base?.name && ` on ${workload.training.base.name}`}
+              {workload.training.recipe}
+              {workload.training.base?.name && `, with base model ${workload.training.base.name}`}
             </dd>
           </div>
         )}
@@ -95,49 +93,48 @@ function Facts({ model: { workload, version } }: { model: Model }) {
 }
 
 function Export({ workload, version }: { workload: Workload; version: Version }) {
-  const [form, setForm] = useState('');
+  const [format, setFormat] = useState('');
   return (
-    <Panel id="export" title="Export" note="“Download” beside a version saves its safetensors file with the browser">
+    <Panel id="export" title="Export" note="To save a safetensors file from the browser instead, click “Download” next to a version">
       <div class="prose">
         <label class="inline-field">
-          <span class="label">Use it in</span>
-          <select value={form} onChange={(event) => setForm(event.currentTarget.value)}>
-            {Object.entries(FORMS).map(([name, purpose]) => (
+          <span class="label">Export format</span>
+          <select value={format} onChange={(event) => setFormat(event.currentTarget.value)}>
+            {Object.entries(EXPORT_FORMATS).map(([name, purpose]) => (
               <option key={name} value={name}>
                 {purpose}
               </option>
             ))}
           </select>
         </label>
-        <Command label="Export a version">{exportCommand(workload.name, version.version, form)}</Command>
+        <Command label="Export a version">{exportCommand(workload.name, version.version, format)}</Command>
         <p>
-          {form === ''
-            ? 'The command also continues after an interruption, which helps with large models.'
-            : 'This form is for models of transformers and PEFT. The command needs the Python package of federated.'}
+          {format === ''
+            ? 'The command resumes interrupted downloads, which helps with large models.'
+            : 'This format is available for transformers and PEFT models. It requires the federated Python package.'}
         </p>
       </div>
     </Panel>
   );
 }
 
-function Users({ model: { workload, islands } }: { model: Model }) {
+function Access({ workload }: { workload: Workload }) {
   return (
-    <Panel id="users" title="Who may use it">
+    <Panel id="users" title="Access">
       <dl class="meaning">
         <div>
           <dt>Download and roll back</dt>
-          <dd>{workload.owner} and administrators. Somebody else who has trained a version may download that one.</dd>
+          <dd>{workload.owner} and administrators. Other creators can download the versions that their own sessions produced.</dd>
         </div>
         <div>
-          <dt>Train it further</dt>
-          <dd>Everybody with the role creator. The result becomes a version here.</dd>
+          <dt>Start sessions</dt>
+          <dd>Any creator. The result becomes a new model version of this workload.</dd>
         </div>
         <div>
-          <dt>Train it on their data</dt>
-          <dd>Islands that have accepted it. They get the versions of the sessions that they take part in.</dd>
+          <dt>Take part in training</dt>
+          <dd>Islands that have accepted this workload. They receive the model versions of the sessions that they take part in.</dd>
         </div>
       </dl>
-      {islands.length > 0 && <Eligible islands={islands} plan={undefined} />}
     </Panel>
   );
 }
@@ -151,19 +148,19 @@ export function WorkloadPage({ id, who }: { id: number; who: Account }) {
   return (
     <>
       <p class="crumb">
-        <Link to={workloadsPath}>Models</Link>
+        <Link to={workloadsPath}>Workloads</Link>
       </p>
       <div class="page-head">
-        <PageTitle>{model ? model.workload.name : model === null ? 'No such model' : 'Model'}</PageTitle>
+        <PageTitle>{model ? model.workload.name : model === null ? 'Workload not found' : 'Workload'}</PageTitle>
         <div class="buttons">
           {model && (
             <Link to={sessionsPath({ workload: model.workload.name })} class="button">
-              Sessions of this model
+              View sessions
             </Link>
           )}
           {model?.version && mayCreate(who) && (
             <button type="button" class="button primary" onClick={start}>
-              Train it further
+              Start a session
             </button>
           )}
         </div>
@@ -173,9 +170,10 @@ export function WorkloadPage({ id, who }: { id: number; who: Account }) {
       {model && (
         <div class="main-column">
           <Facts model={model} />
-          <VersionTree title="Versions" workload={model.workload} mark={String(model.version?.version)} />
+          <WorkloadIslands workload={model.workload} who={who} />
+          <VersionTree title="Model versions" workload={model.workload} mark={String(model.version?.version)} />
           {model.version && mayDownload(who, model.version, model.workload) && <Export workload={model.workload} version={model.version} />}
-          <Users model={model} />
+          <Access workload={model.workload} />
         </div>
       )}
     </>

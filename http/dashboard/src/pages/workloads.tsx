@@ -30,7 +30,7 @@ function Row({ model: { workload, version } }: { model: Model }) {
         <Link to={workloadPath(workload.id)}>{workload.name}</Link>
         <span class="muted">{workload.owner}</span>
       </th>
-      <td>{version ? `Version ${version.version}` : 'no model yet'}</td>
+      <td>{version ? `Version ${version.version}` : 'no version yet'}</td>
       <td class="cell-metrics">
         {version && Object.keys(version.metrics).length > 0 ? <MetricWords metrics={version.metrics} most={2} /> : '–'}
       </td>
@@ -45,17 +45,17 @@ function Row({ model: { workload, version } }: { model: Model }) {
 function Table({ models }: { models: Model[] }) {
   return (
     <table class="list boxed">
-      <caption class="visually-hidden">Models by name</caption>
+      <caption class="visually-hidden">Workloads by name</caption>
       <thead>
         <tr>
-          <th scope="col">Model</th>
-          <th scope="col">Current</th>
+          <th scope="col">Workload</th>
+          <th scope="col">Current version</th>
           <th scope="col">Evaluation</th>
           <th scope="col" class="optional">
             Trained parameters
           </th>
           <th scope="col" class="optional">
-            Since
+            Updated
           </th>
         </tr>
       </thead>
@@ -73,16 +73,16 @@ export function Workloads({ who }: { who: Account }) {
   return (
     <>
       <div class="page-head">
-        <PageTitle>Models</PageTitle>
+        <PageTitle>Workloads</PageTitle>
       </div>
       <Alert error={error} />
       {!models && !error && <p class="loading">Loading …</p>}
       {models && models.length > 0 && <Table models={models} />}
       {models && mayCreate(who) && (
         <div class="panel prose below">
-          <p>{models.length === 0 && 'There is no model yet. '}To tune a language model, a classifier of texts or a table, create one with a ready trainer:</p>
-          <Command label="Create a model">{createCommand()}</Command>
-          <p>If you have a training program of your own, import its first model from a safetensors file:</p>
+          <p>{models.length === 0 && 'There are no workloads yet. '}To fine-tune a language model, or to train on labelled texts or a table, create a workload from a recipe:</p>
+          <Command label="Create a workload">{createCommand()}</Command>
+          <p>If you have your own trainer, import the initial model from a safetensors file:</p>
           <Command label="Import a model">{importCommand('my-model')}</Command>
         </div>
       )}

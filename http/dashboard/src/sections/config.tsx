@@ -10,7 +10,7 @@ import type { SectionProps } from './section';
 export function ConfigList({ session }: SectionProps) {
   const keys = Object.keys(session.config).sort((a, b) => labelOf(a).localeCompare(labelOf(b)));
   return (
-    <Panel id="config" title="Config" note="With all defaults">
+    <Panel id="config" title="Config" note="Including defaults">
       <dl class="config">
         {keys.map((key) => (
           <div key={key}>
@@ -22,7 +22,7 @@ export function ConfigList({ session }: SectionProps) {
       <p class="below">
         <button type="button" class="button small" onClick={() => saveJson(JSON.stringify(requestOf(session), null, 2), session.name)}>
           <Icon name="download" />
-          Save as a file
+          Save settings
         </button>
       </p>
     </Panel>

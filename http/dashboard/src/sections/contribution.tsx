@@ -99,7 +99,7 @@ function Rounds({ session, rounds }: { session: Session; rounds: number[] }) {
       <label class="inline-field">
         <span class="label">Round</span>
         <select value={String(chosen ?? '')} onChange={(event) => setChosen(event.currentTarget.value === '' ? null : Number(event.currentTarget.value))}>
-          <option value="">Newest ({rounds[0]})</option>
+          <option value="">Latest ({rounds[0]})</option>
           {rounds.map((number) => (
             <option key={number} value={String(number)}>
               {number}
@@ -108,7 +108,7 @@ function Rounds({ session, rounds }: { session: Session; rounds: number[] }) {
         </select>
       </label>
       {data.rows.length > 0 && <Judged rows={data.rows} />}
-      {data.rows.length === 0 ? <p class="empty">Nothing was measured in round {data.round}.</p> : <Table round={data.round} rows={data.rows} />}
+      {data.rows.length === 0 ? <p class="empty">No contributions were recorded for round {data.round}.</p> : <Table round={data.round} rows={data.rows} />}
       <Meaning />
     </Panel>
   );

@@ -68,7 +68,7 @@ function Account({ session, credits }: { session: Session; credits: SessionCredi
   const data = useKept(latest);
   const warning = isActive(session) && data?.warnings[0];
   return (
-    <Panel id="credits" title="Credits" note={`An update earns ${priceWords(session.config.price as Price | undefined)}`}>
+    <Panel id="credits" title="Credits" note={`Islands earn ${priceWords(session.config.price as Price | undefined)}`}>
       {warning && (
         <p class="notice" role="status">
           <Icon name="dropped" />

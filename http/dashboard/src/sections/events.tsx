@@ -21,7 +21,7 @@ function Line({ event, broken }: { event: FedEvent; broken: boolean }) {
       <Icon name={toneIcon[tone]} />
       <span>
         {eventText(event)}
-        {broken && <strong> The chain is broken here.</strong>}
+        {broken && <strong> The hash chain is broken here.</strong>}
       </span>
       <Time at={event.at} />
     </li>
@@ -80,7 +80,7 @@ function EventList({ session, isBrief, turn }: ListProps) {
       <VerifyChain sessionId={session.id} verdict={verdict} onVerdict={judge} />
       <label class="turn">
         <input type="checkbox" checked={isBrief} onChange={turn} />
-        Hide what happens in every round
+        Hide routine events
       </label>
       <ol class="events">
         {events.map((event) => (

@@ -24,7 +24,7 @@ export function MetricCharts({ session }: SectionProps) {
   const rows = useKept(data, isSplit);
   useRefreshed(String(roundsDone(session)), refresh);
   return (
-    <Panel id="metrics" title="Metrics" note="Weighted means over the Islands; evaluation is on data that was not trained on">
+    <Panel id="metrics" title="Metrics" note="Weighted means across Islands. Evaluation uses held-out data">
       {newest?.evaluation.num_examples !== undefined && (
         <p>
           After round {newest.kind === 'train' ? newest.round - 1 : newest.round}: <MetricWords metrics={newest.evaluation} most={4} />
@@ -34,7 +34,7 @@ export function MetricCharts({ session }: SectionProps) {
       {hosts.length > 1 && (
         <label class="turn">
           <input type="checkbox" checked={isSplit} onChange={() => setSplit(!isSplit)} />
-          {session.participants.length > MOST ? `A curve for each of the ${MOST} Islands that differ most` : 'A curve for each Island'}
+          {session.participants.length > MOST ? `Show curves for the ${MOST} Islands furthest from the median` : 'Show a curve for each Island'}
         </label>
       )}
       <div class="charts">

@@ -23,7 +23,7 @@ export function Overview({ session }: SectionProps) {
         {phase.deadline && <Countdown deadline={phase.deadline} />}
       </div>
       <div class="overview-line">
-        <RoundsBar done={done} total={session.total_rounds} label="Rounds done" status={session.status} />
+        <RoundsBar done={done} total={session.total_rounds} label="Rounds completed" status={session.status} />
         <p class="rounds">
           <strong>{formatCount(done)}</strong> of {plural(session.total_rounds, 'round')}
         </p>
@@ -34,12 +34,12 @@ export function Overview({ session }: SectionProps) {
             class="bar thin"
             value={round.updates}
             max={round.tasks}
-            aria-label={round.kind === 'train' ? 'Updates of this round' : 'Results of the final evaluation'}
+            aria-label={round.kind === 'train' ? 'Updates received in this round' : 'Final evaluation results received'}
           />
         </div>
       )}
       {session.reason && <p class="reason">{session.reason}</p>}
-      {session.last_error && isActive(session) && <p class="alert">Last step failed: {session.last_error}</p>}
+      {session.last_error && isActive(session) && <p class="alert">The coordinator could not advance the session: {session.last_error}</p>}
       {session.notices?.map((notice) => (
         <p key={notice} class="notice">
           <Icon name="dropped" />
@@ -54,7 +54,7 @@ export function Overview({ session }: SectionProps) {
       )}
       <dl class="facts">
         <div>
-          <dt>Model</dt>
+          <dt>Workload</dt>
           <dd>
             <Link to={workloadPath(session.workload_id)}>{session.workload}</Link>
           </dd>
@@ -64,7 +64,7 @@ export function Overview({ session }: SectionProps) {
           <dd>{session.owner}</dd>
         </div>
         <div>
-          <dt>Versions</dt>
+          <dt>Model versions</dt>
           <dd>{versionsText(session)}</dd>
         </div>
         <div>
@@ -74,7 +74,7 @@ export function Overview({ session }: SectionProps) {
           </dd>
         </div>
         <div>
-          <dt>Training began</dt>
+          <dt>Started</dt>
           <dd>
             <Time at={session.started_at} />
           </dd>

@@ -34,7 +34,7 @@ function Card({ who, session }: { who: Participant; session: Session }) {
       {who.reason && <p class="reason">{who.reason}</p>}
       <dl>
         <div>
-          <dt>Updates</dt>
+          <dt>Took part in</dt>
           <dd>{who.rounds_completed === null ? 'hidden' : plural(who.rounds_completed, 'round')}</dd>
         </div>
         <div>

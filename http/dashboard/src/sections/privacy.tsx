@@ -11,12 +11,12 @@ import type { SectionProps } from './section';
 
 const MOST_CHARGES = 50;
 
-interface Books {
+interface Accounting {
   charges: Charge[];
   participants: ParticipantPrivacy[];
 }
 
-async function loadBooks(session: Session, signal: AbortSignal): Promise<Books> {
+async function loadAccounting(session: Session, signal: AbortSignal): Promise<Accounting> {
   const [charges, participants] = await Promise.all([
     ifAllowed(listCharges(session.id, MOST_CHARGES, signal)),
     ifAllowed(listParticipantPrivacy(session.id, signal)),
@@ -36,15 +36,15 @@ function Fact({ name, value }: { name: string; value: string }) {
 function Charges({ charges, most }: { charges: Charge[]; most: number | null }) {
   return (
     <table class="list">
-      <caption class="visually-hidden">Epsilon spent, by round, the newest first</caption>
+      <caption class="visually-hidden">Epsilon spent by round, newest first</caption>
       <thead>
         <tr>
-          <th scope="col">With round</th>
+          <th scope="col">After round</th>
           <th scope="col" class="end">
             Clip norm
           </th>
           <th scope="col" class="end">
-            Epsilon spent so far
+            Cumulative epsilon
           </th>
         </tr>
       </thead>
@@ -67,7 +67,7 @@ function Charges({ charges, most }: { charges: Charge[]; most: number | null }) 
 function Participants({ participants }: { participants: ParticipantPrivacy[] }) {
   return (
     <table class="list">
-      <caption>Epsilon spent on the rounds of each Island</caption>
+      <caption>Epsilon spent by each Island</caption>
       <thead>
         <tr>
           <th scope="col">Island</th>
@@ -113,7 +113,7 @@ function Meaning({ privacy }: { privacy: SessionPrivacy }) {
         </ul>
       )}
       <details>
-        <summary>What epsilon does not count</summary>
+        <summary>Not covered by epsilon</summary>
         {privacy.coordinator_sees && <p>The coordinator sees: {privacy.coordinator_sees}</p>}
         <ul>
           {privacy.outside_epsilon?.map((item) => (
@@ -128,25 +128,25 @@ function Meaning({ privacy }: { privacy: SessionPrivacy }) {
 function Account({ session, privacy }: { session: Session; privacy: SessionPrivacy }) {
   const { data: latest } = usePoll(
     `privacy ${session.id} ${isActive(session)}`,
-    (signal) => loadBooks(session, signal),
+    (signal) => loadAccounting(session, signal),
     () => (isActive(session) ? OFTEN : SELDOM),
   );
-  const books = useKept(latest);
+  const accounting = useKept(latest);
   const most = mostEpsilon(privacy);
   return (
-    <Panel id="privacy" title="Privacy" note={trustWords(privacy)}>
+    <Panel id="privacy" title="Differential privacy" note={trustWords(privacy)}>
       <dl class="facts privacy">
         <Fact name="Epsilon spent" value={spentWords(privacy)} />
-        <Fact name="In" value={roundsWords(privacy.rounds ?? 0)} />
+        <Fact name="Accounted for" value={roundsWords(privacy.rounds ?? 0)} />
         <Fact name="Delta" value={privacy.delta == null ? '–' : formatMetric(privacy.delta)} />
         <Fact name="Noise multiplier" value={formatMetric(privacy.noise_multiplier ?? 0)} />
         <Fact name="Clip norm" value={clipWords(privacy.clip_norms)} />
-        {privacy.max_colluding != null && <Fact name="Islands that may collude" value={formatCount(privacy.max_colluding)} />}
+        {privacy.max_colluding != null && <Fact name="Colluding Islands tolerated" value={formatCount(privacy.max_colluding)} />}
       </dl>
       {most !== null && <progress class="bar" value={Math.min(privacy.epsilon ?? 0, most)} max={most} aria-label="Epsilon spent" aria-valuetext={spentWords(privacy)} />}
       <Meaning privacy={privacy} />
-      {books && books.charges.length > 0 && <Charges charges={books.charges} most={most} />}
-      {books && books.participants.length > 0 && <Participants participants={books.participants} />}
+      {accounting && accounting.charges.length > 0 && <Charges charges={accounting.charges} most={most} />}
+      {accounting && accounting.participants.length > 0 && <Participants participants={accounting.participants} />}
     </Panel>
   );
 }

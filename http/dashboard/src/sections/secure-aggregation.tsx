@@ -62,7 +62,7 @@ function Meaning({ secagg }: { secagg: Document }) {
               <li key={item}>{item}</li>
             ))}
           </ul>
-          <p>Islands, and anyone who reads two successive models, learn how the average changed. Of three Islands each knows the sum of the two others.</p>
+          <p>Anyone who sees two consecutive model versions, including the Islands, can compute the average update. With only three Islands, each can work out the sum of the other two updates.</p>
         </details>
       )}
     </div>
@@ -71,8 +71,8 @@ function Meaning({ secagg }: { secagg: Document }) {
 
 const MARKS: Record<Step['place'], [IconName, string]> = {
   behind: ['completed', ', done'],
-  here: ['training', ', now'],
-  ahead: ['plain', ', to come'],
+  here: ['training', ', in progress'],
+  ahead: ['plain', ', pending'],
 };
 
 function Steps({ attempt }: { attempt: SecaggAttempt }) {
@@ -111,13 +111,13 @@ function Current({ session, attempt }: { session: Session; attempt: SecaggAttemp
       </div>
       <dl class="facts">
         <Fact name="Islands" value={count(attempt.n)} />
-        <Fact name="Needed to the end" value={count(attempt.t)} />
-        <Fact name="May drop out" value={count(spare)} />
+        <Fact name="Threshold" value={count(attempt.t)} />
+        <Fact name="Dropouts tolerated" value={count(spare)} />
         <Fact name="Keys sent" value={count(attempt.advertised)} />
-        <Fact name="Shared" value={count(attempt.shared)} />
-        <Fact name="Updates in" value={count(attempt.committed)} />
-        {attempt.mode !== 'semi_honest' && <Fact name="Signed" value={count(attempt.agreed)} />}
-        <Fact name="Revealed" value={count(attempt.revealed)} />
+        <Fact name="Shares sent" value={count(attempt.shared)} />
+        <Fact name="Updates received" value={count(attempt.committed)} />
+        {attempt.mode !== 'semi_honest' && <Fact name="Signatures" value={count(attempt.agreed)} />}
+        <Fact name="Shares revealed" value={count(attempt.revealed)} />
       </dl>
     </div>
   );
@@ -133,10 +133,10 @@ function Failure({ attempt }: { attempt: SecaggAttempt }) {
 }
 
 const HASHES: [keyof SecaggHashes, string][] = [
-  ['base', 'Model that is trained on (base)'],
-  ['c0', 'What was fixed before (c0)'],
-  ['ctx', 'With the roster (ctx)'],
-  ['sets', 'With whose updates are summed (sets)'],
+  ['base', 'Base model hash (base)'],
+  ['c0', 'Round parameters hash (c0)'],
+  ['ctx', 'Roster hash (ctx)'],
+  ['sets', 'Participant sets hash (sets)'],
 ];
 
 function took({ began_at: began, ended_at: ended }: SecaggAttempt): string {
@@ -154,10 +154,10 @@ function Details({ session, attempt }: { session: Session; attempt: SecaggAttemp
   );
   return (
     <dl class="details">
-      <Fact name="Islands, and of them needed" value={`${count(attempt.n)}, ${count(attempt.t)}`} />
+      <Fact name="Threshold" value={`${count(attempt.t)} of ${count(attempt.n)} Islands`} />
       <Fact name="Updates" value={updates(attempt)} />
       <div>
-        <dt>Began and ended</dt>
+        <dt>Started and ended</dt>
         <dd>
           <Time at={attempt.began_at ?? null} />, <Time at={attempt.ended_at ?? null} />
         </dd>
@@ -212,7 +212,7 @@ function Row({ session, attempt }: { session: Session; attempt: SecaggAttempt })
 function Attempts({ session, attempts }: { session: Session; attempts: SecaggAttempt[] }) {
   return (
     <table class="list attempts">
-      <caption>Attempts, the newest first</caption>
+      <caption>Attempts, newest first</caption>
       <thead>
         <tr>
           <th scope="col">Round</th>
@@ -224,16 +224,16 @@ function Attempts({ session, attempts }: { session: Session; attempts: SecaggAtt
             Islands
           </th>
           <th scope="col" class="end optional">
-            Needed
+            Threshold
           </th>
           <th scope="col" class="end optional">
             Updates
           </th>
           <th scope="col" class="optional">
-            Began
+            Started
           </th>
           <th scope="col" class="optional">
-            Took
+            Duration
           </th>
           <th scope="col" class="end">
             <span class="visually-hidden">More</span>
@@ -263,11 +263,11 @@ function Masked({ session, secagg }: { session: Session; secagg: Document }) {
     <Panel id="secagg" title="Secure aggregation" note={protectionWords(secagg)}>
       <dl class="facts privacy">
         <Fact name="Mode" value={secagg.mode} />
-        <Fact name="Weights" value={weightWords(secagg)} />
+        <Fact name="Update weights" value={weightWords(secagg)} />
         <Fact name="Metrics" value={metricWords(secagg)} />
       </dl>
       <Meaning secagg={secagg} />
-      {current ? <Current session={session} attempt={current} /> : <p class="empty">No round has begun yet.</p>}
+      {current ? <Current session={session} attempt={current} /> : <p class="empty">No round has started yet.</p>}
       {failure && <Failure attempt={failure} />}
       {attempts.length > 0 && <Attempts session={session} attempts={attempts} />}
       {attempts.length > 0 && <More shown={attempts.length} limit={limit} isLoading={latest === undefined} onMore={() => setLimit(limit + 4 * STEP)} />}

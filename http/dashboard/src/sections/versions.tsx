@@ -62,14 +62,14 @@ export function Versions({ session }: SectionProps) {
   const { versions } = data;
   const files = versions.filter((version) => mayDownload(who, version, data));
   return (
-    <Panel id="versions" title="Model versions" note={`Of ${session.workload}${isActive(session) ? '; a new one with each round' : ''}`}>
+    <Panel id="versions" title="Model versions" note={`Workload ${session.workload}${isActive(session) ? '. Each round adds a version' : ''}`}>
       <table class="list">
         <caption class="visually-hidden">Versions of {session.workload}, newest first</caption>
         <thead>
           <tr>
             <th scope="col">Version</th>
             <th scope="col" class="optional">
-              Made
+              Created
             </th>
             <th scope="col" class="optional">
               Evaluation
