@@ -61,7 +61,7 @@ browse() {
 		FED_TOKEN_ADMIN=$(issue_token "$dir" admin) FED_BASE_URL=$(<"$dir/http/url")
 		export FED_TOKEN_CREATOR FED_TOKEN_VIEWER FED_TOKEN_ADMIN FED_BASE_URL
 		export FED_WORKLOAD=$workload FED_ISLAND=island-a FED_SCREENSHOTS=$top/test/browser/screenshots
-		export FED_KILL_ISLAND=$dir/kill-island FED_START_ISLAND=$dir/start-island FED_SQL=$dir/sql
+		export FED_KILL_ISLAND=$dir/kill-island FED_START_ISLAND=$dir/start-island FED_SQL=$dir/sql FED_TRUST_FILE=$dir/islands/island-a/trust
 		FED_CHROMIUM=$(command -v chromium-headless-shell)
 		export FED_CHROMIUM
 		cd "$top/test/browser" || exit

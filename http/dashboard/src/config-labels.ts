@@ -103,4 +103,5 @@ export const LABELS: Record<string, string> = {
   keep_every: 'Also keep a version every N rounds',
 };
 
-export const labelOf = (key: string): string => LABELS[key] ?? humanize(key);
+// dp_record is in a session's complete config, but nobody can set it.
+export const labelOf = (key: string): string => LABELS[key] ?? (key === 'dp_record' ? 'Record-level privacy parameters' : humanize(key));

@@ -22,7 +22,7 @@ const EMPTY = { type: 'number', minimum: null, exclusive: false, maximum: null, 
 
 // The fields of a key: itself, or one for each member.
 export const fieldsOf = (rule: ConfigKey): ConfigKey[] =>
-  PARTS[rule.key]?.map((part) => ({ ...EMPTY, ...part, key: `${rule.key}.${part.key}` })) ?? [rule];
+  PARTS[rule.key]?.filter(({ key }) => !rule.hiddenParts?.includes(key)).map((part) => ({ ...EMPTY, ...part, key: `${rule.key}.${part.key}` })) ?? [rule];
 
 export const hasParts = (rule: ConfigKey): boolean => rule.key in PARTS;
 

@@ -3,6 +3,7 @@
 import { sortMetrics } from './evaluation';
 import { formatMetric } from './format';
 import { roundsDone } from './phase';
+import { isRecordLevel } from './record-privacy';
 import { isActive, type IslandMetrics, type Participant, type Round, type Session } from './types';
 
 // A curve has a value for each of the rounds, or null.
@@ -17,11 +18,13 @@ export interface Curves {
   curves: Curve[];
 }
 
+// Trainers report local_steps for the aggregation. It says nothing about the model, so it gets no chart.
 export const metricNames = (rounds: Round[]): string[] =>
-  sortMetrics([...new Set(rounds.flatMap((round) => [...Object.keys(round.evaluation), ...Object.keys(round.training)]))]);
+  sortMetrics([...new Set(rounds.flatMap((round) => [...Object.keys(round.evaluation), ...Object.keys(round.training)]))]).filter((name) => name !== 'local_steps');
 
 // Why there is no chart.
 export function withoutMetrics(session: Session): string {
+  if (isRecordLevel(session.privacy) && isActive(session)) return 'With record-level differential privacy, the only metric is a noisy accuracy at the end.';
   if (roundsDone(session) > 0) return 'The Islands have reported no metrics.';
   return isActive(session) ? 'Metrics will appear after the first round.' : 'The session ended before completing a round.';
 }

@@ -7,6 +7,7 @@ export const isPrivate = (privacy: SessionPrivacy | undefined): privacy is Sessi
 const NOISE: Record<string, string> = {
   central: 'The coordinator clips updates and adds noise to their sum',
   local: 'Each Island clips its update and adds noise to it',
+  record: 'Each Island trains with DP-SGD, which clips gradients and adds noise',
   distributed: 'Each Island adds part of the noise to its update before masking it. The coordinator sees only the noisy sum',
 };
 

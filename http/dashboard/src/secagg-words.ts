@@ -1,5 +1,5 @@
 // Secure aggregation in human words: who learns what on which assumption, and how far an attempt has come.
-import { formatCount, plural } from './format';
+import { formatCount, listWords, plural } from './format';
 import type { SecaggAttempt, SecureAggregation, Session } from './types';
 
 // In the order of the protocol. Mode semi_honest signs nothing, so that it has
@@ -87,6 +87,14 @@ export const roundName = ({ round, kind }: Pick<SecaggAttempt, 'round' | 'kind'>
 // How many Islands may drop out before their updates are summed.
 export function mayDropOut(session: Session, { n, t }: Pick<SecaggAttempt, 'n' | 't'>): number | null {
   return n === null || t === null ? null : n - Math.max(t, Number(session.config.min_updates ?? 3), 3);
+}
+
+const MOST_NAMED = 10;
+
+export function unverifiedWords(hosts: string[]): string {
+  const named = listWords(hosts.length > MOST_NAMED ? [...hosts.slice(0, MOST_NAMED), `${formatCount(hosts.length - MOST_NAMED)} more`] : hosts);
+  const remedy = hosts.length === 1 ? `Ask that site to run “fed keys ${hosts[0]}”.` : 'Ask each of these sites to run “fed keys” with the name of its Island.';
+  return `${named} ${hosts.length === 1 ? 'has' : 'have'} not verified the other Islands’ keys and would decline secure aggregation. ${remedy}`;
 }
 
 const PROTECTION: Record<string, string> = {

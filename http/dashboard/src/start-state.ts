@@ -5,6 +5,7 @@ import { boxOf, groupKeys, keysOf, type Choice } from './config-groups';
 import { fieldsOf } from './config-parts';
 import { keepDraft, readDraft } from './draft';
 import { fillFor, PURPOSES, type Purpose } from './purposes';
+import { budgetChoice, recordTermsOf, schemaFor } from './record-privacy';
 import { fillFrom, type SessionRequest } from './session-request';
 import { isEffective, whatCounts, withoutEffect, type Schema } from './start-config';
 import { ARGUMENTS, type Texts } from './start-request';
@@ -27,11 +28,11 @@ function chosenWorkload(texts: Texts | undefined, workloads: Workload[]): string
   return ids.find((id) => id === texts?.base_workload_id) ?? (ids.length === 1 ? ids[0]! : '');
 }
 
-export function useStartForm(schema: Schema) {
-  const { workloads, rules, stages } = schema;
+export function useStartForm(complete: Schema) {
+  const { workloads, stages } = complete;
   const [draft] = useState(() => {
     const kept = readDraft();
-    return kept?.request ? { ...kept, ...fillFrom(kept.request, schema) } : kept;
+    return kept?.request ? { ...kept, ...fillFrom(kept.request, complete) } : kept;
   });
   const [texts, setTexts] = useState<Texts>(() => ({ ...draft?.texts, base_workload_id: chosenWorkload(draft?.texts, workloads) }));
   const [problems, setProblems] = useState<Texts>({});
@@ -39,7 +40,11 @@ export function useStartForm(schema: Schema) {
   const [purpose, setPurpose] = useState(draft?.purpose ?? PURPOSES[0]!.id);
   const [search, setSearch] = useState(''); // for a setting
   useEffect(() => keepDraft(texts, on, purpose), [texts, on, purpose]);
-  const groups = groupKeys(rules, stages);
+  const terms = recordTermsOf(workloads, texts.base_workload_id);
+  const schema = schemaFor(complete, terms);
+  const { rules } = schema;
+  const { always, choices } = groupKeys(rules, stages);
+  const groups = { always, choices: choices.map((choice) => (terms && choice.id === 'noise' ? budgetChoice(choice, terms) : choice)) };
 
   const counting = whatCounts(texts, on, schema);
   const boxes = groups.choices.map(boxOf);
@@ -72,7 +77,7 @@ export function useStartForm(schema: Schema) {
   };
 
   const fill = (request: SessionRequest) => {
-    const filled = fillFrom(request, schema);
+    const filled = fillFrom(request, complete);
     setTexts({ ...filled.texts, base_workload_id: chosenWorkload(filled.texts, workloads) });
     setOn(filled.on);
     setPurpose(PURPOSES[0]!.id);
@@ -89,7 +94,7 @@ export function useStartForm(schema: Schema) {
     setTimeout(() => focusOn(names[0]));
   };
 
-  return { ...groups, texts, purpose, choosePurpose, fill, search, setSearch, set, on, turn, problems, show, counting, idle: withoutEffect(on, groups.choices, counting) };
+  return { ...groups, schema, terms, texts, purpose, choosePurpose, fill, search, setSearch, set, on, turn, problems, show, counting, idle: withoutEffect(on, groups.choices, counting) };
 }
 
 export type StartState = ReturnType<typeof useStartForm>;

@@ -128,6 +128,20 @@ export interface SessionPrivacy {
   secagg_mode?: string | null;
   outside_epsilon?: string[] | null;
   coordinator_sees?: string;
+  // Only in mode "record":
+  unit?: RecordTerms['unit'];
+  clip_norm?: number;
+  sampling_rate?: number;
+  steps?: number;
+  workload_epsilon?: number;
+  workload_budget?: number;
+  workload_epsilon_left?: number;
+}
+
+// The record-level differential privacy of a workload.
+export interface RecordTerms {
+  epsilon: number;
+  unit: 'row' | 'person';
 }
 
 // What a private session would spend.
@@ -152,7 +166,9 @@ export interface PlannedCredits {
 // What a session would be if it was started now.
 export interface SessionPlan {
   config: Config;
+  notices?: string[];
   ready: string[]; // Islands
+  unverified?: string[]; // Islands that would decline secure aggregation, because they have not verified the others' keys
   participants: number; // that are counted with: those, but as many as are needed
   credits: PlannedCredits | null; // null where it costs nothing
   privacy: PlannedPrivacy | null;
@@ -230,7 +246,7 @@ export interface Workload {
   name: string;
   owner: string;
   trainable: string | null; // of which tensors, by their names; null: of all
-  training?: { recipe: string; base?: { name?: string } } | null; // how Islands without a program of their own train it
+  training?: { recipe: string; base?: { name?: string }; privacy?: RecordTerms } | null; // how Islands without a program of their own train it
   current_version: number | null;
   created_at: string;
 }
@@ -276,6 +292,7 @@ export interface ConfigKey {
   maximum: number | null;
   choices: string[] | null;
   default_value: unknown;
+  hiddenParts?: string[]; // members of an object that the start form does not offer
   description: string;
 }
 
@@ -296,6 +313,7 @@ export interface Accepted {
   samples: number | null;
   reason: string | null; // why it cannot train it now
   data: Record<string, unknown> | null; // what it says of them
+  keys_verified?: boolean | null; // null: not reported
 }
 
 // The newest measures of an Island, beside those of all Islands of its session.

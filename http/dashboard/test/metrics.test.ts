@@ -49,7 +49,7 @@ test('each Island beside the mean, and of many those that differ most', () => {
 });
 
 test('the number of examples is shown beside the metrics, and has no chart', () => {
-  assert.deepEqual(metricNames([round(1, 'train', { num_examples: 38, loss: 1 })]), ['loss']);
+  assert.deepEqual(metricNames([round(1, 'train', { num_examples: 38, loss: 1 }, { local_steps: 12 })]), ['loss']);
   assert.equal(evaluationWords({ auc: 0.9, accuracy: 0.5, loss: 1, num_examples: 100 }, 2), 'loss 1, accuracy 0.5 (95% CI 0.404 to 0.596) on 100 examples');
   assert.equal(evaluationWords({ accuracy: 0, num_examples: 1 }, 2), 'accuracy 0 (95% CI 0.000 to 0.793) on 1 example');
   assert.equal(evaluationWords({ accuracy: 86, num_examples: 38 }, 2), 'accuracy 86 on 38 examples');

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { ASSUMPTION, attemptInDocument, isWaiting, lastFailure, mayDropOut, metricWords, protectionWords, roundName, stageText, stateWords, stepsOf, weightWords } from '../src/secagg-words';
+import { ASSUMPTION, attemptInDocument, isWaiting, lastFailure, mayDropOut, metricWords, protectionWords, roundName, stageText, stateWords, stepsOf, unverifiedWords, weightWords } from '../src/secagg-words';
 import type { Round, SecaggAttempt, Session } from '../src/types';
 
 const attempt = (given: Partial<SecaggAttempt>): SecaggAttempt => ({
@@ -54,6 +54,12 @@ test('drop-outs that a round survives: as many as threshold and min_updates leav
   assert.equal(mayDropOut(session(6), attempt({ n: 7, t: 5 })), 1);
   assert.equal(mayDropOut(session(), attempt({ mode: 'semi_honest', n: 4, t: 2 })), 1); // fewer than 3 are never summed
   assert.equal(mayDropOut(session(), attempt({ n: null, t: null })), null);
+});
+
+test('Islands with unverified keys are named, with the remedy', () => {
+  assert.equal(unverifiedWords(['north']), 'north has not verified the other Islands’ keys and would decline secure aggregation. Ask that site to run “fed keys north”.');
+  assert.match(unverifiedWords(['a', 'b']), /^a and b have not verified .* each of these sites to run “fed keys”/);
+  assert.match(unverifiedWords([...'abcdefghijkl']), /^a, b, c, d, e, f, g, h, i, j and 2 more have not/);
 });
 
 test('a failure is told while it matters', () => {

@@ -19,8 +19,10 @@ export const env = {
   island: need('FED_ISLAND'), // host_id of the Island that the two commands are about
   killCommand: need('FED_KILL_ISLAND'), // shell commands: kill it,
   startCommand: need('FED_START_ISLAND'), // and start it again
+  trustFile: need('FED_TRUST_FILE'), // the identity keys that this Island has verified
   sqlCommand: need('FED_SQL'), // a program that runs the SQL in its argument as superuser
   screenshots: process.env.FED_SCREENSHOTS ?? null, // a directory; without it no pictures are taken
+  readmePicture: process.env.FEDERATED_README_PICTURE === '1',
   chromium: process.env.FED_CHROMIUM ?? '/usr/bin/chromium-headless-shell',
 };
 

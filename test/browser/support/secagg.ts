@@ -17,7 +17,7 @@ export const UNATTENDED = 'unattended';
 export const SEMI_HONEST = { secure_aggregation: true, min_participants: 3, heartbeat_timeout: 3600 };
 
 // A model of two parameters.
-function smallModel(): string {
+export function smallModel(): string {
   const header = Buffer.from('{"w":{"dtype":"F32","shape":[2],"data_offsets":[0,8]}}'.padEnd(56));
   const length = Buffer.alloc(8);
   length.writeBigUInt64LE(BigInt(header.length));

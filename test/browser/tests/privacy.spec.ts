@@ -16,7 +16,7 @@ test.beforeAll(async ({ playwright }) => {
 
 test('epsilon is shown round by round against its budget, with what it means', async ({ page }) => {
   await openAs(page, 'creator', sessionPath(id));
-  const panel = page.getByRole('region', { name: 'Differential privacy' });
+  const panel = page.getByRole('region', { name: 'Participant-level differential privacy' });
   await expect(panel.getByText('The coordinator clips updates')).toBeVisible();
   await expect(panel.getByText('6.573 of 7')).toBeVisible(); // of noise multiplier 1, twice
   await expect(panel.getByRole('progressbar', { name: 'Epsilon spent' })).toHaveAttribute('max', '7');

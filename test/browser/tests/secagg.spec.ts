@@ -1,8 +1,9 @@
 // Sessions with secure aggregation: who learns what, how far an attempt has come, those before it, and their hashes.
+import { readFileSync, writeFileSync } from 'node:fs';
 import { cancelSession, lasting, startSession, waitForStatus } from '../support/api';
-import { sql } from '../support/env';
+import { env, sql } from '../support/env';
 import { expect, openAs, openWith, test } from '../support/fixtures';
-import { events, phase, secagg, sessionPath } from '../support/page';
+import { card, describeSession, events, phase, secagg, sessionPath, submitSession, want } from '../support/page';
 import { addUnattended, MASKED, SEMI_HONEST, tryAgain, UNATTENDED, waitForStage } from '../support/secagg';
 
 test('a session that is done: what the coordinator learns, and every attempt with its hashes', async ({ page, request }) => {
@@ -90,6 +91,33 @@ test('mode semi_honest says that it does not protect against a coordinator that 
   await expect(secagg(page).getByText('Round 1, attempt 1: aborted, end of the test')).toBeVisible();
   await expect(secagg(page).getByRole('list', { name: 'Stages of this attempt' })).toHaveCount(0);
   await expect(phase(page)).toHaveText('The session was cancelled');
+});
+
+test('an Island that has not verified keys is named before the start, and its refusal afterwards', async ({ page, request }) => {
+  const trusted = readFileSync(env.trustFile, 'utf8');
+  const unverified = () => sql(`SELECT k.host_id FROM federated.workloads w, federated.key_readiness(w.id) k WHERE w.name = '${env.workload}' AND NOT k.keys_verified`);
+  const warning = page.getByText(`${env.island} has not verified the other Islands’ keys`);
+  writeFileSync(env.trustFile, trusted.replace(/^.*island-b.*\n/m, ''));
+  try {
+    await expect.poll(unverified).toBe(env.island);
+    await openAs(page, 'admin', '/training/islands');
+    await expect(page.getByRole('row').filter({ hasText: 'keys not verified' }).getByRole('rowheader')).toHaveText([new RegExp(`^${env.island}`)]);
+
+    await page.goto(`/training/#token=${env.tokens.creator}`);
+    await page.getByRole('navigation').getByRole('link', { name: 'Start a session' }).click();
+    await describeSession(page, 'Unverified', 1);
+    await expect(page.getByLabel('Minimum number of Islands')).toHaveAttribute('placeholder', '2');
+    await expect(warning).toHaveCount(0);
+    await want(page, 'Secure aggregation').check();
+    await expect(warning).toContainText(`Ask that site to run “fed keys ${env.island}”.`);
+    await submitSession(page);
+    await expect(card(page, env.island)).toContainText(/has not been verified/);
+    await expect(page.getByRole('region', { name: 'Progress' })).toContainText(/fed keys/);
+    await cancelSession(request, page.url().split('/').at(-1)!);
+  } finally {
+    writeFileSync(env.trustFile, trusted);
+    await expect.poll(unverified).toBe('');
+  }
 });
 
 test('a session without it shows nothing of it and asks for nothing', async ({ page, request }) => {

@@ -51,7 +51,7 @@ test('a private session, whose cost is said before it starts', async ({ page }) 
   await expect(noise).toContainText(/times that of the largest possible update/);
   expect(await submitSession(page)).toEqual({ dp_sigma: 2 });
   await expect(phase(page)).toHaveText('The session is complete');
-  await expect(page.getByRole('region', { name: 'Differential privacy' })).toContainText('The coordinator clips updates');
+  await expect(page.getByRole('region', { name: 'Participant-level differential privacy' })).toContainText('The coordinator clips updates');
 });
 
 test('a secure session', async ({ page }) => {
@@ -85,7 +85,7 @@ for (const [title, shown, config] of BOXES) {
     await expect(phase(page)).toBeVisible();
     const id = page.url().split('/').at(-1)!;
     expect((await getSession(request, id)).config).toMatchObject(config);
-    if ('dp_sigma' in config) await expect(page.getByRole('region', { name: 'Differential privacy' })).toContainText('The coordinator clips updates');
+    if ('dp_sigma' in config) await expect(page.getByRole('region', { name: 'Participant-level differential privacy' })).toContainText('The coordinator clips updates');
     await cancelSession(request, id);
   });
 }
@@ -321,7 +321,7 @@ test('the most that a session can pay is said, and what does not allow to say it
   await want(page, 'Pay the Islands').check();
   const pay = wish(page, 'Pay the Islands');
   await pay.getByLabel('Credits per update').fill('1.5');
-  await expect(pay.getByLabel('Budget in credits')).toHaveAccessibleDescription(/Give a budget, or max_participants/);
+  await expect(pay.getByLabel('Budget in credits')).toHaveAccessibleDescription(/Set config key "budget" or "max_participants"/);
   await pay.getByLabel('Budget in credits').fill('20');
   await expect(pay).toContainText('The session will end after 4 of 10 rounds, when its budget is used up.');
   await pay.getByLabel('Budget in credits').fill('');

@@ -1,6 +1,7 @@
 // Which Islands could take part in a session of a workload, so that one does not
 // start a session that waits forever.
 import { plural } from '../format';
+import { unverifiedWords } from '../secagg-words';
 import type { EligibleIsland, SessionPlan } from '../types';
 import { Icon } from './icon';
 import { MissingIslands } from './missing-islands';
@@ -20,6 +21,12 @@ export function Eligible({ islands, plan }: { islands: EligibleIsland[]; plan: S
           <Icon name="dropped" />
           With these settings, the session requires {plural(needed, 'Island')}, but {plan.ready.length === 0 ? 'none is' : `only ${plan.ready.length} ${plan.ready.length === 1 ? 'is' : 'are'}`} ready. It
           will wait for more.
+        </p>
+      )}
+      {plan?.unverified && plan.unverified.length > 0 && (
+        <p class="notice">
+          <Icon name="dropped" />
+          {unverifiedWords(plan.unverified)}
         </p>
       )}
       {others.length > 0 && (

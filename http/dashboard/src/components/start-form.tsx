@@ -9,14 +9,16 @@ import { labelOf } from '../config-labels';
 import { fieldsOf, firstField } from '../config-parts';
 import { forgetDraft, requestKey } from '../draft';
 import { fieldError, type FieldError } from '../field-errors';
+import { sentence } from '../format';
 import { usePoll } from '../poll';
 import { Link, navigate, sessionPath, sessionsPath } from '../route';
 import { numberIn } from '../read-number';
+import { termsWords } from '../record-privacy';
 import { useSessionPlan, type Planned } from '../session-plan';
 import { algorithmOf, isEffective, type Schema } from '../start-config';
 import { ARGUMENTS, fileOf, requestBody } from '../start-request';
 import { useStartForm, type StartState } from '../start-state';
-import type { ConfigKey, EligibleIsland } from '../types';
+import type { ConfigKey, EligibleIsland, SessionPlan } from '../types';
 import { ChoiceGroup } from './choice-group';
 import { Cost } from './costs';
 import { Eligible } from './eligible';
@@ -153,8 +155,18 @@ function Settings(parts: Parts) {
   );
 }
 
-export function StartForm({ schema }: { schema: Schema }) {
-  const typed = useStartForm(schema);
+// What the coordinator would say at the start, next to the button that starts.
+function Notices({ plan }: { plan: SessionPlan | undefined }) {
+  return plan?.notices?.map((notice) => (
+    <p key={notice} class="notice">
+      {sentence(notice)}
+    </p>
+  ));
+}
+
+export function StartForm({ schema: complete }: { schema: Schema }) {
+  const typed = useStartForm(complete);
+  const { schema, terms } = typed;
   const planned = useSessionPlan(typed.counting.texts, schema.rules);
   const refused = planned.error ? placeError(planned.error, schema, typed) : null;
   const live = { ...planned.problems, ...(refused?.field ? { [refused.field]: refused.text } : {}) };
@@ -171,6 +183,7 @@ export function StartForm({ schema }: { schema: Schema }) {
       <fieldset>
         <legend>Session</legend>
         <SessionFields {...schema} {...form} algorithm={algorithmOf(form.texts, schema)} />
+        {terms && <p class="cost">This workload has record-level differential privacy: {termsWords(terms)}. It sets the local training parameters, and no session can turn it off.</p>}
         {islands && <Eligible islands={islands} plan={planned.plan} />}
       </fieldset>
       <fieldset>
@@ -179,6 +192,7 @@ export function StartForm({ schema }: { schema: Schema }) {
         <SettingsFile fill={form.fill} write={() => fileOf(form.counting.texts, schema.rules)} />
       </fieldset>
       <Settings {...parts} />
+      {!refused && numberIn(form.texts.total_rounds) > 0 && <Notices plan={planned.plan} />}
       {refused && !refused.field && <p class="notice">{refused.text}</p>}
       <div class="buttons">
         <Link to={sessionsPath()} class="button">

@@ -25,7 +25,7 @@ function Ready({ workloads }: { workloads: Accepted[] }) {
       {workloads.map((workload) => (
         <li key={workload.workload_id}>
           <Link to={workloadPath(workload.workload_id)}>{workload.name}</Link>
-          {`: ${[workload.reason ?? 'ready', declaredWords(workload)].filter(Boolean).join(', ')}`}
+          {`: ${[workload.reason ?? 'ready', workload.keys_verified === false && 'keys not verified for secure aggregation', declaredWords(workload)].filter(Boolean).join(', ')}`}
         </li>
       ))}
     </ul>

@@ -14,6 +14,7 @@ import { WorkloadIslands } from '../components/workload-islands';
 import { beginWith } from '../draft';
 import { formatCount } from '../format';
 import { SELDOM, usePoll } from '../poll';
+import { termsWords } from '../record-privacy';
 import { Link, navigate, sessionsPath, startPath, workloadsPath } from '../route';
 import type { Version, Workload } from '../types';
 
@@ -72,6 +73,12 @@ function Facts({ model: { workload, version } }: { model: Model }) {
               {workload.training.recipe}
               {workload.training.base?.name && `, with base model ${workload.training.base.name}`}
             </dd>
+          </div>
+        )}
+        {workload.training?.privacy && (
+          <div>
+            <dt>Record-level differential privacy</dt>
+            <dd>{termsWords(workload.training.privacy)}</dd>
           </div>
         )}
         {workload.trainable !== null && (

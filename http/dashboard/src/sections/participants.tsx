@@ -6,6 +6,7 @@ import { Status } from '../components/status';
 import { Ago } from '../components/time';
 import { formatCount, plural } from '../format';
 import { participantStatus } from '../phase';
+import { isRecordLevel } from '../record-privacy';
 import { isActive, type Metrics, type Participant, type Session } from '../types';
 import type { SectionProps } from './section';
 
@@ -39,7 +40,7 @@ function Card({ who, session }: { who: Participant; session: Session }) {
         </div>
         <div>
           <dt>Samples</dt>
-          <dd>{who.total_samples === null ? 'unknown' : formatCount(who.total_samples)}</dd>
+          <dd>{isRecordLevel(session.privacy) ? 'hidden' : who.total_samples === null ? 'unknown' : formatCount(who.total_samples)}</dd>
         </div>
         <MetricList title="Evaluation" metrics={who.metrics?.evaluation} />
         <MetricList title="Training" metrics={who.metrics?.training} />

@@ -3,9 +3,10 @@ import { ifAllowed } from '../api';
 import { listCharges, listParticipantPrivacy } from '../calls';
 import { Icon } from '../components/icon';
 import { Panel } from '../components/panel';
-import { formatCount, formatMetric } from '../format';
+import { formatCount, formatMetric, formatShare } from '../format';
 import { OFTEN, SELDOM, useKept, usePoll } from '../poll';
 import { chargesOf, clipWords, isPrivate, mostEpsilon, protectionOf, roundsWords, spentWords, trustWords, type Charge } from '../privacy-words';
+import { isRecordLevel, recordFacts } from '../record-privacy';
 import { isActive, type ParticipantPrivacy, type Session, type SessionPrivacy } from '../types';
 import type { SectionProps } from './section';
 
@@ -134,7 +135,7 @@ function Account({ session, privacy }: { session: Session; privacy: SessionPriva
   const accounting = useKept(latest);
   const most = mostEpsilon(privacy);
   return (
-    <Panel id="privacy" title="Differential privacy" note={trustWords(privacy)}>
+    <Panel id="privacy" title="Participant-level differential privacy" note={trustWords(privacy)}>
       <dl class="facts privacy">
         <Fact name="Epsilon spent" value={spentWords(privacy)} />
         <Fact name="Accounted for" value={roundsWords(privacy.rounds ?? 0)} />
@@ -151,6 +152,26 @@ function Account({ session, privacy }: { session: Session; privacy: SessionPriva
   );
 }
 
+function RecordLevel({ privacy }: { privacy: SessionPrivacy }) {
+  return (
+    <Panel id="privacy" title="Record-level differential privacy" note={trustWords(privacy)}>
+      <dl class="facts privacy">
+        {recordFacts(privacy).map(([name, value]) => (
+          <Fact key={name} name={name} value={value} />
+        ))}
+        <Fact name="Delta" value={formatMetric(privacy.delta ?? 0)} />
+        <Fact name="Noise multiplier" value={formatMetric(privacy.noise_multiplier ?? 0)} />
+        <Fact name="Clip norm" value={formatMetric(privacy.clip_norm ?? 0)} />
+        <Fact name="Sampling rate" value={formatShare(privacy.sampling_rate ?? 0)} />
+        <Fact name="Steps per round" value={formatCount(privacy.steps ?? 0)} />
+      </dl>
+      <Meaning privacy={privacy} />
+    </Panel>
+  );
+}
+
 export function Privacy({ session }: SectionProps) {
-  return isPrivate(session.privacy) ? <Account session={session} privacy={session.privacy} /> : null;
+  const { privacy } = session;
+  if (!isPrivate(privacy)) return null;
+  return isRecordLevel(privacy) ? <RecordLevel privacy={privacy} /> : <Account session={session} privacy={privacy} />;
 }

@@ -1,0 +1,64 @@
+// Record-level differential privacy, which a workload imposes on all of its sessions. Its epsilon is always shown
+// with its unit, because it cannot be compared with a participant-level epsilon.
+import type { Choice } from './config-groups';
+import { formatMetric, roundedUp } from './format';
+import type { Schema } from './start-config';
+import type { ConfigKey, RecordTerms, SessionPrivacy, Workload } from './types';
+
+export const recordTermsOf = (workloads: Workload[], id: string | undefined): RecordTerms | undefined =>
+  workloads.find((workload) => String(workload.id) === id)?.training?.privacy;
+
+export const termsWords = ({ epsilon, unit }: RecordTerms): string => `epsilon ${formatMetric(epsilon)} per ${unit}, in total over all sessions`;
+
+export const isRecordLevel = (privacy: SessionPrivacy | undefined): boolean => privacy?.mode === 'record';
+
+const ofBudget = (spent = 0, budget: number | null | undefined): string => `${formatMetric(roundedUp(spent, 4))}${budget == null ? '' : ` of ${formatMetric(budget)}`}`;
+
+export const recordFacts = (privacy: SessionPrivacy): [name: string, value: string][] => [
+  [`Epsilon per ${privacy.unit}, this session`, ofBudget(privacy.epsilon, privacy.epsilon_budget)],
+  [`Epsilon per ${privacy.unit}, all sessions`, ofBudget(privacy.workload_epsilon, privacy.workload_budget)],
+  [`Epsilon per ${privacy.unit}, left for new sessions`, formatMetric(privacy.workload_epsilon_left ?? 0)],
+];
+
+// The coordinator refuses these keys and values for such a workload, or replaces them with the workload's own.
+// A browser test compares both lists with its rules.
+const UNAVAILABLE_KEYS = new RegExp(
+  `^(${[
+    'local_epochs|batch_size|learning_rate|learning_rate_schedule|min_learning_rate|warmup_rounds',
+    'weighting|sample_cap|secagg_sample_cap|secagg_metric_bounds',
+    'dp_(?!sigma$).*',
+    'patience|target|best_metric|best_goal|publish|make_current|evaluate_every',
+    'buffer_size|max_staleness',
+  ].join('|')})$`,
+);
+const UNAVAILABLE_VALUES: Record<string, string[]> = {
+  algorithm: ['fed_buff', 'q_fed_avg'],
+  aggregation: ['q_fed_avg'],
+};
+
+const isOffered = (key: string, value: string): boolean => !UNAVAILABLE_VALUES[key]?.includes(value);
+
+const withChoices = (rule: ConfigKey, keep: (value: string) => boolean): ConfigKey => ({ ...rule, choices: rule.choices && rule.choices.filter(keep) });
+
+// Sites do not reveal their sample counts, so they cannot be paid by them.
+const narrowed = (rule: ConfigKey): ConfigKey =>
+  rule.key === 'price' ? { ...rule, hiddenParts: ['per_thousand_samples', 'max_samples'] } : withChoices(rule, (value) => isOffered(rule.key, value));
+
+// What the start form offers for a workload with these terms, or without any.
+export function schemaFor(schema: Schema, terms: RecordTerms | undefined): Schema {
+  if (!terms) return { ...schema, rules: schema.rules.map((rule) => withChoices(rule, (value) => rule.key !== 'dp_mode' || value !== 'record')) };
+  return {
+    ...schema,
+    rules: schema.rules.filter(({ key }) => !UNAVAILABLE_KEYS.test(key)).map(narrowed),
+    algorithms: schema.algorithms.filter(({ name }) => isOffered('algorithm', name)),
+  };
+}
+
+// Replaces the group for participant-level privacy, whose two remaining keys mean something else here.
+export const budgetChoice = (noise: Choice, { unit }: RecordTerms): Choice => ({
+  ...noise,
+  title: 'Use only part of the privacy budget',
+  text: `By default, the session spends all of the epsilon per ${unit} that the workload has left. Set a lower budget, or more noise, to keep some for later sessions.`,
+  starts: {},
+  works: { epsilon_budget: [], dp_sigma: [] },
+});
