@@ -214,7 +214,7 @@ def test_a_site_compares_and_uses_its_tuned_model(clinic: Clinic, tmp_path: Path
     status = clinic.fed("status")
     assert f"It uses version {version}, the current one, tuned here" in status and "tuned here (in use)" in status
     # A site that trains with nobody else gains nothing.
-    assert "Joining paid" not in status and "Memorisation: no alarm" in status
+    assert "Joining paid" not in status and "Memorisation: none detected" in status
     assert [line["event"] for line in home.events()][-1] == "installed", "nothing is sent afterwards"
     report = json.loads(clinic.fed("status", "--json"))[0]["comparison"]
     assert (report["version"], report["in_use"], report["models"]["alone"]["rounds"]) == (version, "tuned", 2)
@@ -235,7 +235,7 @@ def test_a_site_compares_and_uses_its_tuned_model(clinic: Clinic, tmp_path: Path
     clinic.start("--resume", name, "--use", "joint")
     assert clinic.ask()[1][1:] == joint
     clinic.until(lambda: [path.name for path in home.models.glob(f"{name}-*")] == [f"{name}-{version}"])
-    assert "joint model (in use)" in (status := clinic.fed("status")) and "The model before it" not in status
+    assert "joint model (in use)" in (status := clinic.fed("status")) and "The previous model" not in status
     patients(clinic.file, 800)
     assert "made before your data changed" in clinic.fed("status")
 

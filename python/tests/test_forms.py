@@ -426,10 +426,10 @@ def test_a_site_keeps_the_result(
     with socket.socket() as silent:
         silent.bind(("127.0.0.1", 0))
         monkeypatch.setenv("OLLAMA_HOST", f"127.0.0.1:{silent.getsockname()[1]}")
-        for path, problem in ((os.environ["PATH"], "; Ollama did not take it: .*"), ("/usr/bin:/bin", "")):
+        for path, problem in ((os.environ["PATH"], "; Ollama could not import it: .*"), ("/usr/bin:/bin", "")):
             monkeypatch.setenv("PATH", path)
             assert fed(["keep", str(folder)]) == 0
-            use = rf'the model is in (\S+/clinic-notes-2-11); fed ask \1 "TEXT" asks it{problem}\n'
+            use = rf'the model is in (\S+/clinic-notes-2-11); try it with fed ask \1 "TEXT"{problem}\n'
             said = re.fullmatch(use, capsys.readouterr().out)
             assert said is not None and fed(["ask", said[1], "Fever", "--longest", "3"]) == 0
             capsys.readouterr()

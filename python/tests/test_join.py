@@ -184,7 +184,7 @@ def test_from_a_file_and_a_code_to_a_model(cluster: Cluster, url: str, tmp_path:
         (own_part,) = (part for part in running.document["participants"] if part["host_id"] == "clinic-a")
         assert (own_part["status"], own_part["reason"]) == ("dropped", "consent withdrawn")
         assert {row["host_id"] for row in creator.islands("risk") if row["ready"]} <= {"clinic-b", "clinic-c"}
-        assert "fed join --resume clinic-a takes part again" in said(fed(tmp_path / "home", "status", "clinic-a"))
+        assert "To rejoin, run fed join --resume clinic-a" in said(fed(tmp_path / "home", "status", "clinic-a"))
         running.cancel()
         sites[0] = fed(tmp_path / "home", "join", "--resume", "clinic-a")
         while "and is running." not in (status := said(fed(tmp_path / "home", "status", "clinic-a"))):

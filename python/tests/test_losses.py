@@ -144,7 +144,7 @@ def test_a_directory_outlives_a_crash(common_path: Path, temporary: Path, monkey
     with monkeypatch.context() as patch:
         patch.setenv("ROUNDS", "5")
         assert (
-            "an interrupted session with rounds=4, not 5. Give the same" in run_script(str(common_path / "runs")).stderr
+            "an interrupted session with rounds=4, not 5. Use the same" in run_script(str(common_path / "runs")).stderr
         )
     again = run_script(str(common_path / "runs"))
     assert again.stdout.split() == ["4.0", "5", "1"], again.stderr

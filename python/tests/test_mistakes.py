@@ -40,7 +40,7 @@ def simulate(train: Any = step, **options: Any) -> federated.Run:
         ({"train": "step"}, r"train is 'step', but must be a function with the signature train\(net, task\)"),
         ({"train": lambda net: None}, r"train must have the signature train\(net, task\), but is <lambda>\(net\)"),
         ({"evaluate": 0.5}, r"evaluate is 0.5, .* signature evaluate\(net\) or evaluate\(net, task\)"),
-        ({"sites": [1, 2]}, r"sites is a dict .* not <class 'list'>"),
+        ({"sites": [1, 2]}, r"sites must be a dict .* not <class 'list'>"),
         ({"sites": {}}, "sites is empty"),
         ({"sites": {"north": []}}, r"sites\['north'\] is empty"),
         ({"processes": None}, "processes is None, but must be an integer"),

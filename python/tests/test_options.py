@@ -671,7 +671,7 @@ def test_conventions_of_the_command_line(mode: Mode, fed: Fed) -> None:
     for extra, message in mistakes.items():
         done = fed(*mode.words, *extra)
         assert (done.code, done.out) == (2, "") and done.err.startswith(f"fed: {message}"), (extra, done.err)
-        assert re.search(r"\nusage: fed .*\n(.*\n){0,3}fed [a-z ]+ --help shows all options\.\n$", done.err)
+        assert re.search(r"\nusage: fed .*\n(.*\n){0,3}fed [a-z -]+ --help shows all options\.\n$", done.err)
 
 
 @pytest.fixture(scope="module")

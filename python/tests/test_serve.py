@@ -392,7 +392,7 @@ def test_the_manual(common_path: Path, capsys: pytest.CaptureFixture[str], monke
         until(lambda: "whether joining paid" in fed("status", "north"))
         assert ": 2. " in fed("keys", "north")
         north.terminate(), north.wait()
-        assert "has not been told" not in fed("leave", "north")
+        assert "notified" not in fed("leave", "north")
         assert re.search("north\tno\thas not accepted", terminals.run("fed island list --workload heart"))
         terminals.start("fed join --resume north", "north", "takes part")
         until(lambda: "north\tyes" in terminals.run("fed island list --workload heart"))

@@ -203,13 +203,13 @@ def test_a_year(clinic: Clinic, monkeypatch: pytest.MonkeyPatch) -> None:
     assert "and is running. No session has started yet." in status and "It has no model yet." in status
     for variable, value in {"PGHOST": clinic.cluster.socket, "PGUSER": "alice", "PGDATABASE": "federated"}.items():
         monkeypatch.setenv(variable, str(value))
-    assert "has arrived here yet" in clinic.fed("ask", name, "--file", clinic.file, status=1)
+    assert "has not received a model" in clinic.fed("ask", name, "--file", clinic.file, status=1)
 
     # Two good sessions.
     first = clinic.train()
     clinic.expect(first, "and is running. The last session", "completed", current)
     second = clinic.train(make_current="always")
-    clinic.expect(second, current, f"The model before it, version {first}, is in")
+    clinic.expect(second, current, f"The previous model, version {first}, is in")
     answers_of_second = clinic.ask()[1]
 
     # A bad one, whose result the coordinator rejects.
@@ -219,7 +219,7 @@ def test_a_year(clinic: Clinic, monkeypatch: pytest.MonkeyPatch) -> None:
 
     # A rollback.
     clinic.roll_back(first)
-    clinic.expect(first, current, f"The model before it, version {second}, is in")
+    clinic.expect(first, current, f"The previous model, version {second}, is in")
 
     # Patients are deleted from the file.
     before = clinic.fed("status").partition(" on your ")[2]
@@ -276,14 +276,14 @@ def test_a_year(clinic: Clinic, monkeypatch: pytest.MonkeyPatch) -> None:
     clinic.roll_back(second)
     clinic.expect(fifth, "is stopped", f"out of date: the current version is {second}", warning="is stopped")
     clinic.start("--resume", name)
-    clinic.expect(second, "and is running.", current, f"The model before it, version {fifth}, is in")
+    clinic.expect(second, "and is running.", current, f"The previous model, version {fifth}, is in")
     # That version is from before the labels changed their order, at the site and at the coordinator.
     assert clinic.ask()[1] == answers_of_second
     assert clinic.creator.version(name, second).training != clinic.creator.version(name, fifth).training
 
     # The coordinator is unreachable for a while.
     clinic.api.stop()
-    clinic.expect(second, "and is running. The coordinator does not answer")
+    clinic.expect(second, "and is running. The coordinator is unreachable")
     clinic.api.start()
     sixth = clinic.train(make_current="always")
     clinic.expect(sixth, "and is running.", current)
@@ -292,11 +292,11 @@ def test_a_year(clinic: Clinic, monkeypatch: pytest.MonkeyPatch) -> None:
     clinic.stop()
     clinic.api.stop()
     assert "The coordinator could not be notified" in clinic.fed("leave", name)
-    clinic.expect(sixth, "has left", "has not been told yet", warning="has left")
+    clinic.expect(sixth, "has left", "has not been notified yet", warning="has left")
     told = "SELECT federated.full_capabilities(i)::text FROM federated.islands i WHERE host_id = %s"
     assert "labels" in clinic.sql(told, name) and clinic.sql(declared, workload) is not None
     clinic.api.start()
-    assert "has not been told" not in clinic.fed("status")
+    assert "notified" not in clinic.fed("status")
     assert "labels" not in clinic.sql(told, name) and clinic.sql(declared, workload) is None
     clinic.expect(sixth, "has left", warning="has left")
     installed = [line["version"] for line in clinic.events("installed")]
@@ -469,7 +469,7 @@ def test_a_failed_installation_is_reported_once(joined: Clinic, monkeypatch: pyt
     creator = federated.connect(url=joined.api.url, token=token(joined.cluster, "root", "admin"))
     with monkeypatch.context() as patch:
         patch.setattr("federated.commands.status.version_of", lambda *_: {"version": 3, "parent_id": 2})
-        assert "Its first model, version 3, is installed when it starts." in joined.fed("status")
+        assert "Its first model, version 3, will be installed when the Island starts." in joined.fed("status")
     joined.home.models.mkdir()
     model = {"version": 7, "training": joined.training, "folder": "model-7", "use": "ask it"}
     (joined.home.models / "newest.json").write_text(json.dumps(model))

@@ -264,7 +264,7 @@ def test_a_model_that_always_says_no_is_shown_as_such():
         "                predicted no  predicted yes",
         "    actual no   19            0",
         "    actual yes  1             0",
-        'The model misses most cases of "yes". fed ask --threshold below 0.5 finds more.',
+        'The model misses most cases of "yes". To raise recall, use fed ask --threshold with a value below 0.5.',
     ]
 
 

@@ -102,10 +102,10 @@ def verdict(report: Mapping[str, Any], in_use: str = "tuned") -> str:
 def memorisation_note(found: Mapping[str, Any]) -> str:
     if found["alarm"]:
         return (
-            "Warning: the joint model has memorised training examples of this site: their loss tells them from held-out"
-            f" ones (AUC {found['auc']:.2f}). Do not share or publish the model. Train it again with fewer rounds or"
-            " local_epochs, or with differential privacy."
+            "Warning: the joint model has memorised training examples of this site: their loss distinguishes them from"
+            f" held-out examples (AUC {found['auc']:.2f}). Do not share or publish the model."
+            " Train it again with fewer rounds or local_epochs, or with differential privacy."
         )
     if found["threshold"] > 1:
         return "Memorisation: there are too few held-out examples for the test."
-    return f"Memorisation: no alarm (AUC {found['auc']:.2f}). This does not prove that the model is private."
+    return f"Memorisation: none detected (AUC {found['auc']:.2f}). This does not prove that the model is private."

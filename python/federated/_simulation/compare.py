@@ -98,7 +98,7 @@ def trainer_of(site: Site, data: Split, config: Mapping[str, Any], folder: Path)
     if is_a(recipe, "federated.recipes.recipe", "Recipe") and recipe.has_example_losses:
         return recipe_trainer(recipe, site.model, data.data, config, site.host_id, folder)
     if any(is_a(site.model.target, "flwr.client", name) for name in ("NumPyClient", "Client", "ClientApp")):
-        raise FederatedError("compare=True cannot be used with a Flower client, which keeps its data to itself")
+        raise FederatedError("compare=True cannot be used with a Flower client, because its data is not accessible")
 
     def train(net: Any, task: Any) -> None:
         if is_a(net, "transformers", "Trainer"):
@@ -135,7 +135,11 @@ def compare_sites(run: Run, sites: list[Site], splits: Mapping[str, Split]) -> d
     """Prints the table of each site, and returns the reports."""
     config, rows, reports = run.document["config"], run.rounds, {}
     rounds = max(1, len(rows) - 1)
-    print(f"each site now trains alone and tunes, which takes as long as {2 * rounds + 3} rounds", file=sys.stderr)
+    print(
+        "each site now trains a local baseline and fine-tunes the joint model, which takes as long as"
+        f" {2 * rounds + 3} rounds",
+        file=sys.stderr,
+    )
     with tempfile.TemporaryDirectory() as temporary:
         versions = {"base": run._version(rows[0]["version_id"]), "joint": run.best()}
         files = [version.save(Path(temporary, f"{name}.safetensors")) for name, version in versions.items()]

@@ -98,7 +98,10 @@ def simulate(
         if run is not None and has_models(run):
             # Whoever keeps the error keeps the server, too.
             error.__dict__["run"] = run
-            print("the models of the rounds so far are in the attribute `run` of this error", file=sys.stderr)
+            print(
+                "the models of the completed rounds are available through the exception's attribute `run`",
+                file=sys.stderr,
+            )
         else:
             federation.cluster.close()
         raise
@@ -117,10 +120,13 @@ def interrupt(run: Run, is_kept: bool) -> None:
     try:
         if is_kept:
             run.pause("interrupted")
-            print("interrupted: the same call continues the session", file=sys.stderr)
+            print("interrupted: repeat the same call to resume the session", file=sys.stderr)
         else:
             run.cancel("interrupted")
-            print("interrupted: the session ends here; the models of its completed rounds are kept", file=sys.stderr)
+            print(
+                "interrupted: the session was cancelled, but the models of its completed rounds are kept",
+                file=sys.stderr,
+            )
     except FederatedError:
         # It may have come to its end meanwhile.
         if run.status not in OVER:
@@ -155,7 +161,7 @@ def refuse_changes(begun: Mapping[str, Any], given: Mapping[str, Any], sites: se
     if changed:
         raise FederatedError(
             f"the directory has an interrupted session with {'; '.join(changed)}."
-            " Give the same to go on with it, or another directory"
+            " Use the same arguments to resume it, or another directory to start over"
         )
 
 
@@ -172,8 +178,8 @@ def refuse_gpu() -> None:
     torch = sys.modules.get("torch")
     if torch is not None and torch.cuda.is_initialized():
         raise FederatedError(
-            "processes cannot be above 1 where PyTorch already uses a GPU: copies of this process cannot use it."
-            " Load the model on the CPU and move it in train(), or leave processes out"
+            "processes must be 1 once PyTorch has initialized CUDA, because forked processes cannot use the GPU."
+            " Load the model on the CPU and move it in train(), or omit processes"
         )
 
 
@@ -187,7 +193,7 @@ def workers_of(
     """One for each site, with a model of its own."""
     if not isinstance(sites, Mapping):
         raise FederatedError(
-            f'sites is a dict with the data of each Island, such as {{"north": data}}, not {type(sites)}'
+            f'sites must be a dict with the data of each Island, such as {{"north": data}}, not {type(sites)}'
         )
     if not sites:
         raise FederatedError("sites is empty, but must have the data of at least one Island")
@@ -196,7 +202,7 @@ def workers_of(
         own = model.for_site(data)
         function = train or own.train or model.train
         if function is None:
-            raise FederatedError("simulate() needs a function that trains")
+            raise FederatedError("simulate() needs a training function: pass train=")
         name = f"sites[{host_id!r}]"
         workers.append(Site(turn, str(host_id), own, function, evaluate or own.evaluate, data, name))
     return workers

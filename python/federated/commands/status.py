@@ -91,9 +91,9 @@ def describe(home: Home) -> Iterator[str]:
     outdated, is_current = status.get("outdated"), False
     problems, no_model = problems_of(home), "It has no model yet."
     if home.state is State.LEFT:
-        yield f'{home.host_id} has left "{name}". fed join --resume {home.host_id} takes part again.'
+        yield f'{home.host_id} has left "{name}". To rejoin, run fed join --resume {home.host_id}.'
         if problem := membership.finish_leaving(home):
-            yield f"The coordinator has not been told yet: {problem}."
+            yield f"The coordinator has not been notified yet: {problem}."
     else:
         try:
             way = home.coordinator()
@@ -102,7 +102,7 @@ def describe(home: Home) -> Iterator[str]:
             sessions = [row for row in way.rows("sessions") if row["workload"] == name]
             notes = membership.exclusion(way, sessions)
         except FederatedError as error:
-            yield f"{state_of(home, status.get('reason'))} The coordinator does not answer: {error}."
+            yield f"{state_of(home, status.get('reason'))} The coordinator is unreachable: {error}."
         else:
             change = consent.workload_change(home.settings, workload) if workload else None
             if workload and not change:
@@ -113,12 +113,12 @@ def describe(home: Home) -> Iterator[str]:
             yield f"{state_of(home, reason)} {last_session(home, sessions, source, continues)}"
             yield from notes + (membership.key_status(home, way, workload) if workload else [])
             if workload is None:
-                yield f'The coordinator has no workload "{name}" any more.'
+                yield f'The workload "{name}" no longer exists on the coordinator.'
             elif model:
                 outdated = change or lag(way, workload, model)
                 is_current = not outdated
             elif version.get("parent_id") and not change and "install_problem" not in problems:
-                when = "is on its way" if home.runs() else "is installed when it starts"
+                when = "is on its way" if home.runs() else "will be installed when the Island starts"
                 no_model = f"Its first model, version {version['version']}, {when}."
     if model is None:
         yield no_model
@@ -128,7 +128,7 @@ def describe(home: Home) -> Iterator[str]:
         if "joint" in model:
             yield f"The tuned model has no privacy guarantee; do not share it. The joint model is in {model['joint']}."
         if previous := model.get("previous"):
-            yield f"The model before it, version {previous['version']}, is in {previous['folder']}."
+            yield f"The previous model, version {previous['version']}, is in {previous['folder']}."
         if outdated:
             yield f"Warning: this model is out of date: {outdated}."
     yield from (f"Problem: {problem.rstrip('.')}." for problem in problems.values())
@@ -202,7 +202,10 @@ def held_out(version: int, report: Mapping[str, Any]) -> Iterator[str]:
     ]
     yield from (f"    {line}" for line in str(Table(rows)).splitlines())
     if report["positive"] is not None and metrics.get("recall", 1) < 0.5:
-        yield f'The model misses most cases of "{report["positive"]}". fed ask --threshold below 0.5 finds more.'
+        yield (
+            f'The model misses most cases of "{report["positive"]}".'
+            " To raise recall, use fed ask --threshold with a value below 0.5."
+        )
 
 
 def commonest_errors(names: list[str], confusion: list[list[int]]) -> Iterator[str]:

@@ -10,7 +10,6 @@ from pathlib import Path
 from typing import Any
 
 from .._client.tables import Table
-from .._moved import Aliased
 from ..data import Row, Sheet, read
 from ..errors import FederatedError
 from ..models.model import is_a
@@ -27,10 +26,9 @@ class Prediction:
     note: str = ""
 
 
-class BasePredictor(Aliased, ABC):
+class BasePredictor(ABC):
     """Predicts for rows. `target` names the prediction; a regression has no `class_names`."""
 
-    _aliases = ("predictions", "recipe", "report")
     target: str
     class_names: list[str]
 

@@ -46,8 +46,8 @@ def announcement(settings: Mapping[str, Any]) -> Iterator[str]:
     time_needed = f"{extra_training(settings, USUAL_ROUNDS)} after a session of {USUAL_ROUNDS} rounds"
     if settings.get("compare"):
         yield (
-            f"To show whether joining paid, this machine also trains alone and tunes each new version: {time_needed}."
-            " Nothing of that is sent, and --compare no turns it off."
+            "To show whether joining paid, this machine also trains alone and tunes each new version:"
+            f" {time_needed}. None of that is sent, and --compare no turns it off."
         )
     elif settings.get("use") == "tuned":
         yield f"This machine tunes each new version on your data: {time_needed}."
@@ -169,8 +169,8 @@ class Background:
 
     def postpone(self, status: int) -> None:
         last_line = self.log.read_text(errors="replace").strip().rpartition("\n")[2][-1000:]
-        cause = last_line if status > 0 else f"it was ended by signal {-status}, perhaps for lack of memory"
-        problem = one_line(f"local training failed: {cause.rstrip('.')}. It is tried again later")
+        cause = last_line if status > 0 else f"it was killed by signal {-status}, perhaps because it ran out of memory"
+        problem = one_line(f"local training failed: {cause.rstrip('.')}. It will be retried later")
         if not self.pause:
             print(f"{self.home.host_id}: {problem}.", flush=True)
         self.pause = min(2 * self.pause, LONGEST_PAUSE) or FIRST_PAUSE

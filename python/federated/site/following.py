@@ -66,7 +66,8 @@ def model_in_use(workload: str) -> Path | None:
             return Path(model.get("joint", model["folder"]))
     if joined:
         raise FederatedError(
-            f'no model of "{workload}" has arrived here yet; see fed status. To ask the coordinator, add --url or --dsn'
+            f'this site has not received a model of "{workload}" yet; see fed status.'
+            " To use the coordinator's model, add --url or --dsn"
         )
     return None
 
@@ -141,7 +142,7 @@ class Follower:
         settings = self.home.settings
         agreed, own = definition(settings["training"]), definition(training)
         if any(agreed[key] != own[key] for key in ("recipe", "base model", "files of the base model")):
-            raise FederatedError("it was trained with another recipe or base model than the one that you agreed to")
+            raise FederatedError("it was trained with a different recipe or base model from the one that you agreed to")
         with tempfile.TemporaryDirectory(prefix="download-", dir=self.home.folder) as folder:
             file, number = str(Path(folder, "model.safetensors")), str(version["version"])
             way.fed("model", "export", str(version["workload_id"]), file, "--version", number)
@@ -157,14 +158,16 @@ class Follower:
                 errors="replace",
             )
         if done.returncode < 0:
-            raise FederatedError(f"fed keep was ended by signal {-done.returncode}, perhaps for lack of memory")
+            raise FederatedError(
+                f"fed install-model was killed by signal {-done.returncode}, perhaps because it ran out of memory"
+            )
         if done.returncode != 0:
             raise FederatedError(done.stderr.rpartition("fed: ")[2].strip()[-1000:])
         return done.stdout.strip()
 
     def postpone(self, number: int, problem: str) -> None:
         if number != self.failed:
-            print(f"{self.home.host_id}: {problem.rstrip('.')}. It is tried again later.", flush=True)
+            print(f"{self.home.host_id}: {problem.rstrip('.')}. It will be retried later.", flush=True)
         self.pause = min(2 * self.pause, LONGEST_PAUSE) if number == self.failed else FIRST_PAUSE
         self.failed, self.retry_at = number, time.monotonic() + self.pause
         self.home.note(install_problem=problem)

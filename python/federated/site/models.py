@@ -65,7 +65,7 @@ def keep(
     use = f"the model is in {place}"
     if can_answer:
         # Of an Island that has joined, fed ask knows the place.
-        use += f'; fed ask {shlex.quote(workload if training else str(place))} "TEXT" asks it'
+        use += f'; try it with fed ask {shlex.quote(workload if training else str(place))} "TEXT"'
     elif (training or {}).get("recipe") == "table":
         use = f"fed ask {shlex.quote(workload)} --file NEW.csv"
     if can_answer and "Classification" not in (new / "config.json").read_text() and shutil.which("ollama"):
@@ -73,7 +73,7 @@ def keep(
             made = {**made, workload: into_ollama(new, workload, made.get(workload))}
             use = f"ollama run {made[workload][0]}"
         except FederatedError as error:
-            use += f"; Ollama did not take it: {error}"
+            use += f"; Ollama could not import it: {error}"
     if settings:
         joint = Path(before.get("joint", before["folder"])) if is_tuned else place
         about |= {"digest": told.get("FED_DIGEST"), "previous": previous_of(before, joint)}
