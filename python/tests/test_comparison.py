@@ -227,7 +227,7 @@ def test_a_site_compares_and_uses_its_tuned_model(clinic: Clinic, tmp_path: Path
         assert "no privacy guarantee" in clinic.fed("export", name, tmp_path / "out", "--as", "merged")
     for folder in (tmp_path / "out", home.models / f"{name}-{version}-tuned"):
         assert "It has no privacy guarantee" in (folder / "README.md").read_text()
-        accuracy = federated.load(folder).report(examples_of(home).held_out)["metrics"]["accuracy"]
+        accuracy = federated.load(folder)._report(examples_of(home).held_out)["metrics"]["accuracy"]
         assert accuracy == report["models"]["tuned"]["accuracy"]
     assert "digest tuned" in clinic.fed("trace", tmp_path / "out", "--dsn", clinic.cluster.dsn("alice"), status=1)
 
