@@ -37,7 +37,7 @@ read_invite(const char *argument, FedError *err)
 	if (invite == NULL || fed_token_trim(invite))
 		return invite;
 	free(invite);
-	fed_error_set(err, FED_ERR_USAGE, "this is not an invitation");
+	fed_error_set(err, FED_ERR_USAGE, "this is not a valid invitation");
 	return NULL;
 }
 
@@ -50,7 +50,7 @@ token_file(const char *given, const json_t *claims, FedError *err)
 	char	   *file = NULL;
 
 	if (given == NULL && host_id == NULL)
-		fed_error_set(err, FED_ERR_USAGE, "this is not an invitation: it names no Island");
+		fed_error_set(err, FED_ERR_USAGE, "this is not a valid invitation: it names no Island");
 	else if (given != NULL ? asprintf(&file, "%s", given) < 0
 			 : encoded == NULL || asprintf(&file, "./fed-%s.token", encoded) < 0)
 	{
@@ -70,7 +70,7 @@ find_address(FedCommon *common, const json_t *claims, FedError *err)
 	if (common->url != NULL)
 		return true;
 	fed_error_set(err, FED_ERR_USAGE, "the invitation does not contain the address of the coordinator");
-	fed_error_hint(err, "name it with --url URL");
+	fed_error_hint(err, "specify it with --url URL");
 	return false;
 }
 
@@ -116,7 +116,7 @@ report(const FedCommon *common, const char *file, json_t *answer)
 	fed_json_copy(answer, "host_id", host_id, sizeof(host_id));
 	fed_json_copy(answer, "expires_at", expires_at, sizeof(expires_at));
 	fed_log_event("enrolled", json_pack("{s:s, s:s, s:s}", "host_id", host_id, "token_file", file, "expires_at", expires_at),
-				  "Island \"%s\" is enrolled; its token is in %s and good until %s", host_id, file, expires_at);
+				  "Island \"%s\" is enrolled; its token is in %s and is valid until %s", host_id, file, expires_at);
 	if (common->json)
 		return;
 	printf("fed island run");
@@ -178,7 +178,7 @@ fed_cmd_island_enroll(int argc, char **argv)
 	fed_options_parse(argc, argv, usage, options, &common, NULL, 0);
 	fed_log_configure(false, common.json);
 	if (argument == NULL)
-		return fed_usage_error(usage, "--invite is needed");
+		return fed_usage_error(usage, "--invite is required");
 	invite = read_invite(argument, &err);
 	ok = invite != NULL && (given == NULL || (capabilities = fed_json_argument("--capabilities", given, FED_MAX_CAPABILITIES, &err)) != NULL) &&
 		enroll(&common, invite, capabilities, &err);

@@ -284,7 +284,7 @@ print_connection(const FedCommon *common, const char *source)
 	if (common->ca_file != NULL)
 		printf("CA file: %s\n", common->ca_file);
 	if (common->insecure)
-		puts("Its identity is not verified.");
+		puts("The coordinator's identity is not verified.");
 }
 
 /* The Python package's commands get their settings from here, so that both programs follow the same rules. */

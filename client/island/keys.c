@@ -64,7 +64,7 @@ reload(FedKeys *keys, FedMember *member)
 
 	if (trust == NULL)
 	{
-		fed_log_warning("could not reload \"%s\", so the keys that it had before stay trusted: %s", keys->path, why.message);
+		fed_log_warning("could not reload \"%s\", so the previously loaded keys stay trusted: %s", keys->path, why.message);
 		return;
 	}
 	fed_trust_free((FedTrust *) member->trust);

@@ -20,9 +20,9 @@ fed_check_size(const FedPlan *plan, const FedRoster *roster, const FedPolicy *po
 	uint32_t	least = larger(larger(FED_SECAGG_MIN_COHORT, plan->min_updates), fed_policy_secagg(policy)->min_cohort);
 
 	if (roster->n < least)
-		return fed_refuse(err, 7, "the roster has %zu Islands; at least %" PRIu32 " are needed", roster->n, least);
+		return fed_refuse(err, 7, "the roster has only %zu Islands, but at least %" PRIu32 " are required", roster->n, least);
 	return (roster->n <= plan->n_max && roster->n <= FED_SECAGG_MAX_COHORT) ||
-		fed_refuse(err, 7, "the roster has %zu Islands; the session has at most %" PRIu32, roster->n, plan->n_max);
+		fed_refuse(err, 7, "the roster has %zu Islands, but the session allows at most %" PRIu32, roster->n, plan->n_max);
 }
 
 bool
@@ -37,7 +37,7 @@ fed_check_members(const FedPlan *plan, const FedRoster *roster, const uint8_t ow
 		const FedRosterMember *member = &roster->members[i];
 
 		if (member->u != (int64_t) i + 1)
-			return fed_refuse(err, 8, "the roster's indices are not 1 to n in their order");
+			return fed_refuse(err, 8, "the roster's indices are not numbered 1 to n in order");
 		if (member->adv_len != FED_ADV_BYTES)
 			return fed_refuse(err, 8, "the message of Island %zu has %zu bytes instead of %d", i + 1, member->adv_len, FED_ADV_BYTES);
 		fed_adv_unpack(member->adv, &advs[i]);
@@ -45,7 +45,7 @@ fed_check_members(const FedPlan *plan, const FedRoster *roster, const uint8_t ow
 			*u = (uint32_t) i + 1;
 	}
 	if (*u == 0)
-		return fed_refuse(err, 8, "the roster does not have this Island's message, or has changed it");
+		return fed_refuse(err, 8, "this Island's message is missing from the roster or was modified");
 	return fed_roster_check(advs, (uint32_t) roster->n, plan->n_max, &why) || fed_refuse_core(err, 8, &why);
 }
 
@@ -106,11 +106,12 @@ fed_check_u2(const FedState *state, const FedIndexList *list, FedSecaggSet *u2, 
 	if (!fed_set_from_list(u2, list->values, list->n, state->n, "U2", &why))
 		return fed_refuse_core(err, 11, &why);
 	if (!fed_set_has(u2, state->u))
-		return fed_refuse(err, 11, "U2 does not have this Island");
+		return fed_refuse(err, 11, "this Island is missing from the Islands that sent shares (U2)");
 	if (fed_set_size(u2) < minimum(state))
-		return fed_refuse(err, 11, "U2 has %" PRIu32 " Islands; at least %" PRIu32 " are needed", fed_set_size(u2), minimum(state));
+		return fed_refuse(err, 11, "only %" PRIu32 " Islands have sent shares (U2), but at least %" PRIu32 " are required",
+						  fed_set_size(u2), minimum(state));
 	return state->progress < FED_PROGRESS_INBOX || fed_set_equal(u2, &state->u2) ||
-		fed_refuse(err, 11, "U2 has changed during this attempt");
+		fed_refuse(err, 11, "the set of Islands that sent shares (U2) has changed during this attempt");
 }
 
 bool
@@ -119,7 +120,7 @@ fed_check_closed(const FedState *state, const FedSecaggSet *closed, FedError *er
 	uint32_t	n = fed_set_size(closed);
 
 	return n <= state->n - state->t ||
-		fed_refuse(err, 12, "the envelopes of %" PRIu32 " Islands do not open; the attempt can lose %" PRIu32, n,
+		fed_refuse(err, 12, "could not decrypt the shares of %" PRIu32 " Islands; the attempt tolerates at most %" PRIu32, n,
 				   state->n - state->t);
 }
 
@@ -133,11 +134,12 @@ fed_check_sets(int check, const FedState *state, const FedAgreements *given, Fed
 		!fed_set_from_list(u3, given->u3.values, given->u3.n, state->n, "U3", &why))
 		return fed_refuse_core(err, check, &why);
 	if (!fed_set_equal(&u2, &state->u2))
-		return fed_refuse(err, check, "U2 is not the one that was masked with");
+		return fed_refuse(err, check, "the set of Islands that sent shares (U2) has changed since the update was masked");
 	if (!fed_set_within(u3, &u2))
-		return fed_refuse(err, check, "U3 has Islands that are not in U2");
+		return fed_refuse(err, check, "the survivor set (U3) includes Islands that did not send shares (U2)");
 	if (fed_set_size(u3) < minimum(state))
-		return fed_refuse(err, check, "U3 has %" PRIu32 " Islands; at least %" PRIu32 " are needed", fed_set_size(u3),
+		return fed_refuse(err, check, "the survivor set (U3) has only %" PRIu32 " Islands, but at least %" PRIu32 " are required",
+						  fed_set_size(u3),
 						  minimum(state));
-	return fed_set_has(u3, state->u) || fed_refuse(err, check, "U3 does not have this Island");
+	return fed_set_has(u3, state->u) || fed_refuse(err, check, "this Island is missing from the survivor set (U3)");
 }

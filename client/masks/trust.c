@@ -65,13 +65,13 @@ fed_trust_add(FedTrust *trust, const char *name, const char *hex_key, FedError *
 	other = name_of(trust, hex);
 	if (before != NULL && strcmp(before, hex) != 0)
 	{
-		fed_error_set(err, FED_ERR_POLICY, "\"%s\" has another key already, %s", name, before);
+		fed_error_set(err, FED_ERR_POLICY, "\"%s\" already has a different key, %s", name, before);
 		return fed_error_hint(err, "if that key is no longer in use, remove it first with fed island trust --remove");
 	}
 	if (other != NULL && !fed_same_name(other, name))
 		return fed_error_set(err, FED_ERR_POLICY, "this key is already trusted under the name \"%s\"", other);
 	return pinned != NULL || json_object_set_new(trust->keys, name, json_string(hex)) == 0 ||
-		fed_error_set(err, FED_ERR_USAGE, "a name must be UTF-8");
+		fed_error_set(err, FED_ERR_USAGE, "the name must be valid UTF-8");
 }
 
 bool

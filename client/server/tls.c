@@ -208,7 +208,7 @@ fed_conninfo_is_safe(const char *conninfo, FedError *err)
 	if (!safe)
 	{
 		fed_error_set(err, FED_ERR_POLICY,
-					  "refusing to connect to \"%s\" with sslmode=%s: nothing would prove that it is the right server",
+					  "refusing to connect to \"%s\" with sslmode=%s: the server's identity would not be verified",
 					  host, sslmode == NULL ? "prefer" : sslmode);
 		fed_error_hint(err, "use sslmode=verify-full (and sslrootcert), or --insecure to accept the risk");
 	}

@@ -153,8 +153,8 @@ def test_secure_aggregation_says_what_it_cuts() -> None:
     config: dict[str, Any] = {"secure_aggregation": True, "secagg_sample_cap": 3}
     run = federated.simulate("line", start(), leap, sites=SITES, rounds=1, show=False, **config)
     cut, capped = run.document["notices"]
-    assert "3 values of the updates were beyond secagg_range and were cut to plus or minus 1;" in cut
-    assert capped == "3 Islands have more samples than secagg_sample_cap, and weigh as if they had 3"
+    assert "3 update values exceeded secagg_range and were clamped to ±1;" in cut
+    assert capped == "3 Islands have more samples than secagg_sample_cap, and are weighted as if they had 3"
 
 
 def test_held_out_data_decide() -> None:

@@ -5,7 +5,7 @@ import fsa1
 from case import Case, player, server
 
 STAGES = {"active": ("advertise", "share", "mask", "agree", "reveal"), "semi_honest": ("advertise", "share", "mask", "reveal")}
-MISSED = {"advertise": "missed the roster", "share": "missed sending its shares", "mask": "missed the deadline"}
+MISSED = {"advertise": "did not advertise its keys in time", "share": "did not send its shares in time", "mask": "missed the deadline"}
 
 
 def without(numbers, lost):

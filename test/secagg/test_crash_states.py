@@ -145,7 +145,7 @@ class Waiting(Crashing):
         self.assertEqual(server().drive(self.session), [])
         self.assertEqual(self.rows("reveals"), 15)
         self.assertEqual(self.expire(), ["session_failed"])
-        self.check_failed("secure aggregation: 3 of 4 shares for owner 1")
+        self.check_failed("secure aggregation: received only 3 of the 4 required shares of Island 1")
         self.assertEqual(server().run("SELECT attempt, state, aux_sum FROM federated.secagg_attempts WHERE session_id = %s", self.session),
                          [(1, "failed", None)])
         self.check_cleared()

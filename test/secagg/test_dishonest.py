@@ -106,7 +106,7 @@ class Dealers(Case):
             self.check_state("reveal")
             self.everybody([number])
         self.check_state("failed")
-        self.check_failed("5 shares of Island island-1 do not make the secret that it has committed to")
+        self.check_failed("5 shares of Island island-1 do not reconstruct the secret that it committed to")
         self.check_nothing_revealed()
         self.check_cleared()
         self.assertEqual(self.events("secagg_stage")[-1]["state"], "failed")

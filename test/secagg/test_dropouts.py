@@ -71,7 +71,7 @@ class SevenActive(Lost):
         self.lose(self.NUMBERS, ("share", "reveal", "reveal"))
         self.check_state("reveal")
         self.expire()
-        self.check_failed("secure aggregation: 4 of 5 shares for owner")
+        self.check_failed("secure aggregation: received only 4 of the 5 required shares of Island")
         self.check_nothing_revealed()
         self.check_cleared()
         self.assertEqual(server().value("SELECT count(*) FROM federated.ledger WHERE kind = 'payment' AND session_id = %s", self.session), 0)

@@ -237,7 +237,7 @@ class Charges(Private):
     def check_no_reveal(self):
         """Whoever owns the tables cannot open it without its charge."""
         said = self.refused("UPDATE federated.secagg_attempts SET state = 'reveal' WHERE id = %s", self.attempt_id())
-        self.assertIn('cannot come to "reveal": it has no charge', said)
+        self.assertIn('cannot enter state "reveal": it has no charge', said)
         self.check_no_shares()
 
     def check_no_shares(self):
@@ -265,7 +265,7 @@ class Charges(Private):
                 try:
                     server().run(f"UPDATE federated.privacy_charges SET {change} WHERE id = %s", charge)
                     said = self.refused("UPDATE federated.secagg_attempts SET state = 'reveal' WHERE id = %s", self.attempt_id())
-                    self.assertIn('cannot come to "reveal"', said)
+                    self.assertIn('cannot enter state "reveal"', said)
                 finally:
                     server().run(f"UPDATE federated.privacy_charges SET ({columns}) = (%s, %s, %s, %s, %s, %s, %s, %s) WHERE id = %s", *saved, charge)
                     server().run("ALTER TABLE federated.privacy_charges ENABLE TRIGGER USER")
@@ -331,7 +331,7 @@ class Charges(Private):
         self.until("reveal")
         self.everybody([1])
         self.expire()
-        self.check_failed("1 of 3 shares for owner")
+        self.check_failed("only 1 of the 3 required shares of Island")
         self.check_charges([self.expected_charge(2.5, 3)])
 
 
@@ -450,7 +450,7 @@ class Silence(Private):
         self.assertAlmostEqual(privacy["planned_epsilon"], fsa1.rdp_epsilon([self.Z] * 2, self.settled["delta"]), places=9)
         self.assertEqual(privacy["adjacency"], "what one participant contributes is replaced by zeros, its noise stays")
         self.assertIn("each Island's metrics", privacy["coordinator_sees"])
-        self.assertIn("single updates with their part of the noise, to a coordinator that lies", masked["coordinator_learns"])
+        self.assertIn("individual updates with their part of the noise, to a malicious coordinator", masked["coordinator_learns"])
         # what honest Islands add is what is said of the noise: of the sum, and of a value of the mean
         std = (self.grid.honest * self.grid.noise_var)**0.5 * 2.5 / self.grid.Q
         seen = server().run("SELECT noise_std_sum, noise_std_mean FROM federated.privacy_spent WHERE session_id = %s", self.session)[0]

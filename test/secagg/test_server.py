@@ -247,7 +247,7 @@ class DropOuts(Case):
         self.everybody([1, 2, 3])
         self.check_state("reveal")
         self.expire()
-        self.check_failed("secure aggregation: 3 of 4 shares for owner")
+        self.check_failed("secure aggregation: received only 3 of the 4 required shares of Island")
         self.check_state("failed")
 
     def test_leaving_after_commit(self):
@@ -459,7 +459,7 @@ class Liars(Case):
         self.begin([1, 2, 3, 4])
         self.deal_another_b()
         self.until("failed")
-        self.check_failed("shares of Island island-1 do not make the secret that it has committed to")
+        self.check_failed("shares of Island island-1 do not reconstruct the secret that it committed to")
 
     def deal_another_b(self):
         """Island 1 deals shares of another b than it has committed to."""
@@ -478,7 +478,7 @@ class Liars(Case):
         self.everybody([1, 2, 3, 4])
         self.check_state("reveal")  # enough of them; the fifth might help
         self.expire()
-        self.check_failed("4 shares of Island island-1 do not make the secret that it has committed to")
+        self.check_failed("4 shares of Island island-1 do not reconstruct the secret that it committed to")
 
     def test_deviation_is_noted_once(self):
         self.begin([1, 2, 3, 4, 5, 6, 7])
@@ -499,7 +499,7 @@ class Liars(Case):
         self.assertEqual(len(self.events("secagg_share_deviates")), 1)
 
     def test_wrong_count(self):
-        for place, value, words in (1, 2, "the masked count is 4 for 3 updates"), (0, 7, "the masked weights add up to"):
+        for place, value, words in (1, 2, "the unmasked update count is 4, but there are 3 updates"), (0, 7, "the unmasked weights add up to"):
             with self.subTest(words):
                 self.begin([1, 2, 3])
 

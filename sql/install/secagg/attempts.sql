@@ -17,7 +17,7 @@ BEGIN
 	RAISE EXCEPTION USING
 		ERRCODE = 'object_not_in_prerequisite_state',
 		MESSAGE = format('%s of federated.%s is not allowed', TG_OP, TG_TABLE_NAME),
-		DETAIL = 'What Islands have relied on in an attempt never changes.';
+		DETAIL = 'Data that Islands have relied on in an attempt is immutable.';
 END
 $$;
 COMMENT ON FUNCTION federated.refuse_secagg_change() IS 'Trigger: refuses (55000) every change that it is called for';
@@ -89,8 +89,8 @@ BEGIN
 		OR (old.aux_sum IS NOT NULL AND old.aux_sum IS DISTINCT FROM new.aux_sum) THEN
 		RAISE EXCEPTION USING
 			ERRCODE = 'object_not_in_prerequisite_state',
-			MESSAGE = format('attempt %s of round %s is bound to what it was', old.attempt, old.round_no),
-			DETAIL = 'Islands have computed with it: its mode, base, c0, grid, noise, n, t, ctx and sets are written once.';
+			MESSAGE = format('cannot change the parameters of attempt %s of round %s', old.attempt, old.round_no),
+			DETAIL = 'Islands have already used them, so mode, base, c0, grid, noise, n, t, ctx and sets can be written only once.';
 	ELSIF old.state <> new.state AND NOT (CASE new.state
 		WHEN 'share' THEN old.state = 'advertise'
 		WHEN 'mask' THEN old.state = 'share'
@@ -104,7 +104,8 @@ BEGIN
 		RAISE EXCEPTION USING
 			ERRCODE = 'object_not_in_prerequisite_state',
 			MESSAGE = format('attempt %s of round %s cannot go from "%s" to "%s"', old.attempt, old.round_no, old.state, new.state),
-			DETAIL = 'Allowed: advertise, share, mask, agree (mode active, or with noise), reveal, sum, done; aborted before reveal, failed after.';
+			DETAIL = 'The order is advertise, share, mask, agree (in mode active or with noise), reveal, sum, done. An'
+				' attempt can be aborted before reveal, and can fail after it.';
 	END IF;
 	RETURN new;
 END
@@ -121,7 +122,7 @@ BEGIN
 		RAISE EXCEPTION USING
 			ERRCODE = 'object_not_in_prerequisite_state',
 			MESSAGE = format('attempt %s of round %s cannot begin in state "%s"', new.attempt, new.round_no, new.state),
-			DETAIL = 'An attempt begins in state advertise; roster and sets come with its stages.';
+			DETAIL = 'An attempt must begin in state advertise, without a roster or sets.';
 	END IF;
 	RETURN new;
 END
@@ -158,7 +159,7 @@ BEGIN
 	IF belongs <> state THEN
 		RAISE EXCEPTION USING
 			ERRCODE = 'object_not_in_prerequisite_state',
-			MESSAGE = format('an attempt in state "%s" takes nothing that belongs to "%s"', state, belongs);
+			MESSAGE = format('an attempt in state "%s" does not accept messages for state "%s"', state, belongs);
 	END IF;
 	RETURN new;
 END
@@ -175,7 +176,7 @@ BEGIN
 		OR num_nonnulls(new.u, new.shared_at, new.complaints, new.upload_signature, new.agreed_at, new.revealed_at) > 0 THEN
 		RAISE EXCEPTION USING
 			ERRCODE = 'object_not_in_prerequisite_state',
-			MESSAGE = 'an Island comes into an attempt in state "advertise", with its advertisement and nothing else';
+			MESSAGE = 'an Island can join an attempt only in state "advertise", and only with its advertisement';
 	END IF;
 	RETURN new;
 END
@@ -204,8 +205,8 @@ BEGIN
 	IF coalesce(cardinality(summed), 0) < greatest(new.t, 3) THEN
 		RAISE EXCEPTION USING
 			ERRCODE = 'object_not_in_prerequisite_state',
-			MESSAGE = format('a sum of %s updates is never revealed', coalesce(cardinality(summed), 0)),
-			DETAIL = format('Attempt %s of round %s needs %s.', new.attempt, new.round_no, greatest(new.t, 3));
+			MESSAGE = format('cannot unmask a sum of only %s updates', coalesce(cardinality(summed), 0)),
+			DETAIL = format('Attempt %s of round %s requires %s.', new.attempt, new.round_no, greatest(new.t, 3));
 	END IF;
 	new.sets := federated.secagg_sets(new.ctx, shared, summed);
 	RETURN new;
@@ -224,7 +225,7 @@ BEGIN
 		OR (SELECT a.state FROM federated.secagg_attempts a WHERE a.id = new.attempt_id) IS DISTINCT FROM 'mask' THEN
 		RAISE EXCEPTION USING
 			ERRCODE = 'object_not_in_prerequisite_state',
-			MESSAGE = 'only the freeze decides what an Island reveals';
+			MESSAGE = 'the secrets to reveal can be set only when the round is frozen';
 	END IF;
 	RETURN new;
 END

@@ -35,7 +35,7 @@ BEGIN
 		detail := format('this Island has no task in round %s', round);
 	ELSIF NOT (SELECT federated.at_home(s) FROM federated.sessions s WHERE s.id = held.session_id) THEN
 		reason := 'secagg_stale';
-		detail := 'this is a copy of the database that the session runs in';
+		detail := 'this database is a copy of the one in which the session runs';
 	END IF;
 END
 $$;
@@ -50,7 +50,8 @@ BEGIN
 	IF current.state = wanted THEN
 		RETURN NULL;
 	END IF;
-	RETURN format('attempt %s of round %s is in state "%s"; this belongs to "%s"', current.attempt, current.round_no, current.state, wanted);
+	RETURN format('attempt %s of round %s is in state "%s", but this call requires state "%s"',
+				  current.attempt, current.round_no, current.state, wanted);
 END
 $$;
 COMMENT ON FUNCTION federated.stage_problem(federated.secagg_attempts, text) IS 'Why a message does not belong to the state of its attempt; NULL when it does';
@@ -80,7 +81,7 @@ BEGIN
 	ELSIF known = given THEN
 		RETURN federated.secagg_accepted(false);
 	END IF;
-	RETURN federated.reject(held, island_id, 'secagg_conflict', format('this Island has %s in this attempt', did));
+	RETURN federated.reject(held, island_id, 'secagg_conflict', format('this Island has already %s in this attempt', did));
 END
 $$;
 COMMENT ON FUNCTION federated.sent_before(federated.rounds, bigint, bytea, bytea, text) IS
@@ -108,7 +109,7 @@ BEGIN
 		RAISE EXCEPTION USING
 			ERRCODE = 'object_not_in_prerequisite_state',
 			MESSAGE = format('attempt %s of round %s is in state "%s"', attempt, round, current.state),
-			DETAIL = 'What was asked for is not fixed yet, or never will be, or the Island came too late.';
+			DETAIL = 'The requested data is not final yet, the attempt has ended, or the Island joined too late.';
 	END IF;
 	RETURN own;
 END

@@ -19,8 +19,9 @@ BEGIN
 	IF grid.problem IS NOT NULL OR grid.count_noise IS DISTINCT FROM settled.count_noise THEN
 		RAISE EXCEPTION USING
 			ERRCODE = 'object_not_in_prerequisite_state',
-			MESSAGE = format('the Islands of session %s cannot add its noise', session.id),
-			DETAIL = coalesce(grid.problem, format('The noise of the count is %s, settled was %s', grid.count_noise, settled.count_noise)) || '.';
+			MESSAGE = format('the Islands of session %s cannot generate the required noise', session.id),
+			DETAIL = coalesce(grid.problem, format('The noise of the count is %s, but was fixed at %s',
+												   grid.count_noise, settled.count_noise)) || '.';
 	END IF;
 	honest := grid.honest;
 	levels := grid.levels;
@@ -81,12 +82,13 @@ BEGIN
 	WHERE r.id = attempt.round_id AND r.kind = 'train';
 	RETURN CASE
 		WHEN charge.id IS NULL THEN 'no charge'
-		WHEN charge.clip_norm <> attempt.clip OR charge.grid <> attempt.clip / attempt.levels THEN 'the charge of another clip norm'
+		WHEN charge.clip_norm <> attempt.clip OR charge.grid <> attempt.clip / attempt.levels THEN 'a charge for a'
+			' different clip norm'
 		WHEN charge.noise_variance <> federated.honest_updates(session.config) * attempt.noise_var
 			OR charge.noise_multiplier <> (session.config -> 'dp_sigma')::float8
-			OR (charge.count_noise IS NULL) <> (attempt.aux_noise_var = 0) THEN 'the charge of other noise'
+			OR (charge.count_noise IS NULL) <> (attempt.aux_noise_var = 0) THEN 'a charge for different noise'
 		WHEN charge.cohort <> cardinality(federated.summed_set(attempt.id))
-			OR charge.cohort < federated.fewest_updates(session) THEN format('the charge of %s updates', charge.cohort) END;
+			OR charge.cohort < federated.fewest_updates(session) THEN format('a charge for %s updates', charge.cohort) END;
 END
 $$;
 COMMENT ON FUNCTION federated.uncharged(federated.secagg_attempts, federated.sessions) IS
@@ -114,8 +116,9 @@ BEGIN
 	IF has IS NOT NULL THEN
 		RAISE EXCEPTION USING
 			ERRCODE = 'object_not_in_prerequisite_state',
-			MESSAGE = format('attempt %s of round %s cannot come to "%s": it has %s', new.attempt, new.round_no, new.state, has),
-			DETAIL = 'In a private session each sum is charged with its own numbers before a share of it may be revealed.';
+			MESSAGE = format('attempt %s of round %s cannot enter state "%s": it has %s', new.attempt, new.round_no, new.state, has),
+			DETAIL = 'In a differentially private session, each sum must be charged to the privacy budget before any'
+				' share is revealed.';
 	END IF;
 	RETURN new;
 END

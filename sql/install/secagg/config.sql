@@ -37,11 +37,12 @@ BEGIN
 	LOOP
 		IF jsonb_typeof(given) = 'object' AND item.name !~ '^[a-z][a-z0-9_]{0,62}$' THEN
 			PERFORM federated.refuse_under_secagg(key || path, to_jsonb(item.name),
-				'names of lower-case letters, digits and underscores, a letter first, at most 63 characters');
+				'names of at most 63 lower-case letters, digits and underscores, starting with a letter');
 		ELSIF jsonb_typeof(item.value) = 'string' AND item.value #>> '{}' ~ E'[\x01-\x1f\x7f]' THEN
 			PERFORM federated.refuse_under_secagg(key || path || '.' || item.name, item.value, 'a string without control characters');
 		ELSIF jsonb_typeof(item.value) = 'number' AND NOT federated.fits_double(item.value) THEN
-			PERFORM federated.refuse_under_secagg(key || path || '.' || item.name, item.value, 'a number from 1e-300 to 1e300 in size, or 0');
+			PERFORM federated.refuse_under_secagg(key || path || '.' || item.name, item.value, '0 or a number with a'
+												  ' magnitude between 1e-300 and 1e300');
 		END IF;
 		PERFORM federated.check_task_names(key, item.value, path || '.' || item.name);
 	END LOOP;
@@ -55,7 +56,8 @@ LANGUAGE plpgsql IMMUTABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
 DECLARE
-	wanted CONSTANT text := '{"evaluation": {name: bound}, "training": {name: bound}}, bounds above 0 up to 1e9, at most 100';
+	wanted CONSTANT text := '{"evaluation": {name: bound}, "training": {name: bound}}, with at most 100 bounds, each'
+		' above 0 and up to 1e9';
 BEGIN
 	IF bounds - '{evaluation,training}'::text[] <> '{}'
 		OR jsonb_path_exists(bounds, 'strict $.* ? (@.type() != "object")') THEN
@@ -103,7 +105,8 @@ BEGIN
 		PERFORM federated.refuse_under_secagg(
 			CASE WHEN given ? 'best_metric' THEN 'best_metric' WHEN given ? 'target' THEN 'target' ELSE 'patience' END,
 			coalesce(given -> 'best_metric', given -> 'target', given -> 'patience'),
-			format('metrics of "evaluation" in secagg_metric_bounds; secagg_metrics is %s', config -> 'secagg_metrics'));
+			format('only metrics listed under "evaluation" in secagg_metric_bounds, because secagg_metrics is %s',
+				   config -> 'secagg_metrics'));
 	END IF;
 END
 $$;
@@ -122,13 +125,14 @@ BEGIN
 		IF alone IS NOT NULL THEN
 			RAISE EXCEPTION USING
 				ERRCODE = 'invalid_parameter_value',
-				MESSAGE = format('config key "%s" needs secure_aggregation', alone),
-				DETAIL = format('Given %s; it has no effect without secure_aggregation.', left((given -> alone)::text, 200));
+				MESSAGE = format('config key "%s" requires secure_aggregation', alone),
+				DETAIL = format('The value is %s, but it has no effect without secure_aggregation.',
+								left((given -> alone)::text, 200));
 		ELSIF config ->> 'update_encoding' = 'uint32' THEN
 			RAISE EXCEPTION USING
 				ERRCODE = 'invalid_parameter_value',
-				MESSAGE = 'update_encoding "uint32" needs secure_aggregation',
-				DETAIL = 'Only masked updates are integers.';
+				MESSAGE = 'update_encoding "uint32" requires secure_aggregation',
+				DETAIL = 'This encoding is only for masked updates.';
 		END IF;
 		RETURN config;
 	END IF;
@@ -179,17 +183,19 @@ BEGIN
 	IF mode = 'semi_honest' THEN
 		RAISE WARNING USING
 			MESSAGE = 'this session does not protect against a coordinator that deviates from the protocol (secagg_mode semi_honest)',
-			DETAIL = coalesce('Without an identity: ' || array_to_string(without, ', ') || '.', 'Every Island has an identity.'),
-			HINT = 'Islands that have an identity key refuse to take part in it. Enroll all: federated_enroll_identity(host_id, identity_pk).';
+			DETAIL = coalesce('Islands without an identity key: ' || array_to_string(without, ', ') || '.', 'Every Island'
+							  ' has an identity key.'),
+			HINT = 'Islands that have an identity key refuse such sessions. Enroll a key for every Island with'
+				' federated_enroll_identity(host_id, identity_pk).';
 	ELSIF without IS NOT NULL THEN
 		RAISE WARNING USING
-			MESSAGE = 'Islands without an identity are not admitted to this session',
-			DETAIL = format('Without an identity: %s.', array_to_string(without, ', '));
+			MESSAGE = 'Islands without an identity key are not admitted to this session',
+			DETAIL = format('Islands without an identity key: %s.', array_to_string(without, ', '));
 	END IF;
 	IF mode = 'active' AND ((config -> 'min_participants')::integer = 3 OR cohort = 3) THEN
 		RAISE WARNING USING
 			MESSAGE = 'a round of 3 Islands fails if one of them drops out',
-			DETAIL = 'In mode active, all of 3 Islands must finish. With 4 to 6, one may drop out.',
+			DETAIL = 'In mode active, all 3 Islands must finish. With 4 to 6 Islands, one may drop out.',
 			HINT = 'Set min_participants to 4 or more.';
 	END IF;
 	IF log(2::numeric, levels::numeric) - log(2::numeric, (config -> 'secagg_sample_cap')::numeric / least((config -> 'secagg_sample_cap')::numeric, samples)) < 16 THEN
@@ -197,12 +203,12 @@ BEGIN
 			MESSAGE = 'updates will lose precision',
 			DETAIL = format('secagg_max_cohort is %s, secagg_sample_cap %s, and Islands declare %s samples on average. This leaves fewer than 16 bits per value.',
 							cohort, config -> 'secagg_sample_cap', round(samples)),
-			HINT = 'Set secagg_sample_cap near the largest number of samples.';
+			HINT = 'Set secagg_sample_cap close to the largest sample count.';
 	END IF;
 	IF federated.setting('update_durability') = 'unlogged' THEN
 		RAISE WARNING USING
 			MESSAGE = 'federated.update_durability = unlogged does not apply to this session',
-			DETAIL = 'Masked updates cannot be sent again once the participants are fixed, so all are logged.';
+			DETAIL = 'Masked updates cannot be sent again once the participants are fixed, so they are always written to the WAL.';
 	END IF;
 END
 $$;
@@ -231,7 +237,7 @@ BEGIN
 		'max_participants', least(cohort, (config -> 'max_participants')::integer));
 	IF config ->> 'secagg_weights' <> 'declared' AND federated.price_part(config, 'per_thousand_samples') > 0 THEN
 		PERFORM federated.refuse_config('price.per_thousand_samples', config -> 'price' -> 'per_thousand_samples',
-			format('none, with secagg_weights %s: nobody knows the samples; pay per_round', config -> 'secagg_weights'));
+			format('not with secagg_weights %s, which hides sample counts; use per_round instead', config -> 'secagg_weights'));
 	END IF;
 	PERFORM federated.check_distributed_start(config, (config -> 'min_participants')::bigint),
 			federated.check_distributed_start(config, cohort);
@@ -265,7 +271,8 @@ SET search_path = pg_catalog, pg_temp
 AS $$
 BEGIN
 	RETURN CASE WHEN session.config ->> 'secagg_mode' = 'semi_honest' AND NOT session.given ? 'secagg_mode'
-		THEN 'secagg_mode is semi_honest, which does not protect against a coordinator that deviates from the protocol. With secagg_mode active a session waits for Islands that have an identity key' END;
+		THEN 'secagg_mode is semi_honest, which does not protect against a coordinator that deviates from the protocol.'
+			' With secagg_mode active, the session would wait for Islands that have an identity key' END;
 END
 $$;
 COMMENT ON FUNCTION federated.weaker_mode(federated.sessions) IS

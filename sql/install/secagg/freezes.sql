@@ -43,7 +43,7 @@ BEGIN
 	PERFORM federated.drop_members(session, round, ARRAY(
 		SELECT t.island_id FROM federated.tasks t WHERE t.round_id = round.id AND t.state = 'assigned'
 		  AND NOT EXISTS (SELECT FROM federated.secagg_members m WHERE m.attempt_id = attempt.id AND m.island_id = t.island_id)),
-		'missed the roster');
+		'did not advertise its keys in time');
 	PERFORM federated.log_stage(attempt, jsonb_build_object('n', attempt.n, 't', attempt.t, 'ctx', encode(attempt.ctx, 'hex')));
 	PERFORM federated.announce_task(session.id);
 	RETURN federated.after_drop(session, 'secagg_roster_frozen');
@@ -62,7 +62,7 @@ BEGIN
 	WHERE a.id = attempt.id AND a.state = 'share' RETURNING * INTO STRICT attempt;
 	PERFORM federated.drop_members(session, round, ARRAY(
 		SELECT m.island_id FROM federated.secagg_members m WHERE m.attempt_id = attempt.id AND m.u IS NOT NULL AND m.shared_at IS NULL),
-		'missed sending its shares');
+		'did not send its shares in time');
 	PERFORM federated.log_stage(attempt, jsonb_build_object('shared', cardinality(federated.shared_set(attempt.id))));
 	PERFORM federated.announce_task(session.id);
 	RETURN federated.after_drop(session, 'secagg_shares_frozen');

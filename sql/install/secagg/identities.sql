@@ -14,7 +14,7 @@ BEGIN
 		RAISE EXCEPTION USING
 			ERRCODE = 'invalid_parameter_value',
 			MESSAGE = format('argument "%s" has the wrong length', argument),
-			DETAIL = format('Given %s bytes; expected %s.', octet_length(given), expected);
+			DETAIL = format('It has %s bytes, but must have %s.', octet_length(given), expected);
 	END IF;
 END
 $$;
@@ -32,7 +32,7 @@ DECLARE
 BEGIN
 	-- An Island brings its first key itself. Another one is for an administrator to admit.
 	IF replace OR (SELECT i.id FROM federated.islands i WHERE i.host_id = federated_enroll_identity.host_id AND i.id = federated.reading_island()) IS NULL THEN
-		PERFORM federated.require_role('federated_admin', 'enroll an identity');
+		PERFORM federated.require_role('federated_admin', 'enroll an identity key');
 	END IF;
 	PERFORM federated.require_bytes('identity_pk', federated_enroll_identity.identity_pk, 32);
 	PERFORM federated.require_argument('replace', replace);
@@ -43,14 +43,15 @@ BEGIN
 	ELSIF known IS NOT NULL AND NOT replace THEN
 		RAISE EXCEPTION USING
 			ERRCODE = 'unique_violation',
-			MESSAGE = format('Island "%s" has another identity', island.host_id),
+			MESSAGE = format('Island "%s" already has a different identity key', island.host_id),
 			DETAIL = format('Its key is %s.', encode(known, 'hex')),
-			HINT = 'If the Island really has a new key, call again with replace => true; its peers must pin the new one too.';
+			HINT = 'If the Island really has a new key, call again with replace => true. The other Islands must then'
+				' verify the new key.';
 	ELSIF EXISTS (SELECT FROM federated.island_identities i
 				  WHERE i.identity_pk = federated_enroll_identity.identity_pk AND i.island_id <> island.id) THEN
 		RAISE EXCEPTION USING
 			ERRCODE = 'unique_violation',
-			MESSAGE = format('Island "%s" cannot have the identity key of another', island.host_id);
+			MESSAGE = format('Island "%s" cannot use another Island''s identity key', island.host_id);
 	END IF;
 	INSERT INTO federated.island_identities (island_id, identity_pk, enrolled_by)
 	VALUES (island.id, federated_enroll_identity.identity_pk, federated.caller_name())
@@ -63,7 +64,7 @@ BEGIN
 END
 $$;
 COMMENT ON FUNCTION @extschema@.federated_enroll_identity(text, bytea, boolean) IS
-	'Enrol the public identity key (32 bytes) of an Island, for secure aggregation. An Island may enrol its own first key. replace: allow a different key than before';
+	'Enroll an Island''s public identity key (32 bytes) for secure aggregation. An Island may enroll its own first key. replace allows replacing an existing key';
 GRANT EXECUTE ON FUNCTION @extschema@.federated_enroll_identity(text, bytea, boolean) TO federated_admin, federated_island;
 
 -- An Island learns them in each round anyway.
@@ -87,5 +88,6 @@ BEGIN
 END
 $$;
 COMMENT ON FUNCTION @extschema@.federated_identity_keys(bigint) IS
-	'Public identity keys of all Islands that have accepted a workload, for one of them. Compare them out of band before you trust them';
+	'Return the public identity keys of all Islands that have accepted a workload. Only those Islands may call it. Verify'
+	' the keys out of band before you trust them';
 GRANT EXECUTE ON FUNCTION @extschema@.federated_identity_keys(bigint) TO federated_island;

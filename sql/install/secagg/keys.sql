@@ -15,27 +15,27 @@ BEGIN
 	self.identity_pk := identity_pk;
 	IF me.id = ANY (current.excluded) THEN
 		reason := 'secagg_stale';
-		detail := 'this Island is left out of the round: an earlier attempt failed by its shares';
+		detail := 'this Island is excluded from the round, because its shares made an earlier attempt fail';
 	ELSIF (SELECT count(*) FROM federated.secagg_members m WHERE m.attempt_id = current.id) >= (config -> 'secagg_max_cohort')::integer THEN
 		reason := 'secagg_full';
 		detail := format('secagg_max_cohort is %s', config -> 'secagg_max_cohort');
 	ELSIF current.mode = 'active' AND identity_pk IS DISTINCT FROM
 		(SELECT i.identity_pk FROM federated.island_identities i WHERE i.island_id = me.id) THEN
 		reason := 'secagg_bad_signature';
-		detail := 'this is not the identity key that is enrolled for the Island';
+		detail := 'the identity key is not the one enrolled for this Island';
 	ELSIF current.mode = 'semi_honest' AND identity_pk IS NOT NULL THEN
 		reason := 'secagg_bad_message';
-		detail := 'nobody signs in mode semi_honest';
+		detail := 'signatures are not used in mode semi_honest';
 	ELSIF current.mode = 'active' AND substr(adv, 1, 16) <> substr(sha256(identity_pk), 1, 16) THEN
 		reason := 'secagg_bad_message';
-		detail := 'the pid is not that of the identity key';
+		detail := 'the pid does not match the identity key';
 	ELSIF NOT federated.signature_holds(current, self, 'adv', current.c0, adv, signature) THEN
 		reason := 'secagg_bad_signature';
-		detail := 'the signature of the advertisement does not hold';
+		detail := 'the signature of the advertisement is not valid';
 	ELSIF keys[1] = keys[2] OR EXISTS (SELECT FROM federated.secagg_keys_seen k
 									   WHERE k.session_id = current.session_id AND k.key32 = ANY (keys)) THEN
 		reason := 'secagg_key_reused';
-		detail := 'each attempt needs new keys, and two different ones';
+		detail := 'each attempt requires two distinct keys that have not been used before';
 	ELSIF NOT (federated.secagg_key_usable(keys[1]) AND federated.secagg_key_usable(keys[2])) THEN
 		reason := 'secagg_bad_message';
 		detail := 'a key is of low order';
@@ -62,7 +62,7 @@ EXCEPTION WHEN unique_violation THEN
 	-- Nothing was there a moment ago: another connection was faster. What it left is judged by a new call.
 	RAISE EXCEPTION USING
 		ERRCODE = 'serialization_failure',
-		MESSAGE = 'another advertisement came at the same moment',
+		MESSAGE = 'another advertisement arrived concurrently',
 		HINT = 'Send it again.';
 END
 $$;
@@ -93,10 +93,11 @@ BEGIN
 		IF ((entry.own).adv, (entry.own).identity_pk, (entry.own).signature) IS NOT DISTINCT FROM (adv, identity_pk, signature) THEN
 			RETURN federated.secagg_accepted(false);
 		END IF;
-		RETURN federated.reject(entry.held, me.id, 'secagg_conflict', 'this Island has advertised other keys in this attempt');
+		RETURN federated.reject(entry.held, me.id, 'secagg_conflict', 'this Island has already advertised different keys'
+								' in this attempt');
 	ELSIF (entry.current).state <> 'advertise' OR entry.task_state <> 'assigned' THEN
 		RETURN federated.reject(entry.held, me.id, 'secagg_stale', coalesce(federated.stage_problem(entry.current, 'advertise'),
-			format('this Island is out of round %s', round)));
+			format('this Island is no longer in round %s', round)));
 	END IF;
 	SELECT * INTO problem FROM federated.advertisement_problem(me, entry.current, adv, identity_pk, signature);
 	IF problem.reason IS NOT NULL THEN
@@ -124,7 +125,7 @@ BEGIN
 END
 $$;
 COMMENT ON FUNCTION @extschema@.federated_secagg_roster(uuid, integer, integer) IS
-	'Keys and signatures of all Islands of an attempt, by index. 55000 while keys are still coming in';
+	'Return the keys and signatures of all Islands in an attempt, by index. Raises an error (55000) while keys are still arriving';
 
 CREATE OR REPLACE FUNCTION @extschema@.federated_secagg_share(session_id uuid, round integer, attempt integer,
 															  envelopes bytea) RETURNS json
@@ -142,18 +143,19 @@ BEGIN
 	IF entry.reason IS NOT NULL THEN
 		RETURN federated.reject(entry.held, me.id, entry.reason, entry.detail);
 	END IF;
-	answer := federated.sent_before(entry.held, me.id, (entry.own).shares_digest, sha256(envelopes), 'sent other shares');
+	answer := federated.sent_before(entry.held, me.id, (entry.own).shares_digest, sha256(envelopes), 'sent different shares');
 	IF answer IS NOT NULL THEN
 		RETURN answer;
 	END IF;
 	problem := coalesce(federated.stage_problem(entry.current, 'share'),
 		CASE WHEN (entry.own).u IS NULL THEN 'this Island is not in the roster'
-			 WHEN entry.task_state <> 'assigned' THEN format('this Island is out of round %s', round) END);
+			 WHEN entry.task_state <> 'assigned' THEN format('this Island is no longer in round %s', round) END);
 	IF problem IS NOT NULL THEN
 		RETURN federated.reject(entry.held, me.id, 'secagg_stale', problem);
 	ELSIF octet_length(envelopes) <> 94 * ((entry.current).n - 1) THEN
 		RETURN federated.reject(entry.held, me.id, 'secagg_bad_message',
-			format('%s bytes were sent; expected %s envelopes of 94', octet_length(envelopes), (entry.current).n - 1));
+			format('received %s bytes, but expected %s encrypted shares of 94 bytes each',
+				   octet_length(envelopes), (entry.current).n - 1));
 	END IF;
 	INSERT INTO federated.secagg_envelopes
 	SELECT (entry.current).id, (entry.own).u, holder.v, substr(envelopes, 94 * (holder.place - 1)::integer + 1, 94)
@@ -165,7 +167,7 @@ BEGIN
 END
 $$;
 COMMENT ON FUNCTION @extschema@.federated_secagg_share(uuid, integer, integer, bytea) IS
-	'Send the sealed shares for all other Islands, 94 bytes each, by ascending index';
+	'Send the encrypted shares for all other Islands, 94 bytes each, by ascending index';
 
 CREATE OR REPLACE FUNCTION @extschema@.federated_secagg_inbox(session_id uuid, round integer, attempt integer)
 RETURNS json
@@ -181,7 +183,8 @@ BEGIN
 END
 $$;
 COMMENT ON FUNCTION @extschema@.federated_secagg_inbox(uuid, integer, integer) IS
-	'The Islands that have shared, and the envelopes for the calling Island. 55000 while shares are still coming in';
+	'Return the Islands that have sent shares, and the encrypted shares for the calling Island. Raises an error (55000)'
+	' while shares are still arriving';
 
 GRANT EXECUTE ON FUNCTION @extschema@.federated_secagg_advertise(uuid, integer, integer, bytea, bytea, bytea), @extschema@.federated_secagg_roster(uuid, integer, integer), @extschema@.federated_secagg_share(uuid, integer, integer, bytea), @extschema@.federated_secagg_inbox(uuid, integer, integer)
 	TO federated_island;

@@ -7,7 +7,7 @@ SET search_path = pg_catalog, pg_temp
 AS $$
 BEGIN
 	RETURN coalesce(federated.stage_problem(current, 'mask'),
-		CASE WHEN own.shared_at IS NULL THEN 'this Island has sent no shares in this attempt' END);
+		CASE WHEN own.shared_at IS NULL THEN 'this Island has not sent its shares in this attempt' END);
 END
 $$;
 COMMENT ON FUNCTION federated.masking_problem(federated.secagg_attempts, federated.secagg_members) IS 'Why a message of state mask cannot be taken; NULL when it can';
@@ -32,28 +32,28 @@ BEGIN
 		RETURN federated.reject(entry.held, me.id, entry.reason, entry.detail);
 	END IF;
 	SELECT x.aux INTO known FROM federated.secagg_aux x WHERE x.attempt_id = (entry.current).id AND x.u = (entry.own).u;
-	answer := federated.sent_before(entry.held, me.id, known, aux, 'sent other aux values');
+	answer := federated.sent_before(entry.held, me.id, known, aux, 'sent different auxiliary values');
 	IF answer IS NOT NULL THEN
 		RETURN answer;
 	END IF;
 	problem := coalesce(federated.masking_problem(entry.current, entry.own),
-		CASE WHEN entry.task_state <> 'assigned' THEN format('this Island is out of round %s', round) END);
+		CASE WHEN entry.task_state <> 'assigned' THEN format('this Island is no longer in round %s', round) END);
 	IF problem IS NOT NULL THEN
 		RETURN federated.reject(entry.held, me.id, 'secagg_stale', problem);
 	END IF;
 	expected := 4 * federated.aux_length((SELECT s.config FROM federated.sessions s WHERE s.id = (entry.held).session_id));
 	IF expected = 0 THEN
-		RETURN federated.reject(entry.held, me.id, 'secagg_bad_message', 'no aux values are sent in this session');
+		RETURN federated.reject(entry.held, me.id, 'secagg_bad_message', 'this session does not use auxiliary values');
 	ELSIF octet_length(aux) <> expected THEN
 		RETURN federated.reject(entry.held, me.id, 'secagg_bad_message',
-			format('%s bytes of aux values were sent; expected %s', octet_length(aux), expected));
+			format('received %s bytes of auxiliary values, but expected %s', octet_length(aux), expected));
 	END IF;
 	INSERT INTO federated.secagg_aux VALUES ((entry.current).id, (entry.own).u, aux);
 	RETURN federated.secagg_accepted(false);
 END
 $$;
 COMMENT ON FUNCTION @extschema@.federated_secagg_aux(uuid, integer, integer, bytea) IS
-	'Send the masked weight, counts and metrics of an update, before its commit';
+	'Send the masked weight, counts and metrics of an update, before committing it';
 
 CREATE OR REPLACE FUNCTION @extschema@.federated_secagg_complain(session_id uuid, round integer, attempt integer,
 																 owners integer[]) RETURNS json
@@ -74,18 +74,19 @@ BEGIN
 	IF (entry.own).complaints = wanted THEN
 		RETURN federated.secagg_accepted(false);
 	ELSIF (entry.own).complaints IS NOT NULL THEN
-		RETURN federated.reject(entry.held, me.id, 'secagg_conflict', 'this Island has complained of others in this attempt');
+		RETURN federated.reject(entry.held, me.id, 'secagg_conflict', 'this Island has already complained about different'
+								' Islands in this attempt');
 	ELSIF federated.masking_problem(entry.current, entry.own) IS NOT NULL THEN
 		RETURN federated.reject(entry.held, me.id, 'secagg_stale', federated.masking_problem(entry.current, entry.own));
 	ELSIF cardinality(wanted) = 0 OR NOT wanted <@ federated.shared_set((entry.current).id) OR (entry.own).u = ANY (wanted) THEN
-		RETURN federated.reject(entry.held, me.id, 'secagg_bad_message', 'complaints are of others who have shared');
+		RETURN federated.reject(entry.held, me.id, 'secagg_bad_message', 'a complaint must name other Islands that have sent shares');
 	END IF;
 	UPDATE federated.secagg_members m SET complaints = wanted WHERE m.attempt_id = (entry.current).id AND m.island_id = me.id;
 	RETURN federated.secagg_accepted();
 END
 $$;
 COMMENT ON FUNCTION @extschema@.federated_secagg_complain(uuid, integer, integer, integer[]) IS
-	'Report Islands whose envelopes cannot be decrypted';
+	'Report Islands whose shares cannot be decrypted';
 
 GRANT EXECUTE ON FUNCTION @extschema@.federated_secagg_aux(uuid, integer, integer, bytea), @extschema@.federated_secagg_complain(uuid, integer, integer, integer[])
 	TO federated_island;

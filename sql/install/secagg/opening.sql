@@ -12,7 +12,8 @@ BEGIN
 END
 $$;
 COMMENT ON FUNCTION @extschema@.federated_secagg_sets(uuid, integer, integer) IS
-	'The Islands that have shared, and those whose updates are in the sum. 55000 while updates are still coming in';
+	'Return the Islands that have sent shares, and those whose updates are in the sum. Raises an error (55000) while'
+	' updates are still arriving';
 
 CREATE OR REPLACE FUNCTION @extschema@.federated_secagg_agree(session_id uuid, round integer, attempt integer,
 															  signature bytea) RETURNS json
@@ -31,19 +32,20 @@ BEGIN
 	IF entry.reason IS NOT NULL THEN
 		RETURN federated.reject(entry.held, me.id, entry.reason, entry.detail);
 	ELSIF (entry.current).mode = 'semi_honest' THEN
-		RETURN federated.reject(entry.held, me.id, 'secagg_bad_message', 'nobody signs in mode semi_honest');
+		RETURN federated.reject(entry.held, me.id, 'secagg_bad_message', 'signatures are not used in mode semi_honest');
 	END IF;
-	answer := federated.sent_before(entry.held, me.id, (entry.own).agreement, signature, 'signed otherwise');
+	answer := federated.sent_before(entry.held, me.id, (entry.own).agreement, signature, 'sent a different signature');
 	IF answer IS NOT NULL THEN
 		RETURN answer;
 	END IF;
 	problem := coalesce(federated.stage_problem(entry.current, 'agree'),
 		CASE WHEN NOT coalesce((entry.own).u = ANY (federated.summed_set((entry.current).id)), false)
-			 THEN 'the update of this Island is not summed' END);
+			 THEN 'this Island''s update is not part of the sum' END);
 	IF problem IS NOT NULL THEN
 		RETURN federated.reject(entry.held, me.id, 'secagg_stale', problem);
 	ELSIF NOT federated.signature_holds(entry.current, entry.own, 'agree', '', (entry.current).sets, signature) THEN
-		RETURN federated.reject(entry.held, me.id, 'secagg_bad_signature', 'the signature is not under the sets of this attempt');
+		RETURN federated.reject(entry.held, me.id, 'secagg_bad_signature', 'the signature does not match the participant'
+								' sets of this attempt');
 	END IF;
 	UPDATE federated.secagg_members m SET agreement = signature, agreed_at = clock_timestamp()
 	WHERE m.attempt_id = (entry.current).id AND m.island_id = me.id;
@@ -51,7 +53,7 @@ BEGIN
 END
 $$;
 COMMENT ON FUNCTION @extschema@.federated_secagg_agree(uuid, integer, integer, bytea) IS
-	'Send the calling Island''s signature on these lists, in mode active';
+	'Send the calling Island''s signature of the participant sets, in mode active';
 
 CREATE OR REPLACE FUNCTION @extschema@.federated_secagg_agreements(session_id uuid, round integer, attempt integer)
 RETURNS json
@@ -67,7 +69,7 @@ BEGIN
 END
 $$;
 COMMENT ON FUNCTION @extschema@.federated_secagg_agreements(uuid, integer, integer) IS
-	'The sets with all signatures. 55000 before shares may be revealed';
+	'Return the participant sets with all signatures. Raises an error (55000) until shares may be revealed';
 
 CREATE OR REPLACE FUNCTION federated.store_reveal(current federated.secagg_attempts, own federated.secagg_members,
 												  reveal bytea) RETURNS text
@@ -108,15 +110,15 @@ BEGIN
 	IF entry.reason IS NOT NULL THEN
 		RETURN federated.reject(entry.held, me.id, entry.reason, entry.detail);
 	END IF;
-	answer := federated.sent_before(entry.held, me.id, (entry.own).reveal_digest, sha256(reveal), 'revealed otherwise');
+	answer := federated.sent_before(entry.held, me.id, (entry.own).reveal_digest, sha256(reveal), 'revealed different shares');
 	IF answer IS NOT NULL THEN
 		RETURN answer;
 	END IF;
 	problem := coalesce(federated.stage_problem(entry.current, 'reveal'),
 		CASE WHEN NOT coalesce((entry.own).u = ANY (federated.summed_set((entry.current).id)), false)
-			 THEN 'the update of this Island is not summed'
+			 THEN 'this Island''s update is not part of the sum'
 			 WHEN (entry.current).mode = 'active' AND (entry.own).agreement IS NULL
-			 THEN 'this Island has not signed the sets in time' END);
+			 THEN 'this Island did not sign the participant sets in time' END);
 	IF problem IS NOT NULL THEN
 		RETURN federated.reject(entry.held, me.id, 'secagg_stale', problem);
 	END IF;
@@ -128,7 +130,7 @@ BEGIN
 END
 $$;
 COMMENT ON FUNCTION @extschema@.federated_secagg_reveal(uuid, integer, integer, bytea) IS
-	'Send the shares that open the sum, of one secret of each Island';
+	'Send the shares that unmask the sum: a share of one secret for each Island';
 
 GRANT EXECUTE ON FUNCTION @extschema@.federated_secagg_sets(uuid, integer, integer), @extschema@.federated_secagg_agree(uuid, integer, integer, bytea), @extschema@.federated_secagg_agreements(uuid, integer, integer), @extschema@.federated_secagg_reveal(uuid, integer, integer, bytea)
 	TO federated_island;

@@ -34,7 +34,8 @@ AS $$
 		CASE WHEN federated.is_distributed(config) AND config ? 'dp_adaptive_clip' THEN 'how many updates were within the clip norm, with the Islands'' noise' END,
 		CASE config ->> 'secagg_metrics' WHEN 'visible' THEN 'each Island''s metrics' WHEN 'masked' THEN 'sums of metrics' END,
 		CASE config ->> 'secagg_mode' WHEN 'semi_honest' THEN CASE WHEN federated.is_distributed(config)
-			THEN 'single updates with their part of the noise, to a coordinator that lies' ELSE 'single updates, to a coordinator that lies' END END], NULL)
+			THEN 'individual updates with their part of the noise, to a malicious coordinator' ELSE 'individual updates,'
+				' to a malicious coordinator' END END], NULL)
 $$;
 COMMENT ON FUNCTION federated.secagg_leaks(jsonb) IS 'What the coordinator learns in a session with secure aggregation';
 
@@ -45,7 +46,7 @@ SET search_path = pg_catalog, pg_temp
 AS $$
 BEGIN
 	RETURN (
-		SELECT format('round %s: %s values of the updates were beyond secagg_range and were cut to plus or minus %s; a larger secagg_range lets them through',
+		SELECT format('round %s: %s update values exceeded secagg_range and were clamped to ±%s; raise secagg_range to avoid this',
 					  a.round_no, a.aux_sum[3], session.config ->> 'secagg_range')
 		FROM (SELECT l.round_no, l.aux_sum FROM federated.secagg_attempts l JOIN federated.rounds r ON r.id = l.round_id
 			  WHERE l.session_id = session.id AND r.kind = 'train' AND l.aux_sum IS NOT NULL ORDER BY l.id DESC LIMIT 1) a
@@ -82,7 +83,8 @@ BEGIN
 		RETURN NULL;
 	END IF;
 	RETURN (
-		SELECT format('%s Islands have more samples than secagg_sample_cap, and weigh as if they had %s', count(*), session.config ->> 'secagg_sample_cap')
+		SELECT format('%s Islands have more samples than secagg_sample_cap, and are weighted as if they had %s',
+					  count(*), session.config ->> 'secagg_sample_cap')
 		FROM federated.participants p
 		WHERE p.session_id = session.id AND p.total_samples > (session.config -> 'secagg_sample_cap')::bigint AND (session.config -> 'secagg_sample_cap')::bigint > 1
 		HAVING count(*) > 0

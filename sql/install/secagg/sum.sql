@@ -13,18 +13,18 @@ BEGIN
 		-- Nothing is sent that could be counted: it would have no noise.
 		RETURN NULL;
 	ELSIF aux[2] <> summed THEN
-		RETURN format('the masked count is %s for %s updates', aux[2], summed);
+		RETURN format('the unmasked update count is %s, but there are %s updates', aux[2], summed);
 	ELSIF session.config ->> 'secagg_weights' = 'declared' THEN
 		SELECT sum(federated.secagg_weight(u.num_samples, (session.config -> 'secagg_sample_cap')::bigint)) INTO declared
 		FROM federated.updates u WHERE u.round_id = round.id AND u.state = 'accepted';
 		IF aux[1] <> declared THEN
-			RETURN format('the masked weights add up to %s, the declared samples to %s', aux[1], declared);
+			RETURN format('the unmasked weights add up to %s, but the declared sample counts add up to %s', aux[1], declared);
 		END IF;
 	ELSIF aux[1] NOT BETWEEN summed AND summed * federated.secagg_weight(1, 1) THEN
-		RETURN format('the masked weights add up to %s for %s updates', aux[1], summed);
+		RETURN format('the unmasked weights add up to %s, which is impossible for %s updates', aux[1], summed);
 	END IF;
 	IF round.kind = 'train' AND session.config ? 'secagg_max_local_steps' AND aux[cardinality(aux)] <> aux[1] THEN
-		RETURN 'not every Island has said how many steps it made';
+		RETURN 'not every Island reported its number of local steps';
 	END IF;
 	RETURN NULL;
 END
@@ -44,7 +44,8 @@ BEGIN
 	FOR found_share IN SELECT * FROM federated.secagg_recover(attempt.id)
 	LOOP
 		IF NOT found_share.recovered THEN
-			problem := coalesce(problem, format('secure aggregation: %s shares of Island %s do not make the secret that it has committed to',
+			problem := coalesce(problem, format('secure aggregation: %s shares of Island %s do not reconstruct the secret'
+												' that it committed to',
 				found_share.shares, (SELECT i.host_id FROM federated.secagg_members m JOIN federated.islands i ON i.id = m.island_id
 									 WHERE m.attempt_id = attempt.id AND m.u = found_share.owner)));
 		ELSIF cardinality(found_share.deviating) > 0
@@ -118,7 +119,7 @@ BEGIN
 		problem := federated.note_deviations(attempt);
 	END IF;
 	RETURN federated.fail_session(session, coalesce(problem,
-		format('secure aggregation: %s of %s shares for owner %s', worst.shares, attempt.t, worst.owner)));
+		format('secure aggregation: received only %s of the %s required shares of Island %s', worst.shares, attempt.t, worst.owner)));
 END
 $$;
 COMMENT ON FUNCTION federated.fail_reveal(federated.sessions, federated.secagg_attempts) IS

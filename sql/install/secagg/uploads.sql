@@ -38,22 +38,22 @@ BEGIN
 	IF (member.attempt).id IS NULL THEN
 		IF encoding = 'uint32' THEN
 			reason := 'wrong_encoding';
-			detail := 'uint32 is for masked updates, and this session has no secure aggregation';
+			detail := 'uint32 is only for masked updates, but this session does not use secure aggregation';
 		END IF;
 	ELSIF encoding <> 'uint32' THEN
 		reason := 'wrong_encoding';
-		detail := format('updates of this session are masked: uint32, not %s', encoding);
+		detail := format('this session uses secure aggregation, so updates must have encoding uint32, not %s', encoding);
 	ELSIF (member.attempt).state <> 'mask' THEN
 		reason := 'secagg_stale';
-		detail := format('attempt %s of round %s is in state "%s"; updates belong to "mask"',
+		detail := format('attempt %s of round %s is in state "%s", but updates are accepted only in state "mask"',
 						 (member.attempt).attempt, (member.attempt).round_no, (member.attempt).state);
 	ELSIF (member.own).shared_at IS NULL THEN
 		reason := 'secagg_stale';
-		detail := 'this Island has sent no shares in this attempt';
+		detail := 'this Island has not sent its shares in this attempt';
 	ELSIF known.state = 'uploading' AND known.digest <> digest THEN
 		-- Two vectors under one mask are two open vectors.
 		reason := 'secagg_conflict';
-		detail := 'an update with other bytes was begun in this attempt';
+		detail := 'a different update was already started in this attempt';
 	END IF;
 END
 $$;
@@ -78,7 +78,7 @@ BEGIN
 	END IF;
 	IF digest <> own.digest THEN
 		reason := CASE WHEN own.state = 'accepted' THEN 'conflicting_update' ELSE 'wrong_digest' END;
-		detail := 'the update was begun with another digest';
+		detail := 'the update was started with a different digest';
 	ELSIF own.state = 'accepted' THEN
 		RETURN;
 	ELSIF own.state <> 'uploading' OR own.secagg_attempt <> (member.attempt).attempt OR (member.attempt).state <> 'mask' THEN
@@ -87,32 +87,32 @@ BEGIN
 						 (member.attempt).attempt, (member.attempt).round_no, (member.attempt).state, own.secagg_attempt);
 	ELSIF (member.own).shared_at IS NULL THEN
 		reason := 'secagg_stale';
-		detail := 'this Island has sent no shares in this attempt';
+		detail := 'this Island has not sent its shares in this attempt';
 	ELSIF config ->> 'secagg_weights' <> 'declared' AND num_samples IS NOT NULL THEN
 		reason := 'bad_num_samples';
-		detail := format('with secagg_weights %s the number of samples is not sent', config -> 'secagg_weights');
+		detail := format('with secagg_weights %s, the sample count must not be sent', config -> 'secagg_weights');
 	ELSIF config ->> 'secagg_weights' = 'declared' AND coalesce(num_samples, 0) NOT BETWEEN 1 AND 1000000000000 THEN
 		reason := 'bad_num_samples';
-		detail := format('num_samples is %s; allowed are 1 to 1000000000000', coalesce(num_samples::text, 'null'));
+		detail := format('num_samples must be between 1 and 1000000000000, but is %s', coalesce(num_samples::text, 'null'));
 	ELSIF config ->> 'secagg_metrics' <> 'visible' AND metrics IS DISTINCT FROM '{}' THEN
 		reason := 'bad_metrics';
-		detail := format('with secagg_metrics "%s" metrics are not sent openly: they must be {}', config ->> 'secagg_metrics');
+		detail := format('with secagg_metrics "%s", unmasked metrics must be {}', config ->> 'secagg_metrics');
 	ELSIF federated.metrics_problem(metrics) IS NOT NULL THEN
 		reason := 'bad_metrics';
 		detail := federated.metrics_problem(metrics);
 	ELSIF own.vector_id IS NOT NULL AND NOT federated.vector_complete(own.vector_id) THEN
 		reason := 'incomplete';
-		detail := format('only slices %s are here', federated.present_slices(own.vector_id));
+		detail := format('only slices %s have been received', federated.present_slices(own.vector_id));
 	ELSIF aux IS NULL THEN
 		reason := 'incomplete';
-		detail := 'the masked aux values are not here';
+		detail := 'the masked auxiliary values have not been received';
 	ELSIF digest <> federated.secagg_manifest((member.attempt).ctx, (member.own).u,
 											  ARRAY(SELECT s.sha256 FROM federated.slices s WHERE s.vector_id = own.vector_id ORDER BY s.slice_no), aux) THEN
 		reason := 'wrong_digest';
-		detail := 'slices and aux values do not have the manifest that was stated for the update';
+		detail := 'the slices and auxiliary values do not match the update''s manifest';
 	ELSIF NOT federated.signature_holds(member.attempt, member.own, 'upload', '', digest, signature) THEN
 		reason := 'secagg_bad_signature';
-		detail := 'the signature of the upload does not hold';
+		detail := 'the signature of the upload is not valid';
 	END IF;
 END
 $$;

@@ -16,7 +16,7 @@ test('a session that is done: what the coordinator learns, and every attempt wit
   await panel.getByText('What the coordinator still learns').click();
   await expect(panel.getByText('the sum of each round\'s updates, exactly')).toBeVisible();
   await expect(panel.getByText('each Island\'s number of samples')).toBeVisible();
-  await expect(panel.getByText('single updates, to a coordinator that lies')).toBeHidden();
+  await expect(panel.getByText('individual updates, to a malicious coordinator')).toBeHidden();
 
   await expect(panel.getByRole('heading', { name: 'Final evaluation, attempt 1 of 3' })).toBeVisible();
   const steps = panel.getByRole('list', { name: 'Stages of this attempt' }).getByRole('listitem');
@@ -84,7 +84,7 @@ test('mode semi_honest says that it does not protect against a coordinator that 
     await expect(steps).toHaveText(['Advertise, in progress', 'Share, pending', 'Mask, pending', 'Reveal, pending', 'Sum, pending', 'Done, pending']);
     await expect(panel.getByTestId('secagg-stage')).toHaveText('Islands are sending their keys: 0 Islands so far');
     await panel.getByText('What the coordinator still learns').click();
-    await expect(panel.getByText('single updates, to a coordinator that lies')).toBeVisible();
+    await expect(panel.getByText('individual updates, to a malicious coordinator')).toBeVisible();
   } finally {
     await cancelSession(request, id);
   }
