@@ -224,7 +224,7 @@ def test_a_model_file_makes_the_site_load_nothing_else(base: Path, monkeypatch: 
     monkeypatch.setattr(forms, "template_of", lambda *_: None)
     own_code = {"model_type": "own", "architectures": ["AutoModel"], "auto_map": {"AutoConfig": "own.Config"}}
     for name, config, message in (
-        ("config.json", own_code, "code of its own, which is never run"),
+        ("config.json", own_code, "custom code .* never run"),
         ("adapter_config.json", {"megatron_config": {"a": 1}, "megatron_core": "marker"}, "import a module"),
         ("adapter_config.json", {"peft_type": "XLORA", "adapters": {"other": "private"}}, "load other adapters"),
     ):
