@@ -124,6 +124,7 @@ END
 $$;
 
 UPDATE federated.islands SET capabilities = capabilities || '{"data": {"w": {"labels": {"ill": 3}}}}';
+INSERT INTO federated.record_charges VALUES (gen_random_uuid(), 0, '{}', 0);
 
 -- Rows of tables and views -----------------------------------------------------------------
 CREATE FUNCTION test.rows_seen(relation regclass, person test.people, by_token boolean) RETURNS text LANGUAGE plpgsql AS $$

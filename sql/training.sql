@@ -27,7 +27,7 @@ FROM unnest(ARRAY['{"recipe": "table"}', '{"recipe": "chat", "base": {"name": "a
 
 -- Sessions of the workload have its config unless theirs says otherwise
 SELECT test.run_as('regress_creator', format('SELECT federated_set_training(%s, ''{"recipe": "chat", "config": {"local_epochs": 3, "batch_size": 8}}'')', :workload));
-SELECT federated.complete_config('{"batch_size": 4}', w) @> '{"local_epochs": 3, "batch_size": 4, "learning_rate": 0.01}' AS completed
+SELECT federated.complete_config('{"batch_size": 4}', w, 1) @> '{"local_epochs": 3, "batch_size": 4, "learning_rate": 0.01}' AS completed
 FROM federated.workloads w WHERE id = :workload;
 SELECT test.try('regress_creator', format('SELECT federated_set_training(%s, ''{"recipe": "chat", "config": {"local_epochs": 0}}'')', :workload));
 

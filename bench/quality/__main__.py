@@ -14,6 +14,7 @@ import numpy as np
 from lib.report import table
 from quality import datasets, joining
 from quality.language import measure_chat
+from quality.privacy import private_requirements, private_scores
 from quality.sources import SOURCES
 from quality.tables import Scores, measure
 from quality.text import measure_text
@@ -24,16 +25,19 @@ SEEDS = {"heart": (10, 3), "adult": (3, 1), "concrete": (5, 1), "banking77": (3,
 
 def measured(name: str, folder: Path, seed: int, is_quick: bool) -> Scores:
     random = np.random.default_rng(seed)
-    if name == "banking77":
-        return measure_text(datasets.banking77(folder, random), seed, is_quick)
     if name == "medquad":
-        return measure_chat(datasets.medquad(folder, random, 12, 250), seed, is_quick)
-    return measure(getattr(datasets, name)(folder, random), seed)
+        scores = measure_chat(datasets.medquad(folder, random, 12, 250), seed, is_quick)
+        # More answers, or the membership AUC would be mostly chance.
+        return {**scores, **private_scores(name, datasets.medquad(folder, random, 30, 250), is_quick)}
+    split = getattr(datasets, name)(folder, random)
+    scores = measure_text(split, seed, is_quick) if name == "banking77" else measure(split, seed)
+    return {**scores, **private_scores(name, split, is_quick)}
 
 
 def requirements(name: str, means: Scores) -> Iterator[tuple[str, float, float]]:
     """What must hold: a description, the measured value and its lower bound."""
     ours = means["federated"]
+    yield from private_requirements(name, means)
     if name == "heart":
         yield "all rows are used and answered", min(ours["rows used"], ours["rows answered"]), 1
         yield "accuracy within 1 point of pooled logistic regression", ours["accuracy"], means["pooled, linear"]["accuracy"] - 0.01
@@ -60,7 +64,7 @@ def summarised(runs: list[Scores], statistic: Callable[[list[float]], float]) ->
 def report(name: str, source: str, runs: list[Scores], required: Callable[[Scores], Iterator[tuple[str, float, float]]]) -> list[bool]:
     """Prints the table and a line of TAP for each requirement. Returns whether each is met."""
     means, spreads = summarised(runs, statistics.fmean), summarised(runs, lambda values: float(np.std(values)))
-    metrics = list(means.get("federated") or next(iter(means.values())))
+    metrics = list({metric: None for own in means.values() for metric in own})
     rows = [[way, *(f"{own[one]:.3f} ± {spreads[way][one]:.3f}" if one in own else "" for one in metrics)] for way, own in means.items()]
     print(f"### {name}\n\n{source}. Mean ± standard deviation, seeds: {len(runs)}.\n\n{table(['', *metrics], rows)}\n")
     met = []

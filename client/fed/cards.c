@@ -124,6 +124,7 @@ print_change(FedCards *cards, const FedSession *session)
 {
 	char		state[sizeof(cards->last)] = "";
 	char		reasons[1024] = "";
+	bool		has_notice = session->notices[0] != '\0' && strcmp(session->notices, cards->notices) != 0;
 
 	append(state, sizeof(state), "round %" PRId64 "/%" PRId64 " %s %s%s", session->current_round, session->total_rounds,
 		   session->status, session->recruiting, session->metrics);
@@ -139,13 +140,12 @@ print_change(FedCards *cards, const FedSession *session)
 		if (p->reason[0] != '\0')
 			append(reasons, sizeof(reasons), "\n  %s: %s", p->host_id, p->reason);
 	}
-	if (session->notices[0] != '\0')
-		append(state, sizeof(state), "\n  notice: %s", session->notices);
-	if (strcmp(state, cards->last) == 0)
+	if (strcmp(state, cards->last) == 0 && !has_notice)
 		return;
-	printf("%s%s\n", state, reasons);
+	printf("%s%s%s%s\n", state, has_notice ? "\n  notice: " : "", has_notice ? session->notices : "", reasons);
 	fflush(stdout);
 	memcpy(cards->last, state, sizeof(state));
+	snprintf(cards->notices, sizeof(cards->notices), "%s", session->notices);
 }
 
 void

@@ -11,6 +11,7 @@ typedef struct FedCards
 {
 	int			lines;			/* drawn last, on a terminal */
 	char		last[1600];		/* printed last, elsewhere */
+	char		notices[sizeof(((FedSession *) NULL)->notices)];	/* likewise */
 } FedCards;
 
 /* Shows what has changed: redrawn in place on a terminal, else one line. */

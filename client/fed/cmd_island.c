@@ -16,6 +16,7 @@
 #include "common/text.h"
 #include "island/island.h"
 #include "options.h"
+#include "round/record_privacy.h"
 #include "server.h"
 #include "trainer/command.h"
 #include "trainer/region.h"
@@ -38,6 +39,7 @@ static const char usage[] =
 "  --update-encoding E   encoding of updates: f32, f16 or bf16 (default: set by the session)\n"
 "  --download-encoding E encoding of downloaded models: f32, f16 or bf16 (default: set by the session)\n"
 "  --policy FILE         local policy of the data owner, a JSON file\n"
+"  --record-privacy JSON the trainer runs DP-SGD: the workload's \"privacy\", and the file \"ledger\"; or @FILE\n"
 "  --identity FILE       identity key for secure aggregation, from fed island keygen\n"
 "  --trust FILE          trusted keys of other Islands, from fed island trust; reloaded when it changes\n"
 "  --journal FILE        record everything that is sent, as JSON lines\n"
@@ -60,6 +62,7 @@ typedef struct Given
 	const char *region_config;
 	const char *state;
 	const char *policy;
+	const char *record_privacy;
 	const char *identity;
 	const char *trust;
 	const char *journal;
@@ -240,6 +243,12 @@ prepare(const Given *given, Made *made, FedIsland *island, FedError *err)
 		fed_fail(given->policy, err);
 		return FED_EXIT_USAGE;
 	}
+	if (given->record_privacy != NULL && (island->record_terms = fed_record_terms(given->record_privacy, err)) == NULL)
+	{
+		fed_fail(NULL, err);
+		return FED_EXIT_USAGE;
+	}
+	island->accepts.privacy_unit = fed_json_text(island->record_terms, "unit");
 	island->state_dir = state_directory(given->state, island->host_id, err);
 	if (island->state_dir == NULL || !choose_trainer(given, made, island, err) ||
 		!lock_state(island, err) || !keep_journal(island, &made->journal, given->journal, err))
@@ -304,6 +313,7 @@ clean_up(FedIsland *island, Made *made)
 	fed_transport_free(made->region);
 	fed_transport_free(island->t);
 	fed_policy_free(island->policy);
+	json_decref(island->record_terms);
 	fed_trust_free((FedTrust *) island->member.trust);
 	fed_identity_wipe(&made->identity);
 	free((char *) island->capabilities);
@@ -340,7 +350,7 @@ run_or_step(int argc, char **argv, bool step)
 		{"--heartbeat", &heartbeat, NULL, NULL, NULL}, {"--poll", &poll, NULL, NULL, NULL},
 		{"--only", &island.only, NULL, NULL, NULL}, {"--once", &island.once, NULL, NULL, NULL},
 		{"--exit-when-done", NULL, &island.exit_when_done, NULL, NULL}, {"--back", &back, NULL, NULL, NULL},
-		{"--on-version", &island.on_version, NULL, NULL, NULL},
+		{"--on-version", &island.on_version, NULL, NULL, NULL}, {"--record-privacy", &given.record_privacy, NULL, NULL, NULL},
 		{NULL, NULL, NULL, NULL, NULL}
 	};
 	FedError	err = {0};

@@ -86,7 +86,7 @@ settle(Sending *sending, FedAccept *accept, int64_t *id, FedError *err)
 	if (is_other(sending, accept, *id))
 		fed_log_warning("workload \"%s\" is not the one that this Island has accepted, but a new one of that name; --accept %" PRId64 " accepts it",
 						accept->workload, *id);
-	else if (!remember(sending, accept, *id, err) || !fed_accept_workload(sending->t, *id, accept->samples, err))
+	else if (!remember(sending, accept, *id, err) || !fed_accept_workload(sending->t, *id, accept->samples, sending->accepts->privacy_unit, err))
 		return false;
 	accept->settled = *id;
 	return true;

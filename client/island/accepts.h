@@ -29,6 +29,7 @@ typedef struct FedAccepts
 	int			n;
 	double		look_next;		/* fed_now() from which on it is asked whether they are still there */
 	FedTransport *region;		/* where the workloads have to exist as well, or NULL */
+	const char *privacy_unit;	/* what the trainer protects by record-level privacy, or NULL */
 } FedAccepts;
 
 /*

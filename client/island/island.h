@@ -29,6 +29,7 @@ typedef struct FedIsland
 	const char *state_dir;		/* absolute */
 	const FedJournal *journal;	/* or NULL */
 	FedPolicy  *policy;			/* or NULL: everything is allowed */
+	json_t	   *record_terms;	/* of record-level privacy, or NULL: the trainer has none */
 	int			update_encoding;	/* a FedEncoding, or FED_AS_ASKED */
 	int			download_encoding;
 	double		heartbeat;		/* seconds */

@@ -14,6 +14,7 @@
 #include "model/download.h"
 #include "model/modelfile.h"
 #include "round/feedback.h"
+#include "round/record_privacy.h"
 
 /* What is trained must be what the task speaks of, whatever is sent between the two. */
 static bool
@@ -48,8 +49,8 @@ fed_training_begin(FedTraining *training, FedError *err)
 	return fed_work_begin(&training->files, training->island->state_dir, training->island->host_id, err);
 }
 
-bool
-fed_training_run(FedTraining *training, const char *document, FedError *err)
+static bool
+run_trainer(FedTraining *training, const char *document, FedError *err)
 {
 	FedIsland  *island = training->island;
 	FedWork    *files = &training->files;
@@ -57,6 +58,22 @@ fed_training_run(FedTraining *training, const char *document, FedError *err)
 	return fed_correction_begin(&files->correction, training->task, training->manifest, island->state_dir, files->dir, &training->step, err) &&
 		island->trainer->ops->train(island->trainer, training->task, document, files, &training->step, err) &&
 		fed_result_read(files->result, island->policy, &training->result, err);
+}
+
+bool
+fed_training_run(FedTraining *training, const char *document, FedError *err)
+{
+	const FedIsland *island = training->island;
+	char	   *private;
+	bool		ok;
+
+	if (island->record_terms == NULL && training->task->record_noise == 0)
+		return run_trainer(training, document, err);
+	private = fed_record_begin(island->record_terms, island->host_id, training->task, document, err);
+	ok = private != NULL && run_trainer(training, private, err) &&
+		fed_record_end(island->record_terms, island->host_id, training->task, private, &training->result, err);
+	free(private);
+	return ok;
 }
 
 /* What int8 rounds by: other numbers for each round and Island, and the same ones if a session is repeated. */

@@ -192,6 +192,8 @@ fed_journal_sending(const FedJournal *journal, const char *host_id, const FedTas
 		json_object_set_new(record, "local_noise_multiplier", json_real(task->noise_multiplier));
 	else if (task->distributed_privacy && !task->evaluate_only)
 		json_object_set_new(record, "distributed_noise_multiplier", json_real(task->noise_multiplier));
+	else if (task->record_noise > 0 && !task->evaluate_only)
+		json_object_set_new(record, "record_noise_multiplier", json_real(task->record_noise));
 	else if (task->epsilon >= 0)
 		json_object_set_new(record, "epsilon", json_real(task->epsilon));
 	if (journal->sum == NULL || fed_sum_charge(journal->sum, record, err))

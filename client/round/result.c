@@ -26,7 +26,7 @@
 static void
 warn_of_unknown_keys(const json_t *result)
 {
-	static const char *const known[] = {"num_samples", "update", "evaluation", "training"};
+	static const char *const known[] = {"num_samples", "update", "evaluation", "training", "record_privacy"};
 	const char *key;
 	json_t	   *value;
 
@@ -34,9 +34,9 @@ warn_of_unknown_keys(const json_t *result)
 	{
 		size_t		i = 0;
 
-		while (i < 4 && strcmp(key, known[i]) != 0)
+		while (i < sizeof(known) / sizeof(*known) && strcmp(key, known[i]) != 0)
 			i++;
-		if (i == 4)
+		if (i == sizeof(known) / sizeof(*known))
 			fed_log_warning("\"%s\" in FED_RESULT is not known and is ignored; known are num_samples, update, evaluation, training",
 							key);
 	}
@@ -148,6 +148,8 @@ fed_result_read(const char *path, const FedPolicy *policy, FedResult *out, FedEr
 		warn_of_unknown_keys(result);
 	ok = ok && read_update_kind(result, &out->is_delta, err) &&
 		(out->metrics = collect_metrics(result, policy, err)) != NULL;
+	if (ok)
+		out->record_privacy = json_incref(json_object_get(result, "record_privacy"));
 	json_decref(result);
 	free(text);
 	return ok;
@@ -158,6 +160,7 @@ fed_result_free(FedResult *result)
 {
 	free(result->metrics);
 	free(result->hashes);
+	json_decref(result->record_privacy);
 	memset(result, 0, sizeof(*result));
 }
 

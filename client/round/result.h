@@ -5,6 +5,8 @@
 #ifndef FED_ROUND_RESULT_H
 #define FED_ROUND_RESULT_H
 
+#include <jansson.h>
+
 #include "core/encoding/encoding.h"
 #include "model/modelfile.h"
 #include "round/feedback.h"
@@ -19,6 +21,7 @@ typedef struct FedResult
 	int64_t		num_samples;
 	bool		is_delta;		/* FED_UPDATE holds the delta, not the weights */
 	char	   *metrics;		/* JSON text of what may leave */
+	json_t	   *record_privacy; /* the mechanism that the trainer says it applied, or NULL */
 	FedResting *resting;		/* not the result's own; NULL: every tensor is trained */
 	uint64_t	draws;			/* what int8 rounds by */
 	const FedFeedback *feedback;	/* with top_k; not the result's own */

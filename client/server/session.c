@@ -103,7 +103,8 @@ static const char *
 who_adds(const char *mode)
 {
 	static const char *const words[][2] = {
-		{"central", "the coordinator"}, {"local", "each Island"}, {"distributed", "the Islands together"}
+		{"central", "the coordinator"}, {"local", "each Island"}, {"distributed", "the Islands together"},
+		{"record", "each Island"}
 	};
 
 	for (size_t i = 0; i < sizeof(words) / sizeof(*words); i++)
@@ -125,6 +126,8 @@ describe_privacy(const json_t *privacy, char *out, size_t size)
 	out[0] = '\0';
 	if (mode == NULL || strcmp(mode, "none") == 0)
 		return;
+	if (strcmp(mode, "record") == 0)
+		snprintf(out, size, "per %.20s: ", fed_json_text(privacy, "unit") == NULL ? "record" : fed_json_text(privacy, "unit"));
 	append_number(privacy, "epsilon", "epsilon", out, size);
 	append_number(privacy, "epsilon_budget", " of", out, size);
 	append_number(privacy, "delta", ", delta", out, size);

@@ -121,6 +121,12 @@ parse_privacy(const json_t *config, FedTask *task, FedError *err)
 {
 	const char *mode = fed_json_text(config, "dp_mode");
 
+	if (mode != NULL && strcmp(mode, "record") == 0)
+	{
+		task->epsilon = -1;
+		return (fed_json_number(json_object_get(config, "dp_record"), "noise_multiplier", &task->record_noise) && task->record_noise > 0) ||
+			fed_error_set(err, FED_ERR_PROTOCOL, "the session has \"dp_mode\" \"record\", but no noise multiplier");
+	}
 	if (!positive(config, "dp_sigma", 0, &task->noise_multiplier, err) ||
 		!positive(config, "dp_clip_norm", 1, &task->clip_norm, err))
 		return false;

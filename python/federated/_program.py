@@ -39,9 +39,10 @@ def explain(stderr: str) -> str:
 
 
 def reason(log: str) -> str:
-    """Why fed has ended, which it says last."""
+    """Why fed has ended, which it says last, or last but for a hint."""
     lines = log.partition("\nusage: fed")[0].strip().splitlines()
-    return explain(lines[-1]) if lines else ""
+    has_hint = bool(lines) and explain(lines[-1]).startswith("hint: ")
+    return explain("\n".join(lines[-2 if has_hint else -1 :]))
 
 
 def without_password(dsn: str) -> tuple[str, dict[str, str]]:

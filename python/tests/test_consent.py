@@ -80,7 +80,7 @@ def test_bounds_are_saved(joined: Clinic) -> None:
 
 
 def test_record_level_privacy_is_noise_but_satisfies_no_policy(tmp_path: Path) -> None:
-    settings = {"training": {"options": {"epsilon": 3}}, "bounds": {"require": ["noise"], "max_local_epochs": 5}}
+    settings = {"training": {"privacy": {"epsilon": 3}}, "bounds": {"require": ["noise"], "max_local_epochs": 5}}
     assert policy.in_force(settings) == {}
     (tmp_path / "policy").write_text('{"require": ["differential_privacy"]}')
     assert policy.in_force({**settings, "policy": tmp_path / "policy"}) == {"require": ["differential_privacy"]}

@@ -1,9 +1,11 @@
 """The manual's example: four hospitals join with the files of the UCI Heart Disease study as they are published."""
 
 import csv
+import json
 import os
 import re
 import shlex
+import subprocess
 import time
 from pathlib import Path
 
@@ -12,11 +14,14 @@ from test_join import fed, said
 from test_web import token, url  # noqa: F401 - a fixture
 
 import federated
+from federated import _program, commands
 
 MANUAL = Path(os.environ.get("FEDERATED_TREE", Path(__file__).parents[2]), "docs/tables.md")
 HEART = Path(os.environ.get("FEDERATED_DATA", "/nowhere"), "heart").absolute()
 ROWS = {"cleveland": 303, "hungarian": 294, "switzerland": 123, "va": 200}
 PROMISED = {"algorithm": "fed_avg", "local_epochs": 3, "learning_rate": 0.001, "batch_size": 32, "min_participants": 4}
+
+pytestmark = pytest.mark.skipif(not HEART.is_dir(), reason="FEDERATED_DATA names no folder with the Heart Disease data")
 
 
 def until(condition, sites):
@@ -27,12 +32,15 @@ def until(condition, sites):
     return result
 
 
-@pytest.mark.skipif(not HEART.is_dir(), reason="FEDERATED_DATA names no folder with the Heart Disease data")
+def command_in(page, start):
+    command = re.search(rf"^fed ({start} (.*\\\n)*.*)", page.read_text(), re.MULTILINE)[1].replace("\\\n", "")
+    return [HEART / word if word.endswith(".data") else word for word in shlex.split(command, comments=True)]
+
+
 def test_four_hospitals(cluster, url, tmp_path):  # noqa: F811
     (tmp_path / "token").write_text(token(cluster, "carol", "creator"))
     (tmp_path / "token").chmod(0o600)
-    command = re.search(r"^fed (workload create heart (.*\\\n)*.*)", MANUAL.read_text(), re.MULTILINE)[1]
-    create = [HEART / word if word.endswith(".data") else word for word in shlex.split(command.replace("\\\n", ""))]
+    create = command_in(MANUAL, "workload create heart")
     assert 'workload 1 "heart"' in re.sub(
         r"workload \d+", "workload 1", said(fed(tmp_path, *create, "--url", url, "--token-file", tmp_path / "token"))
     )
@@ -65,3 +73,63 @@ def test_four_hospitals(cluster, url, tmp_path):  # noqa: F811
     assert len(rows) == 294 and all((float(row[16]) > 0.5) == (row[14] == "yes") for row in rows)
     # The majority class has 0.64.
     assert sum((row[13] != "0") == (row[14] == "yes") for row in rows) / len(rows) > 0.78
+
+
+def check_journal(lines, screen):
+    """Everything that a site sent, against what its consent screen said."""
+    assert "Not sent: the number of examples, the counts of labels, and any other metric." in screen
+    assert "protects one row: epsilon 3 over all sessions" in screen and "Secure aggregation: yes." in screen
+    assert [line["told"] for line in lines if line["event"] == "agreed"] == [{}]
+    *updates, evaluation = [line for line in lines if line["event"] == "sending"]
+    assert [line["round"] for line in updates] == list(range(1, 11)) and evaluation["bytes"] == 0
+    assert f"Sent in each round: {updates[0]['bytes'] / 1000:.1f} kB of weights, trained with noise" in screen
+    assert all(line["record_noise_multiplier"] > 3.2 for line in updates)
+    # All are masked, and so are the noisy accuracy and its count.
+    assert all("attempt" in line and line["num_samples"] == 1 for line in (*updates, evaluation))
+    assert not any(any((line["metrics"] or {}).values()) for line in (*updates, evaluation))
+    local = {"data", "agreed", "keys", "accepted"}
+    assert {line["event"] for line in lines} <= {"sending", "secure_aggregation", *local}
+
+
+def test_four_hospitals_with_epsilon_3_and_secure_aggregation(cluster, url, tmp_path, monkeypatch, capsys):  # noqa: F811
+    def here(*arguments):
+        capsys.readouterr()
+        assert commands.run([*map(str, arguments)]) == 0
+        return capsys.readouterr().out
+
+    page, name = MANUAL.with_name("privacy.md"), "heart-private"
+    (tmp_path / "token").write_text(token(cluster, "root", "admin"))
+    (tmp_path / "token").chmod(0o600)
+    connection = ["--url", url, "--token-file", tmp_path / "token"]
+    here(*command_in(page, "workload create heart-private"), *connection)
+    admin = federated.connect(url=url, token_file=tmp_path / "token")
+    # Each hospital has a machine of its own, and so its own ledger.
+    folders = {f"dp-{hospital}": tmp_path / hospital for hospital in ROWS}
+    options = [*command_in(page, "join")[3:], "--yes"]
+    sites = [
+        fed(folder, "join", url, HEART / f"processed.{folder.name}.data", *options, code=admin.invite(name, host_id))
+        for host_id, folder in folders.items()
+    ]
+    try:
+        until(lambda: sum(row["ready"] for row in admin.islands(name)) == 4, sites)
+        for host_id, folder in folders.items():
+            monkeypatch.setenv("XDG_DATA_HOME", str(folder))
+            here("keys", host_id, "--words", here("keys", host_id).splitlines()[1])
+        start = [_program.path(), *command_in(page, "session start"), *connection]
+        started = subprocess.run(start, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True).stdout
+        assert "0 of the workload's 3 will be left" in started and "Record-level (epsilon = 3," in started, started
+        run = admin.run(next(row["id"] for row in admin.runs() if row["workload"] == name))
+        assert run.status == "completed" and run.rounds[-1]["accuracy"] > 0.3
+        assert [row.keys() for row in admin.sites(name)] == [{"host_id"}] * 4
+    finally:
+        for site in sites:
+            site.terminate()
+        screens = [said(site) for site in sites]
+    for (host_id, folder), screen in zip(folders.items(), screens, strict=True):
+        journal = folder / "federated" / host_id / "journal"
+        check_journal([json.loads(line) for line in journal.read_text().splitlines()], screen)
+    assert "epsilon 3 over all sessions (delta 1e-05), of which 3.00 is spent" in here("status", host_id)
+    assert "epsilon 5 per row, of which 3.00" in here("join", "--resume", host_id, "--dry-run", "--max-epsilon", "5")
+    assert '"ward" is epsilon 3 per row, of which 0.00' in here(
+        "join", "--resume", host_id, "--dry-run", "--dataset", "ward"
+    )

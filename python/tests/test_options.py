@@ -92,6 +92,7 @@ ISLAND = {
     "--update-encoding f16": "test/t/047_encodings.pl",
     "--download-encoding f16": "test/t/047_encodings.pl",
     "--policy sample.csv": "exit 2\n.*sample.csv",
+    "--record-privacy {}": "exit 2\n.*--record-privacy must have",
     "--identity identity": REFUSED,
     "--trust trust": IGNORED,
     "--journal journal": "file journal",
@@ -123,6 +124,7 @@ ROWS = {
 }
 DRAFTING = {
     "--group site": '"group": "site"|group=site',
+    "--epsilon 3": '"epsilon": 3|--epsilon 3',
     "--columns a,b,c": "its columns are a, b, c",
     "--map ill:yes=true": '"map"',
     "--missing age=20": r'"missing": \[20',
@@ -147,6 +149,7 @@ SITE_DATA = {
     "--require noise": "Noise: yes",
     "--use tuned": "You use the tuned model",
     "--compare no": "python/tests/test_comparison.py",
+    **all_of("exit 1\n.*needs a workload with record-level privacy", "--max-epsilon 5", "--dataset ward"),
 }
 
 MODES = [
@@ -170,6 +173,7 @@ MODES = [
             **all_of("python/tests/test_site.py", "--recipe r", "--code-file f", "--dry-run", "--yes"),
             **all_of("python/tests/test_consent.py", "--max-epochs 7", "--require noise"),
             **{option: SITE_DATA[option] for option in ("--group colour", "--use tuned", "--compare no")},
+            **all_of("python/tests/test_hospitals.py", "--max-epsilon 5", "--dataset ward"),
             "--background": "as a service",
         },
         prepare=INVITE,
@@ -238,6 +242,7 @@ MODES = [
         "fresh --recipe table --option columns=@columns.json --target ill",
         {
             "--group site": '"group": "site"',
+            "--epsilon 3": '"epsilon": 3',
             "--config batch_size=7": '"batch_size": 7',
             **all_of(IGNORED, "--base base", "--revision main"),
             "--like sample.csv": REFUSED,
@@ -255,6 +260,7 @@ MODES = [
             "--option rank=3": '"rank": 3',
             "--config batch_size=7": '"batch_size": 7',
             "--group site": '"group": "site"',
+            "--epsilon 3": '"epsilon": 3',
             "--target ill": 'has no option "target"',
             "--like sample.csv": REFUSED,
             "--json": JSON,

@@ -51,3 +51,12 @@ UPDATE federated.model_versions v SET metrics = own.evaluation
 FROM (SELECT DISTINCT ON (r.base_version_id, r.session_id) r.base_version_id, r.session_id, r.evaluation FROM federated.rounds r
 	  WHERE r.state = 'closed' AND r.evaluation <> '{}' ORDER BY r.base_version_id, r.session_id, r.id DESC) own
 WHERE own.base_version_id = v.id AND own.session_id = v.session_id AND own.evaluation <> v.metrics;
+
+CREATE TABLE federated.record_charges (
+	session_id	uuid PRIMARY KEY,
+	workload_id	bigint NOT NULL,
+	plan		jsonb NOT NULL,
+	rounds		integer NOT NULL CHECK (rounds >= 0)
+);
+CREATE INDEX ON federated.record_charges (workload_id);
+DROP FUNCTION IF EXISTS @extschema@.federated_accept_workload(bigint, bigint), federated.complete_config(jsonb, federated.workloads);

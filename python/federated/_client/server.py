@@ -167,6 +167,8 @@ class Server(Aliased):
         base: str | None = None,
         revision: str | None = None,
         config: Mapping[str, Any] | None = None,
+        epsilon: float | None = None,
+        privacy: Mapping[str, Any] | None = None,
         **options: Any,
     ) -> Version:
         """Create a workload that uses a built-in recipe, and return its first version.
@@ -179,9 +181,12 @@ class Server(Aliased):
             base: The base model: a name on the Hugging Face Hub, or a folder.
             revision: The branch, tag or commit of the base model on the Hub.
             config: Defaults for the config of the workload's sessions. They override the recipe's defaults.
+            epsilon: Turns on record-level differential privacy, with this total over all sessions. It protects each
+                row, or with the option `group` each person.
+            privacy: With `epsilon`, other values for `delta`, `sampling_rate`, `steps`, `learning_rate` or `clip_norm`.
             **options: Options of the recipe, such as `max_length=512`.
         """
-        from ..recipes import add_evaluation, describe, first_revision, new_training, recipe_of
+        from ..recipes import add_evaluation, describe, first_revision, new_training, recipe_of, with_privacy
 
         known = self._way.rows("workloads", name=workload)
         if known and any(row["parent_id"] for row in self._way.rows("versions", workload_id=known[0]["id"])):
@@ -192,10 +197,14 @@ class Server(Aliased):
             training = first_revision(training, plain(options), reason)
         if base is not None:
             training["base"] = describe(base, revision)
+        if epsilon is not None or privacy is not None:
+            if reason:
+                raise FederatedError(f"{reason}, which does not support record-level privacy")
+            training = with_privacy(training, plain(epsilon), plain(privacy or {}))
         ready = recipe_of(training)
         training["options"].update(ready.resolved_options())
-        training["config"] = checked({**ready.config, **(config or {})})
-        if not reason:
+        training["config"] = checked({**({} if ready.privacy else ready.config), **(config or {})})
+        if not reason and not ready.privacy:
             add_evaluation(training, ready)
         # The server looks at the values, once there is a workload.
         allowed = sorted(row["key"] for row in self._way.rows("config_keys"))

@@ -145,7 +145,7 @@ def recipe_trainer(
     """`config` is the session's. The rate of a session with DP-SGD suits only clipped and noised gradients."""
     from ..recipes import Examples
 
-    is_private = "privacy" in recipe.training or recipe.given.get("epsilon")
+    is_private = "privacy" in recipe.training
     chosen = {} if is_private else {**recipe.training.get("config", {}), **config}
     local = {key: value for key, value in {**DEFAULTS, **type(recipe).config, **chosen}.items() if key in DEFAULTS}
 

@@ -55,6 +55,7 @@ class Task(Aliased):
         self.received = received
         self.data = data
         self._logged: dict[str, float] = {}
+        self._confirmed: dict[str, Any] = {}
         self._state = Path(files["FED_STATE"])
         self._next = Path(files["FED_STATE_NEXT"]) if "FED_STATE_NEXT" in files else None
         self._model = model
@@ -108,6 +109,13 @@ class Task(Aliased):
                 "the session's algorithm adds a term to the loss, and train() has not used it: add task.proximal()",
                 stacklevel=2,
             )
+
+    def confirm_record_privacy(self) -> None:
+        """State that this task was done with the mechanism in `task.document["record_privacy"]`.
+
+        In a workload with record-level privacy, nothing is sent without this call. Built-in recipes make it themselves.
+        """
+        self._confirmed = {"record_privacy": self.document["record_privacy"]}
 
     def log(self, **metrics: float) -> None:
         """Show training metrics during the round. The last value of each is sent with the update.

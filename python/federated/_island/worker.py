@@ -143,7 +143,7 @@ class Worker:
             result["training"] = {**counted, **task._logged, **returned}
             self.write_update(received, files["FED_UPDATE"])
         result["num_samples"] = self.model.used or self.samples
-        Path(files["FED_RESULT"]).write_text(json.dumps(result))
+        Path(files["FED_RESULT"]).write_text(json.dumps(result | task._confirmed))
 
     def evaluation(self, evaluate: Evaluate, task: Task) -> dict[str, float]:
         given = [task] if takes_task(evaluate) else []

@@ -106,6 +106,7 @@ def write_draft(given: argparse.Namespace, own: Mapping[str, Any]) -> dict[str, 
     settings = {**options, "columns": f"@{given.draft}"}
     words = [word for name, value in settings.items() for word in ("--option", f"{name}={value}")]
     words += [word for setting in given.config for word in ("--config", setting)]
+    words += [] if given.epsilon is None else ["--epsilon", f"{given.epsilon:g}"]
     command = shlex.join(
         ["fed", "workload", "create", given.name, "--recipe", "table", *words, *connection_options(given)]
     )

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import argparse
+import contextlib
 import getpass
 import sys
 from functools import partial
@@ -13,7 +14,7 @@ from .._connections.trial import is_trial
 from .._connections.web import trusting
 from ..data.sheet import GROUP, MAP
 from ..errors import FederatedError
-from ..site import comparing, consent, membership, policy, service
+from ..site import budget, comparing, consent, membership, policy, service
 from ..site.home import Home, State
 from ..site.invitation import authority, certificate_file, locate
 from ..site.running import Site
@@ -47,6 +48,8 @@ def parser() -> Parser:
         choices=[*policy.PROTECTIONS, "none"],
         help="decline sessions without noise, or without secure-aggregation; repeatable, none clears it",
     )
+    add("--max-epsilon", metavar="E", type=epsilon, help="your record-level privacy budget for all workloads together")
+    add("--dataset", metavar="NAME", help="declare that workloads with another NAME use none of these people")
     add("--policy", metavar="FILE", type=Path, help='your own rules as JSON, such as {"min_cohort": 5}')
     add("--recipe", metavar="MODULE:CLASS", help="consent to a recipe that is not built in")
     add("--resume", metavar="ISLAND", help="start an Island again, also with a new FILE or options")
@@ -57,6 +60,13 @@ def epochs(text: str) -> int:
     if not text.isdecimal() or not 1 <= int(text) <= 10000:
         raise argparse.ArgumentTypeError(f'must be an integer between 1 and 10000, but is "{text}"')
     return int(text)
+
+
+def epsilon(text: str) -> float:
+    with contextlib.suppress(ValueError):
+        if 0 < float(text) <= 1000:
+            return float(text)
+    raise argparse.ArgumentTypeError(f'must be a number above 0 and at most 1000, but is "{text}"')
 
 
 def command(arguments: list[str]) -> int:
@@ -170,7 +180,8 @@ def with_options(settings: dict[str, Any], options: argparse.Namespace) -> dict[
     paths = {name: str(path.resolve()) for name in ("file", "policy") if (path := getattr(options, name))}
     for key in [key for key in settings["answers"] if not answers[key] and not key.startswith(MAP)]:
         del answers[key]
-    return policy.with_bounds({**settings, **paths, "answers": answers}, options.max_epochs, options.require)
+    bounded = policy.with_bounds({**settings, **paths, "answers": answers}, options.max_epochs, options.require)
+    return budget.with_budget(bounded, options.max_epsilon, options.dataset)
 
 
 def code_of(file: Path | None) -> str:

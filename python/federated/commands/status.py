@@ -12,7 +12,7 @@ from .._client.display import confidence, metric_words, one_line
 from .._client.tables import Table
 from .._connections.coordinator import Coordinator
 from ..errors import FederatedError
-from ..site import comparing, consent, evaluation, membership
+from ..site import budget, comparing, consent, evaluation, membership
 from ..site.dataset import is_query
 from ..site.following import lag
 from ..site.home import Home, State, homes
@@ -51,7 +51,7 @@ def command(arguments: list[str]) -> int:
 
 
 def report(home: Home) -> Iterator[str]:
-    yield from map(one_line, describe(home))
+    yield from map(one_line, [*describe(home), *budget.describe(home.host_id, home.settings)])
     yield from own_evaluation(home)
     yield from map(one_line, comparing.describe(home))
 
@@ -81,6 +81,7 @@ def as_json(home: Home) -> dict[str, Any]:
         "version": model.get("version"),
         "folder": model.get("folder"),
         "comparison": comparing.shareable(home),
+        "privacy": budget.account(home.host_id, home.settings),
         "messages": list(report(home)),
     }
 

@@ -26,6 +26,7 @@ def parser() -> Parser:
     add("--option", action="append", default=[], metavar="KEY=VALUE", help="option of the recipe: text, JSON or @FILE")
     add("--config", action="append", default=[], metavar="KEY=VALUE", help="default config key of its sessions")
     add("--group", metavar="COLUMN", help="column of patients or customers, whose rows belong together")
+    add("--epsilon", type=float, metavar="E", help="total budget of differential privacy for each row or group")
     drafting.add_options(found)
     add_server(found)
     return found
@@ -55,7 +56,7 @@ def recipe_options(options: argparse.Namespace) -> dict[str, Any]:
     for name in ("target", "group"):
         if (value := getattr(options, name)) is not None and own.setdefault(name, value) != value:
             raise FederatedError(f'--{name} is "{value}", but --option {name} is "{own[name]}"')
-    for name in ("workload", "recipe", "base", "revision", "config"):
+    for name in ("workload", "recipe", "base", "revision", "config", "epsilon"):
         if name in own:
             raise FederatedError(
                 f'--option has "{name}", which is not an option of a recipe; see fed workload create --help'
@@ -75,7 +76,13 @@ def create(options: argparse.Namespace, own: dict[str, Any]) -> dict[str, Any] |
                 return None
             own = edited
     version = server.create(
-        options.name, options.recipe, base=options.base, revision=options.revision, config=config, **own
+        options.name,
+        options.recipe,
+        base=options.base,
+        revision=options.revision,
+        config=config,
+        epsilon=options.epsilon,
+        **own,
     )
     number = server._workload(options.name)
     print(

@@ -10,6 +10,7 @@ from typing import Any
 
 from ..bases import describe
 from ..errors import NEEDED, FederatedError
+from .privacy import new_terms
 from .recipe import Examples, Recipe, renamed, split, steps
 
 __all__ = ["RECIPES", "Examples", "Recipe", "describe", "first_revision", "new_training", "recipe_of", "split", "steps"]
@@ -101,3 +102,14 @@ def is_of_0_3_0(recipe: str, options: Mapping[str, Any]) -> bool:
     return isinstance(columns, dict) and not any(
         {"missing", "map", "ignore", "mean", "sd"} & set(about) for about in columns.values()
     )
+
+
+def with_privacy(training: Mapping[str, Any], epsilon: Any, privacy: Mapping[str, Any]) -> dict[str, Any]:
+    """The `training` of a new workload with record-level differential privacy."""
+    recipe = recipe_of(training)
+    return {
+        **training,
+        "options": {**recipe.private_options, **training["options"]},
+        "privacy": new_terms(recipe, epsilon, privacy),
+        "requires_fed": "0.4.0",
+    }

@@ -31,10 +31,16 @@ class Examples:
         return len(self.trained)
 
 
-def split(examples: Iterable[Any], left_out: Mapping[int, str], keys: Iterable[Any] | None = None) -> Examples:
+def split(
+    examples: Iterable[Any],
+    left_out: Mapping[int, str],
+    keys: Iterable[Any] | None = None,
+    is_independent: bool = False,
+) -> Examples:
     """Holds out about a tenth by a hash, so that an example stays on its side when the file grows.
 
     Examples with equal `keys` stay together. Without keys the examples themselves are hashed, as in version 0.3.0.
+    With `is_independent`, as differential privacy needs it, no example changes sides because of another one.
     """
     examples = list(examples)
     if len(examples) < 10:
@@ -46,6 +52,10 @@ def split(examples: Iterable[Any], left_out: Mapping[int, str], keys: Iterable[A
     digests = [hashlib.sha256(json.dumps(key, default=str).encode()).digest() for key in keys or examples]
     order = sorted(range(len(examples)), key=digests.__getitem__)
     held = max(1, sum(digest[0] < HELD_OUT for digest in digests))
+    if is_independent and not min(digests)[0] < HELD_OUT <= max(digests)[0]:
+        raise FederatedError(
+            f"found only {len(set(digests))} distinct rows or persons, too few for record-level privacy"
+        )
     if keys is not None:
         if len(set(digests)) == 1:
             raise FederatedError("all rows belong to one group, so none can be held out; choose another group column")

@@ -52,6 +52,10 @@ class Recipe(ABC):
     max_grad_norm = 1.0
     # Whether the learning rate falls to zero within each round.
     anneals = False
+    # For DP-SGD: Adam's learning rate, and the norm to which each unit's gradient is clipped.
+    private_training: ClassVar[Mapping[str, float]] = {"learning_rate": 0.002, "clip_norm": 1.0}
+    # Defaults of options that differ in a workload with record-level privacy.
+    private_options: ClassVar[Mapping[str, Any]] = {}
     # Makes each site hold out other examples. None at sites that joined with version 0.3.0, which keep their split.
     split_salt: str | None = None
     # The length of the longest example that prepare() has measured, and the tokens that fit the memory at that length.
@@ -82,7 +86,20 @@ class Recipe(ABC):
             raise FederatedError(f'recipe "{training["recipe"]}" needs a base model')
         self.training = training
         self.given = {**self.options, **given}
+        # The terms of record-level privacy; None if the workload has none.
+        self.privacy: Mapping[str, Any] | None = training.get("privacy")
+        # A classifier sets the names of its classes.
+        self.class_names: list[str] = []
         self.device = device()
+
+    @property
+    def is_built_in(self) -> bool:
+        return ":" not in self.training["recipe"]
+
+    @property
+    def is_rowwise(self) -> bool:
+        """Whether only linear layers are trained, with one row for each example. This speeds up DP-SGD."""
+        return False
 
     def resolved_options(self) -> dict[str, Any]:
         """Options that depend on the creator's copy of the base. A new workload stores them, so all sites agree."""
@@ -156,6 +173,10 @@ class Recipe(ABC):
             (parameter for parameter in net.parameters() if parameter.requires_grad), learning_rate
         )
 
+    def make_private_optimizer(self, net: Any, learning_rate: float) -> torch.optim.Optimizer:
+        """A new optimizer for one round of DP-SGD. It must not depend on the data."""
+        return torch.optim.Adam((parameter for parameter in net.parameters() if parameter.requires_grad), learning_rate)
+
     def train(self, net: Any, task: Task) -> None:
         """Trains the model in place for one round."""
         self.prepare(net, task.data.trained)
@@ -186,7 +207,14 @@ class Recipe(ABC):
         """Splits the examples, which are given by line. The rows of one group, such as a patient, stay on one side."""
         left_out = dict(sorted({**{row.line: reason for row, reason in sheet.rejected}, **left_out}.items()))
         column = self.group_column(sheet)
-        if column is None and self.split_salt is None and self.recipe_revision == 1:
+        if self.privacy and self.privacy["unit"] == "person":
+            if column is None:
+                raise FederatedError("the workload protects persons, so it needs the column that identifies them")
+            # Such rows could belong to anybody.
+            unknown = {line for line, row in sheet.rows if line in examples and is_missing(row.get(column))}
+            left_out = dict(sorted({**left_out, **dict.fromkeys(unknown, f"{column} is missing")}.items()))
+            examples = {line: example for line, example in examples.items() if line not in unknown}
+        if column is None and self.split_salt is None and self.recipe_revision == 1 and not self.privacy:
             return split(examples.values(), left_out)
         keys = dict(zip(examples, self.split_keys(examples.values()), strict=True))
         if column is not None:
@@ -197,7 +225,8 @@ class Recipe(ABC):
             sheet.notes.append(
                 f"Groups by {column}: {people:,}. Rows without a group, each split by itself: {alone:,}."
             )
-        return split(examples.values(), left_out, [(self.split_salt, key) for key in keys.values()])
+        salted = [(self.split_salt, key) for key in keys.values()]
+        return split(examples.values(), left_out, salted, is_independent=self.privacy is not None)
 
     def split_keys(self, examples: Iterable[Any]) -> Iterable[Any]:
         """Examples with equal keys stay on one side of the split. By default these are duplicates."""

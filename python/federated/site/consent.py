@@ -14,7 +14,7 @@ from ..bases.loading import stored_weights
 from ..data.sheet import plain_name
 from ..data.summary import by_cause
 from ..errors import FederatedError
-from . import policy
+from . import budget, policy
 from .dataset import Reading, account, connection, is_query
 
 if TYPE_CHECKING:
@@ -79,6 +79,7 @@ def definition(training: Mapping[str, Any]) -> dict[str, Any]:
     return {
         "recipe": training.get("recipe"),
         "recipe revision": training.get("recipe_revision", 1),
+        "record-level privacy": training.get("privacy"),
         "base model": base.get("name"),
         "files of the base model": (base.get("revision"), base.get("files")),
         **{f"option {name}": value for name, value in training.get("options", {}).items()},
@@ -165,7 +166,12 @@ def emptied_columns(before: Mapping[str, float], reading: Reading) -> list[str]:
 
 
 def show(
-    recipe: Recipe, reading: Reading, settings: Mapping[str, Any], with_tensors: bool, say: Callable[[str], None]
+    recipe: Recipe,
+    reading: Reading,
+    host_id: str,
+    settings: Mapping[str, Any],
+    with_tensors: bool,
+    say: Callable[[str], None],
 ) -> dict[str, Any]:
     """The consent screen, line by line. Returns the summary that the coordinator gets if the site agrees."""
     # PyTorch takes seconds to load.
@@ -187,7 +193,7 @@ def show(
     lines(f"A round takes {duration(found.seconds)} here and {found.memory / 1e9:.1f} GB of memory.", *found.notes)
     lines(*sent(recipe, reading, found, rules))
     lines("Your rows are not sent, but the weights are computed from them:", *indented(exposure(recipe, rules)))
-    lines("Guaranteed in every session:", *indented(guarantees(recipe, rules)))
+    lines("Guaranteed in every session:", *indented([*budget.describe(host_id, settings), *guarantees(recipe, rules)]))
     if settings["policy"]:
         own = json.dumps(policy.read(settings["policy"]), ensure_ascii=False)
         lines(f"Your policy in {settings['policy']} applies: {own}")
@@ -222,17 +228,27 @@ def base_line(base: Mapping[str, Any], folder: Path) -> str:
 
 def sent(recipe: Recipe, reading: Reading, found: Rehearsal, rules: Mapping[str, Any]) -> Iterator[str]:
     """Everything that leaves the site."""
+    if recipe.privacy:
+        yield f"Sent in each round: {size(found.size)} of weights, trained with noise, and the fixed number of steps."
+        if recipe.class_names:
+            yield "Sent after the last round: the held-out accuracy and the size of the held-out set, both with noise."
+        yield "Not sent: the number of examples, the counts of labels, and any other metric."
+    else:
+        yield from sent_without_noise(reading, found, rules, bool(reading.labels(recipe)))
+    yield "Also sent: a new public key, the keys of other sites that you verify, and the reason for declining a task."
+
+
+def sent_without_noise(reading: Reading, found: Rehearsal, rules: Mapping[str, Any], has_labels: bool) -> Iterator[str]:
     data = reading.examples
     yield (
         f"Sent in each round: {size(found.size)} of weights, the number of training examples ({len(data):,}), the"
         f" number of steps, and {sent_metrics(found.metrics, rules, len(data.held_out))}."
     )
-    of_labels = " of each label" if reading.labels(recipe) else ""
+    of_labels = " of each label" if has_labels else ""
     yield (
         f"Sent when you agree or name a new file: the number of examples{of_labels}, how many were left out, and the"
         " time above."
     )
-    yield "Also sent: a new public key, the keys of other sites that you verify, and the reason for declining a task."
 
 
 def sent_metrics(names: list[str], rules: Mapping[str, Any], held_out: int) -> str:
@@ -250,14 +266,20 @@ def exposure(recipe: Recipe, rules: Mapping[str, Any]) -> Iterator[str]:
         yield "The coordinator's administrators can read your updates, unless a session uses secure aggregation."
         if rules.get("min_cohort", 1) < 2:
             yield "A session may have no other site. Its model then shows your update."
-    yield "A session's creator and the coordinator's administrators and viewers can see your counts and metrics."
+    seen = "how long your rounds take, and what you report" if recipe.privacy else "your counts and metrics"
+    yield f"A session's creator and the coordinator's administrators and viewers can see {seen}."
     yield "The workload's owner, a session's creator, the administrators and the other sites get the model."
-    yield "Models can memorise: anyone who has the model may be able to extract training examples from it."
+    if recipe.privacy:
+        yield f"Models can memorise. The noise limits what anybody can learn about one {recipe.privacy['unit']}."
+    else:
+        yield "Models can memorise: anyone who has the model may be able to extract training examples from it."
 
 
 def guarantees(recipe: Recipe, rules: Mapping[str, Any]) -> Iterator[str]:
     """The protections that fed enforces on this machine, and how to get those that it does not."""
-    if limit := rules.get("max_local_epochs"):
+    if recipe.privacy:
+        yield "Noise: yes. This machine adds it, and declines any round beyond your budget."
+    elif limit := rules.get("max_local_epochs"):
         yield f"Local epochs: at most {limit:g} in a round (--max-epochs)."
     else:
         yield "Local epochs: no limit (--max-epochs sets one)."
@@ -265,10 +287,11 @@ def guarantees(recipe: Recipe, rules: Mapping[str, Any]) -> Iterator[str]:
         yield "Secure aggregation: yes. It hides your update, but does not protect the model."
     else:
         yield "Secure aggregation: no, each session decides (--require secure-aggregation)."
-    yield f"Noise: {noise_guarantee(recipe, rules)}."
+    if not recipe.privacy:
+        yield f"Noise: {noise_guarantee(rules)}."
 
 
-def noise_guarantee(recipe: Recipe, rules: Mapping[str, Any]) -> str:
+def noise_guarantee(rules: Mapping[str, Any]) -> str:
     required = rules.get("require", ())
     amounts = [
         text.format(rules[key])

@@ -9,7 +9,7 @@ import os
 import re
 import ssl
 import time
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from datetime import datetime, timezone
 from enum import Enum
 from pathlib import Path
@@ -153,6 +153,10 @@ class Home:
             raise
 
     @property
+    def shared_summary(self) -> dict[str, Any]:
+        return shared_summary({**self.settings, "summary": self.summary})
+
+    @property
     def summary(self) -> dict[str, Any]:
         """What the coordinator was told about the data at the last consent. Version 0.3.0 had it in the journal."""
         if "summary" in self.settings:
@@ -233,6 +237,11 @@ class Home:
             size = os.fstat(file.fileno()).st_size
             is_truncated = size > 0 and os.pread(file.fileno(), 1, size - 1) != b"\n"
             file.write("\n" * is_truncated + line + "\n")
+
+
+def shared_summary(settings: Mapping[str, Any]) -> dict[str, Any]:
+    """What the coordinator is told about the data. Under record-level privacy, counts stay at the site."""
+    return {} if "privacy" in settings["training"] else dict(settings["summary"])
 
 
 def homes() -> Iterator[Home]:

@@ -15,7 +15,7 @@ from .._connections import trial
 from .._connections.coordinator import Coordinator
 from ..errors import FederatedError
 from . import policy, service
-from .home import Home, State, homes, root
+from .home import Home, State, homes, root, shared_summary
 from .invitation import as_invited, digest, look
 
 
@@ -54,7 +54,7 @@ def enroll(
 ) -> None:
     """Redeems the invitation for a token or a database login, and sends the summary."""
     home.create()
-    url, about = settings["url"], {"data": {invitation["workload"]: settings["summary"]}}
+    url, about = settings["url"], {"data": {invitation["workload"]: shared_summary(settings)}}
     if trial.is_trial(url):
         invitation = {"password": secrets.token_hex(32), **invitation}
     home.write(home.invitation, json.dumps({**invitation, "place": digest("place", code).hex()}))
@@ -98,7 +98,7 @@ def agree(home: Home, settings: Mapping[str, Any]) -> None:
     """Saves what the owner has agreed to, and takes the Island to JOINED from any state."""
     home.settings = dict(settings)
     home.enter(State.JOINED, leave_pending=None, problem=None)
-    home.record(event="agreed", workload=settings["workload"], file=settings["file"], told=home.summary)
+    home.record(event="agreed", workload=settings["workload"], file=settings["file"], told=home.shared_summary)
     service.stop_repeating_leave(home)
 
 

@@ -51,16 +51,12 @@ def with_bounds(settings: Mapping[str, Any], max_epochs: int | None, require: li
     return {**settings, "bounds": {**settings.get("bounds", {}), **given}} if given else dict(settings)
 
 
-def has_record_privacy(training: Mapping[str, Any]) -> bool:
-    return bool(training.get("options", {}).get("epsilon"))
-
-
 def in_force(settings: Mapping[str, Any]) -> dict[str, Any]:
     """The policy and the bounds together; the stricter one wins. Sites that joined with 0.3.0 have no bounds."""
     rules = read(settings["policy"]) if settings.get("policy") else {}
     bounds = settings.get("bounds", {})
     required = set(bounds.get("require", ()))
-    if has_record_privacy(settings["training"]):
+    if "privacy" in settings["training"]:
         # Every session adds noise and ignores local_epochs. If the workload drops epsilon, the site stops for consent.
         required.discard("noise")
     elif limit := bounds.get("max_local_epochs"):

@@ -66,6 +66,8 @@ class Rehearsal:
 
 def rehearse(recipe: Recipe, data: Examples) -> Rehearsal:
     config = {**DEFAULTS, **recipe.config, **recipe.training.get("config", {})}
+    if recipe.privacy:
+        config["local_epochs"] = recipe.privacy["sampling_rate"] * recipe.privacy["steps"]
     model = module_model(recipe.build())
     model.begin_training()
     one_epoch = {**config, "local_epochs": 1}

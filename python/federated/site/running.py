@@ -6,6 +6,7 @@ Everything happens in one thread, between tasks, so installing a model never com
 from __future__ import annotations
 
 import contextlib
+import json
 import queue
 import shutil
 import signal
@@ -20,11 +21,11 @@ from .._client.display import one_line
 from .._connections.coordinator import Coordinator
 from .._island.conversation import TAKEN_BACK, Conversation
 from .._island.island import Island, show_event
-from .._island.worker import Evaluate, Worker
+from .._island.worker import Evaluate, Train, Worker
 from ..data import Question
 from ..errors import FederatedError
 from ..models import adapt
-from . import consent, dataset, membership, policy, service
+from . import budget, consent, dataset, membership, policy, service
 from .following import Follower
 from .home import Home, State
 
@@ -69,6 +70,14 @@ class Site:
         # A worker adds num_examples to the plain method.
         return partial(self.recipe.evaluate) if is_of_0_3_0 else self.recipe.evaluate
 
+    def trainer(self) -> tuple[Train, Evaluate]:
+        if not self.recipe.privacy:
+            return self.recipe.train, self.evaluate
+        from ..recipes.privacy import PrivateTrainer
+
+        private = PrivateTrainer(self.recipe)
+        return private.train, private.evaluate
+
     def read(self, settle: Callable[[Question, dict[str, str]], None] | None = None) -> None:
         """`settle` adds the answer to a question that the file leaves open."""
         file = Path(self.settings["file"])
@@ -94,7 +103,7 @@ class Site:
 
     def show(self, with_tensors: bool, say: Callable[[str], None]) -> None:
         """The consent screen. The settings then describe what it showed."""
-        summary = consent.show(self.recipe, self.reading, self.settings, with_tensors, say)
+        summary = consent.show(self.recipe, self.reading, self.home.host_id, self.settings, with_tensors, say)
         self.settings = {"split_salt": None, **self.settings, "summary": summary, **self.baseline()}
 
     def baseline(self) -> dict[str, Any]:
@@ -151,6 +160,8 @@ class Site:
         home = self.home
         files: dict[str, Any] = {"journal": home.journal}
         files |= {"state_dir": home.folder / "state", "identity": home.identity, "trust": home.trust}
+        if terms := budget.terms(self.settings):
+            files["record_privacy"] = json.dumps(terms)
         return home.island(policy=policy.file_for(home, self.settings), **files)
 
     def run(self) -> int:
@@ -165,7 +176,7 @@ class Site:
             for folder in (*home.folder.glob("download-*"), home.folder / "state/awaited"):
                 shutil.rmtree(folder, ignore_errors=True)
             island, recipe = self.island(), self.recipe
-            worker = Worker(home.host_id, adapt(recipe.build()), recipe.train, self.evaluate, self.reading.examples)
+            worker = Worker(home.host_id, adapt(recipe.build()), *self.trainer(), self.reading.examples)
             worker.fetch = partial(island._fetch, name)
             print(f"{home.host_id} takes part. Ctrl-C stops it, fed status shows its progress.", flush=True)
             worker.serve(CheckedTasks(self, island, worker))
@@ -258,7 +269,7 @@ class CheckedTasks(Conversation):
             way = self.home.coordinator()
             if workload := self.check_workload(way):
                 if not self.has_sent_summary:
-                    membership.send_summary(self.home, way, self.home.summary)
+                    membership.send_summary(self.home, way, self.home.shared_summary)
                     self.has_sent_summary = True
                 self.follower.follow(way, workload)
 
@@ -270,7 +281,7 @@ class CheckedTasks(Conversation):
             with tolerating_outage():
                 way = self.home.coordinator()
                 if workload := self.check_workload(way):
-                    if self.declared != self.worker.samples:
+                    if self.declared != self.worker.samples and not self.site.recipe.privacy:
                         way.tell("accept_workload", workload_id=workload["id"], num_samples=self.worker.samples)
                         self.declared = self.worker.samples
                     self.checked_sessions.add(task["FED_SESSION"])

@@ -1,6 +1,7 @@
 -- Islands: which workloads they accept, and whether they meet what these ask for.
 
-CREATE OR REPLACE FUNCTION @extschema@.federated_accept_workload(workload_id bigint, num_samples bigint DEFAULT NULL)
+CREATE OR REPLACE FUNCTION @extschema@.federated_accept_workload(workload_id bigint, num_samples bigint DEFAULT NULL,
+																 privacy_unit text DEFAULT NULL)
 RETURNS void
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pg_catalog, pg_temp
@@ -10,6 +11,7 @@ DECLARE
 	workload federated.workloads := federated.get_workload(workload_id);
 BEGIN
 	PERFORM federated.require_invited(me, workload);
+	PERFORM federated.require_record_unit(workload, privacy_unit);
 	IF num_samples <= 0 THEN
 		RAISE EXCEPTION USING
 			ERRCODE = 'invalid_parameter_value',
@@ -27,9 +29,9 @@ BEGIN
 	END IF;
 END
 $$;
-COMMENT ON FUNCTION @extschema@.federated_accept_workload(bigint, bigint) IS
-	'Agree to train a workload, and declare the number of samples for it';
-GRANT EXECUTE ON FUNCTION @extschema@.federated_accept_workload(bigint, bigint) TO federated_island;
+COMMENT ON FUNCTION @extschema@.federated_accept_workload(bigint, bigint, text) IS
+	'Agree to train a workload, and declare the number of samples for it. privacy_unit: row or person, if the trainer implements record-level differential privacy';
+GRANT EXECUTE ON FUNCTION @extschema@.federated_accept_workload(bigint, bigint, text) TO federated_island;
 
 CREATE OR REPLACE FUNCTION federated.withdraw_consent(island federated.islands, workload_id bigint) RETURNS boolean
 LANGUAGE plpgsql VOLATILE

@@ -27,11 +27,11 @@ SET search_path = pg_catalog, pg_temp
 AS $$
 DECLARE
 	unknown CONSTANT text := (SELECT min(key) FROM jsonb_object_keys(CASE jsonb_typeof(training) WHEN 'object' THEN training ELSE '{}' END) key
-							  WHERE key <> ALL ('{recipe,recipe_revision,requires_fed,base,options,config,metric_bounds}'));
+							  WHERE key <> ALL ('{recipe,recipe_revision,requires_fed,base,options,config,metric_bounds,privacy}'));
 	problem CONSTANT text := CASE
 		WHEN training IS NULL THEN NULL
 		WHEN jsonb_typeof(training) <> 'object' THEN 'It must be a JSON object.'
-		WHEN unknown IS NOT NULL THEN format('"%s" is not known. The allowed keys are recipe, recipe_revision, requires_fed, base, options, config and metric_bounds.', unknown)
+		WHEN unknown IS NOT NULL THEN format('"%s" is not known. The allowed keys are recipe, recipe_revision, requires_fed, base, options, config, metric_bounds and privacy.', unknown)
 		WHEN coalesce(jsonb_typeof(training -> 'recipe'), '') <> 'string'
 			OR training ->> 'recipe' !~ '^[A-Za-z_][A-Za-z0-9_]*(([.][A-Za-z_][A-Za-z0-9_]*)*:[A-Za-z_][A-Za-z0-9_]*)?$' THEN
 			'"recipe" must be the name of a recipe, such as "chat", or "module:class".'
@@ -43,6 +43,7 @@ DECLARE
 		WHEN jsonb_typeof(training -> 'options') <> 'object' THEN '"options" must be an object.'
 		WHEN jsonb_typeof(training -> 'config') <> 'object' THEN '"config" must be an object.'
 		WHEN jsonb_typeof(training -> 'metric_bounds') <> 'object' THEN '"metric_bounds" must be an object.'
+		WHEN training ? 'privacy' THEN federated.record_terms_problem(training -> 'privacy')
 	END;
 BEGIN
 	IF problem IS NOT NULL THEN
@@ -114,6 +115,7 @@ BEGIN
 	-- Version 0.3.0 accepted any name, and a workload may keep the one that it has.
 	PERFORM federated.check_recipe(nullif(training ->> 'recipe', workload.training ->> 'recipe'));
 	PERFORM federated.lock_workload(workload.id);
+	PERFORM federated.change_record_terms(federated.get_workload(workload.id), training);
 	PERFORM federated.keep_earlier_training(workload.id, training);
 	UPDATE federated.workloads w SET training = federated_set_training.training
 	WHERE w.id = workload.id AND w.training IS DISTINCT FROM federated_set_training.training;

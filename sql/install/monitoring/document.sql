@@ -124,6 +124,9 @@ AS $$
 		  UNION ALL
 		  SELECT federated.unverified_notice(session) WHERE session.finished_at IS NULL AND federated.caller_island() IS NULL
 		  UNION ALL
+		  SELECT unnest(federated.record_notices(session))
+		  WHERE federated.protects_records(session.config) AND session.finished_at IS NULL AND federated.caller_island() IS NULL
+		  UNION ALL
 		  SELECT federated.weaker_mode(session)
 		  UNION ALL
 		  SELECT federated.clamped_statistics(session)

@@ -12,6 +12,13 @@ CREATE OR REPLACE TRIGGER only_release BEFORE UPDATE ON federated.privacy_charge
 CREATE OR REPLACE TRIGGER append_only BEFORE UPDATE OR DELETE OR TRUNCATE ON federated.privacy_participants
 	FOR EACH STATEMENT EXECUTE FUNCTION federated.refuse_event_change();
 
+CREATE OR REPLACE TRIGGER append_only BEFORE DELETE OR TRUNCATE ON federated.record_charges
+	FOR EACH STATEMENT EXECUTE FUNCTION federated.refuse_event_change();
+
+ALTER TABLE federated.record_charges ENABLE ROW LEVEL SECURITY;
+CREATE POLICY read_all ON federated.record_charges FOR SELECT TO federated_admin USING (true);
+GRANT SELECT ON federated.record_charges TO federated_admin;
+
 ALTER TABLE federated.session_privacy ENABLE ROW LEVEL SECURITY;
 ALTER TABLE federated.privacy_charges ENABLE ROW LEVEL SECURITY;
 ALTER TABLE federated.privacy_participants ENABLE ROW LEVEL SECURITY;

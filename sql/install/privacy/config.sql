@@ -248,7 +248,7 @@ AS $$
 DECLARE
 	statistics CONSTANT text := (SELECT string_agg(t.name, ', ' ORDER BY t.first) FROM federated.running_statistics(workload.id) t);
 BEGIN
-	IF federated.is_private(config) AND statistics IS NOT NULL THEN
+	IF (federated.is_private(config) OR federated.protects_records(config)) AND statistics IS NOT NULL THEN
 		RAISE EXCEPTION USING
 			ERRCODE = 'invalid_parameter_value',
 			MESSAGE = format('workload "%s" cannot be trained with differential privacy', workload.name),

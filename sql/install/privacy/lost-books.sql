@@ -18,7 +18,7 @@ DECLARE
 	world CONSTANT text := federated.world_name(session);
 	own CONSTANT text := format('%s/%s/%s', session.system_identifier, session.database_oid, session.timeline);
 BEGIN
-	RETURN federated.is_private(session.config) AND world <> own AND session.books_checked IS DISTINCT FROM world
+	RETURN (federated.is_private(session.config) OR federated.protects_records(session.config)) AND world <> own AND session.books_checked IS DISTINCT FROM world
 		AND NOT (federated.at_home(session) AND federated.setting('failover_keeps_books')::boolean);
 END
 $$;
@@ -50,6 +50,10 @@ DECLARE
 	lost federated.rounds;
 	charge federated.privacy_charges;
 BEGIN
+	IF federated.protects_records(session.config) THEN
+		PERFORM federated.charge_records(session, rounds);
+		RETURN;
+	END IF;
 	lost.round_no := session.current_round;
 	-- So many of how many, nobody knows: perhaps of as many.
 	lost.sampling_rate := CASE session.config ->> 'dp_sampling' WHEN 'fixed' THEN 1 ELSE federated.drawn_rate(session.config, 1) END;
@@ -83,7 +87,7 @@ BEGIN
 			ERRCODE = 'invalid_parameter_value',
 			MESSAGE = 'number or reason of lost rounds is not valid',
 			DETAIL = format('Given %s rounds and the reason "%s"; allowed 0 to 10000, and a reason.', rounds, left(reason, 200));
-	ELSIF NOT federated.is_private(session.config) THEN
+	ELSIF NOT (federated.is_private(session.config) OR federated.protects_records(session.config)) THEN
 		RAISE EXCEPTION USING
 			ERRCODE = 'object_not_in_prerequisite_state',
 			MESSAGE = format('session %s has no differential privacy', session_id),

@@ -75,6 +75,9 @@ DECLARE
 	planned federated.spent_privacy;
 	trust jsonb;
 BEGIN
+	IF federated.protects_records(session.config) THEN
+		RETURN federated.record_report(session);
+	END IF;
 	SELECT * INTO spent FROM federated.privacy_spent p WHERE p.session_id = session.id;
 	IF NOT FOUND THEN
 		RETURN json_build_object('mode', 'none', 'statement', federated.no_privacy());

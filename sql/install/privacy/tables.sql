@@ -69,6 +69,18 @@ CREATE TABLE federated.privacy_participants (
 CREATE INDEX ON federated.privacy_participants (island_id);
 COMMENT ON TABLE federated.privacy_participants IS 'Append-only: the Islands whose updates went into each charge';
 
+-- No foreign keys: a charge outlives its session, and its workload can come back from the trash.
+CREATE TABLE federated.record_charges (
+	session_id	uuid PRIMARY KEY,
+	workload_id	bigint NOT NULL,
+	plan		jsonb NOT NULL,
+	rounds		integer NOT NULL CHECK (rounds >= 0)
+);
+CREATE INDEX ON federated.record_charges (workload_id);
+COMMENT ON TABLE federated.record_charges IS 'What each session has spent of its workload''s record-level epsilon';
+COMMENT ON COLUMN federated.record_charges.plan IS 'dp_record of the session''s config';
+COMMENT ON COLUMN federated.record_charges.rounds IS 'Training rounds that were opened, and those charged as lost';
+
 CREATE TYPE federated.privacy_cost AS (noise_multiplier float8, sampling_rate float8, sampling text, rounds bigint, exact boolean);
 COMMENT ON TYPE federated.privacy_cost IS
 	'So many rounds with the same noise and the same sampling; exact: whether the exact curve of the Gaussian mechanism holds for them';

@@ -232,6 +232,10 @@ DECLARE
 	warning text;
 	notice text;
 BEGIN
+	FOREACH notice IN ARRAY coalesce(federated.record_notices(session), '{}')
+	LOOP
+		RAISE NOTICE '%', notice;
+	END LOOP;
 	IF NOT federated.is_private(config) THEN
 		RETURN;
 	END IF;
@@ -241,7 +245,7 @@ BEGIN
 		RAISE WARNING USING
 			MESSAGE = 'the noise of this session can make its model useless',
 			DETAIL = federated.noise_notice(config, least_there, parameters) || '.',
-			HINT = 'Use more participants, train fewer parameters (a smaller adapter) or less noise (dp_sigma).';
+			HINT = 'Use more participants, train fewer parameters (a smaller adapter) or less noise (dp_sigma). With few sites, protect each row or person instead: create the workload with --epsilon.';
 	END IF;
 	planned := federated.planned_privacy(config, least_there, session.total_rounds);
 	planned.epsilon := least(planned.epsilon, (config -> 'epsilon_budget')::float8);

@@ -53,7 +53,8 @@ BEGIN
 			 FROM federated.session_privacy p WHERE p.session_id = session.id),
 			-- until then their places
 			CASE WHEN federated.is_distributed(session.config) THEN '{"dp_delta": 0, "dp_divisor": 0}' ELSE '{}' END::jsonb)) c
-		WHERE c.key = ANY (federated.task_keys())
+		-- Record-level noise is each Island's own business.
+		WHERE c.key = ANY (federated.task_keys()) AND NOT (c.key = 'dp_mode' AND federated.protects_records(session.config))
 		UNION ALL
 		SELECT f.name || '.' || part.key, part.value
 		FROM flat f

@@ -111,8 +111,8 @@ DECLARE
 BEGIN
 	UPDATE federated.rounds r
 	SET state = 'closed', closed_at = clock_timestamp(),
-		total_samples = CASE WHEN NOT secret THEN (SELECT sum(u.counted_samples) FROM federated.updates u
-												   WHERE u.round_id = r.id AND u.state = 'accepted') END,
+		total_samples = CASE WHEN NOT secret AND NOT federated.withholds_samples(r)
+							 THEN (SELECT sum(u.counted_samples) FROM federated.updates u WHERE u.round_id = r.id AND u.state = 'accepted') END,
 		evaluation = CASE WHEN secret THEN '{}' ELSE federated.round_metrics(r, 'evaluation') END,
 		training = CASE WHEN secret THEN '{}' ELSE federated.round_metrics(r, 'training') END,
 		timings = federated.round_timings(r)
@@ -144,7 +144,11 @@ DECLARE
 		|| CASE WHEN federated.is_private(session.config) THEN jsonb_build_object('privacy', federated.privacy_provenance(session))
 				ELSE '{}' END;
 BEGIN
-	IF federated.draws_islands(session.config) THEN
+	IF federated.protects_records(session.config) THEN
+		RETURN made || (SELECT jsonb_build_object('participants', count(*), 'updates', coalesce(sum(p.rounds_completed), 0), 'samples', NULL,
+												  'privacy', federated.record_provenance(session))
+						FROM federated.participants p WHERE p.session_id = session.id AND p.rounds_completed > 0);
+	ELSIF federated.draws_islands(session.config) THEN
 		RETURN made || jsonb_build_object('participants', (SELECT count(*) FROM federated.participants p WHERE p.session_id = session.id));
 	END IF;
 	RETURN made || (

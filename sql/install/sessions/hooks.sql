@@ -42,7 +42,8 @@ BEGIN
 	IF NOT federated.can_pay_round(session, islands) THEN
 		RETURN federated.stop_unpaid(session, islands);
 	END IF;
-	spent := federated.budget_problem(session, federated.drawn_rate(session.config, present));
+	spent := CASE WHEN federated.protects_records(session.config) THEN federated.record_budget_problem(session)
+				  ELSE federated.budget_problem(session, federated.drawn_rate(session.config, present)) END;
 	IF spent IS NOT NULL THEN
 		RETURN federated.stop_training(session, spent);
 	END IF;
@@ -57,6 +58,9 @@ LANGUAGE plpgsql VOLATILE
 SET search_path = pg_catalog, pg_temp
 AS $$
 BEGIN
+	IF round.kind = 'train' AND federated.protects_records(session.config) THEN
+		PERFORM federated.charge_records(session, 1);
+	END IF;
 	IF federated.masks_round(session, round.kind) THEN
 		PERFORM federated.begin_attempt(session, round, 1, '{}');
 	END IF;

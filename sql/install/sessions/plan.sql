@@ -1,21 +1,25 @@
 -- What a session would be: its complete config, who takes part, what it costs. Nothing is started.
 
-CREATE OR REPLACE FUNCTION federated.complete_config(config jsonb, workload federated.workloads) RETURNS jsonb
+CREATE OR REPLACE FUNCTION federated.complete_config(config jsonb, workload federated.workloads, total_rounds integer) RETURNS jsonb
 LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
 DECLARE
-	given CONSTANT jsonb := federated.with_recipe_defaults(config, workload.training);
+	with_defaults CONSTANT jsonb := federated.with_recipe_defaults(config, workload.training);
+	given CONSTANT jsonb := federated.without_record_keys(with_defaults, workload.training);
 	resolved jsonb := federated.price_session(federated.resolve_config(given), given, workload);
 BEGIN
 	resolved := federated.settle_secagg(resolved, given, workload);
+	IF workload.training ? 'privacy' THEN
+		resolved := federated.with_record_plan(resolved, with_defaults, workload, total_rounds);
+	END IF;
 	PERFORM federated.check_statistics(resolved, workload);
 	PERFORM federated.check_turns(resolved, workload);
 	PERFORM federated.check_factors(resolved, workload);
 	RETURN resolved;
 END
 $$;
-COMMENT ON FUNCTION federated.complete_config(jsonb, federated.workloads) IS
+COMMENT ON FUNCTION federated.complete_config(jsonb, federated.workloads, integer) IS
 	'The config that a session of a workload has: checked, with all defaults';
 
 CREATE OR REPLACE FUNCTION federated.base_of(workload federated.workloads, given jsonb, resolved jsonb) RETURNS bigint
@@ -148,14 +152,15 @@ BEGIN
 	planned.workload_id := workload.id;
 	planned.total_rounds := total_rounds;
 	planned.owner_role := federated.caller_name();
-	planned.config := federated.complete_config(config, workload);
+	planned.config := federated.complete_config(config, workload, total_rounds);
+	planned.given := config;
 	planned.base_version_id := federated.base_of(workload, config, planned.config);
 
 	ready := federated.ready_islands(planned);
 	participants := greatest(least(cardinality(ready), federated.most_participants(planned.config)),
 							 (planned.config -> 'min_participants')::bigint);
 	RETURN json_build_object(
-		'config', planned.config, 'notices', ARRAY(SELECT federated.idle_keys(planned.config) UNION ALL SELECT federated.unverified_notice(planned)),
+		'config', planned.config, 'notices', federated.record_notices(planned) || ARRAY(SELECT federated.idle_keys(planned.config) UNION ALL SELECT federated.unverified_notice(planned)),
 		'ready', ready, 'unverified', federated.unverified_islands(planned), 'participants', participants,
 		'credits', federated.planned_credits(planned, participants),
 		'privacy', federated.planned_epsilon(planned, federated.with_recipe_defaults(config, workload.training), participants));

@@ -44,6 +44,8 @@ DECLARE
 BEGIN
 	IF training IS NULL OR jsonb_typeof(given) IS DISTINCT FROM 'object' THEN
 		RETURN given;
+	ELSIF training ? 'privacy' THEN
+		RETURN defaults || given;
 	END IF;
 	-- A recipe named "module:class" may report no loss. If it does report one, its workload's config says so.
 	IF training ->> 'recipe' NOT LIKE '%:%' AND NOT (defaults || given) ?| '{best_metric,best_goal,target}' THEN

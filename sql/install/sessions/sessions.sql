@@ -141,7 +141,12 @@ BEGIN
 	PERFORM federated.check_session_arguments(name, total_rounds);
 	PERFORM federated.require_argument('base_workload_id', base_workload_id);
 	workload := federated.get_workload(base_workload_id);
-	resolved := federated.complete_config(config, workload);
+	IF workload.training ? 'privacy' THEN
+		-- Two starts must not both take the rest of the budget.
+		PERFORM federated.require_read_committed(), federated.lock_workload(workload.id);
+		workload := federated.get_workload(workload.id);
+	END IF;
+	resolved := federated.complete_config(config, workload, total_rounds);
 	base_id := federated.hold_version(federated.base_of(workload, config, resolved));
 	resolved := resolved || jsonb_build_object('seed', coalesce((resolved ->> 'seed')::bigint, federated.random_seed()));
 	SELECT * INTO world FROM federated.cluster_identity();

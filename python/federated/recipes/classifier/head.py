@@ -17,6 +17,8 @@ from torch import Tensor, nn
 # Embeddings have a length of about 1. This makes the usual learning rates fit them.
 LOGIT_SCALE = 20
 MIN_SHRINKAGE = 0.1
+# With the usual 1, the bias would take half of each clipped gradient's squared norm.
+BIAS_INPUT = 0.25
 
 
 class Start(NamedTuple):
@@ -128,3 +130,25 @@ class Head(nn.Module):
         with torch.no_grad():
             bias = self(self.weight.new_zeros(1, self.weight.shape[1]))
             return (self(torch.eye(self.weight.shape[1]).to(bias)) - bias).T, bias[0]
+
+
+class PlainHead(nn.Module):
+    """The head under record-level privacy. It has no statistics, whose noise would drown them."""
+
+    is_untrained = False
+
+    def __init__(self, classes: int, width: int, has_bias: bool = True) -> None:
+        super().__init__()
+        self.has_bias = has_bias
+        self.linear = nn.Linear(width, classes, has_bias)
+        for parameter in self.parameters():
+            nn.init.zeros_(parameter)
+
+    def forward(self, embeddings: Tensor) -> Tensor:
+        logits: Tensor = LOGIT_SCALE * BIAS_INPUT * self.linear(embeddings / BIAS_INPUT)
+        return logits
+
+    def as_linear(self) -> tuple[Tensor, Tensor]:
+        weight = LOGIT_SCALE * self.linear.weight.detach()
+        bias = self.linear.bias.detach() if self.has_bias else weight.new_zeros(len(weight))
+        return weight, LOGIT_SCALE * BIAS_INPUT * bias

@@ -9,7 +9,7 @@ import torch
 from peft import LoraConfig, get_peft_model
 from torch import Tensor, nn
 
-from .head import Head
+from .head import Head, PlainHead
 
 # PEFT puts an adapter's name into the names of its tensors, and leaves it out of files.
 IN_MODULE, IN_FILE = re.compile(r"(\.lora_[AB])\.default(\.weight)$"), re.compile(r"(\.lora_[AB])(\.weight)$")
@@ -29,7 +29,9 @@ class Network(nn.Module):
     comes from the base's files, or is in `added_modules`, which are set the same way everywhere.
     """
 
-    def __init__(self, classifier: Any, offset: float, scale: float, added_modules: list[str]) -> None:
+    def __init__(
+        self, classifier: Any, offset: float, scale: float, added_modules: list[str], has_statistics: bool = True
+    ) -> None:
         super().__init__()
         self.last_name = linear_layers(classifier)[-1]
         self.added_modules = added_modules
@@ -43,7 +45,7 @@ class Network(nn.Module):
             if isinstance(part, nn.Dropout):
                 part.p = 0.0
         self.encoder = classifier.requires_grad_(False)
-        self.head = Head(last.out_features, last.in_features, last.bias is not None)
+        self.head = (Head if has_statistics else PlainHead)(last.out_features, last.in_features, last.bias is not None)
         self.offset, self.scale = offset, scale
         self.has_adapter = False
         self.register_state_dict_post_hook(keep_trained)

@@ -15,6 +15,7 @@ from ...data.classes import classes
 from ..loop import micro_batches
 from ..metrics import classification_report, positive_class
 from ..recipe import Examples, Recipe
+from .head import LOGIT_SCALE
 
 Example = tuple[Any, int]
 # Config keys with the values under which a round computes the plain mean of the updates.
@@ -39,6 +40,7 @@ class Classifier(Recipe):
 
     smallest: ClassVar[Mapping[str, int]] = {"rank": 0}
     config: ClassVar[Mapping[str, Any]] = {"local_epochs": 2, "learning_rate": 1e-3, "batch_size": 32}
+    private_training: ClassVar[Mapping[str, float]] = {"learning_rate": 0.005, "clip_norm": LOGIT_SCALE}
 
     def __init__(self, training: Mapping[str, Any]) -> None:
         super().__init__(training)
@@ -49,6 +51,10 @@ class Classifier(Recipe):
         self.is_frozen = self.given["rank"] == 0
         # Of the frozen encoder, by input.
         self.embeddings: dict[Any, Tensor] = {}
+
+    @property
+    def is_rowwise(self) -> bool:
+        return self.is_frozen and self.is_built_in
 
     @abstractmethod
     def encode(self, inputs: Sequence[Any]) -> Mapping[str, Tensor]:
@@ -94,6 +100,9 @@ class Classifier(Recipe):
         groups = [{"params": list(net.head.parameters())}, {"params": adapter, "lr": ADAPTER_RATE * learning_rate}]
         return torch.optim.AdamW(groups, learning_rate)
 
+    def make_private_optimizer(self, net: Any, learning_rate: float) -> torch.optim.Optimizer:
+        return self.make_optimizer(net, learning_rate, 0)
+
     def train(self, net: Any, task: Task) -> None:
         if not (net.head.is_untrained and can_sum(task)):
             return super().train(net, task)
@@ -120,6 +129,8 @@ class Classifier(Recipe):
 
     def notes_on_statistics(self, examples: Examples) -> Iterator[str]:
         """What the first round reveals, for the consent screen."""
+        if self.privacy:
+            return
         yield "The first round sends each label's share and mean embedding, and the covariance of the embeddings."
         if few := sum(count < FEW for count in Counter(label for _, label in examples.trained).values()):
             yield (

@@ -37,6 +37,9 @@ class Table(Recipe):
     # The model multiplies its output, and so its gradients.
     max_grad_norm: float = LINEAR_SCALE
     anneals = True
+    private_training: ClassVar[Mapping[str, float]] = {"learning_rate": 0.002, "clip_norm": 2 * LINEAR_SCALE}
+    # The noise grows with the number of parameters.
+    private_options: ClassVar[Mapping[str, Any]] = {"hidden": 0}
     # Whether a row is used although a cell is an unknown class or somewhat outside its range.
     is_tolerant = True
 
@@ -63,6 +66,10 @@ class Table(Recipe):
         self.positive = positive_class(
             self.given.get("positive", ""), target.values, f"{target.name} has {target.allowed}"
         )
+
+    @property
+    def is_rowwise(self) -> bool:
+        return self.is_built_in
 
     def metric_bounds(self) -> dict[str, float]:
         if self.class_names:

@@ -85,7 +85,8 @@ class TextClassifier(Classifier):
         }
         kind = AutoModelForSequenceClassification
         classifier = load(kind, self.folder, **options) if for_export else self.load_base(kind, True, **options)
-        net = Network(classifier, *pass_embedding(classifier, mean_layer), added_modules(classifier, mean_layer))
+        offset, scale = pass_embedding(classifier, mean_layer)
+        net = Network(classifier, offset, scale, added_modules(classifier, mean_layer), self.privacy is None)
         if not self.is_frozen:
             net.add_adapter(self.given["rank"])
         return net

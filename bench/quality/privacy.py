@@ -1,0 +1,110 @@
+"""The recipes under record-level differential privacy. The workload gets epsilon and nothing else."""
+
+import json
+import warnings
+from collections.abc import Iterator, Mapping
+from threading import Thread
+from typing import Any
+
+import federated
+import numpy as np
+import pandas as pd
+import torch
+from federated._simulation.federation import Federation
+from federated.recipes import Examples, recipe_of
+from federated.recipes.privacy import PrivateTrainer
+from federated.results.predictor import Predictor
+from sklearn.metrics import roc_auc_score
+
+from quality.datasets import Split
+from quality.federation import PROMISED, examples_of
+from quality.language import LANGUAGE_MODEL
+from quality.tables import Baselines, Scores, drafted
+from quality.text import ENCODER, recipe_for
+
+
+def start_island(federation: Federation, name: str, training: Mapping[str, Any], data: Examples, known: Mapping[Any, Any]) -> Thread:
+    """With a recipe of its own, because a tokenizer cannot be shared between threads. `known` are embeddings."""
+    recipe: Any = recipe_of(training)
+    recipe.embeddings, trainer, folder = dict(known), PrivateTrainer(recipe), federation.folder / name
+    terms = json.dumps({**training["privacy"], "ledger": f"{folder}.ledger"})
+    island = federated.Island(name, dsn=federation.cluster.dsn(federation.roles[name]), state_dir=folder, record_privacy=terms)
+    options = {"samples": data, "evaluate": trainer.evaluate, "until_done": True, "on_event": lambda _: None}
+    thread = Thread(target=island.run, args=("quality", recipe.build(), trainer.train), kwargs=options, daemon=True)
+    thread.start()
+    return thread
+
+
+def train_privately(sites: Mapping[str, pd.DataFrame], rounds: int, known: Mapping[Any, Any], **workload: Any) -> tuple[Any, Any, list[Any]]:
+    """Runs the promised session on a real server. Returns the recipe, the result and the examples that were trained on."""
+    federation = Federation(list(sites))
+    try:
+        server = federation.creator(secure=False)
+        recipe = recipe_of(server.create("quality", **workload).training or {})
+        data = {name: examples_of(recipe.training, rows, name) for name, rows in sites.items()}
+        islands = [start_island(federation, name, recipe.training, own, known) for name, own in data.items()]
+        config: dict[str, Any] = {**PROMISED, "min_participants": len(sites), "min_updates": len(sites), "recruit_timeout": 600}
+        with warnings.catch_warnings():
+            warnings.simplefilter("ignore")
+            run = server.start("quality", rounds, **config).wait(show=False)
+        if run.status != "completed" or run.document["current_round"] != rounds:
+            raise RuntimeError(f"the session is {run.status}: {run.document['reason']}")
+        for island in islands:
+            island.join()
+        return recipe, run.last().load(recipe.build()).eval(), [example for own in data.values() for example in own.trained]
+    finally:
+        federation.stop()
+        federation.cluster.close()
+
+
+def private_table(split: Split, epsilon: float) -> Scores:
+    recipe, net, _ = train_privately(split.sites, 10, {}, recipe="table", epsilon=epsilon, **drafted(split)["options"])
+    predictor = Predictor(recipe.training)
+    predictor.net = net
+    baselines = Baselines(split, predictor)
+    predicted = [row[f"p({baselines.positive})"] for row in predictor.predict(split.test.to_dict("records"))]
+    return {f"federated, epsilon {epsilon}": baselines.score(np.array(predicted))}
+
+
+def private_text(split: Split, epsilon: float) -> Scores:
+    plain = recipe_for(tuple(sorted(set(split.test[split.target]))))
+    test = [(text, plain.labels.index(label)) for text, label in zip(split.test["text"], split.test[split.target])]
+    plain.prepare(plain.build(), [*test, *((text, 0) for text in split.pooled["text"])])
+    _, net, _ = train_privately(split.sites, 10, plain.embeddings, recipe="text", base=ENCODER, epsilon=epsilon, labels=plain.given["labels"])
+    return {f"federated, epsilon {epsilon}": {"accuracy": plain.report(net, test)["metrics"]["accuracy"]}}
+
+
+def private_chat(split: Split, epsilon: float) -> Scores:
+    """How well the loss tells training examples from others, and by how much the loss on the others falls."""
+    recipe, net, members = train_privately(split.sites, 3, {}, recipe="chat", base=LANGUAGE_MODEL, epsilon=epsilon)
+    test = examples_of(recipe.training, split.test, "test")
+    others = [*test.trained, *test.held_out]
+
+    def losses(model: Any, examples: list[Any]) -> list[float]:
+        with torch.no_grad():
+            return [float(recipe.example_losses(model, [example])) for example in examples]
+
+    inside, outside, before = losses(net, members), losses(net, others), losses(recipe.build().eval(), others)
+    auc = roc_auc_score([0] * len(inside) + [1] * len(outside), inside + outside)
+    return {f"federated, epsilon {epsilon}": {"membership AUC": auc, "fall of the loss": float(np.mean(before) - np.mean(outside))}}
+
+
+def private_scores(name: str, split: Split, is_quick: bool) -> Scores:
+    """The noise cannot be seeded, so a quick run has only the cases whose margin is many standard deviations."""
+    ways = {"adult": (private_table, [1]), "banking77": (private_text, [3] if is_quick else [1, 3, 8])}
+    if not is_quick:
+        ways |= {"heart": (private_table, [3]), "medquad": (private_chat, [8])}
+    measure, epsilons = ways.get(name, (private_table, []))
+    return {way: scores for epsilon in epsilons for way, scores in measure(split, epsilon).items()}
+
+
+def private_requirements(name: str, means: Scores) -> Iterator[tuple[str, float, float]]:
+    lowest = {("adult", 1): 0.82, ("banking77", 1): 0.5, ("banking77", 3): 0.74, ("banking77", 8): 0.82}
+    for epsilon in (1, 3, 8):
+        if (scores := means.get(f"federated, epsilon {epsilon}")) is None:
+            continue
+        if name == "medquad":
+            yield "with epsilon 8, 1 - the AUC of telling members by their loss", 1 - scores["membership AUC"], 0.4
+            yield "with epsilon 8, the fall of the held-out loss", scores["fall of the loss"], 0.001
+        else:
+            yield f"accuracy with epsilon {epsilon}", scores["accuracy"], lowest.get((name, epsilon), means["federated"]["accuracy"] - 0.02)

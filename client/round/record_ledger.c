@@ -1,0 +1,167 @@
+/*
+ * record_ledger.c
+ *		A site's own account of record-level differential privacy.
+ */
+#include "round/record_ledger.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <math.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/file.h>
+#include <unistd.h>
+
+#include "common/file.h"
+#include "common/json.h"
+#include "core/privacy/accountant.h"
+
+static const char *const same_session[] = {"host_id", "workload", "session_id", NULL};
+static const char *const same_cost[] = {"noise_multiplier", "sampling_rate", NULL};
+
+static double
+number(const json_t *entry, const char *key)
+{
+	return json_number_value(json_object_get(entry, key));
+}
+
+static bool
+is_round(const json_t *entry)
+{
+	return json_object_get(entry, "steps") != NULL;
+}
+
+static bool
+is_valid(const json_t *entry)
+{
+	return number(entry, "noise_multiplier") > 0 &&
+		(!is_round(entry) || (number(entry, "steps") >= 1 && number(entry, "sampling_rate") > 0 && number(entry, "sampling_rate") <= 1));
+}
+
+static bool
+agree(const json_t *one, const json_t *other, const char *const *keys)
+{
+	for (; *keys != NULL; keys++)
+	{
+		if (!json_equal(json_object_get(one, *keys), json_object_get(other, *keys)))
+			return false;
+	}
+	return true;
+}
+
+/* A last line without its end was cut off by a crash before anything was sent. Any other damage could hide a charge. */
+static bool
+read_entries(FedLedger *ledger, const char *text, size_t size, FedError *err)
+{
+	size_t		done = 0;
+
+	for (const char *end; (end = memchr(text + done, '\n', size - done)) != NULL; done = (size_t) (end - text) + 1)
+	{
+		json_t	   *entry = json_loadb(text + done, (size_t) (end - text) - done, 0, NULL);
+
+		if (json_array_append_new(ledger->entries, entry) != 0 || !is_valid(entry))
+			return fed_error_set(err, FED_ERR_LOCAL, "line %zu of the privacy ledger \"%s\" is damaged; restore the file from a backup",
+								 json_array_size(ledger->entries) + (entry == NULL), ledger->path);
+	}
+	return done == size || ftruncate(ledger->fd, (off_t) done) == 0 ||
+		fed_error_errno(err, "could not write the privacy ledger \"%s\"", ledger->path);
+}
+
+bool
+fed_ledger_open(FedLedger *ledger, const char *path, FedError *err)
+{
+	off_t		size;
+	char	   *text;
+	bool		ok;
+
+	*ledger = (FedLedger) {path, open(path, O_RDWR | O_CREAT | O_APPEND | O_CLOEXEC, 0600), json_array()};
+	if (ledger->fd < 0 || TEMP_FAILURE_RETRY(flock(ledger->fd, LOCK_EX)) != 0 || (size = lseek(ledger->fd, 0, SEEK_END)) < 0)
+		return fed_error_errno(err, "could not open the privacy ledger \"%s\"", path);
+	text = malloc((size_t) size + 1);
+	ok = ((text != NULL && ledger->entries != NULL) || fed_error_memory(err)) &&
+		(pread(ledger->fd, text, (size_t) size, 0) == size || fed_error_errno(err, "could not read the privacy ledger \"%s\"", path)) &&
+		read_entries(ledger, text, (size_t) size, err);
+	free(text);
+	return ok;
+}
+
+void
+fed_ledger_close(FedLedger *ledger)
+{
+	if (ledger->fd >= 0)
+		close(ledger->fd);
+	json_decref(ledger->entries);
+}
+
+bool
+fed_ledger_append(FedLedger *ledger, const json_t *entry, FedError *err)
+{
+	char	   *line = json_dumps(entry, JSON_COMPACT);
+	size_t		length = line == NULL ? 0 : strlen(line) + 1;
+	bool		ok;
+
+	if (line == NULL)
+		return fed_error_memory(err);
+	line[length - 1] = '\n';
+	ok = (write(ledger->fd, line, length) == (ssize_t) length && fsync(ledger->fd) == 0) ||
+		fed_error_errno(err, "could not write the privacy ledger \"%s\"", ledger->path);
+	free(line);
+	return ok && fed_sync_parent(ledger->path, err);
+}
+
+static void
+add_steps(FedAccountant *accountant, const json_t *like, double steps)
+{
+	double		rate = number(like, "sampling_rate");
+
+	fed_accountant_add(accountant, number(like, "noise_multiplier"), rate, rate < 1 ? FED_SAMPLING_POISSON : FED_SAMPLING_NONE, steps);
+}
+
+double
+fed_ledger_epsilon(const FedLedger *ledger, const json_t *next, const char *const *keys, double delta)
+{
+	FedAccountant accountant;
+	const json_t *like = next;
+	double		steps = number(next, "steps");
+
+	fed_accountant_start(&accountant);
+	for (size_t i = json_array_size(ledger->entries); i-- > 0;)
+	{
+		const json_t *entry = json_array_get(ledger->entries, i);
+
+		if (!is_round(entry) || !agree(entry, next, keys))
+			continue;
+		/* The accountant takes milliseconds for each call, so equal rounds are added together. */
+		if (!agree(entry, like, same_cost))
+		{
+			add_steps(&accountant, like, steps);
+			like = entry;
+			steps = 0;
+		}
+		steps += number(entry, "steps");
+	}
+	add_steps(&accountant, like, steps);
+	return fed_accountant_epsilon(&accountant, delta, true).epsilon;
+}
+
+/*
+ * At every order a, a step with sampling rate q has a Renyi divergence of at least
+ * a q^2 / (2 z^2), by Jensen's inequality. One Gaussian release with 1 / z^2 equal to the
+ * sum of the steps' q^2 / z^2 therefore costs no more than they do. A unit is either
+ * trained on or held out, so the rounds' charges cover both.
+ */
+double
+fed_ledger_evaluation_noise(const FedLedger *ledger, const json_t *evaluation)
+{
+	double		precision = 0;
+
+	for (size_t i = 0; i < json_array_size(ledger->entries); i++)
+	{
+		const json_t *entry = json_array_get(ledger->entries, i);
+
+		if (agree(entry, evaluation, same_session))
+			precision = !is_round(entry) ? 0
+				: precision + number(entry, "steps") * pow(number(entry, "sampling_rate") / number(entry, "noise_multiplier"), 2);
+	}
+	return precision > 0 ? 1 / sqrt(precision) : 0;
+}

@@ -1,0 +1,194 @@
+/*
+ * record_privacy.c
+ *		Record-level differential privacy: the trainer runs DP-SGD, and fed keeps the budget.
+ */
+#include "round/record_privacy.h"
+
+#include <math.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/json.h"
+#include "common/log.h"
+#include "core/privacy/accountant.h"
+#include "round/record_ledger.h"
+
+#define OPTION "--record-privacy"
+#define MAX_TERMS 65536
+
+/* The rounds that count towards each of the two budgets. Units of different kinds are never added. */
+static const char *const of_workload[] = {"unit", "host_id", "workload", NULL};
+static const char *const of_site[] = {"unit", "dataset", NULL};
+
+static double
+number(const json_t *object, const char *key)
+{
+	return json_number_value(json_object_get(object, key));
+}
+
+static bool
+check_terms(json_t *terms, FedError *err)
+{
+	double		epsilon, site_epsilon, delta, rate, learning_rate, clip_norm;
+	const char *unit, *ledger, *dataset;
+	int			steps;
+	json_error_t why;
+
+	if (json_unpack_ex(terms, &why, JSON_STRICT, "{s:F, s:F, s:s, s:F, s:i, s:F, s:F, s:s, s:F, s:s}", "epsilon", &epsilon, "delta", &delta,
+					   "unit", &unit, "sampling_rate", &rate, "steps", &steps, "learning_rate", &learning_rate, "clip_norm", &clip_norm,
+					   "ledger", &ledger, "site_epsilon", &site_epsilon, "dataset", &dataset) != 0)
+		return fed_error_set(err, FED_ERR_USAGE, OPTION " must have the keys of the workload's \"privacy\" and \"ledger\", and may have"
+							 " \"site_epsilon\" and \"dataset\": %s", why.text);
+	return (epsilon > 0 && site_epsilon > 0 && delta > 0 && delta < 1 && rate > 0 && rate <= 1 && steps > 0 && learning_rate > 0 && clip_norm > 0) ||
+		fed_error_set(err, FED_ERR_USAGE, "the numbers in " OPTION " must be above 0, \"delta\" below 1, and \"sampling_rate\" at most 1");
+}
+
+json_t *
+fed_record_terms(const char *argument, FedError *err)
+{
+	char	   *text = fed_json_argument(OPTION, argument, MAX_TERMS, err);
+	json_t	   *terms = text == NULL ? NULL : fed_json_parse(text, OPTION, FED_ERR_USAGE, err);
+	json_t	   *defaults = json_pack("{s:f, s:s}", "site_epsilon", number(terms, "epsilon"), "dataset", "");
+
+	json_object_update_missing(terms, defaults);
+	json_decref(defaults);
+	free(text);
+	if (terms != NULL && check_terms(terms, err))
+		return terms;
+	json_decref(terms);
+	return NULL;
+}
+
+/* The task as a line of the ledger. An evaluation has no steps, and the ledger decides its noise. */
+static json_t *
+new_entry(const json_t *terms, const char *host_id, const FedTask *task, const FedLedger *ledger)
+{
+	char		time[FED_TIMESTAMP_LEN];
+	json_t	   *entry;
+
+	fed_timestamp(time);
+	entry = json_pack("{s:s, s:s, s:s, s:s, s:I, s:O, s:O}", "time", time, "host_id", host_id, "workload", task->workload,
+					  "session_id", task->session_id, "round", (json_int_t) task->round, "unit", json_object_get(terms, "unit"),
+					  "dataset", json_object_get(terms, "dataset"));
+	json_object_set_new(entry, "noise_multiplier", json_real(task->evaluate_only ? fed_ledger_evaluation_noise(ledger, entry) : task->record_noise));
+	if (!task->evaluate_only)
+	{
+		json_object_set(entry, "sampling_rate", json_object_get(terms, "sampling_rate"));
+		json_object_set(entry, "steps", json_object_get(terms, "steps"));
+	}
+	return entry;
+}
+
+/*
+ * Adds the totals that a round would lead to. The coordinator gets the reason of a refusal, so it
+ * does not say what other workloads have spent. With FED_ERR_TRAINER a masked round is declined, too.
+ */
+static bool
+check_budget(const json_t *terms, const FedLedger *ledger, json_t *entry, FedError *err)
+{
+	double		delta = number(terms, "delta");
+
+	if (json_object_get(entry, "steps") == NULL)
+		return number(entry, "noise_multiplier") > 0 ||
+			fed_error_set(err, FED_ERR_TRAINER, "record-level privacy allows one evaluation, after the rounds that this Island has trained");
+	if (number(entry, "noise_multiplier") < FED_LEAST_Z || number(entry, "noise_multiplier") > FED_MOST_Z)
+		return fed_error_set(err, FED_ERR_TRAINER, "the session's noise multiplier %g is out of range", number(entry, "noise_multiplier"));
+	if (json_object_set_new(entry, "workload_spent", json_real(fed_ledger_epsilon(ledger, entry, of_workload, delta))) != 0 ||
+		number(entry, "workload_spent") > number(terms, "epsilon"))
+		return fed_error_set(err, FED_ERR_TRAINER, "this round would exceed epsilon %g, which the site agreed to for this workload",
+							 number(terms, "epsilon"));
+	return (json_object_set_new(entry, "site_spent", json_real(fed_ledger_epsilon(ledger, entry, of_site, delta))) == 0 &&
+			number(entry, "site_spent") <= number(terms, "site_epsilon")) ||
+		fed_error_set(err, FED_ERR_TRAINER, "this round would exceed epsilon %g, the site's budget for all workloads on these data",
+					  number(terms, "site_epsilon"));
+}
+
+/* The noise multiplier of a task that the site can afford, or 0. With applied above 0 the task is charged, too. */
+static double
+account(const json_t *terms, const char *host_id, const FedTask *task, double applied, FedError *err)
+{
+	FedLedger	ledger;
+	json_t	   *entry = fed_ledger_open(&ledger, fed_json_text(terms, "ledger"), err) ? new_entry(terms, host_id, task, &ledger) : NULL;
+	double		noise = number(entry, "noise_multiplier");
+	bool		ok = entry != NULL && check_budget(terms, &ledger, entry, err);
+
+	if (ok && applied > 0)
+		ok = (applied >= noise || fed_error_set(err, FED_ERR_TRAINER, "the privacy ledger changed during the evaluation")) &&
+			fed_ledger_append(&ledger, entry, err);
+	json_decref(entry);
+	fed_ledger_close(&ledger);
+	return ok ? noise : 0;
+}
+
+static char *
+with_mechanism(const json_t *terms, const FedTask *task, const char *document, double noise, FedError *err)
+{
+	static const char *const copied[] = {"unit", "sampling_rate", "steps", "learning_rate", "clip_norm"};
+	json_t	   *object = fed_json_parse(document, "the task", FED_ERR_PROTOCOL, err);
+	json_t	   *mechanism = json_pack("{s:f}", "noise_multiplier", noise);
+	char	   *text;
+
+	for (size_t i = 0; i < sizeof(copied) / sizeof(*copied); i++)
+		json_object_set(mechanism, copied[i], json_object_get(terms, copied[i]));
+	json_object_set_new(object, "record_privacy", mechanism);
+	json_object_set_new(object, "evaluate", json_boolean(task->evaluate_only));
+	text = json_dumps(object, JSON_INDENT(1));
+	if (text == NULL && object != NULL)
+		fed_error_memory(err);
+	json_decref(object);
+	return text;
+}
+
+char *
+fed_record_begin(const json_t *terms, const char *host_id, const FedTask *task, const char *document, FedError *err)
+{
+	double		noise;
+
+	if (terms == NULL)
+		fed_error_set(err, FED_ERR_TRAINER, "the session needs record-level privacy, which this Island's trainer does not implement");
+	else if (task->record_noise == 0)
+		fed_error_set(err, FED_ERR_TRAINER, "the site agreed to record-level privacy, but the session has none");
+	else if ((noise = account(terms, host_id, task, 0, err)) > 0)
+		return with_mechanism(terms, task, document, noise, err);
+	return NULL;
+}
+
+/* The noise multiplier, if the result repeats the document's mechanism; otherwise 0. */
+static double
+confirmed_noise(const char *document, const FedResult *result)
+{
+	json_t	   *object = json_loads(document, 0, NULL);
+	json_t	   *mechanism = json_object_get(object, "record_privacy");
+	double		noise = json_equal(mechanism, result->record_privacy) ? number(mechanism, "noise_multiplier") : 0;
+
+	json_decref(object);
+	return noise;
+}
+
+static bool
+withhold(const json_t *terms, const FedTask *task, FedResult *result, FedError *err)
+{
+	json_t	   *given = json_loads(result->metrics, 0, NULL);
+	json_t	   *evaluation = task->evaluate_only ? json_object_get(given, "evaluation") : NULL;
+	json_t	   *kept = json_pack("{s:{s:O*, s:O*}, s:{s:O*}}", "evaluation", "accuracy", json_object_get(evaluation, "accuracy"),
+								 "num_examples", json_object_get(evaluation, "num_examples"), "training", "local_steps",
+								 json_object_get(json_object_get(given, "training"), "local_steps") == NULL ? NULL : json_object_get(terms, "steps"));
+
+	free(result->metrics);
+	result->metrics = kept == NULL ? NULL : fed_json_shortest(kept);
+	result->num_samples = 1;
+	json_decref(kept);
+	json_decref(given);
+	return result->metrics != NULL || fed_error_memory(err);
+}
+
+bool
+fed_record_end(const json_t *terms, const char *host_id, const FedTask *task, const char *document, FedResult *result, FedError *err)
+{
+	double		applied = confirmed_noise(document, result);
+
+	if (applied == 0)
+		return fed_error_set(err, FED_ERR_TRAINER, "the trainer did not confirm record-level privacy: FED_RESULT must repeat the task's"
+							 " \"record_privacy\"");
+	return withhold(terms, task, result, err) && account(terms, host_id, task, applied, err) > 0;
+}

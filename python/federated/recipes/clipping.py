@@ -1,0 +1,110 @@
+"""The sum of per-unit gradients, each clipped, as DP-SGD needs it. A unit is a row, or all rows of one person."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from contextlib import ExitStack
+from typing import Any
+
+import torch
+from torch import Tensor, nn
+
+from .loop import Objective, weighted_losses
+
+Unit = Sequence[Any]
+# The rows whose gradients are found in one pass. The norms take time that grows with the square of this.
+ROWS_AT_ONCE = 256
+
+
+def clipped_sum(recipe: Objective, net: Any, units: Sequence[Unit], clip_norm: float, is_rowwise: bool) -> list[Tensor]:
+    """One tensor for each trainable parameter. A unit's loss is the weighted mean of its examples' losses.
+
+    `is_rowwise` promises that only linear layers are trained, each called once with one row for each example. Other
+    models get one backward pass per unit, which is exact for any architecture and under gradient checkpointing.
+    """
+    parameters = trainable(net)
+    total = [torch.zeros_like(parameter, dtype=torch.float32) for parameter in parameters]
+    for part in parts(units, ROWS_AT_ONCE if is_rowwise else 1):
+        if len(part) > 1:
+            found = by_hooks(recipe, net, part, clip_norm)
+        else:
+            found = by_autograd(recipe, net, part[0], clip_norm)
+        for summed, parameter in zip(total, parameters, strict=True):
+            if parameter in found:
+                summed += found[parameter]
+    return total
+
+
+def trainable(net: Any) -> list[Tensor]:
+    return [parameter for parameter in net.parameters() if parameter.requires_grad]
+
+
+def parts(units: Sequence[Unit], most_rows: int) -> Iterator[list[Unit]]:
+    """Whole units with at most so many rows together. A larger unit is alone."""
+    part: list[Unit] = []
+    rows = 0
+    for unit in units:
+        if part and rows + len(unit) > most_rows:
+            yield part
+            part, rows = [], 0
+        part.append(unit)
+        rows += len(unit)
+    if part:
+        yield part
+
+
+def clip_factors(norms: Tensor, clip_norm: float) -> Tensor:
+    """A gradient that is not finite counts as zero, because a failed round would reveal its unit."""
+    return (clip_norm / norms).clamp(max=1).nan_to_num(0)
+
+
+def by_autograd(recipe: Objective, net: Any, unit: Unit, clip_norm: float) -> dict[Tensor, Tensor]:
+    net.zero_grad()
+    weight = sum(map(recipe.example_weight, unit))
+    for loss in weighted_losses(recipe, net, unit):
+        (loss / weight).backward()
+    found = {parameter: parameter.grad.float() for parameter in trainable(net) if parameter.grad is not None}
+    norm = torch.stack([gradient.double().norm() for gradient in found.values()]).norm() if found else torch.ones(())
+    factor = float(clip_factors(norm, clip_norm))
+    return {parameter: factor * gradient for parameter, gradient in found.items() if factor}
+
+
+def by_hooks(recipe: Objective, net: Any, units: Sequence[Unit], clip_norm: float) -> dict[Tensor, Tensor]:
+    """A row's gradient in a linear layer is the outer product of its input and of the gradient at its output.
+
+    The norms follow from the inner products of these vectors, so no per-unit gradient is ever stored.
+    """
+    layers = [part for part in net.modules() if isinstance(part, nn.Linear) and trainable(part)]
+    calls: dict[nn.Module, tuple[Tensor, Tensor]] = {}
+
+    def record(layer: nn.Module, given: tuple[Tensor, ...], output: Tensor) -> None:
+        calls[layer] = (given[0].detach(), output)
+
+    with ExitStack() as hooks:
+        for layer in layers:
+            hooks.enter_context(layer.register_forward_hook(record))
+        losses = recipe.example_losses(net, [example for unit in units for example in unit])
+    sizes = torch.tensor([len(unit) for unit in units], device=losses.device)
+    owner = torch.repeat_interleave(sizes)
+    at_outputs = torch.autograd.grad((losses / sizes[owner]).sum(), [calls[layer][1] for layer in layers])
+
+    # A bias is a weight whose input is always 1.
+    pairs = {}
+    for layer, gradient in zip(layers, at_outputs, strict=True):
+        for parameter, given in ((layer.weight, calls[layer][0]), (layer.bias, gradient.new_ones(len(owner), 1))):
+            if parameter is not None and parameter.requires_grad:
+                pairs[parameter] = (gradient.double(), given.double())
+    squares = sum(row_squares(gradient, given, owner) for gradient, given in pairs.values())
+    norms = owner.new_zeros(len(units), dtype=torch.double).index_add(0, owner, squares).clamp(min=0).sqrt()
+    factors = clip_factors(norms, clip_norm)[owner, None]
+    return {
+        parameter: ((factors * gradient).nan_to_num().T @ given.nan_to_num()).view_as(parameter).float()
+        for parameter, (gradient, given) in pairs.items()
+    }
+
+
+def row_squares(gradient: Tensor, given: Tensor, owner: Tensor) -> Tensor:
+    """The inner product of each row's gradient with the gradient of its whole unit."""
+    if int(owner[-1]) + 1 == len(owner):
+        return gradient.square().sum(1) * given.square().sum(1)
+    return torch.where(owner[:, None] == owner, (gradient @ gradient.T) * (given @ given.T), 0).sum(1)

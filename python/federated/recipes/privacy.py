@@ -1,0 +1,127 @@
+"""Record-level differential privacy: DP-SGD (Abadi et al. 2016) on a recipe's per-example loss.
+
+fed chooses the mechanism of each task from the site's terms and charges it. This module applies it.
+"""
+
+from __future__ import annotations
+
+import math
+import os
+from collections.abc import Mapping, Sequence
+from typing import Any
+
+import numpy as np
+import torch
+from torch import Tensor
+from tqdm.auto import tqdm
+
+from .._island.task import Task
+from ..errors import FederatedError
+from .clipping import Unit, clipped_sum, trainable
+from .loop import micro_batches
+from .recipe import Recipe
+
+DEFAULTS = {"delta": 1e-5, "sampling_rate": 0.2, "steps": 10}
+# Divides the noisy sum in place of the batch size, which is secret. With Adam it only scales the proximal term.
+DIVISOR = 200
+
+
+def new_terms(recipe: Recipe, epsilon: Any, given: Mapping[str, Any]) -> dict[str, Any]:
+    """The "privacy" of a new workload. The coordinator checks the ranges."""
+    defaults = {**DEFAULTS, **recipe.private_training}
+    if unknown := sorted(given.keys() - defaults.keys()):
+        raise FederatedError(f'"privacy" has the unknown key "{unknown[0]}"; its keys are {", ".join(defaults)}')
+    if type(epsilon) not in (int, float) or not 0.1 <= epsilon <= 100:
+        raise FederatedError(f"epsilon must be a number between 0.1 and 100, but is {epsilon!r:.40}")
+    refuse_own_loop(recipe)
+    return {"epsilon": epsilon, "unit": "person" if recipe.given.get("group") else "row", **defaults, **given}
+
+
+def refuse_own_loop(recipe: Recipe) -> None:
+    if not recipe.has_example_losses or not type(recipe).train.__module__.startswith(f"{__package__}."):
+        raise FederatedError(
+            f'recipe "{recipe.training["recipe"]}" cannot be used with epsilon, because it has its own train().'
+            " Record-level privacy needs a recipe that only defines example_losses()"
+        )
+
+
+def uniform(count: int) -> Tensor:
+    """Strictly between 0 and 1, from the operating system. The coordinator knows the session's seed."""
+    bits = np.frombuffer(os.urandom(8 * count), np.uint64) >> np.uint64(12)
+    return torch.from_numpy((bits + 0.5) / 2**52)
+
+
+def gaussian(shape: Sequence[int], deviation: float) -> Tensor:
+    noise: Tensor = deviation * torch.special.ndtri(uniform(math.prod(shape))).view(*shape)
+    return noise
+
+
+def units_of(examples: Sequence[Any], groups: Sequence[Any], unit: str) -> list[Unit]:
+    if unit == "row":
+        return [[example] for example in examples]
+    if len(groups) != len(examples):
+        raise FederatedError("privacy per person needs the group of each example; use the recipe's hold_out()")
+    people: dict[Any, list[Any]] = {}
+    for group, example in zip(groups, examples, strict=True):
+        people.setdefault(group, []).append(example)
+    return list(people.values())
+
+
+def mechanism_of(task: Task) -> Mapping[str, Any]:
+    mechanism: Mapping[str, Any] | None = task.document.get("record_privacy")
+    if mechanism is None:
+        raise FederatedError("the task has no record-level privacy; start the Island with record_privacy")
+    return mechanism
+
+
+class PrivateTrainer:
+    """Takes the place of a recipe's `train` and `evaluate` in a workload with record-level privacy."""
+
+    def __init__(self, recipe: Recipe) -> None:
+        refuse_own_loop(recipe)
+        self.recipe = recipe
+
+    def train(self, net: Any, task: Task) -> None:
+        """Trains the model in place for one round. Nothing here may depend on the number of units."""
+        recipe, mechanism = self.recipe, mechanism_of(task)
+        units = units_of(task.data.trained, task.data.groups, mechanism["unit"])
+        rate, clip_norm = mechanism["sampling_rate"], mechanism["clip_norm"]
+        buffers = {name: buffer.clone() for name, buffer in net.named_buffers()} if not recipe.is_built_in else {}
+        recipe.prepare(net, task.data.trained)
+        optimizer = recipe.make_private_optimizer(net, mechanism["learning_rate"])
+        for _ in tqdm(range(mechanism["steps"]), f"round {task.round}/{task.total_rounds}", disable=None, leave=False):
+            sample = [units[index] for index in (uniform(len(units)) < rate).nonzero()[:, 0].tolist()]
+            sums = clipped_sum(recipe, net, sample, clip_norm, recipe.is_rowwise)
+            for parameter, summed in zip(trainable(net), sums, strict=True):
+                noise = gaussian(summed.shape or (1,), mechanism["noise_multiplier"] * clip_norm).view_as(summed)
+                parameter.grad = ((summed + noise.to(summed.device)) / DIVISOR).to(parameter.dtype)
+            if isinstance(proximal := task.proximal(net), Tensor):
+                proximal.backward()
+            optimizer.step()
+        net.zero_grad()
+        if changed := [name for name, now in net.named_buffers() if not torch.equal(now, buffers.get(name, now))]:
+            raise FederatedError(f'the buffer "{changed[0]}" is computed from the data, but gets no noise')
+        task.confirm_record_privacy()
+
+    def evaluate(self, net: Any, task: Task) -> dict[str, float]:
+        """After the last round, a classifier's accuracy over the held-out units, and their number, both with noise."""
+        mechanism = mechanism_of(task)
+        if task.trains:
+            return {}
+        task.confirm_record_privacy()
+        if not self.recipe.class_names:
+            return {}
+        units = units_of(task.data.held_out, task.data.held_out_groups, mechanism["unit"])
+        right = sum(self.accuracy(net, unit) for unit in units)
+        # A unit adds at most 1 to the norm of these two counts.
+        counts = torch.tensor([right, len(units) - right]) + gaussian([2], mechanism["noise_multiplier"])
+        count = max(1, round(float(counts.sum())))
+        return {"accuracy": min(1.0, max(0.0, float(counts[0]) / count)), "num_examples": count}
+
+    def accuracy(self, net: Any, unit: Unit) -> float:
+        right = 0
+        with torch.no_grad():
+            for part in micro_batches(self.recipe, unit):
+                found = self.recipe.logits_and_labels(net, part)
+                right += 0 if found is None else int((found[0].argmax(1) == found[1]).sum())
+        return min(1.0, right / len(unit))

@@ -1,0 +1,259 @@
+"""Record-level differential privacy: the gradients, the noise, and the site's ledger."""
+
+import json
+import math
+import random
+from contextlib import suppress
+from types import SimpleNamespace
+
+import pytest
+from conftest import add_island
+
+from federated import FederatedError
+
+torch = pytest.importorskip("torch")
+
+from federated.data import read  # noqa: E402
+from federated.recipes import Examples, Recipe, new_training, privacy, recipe_of  # noqa: E402
+from federated.recipes.clipping import clipped_sum, trainable  # noqa: E402
+from federated.recipes.privacy import PrivateTrainer, new_terms  # noqa: E402
+
+COLUMNS = {"age": {"range": [0, 100]}, "dose": {"range": [0, 10]}, "ill": {"values": ["yes", "no"]}}
+
+
+def table(**options):
+    training = new_training("table", columns=COLUMNS, target="ill", **options)
+    return recipe_of({**training, "privacy": new_terms(recipe_of(training), 3, {})}, "salt")
+
+
+def rows(count, seed=0):
+    draw = random.Random(seed)
+    inputs = [[draw.uniform(-1, 1), draw.uniform(-1, 1)] for _ in range(count)]
+    return [(one, [1.0, 0.0] if one[0] > one[1] else [0.0, 1.0]) for one in inputs]
+
+
+def random_net(recipe):
+    torch.manual_seed(0)
+    net = recipe.build()
+    for parameter in net.parameters():
+        torch.nn.init.normal_(parameter, std=0.05)
+    return net
+
+
+def flat(tensors):
+    return torch.cat([tensor.flatten() for tensor in tensors])
+
+
+def task(data, trains=True, **mechanism):
+    mechanism = {"unit": "row", "sampling_rate": 0.2, "steps": 1, "learning_rate": 0.01, "clip_norm": 2, **mechanism}
+    given = {"round": 1, "total_rounds": 1, "proximal": lambda _: 0.0, "confirm_record_privacy": lambda: None}
+    return SimpleNamespace(data=data, trains=trains, document={"record_privacy": mechanism}, **given)
+
+
+@pytest.mark.parametrize("is_rowwise", [True, False])
+@pytest.mark.parametrize("sizes", [[1] * 40, [1, 5, 2, 300, 7, 1, 250, 9]], ids=["rows", "persons"])
+def test_clipped_sum_equals_plain_autograd(is_rowwise, sizes):
+    recipe = table(hidden=8)
+    net, units = random_net(recipe), [rows(size, seed) for seed, size in enumerate(sizes)]
+    gradients = [flat(torch.autograd.grad(recipe.example_losses(net, unit).mean(), trainable(net))) for unit in units]
+    # Half of the units are clipped.
+    clip_norm = float(torch.stack(gradients).norm(dim=1).median())
+    expected = sum(gradient * min(1, clip_norm / gradient.norm()) for gradient in gradients)
+    assert torch.allclose(flat(clipped_sum(recipe, net, units, clip_norm, is_rowwise)), expected, atol=1e-4)
+
+
+def test_clipped_sum_equals_opacus():
+    opacus = pytest.importorskip("opacus")
+    recipe, examples = table(hidden=8), rows(30)
+    ours = flat(clipped_sum(recipe, random_net(recipe), [[one] for one in examples], 10, True))
+    net = random_net(recipe)
+    hooked = opacus.GradSampleModule(net, loss_reduction="sum", strict=False)
+    optimizer = opacus.optimizers.DPOptimizer(
+        torch.optim.SGD(net.parameters(), 0), noise_multiplier=0, max_grad_norm=10, expected_batch_size=1
+    )
+    recipe.example_losses(hooked, examples).sum().backward()
+    optimizer.clip_and_accumulate()
+    assert torch.allclose(ours, flat(parameter.summed_grad for parameter in net.parameters()), atol=1e-4)
+
+
+@pytest.mark.parametrize("is_rowwise", [True, False])
+def test_a_unit_without_a_finite_gradient_adds_nothing(is_rowwise):
+    recipe, units = table(hidden=0), [[one] for one in rows(3)]
+    net, broken = random_net(recipe), [([0.0, 0.0], [math.inf, 0.0]), *rows(1)]
+    with_it, without = (flat(clipped_sum(recipe, net, given, 1, is_rowwise)) for given in ([*units, broken], units))
+    assert torch.allclose(with_it, without)
+
+
+@pytest.fixture
+def steps(monkeypatch):
+    """The sample and the noisy gradient of each step. The data contribute no gradient."""
+    seen = SimpleNamespace(samples=[], gradients=[])
+
+    def zeros(recipe, net, units, *_):
+        seen.samples.append(units)
+        return [torch.zeros_like(parameter) for parameter in trainable(net)]
+
+    def optimizer(self, net, _):
+        return SimpleNamespace(step=lambda: seen.gradients.append(flat(one.grad for one in trainable(net))))
+
+    monkeypatch.setattr(privacy, "clipped_sum", zeros)
+    monkeypatch.setattr(Recipe, "make_private_optimizer", optimizer)
+    return seen
+
+
+def test_noise_and_sampling_have_the_charged_size(steps, monkeypatch):
+    monkeypatch.setattr(privacy.os, "urandom", random.Random(1).randbytes)
+    recipe = table()
+    data = Examples(rows(3000), [], {}, groups=[index // 3 for index in range(3000)])
+    PrivateTrainer(recipe).train(recipe.build(), task(data, unit="person", noise_multiplier=1.5, steps=50))
+    noise = flat(steps.gradients) * privacy.DIVISOR
+    assert len(steps.gradients) == 50 and abs(noise.mean()) < 0.02 and noise.std() == pytest.approx(3, rel=0.01)
+    sizes = torch.tensor([len(sample) for sample in steps.samples]).float()
+    # Poisson sampling: the size varies like a binomial.
+    assert sizes.mean() == pytest.approx(200, abs=6) and sizes.std() == pytest.approx(12.6, rel=0.3)
+    assert {len(unit) for sample in steps.samples for unit in sample} == {3}
+
+
+def test_no_seed_repeats_noise_or_sample(steps):
+    recipe, data = table(), Examples(rows(500), [], {})
+    for _ in range(2):
+        torch.manual_seed(1)
+        PrivateTrainer(recipe).train(recipe.build(), task(data, noise_multiplier=1))
+    assert steps.samples[0] != steps.samples[1] and not torch.equal(*steps.gradients)
+
+
+def test_the_final_accuracy_has_noise(monkeypatch):
+    monkeypatch.setattr(privacy.os, "urandom", random.Random(1).randbytes)
+    recipe = table(hidden=0)
+    net, data = random_net(recipe), Examples([], rows(40), {})
+    found = [PrivateTrainer(recipe).evaluate(net, task(data, False, noise_multiplier=2)) for _ in range(100)]
+    counts = torch.tensor([one["num_examples"] for one in found]).float()
+    assert counts.mean() == pytest.approx(40, abs=1) and counts.std() == pytest.approx(2 * 2**0.5, rel=0.2)
+    exact = recipe.report(net, data.held_out)["metrics"]["accuracy"]
+    assert sum(one["accuracy"] for one in found) / 100 == pytest.approx(exact, abs=0.02)
+
+
+def test_a_person_is_one_unit_and_a_row_without_one_is_left_out(tmp_path):
+    lines = [f"{index % 50 if index else ''},{index % 90},{index % 7},yes\n" for index in range(200)]
+    (tmp_path / "a.csv").write_text("patient,age,dose,ill\n" + "".join(lines))
+    recipe = table(group="patient")
+    data = recipe.examples(read(tmp_path / "a.csv", recipe.columns))
+    assert recipe.privacy["unit"] == "person" and data.left_out == {2: "patient is missing"}
+    assert len({*data.groups}) + len({*data.held_out_groups}) == 50
+
+
+class Normalising(Recipe):
+    needs_base = False
+    examples = show = None
+
+    def build(self):
+        return torch.nn.Sequential(torch.nn.BatchNorm1d(1), torch.nn.Linear(2, 1))
+
+    def example_losses(self, net, examples):
+        return net(torch.tensor([[inputs] for inputs, _ in examples])).flatten()
+
+
+class OwnLoop(Normalising):
+    def train(self, net, task):
+        pass
+
+
+def test_recipes_that_would_bypass_the_noise_are_refused():
+    with pytest.raises(FederatedError, match=r"has its own train\(\)"):
+        PrivateTrainer(OwnLoop({"recipe": "tests:OwnLoop"}))
+    recipe, given = Normalising({"recipe": "tests:Normalising"}), {"noise_multiplier": 1, "sampling_rate": 1}
+    with pytest.raises(FederatedError, match=r'buffer "0\.running_mean" is computed from the data'):
+        PrivateTrainer(recipe).train(recipe.build(), task(Examples(rows(5), [], {}), **given))
+
+
+class Study:
+    """One Island on a real server. Its ledger is shared by the studies of a test."""
+
+    def __init__(self, cluster, server, folder, name, group="", **terms):
+        self.name, self.server, self.ledger = name, server, folder / "ledger"
+        version = server.create(name, "table", columns=COLUMNS, target="ill", epsilon=3, group=group)
+        self.recipe, self.island = recipe_of(version.training), add_island(cluster, name)
+        self.terms = {**self.recipe.privacy, "ledger": str(self.ledger), **terms}
+        self.island.options["journal"] = self.journal = folder / f"{name}.journal"
+
+    def run(self, train=None, **config):
+        """A session of two rounds. Returns the reason why the Island was dropped from it, if it was."""
+        trainer = PrivateTrainer(self.recipe)
+        data = Examples(rows(300), rows(100, 1), {}, "", range(300), range(100))
+        self.island.options["record_privacy"] = json.dumps(self.terms)
+        self.last = self.server.start(self.name, 2, min_participants=1, **config)
+        # It raises if the session fails.
+        with suppress(FederatedError):
+            given = {"samples": data, "evaluate": trainer.evaluate, "until_done": True}
+            self.island.run(self.name, self.recipe.build(), train or trainer.train, **given)
+        return self.last.document["participants"][0]["reason"] if self.last.status != "completed" else None
+
+    def entries(self):
+        return [json.loads(line) for line in self.ledger.read_text().splitlines()]
+
+
+def test_only_noisy_values_leave_and_both_ledgers_agree(cluster, server, tmp_path):
+    study = Study(cluster, server, tmp_path, "record-a")
+
+    def talkative(net, task):
+        PrivateTrainer(study.recipe).train(net, task)
+        task.log(loss=0.123, accuracy=0.5)
+
+    assert study.run(talkative) is None
+    sent = [line for line in map(json.loads, study.journal.read_text().splitlines()) if line["event"] == "sending"]
+    assert [line["num_samples"] for line in sent] == [1, 1, 1]
+    assert [line["metrics"] for line in sent[:2]] == [{"evaluation": {}, "training": {"local_steps": 10}}] * 2
+    assert sent[2]["metrics"]["evaluation"].keys() == {"accuracy", "num_examples"}
+    *rounds, evaluation = study.entries()
+    report = study.last.document["privacy"]
+    assert (report["mode"], report["unit"], report["rounds"], len(rounds)) == ("record", "row", 2, 2)
+    assert rounds[1]["workload_spent"] == pytest.approx(report["workload_epsilon"]) == pytest.approx(3, abs=0.01)
+    assert evaluation["noise_multiplier"] == pytest.approx(report["noise_multiplier"] / (0.2 * 20**0.5))
+    assert "differential privacy per row" in study.last.last().card
+
+
+def test_a_site_has_one_budget_for_each_dataset_and_unit(cluster, server, tmp_path):
+    assert Study(cluster, server, tmp_path, "record-b").run() is None
+    with (tmp_path / "ledger").open("a") as ledger:
+        ledger.write('{"cut off by a cra')
+    again = Study(cluster, server, tmp_path, "record-c")
+    assert "the site's budget for all workloads" in again.run() and not again.journal.read_text()
+    assert Study(cluster, server, tmp_path, "record-d", dataset="other people").run() is None
+    assert Study(cluster, server, tmp_path, "record-e", group="patient").run() is None
+    larger = Study(cluster, server, tmp_path, "record-f", site_epsilon=5)
+    assert larger.run() is None and 4 < larger.entries()[-2]["site_spent"] < 5
+
+
+@pytest.mark.filterwarnings("ignore:train")
+@pytest.mark.parametrize(
+    ("name", "reason"),
+    [
+        ("overspent", "epsilon 1, which the site agreed to"),
+        ("unconfirmed", "did not confirm record-level privacy"),
+        ("damaged", "privacy ledger"),
+        ("policy", "requires differential privacy"),
+    ],
+)
+def test_it_fails_closed(cluster, server, tmp_path, name, reason):
+    study = Study(cluster, server, tmp_path, f"record-{name}", **({"epsilon": 1} if name == "overspent" else {}))
+    if name == "damaged":
+        study.ledger.write_text('{"steps": 10}\n')
+    if name == "policy":
+        study.island.options["policy"] = tmp_path / "policy"
+        (tmp_path / "policy").write_text('{"require": ["differential_privacy"]}')
+    assert reason in study.run((lambda net, task: None) if name == "unconfirmed" else None)
+    assert not study.journal.read_text()
+
+
+def test_a_coordinator_cannot_turn_it_off(cluster, server, tmp_path):
+    study = Study(cluster, server, tmp_path, "record-off")
+    with cluster.connect() as admin:
+        admin.execute("UPDATE federated.workloads SET training = training - 'privacy' WHERE name = 'record-off'")
+    assert "the session has none" in study.run() and not study.journal.read_text()
+
+
+def test_a_trainer_without_it_is_not_eligible(cluster, server):
+    recipe = recipe_of(server.create("record-plain", "table", columns=COLUMNS, target="ill", epsilon=3).training)
+    with pytest.raises(FederatedError, match="needs a trainer with record-level differential privacy per row"):
+        add_island(cluster, "record-plain").run("record-plain", recipe.build(), recipe.train, samples=10)
+    assert not any(row["ready"] for row in server.islands("record-plain"))

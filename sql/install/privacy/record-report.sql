@@ -1,0 +1,79 @@
+-- Record-level differential privacy: what the creator of a session is told.
+
+-- The coordinator does not know the sites' sizes, so it states the size that is needed. The signal in the mean of all steps
+-- grows with the units, and its noise with the root of the parameters. The factor 10 comes from runs on public data.
+CREATE OR REPLACE FUNCTION federated.units_needed(plan jsonb, islands bigint, parameters bigint) RETURNS bigint
+LANGUAGE sql IMMUTABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+	SELECT ceil(10 * (plan -> 'noise_multiplier')::float8 / (plan -> 'sampling_rate')::float8
+				* sqrt(parameters / (islands * (plan -> 'rounds')::float8 * (plan -> 'steps')::float8)))
+$$;
+COMMENT ON FUNCTION federated.units_needed(jsonb, bigint, bigint) IS
+	'A rule of thumb for the rows or persons per site below which the noise of a dp_record drowns the model';
+
+CREATE OR REPLACE FUNCTION federated.record_notices(session federated.sessions) RETURNS text[]
+LANGUAGE sql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+	SELECT array_remove(ARRAY[
+		format('this session spends record-level epsilon %s per %s, with dp_sigma %s; %s of the workload''s %s will be left',
+			   federated.short_number((plan -> 'epsilon_budget')::float8), plan ->> 'unit', plan -> 'noise_multiplier',
+			   -- A session that is only planned has not reserved its share.
+			   federated.short_number(round((federated.epsilon_left(w) - CASE WHEN session.id IS NULL THEN (plan -> 'epsilon_budget')::float8 ELSE 0 END)::numeric, 6)::float8),
+			   federated.short_number((w.training #> '{privacy,epsilon}')::float8)),
+		CASE WHEN (plan -> 'rounds')::integer < session.total_rounds
+			THEN format('with this dp_sigma the budget lasts for only %s of the %s rounds', plan -> 'rounds', session.total_rounds) END,
+		(SELECT format('the workload''s record-level privacy overrides %s: a round has %s steps, each on %s %% of a site''s data with learning rate %s, and all Islands have the same weight',
+					   string_agg(k, ', '), plan -> 'steps', trim_scale(100 * (plan -> 'sampling_rate')::numeric), plan -> 'learning_rate')
+		 FROM unnest(federated.overridden_keys()) k WHERE (coalesce(w.training -> 'config', '{}') || session.given) ? k HAVING count(*) > 0),
+		format('the noise will drown the model unless the sites have at least about %s %ss each; a smaller model, a larger epsilon or more sites need fewer',
+			   to_char(federated.units_needed(plan, islands, v.parameters), 'FM999,999,999,999,999'), plan ->> 'unit')], NULL)
+	FROM (SELECT session.config -> 'dp_record', greatest((session.config -> 'min_participants')::bigint,
+				 least((session.config -> 'max_participants')::bigint, (federated.secagg_unnamed(session.workload_id)).islands))) s (plan, islands),
+		 federated.workloads w, federated.model_versions v
+	WHERE w.id = session.workload_id AND v.id = session.base_version_id AND plan IS NOT NULL
+$$;
+COMMENT ON FUNCTION federated.record_notices(federated.sessions) IS
+	'At the start of a session with record-level privacy: what it spends, what it overrides, and how much data it needs. NULL for other sessions';
+
+CREATE OR REPLACE FUNCTION federated.record_statement(unit text, epsilon float8, delta float8) RETURNS text
+LANGUAGE sql IMMUTABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+	SELECT format('Record-level (epsilon = %1$s, delta = %2$s) differential privacy per %3$s, over all sessions of the workload: adding or removing %4$s '
+				  'at one site changes the odds of any outcome by at most a factor e^%1$s (= %5$s), except with probability %2$s. It covers the updates, '
+				  'the models and the final accuracy, also against the coordinator. It does not hide facts about a site or about groups.',
+				  federated.short_bound(epsilon), federated.short_bound(delta), unit,
+				  CASE unit WHEN 'row' THEN 'one row' ELSE 'all rows of one person' END, federated.short_bound(federated.odds_factor(epsilon)))
+$$;
+COMMENT ON FUNCTION federated.record_statement(text, float8, float8) IS 'The guarantee of record-level privacy in words';
+
+CREATE OR REPLACE FUNCTION federated.record_provenance(session federated.sessions) RETURNS jsonb
+LANGUAGE sql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+	SELECT plan - 'learning_rate' || jsonb_build_object(
+		'mode', 'record', 'rounds', rounds, 'epsilon', CASE rounds WHEN 0 THEN 0 ELSE federated.record_epsilon(plan, rounds) END,
+		'workload_epsilon', total, 'workload_budget', w.training #> '{privacy,epsilon}',
+		'statement', CASE rounds WHEN 0 THEN 'Nothing has been released yet.' ELSE federated.record_statement(plan ->> 'unit', total, (plan -> 'delta')::float8) END)
+	FROM (SELECT session.config -> 'dp_record', federated.charged_rounds(session.id), federated.workload_epsilon(session.workload_id, NULL) OFFSET 0) s (plan, rounds, total),
+		 federated.workloads w
+	WHERE w.id = session.workload_id
+$$;
+COMMENT ON FUNCTION federated.record_provenance(federated.sessions) IS 'The record-level epsilon of a session and of its workload so far, and its meaning';
+
+CREATE OR REPLACE FUNCTION federated.record_report(session federated.sessions) RETURNS json
+LANGUAGE sql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+	SELECT (federated.record_provenance(session) || jsonb_build_object(
+		'planned_epsilon', session.config #> '{dp_record,epsilon_budget}', 'workload_epsilon_left', federated.epsilon_left(w),
+		'warning', federated.privacy_warning((w.training #> '{privacy,epsilon}')::float8, NULL), 'notices', '[]'::jsonb,
+		'outside_epsilon', ARRAY['which sites take part, and whether one declines a task', 'timing: a site with more data takes longer',
+								 'the workload''s definition, such as column ranges that were drafted from a sample'],
+		'coordinator_sees', CASE WHEN federated.uses_secagg(session.config) THEN 'The sum of each round''s updates, with the noise of all sites.'
+								 ELSE 'Each update, with the noise that its site added.' END))::json
+	FROM federated.workloads w WHERE w.id = session.workload_id
+$$;
+COMMENT ON FUNCTION federated.record_report(federated.sessions) IS 'The part on privacy in the document of a session with record-level privacy';

@@ -1,0 +1,231 @@
+-- Record-level differential privacy: Islands train by DP-SGD.
+--
+-- The mode belongs to a workload, as "privacy" in its training. A session gets dp_mode record, and its plan in dp_record.
+-- It has no dp_sigma, so no part of participant-level privacy applies to it. Each site enforces the workload's epsilon with
+-- its own ledger. The charges here divide that epsilon among the sessions and say what was spent.
+
+CREATE OR REPLACE FUNCTION federated.protects_records(config jsonb) RETURNS boolean
+LANGUAGE plpgsql IMMUTABLE
+SET search_path = pg_catalog, pg_temp
+AS $$ BEGIN RETURN config ? 'dp_record'; END $$;
+COMMENT ON FUNCTION federated.protects_records(jsonb) IS 'Whether a session with this config has record-level differential privacy';
+
+CREATE OR REPLACE FUNCTION federated.withholds_samples(round federated.rounds) RETURNS boolean
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$ BEGIN RETURN (SELECT federated.protects_records(s.config) FROM federated.sessions s WHERE s.id = round.session_id); END $$;
+COMMENT ON FUNCTION federated.withholds_samples(federated.rounds) IS 'Whether the one sample that each update of a round reports is only a placeholder';
+
+-- The workload
+
+CREATE OR REPLACE FUNCTION federated.record_terms_problem(terms jsonb) RETURNS text
+LANGUAGE sql IMMUTABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+	SELECT CASE
+		WHEN jsonb_typeof(terms) <> 'object' OR terms - '{epsilon,delta,unit,sampling_rate,steps,learning_rate,clip_norm}'::text[] <> '{}' THEN
+			'"privacy" must be an object of epsilon, delta, unit, sampling_rate, steps, learning_rate and clip_norm.'
+		WHEN coalesce(terms -> 'unit', 'null') NOT IN ('"row"', '"person"') THEN '"unit" of "privacy" must be "row" or "person".'
+		WHEN (terms -> 'steps')::text !~ '^[0-9]+$' THEN format('"steps" of "privacy" must be an integer, but is %s.', left((terms -> 'steps')::text, 100))
+		ELSE (SELECT format('"%s" of "privacy" must be a number between %s and %s, but is %s.', r.key, r.minimum, r.maximum,
+							coalesce(left((terms -> r.key)::text, 100), 'missing'))
+			  FROM (VALUES ('epsilon', 0.1, 100), ('delta', 1e-12, 0.001), ('sampling_rate', 0.0001, 1), ('steps', 1, 100000),
+						   ('learning_rate', 1e-9, 1000), ('clip_norm', 1e-6, 1000000)) r (key, minimum, maximum)
+			  WHERE CASE jsonb_typeof(terms -> r.key) WHEN 'number' THEN (terms -> r.key)::numeric NOT BETWEEN r.minimum AND r.maximum ELSE true END
+			  ORDER BY r.key LIMIT 1) END
+$$;
+COMMENT ON FUNCTION federated.record_terms_problem(jsonb) IS 'What is wrong with "privacy" in a workload''s training; NULL: nothing';
+
+CREATE OR REPLACE FUNCTION federated.change_record_terms(workload federated.workloads, training jsonb) RETURNS void
+LANGUAGE plpgsql VOLATILE
+SET search_path = pg_catalog, pg_temp
+AS $$
+BEGIN
+	IF workload.training -> 'privacy' IS NOT DISTINCT FROM training -> 'privacy' THEN
+		RETURN;
+	ELSIF EXISTS (SELECT FROM federated.sessions s WHERE s.workload_id = workload.id AND s.status IN ('recruiting', 'training', 'paused'))
+		OR EXISTS (SELECT FROM federated.model_versions v WHERE v.workload_id = workload.id AND v.source_id IS NOT NULL)
+		OR EXISTS (SELECT FROM federated.record_charges c WHERE c.workload_id = workload.id) THEN
+		RAISE EXCEPTION USING
+			ERRCODE = 'object_not_in_prerequisite_state',
+			MESSAGE = format('the record-level privacy of workload "%s" cannot be changed', workload.name),
+			DETAIL = 'Training has begun, and the guarantee covers all sessions of a workload.',
+			HINT = 'Create a new workload.';
+	END IF;
+	-- They were given under other terms.
+	DELETE FROM federated.consents c WHERE c.workload_id = workload.id;
+END
+$$;
+COMMENT ON FUNCTION federated.change_record_terms(federated.workloads, jsonb) IS
+	'Before a workload gets this training: refuse (55000) a change of its privacy once training has begun';
+
+CREATE OR REPLACE FUNCTION federated.require_record_unit(workload federated.workloads, unit text) RETURNS void
+LANGUAGE plpgsql IMMUTABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+DECLARE
+	needed CONSTANT text := workload.training #>> '{privacy,unit}';
+BEGIN
+	IF needed IS NOT NULL AND unit IS DISTINCT FROM needed THEN
+		RAISE EXCEPTION USING
+			ERRCODE = 'object_not_in_prerequisite_state',
+			MESSAGE = format('workload "%s" needs a trainer with record-level differential privacy per %s', workload.name, needed),
+			HINT = 'Use "fed join" of version 0.4.0 or later, or give "fed island run" the option --record-privacy.';
+	END IF;
+END
+$$;
+COMMENT ON FUNCTION federated.require_record_unit(federated.workloads, text) IS
+	'Refuse (55000) the consent of an Island whose trainer does not protect the unit that a workload asks for';
+
+-- The budget
+
+CREATE OR REPLACE FUNCTION federated.record_epsilon(plan jsonb, rounds bigint) RETURNS float8
+LANGUAGE sql IMMUTABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+	SELECT @extschema@.federated_epsilon((plan -> 'noise_multiplier')::float8, (plan -> 'sampling_rate')::float8,
+										 rounds * (plan -> 'steps')::bigint, (plan -> 'delta')::float8)
+$$;
+COMMENT ON FUNCTION federated.record_epsilon(jsonb, bigint) IS 'The epsilon of so many rounds of a session''s dp_record';
+
+CREATE OR REPLACE FUNCTION federated.charged_rounds(session_id uuid) RETURNS bigint
+LANGUAGE sql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$ SELECT coalesce(sum(c.rounds), 0) FROM federated.record_charges c WHERE c.session_id = charged_rounds.session_id $$;
+COMMENT ON FUNCTION federated.charged_rounds(uuid) IS 'The rounds of record-level privacy that a session was charged';
+
+CREATE OR REPLACE FUNCTION federated.charge_records(session federated.sessions, rounds integer) RETURNS void
+LANGUAGE sql VOLATILE
+SET search_path = pg_catalog, pg_temp
+AS $$
+	INSERT INTO federated.record_charges AS c (session_id, workload_id, plan, rounds)
+	VALUES (session.id, session.workload_id, session.config -> 'dp_record', charge_records.rounds)
+	ON CONFLICT (session_id) DO UPDATE SET rounds = c.rounds + excluded.rounds
+$$;
+COMMENT ON FUNCTION federated.charge_records(federated.sessions, integer) IS 'Charge rounds before Islands get their tasks and draw noise';
+
+CREATE OR REPLACE FUNCTION federated.record_budget_problem(session federated.sessions) RETURNS text
+LANGUAGE sql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+	SELECT format('the session has spent its epsilon of %s', federated.short_number((plan -> 'epsilon_budget')::float8))
+	FROM (SELECT session.config -> 'dp_record') s (plan) WHERE federated.charged_rounds(session.id) >= (plan -> 'rounds')::bigint
+$$;
+COMMENT ON FUNCTION federated.record_budget_problem(federated.sessions) IS 'Why record-level privacy allows a session no further round; NULL if it does';
+
+-- Shares are added up, which is easy to plan with. The accountant's total over all sessions is lower.
+CREATE OR REPLACE FUNCTION federated.epsilon_left(workload federated.workloads) RETURNS float8
+LANGUAGE sql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+	WITH active AS (SELECT s.id, s.config -> 'dp_record' AS plan FROM federated.sessions s
+					WHERE s.workload_id = workload.id AND s.status IN ('recruiting', 'training', 'paused'))
+	SELECT greatest(0, round(((workload.training #> '{privacy,epsilon}')::float8 - coalesce(sum(taken.share), 0))::numeric, 6))
+	FROM (SELECT (a.plan -> 'epsilon_budget')::float8 FROM active a
+		  UNION ALL
+		  SELECT CASE WHEN c.rounds = (c.plan -> 'rounds')::bigint THEN (c.plan -> 'epsilon_budget')::float8
+					  ELSE federated.record_epsilon(c.plan, c.rounds) END
+		  FROM federated.record_charges c
+		  WHERE c.workload_id = workload.id AND c.rounds > 0 AND c.session_id NOT IN (SELECT a.id FROM active a)) taken (share)
+$$;
+COMMENT ON FUNCTION federated.epsilon_left(federated.workloads) IS
+	'The part of a workload''s record-level epsilon that no ended session has spent and no active one has reserved';
+
+CREATE OR REPLACE FUNCTION federated.workload_epsilon(workload_id bigint, next_plan jsonb) RETURNS float8
+LANGUAGE sql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+	SELECT (federated.compose_privacy(array_agg(
+				ROW((c.plan -> 'noise_multiplier')::float8, (c.plan -> 'sampling_rate')::float8, 'poisson', c.rounds * (c.plan -> 'steps')::bigint, true)::federated.privacy_cost),
+				coalesce(min((c.plan -> 'delta')::float8), 1e-5))).epsilon
+	FROM (SELECT r.plan, r.rounds FROM federated.record_charges r WHERE r.workload_id = workload_epsilon.workload_id AND r.rounds > 0
+		  UNION ALL SELECT next_plan, (next_plan -> 'rounds')::integer WHERE next_plan IS NOT NULL) c
+$$;
+COMMENT ON FUNCTION federated.workload_epsilon(bigint, jsonb) IS
+	'The record-level epsilon of all sessions of a workload together, with one more planned session if its dp_record is given';
+
+-- A session's config
+
+CREATE OR REPLACE FUNCTION federated.overridden_keys() RETURNS text[]
+LANGUAGE sql IMMUTABLE
+SET search_path = pg_catalog, pg_temp
+AS $$ SELECT '{local_epochs,batch_size,learning_rate,learning_rate_schedule,min_learning_rate,warmup_rounds,weighting,sample_cap,secagg_sample_cap}'::text[] $$;
+COMMENT ON FUNCTION federated.overridden_keys() IS 'Config keys that record-level privacy replaces with the workload''s values';
+
+CREATE OR REPLACE FUNCTION federated.without_record_keys(config jsonb, training jsonb) RETURNS jsonb
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+BEGIN
+	IF training -> 'privacy' IS NULL OR jsonb_typeof(config) IS DISTINCT FROM 'object' THEN
+		RETURN config;
+	END IF;
+	PERFORM federated.check_config_keys(config);
+	PERFORM federated.refuse_conflicts('record', config, config);
+	-- Every Island reports one sample, so all updates have the same weight.
+	RETURN (config - federated.overridden_keys() - '{dp_mode,dp_sigma,epsilon_budget}'::text[])
+		|| jsonb_build_object('learning_rate', training #> '{privacy,learning_rate}', 'publish', 'last', 'make_current', 'always')
+		|| CASE WHEN NOT federated.uses_secagg(config) THEN '{}'
+				WHEN coalesce(config ->> 'secagg_metrics', 'masked') <> 'masked' THEN '{"secagg_sample_cap": 1}'
+				ELSE '{"secagg_sample_cap": 1, "secagg_metric_bounds": {"evaluation": {"accuracy": 1, "num_examples": 10000}}}' END::jsonb;
+END
+$$;
+COMMENT ON FUNCTION federated.without_record_keys(jsonb, jsonb) IS
+	'For a workload with record-level privacy: check a config against it (22023), and return the part that is resolved like any other config';
+
+CREATE OR REPLACE FUNCTION federated.record_share(given jsonb, workload federated.workloads) RETURNS float8
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+DECLARE
+	remaining CONSTANT float8 := federated.epsilon_left(workload);
+	share CONSTANT float8 := coalesce((given -> 'epsilon_budget')::float8, remaining);
+BEGIN
+	IF remaining < 0.05 THEN
+		RAISE EXCEPTION USING
+			ERRCODE = 'object_not_in_prerequisite_state',
+			MESSAGE = format('the privacy budget of workload "%s" is used up', workload.name),
+			DETAIL = format('Of epsilon %s, %s is left that no session has spent or reserved.',
+							federated.short_number((workload.training #> '{privacy,epsilon}')::float8), federated.short_number(remaining)),
+			HINT = 'Further training needs a new workload, and a higher budget at each site. To divide a budget among sessions, give each an epsilon_budget.';
+	ELSIF share NOT BETWEEN 0.05 AND remaining THEN
+		PERFORM federated.refuse_private('epsilon_budget', given -> 'epsilon_budget',
+			format('it must be between 0.05 and %s, which is what the workload has left', remaining));
+	END IF;
+	RETURN share;
+END
+$$;
+COMMENT ON FUNCTION federated.record_share(jsonb, federated.workloads) IS
+	'The most that a new session may spend of its workload''s record-level epsilon, or an error (22023, 55000)';
+
+CREATE OR REPLACE FUNCTION federated.with_record_plan(resolved jsonb, given jsonb, workload federated.workloads, total_rounds integer)
+RETURNS jsonb
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+DECLARE
+	plan jsonb := (workload.training -> 'privacy') - 'epsilon';
+	share CONSTANT float8 := federated.record_share(given, workload);
+	-- Rounded up, so that a site's own accounting never exceeds the budget by a rounding error.
+	needed CONSTANT numeric := federated.short_bound(1.000001 * @extschema@.federated_noise_multiplier(share, (plan -> 'sampling_rate')::float8,
+		total_rounds * (plan -> 'steps')::bigint, (plan -> 'delta')::float8));
+	rounds integer := 0;
+BEGIN
+	plan := plan || jsonb_build_object('noise_multiplier', greatest(0.001, coalesce((given -> 'dp_sigma')::numeric, needed)));
+	FOR place IN REVERSE 20 .. 0 LOOP
+		CONTINUE WHEN rounds + (1 << place) > total_rounds OR federated.record_epsilon(plan, rounds + (1 << place)) > share;
+		rounds := rounds + (1 << place);
+	END LOOP;
+	plan := plan || jsonb_build_object('rounds', rounds, 'epsilon_budget', CASE WHEN given ? 'dp_sigma' AND rounds > 0
+		THEN least(share, federated.short_bound(federated.record_epsilon(plan, rounds))::float8) ELSE share END);
+	IF rounds = 0 OR federated.workload_epsilon(workload.id, plan) > (workload.training #> '{privacy,epsilon}')::float8 THEN
+		PERFORM federated.refuse_private('dp_sigma', plan -> 'noise_multiplier',
+			format('this is too little noise for epsilon %s. %s rounds need at least %s, which is the default', share, total_rounds, needed));
+	ELSIF federated.price_part(resolved, 'per_thousand_samples') > 0 THEN
+		PERFORM federated.refuse_private('price', resolved -> 'price', 'sites do not reveal their number of rows; pay per_round');
+	END IF;
+	RETURN resolved || jsonb_build_object('dp_mode', 'record', 'dp_record', plan);
+END
+$$;
+COMMENT ON FUNCTION federated.with_record_plan(jsonb, jsonb, federated.workloads, integer) IS
+	'A resolved config with dp_record: the workload''s terms, the noise, and the rounds and epsilon that the session may spend';

@@ -1,0 +1,66 @@
+-- Record-level differential privacy: the workload's terms, a session's plan, and the budget that sessions share.
+SELECT test.workload('record', 0, 0, 0, 0) AS workload \gset
+CREATE FUNCTION test.terms(changed jsonb) RETURNS jsonb
+LANGUAGE sql
+AS $$ SELECT jsonb_build_object('recipe', 'table', 'privacy',
+	'{"epsilon": 3, "delta": 1e-5, "unit": "person", "sampling_rate": 0.2, "steps": 10, "learning_rate": 0.002, "clip_norm": 1}' || $1) $$;
+SELECT c, test.try('regress_creator', format('SELECT federated_set_training(%s, %L)', :workload, test.terms(c::jsonb)))
+FROM unnest(ARRAY['{"epsilon": 0}', '{"epsilon": "3"}', '{"unit": "site"}', '{"steps": 1.5}', '{"sampling_rate": 2}', '{"sigma": 1}']) c;
+
+-- Earlier consents end, and only a trainer that protects the unit can consent
+SELECT test.accept(:workload, 'ab');
+SELECT test.try('regress_creator', format('SELECT federated_set_training(%s, %L)', :workload, test.terms('{}')));
+SELECT count(*) FROM federated.consents WHERE workload_id = :workload;
+SELECT island, unit, test.try('regress_' || island, format('SELECT federated_accept_workload(%s, NULL, %L)', :workload, unit))
+FROM (VALUES ('a', NULL), ('a', 'row'), ('a', 'person'), ('b', 'person')) v (island, unit);
+
+-- The promised config trains privately
+CREATE FUNCTION test.record_plan(config jsonb, path text) RETURNS text
+LANGUAGE sql
+AS $$ SELECT test.try('regress_creator', format('SELECT federated_plan_session(id, 10, %L) #>> %L FROM federated.workloads WHERE name = ''record''', $1, $2)) $$;
+SELECT jsonb_array_elements_text(test.record_plan(
+	'{"algorithm": "fed_avg", "local_epochs": 3, "learning_rate": 0.001, "batch_size": 32, "min_participants": 2}', '{notices}')::jsonb) AS notice;
+SELECT c, test.record_plan(c::jsonb, '{config,dp_record}')
+FROM unnest(ARRAY['{}', '{"dp_mode": "record", "epsilon_budget": 1}', '{"dp_sigma": 8.3}', '{"dp_sigma": 2}']) c;
+-- No session turns it off, or decides by metrics
+SELECT c, test.record_plan(c::jsonb, '{config,dp_mode}')
+FROM unnest(ARRAY['{"dp_mode": "central", "dp_sigma": 1}', '{"dp_sigma": 0.5}', '{"epsilon_budget": 3.1}', '{"dp_clip_norm": 2}',
+	'{"patience": 2}', '{"publish": "best"}', '{"make_current": "unless_worse"}', '{"algorithm": "q_fed_avg"}', '{"buffer_size": 2}',
+	'{"algorithm": "fed_prox"}', '{"aggregation": "median"}']) c;
+SELECT test.try(current_user, $$SELECT federated.resolve_config('{"dp_mode": "record"}')$$);
+
+-- Epsilon is never below that of the PLD accountant of dp-accounting 0.6.0
+SELECT noise, rounds, e >= pld AS not_below, e < 1.15 * pld AS close
+FROM (VALUES (8.3, 10, 0.90899), (3.2, 10, 2.74979), (1.5, 10, 7.55378), (3.2, 1, 0.84940)) v (noise, rounds, pld),
+	 federated.record_epsilon(test.terms(jsonb_build_object('noise_multiplier', noise)) -> 'privacy', rounds) e;
+
+-- A session reserves its share, and is charged for a round when it opens
+SELECT test.wake('ab');
+SELECT test.start('first', :workload, 2, '{"epsilon_budget": 1}') AS first \gset
+SELECT test.record_plan('{"epsilon_budget": 2.5}', '{config}');
+SELECT test.try('regress_creator', format('SELECT federated_set_training(%s, %L)', :workload, '{"recipe": "table"}'));
+CALL test.drive(:'first');
+SELECT federated.charged_rounds(:'first') AS charged, task -> 'evaluate' AS evaluates, task -> 'epsilon' AS participant_epsilon, task::jsonb -> 'config' ? 'dp_sigma' AS has_dp_sigma
+FROM (SELECT test.run_as('regress_a', format('SELECT federated_next_task(%L)', :'first'))::json) t (task);
+CALL test.finish(:'first', '{1,1,1,1}');
+SELECT test.status(:'first'), p ->> 'mode' AS mode, p ->> 'unit' AS unit, p ->> 'rounds' AS rounds, round((p ->> 'epsilon')::numeric, 2) AS epsilon, p ->> 'workload_epsilon_left' AS left
+FROM (SELECT federated_session(:'first') -> 'privacy') d (p);
+SELECT v.provenance #>> '{privacy,statement}' AS statement, v.provenance -> 'samples' AS samples
+FROM federated.model_versions v JOIN federated.workload_heads h ON h.version_id = v.id WHERE h.workload_id = :workload;
+-- It is never mixed with the participant-level epsilon
+SELECT count(*) FROM federated.privacy_spent WHERE session_id = :'first';
+
+-- A cancelled session returns what it has not spent. A deleted one returns nothing.
+SELECT test.start('second', :workload, 4) AS second \gset
+CALL test.drive(:'second');
+SELECT test.record_plan('{}', '{config}');
+SELECT federated_cancel_session(:'second');
+SELECT federated_delete_session(:'second') ->> 'name' AS deleted;
+SELECT round(federated.epsilon_left(w)::numeric, 2) AS left FROM federated.workloads w WHERE id = :workload;
+
+-- With too little noise for all rounds, training stops at the budget
+SELECT test.start('third', :workload, 5, '{"dp_sigma": 4}') AS third \gset
+CALL test.drive(:'third');
+CALL test.finish(:'third', '{1,1,1,1}');
+SELECT d ->> 'status' AS status, d ->> 'current_round' AS rounds, d ->> 'reason' AS reason, (d #>> '{privacy,workload_epsilon}')::float8 < 3 AS within_budget
+FROM federated_session(:'third') d;
