@@ -123,7 +123,7 @@ def test_a_lower_rank_gets_a_new_vocabulary(desk: Callable[..., Any], tmp_path: 
     with pytest.warns(UserWarning) as warned:
         worker.do(at.files)
     assert own.get_input_embeddings().weight[32:].unique().tolist() == [1]
-    assert ["has not changed the model" in str(one.message) for one in warned] == [True], "all else has come"
+    assert ["did not change the model" in str(one.message) for one in warned] == [True], "all else has come"
     with pytest.raises(ModelError, match="has the shape"):
         adapt(own).restore(tmp_path / "published")
 

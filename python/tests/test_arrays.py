@@ -65,9 +65,7 @@ def test_the_model_may_be_returned(desk: Callable[..., Any]) -> None:
         return weights
 
     assert desk(SENT).do({}, train)["w"].tolist() == [2, 3]
-    with pytest.raises(
-        FederatedError, match=r'"w" from <lambda>\(\) is not a number .* the model is trained where it is'
-    ):
+    with pytest.raises(FederatedError, match=r'"w" from <lambda>\(\) is not a number .* train the model in place'):
         desk(SENT).do({}, lambda weights, task: {"w": weights["w"] + 1})
 
 
@@ -98,7 +96,7 @@ def test_lost_or_bent_tensors_are_named(desk: Callable[..., Any]) -> None:
 
     with pytest.raises(ModelError, match="the trained model lacks b"):
         desk(SENT).do({}, lose)
-    with pytest.raises(ModelError, match=r'"w" had the shape \(2,\) and has \(2, 1\) after training'):
+    with pytest.raises(ModelError, match=r'"w" changed from \(2,\) to \(2, 1\) during training'):
         desk(SENT).do({}, bend)
 
 
@@ -129,7 +127,7 @@ def test_task_has_the_config(desk: Callable[..., Any]) -> None:
         assert (task.learning_rate, task.warmup, task.round, task.total_rounds) == (0.1, 5, 3, 8)
         assert task.proximal() == 0
         assert task.received["w"].tolist() == [1, 2]
-        with pytest.raises(AttributeError, match=r'neither .* have "momentum"'):
+        with pytest.raises(AttributeError, match=r'"momentum" is not a key of the session'):
             _ = task.momentum
 
     desk(SENT).do({}, train)

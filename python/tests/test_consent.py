@@ -38,7 +38,7 @@ def test_the_screen(joined: Clinic, tmp_path: Path) -> None:
     said = joined.fed(*look)
     for phrase in (
         "administrators can read your updates, unless a session uses secure aggregation",
-        "A session may have no other site",
+        "You may be the only site in a session",
         "and the other sites get the model",
         "Models can memorise",
         "Local epochs: at most 10 in a round",
@@ -53,7 +53,7 @@ def test_the_screen(joined: Clinic, tmp_path: Path) -> None:
     (tmp_path / "policy").write_text('{"min_noise_multiplier": 2, "max_local_epochs": 4}')
     said = joined.fed(*look, "--require", "secure-aggregation", "--policy", tmp_path / "policy")
     assert "at most 4 in" in said and "Secure aggregation: yes" in said and "but not yours alone" in said
-    assert "with a multiplier of at least 2. This machine adds noise" in said and "no other site" not in said
+    assert "with a multiplier of at least 2. This machine adds noise" in said and "the only site" not in said
 
 
 def test_bounds_are_saved(joined: Clinic) -> None:

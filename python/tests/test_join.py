@@ -89,7 +89,7 @@ def test_from_a_file_and_a_code_to_a_model(cluster: Cluster, url: str, tmp_path:
     assert not (tmp_path / "home").exists()
     wrong = fed(tmp_path / "home", "join", url, files["clinic-a"], "--yes", code="AAAA-BBBB-CCCC-DDDD")
     assert "there is no such invitation" in said(wrong) and wrong.returncode == 1
-    assert "the code from your invitation is needed" in said(fed(tmp_path / "home", "join", url, files["clinic-a"]))
+    assert "an invitation code is required" in said(fed(tmp_path / "home", "join", url, files["clinic-a"]))
 
     # One that is cut short when the code is used up goes on where it was.
     (tmp_path / "fed").write_text(f'#!/bin/sh\n[ "$2" != keygen ] || exit 1\nexec {_program.path()} "$@"\n')
@@ -173,7 +173,7 @@ def test_from_a_file_and_a_code_to_a_model(cluster: Cluster, url: str, tmp_path:
         own = (tmp_path / "own.csv").read_text("utf-8-sig").splitlines()
         assert own == [answers[0].replace("version 4", "risk-4"), *answers[1:]]
         # Consent can be withdrawn, and given again.
-        assert "is running: stop it with Ctrl-C" in said(fed(tmp_path / "home", "leave", "clinic-a"))
+        assert "is running; stop it with Ctrl-C" in said(fed(tmp_path / "home", "leave", "clinic-a"))
         running = creator.run(creator.way.tell("start_session", **{**body, "total_rounds": 1000}))
         while running.document["status"] != "training":
             assert time.monotonic() < deadline + 90
@@ -293,14 +293,14 @@ def test_a_service_of_the_user(
 def test_a_home(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("XDG_DATA_HOME", str(tmp_path))
     for name in ("../other", "/etc", "a\nb", "clinic-a\n", ""):
-        with pytest.raises(FederatedError, match="is not a name for an Island"):
+        with pytest.raises(FederatedError, match="is not a valid Island name"):
             Home(name)
     home = Home("clinic-a")
     home.create()
     assert not home.runs()
     with home.lock():
         assert home.runs()
-        with pytest.raises(FederatedError, match="clinic-a is running already"):
+        with pytest.raises(FederatedError, match="clinic-a is already running"):
             home.lock()
     assert not home.runs()
 
@@ -347,7 +347,7 @@ def test_one_workload_for_each_name(tmp_path: Path, monkeypatch: pytest.MonkeyPa
     home.settings = {"url": "https://a", "workload": "risk"}
     home.refuse_other("https://a", "risk")
     for other in (("https://a", "triage"), ("https://b", "risk")):
-        with pytest.raises(FederatedError, match='takes part in "risk" at https://a from here'):
+        with pytest.raises(FederatedError, match='has already joined "risk" at https://a from this machine'):
             home.refuse_other(*other)
 
 
@@ -355,10 +355,10 @@ def test_recipes_and_bases_that_the_owner_allows(tmp_path: Path) -> None:
     training = {"recipe": "chat", "base": {"name": "clinic/base"}}
     policy = tmp_path / "policy.json"
     for rules, message in (
-        ('{"recipes": ["table", "text"]}', 'does not have "chat" among its recipes: table, text'),
+        ('{"recipes": ["table", "text"]}', '"chat" is not in your policy\'s recipes: table, text'),
         (
             '{"recipes": ["chat"], "bases": ["clinic/other"]}',
-            'does not have "clinic/base" among its bases: clinic/other',
+            '"clinic/base" is not in your policy\'s bases: clinic/other',
         ),
         ("{", "is not JSON"),
         ("[]", "is not a JSON object"),

@@ -142,7 +142,7 @@ def test_mistakes_with_a_server(cluster: Cluster, call: Callable[[str], object],
 
 
 def test_training_that_changes_nothing_is_noticed(desk: Callable[..., Any]) -> None:
-    with pytest.warns(UserWarning, match="has not changed the model"):
+    with pytest.warns(UserWarning, match="did not change the model"):
         desk({"w": np.ones(3)}).do({"w": np.ones(3)}, lambda net, task: None)
 
 
@@ -150,7 +150,7 @@ def test_a_term_that_is_not_used_is_noticed(desk: Callable[..., Any]) -> None:
     def train(net: Any, task: Any) -> None:
         net["w"] += 1
 
-    with pytest.warns(UserWarning, match="adds a term to the loss"):
+    with pytest.warns(UserWarning, match="needs a proximal term"):
         desk({"w": np.ones(3)}, proximal_mu=0.1).do({"w": np.ones(3)}, train)
 
 

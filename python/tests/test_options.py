@@ -144,7 +144,7 @@ SITE_DATA = {
     "--group colour": "exit 1\n(?s:.*)colour",
     "--ca-file sample.csv": "has no certificates",
     "--policy rows.csv": "exit [12]\n(?s:.*)rows.csv",
-    "--recipe ward:Notes": 'not with "ward:Notes"',
+    "--recipe ward:Notes": 'not "ward:Notes"',
     "--max-epochs 7": "Local epochs: at most 7 ",
     "--require noise": "Noise: yes",
     "--use tuned": "You use the tuned model",

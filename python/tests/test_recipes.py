@@ -116,7 +116,7 @@ def test_a_wrong_base_is_named(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) 
 @pytest.mark.parametrize(
     ("training", "message"),
     [
-        ({"recipe": "cake"}, f'there is no recipe "cake"; there are {", ".join(RECIPES)}'),
+        ({"recipe": "cake"}, f'there is no recipe "cake"; use {", ".join(RECIPES)}'),
         ({"recipe": "no.such:Thing"}, "cannot be loaded"),
         ({"recipe": ":Thing"}, "cannot be loaded"),
         ({"recipe": "json:dumps"}, "is not a subclass of federated.recipes.Recipe"),
@@ -127,8 +127,8 @@ def test_a_wrong_base_is_named(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) 
             {"recipe": "table", "options": {"columns": {}, "target": "x", "hidden": "many"}},
             "hidden\" is 'many', but must be",
         ),
-        ({"recipe": "chat", "options": {"rank": 0}}, 'option "rank" is 0, but must be a whole number from 1 on'),
-        ({"recipe": "table", "options": {"columns": {}, "target": ["x"]}}, "is none of the columns"),
+        ({"recipe": "chat", "options": {"rank": 0}}, 'option "rank" is 0, but must be an integer of at least 1'),
+        ({"recipe": "table", "options": {"columns": {}, "target": ["x"]}}, "is not one of the columns"),
         ({"recipe": "chat"}, "needs a base model"),
         ({"recipe": "table", "options": {"columns": "a.json", "target": "x"}}, "recipe, but is 'a.json'"),
         (

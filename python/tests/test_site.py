@@ -238,7 +238,7 @@ def test_a_year(clinic: Clinic, monkeypatch: pytest.MonkeyPatch) -> None:
     patients(clinic.file, 200, labeled=20)
     sent, run = len(clinic.events("sending")), clinic.session()
     clinic.until(lambda: run.status == "failed")
-    clinic.expect(third, f'needs new consent for "{name}": 180 of 200 rows are left out, against 0%', current)
+    clinic.expect(third, f'needs new consent for "{name}": 180 of 200 rows are left out, compared with 0%', current)
     assert clinic.log.read_text().count("declines its tasks: 180 of 200 rows") == 1
     assert len(clinic.events("sending")) == sent and clinic.events("data")[-1]["declined"]
     clinic.file.unlink()
@@ -330,11 +330,11 @@ def test_resume_applies_or_refuses_each_option(joined: Clinic, tmp_path: Path) -
     for arguments in (["--code-file", policy], ["address", joined.file]):
         with pytest.raises(SystemExit, match="2"):
             joined.fed(*resume, *arguments)
-    assert 'and not with "ward:Notes"' in joined.fed(*resume, "--recipe", "ward:Notes", status=1)
+    assert ', not "ward:Notes"' in joined.fed(*resume, "--recipe", "ward:Notes", status=1)
     assert "has no certificates" in joined.fed(*resume, "--ca-file", policy, status=1)
     assert '"colour" does not apply' in joined.fed(*resume, "--answer", "colour=red", status=1)
     with home.lock():
-        assert "is running already" in joined.fed(*resume, "--policy", policy, status=1)
+        assert "is already running" in joined.fed(*resume, "--policy", policy, status=1)
     assert home.settings == before
     assert "started" in joined.fed(*resume, "--policy", policy, "--answer", "decimal=.", "--map", "ill:y=yes")
     assert home.settings == {**before, "policy": str(policy), "answers": {"decimal": ".", "map:ill:y": "yes"}}
@@ -347,7 +347,7 @@ def test_resume_applies_or_refuses_each_option(joined: Clinic, tmp_path: Path) -
 def test_a_moved_or_new_file(joined: Clinic, tmp_path: Path) -> None:
     resume, home = ["join", "--resume", joined.name], joined.home
     moved = joined.file.rename(tmp_path / "moved.csv")
-    assert f"name its new place: fed join --resume {joined.name} FILE" in joined.fed(*resume, status=1)
+    assert f"give its new path: fed join --resume {joined.name} FILE" in joined.fed(*resume, status=1)
     assert "started" in joined.fed(*resume, moved) and home.settings["file"] == str(moved)
     other = patients(tmp_path / "other.csv", 100, labeled=20)
     assert "needs new consent: 80 of 100 rows are left out" in joined.fed(*resume, other, status=1)
@@ -355,7 +355,7 @@ def test_a_moved_or_new_file(joined: Clinic, tmp_path: Path) -> None:
     assert "Your file: 100 examples, 80 left out." in joined.fed(*resume, other, "--yes")
     assert "consent" not in joined.fed(*resume)
     other.write_text("".join(f"{line},{number or 'ward'}\n" for number, line in enumerate(moved.read_text().split())))
-    assert "that you were not shown (ward)" in joined.fed(*resume, "--group", "ward", status=1)
+    assert "that you have not agreed to (ward)" in joined.fed(*resume, "--group", "ward", status=1)
 
 
 def test_large_changes_of_the_data(joined: Clinic) -> None:
@@ -363,11 +363,11 @@ def test_large_changes_of_the_data(joined: Clinic) -> None:
     patients(joined.file, 50)
     assert "started" in joined.fed(*resume)
     patients(joined.file, 49)
-    assert "only 49 examples are usable, against 200 when you agreed" in joined.fed(*resume, status=1)
+    assert "only 49 examples are usable, compared with 200 when you agreed" in joined.fed(*resume, status=1)
     joined.file.write_text("\n".join([*rows[:101], *(f",{row.partition(',')[2]}" for row in rows[101:])]))
     assert "started" in joined.fed(*resume)
     joined.file.write_text("\n".join([*rows[:41], *(f",{row.partition(',')[2]}" for row in rows[41:])]))
-    assert "mostly missing that were not when you agreed (age)" in joined.fed(*resume, status=1)
+    assert "mostly empty since you agreed (age)" in joined.fed(*resume, status=1)
     joined.fed(*resume, "--yes")
     assert "started" in joined.fed(*resume)
 

@@ -58,8 +58,8 @@ def loaded(tmp_path):
         ("1,63.0,2.0,233.0,2.0", "age 63 years, pain 2, chol 233  →  ill yes", "0 left out"),
         ("1,63,2,233,TRUE", "age 63 years, pain 2, chol 233  →  ill yes", "0 left out"),
         ("1,63,2,233,Yes.", "age 63 years, pain 2, chol 233  →  ill yes", "0 left out"),
-        ("1,?,,233,1", "age missing, pain missing, chol 233  →  ill yes", "(their rows are used): age 1, pain 1."),
-        ("1,63,2,0.0,1", "age 63 years, pain 2, chol missing  →  ill yes", "(their rows are used): chol 1."),
+        ("1,?,,233,1", "age missing, pain missing, chol 233  →  ill yes", "(the rows are still used): age 1, pain 1."),
+        ("1,63,2,0.0,1", "age 63 years, pain 2, chol missing  →  ill yes", "(the rows are still used): chol 1."),
         (
             "1,104,2,233,1",
             "age 100 years, pain 2, chol 233  →  ill yes",
@@ -134,7 +134,7 @@ def test_a_site_may_lack_a_column(loaded):
     with pytest.raises(Question, match=r"Which column has chol\?.* or chol=none$"):
         loaded(text)
     shown, account = loaded(text, answers={"chol": "none"})
-    assert shown == {"age 40 years, pain 1, chol missing  →  ill no"} and "are used): chol 10." in account
+    assert shown == {"age 40 years, pain 1, chol missing  →  ill no"} and "are still used): chol 10." in account
     with pytest.raises(FederatedError, match='the column "age" cannot be used for both age and chol'):
         loaded(text, answers={"chol": "age"})
 
@@ -198,7 +198,7 @@ def test_fractions_in_a_column_of_percentages(loaded):
         ({"columns": [*COLUMNS, {"name": "x", "range": [0, 1], "mean": 2}]}, '"mean" of column "x" is 2, but must be'),
         ({"columns": [*COLUMNS, {"name": "x", "range": [0, 1], "sd": 0}]}, '"sd" of column "x" is 0, but must be'),
         ({"columns": COLUMNS[-1:]}, "needs a column besides the target"),
-        ({"target": "id"}, 'the target "id" is none of the columns'),
+        ({"target": "id"}, 'the target "id" is not one of the columns'),
         ({"positive": "maybe"}, 'two classes of a binary target, but is "maybe"; ill has no, yes'),
         ({"group": 5}, 'option "group" is 5, but must be the name of a column'),
     ],
@@ -379,9 +379,9 @@ def test_where_only_revision_1_can_work(server, monkeypatch):
     options = {"columns": {"x": {"range": [0, 1]}, "y": {"range": [0, 1]}}, "target": "y"}
     with monkeypatch.context() as patch:
         patch.setattr(server.way, "extension_version", lambda: "0.3.0")
-        with pytest.warns(UserWarning, match=r"runs version 0\.3\.0, so the workload gets the earlier"):
+        with pytest.warns(UserWarning, match=r"runs version 0\.3\.0, so the workload gets the older"):
             assert server.create("older", "table", **options).training.keys() == {"recipe", "options", "config"}
-        with pytest.raises(FederatedError, match=r"they need a new workload on 0\.4\.0"):
+        with pytest.raises(FederatedError, match=r"create a new workload on a coordinator of version 0\.4\.0"):
             server.create("newer", "table", columns=COLUMNS, target="ill")
     # After the upgrade the same command still corrects a workload that has not been trained.
     with pytest.warns(UserWarning, match='"older" already uses revision 1'):

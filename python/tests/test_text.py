@@ -298,10 +298,10 @@ def test_revision_1_draws_a_missing_pooler_the_same_way_each_time(tmp_path):
 
 def test_an_old_coordinator_gets_revision_1():
     options = {"labels": LABELS, "max_length": 9}
-    with pytest.warns(match="earlier, weaker model"):
+    with pytest.warns(match="older, less accurate model"):
         stored = first_revision(new_training("text", **options), options, "it is old")
     assert stored == {"recipe": "text", "options": {"labels": LABELS, "longest": 9}}
-    with pytest.raises(FederatedError, match="need a new workload"):
+    with pytest.raises(FederatedError, match="create a new workload"):
         first_revision(new_training("text", **options), {**options, "pooling": "cls"}, "it is old")
 
 

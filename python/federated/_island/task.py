@@ -79,7 +79,7 @@ class Task(Aliased):
             return config[name]
         if name in config.get("hyperparameters", {}):
             return config["hyperparameters"][name]
-        raise AttributeError(f'neither the session\'s config nor its hyperparameters have "{name}"')
+        raise AttributeError(f'"{name}" is not a key of the session\'s config or of its hyperparameters')
 
     def proximal(self, net: object = None) -> Any:
         """Return the term that FedProx, SCAFFOLD and FedDyn add to the loss.
@@ -93,7 +93,7 @@ class Task(Aliased):
         if not self._has_term:
             return 0.0
         if net is not None and net is not self._model.target:
-            raise FederatedError("task.proximal() is of the model that the task came with")
+            raise FederatedError("task.proximal() must be called with the model that was passed to train()")
         return self._model.pull(self.config.get("proximal_mu", 0))
 
     @property
@@ -106,7 +106,8 @@ class Task(Aliased):
         """After the training: without its term the algorithm is another one."""
         if self._has_term and not self._heeds_term:
             warnings.warn(
-                "the session's algorithm adds a term to the loss, and train() has not used it: add task.proximal()",
+                "the session's algorithm needs a proximal term, but train() did not use it;"
+                " add task.proximal() to the loss",
                 stacklevel=2,
             )
 
@@ -149,7 +150,7 @@ def number_of(name: object, value: Any, where: str) -> float:
     except (TypeError, ValueError, RuntimeError):
         raise FederatedError(
             f'"{name}" from {where}() is not a number but {value!r:.80}.'
-            " Metrics are numbers, and the model is trained where it is"
+            " Return only metrics, and train the model in place"
         ) from None
 
 
@@ -167,5 +168,5 @@ def numbers(metrics: object, function: Callable[..., Any], also_infinite: bool =
         return found
     # Some cannot be worked out on every data, such as an AUC of one class. That is no reason not to train.
     for name in [name for name, value in found.items() if not math.isfinite(value)]:
-        warnings.warn(f'"{name}" from {where}() is {found.pop(name)} and is left out', stacklevel=2)
+        warnings.warn(f'the metric "{name}" from {where}() is {found.pop(name)} and is not reported', stacklevel=2)
     return found

@@ -84,7 +84,7 @@ class Worker:
                     with self.turn:
                         conversation.work.run(partial(self.do, files))
                 except Cancelled:
-                    say("the task was taken back: its round is over, or it took too long")
+                    say("the task was cancelled because its round is over or it timed out")
                 except Exception as error:
                     ends = not self.has_worked or isinstance(error, ModelError)
                     if ends:
@@ -93,7 +93,7 @@ class Worker:
                     if ends:
                         conversation.wait_for_decline()
                         raise
-                    say(f"the task failed and is declined:\n{traceback.format_exc()}")
+                    say(f"the task failed and was declined:\n{traceback.format_exc()}")
                     continue
                 else:
                     self.has_worked = True
@@ -121,8 +121,8 @@ class Worker:
         task = Task(files, self.model, received, self.data, self.report)
         if self.model.rank is not None and task.config.get("aggregation") != "product_mean":
             raise ModelError(
-                f"the adapter has rank {self.model.rank} here and a higher one in the workload:"
-                ' that needs a session with aggregation="product_mean"'
+                f"the local adapter has rank {self.model.rank}, which is lower than the workload's;"
+                ' mixed ranks need a session with aggregation="product_mean"'
             )
         self.prepare(task)
         result: dict[str, Any] = {}
@@ -172,12 +172,13 @@ class Worker:
             raise ModelError(f"the trained model lacks {some(missing)}")
         if all(np.array_equal(value, received[name]) for name, value in trained.items()):
             warnings.warn(
-                "train() has not changed the model that it was given: its optimizer may be that of another one",
+                "train() did not change the model that it was given;"
+                " check that the optimizer uses this model's parameters",
                 stacklevel=2,
             )
         for name, value in trained.items():
             if value.shape != received[name].shape:
                 raise ModelError(
-                    f'tensor "{name}" had the shape {received[name].shape} and has {value.shape} after training'
+                    f'the shape of tensor "{name}" changed from {received[name].shape} to {value.shape} during training'
                 )
         save_file({name: np.asarray(value, dtype=np.float32, order="C") for name, value in trained.items()}, path)

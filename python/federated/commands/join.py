@@ -22,7 +22,7 @@ from .connection import add_answers, add_maps, answers_of, settle, text_of
 from .options import Parser, warn_ignored
 
 FORMS = ("ADDRESS FILE [OPTION]...", "--resume ISLAND [FILE] [OPTION]...")
-NOTHING = "You have not joined. Nothing of your data was sent, and the code is still valid."
+NOTHING = "You have not joined. None of your data was sent, and the code is still valid."
 
 
 def parser() -> Parser:
@@ -32,27 +32,31 @@ def parser() -> Parser:
     add("file", nargs="?", type=Path, help="CSV, Excel, JSON, JSON Lines, or an SQL query (.sql)")
     add("--dry-run", "--rehearse", action="store_true", help="show what would be trained and sent, and exit")
     add("--yes", action="store_true", help="consent without being asked, for scripts")
-    add("--background", action="store_true", help="run as a service, which starts again after a reboot")
+    add("--background", action="store_true", help="run as a service that restarts after a reboot")
     add_answers(found)
-    add_maps(found, "replace values of your file, such as ill:WAHR=yes")
-    add("--group", metavar="COLUMN", help="column of patients or customers, whose rows belong together")
+    add_maps(found, "replace values in your file, such as ill:WAHR=yes")
+    add(
+        "--group",
+        metavar="COLUMN",
+        help="column that identifies the patient or customer, so that their rows are not split up",
+    )
     add("--compare", choices=("yes", "no"), metavar="yes|no", help="also train alone, to show whether joining paid")
     add("--use", choices=("joint", "tuned"), metavar="joint|tuned", help="use the joint model, or tune it on your data")
     add("--code-file", metavar="FILE", type=Path, help="file with the invitation code (default: ask for it)")
-    add("--ca-file", metavar="FILE", type=Path, help="certificates of a private CA, or of a proxy that intercepts TLS")
-    add("--max-epochs", metavar="N", type=epochs, help="decline sessions with more local epochs in a round")
+    add("--ca-file", metavar="FILE", type=Path, help="CA bundle for a private CA or a proxy that intercepts TLS")
+    add("--max-epochs", metavar="N", type=epochs, help="decline sessions that ask for more local epochs per round")
     add(
         "--require",
         metavar="WHAT",
         action="append",
         choices=[*policy.PROTECTIONS, "none"],
-        help="decline sessions without noise, or without secure-aggregation; repeatable, none clears it",
+        help="decline sessions that lack noise or secure-aggregation; repeatable; none removes the requirement",
     )
     add("--max-epsilon", metavar="E", type=epsilon, help="your record-level privacy budget for all workloads together")
     add("--dataset", metavar="NAME", help="declare that workloads with another NAME use none of these people")
     add("--policy", metavar="FILE", type=Path, help='your own rules as JSON, such as {"min_cohort": 5}')
     add("--recipe", metavar="MODULE:CLASS", help="consent to a recipe that is not built in")
-    add("--resume", metavar="ISLAND", help="start an Island again, also with a new FILE or options")
+    add("--resume", metavar="ISLAND", help="restart an Island that has joined, optionally with a new FILE or options")
     return found
 
 
@@ -76,10 +80,10 @@ def command(arguments: list[str]) -> int:
         warn_ignored(options, "in a dry run", "--background", "--yes")
     if options.resume is not None:
         if options.file is not None or options.code_file is not None:
-            asked.error("--resume takes neither ADDRESS nor --code-file; to use a new invitation, leave --resume out")
+            asked.error("--resume cannot be used with ADDRESS or --code-file; to use a new invitation, omit --resume")
         options.file = None if options.address is None else Path(options.address)
     elif options.address is None or options.file is None:
-        asked.error("ADDRESS and FILE are needed")
+        asked.error("ADDRESS and FILE are required")
     if options.file is not None and not options.file.is_file():
         # Before a code is typed and a model is downloaded.
         raise FederatedError(f'there is no file "{options.file}"')
@@ -98,7 +102,7 @@ def command(arguments: list[str]) -> int:
 def join(options: argparse.Namespace) -> int:
     code = code_of(options.code_file)
     if not code:
-        raise FederatedError("the code from your invitation is needed: type it, or name a file with --code-file")
+        raise FederatedError("an invitation code is required: type it in a terminal, or pass a file with --code-file")
     url = locate(options.address)
     ignore_ca_file(options, url)
     certificate = text_of("--ca-file", options.ca_file) if options.ca_file else authority(url, code)
@@ -154,7 +158,7 @@ def resume(home: Home, options: argparse.Namespace) -> int:
         if site.workload is not None:
             print(consent.offer({**site.workload, "workload": saved["workload"], "host_id": home.host_id}), flush=True)
         if not agreed(site, options):
-            print("Nothing was changed, and nothing of your data was sent.")
+            print("Nothing was changed, and none of your data was sent.")
             return 0
     elif options.compare or options.use:
         announce(site)
@@ -219,5 +223,7 @@ def agreed(site: Site, options: argparse.Namespace) -> bool:
     if options.dry_run or options.yes:
         return not options.dry_run
     if not sys.stdin.isatty():
-        raise FederatedError("there is no terminal to ask: agree with --yes, or look first with --dry-run")
+        raise FederatedError(
+            "cannot ask for consent without a terminal; add --yes to consent, or --dry-run for a preview"
+        )
     return input("Take part? [y/N] ").strip().lower() in ("y", "yes")

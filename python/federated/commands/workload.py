@@ -24,9 +24,13 @@ def parser() -> Parser:
     add("--base", metavar="MODEL", help="base model: a name on the Hugging Face Hub, or a folder")
     add("--revision", help="revision of the base model (default: the newest)")
     add("--option", action="append", default=[], metavar="KEY=VALUE", help="option of the recipe: text, JSON or @FILE")
-    add("--config", action="append", default=[], metavar="KEY=VALUE", help="default config key of its sessions")
-    add("--group", metavar="COLUMN", help="column of patients or customers, whose rows belong together")
-    add("--epsilon", type=float, metavar="E", help="total budget of differential privacy for each row or group")
+    add("--config", action="append", default=[], metavar="KEY=VALUE", help="default for a config key of its sessions")
+    add(
+        "--group",
+        metavar="COLUMN",
+        help="column that identifies the patient or customer, so that their rows are not split up",
+    )
+    add("--epsilon", type=float, metavar="E", help="total differential privacy budget for each row or group")
     drafting.add_options(found)
     add_server(found)
     return found
@@ -110,7 +114,7 @@ def pair(given: str) -> tuple[str, Any]:
         try:
             return key, json.loads(text_of(key, value[1:]))
         except ValueError as error:
-            raise FederatedError(f'{key} "{value[1:]}" is not JSON: {error}') from None
+            raise FederatedError(f'{key} "{value[1:]}" is not valid JSON: {error}') from None
     try:
         return key, json.loads(value)
     except ValueError:

@@ -31,7 +31,7 @@ OPTIONS_OF_0_3_0 = {
 def recipe_class(name: str, revision: int | None = None) -> type[Recipe]:
     """One of the recipes here, by default its newest revision, or a `module:class` of your own."""
     if name not in RECIPES and ":" not in name:
-        raise FederatedError(f'there is no recipe "{name}"; there are {", ".join(RECIPES)}, or module:class')
+        raise FederatedError(f'there is no recipe "{name}"; use {", ".join(RECIPES)} or MODULE:CLASS')
     module, _, kind = SUPERSEDED.get((name, revision or 0), RECIPES.get(name, name)).partition(":")
     try:
         found = getattr(importlib.import_module(module, __name__), kind)
@@ -46,11 +46,11 @@ def recipe_class(name: str, revision: int | None = None) -> type[Recipe]:
     ):
         lacking.add("example_losses")
     if lacking:
-        raise FederatedError(f'recipe "{name}" lacks {", ".join(sorted(lacking))}')
+        raise FederatedError(f'recipe "{name}" does not define {", ".join(sorted(lacking))}')
     if revision is not None and revision > found.recipe_revision:
         raise FederatedError(
-            f'the workload needs revision {revision} of the recipe "{name}", but this is revision'
-            f" {found.recipe_revision}: update {'fed' if name in RECIPES else 'that module'}"
+            f'the workload needs revision {revision} of the recipe "{name}", but revision {found.recipe_revision} is'
+            f" installed: update {'fed' if name in RECIPES else 'that module'}"
         )
     return found
 
@@ -88,9 +88,12 @@ def first_revision(training: Mapping[str, Any], options: Mapping[str, Any], reas
     options = renamed(options, recipe_class(name, 1).options)
     if "requires_fed" in training:
         if not is_of_0_3_0(name, options):
-            raise FederatedError(f"{reason}, which these options do not work with; they need a new workload on 0.4.0")
+            raise FederatedError(
+                f"{reason}, which does not support these options;"
+                " create a new workload on a coordinator of version 0.4.0 or later"
+            )
         if training["recipe_revision"] > 1:
-            warnings.warn(f"{reason}, so the workload gets the earlier, weaker model", stacklevel=3)
+            warnings.warn(f"{reason}, so the workload gets the older, less accurate model of revision 1", stacklevel=3)
     return {"recipe": name, "options": options}
 
 

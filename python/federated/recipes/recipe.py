@@ -30,7 +30,7 @@ __all__ = ["Examples", "Recipe", "batches", "split", "steps"]
 def renamed(given: Mapping[str, Any], known: Collection[str]) -> dict[str, Any]:
     """The options under the names that a recipe has for them. Version 0.3.0 called max_length "longest"."""
     if given.keys() >= {"longest", "max_length"} and not {"longest", "max_length"} <= set(known):
-        raise FederatedError('the options "longest" and "max_length" are the same; give only max_length')
+        raise FederatedError('the option "longest" is an alias of "max_length"; give only max_length')
     other = {"longest": "max_length", "max_length": "longest"}
     return {other[name] if name not in known and other.get(name) in known else name: given[name] for name in given}
 
@@ -73,11 +73,13 @@ class Recipe(ABC):
         lacking = sorted(name for name, value in self.options.items() if value is None and name not in given)
         if unknown or lacking:
             problem = f'has no option "{unknown[0]}"' if unknown else f'needs the option "{lacking[0]}"'
-            raise FederatedError(f'recipe "{training["recipe"]}" {problem}; it has {", ".join(self.options) or "none"}')
+            raise FederatedError(
+                f'recipe "{training["recipe"]}" {problem}; its options: {", ".join(self.options) or "none"}'
+            )
         for name, value in given.items():
             least = self.smallest.get(name, 1)
             if type(self.options[name]) is int and (type(value) is not int or value < least):
-                raise FederatedError(f'option "{name}" is {value!r:.80}, but must be a whole number from {least} on')
+                raise FederatedError(f'option "{name}" is {value!r:.80}, but must be an integer of at least {least}')
             if name == "load_in_4bit" and type(value) is not bool:
                 raise FederatedError(f'option "{name}" is {value!r:.80}, but must be true or false')
             if name == "group" and self.options[name] == "" and not isinstance(value, str):
@@ -139,7 +141,7 @@ class Recipe(ABC):
 
     def example_losses(self, net: Any, examples: Sequence[Any]) -> torch.Tensor:
         """The loss of each example. Only a recipe with its own `train` and `evaluate` can do without."""
-        raise FederatedError(f'recipe "{self.training["recipe"]}" lacks example_losses')
+        raise FederatedError(f'recipe "{self.training["recipe"]}" does not define example_losses()')
 
     def logits_and_labels(self, net: Any, examples: Sequence[Any]) -> tuple[torch.Tensor, torch.Tensor] | None:
         """Logits and labels if the loss is a cross-entropy, for calibration. An example has `example_weight` rows."""
@@ -223,7 +225,7 @@ class Recipe(ABC):
             people = len({keys[line] for line, cell in groups.items() if not is_missing(cell)})
             alone = sum(map(is_missing, groups.values()))
             sheet.notes.append(
-                f"Groups by {column}: {people:,}. Rows without a group, each split by itself: {alone:,}."
+                f"Groups by {column}: {people:,}. Rows without a group, each treated as its own group: {alone:,}."
             )
         salted = [(self.split_salt, key) for key in keys.values()]
         return split(examples.values(), left_out, salted, is_independent=self.privacy is not None)

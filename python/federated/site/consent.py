@@ -30,7 +30,7 @@ LEAST_REMAINING = 0.25
 def refuse_unnamed(recipe: str, named: str | None) -> None:
     """A recipe that is not built in runs only if the site names it too."""
     if named is not None and named != recipe:
-        raise FederatedError(f'the workload trains with the recipe "{one_line(recipe)}", and not with "{named}"')
+        raise FederatedError(f'the workload uses the recipe "{one_line(recipe)}", not "{named}"')
     if named is None and ":" in recipe:
         raise FederatedError(
             f'the workload trains with the recipe "{one_line(recipe)}", which is not built in.'
@@ -60,8 +60,8 @@ def refuse_forbidden(training: dict[str, Any], policy_file: str | Path | None) -
     if base and not base.get("files") and "FEDERATED_BASE" not in os.environ and os.path.isdir(base["name"]):
         # With digests the creator already has the files. Without, this could be any private model of the site.
         raise FederatedError(
-            f'the workload names the folder "{one_line(base["name"])}" of this machine as its base, without digests.'
-            " To train on that model, name it yourself in FEDERATED_BASE"
+            f'the workload specifies the local folder "{one_line(base["name"])}" as its base model, without digests to'
+            " verify it. To train on that model anyway, set FEDERATED_BASE to the folder"
         )
     if policy_file is None:
         return
@@ -70,7 +70,7 @@ def refuse_forbidden(training: dict[str, Any], policy_file: str | Path | None) -
         allowed = rules.get(key, [name])
         if name is not None and name not in allowed:
             given = one_line(name)
-            raise FederatedError(f'the policy does not have "{given}" among its {key}: {", ".join(allowed)}')
+            raise FederatedError(f'"{given}" is not in your policy\'s {key}: {", ".join(allowed)}')
 
 
 def definition(training: Mapping[str, Any]) -> dict[str, Any]:
@@ -143,14 +143,16 @@ def data_change(settings: Mapping[str, Any], summary: Mapping[str, Any], reading
     before = summary.get("left_out", 0) / summary.get("examples", 1)
     if left_out / total > before + LEFT_OUT_RISE:
         cause = by_cause(reading.examples.left_out.items())[0]
-        return one_line(f"{left_out:,} of {total:,} rows are left out, against {before:.0%} when you agreed ({cause})")
+        return one_line(
+            f"{left_out:,} of {total:,} rows are left out, compared with {before:.0%} when you agreed ({cause})"
+        )
     if total - left_out < LEAST_REMAINING * usable(summary):
-        return f"only {total - left_out:,} examples are usable, against {usable(summary):,} when you agreed"
+        return f"only {total - left_out:,} examples are usable, compared with {usable(summary):,} when you agreed"
     agreed = {plain_name(column) for column in settings.get("columns", reading.columns)}
     if new := [column for column in reading.columns if plain_name(column) not in agreed]:
-        return one_line(f"columns would be used that you were not shown ({', '.join(new)})")
+        return one_line(f"training would use columns that you have not agreed to ({', '.join(new)})")
     if emptied := emptied_columns(settings.get("missing", {}), reading):
-        return one_line(f"columns are mostly missing that were not when you agreed ({', '.join(emptied)})")
+        return one_line(f"some columns have become mostly empty since you agreed ({', '.join(emptied)})")
     return None
 
 
@@ -186,11 +188,17 @@ def show(
         lines(base_line(recipe.training["base"], recipe.folder))
     lines(*account(reading.sheet, data))
     if len(labels) == 1:
-        lines(f'All examples have the label "{next(iter(labels))}". The other sites must bring the others.')
+        lines(
+            f'All examples have the label "{next(iter(labels))}".'
+            " The model can learn the other labels only from other sites."
+        )
     # The indent keeps the creator's and the data's text apart from ours.
     lines("The model will see:", *indented(recipe.show(data.trained[0]).split("\n")))
     found = rehearse(recipe, data)
-    lines(f"A round takes {duration(found.seconds)} here and {found.memory / 1e9:.1f} GB of memory.", *found.notes)
+    lines(
+        f"A round takes {duration(found.seconds)} on this machine and uses {found.memory / 1e9:.1f} GB of memory.",
+        *found.notes,
+    )
     lines(*sent(recipe, reading, found, rules))
     lines("Your rows are not sent, but the weights are computed from them:", *indented(exposure(recipe, rules)))
     lines("Guaranteed in every session:", *indented([*budget.describe(host_id, settings), *guarantees(recipe, rules)]))
@@ -265,7 +273,7 @@ def exposure(recipe: Recipe, rules: Mapping[str, Any]) -> Iterator[str]:
     else:
         yield "The coordinator's administrators can read your updates, unless a session uses secure aggregation."
         if rules.get("min_cohort", 1) < 2:
-            yield "A session may have no other site. Its model then shows your update."
+            yield "You may be the only site in a session. Its model then reveals your update."
     seen = "how long your rounds take, and what you report" if recipe.privacy else "your counts and metrics"
     yield f"A session's creator and the coordinator's administrators and viewers can see {seen}."
     yield "The workload's owner, a session's creator, the administrators and the other sites get the model."

@@ -48,7 +48,8 @@ class Home:
         # The coordinator's rule, checked here too: another name would lead to another folder.
         if not re.fullmatch(r"[A-Za-z0-9][A-Za-z0-9._-]{0,99}", host_id):
             raise FederatedError(
-                f"{host_id!r:.120} is not a name for an Island: up to 100 letters, digits, dots, dashes and underscores"
+                f"{host_id!r:.120} is not a valid Island name;"
+                " use up to 100 letters, digits, dots, dashes and underscores"
             )
         self.host_id = host_id
         self.folder = root() / host_id
@@ -75,9 +76,9 @@ class Home:
         known = (self.settings["url"], self.settings["workload"])
         if known[1] != workload or not (known[0] == url or trial.is_trial(known[0])):
             raise FederatedError(
-                f'{self.host_id} takes part in "{one_line(known[1])}" at {known[0]} from here;'
-                f' for "{one_line(workload)}" at {url}'
-                f" ask for an invitation under another name, or remove {self.folder} if that is over"
+                f'{self.host_id} has already joined "{one_line(known[1])}" at {known[0]} from this machine. To join'
+                f' "{one_line(workload)}" at {url}, ask for an invitation with another Island name, or remove'
+                f" {self.folder} if you no longer need it"
             )
 
     def split_salt(self, workload: str) -> str | None:
@@ -207,7 +208,7 @@ class Home:
                 return file
             # Others look whether it runs, which takes a moment.
             time.sleep(0.05)
-        raise FederatedError(f"{self.host_id} is running already; fed status shows what it does")
+        raise FederatedError(f"{self.host_id} is already running; see fed status")
 
     def runs(self) -> bool:
         """A number of a process would be another one's after a restart."""

@@ -108,7 +108,7 @@ def make_room(home: Home, for_service: bool) -> None:
         service.stop(home)
     if home.runs():
         raise FederatedError(
-            f"{home.host_id} is running already. Stop it with Ctrl-C first; for a service, add --background"
+            f"{home.host_id} is already running. Stop it with Ctrl-C first, or add --background if it runs as a service"
         )
 
 
@@ -191,7 +191,7 @@ def leave(home: Home) -> str | None:
     workload = home.settings["workload"]
     had_service = service.remove(home)
     if home.runs():
-        raise FederatedError(f"{home.host_id} is running: stop it with Ctrl-C, then leave")
+        raise FederatedError(f"{home.host_id} is running; stop it with Ctrl-C before you run fed leave")
     is_new = home.state is not State.LEFT
     home.enter(State.LEFT, leave_pending=True, problem=None, outdated=None)
     if is_new:

@@ -82,7 +82,7 @@ class Site:
         """`settle` adds the answer to a question that the file leaves open."""
         file = Path(self.settings["file"])
         if not file.is_file():
-            advice = f"put it back, or name its new place: fed join --resume {self.home.host_id} FILE"
+            advice = f"restore it, or give its new path: fed join --resume {self.home.host_id} FILE"
             raise FederatedError(f'there is no file "{file}": {advice}')
         while True:
             try:
@@ -178,7 +178,10 @@ class Site:
             island, recipe = self.island(), self.recipe
             worker = Worker(home.host_id, adapt(recipe.build()), *self.trainer(), self.reading.examples)
             worker.fetch = partial(island._fetch, name)
-            print(f"{home.host_id} takes part. Ctrl-C stops it, fed status shows its progress.", flush=True)
+            print(
+                f"{home.host_id} now takes part. Press Ctrl-C to stop it; fed status shows its progress.",
+                flush=True,
+            )
             worker.serve(CheckedTasks(self, island, worker))
         return 0
 
@@ -251,7 +254,7 @@ class CheckedTasks(Conversation):
                 self.enter(State.TRAINING, problem=None)
                 return task
             # The cause stays here: it may quote the data.
-            self.answer("the site cannot use its data until its owner has looked at them")
+            self.answer("the site's data has changed or cannot be read, and its owner must review it")
 
     def check_workload(self, way: Coordinator) -> dict[str, Any] | None:
         """Raises NeedsConsent if its definition has changed."""

@@ -55,7 +55,7 @@ class Table(Recipe):
         self.target = self.given["target"]
         if self.target not in [column.name for column in used]:
             names = ", ".join(column.name for column in used)
-            raise FederatedError(f'the target "{self.target}" is none of the columns: {names}')
+            raise FederatedError(f'the target "{self.target}" is not one of the columns: {names}')
         self.input_columns = [column for column in used if column.name != self.target]
         self.target_column = next(column for column in used if column.name == self.target)
         if not self.input_columns:
@@ -189,10 +189,13 @@ def notes_on(remarks: Sequence[tuple[int, Cell]]) -> Iterator[str]:
     """What was done with the cells of the rows that are used."""
     missing = Counter(cell.remark.removesuffix(" is missing") for _, cell in remarks if not cell.is_outside)
     if missing:
-        yield f"Missing cells (their rows are used): {', '.join(f'{name} {n:,}' for name, n in missing.most_common())}."
+        yield (
+            "Missing cells (the rows are still used):"
+            f" {', '.join(f'{name} {n:,}' for name, n in missing.most_common())}."
+        )
     for title, is_missing in (
         ("Clamped to the range or limit:", False),
-        ("Counted as missing (--map can rename them):", True),
+        ("Unknown values, treated as missing (use --map to replace them):", True),
     ):
         causes = by_cause((line, c.remark) for line, c in remarks if c.is_outside and c.is_missing == is_missing)
         if causes:

@@ -53,11 +53,13 @@ class TextClassifier(Classifier):
         tokenizer = load_tokenizer(self.folder)
         tokenizer.pad_token = tokenizer.pad_token or tokenizer.eos_token or tokenizer.unk_token
         if tokenizer.pad_token is None:
-            raise FederatedError(f"the tokenizer in {self.folder} has no token to pad with; choose another base")
+            raise FederatedError(f"the tokenizer in {self.folder} has no padding token; choose another base model")
         tokenizer.padding_side = "right"
         tokenizer.model_max_length = min(self.given["max_length"], tokenizer.model_max_length, self.positions())
         if tokenizer.model_max_length <= tokenizer.num_special_tokens_to_add():
-            raise FederatedError(f"max_length is {tokenizer.model_max_length}, which the base's special tokens fill")
+            raise FederatedError(
+                f"max_length is {tokenizer.model_max_length}, which leaves no room for text besides the special tokens"
+            )
         return tokenizer
 
     def positions(self) -> int:
