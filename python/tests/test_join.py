@@ -381,7 +381,7 @@ def test_a_program_runs_only_if_the_site_names_it(tmp_path: Path, monkeypatch: p
     monkeypatch.setattr("federated.commands.join.authority", lambda *_: None)
     for named, message in (
         ([], "name it with --recipe"),
-        (["--recipe", "ward:Other"], 'trains with the recipe "ward:Notes"'),
+        (["--recipe", "ward:Other"], 'uses the recipe "ward:Notes", not'),
         (["--recipe", "ward:Notes"], "it runs"),
     ):
         with pytest.raises(FederatedError, match=message):

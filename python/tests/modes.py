@@ -1,0 +1,375 @@
+"""The ways to use each command of fed, and the effect of each option. test_options.py runs them."""
+
+from __future__ import annotations
+
+import shlex
+from dataclasses import dataclass, field
+
+KEY = "d75a980182b10ab7d54bfed3c964073a0ee172f3daa62325af021a68f707511a"
+
+# What a run with the option shows, and the run without it does not.
+IGNORED = "warning: OPTION has no effect"
+REFUSED = r"exit [12]\n(?s:.*)^fed: .*OPTION"
+JSON = r"exit \d\n[\[{]"
+
+
+@dataclass
+class Mode:
+    """One way to use a command, and the effect of each option that its arguments lack.
+
+    An effect is a pattern, or the test that shows it because it takes a session. Connection options need none:
+    the conventions cover them.
+    """
+
+    command: str
+    arguments: str = ""
+    effects: dict[str, str] = field(default_factory=dict)
+    # A query whose result is part of what a run shows.
+    probe: str = ""
+    # SQL that precedes each run. If it returns an invitation, that is in the file "invitation".
+    prepare: str = ""
+    exit_code: int = 0
+    # The site has joined before the run.
+    joined: bool = False
+
+    @property
+    def words(self) -> list[str]:
+        return [*self.command.split(), *shlex.split(self.arguments)]
+
+
+def all_of(effect: str, *options: str) -> dict[str, str]:
+    return dict.fromkeys(options, effect)
+
+
+NEW_SESSION = (
+    "SELECT federated_cancel_session(id) FROM federated.sessions WHERE finished_at IS NULL;"
+    " SELECT federated_delete_session(id) FROM federated.sessions;"
+    " SELECT federated_start_session('nightly', id, 2, '{\"min_participants\": 9}')"
+    " FROM federated.workloads WHERE name = 'toy';"
+)
+ENDED_SESSION = NEW_SESSION + "SELECT federated_cancel_session(id) FROM federated.sessions"
+PAUSED_SESSION = NEW_SESSION + "SELECT federated_pause_session(id) FROM federated.sessions"
+SESSION = "SELECT status, reason, config -> 'min_participants' FROM federated.sessions"
+NO_WORKLOAD = "SELECT federated_delete_workload(id, true) FROM federated.workloads WHERE name = 'fresh'"
+WORKLOAD = "SELECT trainable, training FROM federated.workloads WHERE name = 'fresh'"
+
+ISLAND = {
+    "--host-id south": "south",
+    "--worker cat": "one of --train, --worker or --region",
+    "--region host=nowhere": "test/perl/FederatedTest/Region.pm",
+    "--region-config {}": REFUSED,
+    "--state-dir elsewhere": "file elsewhere",
+    "--train-timeout 5": "test/t/050_islands.pl",
+    "--once SESSION": "test/t/066_island_ends.pl",
+    """--capabilities '{"gpus": 3}'""": "gpus",
+    "--update-encoding f16": "test/t/047_encodings.pl",
+    "--download-encoding f16": "test/t/047_encodings.pl",
+    "--policy sample.csv": "exit 2\n.*sample.csv",
+    "--record-privacy {}": "exit 2\n.*--record-privacy must have",
+    "--identity identity": REFUSED,
+    "--trust trust": IGNORED,
+    "--journal journal": "file journal",
+    "--heartbeat 5": "test/t/058_deleted_sessions.pl",
+    "--poll 5": IGNORED,
+    "--only toy": "test/t/053_island_state.pl",
+    "--exit-when-done": "test/t/066_island_ends.pl",
+    "--on-version true": "python/tests/test_options.py",
+    "--json": JSON,
+}
+TRAINER = """cp "$FED_MODEL" "$FED_UPDATE" && echo '{"num_samples": 1}' >"$FED_RESULT" """
+AS_NORTH = f"--host-id north --train {shlex.quote(TRAINER)} --dsn user=north"
+ISLAND_PROBE = "SELECT capabilities FROM federated_api.islands WHERE host_id = 'north'"
+NO_CAPABILITIES = "SET SESSION AUTHORIZATION north; SELECT federated_heartbeat('{}'); RESET SESSION AUTHORIZATION;"
+
+TABLE_ONLY = all_of(REFUSED, "--threshold 0.1", "--map a:1=2", "--coefficients")
+IN_A_FOLDER = {
+    **all_of("has only one model", "--version 1", "--compare"),
+    **all_of(IGNORED, "--base base", "--token-file token", "--ca-file ca.pem", "--insecure"),
+    "--json": JSON,
+}
+ROWS = {
+    "--out other.csv": "file other.csv",
+    "--threshold 0.999": "^60,yes,no,",
+    "--map age:60=20": "^60,yes,no,",
+    "--answer header=no": "has no header",
+    "--max-new-tokens 1": IGNORED,
+    "--coefficients": REFUSED,
+}
+DRAFTING = {
+    "--group site": '"group": "site"|group=site',
+    "--epsilon 3": '"epsilon": 3|--epsilon 3',
+    "--columns a,b,c": "its columns are a, b, c",
+    "--map ill:yes=true": '"map"',
+    "--missing age=20": r'"missing": \[20',
+    "--answer colour=red": "colour.* does not apply",
+    "--option hidden=3": 'hidden(": |=)3',
+    "--config batch_size=7": 'batch_size(": |=)7',
+    **all_of(REFUSED, "--base base", "--revision main"),
+    "--json": JSON,
+}
+NEEDS_SAMPLE = all_of(REFUSED, "--columns a", "--map a:1=2", "--missing a=1", "--answer a=b", "--draft d", "--yes")
+
+INVITE = "SELECT federated_invite_site(id, 'site') AS invitation FROM federated.workloads WHERE name = 'risk'"
+JOIN = "URL sample.csv --code-file invitation"
+SITE_DATA = {
+    "--answer colour=red": '"colour" does not apply',
+    "--map colour:a=b": REFUSED,
+    "--group colour": "exit 1\n(?s:.*)colour",
+    "--ca-file sample.csv": "has no certificates",
+    "--policy rows.csv": "exit [12]\n(?s:.*)rows.csv",
+    "--recipe ward:Notes": 'not "ward:Notes"',
+    "--max-epochs 7": "Local epochs: at most 7 ",
+    "--require noise": "Noise: yes",
+    "--use tuned": "You use the tuned model",
+    "--compare no": "python/tests/test_comparison.py",
+    **all_of("exit 1\n.*needs a workload with record-level privacy", "--max-epsilon 5", "--dataset ward"),
+}
+
+MODES = [
+    Mode(
+        "join",
+        f"{JOIN} --yes",
+        {**SITE_DATA, "--dry-run": "You have not joined", "--background": "as a service", "--resume site": REFUSED},
+        prepare=INVITE,
+    ),
+    Mode(
+        "join",
+        f"{JOIN} --dry-run",
+        {**SITE_DATA, **all_of(IGNORED, "--yes", "--background"), "--resume site": REFUSED},
+        prepare=INVITE,
+    ),
+    Mode(
+        "join",
+        "--resume site",
+        {
+            **all_of("python/tests/test_site.py", "--answer a=b", "--map a:1=2", "--ca-file f", "--policy f"),
+            **all_of("python/tests/test_site.py", "--recipe r", "--code-file f", "--dry-run", "--yes"),
+            **all_of("python/tests/test_consent.py", "--max-epochs 7", "--require noise"),
+            **{option: SITE_DATA[option] for option in ("--group colour", "--use tuned", "--compare no")},
+            **all_of("python/tests/test_hospitals.py", "--max-epsilon 5", "--dataset ward"),
+            "--background": "as a service",
+        },
+        prepare=INVITE,
+        joined=True,
+    ),
+    Mode("status", "", {"--json": r'^\[{"host_id": "site", .* "state": "joined"'}, prepare=INVITE, joined=True),
+    Mode("keys", "site", {"--words 'a b'": "python/tests/test_join.py"}, exit_code=1),
+    Mode("leave", "site", prepare=INVITE, joined=True),
+    Mode("install-model", "models", {"--base project": "exit 1", "--settings settings.json": "fed ask risk --file"}),
+    Mode(
+        "ask",
+        "chat Fever",
+        {
+            "--version 9": "no version 9",
+            "--compare": "^base: ",
+            "--base project": "exit 1",
+            "--max-new-tokens 1": r"exit 0\n\w+\n",
+            **all_of(IGNORED, "--out other.csv", "--answer header=no"),
+            "--file sample.csv": REFUSED,
+            "--json": JSON,
+            **TABLE_ONLY,
+        },
+    ),
+    Mode(
+        "ask",
+        "merged --file questions.csv",
+        {
+            "--out other.csv": "file other.csv",
+            "--max-new-tokens 1": r"^Fever,\w+$",
+            "--answer colour=red": '"colour" does not apply',
+            **TABLE_ONLY,
+            **IN_A_FOLDER,
+        },
+    ),
+    Mode(
+        "ask",
+        "topic Fever",
+        {
+            "--version 9": "no version 9",
+            "--compare 1": "^version 1: ",
+            "--base project": "exit 1",
+            "--threshold 7": "exit 1\n.*threshold",
+            **all_of(IGNORED, "--out other.csv", "--answer header=no", "--max-new-tokens 1"),
+            **all_of(REFUSED, "--file sample.csv", "--map a:1=2", "--coefficients"),
+            "--json": JSON,
+        },
+    ),
+    Mode("ask", "table --file rows.csv", {**ROWS, **IN_A_FOLDER}),
+    Mode(
+        "ask",
+        "risk --file rows.csv",
+        {**ROWS, "--version 1": "version 1", "--compare 1": "version 1", "--base base": IGNORED, "--json": JSON},
+    ),
+    Mode(
+        "ask",
+        "risk --coefficients",
+        {
+            **all_of(REFUSED, "--threshold 0.1", "--out other.csv", "--map a:1=2", "--answer a=b", "--file rows.csv"),
+            **all_of("version 1", "--version 1", "--compare 1"),
+            **all_of(IGNORED, "--base base", "--max-new-tokens 1"),
+            "--json": JSON,
+        },
+    ),
+    Mode(
+        "workload create",
+        "fresh --recipe table --option columns=@columns.json --target ill",
+        {
+            "--group site": '"group": "site"',
+            "--epsilon 3": '"epsilon": 3',
+            "--config batch_size=7": '"batch_size": 7',
+            **all_of(IGNORED, "--base base", "--revision main"),
+            "--like sample.csv": REFUSED,
+            "--json": JSON,
+            **NEEDS_SAMPLE,
+        },
+        WORKLOAD,
+        NO_WORKLOAD,
+    ),
+    Mode(
+        "workload create",
+        "fresh --recipe chat --base base",
+        {
+            "--revision main": IGNORED,
+            "--option rank=3": '"rank": 3',
+            "--config batch_size=7": '"batch_size": 7',
+            "--group site": '"group": "site"',
+            "--epsilon 3": '"epsilon": 3',
+            "--target ill": 'has no option "target"',
+            "--like sample.csv": REFUSED,
+            "--json": JSON,
+            **NEEDS_SAMPLE,
+        },
+        WORKLOAD,
+        NO_WORKLOAD,
+    ),
+    Mode(
+        "workload create",
+        "fresh --recipe table --like sample.csv --target ill",
+        {**DRAFTING, "--draft draft.json": "file draft.json", "--yes": "python/tests/test_options.py"},
+        WORKLOAD,
+        NO_WORKLOAD,
+    ),
+    Mode(
+        "workload create",
+        "fresh --recipe table --like sample.csv --target ill --draft draft.json",
+        {
+            **DRAFTING,
+            **all_of("fed workload create .* OPTION", "--dsn x=y", "--url u", "--token-file t", "--ca-file c"),
+            "--insecure": "fed workload create .* OPTION",
+            "--yes": REFUSED,
+        },
+    ),
+    Mode(
+        "workload invite",
+        "risk clinic",
+        {"--authority ca.pem": "BEGIN CERTIFICATE", "--json": JSON},
+        "SELECT ca FROM federated.invitations",
+        "DELETE FROM federated.invitations",
+    ),
+    Mode("workload list", "", {"--json": JSON}),
+    Mode("island list", "", {"--workload toy": "^north\t(yes|no)\t", "--json": JSON}),
+    Mode("model list", "toy", {"--json": JSON}),
+    Mode(
+        "model rollback",
+        "toy 1",
+        {"--json": JSON},
+        prepare="SELECT federated_rollback(id, 2) FROM federated_api.workloads"
+        " WHERE name = 'toy' AND current_version = 1",
+    ),
+    Mode(
+        "model import",
+        "fresh toy.safetensors",
+        {"--create": "exit 0", "--json": JSON, "--create --trainable w": r'\["w", '},
+        WORKLOAD,
+        exit_code=1,
+    ),
+    Mode(
+        "model import",
+        "toy toy.safetensors",
+        {"--create": "python/tests/modes.py", "--trainable x": "exit 1", "--json": JSON},
+    ),
+    Mode(
+        "model export",
+        "toy out",
+        {"--version 9": "exit 1", "--as peft": "exit 1", "--base base": REFUSED, "--json": JSON},
+    ),
+    Mode("model export", "chat out --as peft", {"--version 9": "exit 1", "--base project": "exit 1", "--json": JSON}),
+    Mode("model export", "risk out --as merged", {"--version 9": "exit 1", "--base base": "exit 1", "--json": JSON}),
+    Mode("trace", "merged", {"--json": JSON}),
+    Mode(
+        "session start",
+        "weekly --workload toy --rounds 2",
+        {"""--config '{"min_participants": 7}'""": ", 7]", "--watch": "python/tests/test_serve.py", "--json": JSON},
+        SESSION,
+        NEW_SESSION,
+    ),
+    Mode("session list", "", {"--json": JSON}, prepare=NEW_SESSION),
+    Mode("session show", "nightly", {"--json": JSON}, prepare=NEW_SESSION),
+    Mode("session watch", "nightly", {"--json": JSON}, prepare=ENDED_SESSION, exit_code=1),
+    Mode("session pause", "nightly", {"--reason lunch": '"paused", "lunch"', "--json": JSON}, SESSION, NEW_SESSION),
+    Mode("session resume", "nightly", {"--json": JSON}, prepare=PAUSED_SESSION),
+    Mode("session cancel", "nightly", {"--reason typo": '"cancelled", "typo"', "--json": JSON}, SESSION, NEW_SESSION),
+    Mode("session delete", "nightly", {"--json": JSON}, prepare=ENDED_SESSION),
+    Mode("new", "another"),
+    Mode(
+        "island enroll",
+        "--invite @invitation",
+        {
+            "--url URL": "exit 0",
+            "--url URL --token-file mine": "file mine",
+            """--url URL --capabilities '{"gpus": 3}'""": "gpus",
+            "--url URL --ca-file ca.pem": IGNORED,
+            "--url URL --insecure": "fed island run .* --insecure",
+            "--json": JSON,
+        },
+        "SELECT capabilities FROM federated_api.islands ORDER BY registered_at DESC LIMIT 1",
+        "SELECT federated_invite_island('new-' || count(*)) AS invitation FROM federated.islands",
+        exit_code=2,
+    ),
+    Mode(
+        "island run",
+        f"{AS_NORTH} --accept toy:1 --heartbeat 0.1 --exit-when-done",
+        {**ISLAND, "--interval 60": REFUSED},
+        ISLAND_PROBE,
+        NO_CAPABILITIES + NEW_SESSION.replace(": 9", ": 1").replace("id, 2,", "id, 1,"),
+    ),
+    Mode(
+        "island step",
+        f"{AS_NORTH} --interval 60",
+        {**ISLAND, "--accept toy:7": "accepted"},
+        ISLAND_PROBE,
+        NO_CAPABILITIES + ENDED_SESSION,
+    ),
+    Mode("island policy", "columns.json", {"--json": JSON}, exit_code=2),
+    Mode("island keygen", "key", {"--json": JSON, **all_of(IGNORED, "--url u", "--dsn d", "--insecure")}),
+    Mode("island trust", f"new-trust south {KEY}", {"--json": JSON, **all_of(REFUSED, "--list", "--remove west")}),
+    Mode("island trust", "trust --list", {"--json": JSON, "--remove west": REFUSED}),
+    Mode("island trust", "trust --remove west", {"--json": JSON, "--list": REFUSED}),
+    Mode(
+        "login",
+        "TLS --token-file token",
+        {"--ca-file ca.pem": "file .config/federated/login/ca.pem", "--insecure": "logged in", "--json": JSON},
+        exit_code=3,
+    ),
+    Mode(
+        "serve",
+        "project/none --dump trial.sql",
+        all_of(REFUSED, "--listen 127.0.0.1", "--port 7000", "--host here"),
+        exit_code=1,
+    ),
+    Mode("logout", "", {"--json": JSON}),
+    Mode(
+        "connection",
+        "",
+        {
+            "--dsn dbname=other": "dbname=other",
+            "--url TLS --token-file token": "token file: token",
+            "--token-file token": REFUSED,
+            "--ca-file ca.pem": REFUSED,
+            "--insecure": "not verified",
+            "--json": JSON,
+        },
+    ),
+    Mode("completion"),
+    Mode("manpage"),
+]
