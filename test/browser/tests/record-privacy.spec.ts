@@ -1,0 +1,63 @@
+// A workload with record-level differential privacy: what the start form offers, and the epsilon with its unit.
+import { sql } from '../support/env';
+import { expect, openAs, test } from '../support/fixtures';
+import { submitSession, want } from '../support/page';
+import { addUnattended, smallModel } from '../support/secagg';
+
+const TERMS = { epsilon: 3, delta: 1e-5, unit: 'person', sampling_rate: 0.2, steps: 10, learning_rate: 0.002, clip_norm: 1 };
+
+let workload: string;
+
+test.beforeAll(() => {
+  addUnattended();
+  workload = sql("SELECT federated_create_workload('patients')");
+  sql(`SELECT federated_import_model(${workload}, '\\x${smallModel()}');
+    SELECT federated_set_training(${workload}, '${JSON.stringify({ recipe: 'table', privacy: TERMS, config: { heartbeat_timeout: 3600 } })}')`);
+  for (const n of [1, 2, 3]) sql(`SET SESSION AUTHORIZATION unattended_${n}; SELECT federated_accept_workload(${workload}, NULL, 'person')`);
+});
+
+test.beforeEach(async ({ page }) => {
+  await openAs(page, 'admin', `/training/workloads/${workload}`);
+  await expect(page.getByRole('region', { name: 'Overview' })).toContainText('epsilon 3 per person');
+  await page.getByRole('button', { name: 'Start a session' }).click();
+  await expect(page.getByText('This workload has record-level differential privacy: epsilon 3 per person')).toBeVisible();
+});
+
+test('the start form offers nothing that the coordinator refuses or overrides', async ({ page }) => {
+  await expect(want(page, 'Participant-level differential privacy')).toHaveCount(0);
+  for (const box of await page.locator('input[id^="field-choice-"]').all()) await box.check();
+  // One config for each option of a menu, and for each other field.
+  const offered = await page.locator('form :is(select, textarea, input[type=text])').evaluateAll((fields) =>
+    fields.flatMap((field) => {
+      const values = field instanceof HTMLSelectElement ? [...field.options].map(({ value }) => value).filter(Boolean) : [2];
+      return values.map((value) => ({ [field.id.replace(/^field-|\..*/g, '')]: value === 'true' || value === 'false' ? value === 'true' : value }));
+    }),
+  );
+  expect(offered).toContainEqual({ epsilon_budget: 2 });
+  expect(offered).toContainEqual({ algorithm: 'fed_prox' });
+  const controls = [{ patience: 2 }, { local_epochs: 2 }]; // show that the query finds both kinds
+  const refused = sql(`SELECT config FROM jsonb_array_elements('${JSON.stringify([...offered, ...controls])}') config
+    WHERE config ?| federated.overridden_keys()
+       OR EXISTS (SELECT FROM federated.config_conflicts c WHERE c.stage = 'record' AND config @@ c.condition)`);
+  expect(refused.split('\n').map((line) => JSON.parse(line) as unknown)).toEqual(controls);
+});
+
+test('a session takes a share of the budget, and shows its epsilon per person', async ({ page }) => {
+  await page.getByLabel('Name').fill('Per person');
+  await page.getByLabel('Rounds', { exact: true }).fill('4');
+  await want(page, 'Use only part of the privacy budget').check();
+  await page.getByLabel('Epsilon budget').fill('1');
+  await expect(page.getByText(/record-level epsilon 1 per person/)).toBeVisible();
+  expect(await submitSession(page)).toEqual({ epsilon_budget: 1 });
+  for (const n of [1, 2, 3]) sql(`SET SESSION AUTHORIZATION unattended_${n}; SELECT federated_heartbeat()`);
+
+  const panel = page.getByRole('region', { name: 'Record-level differential privacy' });
+  await expect(panel.locator('dl.facts > div').filter({ hasText: 'Epsilon' })).toHaveText([
+    /^Epsilon per person, this session0\.\d+ of 1$/, // round 1 is charged when it opens
+    /^Epsilon per person, all sessions0\.\d+ of 3$/,
+    'Epsilon per person, left for new sessions2',
+  ]);
+  await expect(panel).toContainText('all rows of one person');
+  await expect(page.getByRole('main')).not.toContainText(/participant-level/i);
+  sql(`SELECT federated_cancel_session('${page.url().split('/').at(-1)}')`);
+});
