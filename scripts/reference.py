@@ -81,11 +81,12 @@ FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace
 WHERE n.nspname IN ('federated', 'federated_api') AND c.relkind IN ('r', 'v') ORDER BY c.relname"""
 
 # Each row of such a function begins with name, kind and help of a metric, and the names of its labels. The functions are
-# read, not called: metrics of what an empty database lacks have no rows.
+# read, not called: metrics of what an empty database lacks have no rows. A string may continue on the next line.
 METRICS = r"""
 SELECT 'federated_' || part[1] AS name, part[2] AS kind, rtrim(replace(part[3], '''''', ''''), '.') AS description,
        ARRAY(SELECT label[1] FROM regexp_matches(part[4], '''([a-z]+)''', 'g') label) AS labels
-FROM pg_proc p, regexp_matches(p.prosrc, '''([a-z_]+)'', ''(gauge|counter)'', ''((?:[^'']|'''')*)'',\s*(''\{\}''|jsonb_build_object\([^)]*\))', 'g') part
+FROM pg_proc p, regexp_matches(regexp_replace(p.prosrc, '''\s*\n\s*''', '', 'g'),
+     '''([a-z_]+)'', ''(gauge|counter)'', ''((?:[^'']|'''')*)'',\s*(''\{\}''|jsonb_build_object\([^)]*\))', 'g') part
 WHERE p.prorettype = 'federated.measurement'::regtype ORDER BY 1"""
 
 # Words that functions of the extension write into the log of events, and those with which they refuse an update:
