@@ -34,9 +34,9 @@ find_in_region(FedTransport *region, const char *name, int64_t *id, FedError *er
 
 	free(found);
 	if (found != NULL)
-		return *id != 0 || fed_error_set(err, FED_ERR_SERVER, "there is no workload \"%s\" in the region", name);
+		return *id != 0 || fed_error_set(err, FED_ERR_SERVER, "workload \"%s\" does not exist in the region", name);
 	*id = 0;
-	return fed_error_set(err, FED_ERR_SERVER, "the region's coordinator does not answer (%s)", why.message);
+	return fed_error_set(err, FED_ERR_SERVER, "the regional coordinator is unreachable (%s)", why.message);
 }
 
 /* Whether the workload is another one than was accepted by this name, and was not accepted by its id either. */
@@ -84,7 +84,7 @@ settle(Sending *sending, FedAccept *accept, int64_t *id, FedError *err)
 	if ((region != NULL && !find_in_region(region, accept->workload, id, err)) || !fed_need_workload(sending->t, accept->workload, id, err))
 		return false;
 	if (is_other(sending, accept, *id))
-		fed_log_warning("workload \"%s\" is not the one that this Island has accepted, but a new one of that name; --accept %" PRId64 " accepts it",
+		fed_log_warning("workload \"%s\" was replaced by a new one with the same name; to accept the new one, use --accept %" PRId64 "",
 						accept->workload, *id);
 	else if (!remember(sending, accept, *id, err) || !fed_accept_workload(sending->t, *id, accept->samples, sending->accepts->privacy_unit, err))
 		return false;

@@ -22,7 +22,7 @@ check_manifest(const FedTask *task, const FedManifest *manifest, FedError *err)
 {
 	return (manifest->parameters == task->parameters && manifest->has_digest &&
 			memcmp(manifest->digest, task->model_digest, sizeof(task->model_digest)) == 0) ||
-		fed_error_set(err, FED_ERR_PROTOCOL, "the model that the server describes is not the task's");
+		fed_error_set(err, FED_ERR_PROTOCOL, "the model described by the coordinator does not match the task");
 }
 
 bool

@@ -40,7 +40,7 @@ keep_result(FedTraining *training, FedSpool *out, FedError *err)
 		fed_spool_save(island->state_dir, &island->owner, task, encoding, digest, task->hides_samples ? -1 : result->num_samples,
 					   metrics, err) &&
 		(fed_spool_load(island->state_dir, result->hashes, NULL, out) ||
-		 fed_error_set(err, FED_ERR_LOCAL, "the result in \"%s\" cannot be read back", island->state_dir));
+		 fed_error_set(err, FED_ERR_LOCAL, "could not read the saved result in \"%s\"", island->state_dir));
 
 	free(metrics);
 	free(delta);
@@ -180,7 +180,7 @@ find_kept(FedIsland *island, const FedTask *task, FedSpool *spool, bool *found, 
 		return false;
 	}
 	if (spool->owner.host_id[0] != '\0' && strcmp(spool->owner.host_id, island->host_id) != 0)
-		fed_log_warning("\"%s\" holds an update of Island \"%s\": it is not sent, and makes room for one of \"%s\"",
+		fed_log_warning("discarding the unsent update in \"%s\": it belongs to Island \"%s\", not \"%s\"",
 						island->state_dir, spool->owner.host_id, island->host_id);
 	fed_spool_close(spool);
 	fed_spool_drop(island->state_dir);

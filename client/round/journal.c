@@ -84,7 +84,7 @@ append_to_stream(const FedJournal *journal, const char *line, size_t len, FedErr
 		if (!fed_poll(journal->stream, POLLOUT, READER_SECONDS, &ready))
 			return fed_error_stopped(err);
 		if (ready == 0)
-			return fed_error_set(err, FED_ERR_LOCAL, "nobody reads the journal \"%s\"", journal->path);
+			return fed_error_set(err, FED_ERR_LOCAL, "the journal \"%s\" is a pipe that no process is reading", journal->path);
 		n = write(journal->stream, line, len < PIPE_BUF ? len : PIPE_BUF);
 		if (n < 0 && errno != EINTR && errno != EAGAIN)
 			return fed_error_errno(err, "could not write the journal \"%s\"", journal->path);
@@ -122,12 +122,14 @@ fed_journal_hold(const FedJournal *journal, FedError *err)
 	if (held)
 		return true;			/* for as long as the descriptor is open: until the process ends */
 	if (journal->stream >= 0)
-		return fed_error_set(err, FED_ERR_USAGE, "a policy with lifetime_epsilon needs a journal that can be read again: \"%s\" is not a file",
+		return fed_error_set(err, FED_ERR_USAGE, "a policy with lifetime_epsilon requires a journal that can be read"
+							 " back, but \"%s\" is not a regular file",
 							 journal->path);
 	if (fd >= 0 && errno == EWOULDBLOCK)
-		fed_error_set(err, FED_ERR_POLICY, "another fed island run spends from the budget of the journal \"%s\"", journal->path);
+		fed_error_set(err, FED_ERR_POLICY, "another fed island run is already using the privacy budget in the journal \"%s\"",
+					  journal->path);
 	else
-		fed_error_errno(err, "could not hold the journal \"%s\"", journal->path);
+		fed_error_errno(err, "could not lock the journal \"%s\"", journal->path);
 	if (fd >= 0)
 		close(fd);
 	return false;

@@ -104,7 +104,8 @@ check_require(const json_t *list, FedError *err)
 		if (strcmp(name, "secure_aggregation") != 0 && strcmp(name, "differential_privacy") != 0 &&
 			strcmp(name, "local_differential_privacy") != 0)
 			return fed_error_set(err, FED_ERR_USAGE,
-								 "\"%s\" in \"require\" of the policy is not known; allowed are secure_aggregation, differential_privacy, local_differential_privacy",
+								 "unknown value \"%s\" in the policy's \"require\"; the allowed values are"
+								 " secure_aggregation, differential_privacy and local_differential_privacy",
 								 name);
 	}
 	return true;
@@ -119,7 +120,7 @@ check_word(size_t rule, const json_t *value, FedError *err)
 	if (choice(value, rule) >= 0)
 		return true;
 	given = json_dumps(value, JSON_ENCODE_ANY | JSON_COMPACT);
-	fed_error_set(err, FED_ERR_USAGE, "\"%s\" of the policy must be \"%s\"%s%s%s or \"%s\", not %.100s", word_rules[rule].key, choices[0],
+	fed_error_set(err, FED_ERR_USAGE, "\"%s\" in the policy must be \"%s\"%s%s%s or \"%s\", not %.100s", word_rules[rule].key, choices[0],
 				  choices[2] == NULL ? "" : ", \"", choices[2] == NULL ? "" : choices[1], choices[2] == NULL ? "" : "\"",
 				  choices[2] == NULL ? choices[1] : choices[2], given == NULL ? "that" : given);
 	free(given);
@@ -138,29 +139,31 @@ check_rule(const char *key, const json_t *value, FedError *err)
 	}
 	if (strcmp(key, "max_reveals_per_base") == 0)
 		return (fed_json_whole(value, &whole) && whole >= 1 && whole <= UINT32_MAX) ||
-			fed_error_set(err, FED_ERR_USAGE, "\"max_reveals_per_base\" of the policy must be a whole number from 1");
+			fed_error_set(err, FED_ERR_USAGE, "\"max_reveals_per_base\" in the policy must be an integer of at least 1");
 	if (strcmp(key, "workloads") == 0 || strcmp(key, "metrics") == 0 || strcmp(key, "recipes") == 0 || strcmp(key, "bases") == 0)
-		return is_string_list(value) || fed_error_set(err, FED_ERR_USAGE, "\"%s\" of the policy must be a list of names", key);
+		return is_string_list(value) || fed_error_set(err, FED_ERR_USAGE, "\"%s\" in the policy must be a list of names", key);
 	if (strcmp(key, "require") == 0)
 		return is_string_list(value) ? check_require(value, err)
-			: fed_error_set(err, FED_ERR_USAGE, "\"require\" of the policy must be a list of names");
+			: fed_error_set(err, FED_ERR_USAGE, "\"require\" in the policy must be a list of names");
 	if (strcmp(key, "min_cohort") == 0)
 		return (fed_json_whole(value, &whole) && whole >= 1) ||
-			fed_error_set(err, FED_ERR_USAGE, "\"min_cohort\" of the policy must be a whole number from 1");
+			fed_error_set(err, FED_ERR_USAGE, "\"min_cohort\" in the policy must be an integer of at least 1");
 	if (strcmp(key, "max_local_epochs") == 0)
 		return (fed_json_whole(value, &whole) && whole >= 1) ||
-			fed_error_set(err, FED_ERR_USAGE, "\"max_local_epochs\" of the policy must be an integer of at least 1");
+			fed_error_set(err, FED_ERR_USAGE, "\"max_local_epochs\" in the policy must be an integer of at least 1");
 	if (strcmp(key, "lifetime_epsilon") == 0 || strcmp(key, "min_noise_multiplier") == 0 || strcmp(key, "max_clip_norm") == 0)
 		return (json_is_number(value) && json_number_value(value) > 0) ||
-			fed_error_set(err, FED_ERR_USAGE, "\"%s\" of the policy must be a number above 0", key);
+			fed_error_set(err, FED_ERR_USAGE, "\"%s\" in the policy must be a positive number", key);
 	if (strcmp(key, "lifetime_delta") == 0)
 		return (json_is_number(value) && json_number_value(value) > 0 && json_number_value(value) < 1) ||
-			fed_error_set(err, FED_ERR_USAGE, "\"lifetime_delta\" of the policy must be a number between 0 and 1");
+			fed_error_set(err, FED_ERR_USAGE, "\"lifetime_delta\" in the policy must be a number between 0 and 1");
 	if (strcmp(key, "share_trainer_errors") == 0)
-		return json_is_boolean(value) || fed_error_set(err, FED_ERR_USAGE, "\"share_trainer_errors\" of the policy must be true or false");
+		return json_is_boolean(value) || fed_error_set(err, FED_ERR_USAGE, "\"share_trainer_errors\" in the policy must be true or false");
 	return fed_error_set(err, FED_ERR_USAGE,
-						 "\"%s\" of the policy is not known; allowed are workloads, min_cohort, require, metrics, min_noise_multiplier, lifetime_epsilon, lifetime_delta,"
-						 " max_local_epochs, max_clip_norm, secagg_mode, secagg_weights, secagg_metrics, max_reveals_per_base, share_trainer_errors, recipes, bases",
+						 "unknown key \"%s\" in the policy; the allowed keys are workloads, min_cohort, require, metrics,"
+						 " min_noise_multiplier, lifetime_epsilon, lifetime_delta, max_local_epochs, max_clip_norm,"
+						 " secagg_mode, secagg_weights, secagg_metrics, max_reveals_per_base, share_trainer_errors,"
+						 " recipes, bases",
 						 key);
 }
 
@@ -232,11 +235,11 @@ static bool
 check_protections(const json_t *required, const FedTask *task, FedError *err)
 {
 	if (contains(required, "secure_aggregation") && !task->secure_aggregation)
-		return fed_error_set(err, FED_ERR_POLICY, "the policy requires secure aggregation; the session has none");
+		return fed_error_set(err, FED_ERR_POLICY, "the policy requires secure aggregation, but the session does not use it");
 	if (contains(required, "differential_privacy") && !task->differential_privacy)
-		return fed_error_set(err, FED_ERR_POLICY, "the policy requires differential privacy; the session has none");
+		return fed_error_set(err, FED_ERR_POLICY, "the policy requires differential privacy, but the session does not use it");
 	if (contains(required, "local_differential_privacy") && !task->local_privacy)
-		return fed_error_set(err, FED_ERR_POLICY, "the policy requires local differential privacy; the session has none");
+		return fed_error_set(err, FED_ERR_POLICY, "the policy requires local differential privacy, but the session does not use it");
 	return true;
 }
 
@@ -244,7 +247,7 @@ static bool
 check_noise(double least, const FedTask *task, FedError *err)
 {
 	return task->evaluate_only || task->noise_multiplier >= least ||
-		fed_error_set(err, FED_ERR_POLICY, "the policy requires a noise multiplier of %g; the session has %g", least,
+		fed_error_set(err, FED_ERR_POLICY, "the policy requires a noise multiplier of at least %g; the session has %g", least,
 					  task->noise_multiplier);
 }
 
@@ -253,7 +256,7 @@ static bool
 check_clipping(double most, const FedTask *task, FedError *err)
 {
 	return task->evaluate_only || !task->local_privacy || task->clip_norm <= most ||
-		fed_error_set(err, FED_ERR_POLICY, "the policy allows a clip norm of %g; the session has %g", most, task->clip_norm);
+		fed_error_set(err, FED_ERR_POLICY, "the policy allows a clip norm of at most %g; the session has %g", most, task->clip_norm);
 }
 
 /*
@@ -296,11 +299,12 @@ check_budget(double budget, double delta, const FedTask *task, const FedSpent *s
 	else if (task->distributed_privacy)
 		after.distributed += 1 / (task->noise_multiplier * task->noise_multiplier);
 	else if (task->epsilon < 0)
-		return fed_error_set(err, FED_ERR_POLICY, "the policy sets a lifetime epsilon; the task states none");
+		return fed_error_set(err, FED_ERR_POLICY, "the policy sets a lifetime epsilon, but the task does not state its epsilon");
 	else
 		after.stated += task->epsilon;
 	return total_epsilon(&after, delta) <= budget ||
-		fed_error_set(err, FED_ERR_POLICY, "the lifetime epsilon of %g is spent: %g so far, %g in this round", budget, before,
+		fed_error_set(err, FED_ERR_POLICY, "the lifetime epsilon of %g would be exceeded: %g is spent, and this round costs %g",
+					  budget, before,
 					  total_epsilon(&after, delta) - before);
 }
 
@@ -341,7 +345,7 @@ fed_policy_allows(const FedPolicy *policy, const FedTask *task, const FedSpent *
 		return fed_error_set(err, FED_ERR_POLICY, "the policy does not allow workload \"%s\"", task->workload);
 	if (fed_json_int(policy->rules, "min_cohort", &cohort) && task->participants < cohort)
 		return fed_error_set(err, FED_ERR_POLICY,
-							 "the policy requires a cohort of %" PRId64 "; this round has %" PRId64, cohort,
+							 "the policy requires a cohort of at least %" PRId64 "; this round has %" PRId64, cohort,
 							 task->participants);
 	/* With secure aggregation the trainer gets the config of the task text, which fed_check_policy() checks. */
 	if (task->secagg == NULL && !fed_policy_allows_epochs(policy, task->local_epochs, err))

@@ -39,13 +39,13 @@ fed_privacy_begin(FedPrivacy *privacy, double clip_norm, double noise_multiplier
 	if (!(ldexp(noise_multiplier, bits) >= LEAST_SIGMA && ldexp(noise_multiplier, bits) <= MOST_SIGMA) ||
 		!isnormal(ldexp(clip_norm, -bits)) || clip_norm < 0)
 		return fed_error_set(err, FED_ERR_PROTOCOL,
-							 "no noise can be made for the session's noise multiplier %g and clip norm %g", noise_multiplier,
+							 "could not generate noise for the session's noise multiplier %g and clip norm %g", noise_multiplier,
 							 clip_norm);
 	privacy->bits = bits;
 	privacy->gamma = ldexp(clip_norm, -bits);
 	privacy->variance = square_up(ldexp(noise_multiplier, bits));
 	privacy->noise = fed_noise_new(NULL);
-	return privacy->noise != NULL || fed_error_set(err, FED_ERR_LOCAL, "libcrypto gives no random numbers");
+	return privacy->noise != NULL || fed_error_set(err, FED_ERR_LOCAL, "libcrypto could not generate random numbers");
 }
 
 void
@@ -127,7 +127,7 @@ fed_privacy_apply(FedPrivacy *privacy, float *values, size_t n, FedError *err)
 	if (!fed_noise_fill(privacy->noise, noise, n, privacy->variance))
 	{
 		free(noise);
-		return fed_error_set(err, FED_ERR_LOCAL, "libcrypto gives no random numbers");
+		return fed_error_set(err, FED_ERR_LOCAL, "libcrypto could not generate random numbers");
 	}
 	for (size_t i = 0; i < n; i++)
 		values[i] = (float) ((double) (fed_privacy_steps(privacy, values[i]) + noise[i]) * privacy->gamma);

@@ -37,7 +37,8 @@ warn_of_unknown_keys(const json_t *result)
 		while (i < sizeof(known) / sizeof(*known) && strcmp(key, known[i]) != 0)
 			i++;
 		if (i == sizeof(known) / sizeof(*known))
-			fed_log_warning("\"%s\" in FED_RESULT is not known and is ignored; known are num_samples, update, evaluation, training",
+			fed_log_warning("ignoring unknown key \"%s\" in FED_RESULT; the known keys are num_samples, update,"
+							" evaluation and training",
 							key);
 	}
 }
@@ -66,11 +67,11 @@ clean_metrics(const json_t *result, const char *part, const FedPolicy *policy)
 		if (!fed_policy_lets_out(policy, key))
 			continue;
 		if (strcmp(part, "evaluation") == 0 && strcmp(key, FED_NUM_EXAMPLES) == 0 && !is_count(value))
-			fed_log_warning("\"%s\" under \"evaluation\" in FED_RESULT must be an integer from 1 to 1e12 and is left out", key);
+			fed_log_warning("ignoring \"%s\" under \"evaluation\" in FED_RESULT: it must be an integer between 1 and 1e12", key);
 		else if (json_is_number(value) && isfinite(json_number_value(value)))
 			json_object_set(clean, key, value);
 		else
-			fed_log_warning("metric \"%s\" under \"%s\" in FED_RESULT is not a finite number and is left out", key, part);
+			fed_log_warning("ignoring metric \"%s\" under \"%s\" in FED_RESULT: it is not a finite number", key, part);
 	}
 	return clean;
 }
@@ -123,7 +124,7 @@ static bool
 is_written(const char *path, const char *variable, FedError *err)
 {
 	return access(path, F_OK) == 0 ||
-		fed_error_set(err, FED_ERR_TRAINER, "the trainer has ended without writing the file that %s names", variable);
+		fed_error_set(err, FED_ERR_TRAINER, "the trainer exited without writing the %s file", variable);
 }
 
 bool
@@ -143,7 +144,7 @@ fed_result_read(const char *path, const FedPolicy *policy, FedResult *out, FedEr
 	result = fed_json_parse_loosely(text, "FED_RESULT", FED_ERR_TRAINER, err);
 	ok = result != NULL;
 	if (ok && (!fed_json_int(result, "num_samples", &out->num_samples) || out->num_samples <= 0))
-		ok = fed_error_set(err, FED_ERR_TRAINER, "\"num_samples\" in FED_RESULT must be a positive whole number");
+		ok = fed_error_set(err, FED_ERR_TRAINER, "\"num_samples\" in FED_RESULT must be a positive integer");
 	if (ok)
 		warn_of_unknown_keys(result);
 	ok = ok && read_update_kind(result, &out->is_delta, err) &&
@@ -172,7 +173,7 @@ check_tensor(const FedManifestTensor *wanted, const FedTensor *given, FedError *
 	if (given == NULL)
 		return fed_error_set(err, FED_ERR_TRAINER, "FED_UPDATE lacks tensor \"%s\"", wanted->spec.name);
 	if (!fed_dtype_is_trainable(given->dtype))
-		return fed_error_set(err, FED_ERR_TRAINER, "tensor \"%s\" in FED_UPDATE is of type %s", wanted->spec.name,
+		return fed_error_set(err, FED_ERR_TRAINER, "tensor \"%s\" in FED_UPDATE has unsupported dtype %s", wanted->spec.name,
 							 fed_dtype_name(given->dtype));
 	if (given->rank == wanted->spec.rank && memcmp(given->shape, wanted->spec.shape, given->rank * sizeof(uint64_t)) == 0)
 		return true;
@@ -239,7 +240,7 @@ delta_values(const Delta *delta, uint64_t first, size_t n, float *base, float *o
 		if (!delta->is_delta)
 			out[i] = (float) ((double) out[i] - (double) base[i]);
 		if (!isfinite(out[i]))
-			return fed_error_set(err, FED_ERR_TRAINER, "FED_UPDATE is NaN or infinite in %s",
+			return fed_error_set(err, FED_ERR_TRAINER, "FED_UPDATE has a NaN or infinite value in %s",
 								 fed_place_text(delta->update->model, first + i, place));
 	}
 	if (delta->resting != NULL)
@@ -260,8 +261,8 @@ does_not_fit(const Delta *delta, uint64_t parameter, float value, FedError *err)
 		if (fed_encode((FedEncoding) e, &value, 1, bytes) == 1)
 			snprintf(others + used, sizeof(others) - used, "%s%s", used > 0 ? " or " : "", fed_encoding_name((FedEncoding) e));
 	}
-	return fed_error_set(err, FED_ERR_TRAINER, "parameter %" PRIu64 " of the update, in tensor \"%.200s\", is %g, too large for"
-						 " encoding %s; %s would take it", parameter, fed_model_tensor_at(delta->update->model, parameter)->name,
+	return fed_error_set(err, FED_ERR_TRAINER, "parameter %" PRIu64 " of the update, in tensor \"%.200s\", is %g, too"
+						 " large for encoding %s; use %s instead", parameter, fed_model_tensor_at(delta->update->model, parameter)->name,
 						 (double) value, fed_encoding_name(delta->encoding), others);
 }
 
@@ -281,8 +282,8 @@ pack_values(const Delta *delta, uint64_t first, size_t n, float *values, uint8_t
 			: fed_encode_top_k(delta->encoding, values + done, block, out);
 
 		if (good < block)
-			return fed_error_set(err, FED_ERR_TRAINER, "parameter %" PRIu64 " of the update is too large together with what was"
-								 " not sent before", first + done + good);
+			return fed_error_set(err, FED_ERR_TRAINER, "parameter %" PRIu64 " of the update is too large after adding the"
+								 " residual from earlier rounds", first + done + good);
 	}
 	return delta->feedback == NULL || fed_feedback_keep(delta->feedback, delta->resting, first, n, values, err);
 }
@@ -360,7 +361,7 @@ fed_result_check_model(const FedModelFile *received, const uint8_t digest[FED_SH
 	if (!fed_hash_vector(received->parts.data, received->parts.data_bytes, now, step, err))
 		return false;
 	return memcmp(now, digest, sizeof(now)) == 0 ||
-		fed_error_set(err, FED_ERR_TRAINER, "the trainer changed FED_MODEL, which it must only read");
+		fed_error_set(err, FED_ERR_TRAINER, "the trainer modified FED_MODEL, which is read-only");
 }
 
 /* A delta beside a buffer for what was received. */

@@ -97,7 +97,7 @@ test_distributed(void)
 
 	evaluation.evaluate_only = true;
 	check(fed_policy_allows(one, &task, &spent, &err), "a round of distributed noise within the budget");
-	check(!fed_policy_allows(less, &task, &spent, &err) && strstr(err.message, "2.16572 in this round") != NULL,
+	check(!fed_policy_allows(less, &task, &spent, &err) && strstr(err.message, "this round costs 2.16572") != NULL,
 		  "and one that is not, whatever epsilon the server states");
 	check(fed_policy_allows(less, &evaluation, &spent, &err), "an evaluation spends nothing");
 	spent.distributed = 0.25;

@@ -152,14 +152,14 @@ test_limits(void)
 	trained[2] = 65519;
 	trained[550000] = -70000;
 	check(refused(FED_ENCODING_F16, "parameter 550000 of the update, in tensor \"long\", is -70000, too large for encoding f16;"
-				  " f32 or bf16 would take it"), "what f16 does not reach is refused, with the ones that do");
+				  " use f32 or bf16 instead"), "what f16 does not reach is refused, with the ones that do");
 	trained[2] = 3.4e38f;
-	check(refused(FED_ENCODING_F16, "parameter 2 of the update, in tensor \"a\", is 3.4e+38, too large for encoding f16; f32 would"),
+	check(refused(FED_ENCODING_F16, "parameter 2 of the update, in tensor \"a\", is 3.4e+38, too large for encoding f16; use f32 instead"),
 		  "the first one is named");
-	check(refused(FED_ENCODING_BF16, "parameter 2 of the update, in tensor \"a\", is 3.4e+38, too large for encoding bf16; f32 would"),
+	check(refused(FED_ENCODING_BF16, "parameter 2 of the update, in tensor \"a\", is 3.4e+38, too large for encoding bf16; use f32 instead"),
 		  "bf16 has an end too");
 	trained[3] = NAN;
-	check(refused(FED_ENCODING_F32, "FED_UPDATE is NaN or infinite in tensor \"long\" at [0]"), "NaN is refused in any encoding");
+	check(refused(FED_ENCODING_F32, "FED_UPDATE has a NaN or infinite value in tensor \"long\" at [0]"), "NaN is refused in any encoding");
 }
 
 /* A private delta is within the clip norm but for its noise, and refused where a plain one is. */
@@ -189,7 +189,7 @@ test_private(void)
 	check(memcmp(digest, expected, sizeof(digest)) == 0, "its digest is that of the noised bytes");
 	free(delta);
 	trained[PARAMETERS - 1] = NAN;
-	check(refused(FED_ENCODING_F32, "is NaN or infinite"), "NaN in a private one is refused");
+	check(refused(FED_ENCODING_F32, "has a NaN or infinite value"), "NaN in a private one is refused");
 	fed_privacy_end(&local);
 	if (!fed_privacy_begin(&local, 1e6, 1, &err))
 		exit(1);
@@ -283,11 +283,11 @@ test_reading(void)
 		  strstr(said, "metric \"loss\" under \"training\"") != NULL, "and is named");
 	fed_result_free(&result);
 	check(reads("{\"num_samples\": 1, \"evaluation\": {\"loss\": 1, \"num_examples\": 2.5}}", &result, said, &err) &&
-		  strstr(result.metrics, "num_examples") == NULL && strstr(said, "\"num_examples\" under \"evaluation\" in FED_RESULT must be an integer") != NULL,
+		  strstr(result.metrics, "num_examples") == NULL && strstr(said, "\"num_examples\" under \"evaluation\" in FED_RESULT: it must be an integer") != NULL,
 		  "so is a count that is no integer");
 	fed_result_free(&result);
 	check(reads("{\"num_samples\": 1, \"evalution\": {\"loss\": 1}}", &result, said, &err) &&
-		  strstr(said, "\"evalution\" in FED_RESULT is not known") != NULL, "so is a key that is not known");
+		  strstr(said, "unknown key \"evalution\" in FED_RESULT") != NULL, "so is a key that is not known");
 	fed_result_free(&result);
 	check(!fed_result_read("/nowhere/result.json", NULL, &result, &err) && err.kind == FED_ERR_TRAINER && strstr(err.message, "FED_RESULT") != NULL &&
 		  strstr(err.message, "nowhere") == NULL, "a result that is missing is named as the trainer knows it");

@@ -362,7 +362,7 @@ def test_recipes_and_bases_that_the_owner_allows(tmp_path: Path) -> None:
         ),
         ("{", "is not JSON"),
         ("[]", "is not a JSON object"),
-        ('{"recipes": "chat"}', '"recipes" of the policy must be a list of names'),
+        ('{"recipes": "chat"}', '"recipes" in the policy must be a list of names'),
     ):
         policy.write_text(rules)
         with pytest.raises(FederatedError, match=message):

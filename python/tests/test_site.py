@@ -384,7 +384,7 @@ def test_a_policy_is_checked_and_shown(joined: Clinic, tmp_path: Path) -> None:
     before, policy = joined.home.settings, tmp_path / "policy.json"
     policy.write_text('{"foo": 1}')
     for command in (resume, [*resume, "--dry-run"], [*join, "--yes"], [*join, "--dry-run"]):
-        assert '"foo" of the policy is not known' in joined.fed(*command, "--policy", policy, status=1)
+        assert 'unknown key "foo" in the policy' in joined.fed(*command, "--policy", policy, status=1)
     assert joined.home.settings == before
     policy.write_text('{"metrics": ["loss"]}')
     joined.fed(*resume, "--policy", policy)

@@ -17,7 +17,7 @@ my $name = $upper->sql("SELECT name FROM federated.workloads WHERE id = $workloa
 # An Island of the region spends what each round above costs it here, and the region what it costs there.
 $region->{options} = [ '--accept', "$name:600" ];
 $region->run(dp_sigma => 4, epsilon_budget => 2.5);
-like($region->log_with(qr/ yet: /), qr/no workload "\Q$name\E" in the region yet: waiting for it/, 'a region agrees to nothing that it does not have');
+like($region->log_with(qr/ yet: /), qr/workload "\Q$name\E" does not exist in the region yet: waiting for it/, 'a region agrees to nothing that it does not have');
 $region->new_workload;
 my $session = $upper->start_session($workload, 3, dp_sigma => 8);
 my (undef, @others) = $upper->islands;

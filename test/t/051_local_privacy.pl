@@ -67,7 +67,7 @@ is( $fed->sql("SELECT string_agg(i.host_id, ',' ORDER BY r.round_no, i.host_id) 
 	'island-1,island-2,island-3,island-2,island-3',
 	'it took part in one round');
 like($fed->sql("SELECT string_agg(t.reason, ',') FROM federated.tasks t JOIN federated.rounds r ON r.id = t.round_id WHERE r.session_id = '$session' AND r.kind = 'train' AND t.reason IS NOT NULL"),
-	qr/the lifetime epsilon of 4\.4 is spent: 4\.37\d+ so far, 2\.19\d+ in this round/, 'and says why it does no more');
+	qr/the lifetime epsilon of 4\.4 would be exceeded: 4\.37\d+ is spent, and this round costs 2\.19\d+/, 'and says why it does no more');
 like(slurp_file($node->basedir . '/strict.journal'), qr/"local_noise_multiplier":1\.0/, 'its journal has the noise');
 $session = $fed->start_session($workload, 1, dp_sigma => 2, dp_clip_norm => 1, min_participants => 3, min_updates => 2);
 ok($fed->wait_for_status($session, 'completed'), 'a session with central noise');

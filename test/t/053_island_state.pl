@@ -42,7 +42,7 @@ like(slurp_file("$shared/spool.json"), qr/"host_id": "island-1",\s*"server": "\Q
 $fed->node->stop('immediate');
 $fed->node->start;
 $real->run(2, @here);
-ok($real->wait_for_log(2, qr/holds an update of Island "island-1": it is not sent/), 'an Island does not send what another one has kept');
+ok($real->wait_for_log(2, qr/discarding the unsent update in .*: it belongs to Island "island-1"/), 'an Island does not send what another one has kept');
 $real->run(1, @train);
 ok($fed->wait_for_status($session, 'completed'), 'the session completes');
 like(trained(), qr/^island-1\nisland-2\nisland-1\n/, 'with an update of each');
@@ -100,11 +100,11 @@ $real->run(1, @train, '--accept', 'triage');
 ok($fed->wait_for("($consents) = 1"), 'a workload is accepted by its name');
 $fed->sql("SELECT federated_delete_workload($first_of_name)");
 my $second_of_name = $fed->sql(q{SELECT federated_create_workload('triage')});
-ok($real->wait_for_log(1, qr/workload "triage" is not the one that this Island has accepted, but a new one of that name; --accept $second_of_name accepts it/),
+ok($real->wait_for_log(1, qr/workload "triage" was replaced by a new one with the same name; to accept the new one, use --accept $second_of_name/),
 	'another one of that name is not, which is said');
 $real->end('TERM', 1);
 $real->run(1, @train, '--accept', 'triage', '--exit-when-done');
-$real->wait_for_log(1, qr/(--accept $second_of_name accepts it.*){2}/s);
+$real->wait_for_log(1, qr/(use --accept $second_of_name\b.*){2}/s);
 is($fed->sql($consents), 0, 'also after a restart');
 $real->end('TERM', 1);
 $real->run(1, @train, '--accept', $second_of_name);

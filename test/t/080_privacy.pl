@@ -55,7 +55,7 @@ like($copy->reason($session), qr/^a failover, recovery or restore .* federated_c
 is($copy->status($plain), 'training', 'one that spends nothing goes on');
 is(charges($copy, $session), 1, 'its books have lost a charge');
 is($copy->{admin}->query("SELECT federated_resume_session('$session')"), undef, 'nobody resumes it');
-like($copy->{admin}{error}, qr/may have spent more privacy than its charges say/, 'while nobody has said what was lost');
+like($copy->{admin}{error}, qr/may have spent more privacy budget than is recorded/, 'while nobody has said what was lost');
 
 $copy->sql("SELECT federated_charge_lost_rounds('$session', 1, 'the standby was a round behind')");
 $copy->sql("SELECT federated_resume_session('$session')");

@@ -157,7 +157,7 @@ my ($started, $said) = run_command([ 'fed', 'session', 'start', 'Warned', '--wor
 like($started, qr/\A[0-9a-f-]{36}\n?\z/, 'fed session start prints an id');
 like($said, qr/^WARNING:  differential privacy of this session: no meaningful guarantee\nDETAIL:  Its 1 rounds spend .*\nHINT:  Use more noise/m,
 	'and on standard error what the server warns of');
-like($said, qr/^NOTICE:  any 3 of a round's 20 Islands must add noise enough/m, 'among it how much noise so many Islands make');
+like($said, qr/^NOTICE:  any 3 of a round's 20 Islands must add enough noise/m, 'among it how much noise so many Islands make');
 like($said, qr/^NOTICE:  the Islands add the noise together: it protects them from the coordinator/m, 'and its notices');
 $fed->sql("SELECT federated_cancel_session('$_')") for $started =~ /(\S+)/;
 
@@ -203,7 +203,7 @@ is($fed->sql("SELECT string_agg(cohort::text, ',' ORDER BY round_no) FROM federa
 is(scalar sending(1, $session), 1, 'and sent one update');
 my $reasons = "SELECT string_agg(t.reason, ',') FROM federated.tasks t JOIN federated.rounds r ON r.id = t.round_id"
   . " WHERE r.kind = 'train' AND t.reason IS NOT NULL AND r.session_id =";
-like($fed->sql("$reasons '$session'"), qr/C6: the lifetime epsilon of 4\.8 is spent: 4\.7285\d* so far, 2\.348\d+ in this round/, 'and says why it does no more');
+like($fed->sql("$reasons '$session'"), qr/C6: the lifetime epsilon of 4\.8 would be exceeded: 4\.7285\d* is spent, and this round costs 2\.348\d+/, 'and says why it does no more');
 is_noised('without it', $session, 2, 3 * 2 / $clip_norm / 4, variance_of(3, 1, 2, 4));
 end(2);
 run(2, known(2), '--policy', "$base/short");

@@ -61,7 +61,7 @@ CROSS JOIN LATERAL (
 		   (array_agg(sqrt(c.noise_variance::float8) * c.grid / c.divisor ORDER BY c.id DESC))[1] AS noise_std_mean
 	FROM federated.privacy_charges c WHERE c.session_id = s.id) charged
 WHERE s.config ? 'dp_sigma';
-COMMENT ON VIEW federated.privacy_spent IS 'What each private session has spent, and with which noise';
+COMMENT ON VIEW federated.privacy_spent IS 'Privacy budget spent by each differentially private session, and the noise used';
 
 CREATE OR REPLACE VIEW federated.participant_privacy WITH (security_invoker = true) AS
 SELECT s.id AS session_id, i.host_id, spent.rounds, spent.epsilon, d.delta, spent.method, spent.rdp_order
@@ -71,7 +71,7 @@ JOIN federated.islands i ON i.id = p.island_id
 LEFT JOIN federated.session_privacy d ON d.session_id = s.id
 CROSS JOIN LATERAL federated.spent_by_participant(p.session_id, p.island_id) spent;
 COMMENT ON VIEW federated.participant_privacy IS
-	'Epsilon of each Island in a private session, with nothing gained from sampling';
+	'Epsilon of each Island in a differentially private session, without amplification by sampling';
 
 -- Delta of the composition: the least of the sessions'.
 CREATE OR REPLACE VIEW federated.workload_privacy WITH (security_invoker = true) AS
@@ -83,7 +83,7 @@ FROM (SELECT s.workload_id, p.island_id, count(*) AS sessions, min(d.delta) AS d
 JOIN federated.workloads w ON w.id = own.workload_id
 JOIN federated.islands i ON i.id = own.island_id
 CROSS JOIN LATERAL federated.spent_by_workload(own.workload_id, own.island_id, own.delta) spent;
-COMMENT ON VIEW federated.workload_privacy IS 'Epsilon of each Island over all private sessions of a workload';
+COMMENT ON VIEW federated.workload_privacy IS 'Epsilon of each Island over all differentially private sessions of a workload';
 
 GRANT SELECT ON federated.privacy_spent, federated.participant_privacy
 	TO federated_admin, federated_creator, federated_viewer, federated_auditor, federated_island;

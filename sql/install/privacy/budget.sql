@@ -34,7 +34,7 @@ BEGIN
 	IF after_next.epsilon <= budget THEN
 		RETURN NULL;
 	END IF;
-	RETURN format('epsilon_budget is %s: %s is spent, another round would make it %s', session.config ->> 'epsilon_budget',
+	RETURN format('epsilon_budget is %s: %s is spent, and another round would bring it to %s', session.config ->> 'epsilon_budget',
 				  round((federated.compose_privacy(federated.session_costs(session.id), federated.session_delta(session))).epsilon::numeric, 4),
 				  round(after_next.epsilon::numeric, 4));
 END

@@ -45,9 +45,10 @@ AS $$
 BEGIN
 	RETURN CASE
 		WHEN federated.is_distributed(config) AND participants < (config -> 'min_participants')::bigint
-			THEN format('of %s participants, min_participants asks for %s', participants, config ->> 'min_participants')
+			THEN format('the session has %s participants, but min_participants is %s', participants, config ->> 'min_participants')
 		WHEN federated.is_distributed(config) AND participants > federated.planned_cohort(config, participants)
-			THEN format('of %s participants, secure aggregation takes at most %s', participants, federated.planned_cohort(config, participants))
+			THEN format('the session has %s participants, but secure aggregation supports at most %s',
+						participants, federated.planned_cohort(config, participants))
 		WHEN federated.planned_delta(config, participants) * participants > 1
 			THEN format('dp_delta is %s, above 1 / %s participants', config ->> 'dp_delta', participants)
 		WHEN federated.is_distributed(config)

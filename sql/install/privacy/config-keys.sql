@@ -2,8 +2,8 @@
 
 INSERT INTO federated.config_keys (key, type, minimum, exclusive, maximum, choices, default_value, description) VALUES
 ('dp_sigma', 'number', 0, true, 1000, NULL, NULL, 'Enable differential privacy with this noise multiplier: the standard deviation of the noise divided by the clip norm'),
-('dp_mode', 'text', NULL, false, NULL, '{central,local,distributed,record}', NULL, 'central: the coordinator clips updates and adds noise to the sum. local: each Island clips its own update and adds noise. distributed: the Islands add noise together under masks, always and only with secure_aggregation. record: sites protect each row or person by DP-SGD, always and only in a workload that was created with epsilon. If not set: central, or distributed with secure_aggregation'),
-('dp_clip_norm', 'number', 0, true, 1000000, NULL, NULL, 'Maximum L2 norm of an update. Longer updates are scaled down. If not set: 1'),
+('dp_mode', 'text', NULL, false, NULL, '{central,local,distributed,record}', NULL, 'central: the coordinator clips updates and adds noise to the sum. local: each Island clips its own update and adds noise. distributed: the Islands add noise together, set automatically by secure_aggregation. record: sites protect each row or person by DP-SGD, set automatically for a workload that was created with epsilon. If not set: central, or distributed with secure_aggregation'),
+('dp_clip_norm', 'number', 0, true, 1000000, NULL, NULL, 'Maximum L2 norm of an update. Larger updates are scaled down. If not set: 1'),
 ('dp_adaptive_clip', 'object', NULL, false, NULL, NULL, NULL, 'Instead of dp_clip_norm: adapt the clip norm to a quantile of the norms. {"initial", "quantile", "learning_rate", "count_noise"}. Defaults: 0.1, 0.5, 0.2, and a twentieth of the Islands in a round, but at least dp_sigma. Not with dp_mode local'),
 ('dp_delta', 'number', 0, true, 1, NULL, NULL, 'Delta for which epsilon is reported, at most 1 / participants. If not set: the smaller of 0.00001 and 1 / (10 × participants)'),
 ('epsilon_budget', 'number', 0, true, 1000000, NULL, NULL, 'Maximum epsilon that the session may spend. Training ends before a round that would exceed it, and the last version is evaluated and published. With dp_mode record: the session''s share of the workload''s epsilon, by default all that is left'),
@@ -14,11 +14,11 @@ INSERT INTO federated.config_keys (key, type, minimum, exclusive, maximum, choic
 
 INSERT INTO federated.config_conflicts (private, stage, key, condition, allowed) VALUES
 (true, 'private', 'dp_mode', '$.given.dp_mode == "distributed" && !($.secure_aggregation == true)',
- 'distributed needs secure_aggregation; allowed without it: central, local'),
+ 'central or local, because distributed requires secure_aggregation'),
 (true, 'private', 'dp_adaptive_clip', '$.dp_mode == "local" && exists($.given.dp_adaptive_clip)',
- 'with dp_mode local the norms before clipping are not known to the server'),
+ 'with dp_mode local, the coordinator does not know the norms before clipping'),
 (true, 'private', 'dp_clip_norm', 'exists($.given.dp_clip_norm) && exists($.given.dp_adaptive_clip)',
- 'dp_adaptive_clip adapts the clip norm; set its member initial instead'),
+ 'dp_adaptive_clip adapts the clip norm; set its key "initial" instead'),
 (true, 'private', 'dp_adaptive_clip', 'exists($.given.dp_adaptive_clip.count_noise) && $.dp_sigma >= 2 * $.given.dp_adaptive_clip.count_noise',
  'count_noise must be above half of dp_sigma, which is {dp_sigma}; otherwise counting alone exceeds the privacy cost of the round'),
 (true, 'private', 'aggregation', '$.dp_mode != "local" && $.aggregation != "mean"', 'only a mean of clipped updates limits the influence of one participant');
@@ -49,7 +49,7 @@ INSERT INTO federated.config_conflicts (private, stage, key, condition, allowed)
  'metrics have no noise, so selecting the best version would leak more than epsilon; allowed: last'),
 (true, 'private', 'keep_versions', '$.given.keep_versions == "best"',
  'metrics have no noise, so selecting the best version would leak more than epsilon; allowed: all, last'),
-(true, 'private', 'contribution', '$.given.contribution == true', 'what each update contributed is measured without noise'),
+(true, 'private', 'contribution', '$.given.contribution == true', 'contributions are measured without noise'),
 (true, 'private', 'min_updates', '$.given.dp_sampling == "poisson" && exists($.given.min_updates)',
  'with dp_sampling poisson a round must accept any number of sampled Islands, even none');
 

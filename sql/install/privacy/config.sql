@@ -19,7 +19,7 @@ BEGIN
 	RAISE EXCEPTION USING
 		ERRCODE = 'invalid_parameter_value',
 		MESSAGE = format('config key "%s" is not valid with differential privacy', key),
-		DETAIL = format('Given %s; %s.', coalesce(left(given::text, 200), 'nothing'), reason);
+		DETAIL = format('The value is %s; %s.', coalesce(left(given::text, 200), 'nothing'), reason);
 END
 $$;
 COMMENT ON FUNCTION federated.refuse_private(text, jsonb, text) IS
@@ -37,8 +37,8 @@ BEGIN
 	IF FOUND THEN
 		RAISE EXCEPTION USING
 			ERRCODE = 'invalid_parameter_value',
-			MESSAGE = format('config key "%s" needs "dp_sigma"', alone),
-			DETAIL = format('Given %s; it has no effect without dp_sigma, which enables differential privacy.',
+			MESSAGE = format('config key "%s" requires "dp_sigma"', alone),
+			DETAIL = format('The value is %s, but it has no effect without dp_sigma, which enables differential privacy.',
 							left((config -> alone)::text, 200));
 	END IF;
 END
@@ -105,7 +105,8 @@ BEGIN
 		ORDER BY g.key COLLATE "C"
 	LOOP
 		IF item.part IS NULL THEN
-			PERFORM federated.refuse_config('dp_adaptive_clip', given, 'an object of initial, quantile, learning_rate, count_noise');
+			PERFORM federated.refuse_config('dp_adaptive_clip', given, 'an object with the keys initial, quantile,'
+											' learning_rate and count_noise');
 		ELSIF jsonb_typeof(item.value) <> 'number' OR NOT federated.fits_double(item.value)
 			OR item.value::numeric < item.minimum OR item.value::numeric > item.maximum
 			OR (item.exclusive AND item.value::numeric = item.minimum) THEN
@@ -126,7 +127,7 @@ AS $$
 BEGIN
 	IF NOT EXISTS (SELECT FROM federated.server_optimizers o WHERE o.name = resolved ->> 'server_optimizer' AND o.private) THEN
 		PERFORM federated.refuse_private('server_optimizer', resolved -> 'server_optimizer',
-			format('allowed are optimizers that read only the noised mean: %s',
+			format('the optimizer must be one that reads only the noisy mean: %s',
 				   (SELECT string_agg(o.name, ', ' ORDER BY o.name) FROM federated.server_optimizers o WHERE o.private)));
 	END IF;
 END
@@ -176,7 +177,8 @@ AS $$
 BEGIN
 	IF (config -> 'dp_delta')::numeric * participants > 1 OR (config -> 'dp_delta')::numeric = 1 THEN
 		PERFORM federated.refuse_private('dp_delta', config -> 'dp_delta',
-			format('allowed: at most 1 / %s, one over the participants, as a larger delta would allow publishing the data of one of them', participants));
+			format('it must be at most 1 / %s (one over the number of participants), because a larger delta would allow'
+				   ' publishing one participant''s data', participants));
 	END IF;
 END
 $$;
@@ -232,7 +234,7 @@ BEGIN
 	IF resolved ->> 'dp_mode' = 'central'
 		AND federated.grid_bits((config -> 'dp_sigma')::float8, (resolved -> 'max_participants')::bigint) IS NULL THEN
 		PERFORM federated.refuse_private('dp_sigma', config -> 'dp_sigma',
-			format('so little noise cannot be drawn exactly for up to %s participants', resolved -> 'max_participants'));
+			format('this noise is too small to be sampled exactly for up to %s participants', resolved -> 'max_participants'));
 	END IF;
 	PERFORM federated.check_delta(config, coalesce(federated.privacy_population(resolved), (resolved -> 'min_participants')::bigint));
 	RETURN resolved;

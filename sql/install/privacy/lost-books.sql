@@ -33,9 +33,11 @@ BEGIN
 	IF federated.books_in_doubt(session) THEN
 		RAISE EXCEPTION USING
 			ERRCODE = 'object_not_in_prerequisite_state',
-			MESSAGE = format('session %s may have spent more privacy than its charges say', session.id),
-			DETAIL = 'It ran in another cluster or before a failover or recovery, and rounds whose models are out may be missing here.',
-			HINT = 'An administrator says how many: SELECT federated_charge_lost_rounds(session_id, rounds, reason); 0 if none can be.';
+			MESSAGE = format('session %s may have spent more privacy budget than is recorded', session.id),
+			DETAIL = 'It ran in another cluster, or before a failover or recovery, so rounds that were already released'
+				' may be missing here.',
+			HINT = 'An administrator must confirm how many rounds were lost, even if 0: SELECT'
+				' federated_charge_lost_rounds(session_id, rounds, reason);';
 	END IF;
 END
 $$;
@@ -86,12 +88,13 @@ BEGIN
 		RAISE EXCEPTION USING
 			ERRCODE = 'invalid_parameter_value',
 			MESSAGE = 'number or reason of lost rounds is not valid',
-			DETAIL = format('Given %s rounds and the reason "%s"; allowed 0 to 10000, and a reason.', rounds, left(reason, 200));
+			DETAIL = format('The number of rounds is %s and the reason is "%s". The number must be between 0 and 10000,'
+							' and the reason must not be empty.', rounds, left(reason, 200));
 	ELSIF NOT (federated.is_private(session.config) OR federated.protects_records(session.config)) THEN
 		RAISE EXCEPTION USING
 			ERRCODE = 'object_not_in_prerequisite_state',
-			MESSAGE = format('session %s has no differential privacy', session_id),
-			DETAIL = 'Nothing is charged to it.';
+			MESSAGE = format('session %s does not use differential privacy', session_id),
+			DETAIL = 'It has no privacy budget to charge.';
 	END IF;
 	PERFORM federated.limit_idle();
 	SELECT * INTO session FROM federated.sessions s WHERE s.id = session.id FOR NO KEY UPDATE;
@@ -99,7 +102,7 @@ BEGIN
 	IF problem IS NOT NULL THEN
 		RAISE EXCEPTION USING
 			ERRCODE = 'object_not_in_prerequisite_state',
-			MESSAGE = format('session %s cannot have spent anything', session_id),
+			MESSAGE = format('session %s cannot have spent any privacy budget', session_id),
 			DETAIL = problem || '.';
 	END IF;
 	PERFORM federated.charge_lost(session, rounds);
@@ -109,5 +112,6 @@ BEGIN
 END
 $$;
 COMMENT ON FUNCTION @extschema@.federated_charge_lost_rounds(uuid, integer, text) IS
-	'Charge the rounds of a private session that may be missing after a failover or a restore, so that it can be resumed. 0: none are missing';
+	'Charge the privacy budget of a session for rounds that a failover or restore may have lost, so that it can be'
+	' resumed. 0 confirms that none were lost';
 GRANT EXECUTE ON FUNCTION @extschema@.federated_charge_lost_rounds(uuid, integer, text) TO federated_admin;

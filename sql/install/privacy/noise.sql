@@ -22,8 +22,8 @@ BEGIN
 	IF NOT FOUND THEN
 		RAISE EXCEPTION USING
 			ERRCODE = 'object_not_in_prerequisite_state',
-			MESSAGE = format('what the privacy of session %s is measured by is not settled', session_id),
-			DETAIL = 'It is when training starts.';
+			MESSAGE = format('the privacy parameters of session %s are not fixed yet', session_id),
+			DETAIL = 'They are fixed when training starts.';
 	END IF;
 	RETURN settled;
 END
@@ -102,8 +102,9 @@ BEGIN
 	IF bits IS NULL THEN
 		RAISE EXCEPTION USING
 			ERRCODE = 'object_not_in_prerequisite_state',
-			MESSAGE = format('the noise of round %s cannot be drawn', round.round_no),
-			DETAIL = format('dp_sigma is %s and the noise of the count of clipped updates %s; the count must spend less than the round, and the rest fit a grid.',
+			MESSAGE = format('could not generate the noise for round %s', round.round_no),
+			DETAIL = format('dp_sigma is %s and the noise on the count of clipped updates is %s. The count must cost less'
+							' than the whole round, and the remaining noise must fit the quantization grid.',
 							charge.noise_multiplier, coalesce(charge.count_noise::text, 'none'));
 	END IF;
 	charge.grid := charge.clip_norm / 2.0::float8 ^ bits;

@@ -47,7 +47,7 @@ CREATE OR REPLACE FUNCTION federated.no_privacy() RETURNS text
 LANGUAGE sql IMMUTABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
-	SELECT 'No differential privacy: no noise was added, and models can tell of the data that they were trained on.'
+	SELECT 'No differential privacy: no noise was added, and models can leak information about their training data.'
 $$;
 COMMENT ON FUNCTION federated.no_privacy() IS 'What is said of a session without differential privacy';
 
@@ -60,7 +60,7 @@ AS $$
 BEGIN
 	RETURN CASE
 		WHEN insecure_seed THEN 'No differential privacy: the noise came from a test seed, and anyone who knows it can subtract the noise.'
-		WHEN rounds = 0 THEN 'Nothing was released yet.'
+		WHEN rounds = 0 THEN 'Nothing has been released yet.'
 		ELSE federated.privacy_statement(config, epsilon, delta, rounds) END;
 END
 $$;
@@ -142,12 +142,13 @@ BEGIN
 		RAISE EXCEPTION USING
 			ERRCODE = 'invalid_parameter_value',
 			MESSAGE = 'number of participants or rounds is out of range',
-			DETAIL = format('Given %s participants and %s rounds; allowed 1 to 100000 and 1 to 1000000.', participants, rounds);
+			DETAIL = format('There are %s participants and %s rounds. Participants must be between 1 and 100000, and'
+							' rounds between 1 and 1000000.', participants, rounds);
 	ELSIF parameters < 0 THEN
 		RAISE EXCEPTION USING
 			ERRCODE = 'invalid_parameter_value',
 			MESSAGE = 'argument "parameters" is out of range',
-			DETAIL = format('Given %s; allowed are 0 and more.', parameters);
+			DETAIL = format('The value must not be negative, but is %s.', parameters);
 	END IF;
 	-- Secure aggregation has a least of its own.
 	resolved := federated.resolve_config(
@@ -185,7 +186,9 @@ BEGIN
 END
 $$;
 COMMENT ON FUNCTION @extschema@.federated_plan_privacy(jsonb, integer, integer, bigint) IS
-	'Compute the epsilon of a private session with this config, its meaning, and the noise in the sum and in each coordinate of the mean. With parameters, the number of trained parameters, also the length of the noise and of the longest possible update. With adaptive clipping these are values of the first round';
+	'Compute the epsilon of a differentially private session with this config, its meaning, and the noise in the sum and'
+	' in each coordinate of the mean. With parameters, the number of trained parameters, also the norm of the noise and'
+	' of the largest possible update. With adaptive clipping these are values of the first round';
 
 CREATE OR REPLACE FUNCTION @extschema@.federated_plan_privacy(participants integer, rounds integer,
 															  noise_multiplier float8, clip_norm float8 DEFAULT 1,

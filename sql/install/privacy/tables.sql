@@ -9,7 +9,8 @@ CREATE TABLE federated.session_privacy (
 	count_noise		float8 CHECK (count_noise > 0),
 	settled_at		timestamptz NOT NULL DEFAULT clock_timestamp()
 );
-COMMENT ON TABLE federated.session_privacy IS 'Numbers of a private session that are fixed when its training starts';
+COMMENT ON TABLE federated.session_privacy IS 'Parameters of a differentially private session that are fixed when its'
+	' training starts';
 COMMENT ON COLUMN federated.session_privacy.participants IS 'max_participants where it was given, otherwise the participants when training started: what delta is small against';
 COMMENT ON COLUMN federated.session_privacy.divisor IS 'What each noised sum is divided by, whoever takes part';
 COMMENT ON COLUMN federated.session_privacy.first_clip_norm IS 'Clip norm of the first round, and of all without adaptive clipping';
@@ -43,8 +44,8 @@ CREATE TABLE federated.privacy_charges (
 CREATE INDEX ON federated.privacy_charges (session_id, id);
 CREATE INDEX ON federated.privacy_charges (round_id, id);
 COMMENT ON TABLE federated.privacy_charges IS
-	'Append-only: every charge of a private session, with all that its epsilon depends on';
-COMMENT ON COLUMN federated.privacy_charges.round_id IS 'Round concerned; NULL for one that the books may have lost';
+	'Append-only log of privacy charges, with everything that their epsilon depends on';
+COMMENT ON COLUMN federated.privacy_charges.round_id IS 'The charged round; NULL for one that may have been lost in a restore';
 COMMENT ON COLUMN federated.privacy_charges.version_id IS 'Version that the noised result becomes: a round that is frozen again makes another and is charged again';
 COMMENT ON COLUMN federated.privacy_charges.mechanism IS 'Who adds the noise: the coordinator (central), each Island by itself (local), or the Islands together (distributed)';
 COMMENT ON COLUMN federated.privacy_charges.noise_multiplier IS 'What the accountant counts: of all that the round releases together';
@@ -59,7 +60,8 @@ COMMENT ON COLUMN federated.privacy_charges.cohort IS 'Updates that went in; for
 COMMENT ON COLUMN federated.privacy_charges.count_noise IS 'Standard deviation of the noise on the count of updates within the clip norm; NULL without adaptive clipping';
 COMMENT ON COLUMN federated.privacy_charges.released_fraction IS 'That count, noised, as a share; NULL until the round is closed, and without adaptive clipping';
 COMMENT ON COLUMN federated.privacy_charges.insecure_seed IS 'The noise came from a test seed and protects nobody';
-COMMENT ON COLUMN federated.privacy_charges.lost IS 'Charged by an administrator for a round that the books may have lost';
+COMMENT ON COLUMN federated.privacy_charges.lost IS 'Whether an administrator charged it for a round that may have been'
+	' lost in a restore';
 
 CREATE TABLE federated.privacy_participants (
 	charge_id	bigint NOT NULL REFERENCES federated.privacy_charges,
@@ -93,4 +95,4 @@ COMMENT ON TYPE federated.spent_privacy IS 'Rounds that were charged, what they 
 CREATE TYPE federated.privacy_plan AS (epsilon float8, method text, rdp_order float8, delta float8, odds_factor float8,
 	best_posterior float8, noise_std_sum float8, noise_std_mean float8, statement text, warning text, notices text[],
 	noise_length float8, longest_step float8);
-COMMENT ON TYPE federated.privacy_plan IS 'What a private session would spend and what that means';
+COMMENT ON TYPE federated.privacy_plan IS 'Privacy budget that a session would spend, with an explanation';

@@ -116,7 +116,7 @@ BEGIN
 		CASE WHEN config ->> 'dp_mode' = 'local' THEN 'each Island adds its own noise, which also protects it from the coordinator but reduces accuracy' END,
 		CASE WHEN config ->> 'dp_mode' = 'distributed'
 			THEN format('the Islands add the noise together: it protects them from the coordinator, too, as long as it %sworks with %s of a round''s Islands',
-						CASE config ->> 'secagg_mode' WHEN 'semi_honest' THEN 'keeps to the protocol and ' ELSE '' END,
+						CASE config ->> 'secagg_mode' WHEN 'semi_honest' THEN 'follows the protocol and ' ELSE '' END,
 						CASE (config -> 'secagg_max_colluding')::integer WHEN 0 THEN 'none' ELSE format('at most %s', config -> 'secagg_max_colluding') END) END,
 		CASE WHEN config ->> 'dp_mode' = 'distributed' AND config ->> 'secagg_metrics' = 'visible'
 			THEN 'each Island''s metrics are sent to the coordinator without noise, outside of epsilon' END],
@@ -151,8 +151,9 @@ BEGIN
 	IF colluding = federated.secagg_most_colluding((config -> 'min_updates')::integer) THEN
 		colluding := federated.secagg_most_colluding(threshold);
 	END IF;
-	RETURN format('any %s of a round''s %s Islands must add noise enough, so that a sum of all of them has %s times the noise of central mode; '
-				  'min_updates %s would make it %s times, and of %s that begin a round no fewer are summed anyway',
+	RETURN format('any %s of a round''s %s Islands must add enough noise by themselves, so the sum over all of them has'
+				  ' %s times the noise of central mode; min_updates %s would make it %s times, and a round that begins with'
+				  ' %s Islands never sums fewer than that anyway',
 				  honest, there, round(sqrt(there / honest::numeric), 2), threshold,
 				  round(sqrt(there / (threshold - colluding)::numeric), 2), there);
 END
@@ -208,7 +209,7 @@ BEGIN
 	IF ratio IS NULL OR ratio <= 1 THEN
 		RETURN NULL;
 	END IF;
-	RETURN format('the noise of each round is %s times the maximum length of an update, with %s parameters and %s participants; '
+	RETURN format('the noise of each round is %s times the maximum norm of an update, with %s parameters and %s participants; '
 				  'they are equal with about %s participants%s', round(ratio::numeric, 1), parameters, participants,
 				  ceil(participants * CASE config ->> 'dp_mode' WHEN 'local' THEN ratio ^ 2 ELSE ratio END),
 				  CASE WHEN ratio ^ 2 <= parameters THEN format(', or with at most %s parameters', floor(parameters / ratio ^ 2)) END);

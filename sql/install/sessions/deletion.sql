@@ -159,7 +159,7 @@ BEGIN
 	RETURN make_interval(secs => nullif(federated.setting(name || '_retention')::float8, -1));
 END
 $$;
-COMMENT ON FUNCTION federated.retention(text) IS 'How long something is kept; NULL: for ever';
+COMMENT ON FUNCTION federated.retention(text) IS 'How long something is kept; NULL: forever';
 
 CREATE OR REPLACE FUNCTION federated.deletable_sessions(older_than interval) RETURNS SETOF uuid
 LANGUAGE plpgsql STABLE STRICT

@@ -19,7 +19,7 @@ BEGIN
 END
 $$;
 COMMENT ON FUNCTION federated.places_left(federated.sessions) IS
-	'How many more Islands a session may invite; who has left for good makes room, and while it recruits whoever is away';
+	'How many more Islands a session may invite; one that has left permanently frees its place, and so does an unreachable one during recruiting';
 
 CREATE OR REPLACE FUNCTION federated.is_wanted(session federated.sessions, host_id text) RETURNS boolean
 LANGUAGE plpgsql IMMUTABLE
