@@ -21,7 +21,7 @@ parts_table() {
 		secagg     | quick | installed              | test/secagg/test_*.py        | secure aggregation: the server against scripted Islands
 		demo       | ci    | installed              |                              | scripts/demo, also with psql, with secure aggregation, and with the hospitals
 		layers     | ci    |                        |                              | which file includes what (scripts/check-layers)
-		lint       | ci    |                        |                              | shellcheck, ruff and mypy
+		lint       | ci    |                        |                              | shellcheck, ruff, mypy and banned phrases
 		docs       | ci    | installed              |                              | tables of docs/reference, links, and the commands that README.md and docs/ print
 		regress    | quick | installed              | sql/*.sql                    | pg_regress
 		upgrade    | ci    | installed              | test/upgrade/*.pl            | used databases of each released version: updated, restored from a dump, moved to another PostgreSQL

@@ -16,6 +16,7 @@ part_lint() {
 	mapfile -t python < <(scripts_of python3)
 	cd "$top" || return
 	scripts/check-versions || status=$?
+	scripts/check-wording || status=$?
 	for test in test/scripts/*; do "$test" || status=$?; done
 	shellcheck -x -S warning "${shell[@]}" || status=$?
 	"$kept/bin/ruff" check --no-cache . "${python[@]}" || status=$?
