@@ -249,7 +249,7 @@ def test_a_coordinator_cannot_turn_it_off(cluster, server, tmp_path):
     study = Study(cluster, server, tmp_path, "record-off")
     with cluster.connect() as admin:
         admin.execute("UPDATE federated.workloads SET training = training - 'privacy' WHERE name = 'record-off'")
-    assert "the session does not use it" in study.run() and not study.journal.read_text()
+    assert "the session has none" in study.run() and not study.journal.read_text()
 
 
 def test_a_trainer_without_it_is_not_eligible(cluster, server):
