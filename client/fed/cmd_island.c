@@ -361,7 +361,7 @@ run_or_step(int argc, char **argv, bool step)
 		return fed_usage_error(usage, "--only requires a workload name, not \"\"");
 	island.back = fed_option_seconds("--interval", back, 0);
 	if (step != (back != NULL) || island.back > MAX_BACK)
-		return fed_usage_error(usage, "--interval is required by fed island step, is not allowed elsewhere, and must be at"
+		return fed_usage_error(usage, "--interval is required by fed island step and allowed only there; it must be at"
 							   " most %d seconds", MAX_BACK);
 	if (poll != NULL && common.url == NULL)
 		fed_warn_ignored("--poll", "without --url, because the database announces new tasks");

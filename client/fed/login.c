@@ -170,7 +170,7 @@ read_token(const FedCommon *common, FedError *err)
 		return token;
 	free(token);
 	fed_error_set(err, FED_ERR_USAGE, "standard input does not contain a token");
-	fed_error_hint(err, "an administrator issues one with SELECT federated_issue_token('NAME', 'creator')");
+	fed_error_hint(err, "an administrator can issue a token with SELECT federated_issue_token('NAME', 'creator')");
 	return NULL;
 }
 

@@ -48,7 +48,7 @@ fed_check_connection(const FedCommon *common, FedError *err)
 	if (fed_token_file(common) != NULL)
 		return true;
 	fed_error_set(err, FED_ERR_USAGE, "--url needs a token: use --token-file FILE or set FED_TOKEN_FILE");
-	return fed_error_hint(err, "an Island gets its token from fed island enroll; users get theirs from an administrator"
+	return fed_error_hint(err, "an Island gets its token from fed island enroll; a user gets a token from an administrator"
 						  " and can save it with fed login");
 }
 

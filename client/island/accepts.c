@@ -136,7 +136,7 @@ send_all(Sending *sending, FedError *err)
 		if (id != 0)
 			return false;
 		if (!accept->waits)
-			fed_log_warning("%s yet: waiting for it", err->message);
+			fed_log_warning("%s yet: waiting for it to be created", err->message);
 		accept->waits = true;
 	}
 	return true;

@@ -45,7 +45,7 @@ introduce(FedIsland *island, FedError *err)
 	{
 		fed_error_set(err, FED_ERR_POLICY, "the coordinator authenticated this connection as Island \"%s\", not \"%s\"",
 					  hello.host_id, island->host_id);
-		return fed_error_hint(err, "log in as the database role that \"%s\" is registered with, or use its token", island->host_id);
+		return fed_error_hint(err, "to connect as Island \"%s\", use that Island's token or database role", island->host_id);
 	}
 	memcpy(island->owner.host_id, hello.host_id, sizeof(hello.host_id));
 	memcpy(island->owner.server, hello.server, sizeof(hello.server));

@@ -40,7 +40,7 @@ fed_append_file_read(const char *path, const char *what, FedLineReader reader, v
 	ok = file != NULL && read_all(file, reader, arg);
 	if (file != NULL)
 		fclose(file);
-	return ok || fed_refuse(err, 19, "could not read \"%s\", the record of %s", path, what);
+	return ok || fed_refuse(err, 19, "could not read \"%s\", which lists the %s", path, what);
 }
 
 static bool

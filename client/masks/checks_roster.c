@@ -37,7 +37,7 @@ fed_check_members(const FedPlan *plan, const FedRoster *roster, const uint8_t ow
 		const FedRosterMember *member = &roster->members[i];
 
 		if (member->u != (int64_t) i + 1)
-			return fed_refuse(err, 8, "the roster's indices are not numbered 1 to n in order");
+			return fed_refuse(err, 8, "the Islands in the roster are not numbered consecutively from 1");
 		if (member->adv_len != FED_ADV_BYTES)
 			return fed_refuse(err, 8, "the message of Island %zu has %zu bytes instead of %d", i + 1, member->adv_len, FED_ADV_BYTES);
 		fed_adv_unpack(member->adv, &advs[i]);
@@ -69,7 +69,7 @@ fed_check_identities(const FedRoster *roster, const uint8_t c0[FED_SHA256_BYTES]
 		char		key[2 * FED_KEY_BYTES + 1];
 
 		if (!member->has_identity)
-			return fed_refuse(err, 9, "Island %zu has no identity or no signature", i + 1);
+			return fed_refuse(err, 9, "Island %zu is missing its identity key or signature", i + 1);
 		if (!fed_pid_of_identity(member->identity, pid, &why))
 			return fed_core_failed(err, &why);
 		fed_hex_encode(member->identity, FED_KEY_BYTES, key);

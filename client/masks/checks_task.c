@@ -217,7 +217,7 @@ fed_check_policy(const FedPlan *plan, const FedNoiseTerms *terms, const FedPolic
 		return fed_refuse(err, 6, "the session has at most %" PRIu32 " Islands per round, but the policy requires at least %" PRIu32,
 						  plan->n_max, rules->min_cohort);
 	if (plan->weights == FED_SECAGG_DECLARED && rules->hidden_weights)
-		return fed_refuse(err, 6, "the session discloses each Island's sample count, but the policy requires it to be hidden");
+		return fed_refuse(err, 6, "the session discloses each Island's sample count, but the policy requires sample counts to be hidden");
 	if (rules->max_clip_norm > 0 && terms->clip > rules->max_clip_norm)
 		return fed_refuse(err, 6, "the round's clip norm is %g, but the policy allows at most %g", terms->clip, rules->max_clip_norm);
 	return (int) plan->metrics <= (int) rules->metrics ||

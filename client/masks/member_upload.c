@@ -141,7 +141,7 @@ static bool
 check_terms(const FedMemberStep *step, const FedPlainUpdate *plain, FedError *err)
 {
 	return memcmp(&plain->terms, &step->state.terms, sizeof(plain->terms)) == 0 ||
-		fed_refuse(err, 13, "this round's update was quantized with a different clip norm or noise level than this attempt uses");
+		fed_refuse(err, 13, "the clip norm or noise level has changed since this round's update was quantized");
 }
 
 static bool

@@ -196,7 +196,7 @@ fed_plan_steps(const FedPlanTraining *training, const char *metrics, double *out
 	json_decref(reported);
 	if (steps == 0)
 		return fed_error_set(err, FED_ERR_TRAINER, "this session requires a positive \"local_steps\" under \"training\""
-							 " in FED_RESULT, and the policy must allow sending it");
+							 " in FED_RESULT, and the policy must allow that metric");
 	*out = fed_step_sum(steps, momentum);
 	return *out <= training->max_steps ||
 		fed_error_set(err, FED_ERR_TRAINER, "the trainer ran %g local steps, but the session's secagg_max_local_steps is %u", *out,

@@ -126,7 +126,7 @@ fed_journal_hold(const FedJournal *journal, FedError *err)
 							 " back, but \"%s\" is not a regular file",
 							 journal->path);
 	if (fd >= 0 && errno == EWOULDBLOCK)
-		fed_error_set(err, FED_ERR_POLICY, "another fed island run is already using the privacy budget in the journal \"%s\"",
+		fed_error_set(err, FED_ERR_POLICY, "another \"fed island run\" process is already using the privacy budget in the journal \"%s\"",
 					  journal->path);
 	else
 		fed_error_errno(err, "could not lock the journal \"%s\"", journal->path);

@@ -52,7 +52,7 @@ note(const char *dir, const FedOwner *owner, const FedTask *task)
 			json_object_del(rounds, json_object_iter_key(json_object_iter(rounds)));
 		json_object_set_new(rounds, key, json_integer(task->round));
 		if (!fed_json_save(path, rounds, &err))
-			fed_log_warning("could not record round %" PRId64 ", so it cannot be reported to a coordinator restored from a backup: %s",
+			fed_log_warning("could not record round %" PRId64 " for recovery after a coordinator restore: %s",
 							task->round, err.message);
 	}
 	json_decref(rounds);

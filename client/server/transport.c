@@ -534,7 +534,7 @@ refuse_ambiguous(const char *given, const json_t *list, FedError *err)
 	}
 	fed_json_int(named, "id", &id);
 	fed_error_set(err, FED_ERR_USAGE, "\"%s\" is ambiguous: it is the name of one workload and the id of another", given);
-	return fed_error_hint(err, "use the id %lld for the first, or the name \"%s\" for the second", (long long) id,
+	return fed_error_hint(err, "use the id %lld for the workload with that name, or the name \"%s\" for the workload with that id", (long long) id,
 						  fed_json_text(other, "name") == NULL ? "" : fed_json_text(other, "name"));
 }
 

@@ -139,7 +139,7 @@ main(void)
 	check(fed_find_workload(&t, "w", &id, NULL, &err), "without patience a kept connection that has died is replaced");
 	outages = 2;
 	check(!fed_find_workload(&t, "w", &id, NULL, &err) && err.kind == FED_ERR_CONNECTION, "and a new one is tried once");
-	check(!fed_find_workload(&t, "1", &id, NULL, &err) && strcmp(err.hint, "use the id 7 for the first, or the name \"x\" for the second") == 0,
+	check(!fed_find_workload(&t, "1", &id, NULL, &err) && strcmp(err.hint, "use the id 7 for the workload with that name, or the name \"x\" for the workload with that id") == 0,
 		  "a workload that is called like the id of another one takes its place nowhere");
 	for (int i = 0; i < 20; i++)
 		wait = fed_backoff_next(&backoff, 4);

@@ -66,7 +66,7 @@ hold_room(const FedTask *task, const FedWork *work)
 	if (fd >= 0 && fallocate(fd, 0, 0, (off_t) bytes) != 0 && errno == ENOSPC)
 	{
 		fed_log_warning("not enough disk space in \"%s\" for the result (%" PRIu64 " MB); free some space before the"
-						" trainer finishes, or its work will be lost", work->dir, bytes / 1000000 + 1);
+						" trainer finishes, or the result will be lost", work->dir, bytes / 1000000 + 1);
 		(void) unlink(path);
 	}
 	if (fd >= 0)

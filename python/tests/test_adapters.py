@@ -74,7 +74,7 @@ def test_another_base_is_named(desk: Callable[..., Any], tmp_path: Path) -> None
             worker.do(at.files)
         assert (
             any(
-                f"the weights in {tmp_path / str(seed)} differ from the base model" in str(found.message)
+                f"the base model in {tmp_path / str(seed)} has different weights" in str(found.message)
                 for found in said
             )
             is differs

@@ -167,7 +167,7 @@ def test_micro_batches_and_checkpointing_follow_the_memory(base):
     ample, tight, short = map(after_a_round, (50, 2, 0.5))
     assert (ample[:2], tight[:2], short[1]) == ((512, False), (200, False), True)
     torch.testing.assert_close(short[2], ample[2], atol=1e-4, rtol=0)
-    with pytest.raises(FederatedError, match=r"an example of 100 tokens need about .* load_in_4bit"):
+    with pytest.raises(FederatedError, match=r"an example of 100 tokens needs about .* load_in_4bit"):
         after_a_round(0.01)
 
 

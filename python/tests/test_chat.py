@@ -102,10 +102,7 @@ def test_reasoning_is_learned_with_its_option(base, account, kind, answer):
     assert (
         chat_on(folder).length_problem([TALK[0], said("assistant", "<think>Hm</think>")]) == "no answer, only reasoning"
     )
-    assert (
-        "reasoning is not trained on, because the workload's option"
-        in account([{"messages": talk}], TEMPLATES[kind][0])[1]
-    )
+    assert "reasoning is ignored, because the workload's" in account([{"messages": talk}], TEMPLATES[kind][0])[1]
 
 
 @pytest.mark.parametrize(

@@ -297,7 +297,7 @@ def test_what_fed_serve_refuses(
         assert f"fed: {option} must be " in refusal("new", option, value)
     Path("old/data").mkdir(parents=True)
     Path("old/data/PG_VERSION").write_text("14\n")
-    assert "needs PostgreSQL 14 with the extension federated, but the server in " in refusal("old")
+    assert 'needs PostgreSQL 14 with the "federated" extension, but the server in ' in refusal("old")
     monkeypatch.setattr(Trial, "version", "9.0.0")
     assert "of the extension, not 9.0.0" in refusal("new")
 

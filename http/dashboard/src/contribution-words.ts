@@ -5,7 +5,7 @@ import type { Contribution } from './types';
 export const MEANING: [string, string][] = [
   ['Norm share', 'This update’s weighted norm, as a percentage of the total for the round.'],
   ['Cosine similarity', 'Similarity to the aggregated update: 1 means the same direction, 0 orthogonal and −1 the opposite direction.'],
-  ['Leave-one-out influence', 'How much the aggregated update would change without this one. With three Islands, values above 100% are normal.'],
+  ['Leave-one-out influence', 'How much the aggregated update would change if this update were left out. With three Islands, values above 100% are normal.'],
 ];
 
 export function directionWords(cosine: number): string {

@@ -15,7 +15,7 @@ export const PURPOSES: Purpose[] = [
   {
     id: 'sensitive',
     title: 'Few sites, sensitive data',
-    text: 'For hospitals, for example. With secure aggregation, the coordinator sees only the sum of the updates and the mean loss and accuracy.',
+    text: 'Suitable for hospitals and similar sites. With secure aggregation, the coordinator sees only the sum of the updates and the mean loss and accuracy.',
     on: ['mask'],
     texts: startsOfGroup('mask'),
   },

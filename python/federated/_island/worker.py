@@ -84,7 +84,7 @@ class Worker:
                     with self.turn:
                         conversation.work.run(partial(self.do, files))
                 except Cancelled:
-                    say("the task was cancelled because its round is over or it timed out")
+                    say("the task was cancelled because it timed out or the round is over")
                 except Exception as error:
                     ends = not self.has_worked or isinstance(error, ModelError)
                     if ends:
@@ -121,7 +121,7 @@ class Worker:
         task = Task(files, self.model, received, self.data, self.report)
         if self.model.rank is not None and task.config.get("aggregation") != "product_mean":
             raise ModelError(
-                f"the local adapter has rank {self.model.rank}, which is lower than the workload's;"
+                f"the local adapter's rank ({self.model.rank}) is lower than the workload's rank;"
                 ' mixed ranks need a session with aggregation="product_mean"'
             )
         self.prepare(task)

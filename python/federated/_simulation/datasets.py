@@ -75,6 +75,6 @@ def take(data: Any, rows: Sequence[int]) -> Any:
         if isinstance(data, kinds.Dataset) and not isinstance(data, kinds.IterableDataset):
             return kinds.Subset(data, rows)
     raise FederatedError(
-        f"compare=True cannot take single examples from data of the type {type(data).__name__};"
+        f"compare=True cannot select individual examples from data of type {type(data).__name__};"
         " pass a list, arrays, a DataFrame or a dataset"
     )

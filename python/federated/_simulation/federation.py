@@ -118,7 +118,7 @@ class Federation:
         """What a user's function has raised is raised where simulate() was called."""
         while not self.failed.empty():
             error, where = self.failed.get()
-            error.__cause__ = FederatedError(f"in the process of a site:\n{where}")
+            error.__cause__ = FederatedError(f"traceback from the site's process:\n{where}")
             self.errors.append(error)
         for process in self.apart:
             # Nothing came from it, so it was killed.

@@ -99,7 +99,7 @@ def simulate(
             # Whoever keeps the error keeps the server, too.
             error.__dict__["run"] = run
             print(
-                "the models of the completed rounds are available through the exception's attribute `run`",
+                "the models of the completed rounds are available in the exception's `run` attribute",
                 file=sys.stderr,
             )
         else:
@@ -196,7 +196,7 @@ def workers_of(
             f'sites must be a dict with the data of each Island, such as {{"north": data}}, not {type(sites)}'
         )
     if not sites:
-        raise FederatedError("sites is empty, but must have the data of at least one Island")
+        raise FederatedError("sites is empty; pass the data of at least one Island")
     workers = []
     for host_id, data in sites.items():
         own = model.for_site(data)

@@ -103,7 +103,7 @@ def make_certificates(folder: Path, host: str, programs: Path) -> None:
     # The wheel has its own.
     openssl = shutil.which("openssl", path=f"{programs}:{os.environ.get('PATH', '')}")
     if openssl is None:
-        raise FederatedError("fed serve needs the program openssl to create its certificate. Install OpenSSL 3")
+        raise FederatedError("fed serve needs the openssl command to create its certificate. Install OpenSSL 3")
     folder.mkdir(mode=0o700, exist_ok=True)
 
     def request(name: str, key: str, subject: str, extensions: list[str], *more: str) -> None:

@@ -56,7 +56,7 @@ def render(template: Path, folder: Path, replacements: dict[str, str]) -> None:
     for pattern, new in replacements.items():
         text, count = re.subn(pattern, new.replace("\\", r"\\"), text)
         if not count:
-            raise FederatedError(f'"{template}" has no "{pattern}". Install federated again')
+            raise FederatedError(f'the template "{template}" does not contain "{pattern}". Reinstall this package')
     (folder / template.name).write_text(text)
 
 

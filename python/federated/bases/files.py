@@ -69,7 +69,7 @@ def place(name: str, revision: str | None) -> Path:
     if Path(own or name).is_dir():
         return Path(own or name)
     if name.startswith(("/", ".", "~")):
-        raise FederatedError(f'the base model "{one_line(name)}" is not a folder')
+        raise FederatedError(f'the base model path "{one_line(name)}" does not exist or is not a folder')
     return download(name, revision)
 
 

@@ -159,7 +159,7 @@ def load(
     lacking = sorted(name for name in drawn if may_lack and not may_lack(name))
     if lacking:
         raise FederatedError(
-            f"the model in {folder} lacks {len(lacking)} of the weights of a {type(net).__name__}, such as"
+            f"the model in {folder} lacks {len(lacking)} of the weights that {type(net).__name__} needs, such as"
             f" {lacking[0]}. They would be initialized randomly; choose a base model that was trained for this task"
         )
     return net

@@ -353,7 +353,7 @@ def place_of(given: argparse.Namespace) -> Path | None:
 def refuse_unwritable(out: Path) -> None:
     """Before the answers take hours."""
     if out.suffix.lower() in WORKBOOKS:
-        raise FederatedError(f'the answers are written as CSV, but "{out}" has the extension of an Excel file')
+        raise FederatedError(f'the answers are written as CSV, but "{out}" has an Excel file extension')
     if not os.access(out if out.exists() else out.parent, os.W_OK):
         raise FederatedError(f'"{out}" cannot be written')
 

@@ -72,7 +72,9 @@ def server_of(given: argparse.Namespace, verified: bool = True) -> Server:
         if verified or error.exit_code != REFUSED or given.url is not None:
             raise
         settings = settings_of([*connection_options(given), "--insecure"])
-        warn("the identity of the database is not verified; use sslmode=verify-full, or --insecure to accept the risk")
+        warn(
+            "the database server's identity is not verified; use sslmode=verify-full, or --insecure to accept the risk"
+        )
     if settings["url"] is not None:
         token, insecure = token_of(None, settings["token_file"]), settings["insecure"]
         return Server(way=Web(settings["url"], token, None if insecure else settings["ca_file"], insecure=insecure))

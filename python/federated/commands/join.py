@@ -118,7 +118,7 @@ def join(options: argparse.Namespace) -> int:
         membership.make_room(home, for_service=False)
     try:
         if home.has_joined and home.settings["url"] != url:
-            print(f"If you agree, {home.host_id} moves from the trial at {home.settings['url']} to {url}.")
+            print(f"If you agree, {home.host_id} moves from the trial coordinator at {home.settings['url']} to {url}.")
         print(consent.offer(invitation), flush=True)
         has_agreed = agreed(site, options)
     except (KeyboardInterrupt, EOFError):
@@ -224,6 +224,6 @@ def agreed(site: Site, options: argparse.Namespace) -> bool:
         return not options.dry_run
     if not sys.stdin.isatty():
         raise FederatedError(
-            "cannot ask for consent without a terminal; add --yes to consent, or --dry-run for a preview"
+            "cannot prompt for consent without a terminal; add --yes to accept the terms, or --dry-run to preview them"
         )
     return input("Take part? [y/N] ").strip().lower() in ("y", "yes")

@@ -25,7 +25,9 @@ def command(arguments: list[str]) -> int:
     )
     given = asked.parse_args(arguments)
     if not {"FED_MODEL", "FED_WORKLOAD", "FED_VERSION"} <= os.environ.keys():
-        raise FederatedError("fed install-model must be run by fed island run --on-version, which passes it the model")
+        raise FederatedError(
+            'fed install-model cannot be run directly; use it as the --on-version command of "fed island run"'
+        )
     settings = json.loads(given.settings.read_text()) if given.settings else {}
     is_current = os.environ.get("FED_CURRENT") != "0"
     earlier = (kept(given.folder) or {}).get("folders", {}).get(os.environ["FED_WORKLOAD"])

@@ -92,7 +92,7 @@ def reach(trial: Trial) -> list[str]:
     if file.exists() and (before := file.read_text().strip()) != trial.address:
         warn(
             f"the address has changed from {before}."
-            " Sites that joined earlier may need the previous --listen, --port and --host"
+            " If sites that joined earlier cannot connect, restart with the previous --listen, --port and --host"
         )
     file.write_text(f"{trial.address}\n")
     is_local = ipaddress.ip_address(trial.listen).is_loopback

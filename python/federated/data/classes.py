@@ -54,4 +54,4 @@ def classes(what: str, names: Sequence[Any]) -> Lookup:
         found = Lookup(names)
         if len(found.exact) == len(names) > 1:
             return found
-    raise FederatedError(f"{what} must be a list of at least two distinct names, but are {names!r:.200}")
+    raise FederatedError(f"{what} must be a list of at least two distinct names, not {names!r:.200}")

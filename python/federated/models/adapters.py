@@ -184,7 +184,7 @@ class AdapterModel(ModuleModel):
             known = json.loads((file.metadata() or {}).get("base_weights", "[]"))
         if not self.knows_base and known and (own := self.base_weights()) and not set(own) <= set(known):
             warnings.warn(
-                f"the weights in {self.base} differ from the base model of the workload's adapter."
+                f"the base model in {self.base} has different weights from the one that the workload was created with."
                 " Training on a different base model degrades the result for all Islands",
                 stacklevel=2,
             )

@@ -93,7 +93,9 @@ def first_revision(training: Mapping[str, Any], options: Mapping[str, Any], reas
                 " create a new workload on a coordinator of version 0.4.0 or later"
             )
         if training["recipe_revision"] > 1:
-            warnings.warn(f"{reason}, so the workload gets the older, less accurate model of revision 1", stacklevel=3)
+            warnings.warn(
+                f"{reason}, so the workload gets the older, less accurate model (recipe revision 1)", stacklevel=3
+            )
     return {"recipe": name, "options": options}
 
 

@@ -46,7 +46,7 @@ def tokens_that_fit(recipe: Objective, net: Any, longest: Any, memory: int) -> i
         needed = activation_bytes(recipe, net, longest) + needed // base.config.get_text_config().num_hidden_layers
     if needed > available:
         raise FederatedError(
-            f"the base model and an example of {length:,} tokens need about"
+            f"training the base model on an example of {length:,} tokens needs about"
             f" {(weights + needed / ACTIVATION_SHARE) / 1e9:.1f} GB, but the device has {memory / 1e9:.1f} GB."
             " Ask the workload's owner to set load_in_4bit, lower max_length or use a smaller base model"
         )

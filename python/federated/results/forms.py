@@ -145,7 +145,9 @@ def merge(adapter: Path, base: Base) -> Any:
     config = json.loads((adapter / ADAPTER).read_text())
     # The workload's creator wrote this config, and sites merge without being asked.
     if config.get("megatron_config") or config.get("peft_type") == "XLORA":
-        raise FederatedError("the adapter's config makes PEFT import a module or load other adapters, so it is refused")
+        raise FederatedError(
+            "refusing to load the adapter: its config would make PEFT import a module or load other adapters"
+        )
 
     import peft
 

@@ -62,7 +62,10 @@ def model_in_use(workload: str) -> Path | None:
             if comparing.in_use(home, model) == "tuned":
                 return Path(model["folder"])
             if home.settings.get("use") == "tuned":
-                print("fed: warning: the tuned model is not ready yet, so this is the joint one", file=sys.stderr)
+                print(
+                    "fed: warning: the tuned model is not ready yet, so the joint model is used instead",
+                    file=sys.stderr,
+                )
             return Path(model.get("joint", model["folder"]))
     if joined:
         raise FederatedError(

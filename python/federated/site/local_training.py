@@ -72,7 +72,7 @@ class LocalTraining:
         file = Path(self.settings["file"])
         reading = dataset.Reading(file, *dataset.load(self.recipe, file, self.settings["answers"]))
         if change := consent.data_change(self.settings, self.home.summary, reading):
-            raise FederatedError(f"the data need new consent: {change}")
+            raise FederatedError(f"the data have changed and need new consent: {change}")
         if not reading.examples.held_out:
             raise FederatedError("there are no held-out examples")
         return reading
@@ -128,7 +128,7 @@ class LocalTraining:
             told = {"FED_MODEL": str(file), "FED_WORKLOAD": self.installed["workload"], "FED_VERSION": version}
             told["FED_DIGEST"] = self.installed.get("digest")
             found = keep(self.home.models, None, self.installed["training"], told, self.settings, is_tuned=True)
-            self.say(f"version {version}, tuned here, is in use: {found['use']}")
+            self.say(f"version {version} was fine-tuned on this site's data and is now in use: {found['use']}")
         self.model.restore(file)
         return weights_of(self.model, self.base)
 

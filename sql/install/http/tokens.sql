@@ -266,7 +266,7 @@ BEGIN
 			   AND i.invited_to IS NOT NULL AND i.invited_to IS DISTINCT FROM add_invitation.workload_id) THEN
 		RAISE EXCEPTION USING
 			ERRCODE = 'object_not_in_prerequisite_state',
-			MESSAGE = format('Island "%s" is limited to the workload whose owner invited it', host_id),
+			MESSAGE = format('Island "%s" was invited by a workload''s owner and is limited to that workload', host_id),
 			HINT = 'Invite the site under another name.';
 	END IF;
 	RETURN federated.token_document(federated.add_token(host_id, 'federated_invited', host_id, ttl), 'invite');

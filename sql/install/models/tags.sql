@@ -152,7 +152,7 @@ BEGIN
 		RAISE EXCEPTION USING
 			ERRCODE = 'insufficient_privilege',
 			MESSAGE = format('permission denied to start a session from version "%s" of workload "%s"', name, workload.name),
-			DETAIL = 'It is not published. Only its owner and the owner of the workload may start from it.';
+			DETAIL = 'The version is not published, so only its owner and the workload''s owner may use it.';
 	END IF;
 	RETURN found_id;
 END

@@ -144,7 +144,7 @@ BEGIN
 		RAISE EXCEPTION USING
 			ERRCODE = 'object_not_in_prerequisite_state',
 			MESSAGE = format('version %s cannot be restored alone', entry.version),
-			DETAIL = format('Its header and frozen tensors are those of version %s, which was also deleted.', source.version),
+			DETAIL = format('It shares its header and frozen tensors with version %s, which was also deleted.', source.version),
 			HINT = format('SELECT federated_undelete(%L, %s) first.', entry.workload, source.version);
 	END IF;
 	UPDATE federated.model_versions v

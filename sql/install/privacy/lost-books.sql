@@ -87,7 +87,7 @@ BEGIN
 	IF rounds NOT BETWEEN 0 AND 10000 OR reason = '' THEN
 		RAISE EXCEPTION USING
 			ERRCODE = 'invalid_parameter_value',
-			MESSAGE = 'number or reason of lost rounds is not valid',
+			MESSAGE = 'invalid number of lost rounds or missing reason',
 			DETAIL = format('The number of rounds is %s and the reason is "%s". The number must be between 0 and 10000,'
 							' and the reason must not be empty.', rounds, left(reason, 200));
 	ELSIF NOT (federated.is_private(session.config) OR federated.protects_records(session.config)) THEN

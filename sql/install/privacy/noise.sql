@@ -103,7 +103,7 @@ BEGIN
 		RAISE EXCEPTION USING
 			ERRCODE = 'object_not_in_prerequisite_state',
 			MESSAGE = format('could not generate the noise for round %s', round.round_no),
-			DETAIL = format('dp_sigma is %s and the noise on the count of clipped updates is %s. The count must cost less'
+			DETAIL = format('dp_sigma is %s and the noise on the count of clipped updates is %s. The count must use less privacy budget'
 							' than the whole round, and the remaining noise must fit the quantization grid.',
 							charge.noise_multiplier, coalesce(charge.count_noise::text, 'none'));
 	END IF;

@@ -157,7 +157,7 @@ BEGIN
 		RAISE EXCEPTION USING
 			ERRCODE = 'invalid_parameter_value',
 			MESSAGE = 'config has no dp_sigma',
-			DETAIL = 'Without it there is no differential privacy to plan.';
+			DETAIL = 'A privacy plan requires dp_sigma, which enables differential privacy.';
 	END IF;
 	problem := federated.privacy_problem(resolved, participants);
 	IF problem IS NOT NULL THEN

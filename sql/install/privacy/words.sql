@@ -244,7 +244,7 @@ BEGIN
 	-- Models still learn at four times: the mean of many rounds averages the noise out.
 	IF federated.noise_ratio(config, least_there, parameters) > 5 THEN
 		RAISE WARNING USING
-			MESSAGE = 'the noise of this session can make its model useless',
+			MESSAGE = 'the noise added in this session can make the model useless',
 			DETAIL = federated.noise_notice(config, least_there, parameters) || '.',
 			HINT = 'Use more participants, train fewer parameters (a smaller adapter) or less noise (dp_sigma). With few sites, protect each row or person instead: create the workload with --epsilon.';
 	END IF;

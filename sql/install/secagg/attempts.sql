@@ -39,7 +39,7 @@ BEGIN
 		RAISE EXCEPTION USING
 			ERRCODE = 'object_not_in_prerequisite_state',
 			MESSAGE = format('%s of federated.%s is not allowed', TG_OP, TG_TABLE_NAME),
-			DETAIL = 'Islands rely on it until the session has ended.';
+			DETAIL = 'Islands rely on this data until the session has ended.';
 	END IF;
 	RETURN NULL;
 END
@@ -176,7 +176,7 @@ BEGIN
 		OR num_nonnulls(new.u, new.shared_at, new.complaints, new.upload_signature, new.agreed_at, new.revealed_at) > 0 THEN
 		RAISE EXCEPTION USING
 			ERRCODE = 'object_not_in_prerequisite_state',
-			MESSAGE = 'an Island can join an attempt only in state "advertise", and only with its advertisement';
+			MESSAGE = 'an Island can join an attempt only by advertising its keys while the attempt is in state "advertise"';
 	END IF;
 	RETURN new;
 END
@@ -225,7 +225,7 @@ BEGIN
 		OR (SELECT a.state FROM federated.secagg_attempts a WHERE a.id = new.attempt_id) IS DISTINCT FROM 'mask' THEN
 		RAISE EXCEPTION USING
 			ERRCODE = 'object_not_in_prerequisite_state',
-			MESSAGE = 'the secrets to reveal can be set only when the round is frozen';
+			MESSAGE = 'the list of secrets to reveal can be written only when the attempt leaves state "mask"';
 	END IF;
 	RETURN new;
 END
@@ -242,7 +242,7 @@ BEGIN
 					   WHERE o.attempt_id = new.attempt_id AND o.owner = new.revealer AND o.disposition = 'b') THEN
 		RAISE EXCEPTION USING
 			ERRCODE = 'object_not_in_prerequisite_state',
-			MESSAGE = 'cannot reveal a share now: the attempt must be waiting for it, and the Island''s update must be in the sum';
+			MESSAGE = 'an Island can reveal shares only if the attempt is in state "reveal" and the Island''s update was aggregated';
 	END IF;
 	RETURN new;
 END

@@ -201,7 +201,7 @@ BEGIN
 	IF log(2::numeric, levels::numeric) - log(2::numeric, (config -> 'secagg_sample_cap')::numeric / least((config -> 'secagg_sample_cap')::numeric, samples)) < 16 THEN
 		RAISE WARNING USING
 			MESSAGE = 'updates will lose precision',
-			DETAIL = format('secagg_max_cohort is %s, secagg_sample_cap %s, and Islands declare %s samples on average. This leaves fewer than 16 bits per value.',
+			DETAIL = format('secagg_max_cohort is %s, secagg_sample_cap is %s, and Islands declare %s samples on average. This leaves fewer than 16 bits per value.',
 							cohort, config -> 'secagg_sample_cap', round(samples)),
 			HINT = 'Set secagg_sample_cap close to the largest sample count.';
 	END IF;

@@ -62,7 +62,7 @@ EXCEPTION WHEN unique_violation THEN
 	-- Nothing was there a moment ago: another connection was faster. What it left is judged by a new call.
 	RAISE EXCEPTION USING
 		ERRCODE = 'serialization_failure',
-		MESSAGE = 'another advertisement arrived concurrently',
+		MESSAGE = 'another key advertisement was received at the same time',
 		HINT = 'Send it again.';
 END
 $$;

@@ -111,8 +111,8 @@ BEGIN
 	IF getdatabaseencoding() <> 'UTF8' THEN
 		RAISE EXCEPTION USING
 			ERRCODE = 'feature_not_supported',
-			MESSAGE = 'secure aggregation needs a database in UTF8',
-			DETAIL = format('The encoding of this one is %s.', getdatabaseencoding());
+			MESSAGE = 'secure aggregation requires a database with encoding UTF8',
+			DETAIL = format('This database has encoding %s.', getdatabaseencoding());
 	END IF;
 	-- As long as the one that is stored later, and refused for the same.
 	PERFORM federated.task_text(session);

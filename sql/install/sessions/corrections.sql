@@ -29,7 +29,7 @@ BEGIN
 		RAISE EXCEPTION USING
 			ERRCODE = 'no_data_found',
 			MESSAGE = format('version %s has no section "control"', version.id),
-			DETAIL = 'Only versions produced by server_optimizer scaffold have one, and only until the next round closes.';
+			DETAIL = 'This section exists only in versions trained with server_optimizer "scaffold", and is deleted when the next round closes.';
 	END IF;
 	RETURN control;
 END

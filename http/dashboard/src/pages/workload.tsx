@@ -135,7 +135,7 @@ function Access({ workload }: { workload: Workload }) {
         </div>
         <div>
           <dt>Start sessions</dt>
-          <dd>Any creator. The result becomes a new model version of this workload.</dd>
+          <dd>Anyone with the creator role. The result becomes a new model version of this workload.</dd>
         </div>
         <div>
           <dt>Take part in training</dt>

@@ -42,9 +42,9 @@ def remarks_on(messages: list[Message], encoder: Encoder) -> Iterator[str]:
     for index in answers:
         reasoning = encoder.split_reasoning(messages[index])[0]
         if reasoning and not encoder.keeps_reasoning:
-            yield 'Conversations whose reasoning is not trained on, because the workload\'s option "reasoning" is off'
+            yield 'Conversations whose reasoning is ignored, because the workload\'s "reasoning" option is off'
         elif reasoning and reasoning not in encoder.completion(messages[: index + 1]):
-            yield "Conversations whose reasoning is not trained on, because the base model's chat template drops it"
+            yield "Conversations whose reasoning is ignored, because the base model's chat template drops it"
 
 
 def message_fields(sheet: Sheet, talks: list[list[Message]], encoder: Encoder) -> dict[str, bool]:

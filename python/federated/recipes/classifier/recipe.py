@@ -135,7 +135,7 @@ class Classifier(Recipe):
         if few := sum(count < FEW for count in Counter(label for _, label in examples.trained).values()):
             yield (
                 f"{few:,} of your labels {'has' if few == 1 else 'have'} fewer than {FEW} examples. Without secure"
-                " aggregation the coordinator can infer much of what these examples say."
+                " aggregation, the coordinator can infer much of the content of these examples."
             )
 
 
