@@ -28,7 +28,7 @@ def measured(name: str, folder: Path, seed: int, is_quick: bool) -> Scores:
     if name == "medquad":
         scores = measure_chat(datasets.medquad(folder, random, 12, 250), seed, is_quick)
         # More answers, or the membership AUC would be mostly chance.
-        return {**scores, **private_scores(name, datasets.medquad(folder, random, 30, 250), is_quick)}
+        return {**scores, **private_scores(name, datasets.medquad(folder, random, 30, 300), is_quick)}
     split = getattr(datasets, name)(folder, random)
     scores = measure_text(split, seed, is_quick) if name == "banking77" else measure(split, seed)
     return {**scores, **private_scores(name, split, is_quick)}

@@ -203,7 +203,8 @@ connect_region(const Given *given, const FedCommon *common, Made *made, FedError
 static bool
 choose_trainer(const Given *given, const Made *made, FedIsland *island, FedError *err)
 {
-	bool		quote = fed_policy_shares_errors(island->policy);
+	/* A trainer's error has no noise. */
+	bool		quote = fed_policy_shares_errors(island->policy) && island->record_terms == NULL;
 
 	if (given->worker != NULL)
 	{

@@ -108,7 +108,7 @@ fed_print_commands(FILE *out, const char *object)
 	fputs(marked ? "\n* Requires " FED_NEEDS_PACKAGE ".\n" : "\n", out);
 	fputs("fed COMMAND --help shows the options of a command, and fed --version the version.\n", out);
 	if (object == NULL)
-		fputs("Exit status: " FED_EXIT_STATUS "\n", out);
+		fputs("A coordinator serves the manual at https://HOST/get/manual/.\nExit status: " FED_EXIT_STATUS "\n", out);
 }
 
 static const char completion_usage[] =

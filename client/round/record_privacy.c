@@ -16,9 +16,16 @@
 #define OPTION "--record-privacy"
 #define MAX_TERMS 65536
 
-/* The rounds that count towards each of the two budgets. Units of different kinds are never added. */
+/* The site's budget has this delta whatever a workload chooses, and no workload has a larger one. */
+#define SITE_DELTA 1e-5
+
+/*
+ * The rounds that count towards each budget. Units of different kinds are never added. Data that
+ * have no name may overlap with any dataset.
+ */
 static const char *const of_workload[] = {"unit", "host_id", "workload", NULL};
-static const char *const of_site[] = {"unit", "dataset", NULL};
+static const char *const of_dataset[] = {"unit", "dataset", NULL};
+static const char *const of_site[] = {"unit", NULL};
 
 static double
 number(const json_t *object, const char *key)
@@ -30,17 +37,17 @@ static bool
 check_terms(json_t *terms, FedError *err)
 {
 	double		epsilon, site_epsilon, delta, rate, learning_rate, clip_norm;
-	const char *unit, *ledger, *dataset;
+	const char *unit, *ledger, *dataset, *workload;
 	int			steps;
 	json_error_t why;
 
-	if (json_unpack_ex(terms, &why, JSON_STRICT, "{s:F, s:F, s:s, s:F, s:i, s:F, s:F, s:s, s:F, s:s}", "epsilon", &epsilon, "delta", &delta,
+	if (json_unpack_ex(terms, &why, JSON_STRICT, "{s:F, s:F, s:s, s:F, s:i, s:F, s:F, s:s, s:F, s:s, s:s}", "epsilon", &epsilon, "delta", &delta,
 					   "unit", &unit, "sampling_rate", &rate, "steps", &steps, "learning_rate", &learning_rate, "clip_norm", &clip_norm,
-					   "ledger", &ledger, "site_epsilon", &site_epsilon, "dataset", &dataset) != 0)
-		return fed_error_set(err, FED_ERR_USAGE, OPTION " must have the keys of the workload's \"privacy\" and \"ledger\", and may have"
-							 " \"site_epsilon\" and \"dataset\": %s", why.text);
-	return (epsilon > 0 && site_epsilon > 0 && delta > 0 && delta < 1 && rate > 0 && rate <= 1 && steps > 0 && learning_rate > 0 && clip_norm > 0) ||
-		fed_error_set(err, FED_ERR_USAGE, "the numbers in " OPTION " must be above 0, \"delta\" below 1, and \"sampling_rate\" at most 1");
+					   "ledger", &ledger, "site_epsilon", &site_epsilon, "dataset", &dataset, "workload", &workload) != 0)
+		return fed_error_set(err, FED_ERR_USAGE, OPTION " must have \"ledger\" and the same keys as the workload's \"privacy\" object;"
+							 " \"site_epsilon\", \"dataset\" and \"workload\" are optional: %s", why.text);
+	return (epsilon > 0 && site_epsilon > 0 && delta > 0 && delta <= SITE_DELTA && rate > 0 && rate <= 1 && steps > 0 && learning_rate > 0 && clip_norm > 0) ||
+		fed_error_set(err, FED_ERR_USAGE, "the numbers in " OPTION " must be above 0, \"delta\" at most 1e-5, and \"sampling_rate\" at most 1");
 }
 
 json_t *
@@ -48,7 +55,7 @@ fed_record_terms(const char *argument, FedError *err)
 {
 	char	   *text = fed_json_argument(OPTION, argument, MAX_TERMS, err);
 	json_t	   *terms = text == NULL ? NULL : fed_json_parse(text, OPTION, FED_ERR_USAGE, err);
-	json_t	   *defaults = json_pack("{s:f, s:s}", "site_epsilon", number(terms, "epsilon"), "dataset", "");
+	json_t	   *defaults = json_pack("{s:f, s:s, s:s}", "site_epsilon", number(terms, "epsilon"), "dataset", "", "workload", "");
 
 	json_object_update_missing(terms, defaults);
 	json_decref(defaults);
@@ -59,7 +66,10 @@ fed_record_terms(const char *argument, FedError *err)
 	return NULL;
 }
 
-/* The task as a line of the ledger. An evaluation has no steps, and the ledger decides its noise. */
+/*
+ * The task as a line of the ledger. An evaluation has no steps, and the ledger decides its noise.
+ * The workload's name is the site's own, because a new name from the coordinator would be a new budget.
+ */
 static json_t *
 new_entry(const json_t *terms, const char *host_id, const FedTask *task, const FedLedger *ledger)
 {
@@ -67,7 +77,7 @@ new_entry(const json_t *terms, const char *host_id, const FedTask *task, const F
 	json_t	   *entry;
 
 	fed_timestamp(time);
-	entry = json_pack("{s:s, s:s, s:s, s:s, s:I, s:O, s:O}", "time", time, "host_id", host_id, "workload", task->workload,
+	entry = json_pack("{s:s, s:s, s:s, s:s, s:I, s:O, s:O}", "time", time, "host_id", host_id, "workload", fed_json_text(terms, "workload"),
 					  "session_id", task->session_id, "round", (json_int_t) task->round, "unit", json_object_get(terms, "unit"),
 					  "dataset", json_object_get(terms, "dataset"));
 	json_object_set_new(entry, "noise_multiplier", json_real(task->evaluate_only ? fed_ledger_evaluation_noise(ledger, entry) : task->record_noise));
@@ -77,6 +87,32 @@ new_entry(const json_t *terms, const char *host_id, const FedTask *task, const F
 		json_object_set(entry, "steps", json_object_get(terms, "steps"));
 	}
 	return entry;
+}
+
+static bool
+site_affords(const json_t *terms, const FedLedger *ledger, json_t *entry, FedError *err)
+{
+	double		spent = fed_ledger_epsilon(ledger, entry, fed_json_text(terms, "dataset")[0] == '\0' ? of_site : of_dataset, SITE_DELTA);
+
+	return (spent <= number(terms, "site_epsilon") && json_object_set_new(entry, "site_spent", json_real(spent)) == 0) ||
+		fed_error_set(err, FED_ERR_TRAINER, "this session would exceed epsilon %g, the site's budget for all workloads on these data",
+					  number(terms, "site_epsilon"));
+}
+
+/* A site that could not finish a session declines its first task, before it has spent anything on it. */
+static bool
+affords_session(const json_t *terms, const FedLedger *ledger, const FedTask *task, json_t *entry, FedError *err)
+{
+	json_t	   *whole;
+	bool		ok;
+
+	if (task->evaluate_only || task->record_rounds <= task->round || fed_ledger_evaluation_noise(ledger, entry) > 0)
+		return true;
+	whole = json_copy(entry);
+	ok = (json_object_set_new(whole, "steps", json_real(number(terms, "steps") * (double) (task->record_rounds - task->round + 1))) == 0 ||
+		  fed_error_memory(err)) && site_affords(terms, ledger, whole, err);
+	json_decref(whole);
+	return ok;
 }
 
 /*
@@ -97,10 +133,7 @@ check_budget(const json_t *terms, const FedLedger *ledger, json_t *entry, FedErr
 		number(entry, "workload_spent") > number(terms, "epsilon"))
 		return fed_error_set(err, FED_ERR_TRAINER, "this round would exceed epsilon %g, which the site agreed to for this workload",
 							 number(terms, "epsilon"));
-	return (json_object_set_new(entry, "site_spent", json_real(fed_ledger_epsilon(ledger, entry, of_site, delta))) == 0 &&
-			number(entry, "site_spent") <= number(terms, "site_epsilon")) ||
-		fed_error_set(err, FED_ERR_TRAINER, "this round would exceed epsilon %g, the site's budget for all workloads on these data",
-					  number(terms, "site_epsilon"));
+	return site_affords(terms, ledger, entry, err);
 }
 
 /* The noise multiplier of a task that the site can afford, or 0. With applied above 0 the task is charged, too. */
@@ -110,7 +143,7 @@ account(const json_t *terms, const char *host_id, const FedTask *task, double ap
 	FedLedger	ledger;
 	json_t	   *entry = fed_ledger_open(&ledger, fed_json_text(terms, "ledger"), err) ? new_entry(terms, host_id, task, &ledger) : NULL;
 	double		noise = number(entry, "noise_multiplier");
-	bool		ok = entry != NULL && check_budget(terms, &ledger, entry, err);
+	bool		ok = entry != NULL && check_budget(terms, &ledger, entry, err) && affords_session(terms, &ledger, task, entry, err);
 
 	if (ok && applied > 0)
 		ok = (applied >= noise || fed_error_set(err, FED_ERR_TRAINER, "the privacy ledger changed during the evaluation")) &&

@@ -124,6 +124,7 @@ parse_privacy(const json_t *config, FedTask *task, FedError *err)
 	if (mode != NULL && strcmp(mode, "record") == 0)
 	{
 		task->epsilon = -1;
+		fed_json_int(json_object_get(config, "dp_record"), "rounds", &task->record_rounds);
 		return (fed_json_number(json_object_get(config, "dp_record"), "noise_multiplier", &task->record_noise) && task->record_noise > 0) ||
 			fed_error_set(err, FED_ERR_PROTOCOL, "the session has \"dp_mode\" \"record\", but no noise multiplier");
 	}

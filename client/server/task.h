@@ -47,6 +47,7 @@ typedef struct FedTask
 	bool		distributed_privacy;	/* Islands add the noise of their masked sum together */
 	double		noise_multiplier;	/* with differential_privacy */
 	double		record_noise;	/* the noise multiplier of DP-SGD in dp_mode record, which is none of the above; else 0 */
+	int64_t		record_rounds;	/* the rounds that its budget allows; 0: not stated */
 	double		clip_norm;		/* with local_privacy, or distributed_privacy that does not adapt it */
 	double		learning_rate;	/* of this round */
 	int64_t		local_epochs;	/* 0: not stated */

@@ -98,6 +98,7 @@ ROWS = {
 DRAFTING = {
     "--group site": '"group": "site"|group=site',
     "--epsilon 3": '"epsilon": 3|--epsilon 3',
+    """--epsilon 3 --option 'privacy={"steps": 77}'""": '"steps": 77',
     "--columns a,b,c": "its columns are a, b, c",
     "--map ill:yes=true": '"map"',
     "--missing age=20": r'"missing": \[20',

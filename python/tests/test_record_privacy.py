@@ -14,10 +14,13 @@ from federated import FederatedError
 torch = pytest.importorskip("torch")
 
 from federated.data import read  # noqa: E402
-from federated.recipes import Examples, Recipe, new_training, privacy, recipe_of  # noqa: E402
+from federated.recipes import Examples, Recipe, new_training, privacy, recipe_of, split  # noqa: E402
 from federated.recipes.clipping import clipped_sum, trainable  # noqa: E402
 from federated.recipes.privacy import PrivateTrainer, new_terms  # noqa: E402
+from federated.site import budget, policy  # noqa: E402
+from federated.site.home import Home  # noqa: E402
 
+pytestmark = pytest.mark.filterwarnings("ignore::UserWarning")
 COLUMNS = {"age": {"range": [0, 100]}, "dose": {"range": [0, 10]}, "ill": {"values": ["yes", "no"]}}
 
 
@@ -30,6 +33,10 @@ def rows(count, seed=0):
     draw = random.Random(seed)
     inputs = [[draw.uniform(-1, 1), draw.uniform(-1, 1)] for _ in range(count)]
     return [(one, [1.0, 0.0] if one[0] > one[1] else [0.0, 1.0]) for one in inputs]
+
+
+def independent(trained, held_out=(), groups=None):
+    return Examples(trained, held_out, {}, "", groups or range(len(trained)), range(len(held_out)), True)
 
 
 def random_net(recipe):
@@ -46,7 +53,13 @@ def flat(tensors):
 
 def task(data, trains=True, **mechanism):
     mechanism = {"unit": "row", "sampling_rate": 0.2, "steps": 1, "learning_rate": 0.01, "clip_norm": 2, **mechanism}
-    given = {"round": 1, "total_rounds": 1, "proximal": lambda _: 0.0, "confirm_record_privacy": lambda: None}
+    given = {
+        "session": "s",
+        "round": 1,
+        "total_rounds": 1,
+        "proximal": lambda _: 0.0,
+        "confirm_record_privacy": lambda: None,
+    }
     return SimpleNamespace(data=data, trains=trains, document={"record_privacy": mechanism}, **given)
 
 
@@ -104,7 +117,7 @@ def steps(monkeypatch):
 def test_noise_and_sampling_have_the_charged_size(steps, monkeypatch):
     monkeypatch.setattr(privacy.os, "urandom", random.Random(1).randbytes)
     recipe = table()
-    data = Examples(rows(3000), [], {}, groups=[index // 3 for index in range(3000)])
+    data = independent(rows(3000), groups=[index // 3 for index in range(3000)])
     PrivateTrainer(recipe).train(recipe.build(), task(data, unit="person", noise_multiplier=1.5, steps=50))
     noise = flat(steps.gradients) * privacy.DIVISOR
     assert len(steps.gradients) == 50 and abs(noise.mean()) < 0.02 and noise.std() == pytest.approx(3, rel=0.01)
@@ -115,7 +128,7 @@ def test_noise_and_sampling_have_the_charged_size(steps, monkeypatch):
 
 
 def test_no_seed_repeats_noise_or_sample(steps):
-    recipe, data = table(), Examples(rows(500), [], {})
+    recipe, data = table(), independent(rows(500))
     for _ in range(2):
         torch.manual_seed(1)
         PrivateTrainer(recipe).train(recipe.build(), task(data, noise_multiplier=1))
@@ -125,8 +138,15 @@ def test_no_seed_repeats_noise_or_sample(steps):
 def test_the_final_accuracy_has_noise(monkeypatch):
     monkeypatch.setattr(privacy.os, "urandom", random.Random(1).randbytes)
     recipe = table(hidden=0)
-    net, data = random_net(recipe), Examples([], rows(40), {})
-    found = [PrivateTrainer(recipe).evaluate(net, task(data, False, noise_multiplier=2)) for _ in range(100)]
+    net, data, trainer = random_net(recipe), independent(rows(2), rows(40)), PrivateTrainer(recipe)
+
+    def evaluate(evaluated):
+        # This step pays for noise 2, although fed would allow less.
+        trainer.train(recipe.build(), task(data, noise_multiplier=0.4))
+        return trainer.evaluate(net, task(evaluated, False, noise_multiplier=1))
+
+    found = [evaluate(data) for _ in range(100)]
+    assert evaluate(independent(rows(1), rows(41))) == {}, "a row has moved into the held-out set"
     counts = torch.tensor([one["num_examples"] for one in found]).float()
     assert counts.mean() == pytest.approx(40, abs=1) and counts.std() == pytest.approx(2 * 2**0.5, rel=0.2)
     exact = recipe.report(net, data.held_out)["metrics"]["accuracy"]
@@ -140,6 +160,32 @@ def test_a_person_is_one_unit_and_a_row_without_one_is_left_out(tmp_path):
     data = recipe.examples(read(tmp_path / "a.csv", recipe.columns))
     assert recipe.privacy["unit"] == "person" and data.left_out == {2: "patient is missing"}
     assert len({*data.groups}) + len({*data.held_out_groups}) == 50
+
+
+def test_a_conversation_has_the_messages_of_one_person(tmp_path):
+    formats = pytest.importorskip("federated.recipes.chat.formats")
+    lines = [f"{who},1,{role},{role} of {who}\n" for who in "ab" for role in ("user", "assistant")]
+    (tmp_path / "a.csv").write_text("patient,conversation,role,text\n" + "".join(lines))
+    found, _ = formats.conversations(read(tmp_path / "a.csv", ["role"]), "patient", True)
+    assert [[part["content"][-1] for part in messages] for messages in found.values()] == [["a", "a"], ["b", "b"]]
+    (tmp_path / "a.csv").write_text("role,text\nuser,Hello\nassistant,Hi\n")
+    with pytest.raises(FederatedError, match="conversation IDs"):
+        formats.conversations(read(tmp_path / "a.csv", ["role"]), None, True)
+
+
+def test_only_the_site_raises_its_budget(tmp_path, monkeypatch):
+    def consent(epsilon, *options):
+        settings = {"workload": "w", "training": {"privacy": {"epsilon": epsilon, "unit": "row"}}}
+        settings = budget.with_budget(settings, *options)
+        budget.save_limit(Home("north"), settings)
+        return budget.terms(settings)["site_epsilon"]
+
+    monkeypatch.setenv("XDG_DATA_HOME", str(tmp_path))
+    Home("north").create()
+    assert [consent(3, None, None), consent(10, None, None), consent(10, None, "ward")] == [3, 3, 10]
+    assert [consent(10, 5, None), consent(10, None, None)] == [5, 5]
+    settings = {"training": {"privacy": None}, "bounds": {"require": ["noise"]}}
+    assert policy.in_force(settings) == {"require": ["differential_privacy"]}
 
 
 class Normalising(Recipe):
@@ -161,9 +207,11 @@ class OwnLoop(Normalising):
 def test_recipes_that_would_bypass_the_noise_are_refused():
     with pytest.raises(FederatedError, match=r"has its own train\(\)"):
         PrivateTrainer(OwnLoop({"recipe": "tests:OwnLoop"}))
+    with pytest.raises(FederatedError, match=r"returns self\.hold_out"):
+        PrivateTrainer(table()).train(None, task(split(rows(50), {})))
     recipe, given = Normalising({"recipe": "tests:Normalising"}), {"noise_multiplier": 1, "sampling_rate": 1}
     with pytest.raises(FederatedError, match=r'buffer "0\.running_mean" is computed from the data'):
-        PrivateTrainer(recipe).train(recipe.build(), task(Examples(rows(5), [], {}), **given))
+        PrivateTrainer(recipe).train(recipe.build(), task(independent(rows(5)), **given))
 
 
 class Study:
@@ -178,8 +226,8 @@ class Study:
 
     def run(self, train=None, **config):
         """A session of two rounds. Returns the reason why the Island was dropped from it, if it was."""
-        trainer = PrivateTrainer(self.recipe)
-        data = Examples(rows(300), rows(100, 1), {}, "", range(300), range(100))
+        trainer = self.trainer = PrivateTrainer(self.recipe)
+        data = independent(rows(300), rows(100, 1))
         self.island.options["record_privacy"] = json.dumps(self.terms)
         self.last = self.server.start(self.name, 2, min_participants=1, **config)
         # It raises if the session fails.
@@ -196,7 +244,7 @@ def test_only_noisy_values_leave_and_both_ledgers_agree(cluster, server, tmp_pat
     study = Study(cluster, server, tmp_path, "record-a")
 
     def talkative(net, task):
-        PrivateTrainer(study.recipe).train(net, task)
+        study.trainer.train(net, task)
         task.log(loss=0.123, accuracy=0.5)
 
     assert study.run(talkative) is None
@@ -218,13 +266,15 @@ def test_a_site_has_one_budget_for_each_dataset_and_unit(cluster, server, tmp_pa
         ledger.write('{"cut off by a cra')
     again = Study(cluster, server, tmp_path, "record-c")
     assert "the site's budget for all workloads" in again.run() and not again.journal.read_text()
-    assert Study(cluster, server, tmp_path, "record-d", dataset="other people").run() is None
     assert Study(cluster, server, tmp_path, "record-e", group="patient").run() is None
+    # Enough for the first round, but not for both.
+    short = Study(cluster, server, tmp_path, "record-g", site_epsilon=4)
+    assert "the site's budget" in short.run() and not short.journal.read_text()
     larger = Study(cluster, server, tmp_path, "record-f", site_epsilon=5)
     assert larger.run() is None and 4 < larger.entries()[-2]["site_spent"] < 5
+    assert Study(cluster, server, tmp_path, "record-d", dataset="other people").run() is None
 
 
-@pytest.mark.filterwarnings("ignore:train")
 @pytest.mark.parametrize(
     ("name", "reason"),
     [
@@ -243,6 +293,14 @@ def test_it_fails_closed(cluster, server, tmp_path, name, reason):
         (tmp_path / "policy").write_text('{"require": ["differential_privacy"]}')
     assert reason in study.run((lambda net, task: None) if name == "unconfirmed" else None)
     assert not study.journal.read_text()
+
+
+def test_a_new_name_is_no_new_budget(cluster, server, tmp_path):
+    study = Study(cluster, server, tmp_path, "record-old", site_epsilon=100)
+    assert study.run() is None
+    study.name = "record-new"
+    server.create(study.name, "table", columns=COLUMNS, target="ill", epsilon=3)
+    assert "epsilon 3, which the site agreed to" in study.run()
 
 
 def test_a_coordinator_cannot_turn_it_off(cluster, server, tmp_path):

@@ -94,7 +94,7 @@ $fed->tasks($session, 1);
 $fed->configure('federated.outage_timeout' => '30min');
 @others = hour_without_connections($session);
 ok($fed->wait_for_status($session, 'failed'), 'after federated.outage_timeout the session fails');
-like($fed->reason($session), qr/2 of 3 participants.* On the server, all connections are in use$/, 'for a reason that names the cause');
+like($fed->reason($session), qr/2 of 3 participants.* On the coordinator, all connections are in use$/, 'for a reason that names the cause');
 $_->close for @others;
 
 # Commits wait for a standby that is away.

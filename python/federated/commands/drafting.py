@@ -107,6 +107,7 @@ def write_draft(given: argparse.Namespace, own: Mapping[str, Any]) -> dict[str, 
     words = [word for name, value in settings.items() for word in ("--option", f"{name}={value}")]
     words += [word for setting in given.config for word in ("--config", setting)]
     words += [] if given.epsilon is None else ["--epsilon", f"{given.epsilon:g}"]
+    words += ["--option", f"privacy={json.dumps(given.privacy)}"] if given.privacy else []
     command = shlex.join(
         ["fed", "workload", "create", given.name, "--recipe", "table", *words, *connection_options(given)]
     )

@@ -6,7 +6,7 @@ import argparse
 import json
 import shlex
 import sys
-from contextlib import redirect_stdout
+from contextlib import redirect_stdout, suppress
 from pathlib import Path
 from typing import Any
 
@@ -30,16 +30,26 @@ def parser() -> Parser:
         metavar="COLUMN",
         help="column that identifies the patient or customer, so that their rows are not split up",
     )
-    add("--epsilon", type=float, metavar="E", help="total differential privacy budget for each row or group")
+    add("--epsilon", type=epsilon, metavar="E", help="total differential privacy budget for each row or group")
     drafting.add_options(found)
     add_server(found)
     return found
+
+
+def epsilon(text: str) -> float:
+    with suppress(ValueError):
+        if 0.1 <= float(text) <= 100:
+            return float(text)
+    raise argparse.ArgumentTypeError(f'must be a number between 0.1 and 100, but is "{text}"')
 
 
 def command(arguments: list[str]) -> int:
     asked = parser()
     options = asked.parse_args(arguments)
     own = recipe_options(options)
+    options.privacy = own.pop("privacy", None)
+    if options.privacy is not None and not (options.epsilon and isinstance(options.privacy, dict)):
+        asked.error('--option privacy needs --epsilon and a JSON object, such as {"delta": 1e-7}')
     if problem := drafting.unused_option(options, own):
         asked.error(problem)
     if options.recipe == "table":
@@ -86,6 +96,7 @@ def create(options: argparse.Namespace, own: dict[str, Any]) -> dict[str, Any] |
         revision=options.revision,
         config=config,
         epsilon=options.epsilon,
+        privacy=options.privacy,
         **own,
     )
     number = server._workload(options.name)

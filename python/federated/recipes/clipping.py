@@ -64,7 +64,9 @@ def by_autograd(recipe: Objective, net: Any, unit: Unit, clip_norm: float) -> di
     for loss in weighted_losses(recipe, net, unit):
         (loss / weight).backward()
     found = {parameter: parameter.grad.float() for parameter in trainable(net) if parameter.grad is not None}
-    norm = torch.stack([gradient.double().norm() for gradient in found.values()]).norm() if found else torch.ones(())
+    norm = (
+        torch.stack([gradient.cpu().double().norm() for gradient in found.values()]).norm() if found else torch.ones(())
+    )
     factor = float(clip_factors(norm, clip_norm))
     return {parameter: factor * gradient for parameter, gradient in found.items() if factor}
 
@@ -88,23 +90,30 @@ def by_hooks(recipe: Objective, net: Any, units: Sequence[Unit], clip_norm: floa
     owner = torch.repeat_interleave(sizes)
     at_outputs = torch.autograd.grad((losses / sizes[owner]).sum(), [calls[layer][1] for layer in layers])
 
-    # A bias is a weight whose input is always 1.
+    # A bias is a weight whose input is always 1. Not every GPU has float64.
+    owner = owner.cpu()
     pairs = {}
     for layer, gradient in zip(layers, at_outputs, strict=True):
         for parameter, given in ((layer.weight, calls[layer][0]), (layer.bias, gradient.new_ones(len(owner), 1))):
             if parameter is not None and parameter.requires_grad:
-                pairs[parameter] = (gradient.double(), given.double())
+                pairs[parameter] = (gradient.cpu().double(), given.cpu().double())
     squares = sum(row_squares(gradient, given, owner) for gradient, given in pairs.values())
     norms = owner.new_zeros(len(units), dtype=torch.double).index_add(0, owner, squares).clamp(min=0).sqrt()
     factors = clip_factors(norms, clip_norm)[owner, None]
     return {
-        parameter: ((factors * gradient).nan_to_num().T @ given.nan_to_num()).view_as(parameter).float()
+        parameter: ((factors * gradient).nan_to_num().T @ given.nan_to_num())
+        .view_as(parameter)
+        .float()
+        .to(parameter.device)
         for parameter, (gradient, given) in pairs.items()
     }
 
 
 def row_squares(gradient: Tensor, given: Tensor, owner: Tensor) -> Tensor:
     """The inner product of each row's gradient with the gradient of its whole unit."""
+    own = gradient.square().sum(1) * given.square().sum(1)
     if int(owner[-1]) + 1 == len(owner):
-        return gradient.square().sum(1) * given.square().sum(1)
-    return torch.where(owner[:, None] == owner, (gradient @ gradient.T) * (given @ given.T), 0).sum(1)
+        return own
+    products = torch.where(owner[:, None] == owner, (gradient @ gradient.T) * (given @ given.T), 0)
+    # Where a unit's rows cancel, rounding must not understate its norm.
+    return products.sum(1) + 1e-10 * own

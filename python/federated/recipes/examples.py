@@ -26,6 +26,8 @@ class Examples:
     # The group, such as a patient, of each training and each held-out example. Empty if each is its own group.
     groups: Sequence[Any] = ()
     held_out_groups: Sequence[Any] = ()
+    # Whether the split is fit for differential privacy: see split().
+    is_independent: bool = False
 
     def __len__(self) -> int:
         return len(self.trained)
@@ -63,4 +65,4 @@ def split(
         held = min(max(held, digests.count(min(digests))), len(digests) - digests.count(max(digests)))
     ordered = [examples[index] for index in order]
     groups = sorted(digests)
-    return Examples(ordered[held:], ordered[:held], left_out, "", groups[held:], groups[:held])
+    return Examples(ordered[held:], ordered[:held], left_out, "", groups[held:], groups[:held], is_independent)

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import math
 import os
+from collections import defaultdict
 from collections.abc import Mapping, Sequence
 from typing import Any
 
@@ -59,8 +60,6 @@ def gaussian(shape: Sequence[int], deviation: float) -> Tensor:
 def units_of(examples: Sequence[Any], groups: Sequence[Any], unit: str) -> list[Unit]:
     if unit == "row":
         return [[example] for example in examples]
-    if len(groups) != len(examples):
-        raise FederatedError("privacy per person needs the group of each example; use the recipe's hold_out()")
     people: dict[Any, list[Any]] = {}
     for group, example in zip(groups, examples, strict=True):
         people.setdefault(group, []).append(example)
@@ -69,9 +68,15 @@ def units_of(examples: Sequence[Any], groups: Sequence[Any], unit: str) -> list[
 
 def mechanism_of(task: Task) -> Mapping[str, Any]:
     mechanism: Mapping[str, Any] | None = task.document.get("record_privacy")
+    if not task.data.is_independent:
+        raise FederatedError("record-level privacy needs a recipe whose examples() returns self.hold_out(...)")
     if mechanism is None:
         raise FederatedError("the task has no record-level privacy; start the Island with record_privacy")
     return mechanism
+
+
+def split_of(task: Task) -> tuple[str, int]:
+    return task.session, hash((*task.data.groups, None, *task.data.held_out_groups))
 
 
 class PrivateTrainer:
@@ -80,6 +85,8 @@ class PrivateTrainer:
     def __init__(self, recipe: Recipe) -> None:
         refuse_own_loop(recipe)
         self.recipe = recipe
+        # For each session and split of the data: the sum of (sampling rate / noise multiplier)² over its steps.
+        self.paid: defaultdict[tuple[str, int], float] = defaultdict(float)
 
     def train(self, net: Any, task: Task) -> None:
         """Trains the model in place for one round. Nothing here may depend on the number of units."""
@@ -94,13 +101,14 @@ class PrivateTrainer:
             sums = clipped_sum(recipe, net, sample, clip_norm, recipe.is_rowwise)
             for parameter, summed in zip(trainable(net), sums, strict=True):
                 noise = gaussian(summed.shape or (1,), mechanism["noise_multiplier"] * clip_norm).view_as(summed)
-                parameter.grad = ((summed + noise.to(summed.device)) / DIVISOR).to(parameter.dtype)
+                parameter.grad = ((summed.cpu() + noise) / DIVISOR).to(parameter)
             if isinstance(proximal := task.proximal(net), Tensor):
                 proximal.backward()
             optimizer.step()
         net.zero_grad()
         if changed := [name for name, now in net.named_buffers() if not torch.equal(now, buffers.get(name, now))]:
             raise FederatedError(f'the buffer "{changed[0]}" is computed from the data, but gets no noise')
+        self.paid[split_of(task)] += mechanism["steps"] * (rate / mechanism["noise_multiplier"]) ** 2
         task.confirm_record_privacy()
 
     def evaluate(self, net: Any, task: Task) -> dict[str, float]:
@@ -109,12 +117,16 @@ class PrivateTrainer:
         if task.trains:
             return {}
         task.confirm_record_privacy()
-        if not self.recipe.class_names:
+        # An edited row can move into the held-out set. Only rounds on this very split pay for the evaluation.
+        paid = self.paid.pop(split_of(task), 0)
+        if not self.recipe.class_names or not paid:
             return {}
         units = units_of(task.data.held_out, task.data.held_out_groups, mechanism["unit"])
         right = sum(self.accuracy(net, unit) for unit in units)
         # A unit adds at most 1 to the norm of these two counts.
-        counts = torch.tensor([right, len(units) - right]) + gaussian([2], mechanism["noise_multiplier"])
+        counts = torch.tensor([right, len(units) - right]) + gaussian(
+            [2], max(mechanism["noise_multiplier"], paid**-0.5)
+        )
         count = max(1, round(float(counts.sum())))
         return {"accuracy": min(1.0, max(0.0, float(counts[0]) / count)), "num_examples": count}
 

@@ -99,6 +99,10 @@ class Recipe(ABC):
         return ":" not in self.training["recipe"]
 
     @property
+    def protects_persons(self) -> bool:
+        return bool(self.privacy and self.privacy["unit"] == "person")
+
+    @property
     def is_rowwise(self) -> bool:
         """Whether only linear layers are trained, with one row for each example. This speeds up DP-SGD."""
         return False
@@ -209,9 +213,7 @@ class Recipe(ABC):
         """Splits the examples, which are given by line. The rows of one group, such as a patient, stay on one side."""
         left_out = dict(sorted({**{row.line: reason for row, reason in sheet.rejected}, **left_out}.items()))
         column = self.group_column(sheet)
-        if self.privacy and self.privacy["unit"] == "person":
-            if column is None:
-                raise FederatedError("the workload protects persons, so it needs the column that identifies them")
+        if column is not None and self.protects_persons:
             # Such rows could belong to anybody.
             unknown = {line for line, row in sheet.rows if line in examples and is_missing(row.get(column))}
             left_out = dict(sorted({**left_out, **dict.fromkeys(unknown, f"{column} is missing")}.items()))
@@ -224,9 +226,8 @@ class Recipe(ABC):
             keys.update({line: plain_class(cell).casefold() for line, cell in groups.items() if not is_missing(cell)})
             people = len({keys[line] for line, cell in groups.items() if not is_missing(cell)})
             alone = sum(map(is_missing, groups.values()))
-            sheet.notes.append(
-                f"Groups by {column}: {people:,}. Rows without a group, each treated as its own group: {alone:,}."
-            )
+            ungrouped = f" Rows without a group, each treated as its own group: {alone:,}."
+            sheet.notes.append(f"Groups by {column}: {people:,}.{'' if self.protects_persons else ungrouped}")
         salted = [(self.split_salt, key) for key in keys.values()]
         return split(examples.values(), left_out, salted, is_independent=self.privacy is not None)
 
@@ -236,9 +237,11 @@ class Recipe(ABC):
 
     def group_column(self, sheet: Sheet) -> str | None:
         """The site's choice, or else the workload's option `group`."""
+        name = self.given.get("group")
+        if self.protects_persons:
+            return sheet.need(GROUP, f"each person's ID ({name}), which the privacy guarantee needs", name or GROUP)
         if GROUP in sheet.answers:
             return sheet.find(GROUP)
-        name = self.given.get("group")
         return sheet.need(GROUP, f"the group ({name})", name) if name else None
 
     def autocast(self) -> torch.autocast:

@@ -7,10 +7,9 @@ from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import Any
 
+from ..data.sheet import GROUP
 from ..errors import FederatedError
-from .home import root
-
-UNITS = {"row": "one row", "person": "all rows of one person"}
+from .home import Home, root
 
 
 def ledger() -> Path:
@@ -18,25 +17,55 @@ def ledger() -> Path:
     return root() / "privacy-ledger.jsonl"
 
 
+def limits_file() -> Path:
+    return root() / "privacy-budgets.json"
+
+
+def limits() -> dict[str, dict[str, float]]:
+    """The site's budgets by unit and dataset."""
+    try:
+        return dict(json.loads(limits_file().read_text()))
+    except FileNotFoundError:
+        return {}
+    except ValueError:
+        raise FederatedError(f'"{limits_file()}" is damaged; restore the file from a backup') from None
+
+
 def terms(settings: Mapping[str, Any]) -> dict[str, Any] | None:
     """The value of `fed island run --record-privacy`; None if the workload has no record-level privacy."""
-    privacy = settings["training"].get("privacy")
-    if privacy is None:
+    if not (privacy := settings["training"].get("privacy")):
         return None
     own = settings.get("budget", {})
-    site_epsilon = own.get("max_epsilon", privacy["epsilon"])
-    return {**privacy, "ledger": str(ledger()), "site_epsilon": site_epsilon, "dataset": own.get("dataset", "")}
+    dataset = own.get("dataset", "")
+    # The first workload sets the site's budget. Only the site can change it afterwards.
+    limit = own.get("max_epsilon") or limits().get(privacy["unit"], {}).get(dataset, privacy["epsilon"])
+    return {
+        **privacy,
+        "ledger": str(ledger()),
+        "site_epsilon": limit,
+        "dataset": dataset,
+        "workload": settings["workload"],
+    }
 
 
 def with_budget(settings: Mapping[str, Any], max_epsilon: float | None, dataset: str | None) -> dict[str, Any]:
     """The settings after --max-epsilon and --dataset."""
     given = {key: value for key, value in (("max_epsilon", max_epsilon), ("dataset", dataset)) if value is not None}
-    if given and "privacy" not in settings["training"]:
+    if given and not settings["training"].get("privacy"):
         raise FederatedError(
             f"--{next(iter(given)).replace('_', '-')} needs a workload with record-level privacy, but this one has"
             " none. To decline sessions without noise, use --require noise"
         )
     return {**settings, "budget": {**settings.get("budget", {}), **given}} if given else dict(settings)
+
+
+def save_limit(home: Home, settings: Mapping[str, Any]) -> None:
+    """On consent, moves the budget from the Island's settings to the file that all Islands share."""
+    if own := terms(settings):
+        saved = limits()
+        saved.setdefault(own["unit"], {})[own["dataset"]] = own["site_epsilon"]
+        home.write(limits_file(), json.dumps(saved, indent=2) + "\n")
+        settings.get("budget", {}).pop("max_epsilon", None)
 
 
 def spent(total: str, **same: Any) -> float:
@@ -68,19 +97,25 @@ def describe(host_id: str, settings: Mapping[str, Any]) -> Iterator[str]:
     """For the consent screen and for fed status."""
     if (found := account(host_id, settings)) is None:
         return
+    unit, other = found["unit"], "row" if found["unit"] == "person" else "person"
+    one = "one conversation" if settings["training"]["recipe"] == "chat" else "one row"
     yield (
-        f"Record-level differential privacy protects {UNITS[found['unit']]}: epsilon {found['epsilon']:g} over all"
-        f" sessions (delta {found['delta']:g}), of which {found['spent']:.2f} is spent."
+        f"Record-level differential privacy protects {one if unit == 'row' else 'all rows of one person'}: epsilon"
+        f" {found['epsilon']:g} over all sessions (delta {found['delta']:g}), of which {found['spent']:.2f} is spent."
     )
+    if unit == "row" and GROUP in settings["answers"]:
+        yield "Your --group affects only the held-out split. To protect persons, the workload itself needs --group."
     data = f'the dataset "{found["dataset"]}"' if found["dataset"] else "your data"
     yield (
-        f"Your budget for all workloads on {data} is epsilon {found['site_epsilon']:g} per {found['unit']}, of which"
+        f"Your budget for all workloads on {data} is epsilon {found['site_epsilon']:g} per {unit}, of which"
         f" {found['site_spent']:.2f} is spent."
     )
+    if apart := spent("site_spent", unit=other, dataset=found["dataset"]):
+        yield f"Other workloads have spent epsilon {apart:.2f} per {other}, which is counted separately."
     # Epsilons of Gaussian noise combine roughly by their squares.
-    others = found["site_spent"] ** 2 - found["spent"] ** 2
+    others = max(0, found["site_spent"] ** 2 - found["spent"] ** 2)
     if others + found["epsilon"] ** 2 > 1.001 * found["site_epsilon"] ** 2:
         yield (
-            "That budget may not last for this workload; rounds beyond it are declined. Raise it with --max-epsilon, or"
-            " give --dataset NAME if your other workloads use none of these people."
+            "Your budget may not cover this workload, and sessions that exceed it are declined. Raise it with"
+            " --max-epsilon, or pass --dataset NAME if your other workloads have no data about the same people."
         )

@@ -271,7 +271,8 @@ def exposure(recipe: Recipe, rules: Mapping[str, Any]) -> Iterator[str]:
     if "secure_aggregation" in rules.get("require", ()):
         yield "The coordinator's administrators can read the sum of the sites' updates, but not yours alone."
     else:
-        yield "The coordinator's administrators can read your updates, unless a session uses secure aggregation."
+        updates = "your noisy updates" if recipe.privacy else "your updates"
+        yield f"The coordinator's administrators can read {updates}, unless a session uses secure aggregation."
         if rules.get("min_cohort", 1) < 2:
             yield "You may be the only site in a session. Its model then reveals your update."
     seen = "how long your rounds take, and what you report" if recipe.privacy else "your counts and metrics"

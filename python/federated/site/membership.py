@@ -14,7 +14,7 @@ from .._client.run import OVER
 from .._connections import trial
 from .._connections.coordinator import Coordinator
 from ..errors import FederatedError
-from . import policy, service
+from . import budget, policy, service
 from .home import Home, State, homes, root, shared_summary
 from .invitation import as_invited, digest, look
 
@@ -46,6 +46,7 @@ def first_settings(home: Home, url: str, invitation: Mapping[str, Any], file: Pa
         "policy": before.get("policy"),
         "bounds": {**policy.default_bounds(invitation["training"]), **before.get("bounds", {})},
         "split_salt": home.split_salt(invitation["workload"]),
+        **({"budget": before["budget"]} if "budget" in before and before["workload"] == invitation["workload"] else {}),
     }
 
 
@@ -96,6 +97,7 @@ def redeem_for_login(home: Home, url: str, invitation: Mapping[str, Any], code: 
 
 def agree(home: Home, settings: Mapping[str, Any]) -> None:
     """Saves what the owner has agreed to, and takes the Island to JOINED from any state."""
+    budget.save_limit(home, settings)
     home.settings = dict(settings)
     home.enter(State.JOINED, leave_pending=None, problem=None)
     home.record(event="agreed", workload=settings["workload"], file=settings["file"], told=home.shared_summary)

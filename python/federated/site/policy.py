@@ -56,7 +56,7 @@ def in_force(settings: Mapping[str, Any]) -> dict[str, Any]:
     rules = read(settings["policy"]) if settings.get("policy") else {}
     bounds = settings.get("bounds", {})
     required = set(bounds.get("require", ()))
-    if "privacy" in settings["training"]:
+    if settings["training"].get("privacy"):
         # Every session adds noise and ignores local_epochs. If the workload drops epsilon, the site stops for consent.
         required.discard("noise")
     elif limit := bounds.get("max_local_epochs"):

@@ -37,17 +37,19 @@ $$;
 COMMENT ON FUNCTION federated.record_notices(federated.sessions) IS
 	'At the start of a session with record-level privacy: what it spends, what it overrides, and how much data it needs. NULL for other sessions';
 
-CREATE OR REPLACE FUNCTION federated.record_statement(unit text, epsilon float8, delta float8) RETURNS text
+CREATE OR REPLACE FUNCTION federated.record_statement(unit text, recipe text, epsilon float8, delta float8) RETURNS text
 LANGUAGE sql IMMUTABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
 	SELECT format('Record-level (epsilon = %1$s, delta = %2$s) differential privacy per %3$s, over all sessions of the workload: adding or removing %4$s '
 				  'at one site changes the odds of any outcome by at most a factor e^%1$s (= %5$s), except with probability %2$s. It covers the updates, '
-				  'the models and the final accuracy, also against the coordinator. It does not hide facts about a site or about groups.',
+				  'the models and the final accuracy, also against the coordinator. It does not hide facts about a site or about groups. '
+				  'The accuracy and its number of examples include noise.',
 				  federated.short_bound(epsilon), federated.short_bound(delta), unit,
-				  CASE unit WHEN 'row' THEN 'one row' ELSE 'all rows of one person' END, federated.short_bound(federated.odds_factor(epsilon)))
+				  CASE WHEN unit = 'person' THEN 'all rows of one person' WHEN recipe = 'chat' THEN 'one conversation' ELSE 'one row' END,
+				  federated.short_bound(federated.odds_factor(epsilon)))
 $$;
-COMMENT ON FUNCTION federated.record_statement(text, float8, float8) IS 'The guarantee of record-level privacy in words';
+COMMENT ON FUNCTION federated.record_statement(text, text, float8, float8) IS 'The guarantee of record-level privacy in words';
 
 CREATE OR REPLACE FUNCTION federated.record_provenance(session federated.sessions) RETURNS jsonb
 LANGUAGE sql STABLE
@@ -56,7 +58,7 @@ AS $$
 	SELECT plan - 'learning_rate' || jsonb_build_object(
 		'mode', 'record', 'rounds', rounds, 'epsilon', CASE rounds WHEN 0 THEN 0 ELSE federated.record_epsilon(plan, rounds) END,
 		'workload_epsilon', total, 'workload_budget', w.training #> '{privacy,epsilon}',
-		'statement', CASE rounds WHEN 0 THEN 'Nothing has been released yet.' ELSE federated.record_statement(plan ->> 'unit', total, (plan -> 'delta')::float8) END)
+		'statement', CASE rounds WHEN 0 THEN 'Nothing has been released yet.' ELSE federated.record_statement(plan ->> 'unit', w.training ->> 'recipe', total, (plan -> 'delta')::float8) END)
 	FROM (SELECT session.config -> 'dp_record', federated.charged_rounds(session.id), federated.workload_epsilon(session.workload_id, NULL) OFFSET 0) s (plan, rounds, total),
 		 federated.workloads w
 	WHERE w.id = session.workload_id

@@ -29,7 +29,7 @@ AS $$
 		WHEN (terms -> 'steps')::text !~ '^[0-9]+$' THEN format('"steps" of "privacy" must be an integer, but is %s.', left((terms -> 'steps')::text, 100))
 		ELSE (SELECT format('"%s" of "privacy" must be a number between %s and %s, but is %s.', r.key, r.minimum, r.maximum,
 							coalesce(left((terms -> r.key)::text, 100), 'missing'))
-			  FROM (VALUES ('epsilon', 0.1, 100), ('delta', 1e-12, 0.001), ('sampling_rate', 0.0001, 1), ('steps', 1, 100000),
+			  FROM (VALUES ('epsilon', 0.1, 100), ('delta', 1e-12, 1e-5), ('sampling_rate', 0.0001, 1), ('steps', 1, 100000),
 						   ('learning_rate', 1e-9, 1000), ('clip_norm', 1e-6, 1000000)) r (key, minimum, maximum)
 			  WHERE CASE jsonb_typeof(terms -> r.key) WHEN 'number' THEN (terms -> r.key)::numeric NOT BETWEEN r.minimum AND r.maximum ELSE true END
 			  ORDER BY r.key LIMIT 1) END

@@ -52,10 +52,18 @@ POSITIONS = (
 MEDIA = ("image", "audio", "video")
 
 
-def conversations(sheet: Sheet) -> tuple[dict[int, list[Any]], dict[int, str]]:
-    """The messages of each conversation by its first line, and the reasons for those that cannot be read."""
+def conversations(
+    sheet: Sheet, person: str | None = None, is_private: bool = False
+) -> tuple[dict[int, list[Any]], dict[int, str]]:
+    """The messages of each conversation by its first line, and the reasons for those that cannot be read.
+
+    Under differential privacy, a conversation must not depend on the rows of another conversation or `person`.
+    """
     if has_row_for_each_message(sheet):
-        return threads(sheet)
+        found_in_rows = threads(sheet, person)
+        if is_private and person is None and not sheet.found.get("conversation"):
+            raise sheet.which_column("conversation", "the conversation IDs, which the privacy guarantee needs")
+        return found_in_rows
     read = reader(sheet)
     found, left_out = {}, {}
     for line, row in sheet.rows:
@@ -246,7 +254,7 @@ def role_column(sheet: Sheet) -> str | None:
     return None
 
 
-def threads(sheet: Sheet) -> tuple[dict[int, list[Any]], dict[int, str]]:
+def threads(sheet: Sheet, person: str | None) -> tuple[dict[int, list[Any]], dict[int, str]]:
     """Conversations from a row for each message."""
     inferred = None if "role" in sheet.answers else role_column(sheet)
     role = sheet.found["role"] = inferred or sheet.need("role", "the speakers", *ROLE_FIELDS)
@@ -256,7 +264,7 @@ def threads(sheet: Sheet) -> tuple[dict[int, list[Any]], dict[int, str]]:
     first = first_part(sheet, [position]) if position else "day"
     rejected = {row.line for row, _ in sheet.rejected}
     found, left_out = {}, {}
-    for rows in grouped(sheet, role):
+    for rows in grouped(sheet, role, person):
         lines = [line for line, _ in rows if line not in rejected]
         if len(lines) < len(rows):
             left_out.update(dict.fromkeys(lines[:1], "another row of its conversation cannot be read"))
@@ -275,7 +283,7 @@ def threads(sheet: Sheet) -> tuple[dict[int, list[Any]], dict[int, str]]:
     return found, left_out
 
 
-def grouped(sheet: Sheet, role: str) -> Iterator[list[Row]]:
+def grouped(sheet: Sheet, role: str, person: str | None) -> Iterator[list[Row]]:
     """The rows of each conversation, including those that the reader has rejected."""
     rows = sorted([*sheet.rows, *(row for row, _ in sheet.rejected)], key=lambda row: row.line)
     names = [*(f"{name}{end}" for name in THREADS for end in (" id", "id", "")), "id"]
@@ -287,6 +295,13 @@ def grouped(sheet: Sheet, role: str) -> Iterator[list[Row]]:
             "No conversation ID column was found, so each question that follows an answer starts a new conversation."
             " To specify the column, add --answer conversation=COLUMN."
         )
+    people: dict[str, list[Row]] = {}
+    for row in rows:
+        people.setdefault(text_of(row.values.get(person)) if person else "", []).append(row)
+    return (part for own in people.values() for part in split_conversations(own, column, role))
+
+
+def split_conversations(rows: list[Row], column: str | None, role: str) -> Iterator[list[Row]]:
     groups: dict[Any, list[Row]] = {}
     key: Any = None
     for row in rows:

@@ -66,7 +66,9 @@ class Chat(Recipe):
         return adapted.to(self.device)
 
     def examples(self, sheet: Sheet) -> Examples:
-        read, left_out = conversations(sheet)
+        read, left_out = conversations(
+            sheet, self.group_column(sheet) if self.protects_persons else None, bool(self.privacy)
+        )
         self.encoded.clear()
         found, remarks = {}, Counter[str]()
         for line, messages in read.items():

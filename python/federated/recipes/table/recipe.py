@@ -123,7 +123,8 @@ class Table(Recipe):
         """Equal rows are different people, so each repetition is placed by itself."""
         texts = [repr(example) for example in examples]
         # Without a site, as in a simulation, the data themselves make the splits differ.
-        salt = "" if self.split_salt else hashlib.sha256("".join(sorted(texts)).encode()).hexdigest()
+        # Differential privacy forbids that.
+        salt = "" if self.split_salt or self.privacy else hashlib.sha256("".join(sorted(texts)).encode()).hexdigest()
         seen: Counter[str] = Counter()
         for text in texts:
             seen[text] += 1
