@@ -14,8 +14,9 @@ from federated import FederatedError
 torch = pytest.importorskip("torch")
 
 from federated.data import read  # noqa: E402
-from federated.recipes import Examples, Recipe, new_training, privacy, recipe_of, split  # noqa: E402
+from federated.recipes import Examples, Recipe, new_training, privacy, recipe_of, split, with_privacy  # noqa: E402
 from federated.recipes.clipping import clipped_sum, trainable  # noqa: E402
+from federated.recipes.memory import transformer_of  # noqa: E402
 from federated.recipes.privacy import PrivateTrainer, new_terms  # noqa: E402
 from federated.site import budget, policy  # noqa: E402
 from federated.site.home import Home  # noqa: E402
@@ -95,6 +96,38 @@ def test_a_unit_without_a_finite_gradient_adds_nothing(is_rowwise):
     net, broken = random_net(recipe), [([0.0, 0.0], [math.inf, 0.0]), *rows(1)]
     with_it, without = (flat(clipped_sum(recipe, net, given, 1, is_rowwise)) for given in ([*units, broken], units))
     assert torch.allclose(with_it, without)
+
+
+def test_chat_gradients_are_exact_under_checkpointing(tmp_path):
+    chat_bases = pytest.importorskip("chat_bases")
+    recipe = chat_bases.chat_on(chat_bases.write_base(tmp_path, None))
+    talks = [[{"role": "user", "content": "Why?"}, {"role": "assistant", "content": "No " * n}] for n in (1, 2, 5)]
+    net, units = recipe.build().train(), [talks[:1], talks[1:]]
+    gradients = [flat(torch.autograd.grad(recipe.loss(net, unit), trainable(net))) for unit in units]
+    expected = sum(1e-3 * gradient / gradient.norm() for gradient in gradients)
+    recipe.prepare(net, talks)
+    base = transformer_of(net)
+    (getattr(base, "activation_checkpointing_enable", None) or base.gradient_checkpointing_enable)(
+        {"use_reentrant": False}
+    )
+    assert torch.allclose(flat(clipped_sum(recipe, net, units, 1e-3, recipe.is_rowwise)), expected, atol=1e-7)
+
+
+@pytest.mark.parametrize(("name", "rank"), [("bert", 0), ("bert", 2), ("gpt2", 0)])
+def test_a_private_text_classifier_learns_and_is_exported(tmp_path, monkeypatch, name, rank):
+    text = pytest.importorskip("test_text")
+    monkeypatch.setattr(privacy.os, "urandom", random.Random(1).randbytes)
+    plain = text.recipe_on(text.write_base(tmp_path / "base", name), rank=rank)
+    recipe = recipe_of(with_privacy(plain.training, 8, {}))
+    torch.manual_seed(0)
+    net, data = recipe.build().train(), independent(text.examples(0, 60))
+    before = recipe.report(net, data.trained)["metrics"]["loss"]
+    PrivateTrainer(recipe).train(net, task(data, noise_multiplier=0.01, steps=15, clip_norm=20))
+    assert recipe.report(net.eval(), data.trained)["metrics"]["loss"] < before
+    assert not any("statistics" in key for key in net.state_dict())
+    folder = text.exported(recipe, net, tmp_path, "merged")
+    loaded = text.transformers.AutoModelForSequenceClassification.from_pretrained(folder)
+    text.assert_same_logits(recipe, net, loaded, folder)
 
 
 @pytest.fixture
