@@ -23,6 +23,9 @@
 #define LOOK_SECONDS 0.3
 #define LOOK_SECONDS_HTTP 1.0
 
+/* The coordinator invites Islands a moment after a session has started. */
+#define INVITATION_SECONDS 3.0
+
 #define MIN_ID_PREFIX 4
 
 #define SESSION_USAGE "  SESSION               session name, id, or id prefix of at least 4 characters\n"
@@ -72,14 +75,43 @@ static const char delete_usage[] =
 "  Deletes a session that has ended, with its rounds and events. Its versions are kept.\n"
 SESSION_USAGE FED_COMMON_USAGE;
 
+/* The notices that were printed when the session started, as far as they fit. */
+static char start_notices[8192];
+
 /* The server's words end with a line feed. */
 static void
 pass_on(const char *text)
 {
+	size_t		used = strlen(start_notices);
+
 	fputs(text, stderr);
+	snprintf(start_notices + used, sizeof(start_notices) - used, "%s", text);
 }
 
-static int	follow(FedTransport *t, const FedCommon *common, const char *id, FedError *err);
+/* The session document repeats the notices of the start, which need not be shown twice. */
+static FedSession *
+parse_without_start_notices(const char *document, FedError *err)
+{
+	json_t	   *object = start_notices[0] == '\0' ? NULL : json_loads(document, 0, NULL);
+	json_t	   *notices = json_object_get(object, "notices");
+	char	   *shorter;
+	FedSession *session;
+
+	for (size_t i = json_array_size(notices); i > 0; i--)
+	{
+		const char *notice = json_string_value(json_array_get(notices, i - 1));
+
+		if (notice != NULL && strstr(start_notices, notice) != NULL)
+			json_array_remove(notices, i - 1);
+	}
+	shorter = object == NULL ? NULL : json_dumps(object, JSON_COMPACT);
+	session = fed_session_parse(shorter != NULL ? shorter : document, err);
+	free(shorter);
+	json_decref(object);
+	return session;
+}
+
+static int	follow(FedTransport *t, const FedCommon *common, const char *id, double grace, FedError *err);
 
 static bool
 start(FedTransport *t, const char *name, const char *workload, int64_t rounds, const char *config, char **id, FedError *err)
@@ -131,7 +163,7 @@ fed_cmd_session_start(int argc, char **argv)
 	if (code == FED_EXIT_OK && watches)
 	{
 		fflush(stdout);
-		code = follow(t, &common, id, &err);
+		code = follow(t, &common, id, INVITATION_SECONDS, &err);
 	}
 	free(id);
 	free(config);
@@ -148,17 +180,28 @@ print_outcome(const FedSession *session)
 		puts(session->privacy_said);
 }
 
-/* Until the session is over; its exit code. */
+static bool
+has_invited_nobody(const FedSession *session)
+{
+	for (size_t i = 0; i < session->n_participants; i++)
+	{
+		if (strcmp(session->participants[i].status, FED_MISSING) != 0)
+			return false;
+	}
+	return session->recruiting[0] != '\0';
+}
+
+/* Until the session is over; its exit code. For grace seconds, a session that has invited nobody is not shown. */
 static int
-watch(FedTransport *t, const char *id, double pause, bool json, FedError *err)
+watch(FedTransport *t, const char *id, double pause, double grace, bool json, FedError *err)
 {
 	FedCards	cards = {0};
 	char	   *last = NULL;
 
-	for (;;)
+	for (;; grace -= pause)
 	{
 		char	   *document = NULL;
-		FedSession *session = fed_session(t, id, &document, err) ? fed_session_parse(document, err) : NULL;
+		FedSession *session = fed_session(t, id, &document, err) ? parse_without_start_notices(document, err) : NULL;
 		int			code = -1;
 
 		if (session == NULL)
@@ -167,9 +210,9 @@ watch(FedTransport *t, const char *id, double pause, bool json, FedError *err)
 			free(last);
 			return fed_fail("could not watch the session", err);
 		}
-		if (!json)
+		if (!json && (grace <= 0 || !has_invited_nobody(session)))
 			fed_cards_show(&cards, session);
-		else if (last == NULL || strcmp(last, document) != 0)
+		else if (json && (last == NULL || strcmp(last, document) != 0))
 		{
 			puts(document);
 			fflush(stdout);
@@ -197,11 +240,11 @@ watch(FedTransport *t, const char *id, double pause, bool json, FedError *err)
 }
 
 static int
-follow(FedTransport *t, const FedCommon *common, const char *id, FedError *err)
+follow(FedTransport *t, const FedCommon *common, const char *id, double grace, FedError *err)
 {
 	t->only_reads = true;
 	t->patience = 300;
-	return watch(t, id, common->url == NULL ? LOOK_SECONDS : LOOK_SECONDS_HTTP, common->json, err);
+	return watch(t, id, common->url == NULL ? LOOK_SECONDS : LOOK_SECONDS_HTTP, grace, common->json, err);
 }
 
 /* PostgreSQL also reads a UUID in upper case, in braces and without hyphens. */
@@ -304,7 +347,7 @@ act(int argc, char **argv, const Action *action)
 static int
 run_watch(Target *target)
 {
-	return follow(target->t, &target->common, target->id, &target->err);
+	return follow(target->t, &target->common, target->id, 0, &target->err);
 }
 
 static int

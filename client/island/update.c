@@ -72,8 +72,8 @@ say_accepted(const FedTask *task, const FedSpool *spool)
 	char		during[300];
 	json_t	   *metrics = json_loads(spool->metrics, 0, NULL);
 
-	fed_describe_metrics(json_object_get(metrics, "evaluation"), before, sizeof(before));
-	fed_describe_metrics(json_object_get(metrics, "training"), during, sizeof(during));
+	fed_describe_metrics(json_object_get(metrics, "evaluation"), task->record_noise > 0, before, sizeof(before));
+	fed_describe_metrics(json_object_get(metrics, "training"), false, during, sizeof(during));
 	if (!task->evaluate_only)
 		snprintf(sent, sizeof(sent), ", %zu bytes as %s", spool->delta.len, fed_encoding_name(spool->encoding));
 	if (spool->num_samples >= 0)

@@ -29,14 +29,16 @@ append_interval(double share, double examples, char *out, size_t size)
 
 /* The count comes first, as a long line is cut. */
 void
-fed_describe_metrics(const json_t *metrics, char *out, size_t size)
+fed_describe_metrics(const json_t *metrics, bool is_noisy, char *out, size_t size)
 {
 	double		examples = json_number_value(json_object_get(metrics, FED_NUM_EXAMPLES));
 	const char *name;
 	json_t	   *value;
 
 	out[0] = '\0';
-	if (examples >= 1)
+	if (examples >= 1 && is_noisy)
+		snprintf(out, size, "about %.15g rows or persons", examples);
+	else if (examples >= 1)
 		snprintf(out, size, "%.15g example%s", examples, examples == 1 ? "" : "s");
 	json_object_foreach((json_t *) metrics, name, value)
 	{
@@ -46,13 +48,15 @@ fed_describe_metrics(const json_t *metrics, char *out, size_t size)
 		if (!json_is_number(value) || size - used < 2 || strcmp(name, FED_NUM_EXAMPLES) == 0)
 			continue;
 		snprintf(out + used, size - used, "%s%s %.4g", used > 0 ? ", " : "", name, number);
-		if (strcmp(name, "accuracy") == 0 && examples >= 1 && number >= 0 && number <= 1)
+		if (strcmp(name, "accuracy") == 0 && !is_noisy && examples >= 1 && number >= 0 && number <= 1)
 			append_interval(number, examples, out, size);
 	}
+	if (examples >= 1 && is_noisy)
+		snprintf(out + strlen(out), size - strlen(out), " (both noisy)");
 }
 
 static void
-parse_participant(const json_t *object, FedParticipant *out)
+parse_participant(const json_t *object, bool is_noisy, FedParticipant *out)
 {
 	const json_t *metrics = json_object_get(object, "metrics");
 	const json_t *evaluation = json_object_get(metrics, "evaluation");
@@ -62,13 +66,13 @@ parse_participant(const json_t *object, FedParticipant *out)
 	fed_json_copy(object, "reason", out->reason, sizeof(out->reason));
 	fed_json_int(object, "rounds_completed", &out->rounds_completed);
 	fed_json_int(object, "total_samples", &out->total_samples);
-	fed_describe_metrics(evaluation != NULL ? evaluation : metrics,
+	fed_describe_metrics(evaluation != NULL ? evaluation : metrics, is_noisy,
 					 out->metrics, sizeof(out->metrics));
 }
 
 /* The newest evaluation. A round that trains evaluates the model that the round before it made. */
 static void
-parse_evaluation(const json_t *rounds, char *out, size_t size)
+parse_evaluation(const json_t *rounds, bool is_noisy, char *out, size_t size)
 {
 	out[0] = '\0';
 	for (size_t i = json_array_size(rounds); i > 0 && out[0] == '\0'; i--)
@@ -78,7 +82,7 @@ parse_evaluation(const json_t *rounds, char *out, size_t size)
 		char		words[240];
 		int64_t		number = 0;
 
-		fed_describe_metrics(json_object_get(round, "evaluation"), words, sizeof(words));
+		fed_describe_metrics(json_object_get(round, "evaluation"), is_noisy, words, sizeof(words));
 		fed_json_int(round, "round", &number);
 		if (kind != NULL && strcmp(kind, "train") == 0 && number > 0)
 			number--;
@@ -186,15 +190,23 @@ add_missing(const json_t *recruiting, FedSession *out)
 	const json_t *missing = json_object_get(recruiting, "missing");
 	int64_t		needed;
 	int64_t		ready;
+	bool		has_enough = false;
 
 	if (fed_json_int(recruiting, "needed", &needed) && fed_json_int(recruiting, "ready", &ready))
+	{
 		snprintf(out->recruiting, sizeof(out->recruiting), "%" PRId64 " of %" PRId64 " Islands ready", ready, needed);
+		has_enough = ready >= needed;
+	}
 	for (size_t i = 0; i < json_array_size(missing); i++)
 	{
 		const json_t *island = json_array_get(missing, i);
 		const char *host_id = fed_json_text(island, "host_id");
+		const char *reason = fed_json_text(island, "reason");
 		size_t		at = 0;
 
+		/* These include the Islands of all other workloads, which matter only if the session lacks participants. */
+		if (has_enough && reason != NULL && strcmp(reason, "has not accepted the workload") == 0)
+			continue;
 		while (at < out->n_participants && (host_id == NULL || strcmp(out->participants[at].host_id, host_id) != 0))
 			at++;
 		if (at == out->n_participants)
@@ -222,6 +234,8 @@ parse_members(const json_t *object, FedSession *out, FedError *err)
 {
 	const json_t *participants = json_object_get(object, "participants");
 	const json_t *recruiting = json_object_get(object, "recruiting");
+	const char *dp_mode = fed_json_text(json_object_get(object, "privacy"), "mode");
+	bool		is_noisy = dp_mode != NULL && strcmp(dp_mode, "record") == 0;
 
 	fed_json_copy(object, "id", out->id, sizeof(out->id));
 	fed_json_copy(object, "name", out->name, sizeof(out->name));
@@ -236,10 +250,10 @@ parse_members(const json_t *object, FedSession *out, FedError *err)
 	if (out->participants == NULL)
 		return fed_error_memory(err);
 	for (size_t i = 0; i < out->n_participants; i++)
-		parse_participant(json_array_get(participants, i), &out->participants[i]);
+		parse_participant(json_array_get(participants, i), is_noisy, &out->participants[i]);
 	add_missing(recruiting, out);
 	join_notices(json_object_get(object, "notices"), out->notices, sizeof(out->notices));
-	parse_evaluation(json_object_get(object, "rounds"), out->metrics,
+	parse_evaluation(json_object_get(object, "rounds"), is_noisy, out->metrics,
 					 sizeof(out->metrics));
 	describe_privacy(json_object_get(object, "privacy"), out->privacy, sizeof(out->privacy));
 	describe_secagg(json_object_get(object, "secure_aggregation"), json_object_get(object, "config"), out->secagg, sizeof(out->secagg));

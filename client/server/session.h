@@ -53,8 +53,8 @@ extern void fed_session_free(FedSession *session);
 /* As its server has it. NULL, and *gone, if that has no such session; NULL without it if nobody knows just now. */
 extern FedSession *fed_find_session(FedTransport *t, const char *id, bool *gone);
 
-/* The numbers of a flat object as "name value", commas between; "" if it has none. */
-extern void fed_describe_metrics(const json_t *metrics, char *out, size_t size);
+/* The numbers of a flat object as "name value", commas between; "" if it has none. is_noisy: by record-level privacy. */
+extern void fed_describe_metrics(const json_t *metrics, bool is_noisy, char *out, size_t size);
 
 /* Whether it has come to an end: completed, failed or cancelled. */
 extern bool fed_session_is_over(const FedSession *session);

@@ -63,6 +63,12 @@ test_missing(void)
 	check(p != NULL && strcmp(p[2].host_id, "c") == 0 && strcmp(p[2].reason, "has not accepted the workload") == 0, "one that never was");
 	check(session != NULL && strcmp(session->notices, "one; two") == 0, "notices");
 	fed_session_free(session);
+
+	session = parse(", \"recruiting\": {\"needed\": 2, \"ready\": 2, \"missing\": [{\"host_id\": \"b\", \"reason\": \"suspended\"},"
+					" {\"host_id\": \"c\", \"reason\": \"has not accepted the workload\"}]}");
+	check(session != NULL && session->n_participants == 1 && strcmp(session->participants[0].host_id, "b") == 0,
+		  "with enough Islands, those of other workloads are not missing");
+	fed_session_free(session);
 }
 
 static bool
@@ -87,6 +93,9 @@ test_metrics(void)
 				"[after round 3: 100 examples, accuracy 0.5 (95% CI 0.404 to 0.596)]"), "the final evaluation, with its count and interval");
 	check(shows(", \"rounds\": [{\"round\": 1, \"kind\": \"train\", \"evaluation\": {\"accuracy\": 86, \"num_examples\": 1}}]",
 				"[after round 0: 1 example, accuracy 86]"), "a percentage has no interval");
+	check(shows(", \"privacy\": {\"mode\": \"record\"},"
+				" \"rounds\": [{\"round\": 3, \"kind\": \"evaluate\", \"evaluation\": {\"accuracy\": 0.5, \"num_examples\": 44}}]",
+				"[after round 3: about 44 rows or persons, accuracy 0.5 (both noisy)]"), "nor has a noisy accuracy");
 }
 
 int

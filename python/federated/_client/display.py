@@ -40,21 +40,30 @@ def confidence(metrics: Mapping[str, Any], name: str) -> str:
     return f" (95% CI {low:.3f} to {high:.3f})"
 
 
-def metric_words(metrics: Mapping[str, Any], separator: str = ", ") -> str:
+def has_noisy_metrics(document: Mapping[str, Any]) -> bool:
+    """Under record-level privacy an evaluation has noise, and counts privacy units instead of examples."""
+    return (document.get("privacy") or {}).get("mode") == "record"
+
+
+def metric_words(metrics: Mapping[str, Any], separator: str = ", ", is_noisy: bool = False) -> str:
     """Names and values, and the number of examples that they rest on."""
     shown = separator.join(
-        f"{name} {show(value)}{confidence(metrics, name)}" for name, value in metrics.items() if name != "num_examples"
+        f"{name} {show(value)}{'' if is_noisy else confidence(metrics, name)}"
+        for name, value in metrics.items()
+        if name != "num_examples"
     )
     examples = metrics.get("num_examples")
+    if is_noisy and shown and examples:
+        return f"{shown} on about {examples:,.0f} rows or persons (both noisy)"
     return f"{shown} on {examples:,.0f} example{'' if examples == 1 else 's'}" if shown and examples else shown
 
 
-def words(row: dict[str, Any]) -> str:
+def words(row: dict[str, Any], is_noisy: bool = False) -> str:
     """A row of Run.rounds on a line."""
     shown = {name: value for name, value in row.items() if name not in ("round", "version_id")}
     # The count is that of the Islands' evaluation, not of the creator's own held-out data.
     own = {name: shown.pop(name) for name in list(shown) if name.startswith("held_out")}
-    return one_line("  ".join(filter(None, (metric_words(shown, "  "), metric_words(own, "  ")))))
+    return one_line("  ".join(filter(None, (metric_words(shown, "  ", is_noisy), metric_words(own, "  ")))))
 
 
 def lost(document: dict[str, Any]) -> list[dict[str, Any]]:
@@ -76,6 +85,7 @@ class Screen:
 
     def __init__(self, is_on: bool = True) -> None:
         self.is_on = is_on
+        self.is_noisy = False
         self.shown = -1
         self.handle: Any = None
         self.last = ""
@@ -84,7 +94,7 @@ class Screen:
     def line(self, row: dict[str, Any]) -> None:
         if self.is_on and row["round"] > self.shown and not in_notebook():
             self.shown = row["round"]
-            print(f"round {row['round']:>3}  {words(row)}", file=sys.stderr, flush=True)
+            print(f"round {row['round']:>3}  {words(row, self.is_noisy)}", file=sys.stderr, flush=True)
 
     def update(self, document: dict[str, Any], rows: Table, notices: list[str]) -> None:
         for notice in notices:
@@ -114,19 +124,22 @@ def picture(document: dict[str, Any], rows: Table) -> str:
     """Curves, and a card for each Island."""
     names = [name for name in rows.columns if name not in NOT_METRICS]
     curves = [(name, [(row["round"], row[name]) for row in rows if name in row]) for name in names]
-    cards = "".join(card(participant) for participant in document["participants"])
+    is_noisy = has_noisy_metrics(document)
+    cards = "".join(card(participant, is_noisy) for participant in document["participants"])
     title = html.escape(summary(document))
     counted = [row for row in rows if "num_examples" in row]
-    newest = html.escape(f"after round {counted[-1]['round']}: {words(counted[-1])}") + "<br>" if counted else ""
+    newest = "".join(
+        html.escape(f"after round {row['round']}: {words(row, is_noisy)}") + "<br>" for row in counted[-1:]
+    )
     return f"<div><b>{title}</b><br>{newest}{chart(curves, document['total_rounds'])}<br>{cards}</div>"
 
 
-def card(participant: dict[str, Any]) -> str:
+def card(participant: dict[str, Any], is_noisy: bool = False) -> str:
     metrics = participant.get("metrics") or {}
     facts = [f"{participant['rounds_completed']} rounds"]
     if participant.get("total_samples") is not None:
         facts.append(f"{participant['total_samples']} samples")
-    if evaluation := metric_words(metrics.get("evaluation") or {}):
+    if evaluation := metric_words(metrics.get("evaluation") or {}, is_noisy=is_noisy):
         facts.append(evaluation)
     name, text = html.escape(participant["host_id"]), html.escape(", ".join(facts))
     return f'<span style="{BORDER}"><b>{name}</b> {participant["status"]}<br><small>{text}</small></span>'

@@ -11,7 +11,7 @@ from typing import Any
 from .._connections.coordinator import Coordinator
 from .._moved import Aliased
 from ..errors import FederatedError, SessionError
-from .display import NOT_METRICS, Screen, lost, summary
+from .display import NOT_METRICS, Screen, has_noisy_metrics, lost, summary
 from .judge import Judge
 from .tables import Table, frame_if_possible
 from .versions import Version, find_version
@@ -248,6 +248,7 @@ class Run(Aliased):
         try:
             while True:
                 document = self.document
+                screen.is_noisy = has_noisy_metrics(document)
                 if alarm is not None:
                     alarm()
                 self._judge_new(document)
