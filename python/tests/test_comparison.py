@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import os
 import random
+import re
 import subprocess
 import sys
 from collections import Counter
@@ -21,7 +22,7 @@ from test_site import COLUMNS, Clinic, clinic, joined, patients  # noqa: F401 - 
 
 import federated
 from federated import FederatedError, commands
-from federated._comparison.report import comparison, memorisation_note, table, verdict
+from federated._comparison.report import advice, comparison, memorisation_note, table, verdict
 from federated._comparison.scores import TEMPERATURES, Scores, recipe_scores
 from federated._comparison.statistics import memorisation
 from federated._comparison.training import Alone, recipe_trainer, weights_of
@@ -121,7 +122,28 @@ def test_the_words() -> None:
     assert len({len(line) for line in (title, base, alone, joint, tuned)}) == 1
     assert verdict(paid, "joint").startswith("Joining paid: the joint model has a lower loss than training alone (95%")
     assert verdict(few).startswith("Cannot tell whether joining paid: 60 held-out examples in 12 groups are too few.")
+    assert re.search(r"About [\d,]+ examples in [\d,]+ groups are needed", verdict(few))
     assert verdict(study(400, (0.5, 3))(random)).startswith("Joining did not pay")
+
+
+@pytest.mark.parametrize(
+    ("rows", "used", "unused", "problem", "remedy"),
+    [
+        (100, 0.3, -0.03, "Warning: the {} model, which is in use, has a higher loss", "--use"),
+        (100, 0.3, 0.4, "Warning: the {} model, which is in use, has a higher loss", "tell the workload's owner"),
+        (100, 0, -0.3, "The {} model, which is in use, is no better", "--use"),
+        (20, 0.3, 0, "too few to confirm", "--use"),
+        (100, -0.3, -0.4, "", ""),
+    ],
+)
+def test_the_model_in_use_is_reported(rows: int, used: float, unused: float, problem: str, remedy: str) -> None:
+    losses = np.linspace(0.5, 1.5, rows)
+    alone = Alone({}, {}, [Scores.of_losses(losses)] * 2, [np.zeros(1)])
+    models = [Scores.of_losses(losses + excess + np.resize([0.1, -0.1], rows)) for excess in (used, unused)]
+    for in_use, other, order in (("joint", "tuned", 1), ("tuned", "joint", -1)):
+        said = " ".join(advice(comparison(alone, *models[::order], range(rows)), in_use, "north"))
+        assert problem.format(in_use) in said and bool(said) == bool(problem)
+        assert remedy.replace("--use", f"fed join --resume north --use {other}") in said
 
 
 def test_a_model_that_has_diverged_proves_nothing() -> None:
@@ -203,7 +225,11 @@ def test_a_private_session_lends_no_learning_rate(ward: Any) -> None:
     assert config["learning_rate"] == 0.002 and not {"dp_mode", "dp_sigma"} & config.keys()
 
 
-def test_a_site_compares_and_uses_its_tuned_model(clinic: Clinic, tmp_path: Path) -> None:  # noqa: F811
+def test_a_site_compares_and_uses_its_tuned_model(
+    clinic: Clinic,  # noqa: F811
+    tmp_path: Path,
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     name, home = clinic.name, clinic.home
     patients(clinic.file, 700)
     clinic.start(*clinic.invitation(["--use", "tuned"]), "--yes")
@@ -225,6 +251,13 @@ def test_a_site_compares_and_uses_its_tuned_model(clinic: Clinic, tmp_path: Path
     assert header[3] == f"ill ({name}-{version}-tuned)" and tuned != joint
     for _ in range(2):
         assert "no privacy guarantee" in clinic.fed("export", name, tmp_path / "out", "--as", "merged")
+    with monkeypatch.context() as patch:
+        # The site has no connection but its Island's.
+        patch.setenv("PGHOST", str(tmp_path))
+        export = ("export", name, tmp_path / "joint", "--as", "merged")
+        assert f"For the joint model, add --version {version}\n" in clinic.fed(*export)
+        assert f"version {version} of {name} was exported" in clinic.fed(*export, "--version", str(version))
+    assert "tuned at one site" not in (tmp_path / "joint/README.md").read_text()
     for folder in (tmp_path / "out", home.models / f"{name}-{version}-tuned"):
         assert "It has no privacy guarantee" in (folder / "README.md").read_text()
         accuracy = federated.load(folder)._report(examples_of(home).held_out)["metrics"]["accuracy"]

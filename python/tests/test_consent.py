@@ -128,8 +128,15 @@ def test_keys_are_verified_without_a_restart(joined: Clinic, tmp_path: Path) -> 
         assert f"2 of the 2 other sites' keys are not verified. Run fed keys {names[0]}." in joined.fed("status")
         words = joined.fed("keys", names[0]).splitlines()[1]
         assert verified() == [False] * 3
-        for name in names[:2]:
-            assert "no restart is needed" in joined.fed("keys", name, "--words", words)
+        assert "needs all eight words, but has 2" in joined.fed("keys", names[0], "--words", "dajip rozag", status=1)
+        # The coordinator knows at once, without the Island's help.
+        islands[0].send_signal(signal.SIGSTOP)
+        try:
+            for name in names[:2]:
+                assert "no restart is needed" in joined.fed("keys", name, "--words", words)
+            assert verified()[0] is True
+        finally:
+            islands[0].send_signal(signal.SIGCONT)
         until(lambda: verified() == [True, True, False])
 
         # The third site is training when the roster arrives. Its trainer never ends, and must not delay the refusal.
@@ -146,7 +153,14 @@ def test_keys_are_verified_without_a_restart(joined: Clinic, tmp_path: Path) -> 
         assert REMEDY in fed("session", "watch", run.id, *connection)
         waiting = '{"secure_aggregation": true, "min_participants": 4}'
         start = ["session", "start", joined.name, "--workload", joined.name, "--rounds", "1", "--config", waiting]
-        assert "at keys-west\n" in fed(*start, *connection)
+        command = [_program.path(), *start, "--watch", *connection]
+        with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True) as watch:
+            lines = []
+            for line in watch.stdout or ():
+                lines.append(line)
+                if line.startswith("round 0/1"):
+                    watch.terminate()
+        assert "".join(lines).count(REMEDY) == 1 and "at keys-west\n" in "".join(lines)
 
         (tmp_path / "keys-west.hold").unlink()
         joined.fed("keys", "keys-west", "--words", words)

@@ -390,7 +390,13 @@ def test_the_manual(common_path: Path, capsys: pytest.CaptureFixture[str], monke
         until(lambda: "version 11, the current one" in fed("status", "north"))
         assert 'The last session, "heart", completed' in fed("status", "north")
         until(lambda: "whether joining paid" in fed("status", "north"))
-        assert ": 2. " in fed("keys", "north")
+        assert ": 2. " in (keys := fed("keys", "north"))
+        assert "now trusted" in fed("keys", "north", "--words", keys.splitlines()[1])
+        with monkeypatch.context() as patch:
+            # A site does not have the creator's login.
+            patch.setenv("XDG_CONFIG_HOME", str(common_path / "north"))
+            patch.setenv("PGHOST", str(common_path / "north"))
+            assert "version 11 of heart was exported" in fed("export", "heart", "joint", "--as", "merged")
         north.terminate(), north.wait()
         assert "notified" not in fed("leave", "north")
         assert re.search("north\tno\thas not accepted", terminals.run("fed island list --workload heart"))

@@ -423,6 +423,20 @@ def test_a_change_that_is_undone(joined: Clinic) -> None:
 def test_metrics_of_a_model_that_is_not_in_use() -> None:
     session = {"name": "risk", "status": "completed", "reason": None, "evaluation": {"loss": 9}}
     assert "Metrics of that session's model, which is not in use here: loss 9" in progress(session, False)
+    session["evaluation"] = {"accuracy": 0.5, "num_examples": 44}
+    assert progress(session, True, True).endswith("accuracy 0.5 on about 44 rows or persons (both noisy).")
+
+
+def test_a_pending_installation_is_no_warning(joined: Clinic, monkeypatch: pytest.MonkeyPatch) -> None:
+    joined.home.models.mkdir()
+    model = {"version": 7, "training": joined.training, "folder": "model-7", "use": "ask it"}
+    (joined.home.models / "newest.json").write_text(json.dumps(model))
+    workload_of = membership.workload_of
+    monkeypatch.setattr(membership, "workload_of", lambda *given: {**workload_of(*given), "current_version": 8})
+    with joined.home.lock():
+        assert "8, is about to be installed" in (status := joined.fed("status")) and "out of date" not in status
+        joined.home.note(install_problem="the disk is full")
+        assert "out of date: the current version is 8" in joined.fed("status")
 
 
 def test_reordered_columns_are_a_change() -> None:

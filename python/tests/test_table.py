@@ -268,6 +268,14 @@ def test_a_model_that_always_says_no_is_shown_as_such():
     ]
 
 
+def test_status_counts_groups_and_numbers_long_labels():
+    names = ["benign " * 6, "malignant " * 5]
+    report = {"examples": 300, "groups": 100, "metrics": {"accuracy": 0.5}, "classes": names, "positive": None}
+    title, header, first, _ = held_out(4, {**report, "confusion": [[70, 80], [70, 80]]})
+    assert title.endswith("300 held-out rows in 100 groups: accuracy 0.5 (95% CI 0.404 to 0.596).")
+    assert header.split() == ["predicted", "(1)", "(2)"] and first.startswith("    actual (1) benign")
+
+
 def sample(path):
     draw = random.Random(1)
     rows = [

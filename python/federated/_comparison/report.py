@@ -9,7 +9,7 @@ from typing import Any
 import numpy as np
 
 from .scores import TEMPERATURES, Scores
-from .statistics import CANNOT_TELL, MIN_GROUPS, NO_GAIN, PAID, Z_GAIN, gain, memorisation
+from .statistics import CANNOT_TELL, MIN_GROUPS, NO_GAIN, PAID, RELEVANT, Z_GAIN, gain, memorisation
 from .training import Alone, LocalTrainer, numbered
 
 NAMES = {"base": "base model", "alone": "trained alone", "joint": "joint model", "tuned": "joint model, tuned here"}
@@ -89,14 +89,50 @@ def verdict(report: Mapping[str, Any], in_use: str = "tuned") -> str:
         needed = min(models[one]["examples_needed"] or math.inf for one in ("joint", "tuned"))
         groups = f" in {report['groups']:,} groups" * (report["groups"] < report["examples"])
         few = "are too few" if report["groups"] < MIN_GROUPS else "do not show a clear difference"
+        more_groups = f" in {math.ceil(needed * report['groups'] / report['examples']):,} groups" if groups else ""
         return (
             f"Cannot tell whether joining paid: {report['examples']:,} held-out examples{groups} {few}."
-            f" About {needed:,} are needed."
+            f" About {needed:,} examples{more_groups} are needed."
         )
-    interval = "95% interval of the gain: {:.2g} to {:.2g}".format(*found["interval"])
+    interval = interval_of(found)
     if report["verdict"] == NO_GAIN:
         return f"Joining did not pay: training alone is about as good or better ({key} model, {interval})."
     return f"Joining paid: the {key} model has a lower loss than training alone ({interval})."
+
+
+def interval_of(model: Mapping[str, Any]) -> str:
+    return "95% interval of the gain: {:.2g} to {:.2g}".format(*model["interval"])
+
+
+def shortfall(report: Mapping[str, Any], in_use: str) -> str | None:
+    """How the model in use falls short of training alone. The verdict follows the better model, and can hide that."""
+    found, alone = report["models"][in_use], report["models"]["alone"]["loss"]
+    if None in (found["loss"], alone):
+        return None
+    subject = f"{in_use} model, which is in use,"
+    higher = f"has a higher loss than training alone ({found['loss']:#.3g} against {alone:#.3g}"
+    if found["verdict"] == NO_GAIN and found["interval"][1] < 0:
+        return f"Warning: the {subject} {higher}; {interval_of(found)})."
+    if found["verdict"] == NO_GAIN and report["verdict"] != NO_GAIN:
+        return f"The {subject} is no better than training alone ({interval_of(found)})."
+    if found["loss"] - alone > RELEVANT * abs(alone):
+        return f"The {subject} {higher}), but the held-out examples are too few to confirm the difference."
+    return None
+
+
+def advice(report: Mapping[str, Any], in_use: str, host_id: str) -> Iterator[str]:
+    """For a site: any shortfall of the model in use, and what to do."""
+    other = "joint" if in_use == "tuned" else "tuned"
+    used, unused = report["models"][in_use], report["models"][other]
+    if problem := shortfall(report, in_use):
+        yield problem
+    switch = f"fed join --resume {host_id} --use {other}"
+    if unused["verdict"] == PAID and used["verdict"] != PAID:
+        yield f"To use the {other} model: {switch}"
+    elif problem and unused["loss"] is not None and unused["loss"] < used["loss"]:
+        yield f"The {other} model has a lower loss than the {in_use} one. To use it: {switch}"
+    elif problem:
+        yield "Check its predictions before you rely on them, and tell the workload's owner."
 
 
 def memorisation_note(found: Mapping[str, Any]) -> str:

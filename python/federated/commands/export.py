@@ -2,13 +2,18 @@
 
 from __future__ import annotations
 
+import argparse
 import shlex
 from datetime import datetime, timezone
 from pathlib import Path
 
+from .._client.server import Server
+from .._client.versions import Version
+from ..errors import FederatedError
 from ..results.forms import FORMS
 from ..results.ollama import model_name
 from ..site.following import tuning_site
+from ..site.home import State, homes
 from ..site.models import TUNED_FILE, export_tuned, kept
 from .connection import CONNECTION, parser, print_json, server_of
 from .options import given_options, warn
@@ -19,6 +24,18 @@ NEXT = {
     "ollama": "next: ollama create {name} -f {folder}/Modelfile && ollama run {name}",
     "table": "next: fed ask {folder} --file NEW.csv",
 }
+
+
+def joint_version(given: argparse.Namespace) -> Version:
+    """The user's own connection comes first, because a creator may read more than an Island on the same machine."""
+    try:
+        return server_of(given).version(given.workload, given.version)
+    except FederatedError:
+        joined = [home for home in homes() if home.settings["workload"] == given.workload]
+        if not joined or given_options(given, *CONNECTION):
+            raise
+    home = min(joined, key=lambda home: home.state is State.LEFT)
+    return Server(way=home.coordinator()).version(given.workload, given.version)
 
 
 def command(arguments: list[str]) -> int:
@@ -32,14 +49,15 @@ def command(arguments: list[str]) -> int:
     given = asked.parse_args(arguments)
     home = None if given_options(given, "--version", *CONNECTION) else tuning_site(given.workload)
     if home is None:
-        version = server_of(given).version(given.workload, given.version)
+        version = joint_version(given)
         version.save(given.folder, given.form, given.base)
         training, name = version.training, f"version {version.number} of {given.workload}"
     else:
         model = kept(home.models) or {}
         export_tuned(home.folder / TUNED_FILE, model, Path(given.folder), given.form, given.base)
         training, name = model["training"], f"version {model['version']} of {given.workload}, tuned at {home.host_id},"
-        warn("this model has no privacy guarantee; do not share it. For the joint model, add --url or --dsn")
+        hint = f"For the joint model, add --version {model['version']}"
+        warn(f"this model has no privacy guarantee; do not share it. {hint}")
     message = f"{name} was exported to {given.folder}"
     if given.json:
         # The same keys as without --as.

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import contextlib
 import hashlib
+import json
 import sys
 from collections.abc import Iterable
 
@@ -24,6 +26,8 @@ def command(arguments: list[str]) -> int:
     )
     asked.add_argument("--words", help="the words that another site has read out; skips the question")
     given = asked.parse_args(arguments)
+    if given.words is not None and (count := len(given.words.split())) != 8:
+        raise FederatedError(f"--words needs all eight words, but has {count}")
     home = Home(given.island)
     keys = keys_of(home)
     found = words_of(keys)
@@ -78,3 +82,7 @@ def word(number: int) -> str:
 def trust(home: Home, keys: Iterable[str]) -> None:
     for key in membership.unverified(home, keys):
         _program.run("island", "trust", str(home.trust), f"site-{key[:16]}", key)
+    # The Island reports them too, but later: a session that starts at once would warn of unverified keys.
+    with contextlib.suppress(FederatedError, OSError):
+        trusted = "".join(json.loads(home.trust.read_text()).values())
+        home.coordinator().tell("report_trust", keys=f"\\x{trusted}")

@@ -30,7 +30,7 @@ LABELS = {
     "r2": "R²",
 }
 # A larger confusion matrix does not fit a terminal.
-MATRIX_CLASSES = 8
+MATRIX_CLASSES, MATRIX_WIDTH = 8, 96
 # In a session's reason. Only the workload's creator can follow this advice.
 ROLLBACK = re.compile(r"[.;] (SELECT )?federated_rollback\(.*?\) makes version \d+ current( again)?")
 
@@ -89,7 +89,7 @@ def as_json(home: Home) -> dict[str, Any]:
 def describe(home: Home) -> Iterator[str]:
     """The Island's state and last session, then its model, then any problem."""
     status, model, name = home.status, kept(home.models), home.settings["workload"]
-    outdated, is_current = status.get("outdated"), False
+    outdated, is_current, pending = status.get("outdated"), False, None
     problems, no_model = problems_of(home), "It has no model yet."
     if home.state is State.LEFT:
         yield f'{home.host_id} has left "{name}". To rejoin, run fed join --resume {home.host_id}.'
@@ -118,6 +118,8 @@ def describe(home: Home) -> Iterator[str]:
             elif model:
                 outdated = change or lag(way, workload, model)
                 is_current = not outdated
+                if outdated and continues and "install_problem" not in problems:
+                    pending = workload["current_version"]
             elif version.get("parent_id") and not change and "install_problem" not in problems:
                 when = "is on its way" if home.runs() else "will be installed when the Island starts"
                 no_model = f"Its first model, version {version['version']}, {when}."
@@ -130,7 +132,9 @@ def describe(home: Home) -> Iterator[str]:
             yield f"The tuned model has no privacy guarantee; do not share it. The joint model is in {model['joint']}."
         if previous := model.get("previous"):
             yield f"The previous model, version {previous['version']}, is in {previous['folder']}."
-        if outdated:
+        if pending:
+            yield f"The current version, {pending}, is about to be installed."
+        elif outdated:
             yield f"Warning: this model is out of date: {outdated}."
     yield from (f"Problem: {problem.rstrip('.')}." for problem in problems.values())
 
@@ -178,7 +182,8 @@ def last_session(home: Home, sessions: list[dict[str, Any]], source: int | None,
     # Each round once, however often it was tried. Masked updates have no answer of their own.
     updates = [line for line in home.events() if line.get("event") == "sending" and line["bytes"]]
     sent = len({(line["session_id"], line["round"]) for line in updates})
-    return f"{progress(latest, latest['id'] == source)}{outlook} Updates sent so far: {sent}."
+    is_noisy = "privacy" in home.settings["training"]
+    return f"{progress(latest, latest['id'] == source, is_noisy)}{outlook} Updates sent so far: {sent}."
 
 
 def held_out(version: int, report: Mapping[str, Any]) -> Iterator[str]:
@@ -186,27 +191,40 @@ def held_out(version: int, report: Mapping[str, Any]) -> Iterator[str]:
     if "error" in report:
         yield f"Version {version} could not be evaluated here: {report['error']}"
         return
-    metrics = {**report["metrics"], "num_examples": report["examples"]}
+    # The rows of a group are not independent, so the interval counts each group once.
+    count, groups = report["examples"], report.get("groups", report["examples"])
+    metrics = {**report["metrics"], "num_examples": groups}
     shown = ", ".join(
         f"{label} {metrics[name]:.3g}{confidence(metrics, name)}" for name, label in LABELS.items() if name in metrics
     )
-    yield f"Version {version} on your {report['examples']:,} held-out row{'s' * (report['examples'] != 1)}: {shown}."
+    grouped = f" in {groups:,} group{'s' * (groups != 1)}" * (groups < count)
+    yield f"Version {version} on your {count:,} held-out row{'s' * (count != 1)}{grouped}: {shown}."
     if "confusion" not in report:
         return
     names = report["classes"]
     if len(names) > MATRIX_CLASSES:
         yield from commonest_errors(names, report["confusion"])
         return
-    rows = [
-        {"": f"actual {name}", **{f"predicted {other}": count for other, count in zip(names, counts, strict=True)}}
-        for name, counts in zip(names, report["confusion"], strict=True)
-    ]
-    yield from (f"    {line}" for line in str(Table(rows)).splitlines())
+    yield from (f"    {line}" for line in confusion_matrix(names, report["confusion"]))
     if report["positive"] is not None and metrics.get("recall", 1) < 0.5:
         yield (
             f'The model misses most cases of "{report["positive"]}".'
             " To raise recall, use fed ask --threshold with a value below 0.5."
         )
+
+
+def confusion_matrix(names: list[str], confusion: list[list[int]]) -> list[str]:
+    """The columns are numbered if their names make it too wide."""
+
+    def lines(corner: str, rows: list[str], columns: list[str]) -> list[str]:
+        cells = (dict(zip(columns, counts, strict=True)) for counts in confusion)
+        return str(Table({corner: row, **counts} for row, counts in zip(rows, cells, strict=True))).splitlines()
+
+    named = lines("", [f"actual {name}" for name in names], [f"predicted {name}" for name in names])
+    if len(named[0]) <= MATRIX_WIDTH:
+        return named
+    numbers = [f"({number})" for number in range(1, len(names) + 1)]
+    return lines("predicted", [f"actual {number} {name}" for number, name in zip(numbers, names, strict=True)], numbers)
 
 
 def commonest_errors(names: list[str], confusion: list[list[int]]) -> Iterator[str]:
@@ -215,9 +233,9 @@ def commonest_errors(names: list[str], confusion: list[list[int]]) -> Iterator[s
         yield f'    "{names[actual]}" was predicted as "{names[other]}": {count:,} of {sum(confusion[actual]):,}'
 
 
-def progress(session: dict[str, Any], is_in_use: bool) -> str:
+def progress(session: dict[str, Any], is_in_use: bool, is_noisy: bool = False) -> str:
     """Which session, and how well."""
-    measured = metric_words(session["evaluation"] or {})
+    measured = metric_words(session["evaluation"] or {}, is_noisy=is_noisy)
     whose = "the model" if is_in_use else "that session's model, which is not in use here"
     result = f" Metrics of {whose}: {measured}." if measured else ""
     if session["status"] in OVER:

@@ -15,7 +15,7 @@ from typing import Any
 
 from .._children import ends_with_this
 from .._client.display import one_line
-from .._comparison.report import memorisation_note, table, verdict
+from .._comparison.report import advice, memorisation_note, table, verdict
 from .._connections.coordinator import Coordinator
 from .consent import duration
 from .home import Home
@@ -113,9 +113,7 @@ def describe(home: Home) -> Iterator[str]:
             yield "This comparison was made before your data changed:"
         yield from table(f"{model['workload']}, version {version}, on your", state["result"], used)
         yield verdict(state["result"], used)
-        paid = [name for name in ("joint", "tuned") if state["result"]["models"][name]["verdict"] == "paid"]
-        if paid and used not in paid:
-            yield f"To use that model: fed join --resume {home.host_id} --use {paid[0]}"
+        yield from advice(state["result"], used, home.host_id)
     if is_pending(home):
         work = "tuned" if "result" in state or not home.settings.get("compare") else "compared with training alone"
         progress = " ({} of {} rounds done)".format(*state["progress"]) if "progress" in state else ""

@@ -79,11 +79,9 @@ def tuning_site(workload: str) -> Home | None:
     """The Island on this machine that has chosen the tuned model of this workload, if there is one."""
     for home in homes():
         if home.settings["workload"] == workload and home.settings.get("use") == "tuned":
-            if "joint" not in (kept(home.models) or {}):
-                raise FederatedError(
-                    f"the tuned model of {home.host_id} is not ready yet; see fed status."
-                    " For the joint model, add --url or --dsn"
-                )
+            if "joint" not in (model := kept(home.models) or {}):
+                hint = f". For the joint model, add --version {model['version']}" if model else ""
+                raise FederatedError(f"the tuned model of {home.host_id} is not ready yet; see fed status{hint}")
             return home
     return None
 

@@ -18,7 +18,7 @@ from typing import Any
 import torch
 
 from .._client.display import one_line
-from .._comparison.report import audit, comparison, memorisation_note, verdict
+from .._comparison.report import audit, comparison, memorisation_note, shortfall, verdict
 from .._comparison.training import Alone, recipe_trainer, weights_of
 from .._connections.coordinator import Coordinator
 from ..errors import FederatedError
@@ -110,7 +110,8 @@ class LocalTraining:
             result = comparison(alone, *scores, self.trainer.held_out_groups)
             result["models"]["tuned"]["rounds"] = self.state["tuning_rounds"]
             self.save(result=result, progress=None)
-            self.say(f"{verdict(result, self.settings.get('use', 'joint'))} See fed status.")
+            in_use = self.settings.get("use", "joint")
+            self.say(" ".join(filter(None, (verdict(result, in_use), shortfall(result, in_use), "See fed status."))))
 
     def tuned(self) -> Arrays:
         """Also installs the tuned model, if the site uses it."""

@@ -127,7 +127,7 @@ def held_out_report(model: Path, settings: Mapping[str, Any]) -> dict[str, Any]:
         return {"error": str(error), "data": data}
     report: dict[str, Any] = predictor._report(examples.held_out)
     report["metrics"] = {name: value for name, value in report["metrics"].items() if math.isfinite(value)}
-    return {**report, "data": data}
+    return {**report, "groups": len(set(examples.held_out_groups)) or len(examples.held_out), "data": data}
 
 
 def kept(folder: Path) -> dict[str, Any] | None:
