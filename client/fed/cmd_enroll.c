@@ -50,7 +50,7 @@ token_file(const char *given, const json_t *claims, FedError *err)
 	char	   *file = NULL;
 
 	if (given == NULL && host_id == NULL)
-		fed_error_set(err, FED_ERR_USAGE, "this is not a valid invitation: it names no Island");
+		fed_error_set(err, FED_ERR_USAGE, "this is not a valid invitation: it does not contain an Island name");
 	else if (given != NULL ? asprintf(&file, "%s", given) < 0
 			 : encoded == NULL || asprintf(&file, "./fed-%s.token", encoded) < 0)
 	{

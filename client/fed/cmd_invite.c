@@ -39,7 +39,7 @@ invite(FedTransport *t, bool over_http, const char *workload, const char *island
 	if (invitation == NULL || fed_json_text(invitation, "code") != NULL)
 		return invitation;
 	json_decref(invitation);
-	fed_error_set(err, FED_ERR_PROTOCOL, "the invitation has no code");
+	fed_error_set(err, FED_ERR_PROTOCOL, "the coordinator's response does not contain an invitation code");
 	return NULL;
 }
 

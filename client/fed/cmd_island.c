@@ -238,7 +238,7 @@ prepare(const Given *given, Made *made, FedIsland *island, FedError *err)
 	bool		has_command = given->command != NULL && given->command[0] != '\0';
 
 	if (island->host_id == NULL || island->host_id[0] == '\0' || has_command + (given->worker != NULL) + (made->region != NULL) != 1)
-		return fed_usage_error(usage, "--host-id and one of --train, --worker or --region are required");
+		return fed_usage_error(usage, "specify --host-id and exactly one of --train, --worker or --region");
 	if (given->policy != NULL && (island->policy = fed_policy_load(given->policy, err)) == NULL)
 	{
 		fed_fail(given->policy, err);
@@ -293,7 +293,7 @@ run(FedIsland *island, FedTransport *region)
 	if (!fed_island_run(island, &failed, &err))
 	{
 		if (island->back > 0 && err.kind == FED_ERR_CONNECTION)
-			fed_error_hint(&err, "the coordinator is unreachable; the next step resumes from here");
+			fed_error_hint(&err, "the coordinator is unreachable; the next \"fed island step\" will resume the work");
 		return fed_fail(NULL, &err);
 	}
 	return failed ? FED_EXIT_FAILED : FED_EXIT_OK;
@@ -362,8 +362,8 @@ run_or_step(int argc, char **argv, bool step)
 		return fed_usage_error(usage, "--only requires a workload name, not \"\"");
 	island.back = fed_option_seconds("--interval", back, 0);
 	if (step != (back != NULL) || island.back > MAX_BACK)
-		return fed_usage_error(usage, "--interval is required by fed island step and allowed only there; it must be at"
-							   " most %d seconds", MAX_BACK);
+		return fed_usage_error(usage, "\"fed island step\" requires an --interval of at most %d seconds,"
+							   " and \"fed island run\" does not accept this option", MAX_BACK);
 	if (poll != NULL && common.url == NULL)
 		fed_warn_ignored("--poll", "without --url, because the database announces new tasks");
 	if (given.trust != NULL && given.identity == NULL)

@@ -187,7 +187,7 @@ show(FedCommon *common, const List *list, const char *workload)
 		json_decref(rows);
 	}
 	else if (strcmp(listing.source, "islands") == 0 && strcmp(err.sqlstate, "42501") == 0)
-		fed_error_hint(&err, "creators must specify a workload: fed island list --workload W");
+		fed_error_hint(&err, "users with the creator role must specify a workload: fed island list --workload W");
 	fed_transport_free(t);
 	return ok ? FED_EXIT_OK : fed_fail(list->failure, &err);
 }

@@ -55,7 +55,7 @@ fed_results_expect(const FedIsland *island, const char *session_id)
 	FedError	err = {0};
 
 	if (path != NULL && access(path, F_OK) != 0 && (!fed_make_directory(dir, &err) || !fed_write_file(path, "", 0, &err)))
-		fed_log_warning("could not record that the result of session %s must be downloaded: %s", session_id, err.message);
+		fed_log_warning("could not mark the result of session %s for later download: %s", session_id, err.message);
 	free(path);
 	free(dir);
 }

@@ -103,7 +103,7 @@ send(FedIsland *island, const FedTask *task, const FedSpool *spool, FedError *er
 	}
 	if (fed_rejection_meaning(&reply) == FED_REJECTION_SOON)
 		return fed_island_pause(0.5, err);
-	fed_log_warning("%s round %" PRId64 ": rejected, %s: %s", task->session, task->round, reply.reason, reply.detail);
+	fed_log_warning("%s round %" PRId64 ": update rejected (%s): %s", task->session, task->round, reply.reason, reply.detail);
 	if (fed_rejection_meaning(&reply) == FED_REJECTION_WAIT)
 		return fed_island_pause(5, err);
 	fed_spool_drop(island->state_dir);

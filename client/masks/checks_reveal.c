@@ -14,7 +14,7 @@ bool
 fed_check_signed(const FedState *state, const FedSecaggSet *u3, FedError *err)
 {
 	return state->progress < FED_PROGRESS_AGREED || fed_set_equal(u3, &state->u3) ||
-		fed_refuse(err, 15, "this Island has already signed a different survivor set (U3) for this attempt");
+		fed_refuse(err, 15, "this Island has already signed a different list of remaining Islands in this attempt");
 }
 
 bool
@@ -49,7 +49,7 @@ fed_check_signatures(const FedState *state, const FedAgreements *given, const ui
 			fed_set_add(&valid, (uint32_t) u);
 	}
 	return fed_set_size(&valid) >= state->t ||
-		fed_refuse(err, 17, "only %" PRIu32 " surviving Islands (U3) have signed the participant sets, but %" PRIu32 " are required",
+		fed_refuse(err, 17, "only %" PRIu32 " of the remaining Islands have signed the lists of participants, but %" PRIu32 " are required",
 				   fed_set_size(&valid),
 				   state->t);
 }
@@ -62,14 +62,14 @@ fed_check_reveal(const char *root, const FedState *state, const uint8_t sets[FED
 	FedRevealed found;
 
 	if (state->progress >= FED_PROGRESS_REVEALED && !fed_set_equal(u3, &state->u3))
-		return fed_refuse(err, 18, "this Island has already revealed shares for a different survivor set (U3) in this attempt");
+		return fed_refuse(err, 18, "this Island has already revealed shares for a different list of remaining Islands in this attempt");
 	if (!fed_revealed_find(root, state->session_id, state->round, state->base, state->ctx, sets, &found, err))
 		return false;
 	if (found.other)
 		return fed_refuse(err, 18, "this Island has already revealed shares for this round or model in this session");
 	/* Another session may have been answered since this one was advertised in. */
 	return most == 0 || found.same || found.of_base < most ||
-		fed_refuse(err, 5, "this Island has already revealed shares %" PRIu32 " times for this model; the policy allows"
+		fed_refuse(err, 5, "this Island has already revealed shares %" PRIu32 " times for this model, and the policy allows"
 				   " at most %" PRIu32,
 				   found.of_base, most);
 }

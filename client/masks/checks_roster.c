@@ -39,13 +39,13 @@ fed_check_members(const FedPlan *plan, const FedRoster *roster, const uint8_t ow
 		if (member->u != (int64_t) i + 1)
 			return fed_refuse(err, 8, "the Islands in the roster are not numbered consecutively from 1");
 		if (member->adv_len != FED_ADV_BYTES)
-			return fed_refuse(err, 8, "the message of Island %zu has %zu bytes instead of %d", i + 1, member->adv_len, FED_ADV_BYTES);
+			return fed_refuse(err, 8, "the public key message of Island %zu has %zu bytes instead of %d", i + 1, member->adv_len, FED_ADV_BYTES);
 		fed_adv_unpack(member->adv, &advs[i]);
 		if (memcmp(member->adv, own, FED_ADV_BYTES) == 0)
 			*u = (uint32_t) i + 1;
 	}
 	if (*u == 0)
-		return fed_refuse(err, 8, "this Island's message is missing from the roster or was modified");
+		return fed_refuse(err, 8, "this Island's public keys are missing from the roster or were modified");
 	return fed_roster_check(advs, (uint32_t) roster->n, plan->n_max, &why) || fed_refuse_core(err, 8, &why);
 }
 
@@ -106,12 +106,12 @@ fed_check_u2(const FedState *state, const FedIndexList *list, FedSecaggSet *u2, 
 	if (!fed_set_from_list(u2, list->values, list->n, state->n, "U2", &why))
 		return fed_refuse_core(err, 11, &why);
 	if (!fed_set_has(u2, state->u))
-		return fed_refuse(err, 11, "this Island is missing from the Islands that sent shares (U2)");
+		return fed_refuse(err, 11, "this Island is missing from the list of Islands that sent shares");
 	if (fed_set_size(u2) < minimum(state))
-		return fed_refuse(err, 11, "only %" PRIu32 " Islands have sent shares (U2), but at least %" PRIu32 " are required",
+		return fed_refuse(err, 11, "only %" PRIu32 " Islands have sent shares, but at least %" PRIu32 " are required",
 						  fed_set_size(u2), minimum(state));
 	return state->progress < FED_PROGRESS_INBOX || fed_set_equal(u2, &state->u2) ||
-		fed_refuse(err, 11, "the set of Islands that sent shares (U2) has changed during this attempt");
+		fed_refuse(err, 11, "the list of Islands that sent shares has changed during this attempt");
 }
 
 bool
@@ -120,7 +120,7 @@ fed_check_closed(const FedState *state, const FedSecaggSet *closed, FedError *er
 	uint32_t	n = fed_set_size(closed);
 
 	return n <= state->n - state->t ||
-		fed_refuse(err, 12, "could not decrypt the shares of %" PRIu32 " Islands; the attempt tolerates at most %" PRIu32, n,
+		fed_refuse(err, 12, "could not decrypt the shares of %" PRIu32 " Islands, but an attempt tolerates at most %" PRIu32, n,
 				   state->n - state->t);
 }
 
@@ -134,12 +134,12 @@ fed_check_sets(int check, const FedState *state, const FedAgreements *given, Fed
 		!fed_set_from_list(u3, given->u3.values, given->u3.n, state->n, "U3", &why))
 		return fed_refuse_core(err, check, &why);
 	if (!fed_set_equal(&u2, &state->u2))
-		return fed_refuse(err, check, "the set of Islands that sent shares (U2) has changed since the update was masked");
+		return fed_refuse(err, check, "the list of Islands that sent shares has changed since the update was masked");
 	if (!fed_set_within(u3, &u2))
-		return fed_refuse(err, check, "the survivor set (U3) includes Islands that did not send shares (U2)");
+		return fed_refuse(err, check, "the list of remaining Islands includes Islands that did not send shares");
 	if (fed_set_size(u3) < minimum(state))
-		return fed_refuse(err, check, "the survivor set (U3) has only %" PRIu32 " Islands, but at least %" PRIu32 " are required",
+		return fed_refuse(err, check, "only %" PRIu32 " Islands remain in this attempt, but at least %" PRIu32 " are required",
 						  fed_set_size(u3),
 						  minimum(state));
-	return fed_set_has(u3, state->u) || fed_refuse(err, check, "this Island is missing from the survivor set (U3)");
+	return fed_set_has(u3, state->u) || fed_refuse(err, check, "this Island is missing from the list of remaining Islands");
 }

@@ -16,12 +16,11 @@ fed_check_mode(const FedPlan *plan, bool has_identity, const FedPolicy *policy, 
 	bool		active = plan->mode == FED_SECAGG_ACTIVE;
 
 	if (has_identity && !active)
-		return fed_refuse(err, 1, "the session uses mode semi_honest, but an Island with an identity key only joins"
-						  " sessions in mode active");
+		return fed_refuse(err, 1, "the session uses secagg_mode \"semi_honest\", but an Island with an identity key requires \"active\"");
 	if (!active && fed_policy_secagg(policy)->active_only)
-		return fed_refuse(err, 1, "the session uses mode semi_honest, but the policy requires mode active");
+		return fed_refuse(err, 1, "the session uses secagg_mode \"semi_honest\", but the policy requires \"active\"");
 	return has_identity || !active ||
-		fed_refuse(err, 1, "the session uses mode active, but this Island was started without an identity key");
+		fed_refuse(err, 1, "the session uses secagg_mode \"active\", but this Island was started without an identity key");
 }
 
 /* What the task promises of privacy is what the policy is asked about, so it must be what the text has. */
@@ -29,13 +28,15 @@ static bool
 check_privacy(const FedPlanPrivacy *privacy, const FedTask *task, FedError *err)
 {
 	if (task->differential_privacy != privacy->on || task->distributed_privacy != privacy->on)
-		return fed_refuse(err, 2, "the task text says that Islands %s noise, but the task says the opposite",
+		return fed_refuse(err, 2, "the session's task definition says that Islands %s noise, but this round's task says the opposite",
 						  privacy->on ? "add" : "do not add");
 	if (privacy->on && task->noise_multiplier != privacy->noise_multiplier)
-		return fed_refuse(err, 2, "the noise multiplier is %.17g in the task text, but %.17g in the task", privacy->noise_multiplier,
+		return fed_refuse(err, 2, "the noise multiplier is %.17g in the session's task definition, but %.17g in this round's task",
+						  privacy->noise_multiplier,
 						  task->noise_multiplier);
 	return !privacy->on || privacy->adaptive || task->clip_norm == privacy->clip_norm ||
-		fed_refuse(err, 2, "the clip norm is %.17g in the task text, but %.17g in the task", privacy->clip_norm, task->clip_norm);
+		fed_refuse(err, 2, "the clip norm is %.17g in the session's task definition, but %.17g in this round's task",
+				   privacy->clip_norm, task->clip_norm);
 }
 
 bool
@@ -44,19 +45,20 @@ fed_check_text(const FedPlan *plan, const FedState *state, const FedTask *task, 
 	const FedTaskEntry *workload = fed_task_text_find(plan->text, "workload");
 
 	if (state->has_task && memcmp(state->task, plan->hash, sizeof(state->task)) != 0)
-		return fed_refuse(err, 2, "the task text has changed since the session's earlier rounds");
+		return fed_refuse(err, 2, "the task definition has changed since the session's earlier rounds");
 	if (strcmp(workload->string, task->workload) != 0)
-		return fed_refuse(err, 2, "the workload is \"%.80s\" in the task text, but \"%.80s\" in the task",
+		return fed_refuse(err, 2, "the workload is \"%.80s\" in the session's task definition, but \"%.80s\" in this round's task",
 						  workload->string, task->workload);
 	if ((int64_t) plan->total_rounds != task->total_rounds)
-		return fed_refuse(err, 2, "the task text specifies %" PRIu32 " rounds, but the task specifies %" PRId64, plan->total_rounds, task->total_rounds);
+		return fed_refuse(err, 2, "the session's task definition specifies %" PRIu32 " rounds, but this round's task specifies %" PRId64,
+						  plan->total_rounds, task->total_rounds);
 	return check_privacy(&plan->privacy, task, err) && fed_plan_check_training(&plan->training, task, err);
 }
 
 static bool
 differs(const char *name, double given, double own, FedError *err)
 {
-	return fed_refuse(err, 3, "the coordinator sent %s = %.17g, but the task text implies %.17g", name, given, own);
+	return fed_refuse(err, 3, "the coordinator sent %s = %.17g, but the task definition implies %.17g", name, given, own);
 }
 
 static bool
@@ -68,11 +70,11 @@ check_names(const FedPlan *plan, const FedAttemptInfo *info, FedError *err)
 	const char *mode = plan->mode == FED_SECAGG_ACTIVE ? "active" : "semi_honest";
 
 	if (strcmp(info->mode, mode) != 0)
-		return fed_refuse(err, 3, "the coordinator sent mode %s, but the task text specifies %s", info->mode, mode);
+		return fed_refuse(err, 3, "the coordinator sent secagg_mode = %s, but the task definition specifies %s", info->mode, mode);
 	if (strcmp(info->weights, weights) != 0)
-		return fed_refuse(err, 3, "the coordinator sent weights %s, but the task text specifies %s", info->weights, weights);
+		return fed_refuse(err, 3, "the coordinator sent secagg_weights = %s, but the task definition specifies %s", info->weights, weights);
 	return strcmp(info->metrics, metrics[plan->metrics]) == 0 ||
-		fed_refuse(err, 3, "the coordinator sent metrics %s, but the task text specifies %s", info->metrics, metrics[plan->metrics]);
+		fed_refuse(err, 3, "the coordinator sent secagg_metrics = %s, but the task definition specifies %s", info->metrics, metrics[plan->metrics]);
 }
 
 static bool
@@ -151,7 +153,7 @@ fed_check_manifest(const FedPlan *plan, const FedManifest *manifest, FedError *e
 	if (!ok)
 		return fed_digest_error(err);
 	return memcmp(hash, plan->manifest, sizeof(hash)) == 0 ||
-		fed_refuse(err, 3, "the model's tensors do not match those in the task text");
+		fed_refuse(err, 3, "the model's tensors do not match those in the task definition");
 }
 
 bool
@@ -184,7 +186,7 @@ fed_check_not_revealed(const char *root, const FedSecaggParams *params, const ch
 	if (found.other || found.same)
 		return fed_refuse(err, 5, "this Island has already revealed shares for this round or model in this session");
 	return most == 0 || found.of_base < most ||
-		fed_refuse(err, 5, "this Island has already revealed shares %" PRIu32 " times for this model; the policy allows"
+		fed_refuse(err, 5, "this Island has already revealed shares %" PRIu32 " times for this model, and the policy allows"
 				   " at most %" PRIu32,
 				   found.of_base, most);
 }
@@ -201,7 +203,8 @@ fed_check_plain_update(const char *dir, const uint8_t base[FED_SHA256_BYTES], co
 		return !used || fed_refuse(err, 13, "this Island's quantized update for this model was lost and cannot safely be recomputed");
 	return memcmp(&made_with, terms, sizeof(made_with)) == 0 ||
 		fed_refuse(err, 3, "this Island's update for this model was quantized with clip norm %.17g and noise variance"
-				   " %" PRIu64 ", but this attempt uses %.17g and %" PRIu64, made_with.clip, made_with.noise_var, terms->clip, terms->noise_var);
+				   " %" PRIu64 ", but this attempt uses clip norm %.17g and noise variance %" PRIu64,
+				   made_with.clip, made_with.noise_var, terms->clip, terms->noise_var);
 }
 
 bool

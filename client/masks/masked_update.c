@@ -43,7 +43,7 @@ has_peers(const FedState *state, FedError *err)
 {
 	return (state->progress >= FED_PROGRESS_INBOX && fed_set_has(&state->u2, state->u) &&
 			fed_set_size(&state->u2) >= FED_SECAGG_MIN_COHORT) ||
-		fed_refuse(err, 11, "too few other Islands have shared their keys (U2) to mask this Island's update");
+		fed_refuse(err, 11, "cannot mask this Island's update: too few other Islands have sent shares");
 }
 
 /* One slice of q under the mask, into out as on the wire. */

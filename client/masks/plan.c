@@ -41,7 +41,7 @@ read_protocol(const FedPlan *plan, FedError *err)
 		return false;
 	if (strcmp(protocol->string, "fsa1") != 0)
 		return fed_refuse(err, 2, "the task uses protocol \"%.40s\", but this version of fed supports only fsa1", protocol->string);
-	return on->boolean || fed_refuse(err, 2, "the task text says that secure aggregation is off");
+	return on->boolean || fed_refuse(err, 2, "secure aggregation is turned off in the task definition");
 }
 
 static bool
@@ -80,7 +80,7 @@ static bool
 read_weighting(FedPlan *plan, FedError *err)
 {
 	if (plan->privacy.on != (plan->weights == FED_SECAGG_UNIT))
-		return fed_refuse(err, 2, "the task must use weights \"unit\" if and only if it uses distributed noise");
+		return fed_refuse(err, 2, "secagg_weights \"unit\" and distributed noise must be used together, but the task has only one of them");
 	if (plan->privacy.on && plan->metrics == FED_METRICS_MASKED)
 		return fed_refuse(err, 2, "the task combines distributed noise with masked metrics, which would be summed without noise");
 	plan->n_cap = 1;

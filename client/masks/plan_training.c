@@ -114,17 +114,17 @@ check_rate(const FedPlanTraining *training, const FedTask *task, FedError *err)
 	if (training->correction == NULL && training->schedule == FED_SCHEDULE_CONSTANT && training->warmup_rounds == 0)
 		return true;
 	return fabs(task->learning_rate - own) <= SAME_RATE * own ||
-		fed_refuse(err, 2, "the learning rate is %.17g in the task, but %.17g in the task text", task->learning_rate, own);
+		fed_refuse(err, 2, "the learning rate is %.17g in this round's task, but %.17g in the session's task definition", task->learning_rate, own);
 }
 
 static bool
 check_correction(const FedPlanTraining *training, const FedTask *task, FedError *err)
 {
 	if (task->corrects != (training->correction != NULL))
-		return fed_refuse(err, 2, "the task text says that gradients are %s, but the task says the opposite",
+		return fed_refuse(err, 2, "the session's task definition says that gradients are %s, but this round's task says the opposite",
 						  training->correction != NULL ? "corrected" : "not corrected");
 	return task->correction_scale == training->alpha ||
-		fed_refuse(err, 2, "the scale of the gradient correction is %.17g in the task, but %.17g in the task text",
+		fed_refuse(err, 2, "the scale of the gradient correction is %.17g in this round's task, but %.17g in the session's task definition",
 				   task->correction_scale, training->alpha);
 }
 
@@ -163,7 +163,7 @@ check_turn(const FedPlanTraining *training, const FedTask *task, FedError *err)
 		same = json_is_array(active) && hash_names(active, hash) &&
 			memcmp(hash, training->turns[(task->round - 1) % training->n_turns], sizeof(hash)) == 0;
 	json_decref(document);
-	return same || fed_refuse(err, 2, "the tensors to train in round %lld do not match the task text", (long long) task->round);
+	return same || fed_refuse(err, 2, "the tensors to train in round %lld do not match the task definition", (long long) task->round);
 }
 
 bool
@@ -195,8 +195,8 @@ fed_plan_steps(const FedPlanTraining *training, const char *metrics, double *out
 		momentum = 0;
 	json_decref(reported);
 	if (steps == 0)
-		return fed_error_set(err, FED_ERR_TRAINER, "this session requires a positive \"local_steps\" under \"training\""
-							 " in FED_RESULT, and the policy must allow that metric");
+		return fed_error_set(err, FED_ERR_TRAINER, "this session requires the trainer to report a positive \"local_steps\" under"
+							 " \"training\" in FED_RESULT, and the policy must allow that metric");
 	*out = fed_step_sum(steps, momentum);
 	return *out <= training->max_steps ||
 		fed_error_set(err, FED_ERR_TRAINER, "the trainer ran %g local steps, but the session's secagg_max_local_steps is %u", *out,

@@ -55,7 +55,7 @@ fed_statistics_find(const FedPlan *plan, const FedManifest *manifest, FedStatist
 		return fed_error_memory(err);
 	found = collect(manifest, out);
 	return found == plan->n_statistics ||
-		fed_refuse(err, 3, "the model has %llu running statistics, but the task text specifies %u", (unsigned long long) found,
+		fed_refuse(err, 3, "the model has %llu running statistics, but the task definition specifies %u", (unsigned long long) found,
 				   plan->n_statistics);
 }
 

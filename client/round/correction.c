@@ -166,7 +166,7 @@ find_scale(const FedTask *task, const char *metrics, double *scale, FedError *er
 
 	json_decref(reported);
 	*scale = task->correction_scale > 0 ? task->correction_scale : 1 / (steps * task->learning_rate);
-	return known || fed_error_set(err, FED_ERR_TRAINER, "this session requires a positive \"local_steps\" under"
+	return known || fed_error_set(err, FED_ERR_TRAINER, "this session requires the trainer to report a positive \"local_steps\" under"
 								  " \"training\" in FED_RESULT, and the policy must allow that metric");
 }
 

@@ -247,7 +247,7 @@ static bool
 check_noise(double least, const FedTask *task, FedError *err)
 {
 	return task->evaluate_only || task->noise_multiplier >= least ||
-		fed_error_set(err, FED_ERR_POLICY, "the policy requires a noise multiplier of at least %g; the session has %g", least,
+		fed_error_set(err, FED_ERR_POLICY, "the policy requires a noise multiplier of at least %g, but the session uses %g", least,
 					  task->noise_multiplier);
 }
 
@@ -256,7 +256,7 @@ static bool
 check_clipping(double most, const FedTask *task, FedError *err)
 {
 	return task->evaluate_only || !task->local_privacy || task->clip_norm <= most ||
-		fed_error_set(err, FED_ERR_POLICY, "the policy allows a clip norm of at most %g; the session has %g", most, task->clip_norm);
+		fed_error_set(err, FED_ERR_POLICY, "the policy allows a clip norm of at most %g, but the session uses %g", most, task->clip_norm);
 }
 
 /*
@@ -299,7 +299,8 @@ check_budget(double budget, double delta, const FedTask *task, const FedSpent *s
 	else if (task->distributed_privacy)
 		after.distributed += 1 / (task->noise_multiplier * task->noise_multiplier);
 	else if (task->epsilon < 0)
-		return fed_error_set(err, FED_ERR_POLICY, "the policy sets a lifetime epsilon, but the task does not state its epsilon");
+		return fed_error_set(err, FED_ERR_POLICY, "the policy sets a lifetime epsilon,"
+							 " but the task does not specify how much epsilon this round spends");
 	else
 		after.stated += task->epsilon;
 	return total_epsilon(&after, delta) <= budget ||
@@ -328,9 +329,9 @@ fed_policy_allows_epochs(const FedPolicy *policy, int64_t local_epochs, FedError
 	if (policy == NULL || !fed_json_int(policy->rules, "max_local_epochs", &most))
 		return true;
 	if (local_epochs < 1)
-		return fed_error_set(err, FED_ERR_POLICY, "the policy limits local_epochs; the session does not state them");
+		return fed_error_set(err, FED_ERR_POLICY, "the policy limits local_epochs, but the session does not set local_epochs");
 	return local_epochs <= most ||
-		fed_error_set(err, FED_ERR_POLICY, "the policy limits local_epochs to %" PRId64 "; the session has %" PRId64, most, local_epochs);
+		fed_error_set(err, FED_ERR_POLICY, "the policy limits local_epochs to %" PRId64 ", but the session uses %" PRId64, most, local_epochs);
 }
 
 bool
@@ -345,7 +346,7 @@ fed_policy_allows(const FedPolicy *policy, const FedTask *task, const FedSpent *
 		return fed_error_set(err, FED_ERR_POLICY, "the policy does not allow workload \"%s\"", task->workload);
 	if (fed_json_int(policy->rules, "min_cohort", &cohort) && task->participants < cohort)
 		return fed_error_set(err, FED_ERR_POLICY,
-							 "the policy requires a cohort of at least %" PRId64 "; this round has %" PRId64, cohort,
+							 "the policy requires a cohort of at least %" PRId64 " Islands, but this round has %" PRId64, cohort,
 							 task->participants);
 	/* With secure aggregation the trainer gets the config of the task text, which fed_check_policy() checks. */
 	if (task->secagg == NULL && !fed_policy_allows_epochs(policy, task->local_epochs, err))

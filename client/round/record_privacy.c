@@ -44,8 +44,8 @@ check_terms(json_t *terms, FedError *err)
 	if (json_unpack_ex(terms, &why, JSON_STRICT, "{s:F, s:F, s:s, s:F, s:i, s:F, s:F, s:s, s:F, s:s, s:s}", "epsilon", &epsilon, "delta", &delta,
 					   "unit", &unit, "sampling_rate", &rate, "steps", &steps, "learning_rate", &learning_rate, "clip_norm", &clip_norm,
 					   "ledger", &ledger, "site_epsilon", &site_epsilon, "dataset", &dataset, "workload", &workload) != 0)
-		return fed_error_set(err, FED_ERR_USAGE, OPTION " must have \"ledger\" and the same keys as the workload's \"privacy\" object;"
-							 " \"site_epsilon\", \"dataset\" and \"workload\" are optional: %s", why.text);
+		return fed_error_set(err, FED_ERR_USAGE, OPTION " is invalid: %s (required keys: \"ledger\" and all keys of the workload's"
+							 " \"privacy\" object; optional keys: \"site_epsilon\", \"dataset\" and \"workload\")", why.text);
 	return (epsilon > 0 && site_epsilon > 0 && delta > 0 && delta <= SITE_DELTA && rate > 0 && rate <= 1 && steps > 0 && learning_rate > 0 && clip_norm > 0) ||
 		fed_error_set(err, FED_ERR_USAGE, "the numbers in " OPTION " must be above 0, \"delta\" at most 1e-5, and \"sampling_rate\" at most 1");
 }
@@ -95,7 +95,7 @@ site_affords(const json_t *terms, const FedLedger *ledger, json_t *entry, FedErr
 	double		spent = fed_ledger_epsilon(ledger, entry, fed_json_text(terms, "dataset")[0] == '\0' ? of_site : of_dataset, SITE_DELTA);
 
 	return (spent <= number(terms, "site_epsilon") && json_object_set_new(entry, "site_spent", json_real(spent)) == 0) ||
-		fed_error_set(err, FED_ERR_TRAINER, "this session would exceed epsilon %g, the site's budget for all workloads on these data",
+		fed_error_set(err, FED_ERR_TRAINER, "this session would exceed the site's budget for all workloads that use this data (epsilon %g)",
 					  number(terms, "site_epsilon"));
 }
 
@@ -126,13 +126,14 @@ check_budget(const json_t *terms, const FedLedger *ledger, json_t *entry, FedErr
 
 	if (json_object_get(entry, "steps") == NULL)
 		return number(entry, "noise_multiplier") > 0 ||
-			fed_error_set(err, FED_ERR_TRAINER, "record-level privacy allows one evaluation, after the rounds that this Island has trained");
+			fed_error_set(err, FED_ERR_TRAINER, "record-level privacy allows only one evaluation,"
+						  " after this Island has finished its training rounds");
 	if (number(entry, "noise_multiplier") < FED_LEAST_Z || number(entry, "noise_multiplier") > FED_MOST_Z)
 		return fed_error_set(err, FED_ERR_TRAINER, "the session's noise multiplier %g is out of range", number(entry, "noise_multiplier"));
 	if (json_object_set_new(entry, "workload_spent", json_real(fed_ledger_epsilon(ledger, entry, of_workload, delta))) != 0 ||
 		number(entry, "workload_spent") > number(terms, "epsilon"))
-		return fed_error_set(err, FED_ERR_TRAINER, "this round would exceed epsilon %g, which the site agreed to for this workload",
-							 number(terms, "epsilon"));
+		return fed_error_set(err, FED_ERR_TRAINER, "this round would exceed the privacy budget (epsilon %g) that the site agreed to"
+							 " for this workload", number(terms, "epsilon"));
 	return site_affords(terms, ledger, entry, err);
 }
 
@@ -178,9 +179,9 @@ fed_record_begin(const json_t *terms, const char *host_id, const FedTask *task, 
 	double		noise;
 
 	if (terms == NULL)
-		fed_error_set(err, FED_ERR_TRAINER, "the session needs record-level privacy, which this Island's trainer does not implement");
+		fed_error_set(err, FED_ERR_TRAINER, "the session requires record-level privacy, which this Island's trainer does not implement");
 	else if (task->record_noise == 0)
-		fed_error_set(err, FED_ERR_TRAINER, "the site agreed to record-level privacy, but the session has none");
+		fed_error_set(err, FED_ERR_TRAINER, "the site agreed to train with record-level privacy, but the session does not use it");
 	else if ((noise = account(terms, host_id, task, 0, err)) > 0)
 		return with_mechanism(terms, task, document, noise, err);
 	return NULL;
@@ -221,7 +222,7 @@ fed_record_end(const json_t *terms, const char *host_id, const FedTask *task, co
 	double		applied = confirmed_noise(document, result);
 
 	if (applied == 0)
-		return fed_error_set(err, FED_ERR_TRAINER, "the trainer did not confirm record-level privacy: FED_RESULT must repeat the task's"
-							 " \"record_privacy\"");
+		return fed_error_set(err, FED_ERR_TRAINER, "the trainer did not confirm record-level privacy:"
+							 " FED_RESULT must contain a copy of the task's \"record_privacy\"");
 	return withhold(terms, task, result, err) && account(terms, host_id, task, applied, err) > 0;
 }

@@ -52,7 +52,7 @@ note(const char *dir, const FedOwner *owner, const FedTask *task)
 			json_object_del(rounds, json_object_iter_key(json_object_iter(rounds)));
 		json_object_set_new(rounds, key, json_integer(task->round));
 		if (!fed_json_save(path, rounds, &err))
-			fed_log_warning("could not record round %" PRId64 " for recovery after a coordinator restore: %s",
+			fed_log_warning("could not save round number %" PRId64 ", which is needed if the coordinator is restored from a backup: %s",
 							task->round, err.message);
 	}
 	json_decref(rounds);
@@ -95,7 +95,7 @@ tell(FedTransport *t, const char *session_id, int64_t round, FedError *err)
 	else if (fed_error_is_transient(err) || err->kind == FED_ERR_STOPPED)
 		return false;
 	else if (!fed_is_unknown_function(err))
-		fed_log_warning("the coordinator is missing rounds of session %s up to round %" PRId64 " and rejected the report: %s",
+		fed_log_warning("could not notify the coordinator that it is missing rounds of session %s up to round %" PRId64 ": %s",
 						session_id, round,
 						err->message);
 	return true;

@@ -13,7 +13,7 @@ static bool
 broken(FedError *err, const char *what)
 {
 	return fed_error_set(err, FED_ERR_PROTOCOL,
-						 "the coordinator's model document is invalid: %s", what);
+						 "the coordinator's description of the model is invalid: %s", what);
 }
 
 /* Total number of dimensions, so that all shapes fit one array. */

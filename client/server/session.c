@@ -244,7 +244,7 @@ parse_members(const json_t *object, FedSession *out, FedError *err)
 	fed_json_int(object, "current_round", &out->current_round);
 	fed_json_int(object, "total_rounds", &out->total_rounds);
 	if (out->status[0] == '\0')
-		return fed_error_set(err, FED_ERR_PROTOCOL, "the session document has no status");
+		return fed_error_set(err, FED_ERR_PROTOCOL, "the coordinator's response does not contain the session's status");
 	out->n_participants = json_array_size(participants);
 	out->participants = calloc(out->n_participants + json_array_size(json_object_get(recruiting, "missing")) + 1, sizeof(FedParticipant));
 	if (out->participants == NULL)

@@ -126,7 +126,7 @@ parse_privacy(const json_t *config, FedTask *task, FedError *err)
 		task->epsilon = -1;
 		fed_json_int(json_object_get(config, "dp_record"), "rounds", &task->record_rounds);
 		return (fed_json_number(json_object_get(config, "dp_record"), "noise_multiplier", &task->record_noise) && task->record_noise > 0) ||
-			fed_error_set(err, FED_ERR_PROTOCOL, "the session has \"dp_mode\" \"record\", but no noise multiplier");
+			fed_error_set(err, FED_ERR_PROTOCOL, "the session's \"dp_mode\" is \"record\", but no noise multiplier is set");
 	}
 	if (!positive(config, "dp_sigma", 0, &task->noise_multiplier, err) ||
 		!positive(config, "dp_clip_norm", 1, &task->clip_norm, err))
@@ -140,7 +140,7 @@ parse_privacy(const json_t *config, FedTask *task, FedError *err)
 	/* Nobody would hide an Island's share of the noise, which is not enough for itself. */
 	if (task->distributed_privacy && !task->secure_aggregation)
 		return fed_error_set(err, FED_ERR_PROTOCOL,
-							 "the session's \"dp_mode\" is \"distributed\", but it does not use secure aggregation");
+							 "the session's \"dp_mode\" is \"distributed\", but the session does not use secure aggregation");
 	return !(task->local_privacy || task->distributed_privacy) || task->differential_privacy ||
 		fed_error_set(err, FED_ERR_PROTOCOL, "the session's \"dp_mode\" is \"%s\", but \"dp_sigma\" is not set", mode);
 }

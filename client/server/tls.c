@@ -73,7 +73,7 @@ fed_conninfo_has_no_secret(const char *conninfo, FedError *err)
 	if (!secret)
 		return true;
 	fed_error_set(err, FED_ERR_USAGE, "a connection string must not contain a password: other users of this machine could read it");
-	return fed_error_hint(err, "put it into a password file (PGPASSFILE, ~/.pgpass) or a service file (PGSERVICEFILE)");
+	return fed_error_hint(err, "store the password in a password file (PGPASSFILE, ~/.pgpass) or a service file (PGSERVICEFILE)");
 }
 
 bool

@@ -487,7 +487,8 @@ fed_put_on_nodes(FedTransport *t, int64_t update_id, const FedSliced *update, co
 	{
 		t->nodes_again = fed_now() + NODES_AWAY;
 		if (why.kind != FED_ERR_STOPPED)
-			fed_log_warning("a node did not accept a slice, so slices are sent through the coordinator: %s", why.message);
+			fed_log_warning("could not upload a slice directly to a worker node, so the update is sent through the coordinator instead: %s",
+							why.message);
 	}
 	json_decref(nodes);
 	return true;

@@ -463,7 +463,7 @@ http_start_session(FedTransport *base, const FedNamedCall *start, char **id, Fed
 	if (!post(base, &create, &document, err) || (session = parse_value(document, err)) == NULL)
 		return false;
 	if (fed_json_text(session, "id") == NULL)
-		fed_error_set(err, FED_ERR_PROTOCOL, "the session document has no id");
+		fed_error_set(err, FED_ERR_PROTOCOL, "the coordinator's response does not contain the session's id");
 	else if ((*id = strdup(fed_json_text(session, "id"))) == NULL)
 		fed_error_memory(err);
 	pass_on_notices(base, json_object_get(session, "notices"));

@@ -314,7 +314,7 @@ main(void)
 	check(!allows("{\"max_local_epochs\":5}", &task, 0, &err), "a limit on local epochs, and a task that states none");
 	task.local_epochs = 5;
 	check(allows("{\"max_local_epochs\":5}", &task, 0, &err), "as many local epochs as are allowed");
-	check(!allows("{\"max_local_epochs\":4}", &task, 0, &err) && strstr(err.message, "to 4; the session has 5") != NULL, "one more");
+	check(!allows("{\"max_local_epochs\":4}", &task, 0, &err) && strstr(err.message, "to 4, but the session uses 5") != NULL, "one more");
 	check(refused("{\"max_local_epochs\":0}") && refused("{\"max_local_epochs\":1.5}"), "the limit is a positive integer");
 	test_local();
 	test_distributed();

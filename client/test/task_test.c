@@ -80,7 +80,7 @@ main(void)
 	check(task != NULL && task->differential_privacy && task->distributed_privacy && !task->local_privacy && task->noise_multiplier == 1.5 &&
 		  task->clip_norm == 2, "noise that is added together with others");
 	fed_task_free(task);
-	check(refused("{\"dp_sigma\": 1, \"dp_mode\": \"distributed\"}", "it does not use secure aggregation"), "such noise without masks is refused");
+	check(refused("{\"dp_sigma\": 1, \"dp_mode\": \"distributed\"}", "the session does not use secure aggregation"), "such noise without masks is refused");
 	check(refused("{\"secure_aggregation\": true, \"dp_mode\": \"distributed\"}", "\"dp_sigma\" is not set"), "and of no size");
 	check(refused("{\"dp_mode\": \"local\"}", "\"dp_sigma\" is not set"), "local noise of no size is refused");
 	check(refused("{\"dp_sigma\": 0, \"dp_mode\": \"local\"}", "\"dp_sigma\" is not a positive number"), "and of size 0");

@@ -229,7 +229,7 @@ train(FedTrainer *base, const FedTask *task, const char *document, FedWork *work
 
 	(void) task;
 	if (work->correction.path != NULL)
-		return fed_error_set(err, FED_ERR_TRAINER, "a region does not support the gradient correction (SCAFFOLD or"
+		return fed_error_set(err, FED_ERR_TRAINER, "a regional coordinator does not support the gradient correction (SCAFFOLD or"
 							 " FedDyn) that this session requires");
 	return fulfil(&order, work->model, work, err);
 }

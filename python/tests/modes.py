@@ -65,7 +65,7 @@ ISLAND = {
     "--update-encoding f16": "test/t/047_encodings.pl",
     "--download-encoding f16": "test/t/047_encodings.pl",
     "--policy sample.csv": "exit 2\n.*sample.csv",
-    "--record-privacy {}": "exit 2\n.*--record-privacy must have",
+    "--record-privacy {}": "exit 2\n.*--record-privacy is invalid: .*required keys",
     "--identity identity": REFUSED,
     "--trust trust": IGNORED,
     "--journal journal": "file journal",

@@ -90,7 +90,7 @@ def test_record_level_privacy_is_noise_but_satisfies_no_policy(tmp_path: Path) -
 def test_sessions_beyond_the_bounds_are_declined(clinic: Clinic) -> None:
     clinic.start(*clinic.invitation(), "--yes", "--require", "noise")
     for config, reason in (
-        ({"local_epochs": 25, "dp_sigma": 1}, "the policy limits local_epochs to 10; the session has 25"),
+        ({"local_epochs": 25, "dp_sigma": 1}, "the policy limits local_epochs to 10, but the session uses 25"),
         ({"local_epochs": 10}, "the policy requires differential privacy"),
     ):
         run = clinic.session(**config)

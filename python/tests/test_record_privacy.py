@@ -311,7 +311,7 @@ def test_a_site_has_one_budget_for_each_dataset_and_unit(cluster, server, tmp_pa
 @pytest.mark.parametrize(
     ("name", "reason"),
     [
-        ("overspent", "epsilon 1, which the site agreed to"),
+        ("overspent", "(epsilon 1) that the site agreed to"),
         ("unconfirmed", "did not confirm record-level privacy"),
         ("damaged", "privacy ledger"),
         ("policy", "requires differential privacy"),
@@ -333,14 +333,14 @@ def test_a_new_name_is_no_new_budget(cluster, server, tmp_path):
     assert study.run() is None
     study.name = "record-new"
     server.create(study.name, "table", columns=COLUMNS, target="ill", epsilon=3)
-    assert "epsilon 3, which the site agreed to" in study.run()
+    assert "(epsilon 3) that the site agreed to" in study.run()
 
 
 def test_a_coordinator_cannot_turn_it_off(cluster, server, tmp_path):
     study = Study(cluster, server, tmp_path, "record-off")
     with cluster.connect() as admin:
         admin.execute("UPDATE federated.workloads SET training = training - 'privacy' WHERE name = 'record-off'")
-    assert "the session has none" in study.run() and not study.journal.read_text()
+    assert "record-level privacy, but the session does not use it" in study.run() and not study.journal.read_text()
 
 
 def test_a_trainer_without_it_is_not_eligible(cluster, server):

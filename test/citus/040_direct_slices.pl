@@ -94,7 +94,7 @@ is(train(sub { interrupt($_[0], sub { $fed->restart_killed }) }), $expected, 'th
 
 my ($node) = $fed->nodes;
 is(train(sub { interrupt($_[0], sub { $node->stop('immediate'); $node->start }) }), $expected, 'a node was killed during an upload: the same bytes');
-like($islands->log_of(1), qr/a node did not accept a slice, so slices are sent through the coordinator/, 'which the Island tells');
+like($islands->log_of(1), qr/could not upload a slice directly to a worker node, so the update is sent through the coordinator/, 'which the Island tells');
 
 # A new process has not met the node yet.
 $islands->end('TERM', 1 .. ISLANDS);
@@ -102,7 +102,7 @@ my $name = $node->host . ':' . $node->port;
 $fed->configure('federated.node_addresses' => "$name=127.0.0.1:1");
 run_island($_) for 1 .. ISLANDS;
 is(train(), $expected, 'a node that Islands cannot reach: the same bytes');
-like($islands->log_of(2), qr/are sent through the coordinator: .*127\.0\.0\.1.*refused/, 'which they tell');
+like($islands->log_of(2), qr/is sent through the coordinator instead: .*127\.0\.0\.1.*refused/, 'which they tell');
 $islands->end('TERM', 1 .. ISLANDS);
 
 # What a node takes, and from whom

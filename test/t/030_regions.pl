@@ -128,7 +128,7 @@ like($south->reason($south->session_for($tree)), qr/worse than the version that 
 # What a region cannot do is refused with the reason, and nothing begins there.
 $tree = $upper->start_session($workload, 1, min_participants => 2, algorithm => 'scaffold');
 ok($upper->wait_for_status($tree, 'failed'), 'regions have no part in SCAFFOLD');
-like($upper->reason($tree), qr/island-1: a region does not support the gradient correction/, 'and say so');
+like($upper->reason($tree), qr/island-1: a regional coordinator does not support the gradient correction/, 'and say so');
 
 # The end above is the end below.
 $tree = $upper->start_session($workload, 3, min_participants => 2);

@@ -66,7 +66,7 @@ like($fed->reason($session), qr{\(island-1: "work/result.json" is not a regular 
 for my $case ([ qr/^fed: --accept requires a workload name, not ""$/m, '--accept', '' ],
 	[ qr/^fed: --only requires a workload name, not ""$/m, '--only', '' ],
 	[ qr/^fed: unknown option --acept; did you mean --accept\?\nusage: fed island run .*\n +fed island step .*\nfed island run --help shows all options\.$/, '--acept', 'x' ],
-	[ qr/^fed: --host-id and one of/, '--host-id', '' ])
+	[ qr/^fed: specify --host-id and exactly one of/, '--host-id', '' ])
 {
 	my ($message, @options) = @$case;
 	my ($out, $err) = run_command([ 'fed', 'island', 'run', '--train', 'true', @options ]);
@@ -139,7 +139,7 @@ interrupted(qr/^fed: stopped watching; the session continues$/m, 'session', 'wat
 $fed->node->stop;
 ($status, $said) = $step->('--back', 1);
 is($status, 3, 'a step does not wait for long for a server that is away');
-like($said, qr/hint: the coordinator is unreachable; the next step resumes from here$/m, 'and says what comes next');
+like($said, qr/hint: the coordinator is unreachable; the next "fed island step" will resume the work$/m, 'and says what comes next');
 interrupted(qr/^fed: could not import the model: stopped on request\n +hint: run the same command again/m, 'model', 'import', $name, $model);
 
 # interrupted(PATTERN, ARGUMENT...): what fed says when it is asked to stop in the middle of a command.

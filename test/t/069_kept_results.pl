@@ -28,7 +28,7 @@ ok($real->wait_for_log(1, qr/could not write the journal/), 'an Island says that
 is($fed->sql('SELECT count(*) FROM federated.rejections'), 0, 'and sends nothing meanwhile');
 
 rename "$dir/unmounted", "$dir/journals" or die "rename: $!";
-ok($real->wait_for_log(1, qr/rejected, storage_full/), 'then the server has no room');
+ok($real->wait_for_log(1, qr/update rejected \(storage_full\)/), 'then the server has no room');
 $fed->configure('federated.max_storage' => 0);
 
 ok($fed->wait_for_status($session, 'completed'), 'the session completes when both are mended');

@@ -27,7 +27,7 @@ static bool
 fail(FedSecaggError *err, size_t line, const char *reason)
 {
 	return fed_secagg_fail(err, FED_SECAGG_MALFORMED,
-						   "task text, line %zu: %s", line, reason);
+						   "task definition, line %zu: %s", line, reason);
 }
 
 static bool
@@ -386,13 +386,13 @@ fed_task_text_parse(const char *text, size_t len, FedSecaggError *err)
 	if (len < 1 || len > FED_TASK_TEXT_BYTES)
 	{
 		fed_secagg_fail(err, FED_SECAGG_MALFORMED,
-						"task text: its length is %zu bytes, but must be between 1 and %d", len, FED_TASK_TEXT_BYTES);
+						"task definition: its length is %zu bytes, but must be between 1 and %d", len, FED_TASK_TEXT_BYTES);
 		return NULL;
 	}
 	if (text[len - 1] != '\n')
 	{
 		fed_secagg_fail(err, FED_SECAGG_MALFORMED,
-						"task text: the last line does not end with LF");
+						"task definition: the last line does not end with LF");
 		return NULL;
 	}
 	task = calloc(1, sizeof(FedTaskText));
@@ -553,7 +553,7 @@ write_lines(Writer *writer, const FedTaskEntry *const *sorted, size_t n,
 	}
 	if (writer->full)
 		return fed_secagg_fail(err, FED_SECAGG_MALFORMED,
-							   "task text: more than %d bytes", FED_TASK_TEXT_BYTES);
+							   "task definition: more than %d bytes", FED_TASK_TEXT_BYTES);
 	return true;
 }
 
