@@ -120,7 +120,7 @@ SELECT bool_and(federated.retry_delay(n) BETWEEN least(10 * 2 ^ (n - 1), 3600) *
 FROM generate_series(1, 100) n;
 SELECT test.try('regress_other', format('SELECT federated_replay_webhook(%L)', :'delivery')) = format('P0002: delivery %s does not exist', :'delivery') AS not_theirs;
 SELECT test.try('regress_creator', format('SELECT federated_replay_webhook(%L)', :'delivery'));
-SELECT test.try('regress_creator', format('SELECT federated_replay_webhook(%L)', :'delivery')) ~ '^55000: delivery .* has not finished yet \| Its state is "pending". Only dead and delivered deliveries can be replayed.$' AS once;
+SELECT test.try('regress_creator', format('SELECT federated_replay_webhook(%L)', :'delivery')) ~ '^55000: delivery .* has not finished yet \| Its state is "pending". A delivery can be replayed only in state "delivered" or "dead".$' AS once;
 -- dead after the last attempt
 UPDATE federated.webhook_deliveries SET attempts = 11 WHERE id = :'delivery';
 SELECT test.lease_again(:'delivery');

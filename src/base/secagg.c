@@ -32,7 +32,7 @@ fed_bytes(bytea *given, Size expected, const char *argument)
 		ereport(ERROR,
 				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
 				 errmsg("argument \"%s\" has the wrong length", argument),
-				 errdetail("It has %zu bytes, but must have %zu.", VARSIZE_ANY_EXHDR(given), expected)));
+				 errdetail("The value is %zu bytes long, but must be %zu bytes long.", VARSIZE_ANY_EXHDR(given), expected)));
 	return (const uint8 *) VARDATA_ANY(given);
 }
 

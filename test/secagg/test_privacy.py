@@ -237,7 +237,7 @@ class Charges(Private):
     def check_no_reveal(self):
         """Whoever owns the tables cannot open it without its charge."""
         said = self.refused("UPDATE federated.secagg_attempts SET state = 'reveal' WHERE id = %s", self.attempt_id())
-        self.assertIn('cannot enter state "reveal": it has no charge', said)
+        self.assertIn('cannot enter state "reveal": the round has no charge', said)
         self.check_no_shares()
 
     def check_no_shares(self):

@@ -98,7 +98,7 @@ like($err, qr/NaN or infinite value in tensor "b" at \[0\].*--trainable/s, 'and 
 ok($ok, 'the corrected command works') or diag($err);
 ($ok, $out, $err) = fed(qw(model import parts), "$dir/parts.safetensors", qw(--create --trainable ^b));
 ok(!$ok, 'another choice of tensors is refused');
-like($err, qr/match "\^w", not those that match "\^b"/, 'by both expressions');
+like($err, qr/match "\^w", and this cannot be changed to "\^b"/, 'by both expressions');
 
 # The same over HTTP, with a token that a mail program has wrapped and Windows has saved.
 my $http = FederatedTest::Http->new($fed);
@@ -114,7 +114,7 @@ ok(!$ok && $fed->sql(q{SELECT count(*) FROM federated.workloads WHERE name = 'mo
 ($ok, $out, $err) = fed(qw(model import more), "$dir/more.safetensors", qw(--create --trainable ^b), @over_http);
 ok($ok, 'and the corrected one works') or diag($err);
 ($ok, $out, $err) = fed(qw(model import more), "$dir/more.safetensors", qw(--create --trainable ^c), @over_http);
-like($err, qr/match "\^b", not those that match "\^c"/, 'unless it asks for something else');
+like($err, qr/match "\^b", and this cannot be changed to "\^c"/, 'unless it asks for something else');
 
 $node->stop;
 done_testing();

@@ -155,7 +155,7 @@ like($watched, qr/noise added by the Islands together/, 'fed session watch says 
 my ($started, $said) = run_command([ 'fed', 'session', 'start', 'Warned', '--workload', $name, '--rounds', '1', '--config',
 	'{"secure_aggregation": true, "dp_sigma": 0.25, "min_participants": 20}', '--dsn', $node->connstr('postgres') ]);
 like($started, qr/\A[0-9a-f-]{36}\n?\z/, 'fed session start prints an id');
-like($said, qr/^WARNING:  differential privacy of this session: no meaningful guarantee\nDETAIL:  Its 1 rounds spend .*\nHINT:  Use more noise/m,
+like($said, qr/^WARNING:  differential privacy of this session: no meaningful guarantee\nDETAIL:  Its 1 rounds spend .*\nHINT:  Raise dp_sigma/m,
 	'and on standard error what the server warns of');
 like($said, qr/^NOTICE:  any 3 of a round's 20 Islands must add enough noise/m, 'among it how much noise so many Islands make');
 like($said, qr/^NOTICE:  the Islands add the noise together: it protects them from the coordinator/m, 'and its notices');

@@ -92,7 +92,7 @@ const PLANS: Plan[] = [
     id: 'robust',
     part: 'more',
     title: 'Byzantine-robust aggregation',
-    text: 'Prevents a few faulty or malicious Islands from poisoning the model. It requires more Islands and can discard updates from unusual data. It works with local differential privacy, but not with central differential privacy or secure aggregation.',
+    text: 'Prevents a few faulty or malicious Islands from poisoning the model. It requires more Islands and may also discard honest updates from Islands with unusual data. It works with local differential privacy, but not with central differential privacy or secure aggregation.',
     keys: ['aggregation'],
     readBy: 'aggregation',
     starts: { aggregation: 'median' },

@@ -93,7 +93,7 @@ const MOST_NAMED = 10;
 
 export function unverifiedWords(hosts: string[]): string {
   const named = listWords(hosts.length > MOST_NAMED ? [...hosts.slice(0, MOST_NAMED), `${formatCount(hosts.length - MOST_NAMED)} more`] : hosts);
-  const remedy = hosts.length === 1 ? `Ask that site to run “fed keys ${hosts[0]}”.` : 'Ask each of these sites to run “fed keys” followed by its Island name.';
+  const remedy = hosts.length === 1 ? `Ask that site to run “fed keys ${hosts[0]}”.` : 'Ask each of these sites to run “fed keys NAME”, where NAME is the name of its Island.';
   return `${named} ${hosts.length === 1 ? 'has' : 'have'} not verified the other Islands’ keys and would decline secure aggregation. ${remedy}`;
 }
 

@@ -77,7 +77,7 @@ BEGIN
 		RAISE EXCEPTION USING
 			ERRCODE = 'invalid_parameter_value',
 			MESSAGE = 'argument "anchor" is not a valid export of federated_ledger_anchor()',
-			DETAIL = 'It must be a version 1 object whose digest matches its content.';
+			DETAIL = 'The value must be a JSON object in which "version" is 1 and "digest" matches the content.';
 	END IF;
 	RETURN QUERY SELECT * FROM federated.audit(anchor);
 END

@@ -54,7 +54,7 @@ BEGIN
 		RAISE EXCEPTION USING
 			ERRCODE = 'insufficient_privilege',
 			MESSAGE = format('permission denied to invite Island "%s"', host_id),
-			DETAIL = 'It has already joined, or it was not registered by this workload''s owner.',
+			DETAIL = 'The Island has already joined, or was not first invited to this workload by the workload''s owner.',
 			HINT = 'Invite the site under another name, or ask an administrator.';
 	END IF;
 END

@@ -15,7 +15,7 @@ BEGIN
 		RAISE EXCEPTION USING
 			ERRCODE = 'invalid_parameter_value',
 			MESSAGE = 'argument "metrics" is not valid',
-			DETAIL = 'It must be an object of at most 10,000 characters whose values are numbers.';
+			DETAIL = 'The metrics must be a JSON object with numeric values, no longer than 10,000 characters.';
 	END IF;
 	PERFORM federated.limit_idle();
 	UPDATE federated.model_versions v SET held_out = federated_set_held_out.metrics

@@ -427,7 +427,7 @@ BEGIN
 		RAISE EXCEPTION USING
 			ERRCODE = 'program_limit_exceeded',
 			MESSAGE = 'the model is too large for a single bytea value',
-			DETAIL = format('It has %s bytes, but the maximum is 1000000000.', source.data_bytes + octet_length(header)),
+			DETAIL = format('Its size is %s bytes, but the maximum is 1000000000.', source.data_bytes + octet_length(header)),
 			HINT = 'Use "fed model export", which has no limit.';
 	END IF;
 	RETURN federated.safetensors_join(header, source.data_bytes, federated.trainable_tensors(exported.workload_id),

@@ -173,7 +173,7 @@ BEGIN
 		RAISE EXCEPTION USING
 			ERRCODE = 'unique_violation',
 			MESSAGE = format('workload "%s" already exists', entry.workload),
-			DETAIL = 'It was created after the one in the trash was deleted.';
+			DETAIL = 'The deleted workload cannot be restored, because a newer workload uses its name.';
 	END IF;
 	FOREACH relation IN ARRAY '{workloads,tensors,model_versions,version_details,workload_heads,head_moves,consents,sample_ceilings}'::name[] LOOP
 		rows := entry.content -> relation;

@@ -71,7 +71,7 @@ SET search_path = pg_catalog, pg_temp
 AS $$
 DECLARE
 	problem CONSTANT text := CASE
-		WHEN name = '' OR length(name) > 200 THEN format('It must have 1 to 200 characters, but has %s.', length(name))
+		WHEN name = '' OR length(name) > 200 THEN format('The length must be between 1 and 200 characters, but is %s.', length(name))
 		WHEN name ~ '^[0-9]+$' THEN format('The name "%s" is a number, which would be mistaken for a workload id.', name)
 		WHEN name <> federated.one_line(name) THEN format('The name "%s" must not contain line breaks or control characters, or start like a spreadsheet formula.', federated.one_line(name)) END;
 BEGIN
@@ -103,7 +103,7 @@ BEGIN
 		RAISE EXCEPTION USING
 			ERRCODE = 'invalid_parameter_value',
 			MESSAGE = 'argument "trainable" is too large',
-			DETAIL = format('It must have at most 1048576 bytes, but has %s.', octet_length(trainable));
+			DETAIL = format('The maximum size is 1048576 bytes, but the value has %s bytes.', octet_length(trainable));
 	END IF;
 	BEGIN
 		PERFORM '' ~ trainable;
@@ -239,7 +239,7 @@ BEGIN
 	IF existing.trainable IS DISTINCT FROM trainable AND trainable IS NOT NULL THEN
 		RAISE EXCEPTION USING
 			ERRCODE = 'invalid_parameter_value',
-			MESSAGE = format('workload "%s" trains %s, not those that match "%s"', existing.name,
+			MESSAGE = format('workload "%s" trains %s, and this cannot be changed to "%s"', existing.name,
 							 coalesce('the tensors that match "' || existing.trainable || '"', 'all float tensors'), trainable),
 			HINT = format('The trainable tensors are fixed when a workload is created. Use another name or, if the'
 						  ' workload has no model, run SELECT federated_delete_workload(%s).',

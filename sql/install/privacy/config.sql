@@ -254,7 +254,7 @@ BEGIN
 		RAISE EXCEPTION USING
 			ERRCODE = 'invalid_parameter_value',
 			MESSAGE = format('workload "%s" cannot be trained with differential privacy', workload.name),
-			DETAIL = format('Noise would make its running statistics negative: %s.', left(statistics, 500)),
+			DETAIL = format('Noise could make these running statistics negative: %s.', left(statistics, 500)),
 			HINT = 'Use layers without running statistics, such as group normalisation, or import the model with a --trainable expression that leaves them out.';
 	END IF;
 END

@@ -102,7 +102,7 @@ BEGIN
 	IF problem IS NOT NULL THEN
 		RAISE EXCEPTION USING
 			ERRCODE = 'object_not_in_prerequisite_state',
-			MESSAGE = format('session %s cannot have spent any privacy budget', session_id),
+			MESSAGE = format('cannot charge lost rounds to the privacy budget of session %s', session_id),
 			DETAIL = problem || '.';
 	END IF;
 	PERFORM federated.charge_lost(session, rounds);

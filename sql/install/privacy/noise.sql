@@ -103,8 +103,8 @@ BEGIN
 		RAISE EXCEPTION USING
 			ERRCODE = 'object_not_in_prerequisite_state',
 			MESSAGE = format('could not generate the noise for round %s', round.round_no),
-			DETAIL = format('dp_sigma is %s and the noise on the count of clipped updates is %s. The count must use less privacy budget'
-							' than the whole round, and the remaining noise must fit the quantization grid.',
+			DETAIL = format('dp_sigma is %s and the noise on the count of clipped updates is %s. Either the noise on the count is too low'
+							' for this dp_sigma, or the noise on the updates is outside the supported range.',
 							charge.noise_multiplier, coalesce(charge.count_noise::text, 'none'));
 	END IF;
 	charge.grid := charge.clip_norm / 2.0::float8 ^ bits;

@@ -70,7 +70,7 @@ BEGIN
 		RAISE EXCEPTION USING
 			ERRCODE = 'object_not_in_prerequisite_state',
 			MESSAGE = format('workload "%s" needs a trainer with record-level differential privacy per %s', workload.name, needed),
-			HINT = 'Use "fed join" of version 0.4.0 or later, or give "fed island run" the option --record-privacy.';
+			HINT = 'Use "fed join" (version 0.4.0 or later), or pass --record-privacy to "fed island run".';
 	END IF;
 END
 $$;
@@ -185,7 +185,7 @@ BEGIN
 		RAISE EXCEPTION USING
 			ERRCODE = 'object_not_in_prerequisite_state',
 			MESSAGE = format('the privacy budget of workload "%s" is used up', workload.name),
-			DETAIL = format('Of epsilon %s, %s is left that no session has spent or reserved.',
+			DETAIL = format('The budget is epsilon %s, and only %s is left. Sessions have spent or reserved the rest.',
 							federated.short_number((workload.training #> '{privacy,epsilon}')::float8), federated.short_number(remaining)),
 			HINT = 'Further training needs a new workload, and a higher budget at each site. To divide a budget among sessions, give each an epsilon_budget.';
 	ELSIF share NOT BETWEEN 0.05 AND remaining THEN

@@ -246,7 +246,7 @@ BEGIN
 		RAISE WARNING USING
 			MESSAGE = 'the noise added in this session can make the model useless',
 			DETAIL = federated.noise_notice(config, least_there, parameters) || '.',
-			HINT = 'Use more participants, train fewer parameters (a smaller adapter) or less noise (dp_sigma). With few sites, protect each row or person instead: create the workload with --epsilon.';
+			HINT = 'Add participants, train fewer parameters (a smaller adapter), or lower dp_sigma. With few sites, use record-level privacy instead: create the workload with --epsilon.';
 	END IF;
 	planned := federated.planned_privacy(config, least_there, session.total_rounds);
 	planned.epsilon := least(planned.epsilon, (config -> 'epsilon_budget')::float8);
@@ -256,7 +256,7 @@ BEGIN
 			MESSAGE = format('differential privacy of this session: %s', warning),
 			DETAIL = format('Its %s rounds spend epsilon %s with dp_sigma %s.', session.total_rounds,
 							federated.short_bound(planned.epsilon), config ->> 'dp_sigma'),
-			HINT = 'Use more noise (dp_sigma), fewer rounds or an epsilon_budget. Compare them with SELECT * FROM federated_plan_privacy(...).';
+			HINT = 'Raise dp_sigma, run fewer rounds, or set epsilon_budget. Compare the options with SELECT * FROM federated_plan_privacy(...).';
 	END IF;
 	FOREACH notice IN ARRAY array_remove(federated.privacy_notices(config, planned.epsilon) || federated.excess_notice(config, admitted)
 												 || CASE WHEN federated.noise_ratio(config, least_there, parameters) <= 5

@@ -116,7 +116,7 @@ BEGIN
 		RAISE EXCEPTION USING
 			ERRCODE = 'object_not_in_prerequisite_state',
 			MESSAGE = format('this region takes part in session %s as Island "%s"', upper_id, session.upper_island),
-			DETAIL = format('The call specified Island "%s".', island);
+			DETAIL = format('The region cannot also take part as Island "%s".', island);
 	END IF;
 	RETURN session;
 END

@@ -17,7 +17,7 @@ BEGIN
 	RAISE EXCEPTION USING
 		ERRCODE = 'object_not_in_prerequisite_state',
 		MESSAGE = format('%s of federated.%s is not allowed', TG_OP, TG_TABLE_NAME),
-		DETAIL = 'Data that Islands have relied on in an attempt is immutable.';
+		DETAIL = 'The records of a secure aggregation attempt cannot be changed, because Islands rely on them.';
 END
 $$;
 COMMENT ON FUNCTION federated.refuse_secagg_change() IS 'Trigger: refuses (55000) every change that it is called for';
@@ -90,7 +90,7 @@ BEGIN
 		RAISE EXCEPTION USING
 			ERRCODE = 'object_not_in_prerequisite_state',
 			MESSAGE = format('cannot change the parameters of attempt %s of round %s', old.attempt, old.round_no),
-			DETAIL = 'Islands have already used them, so mode, base, c0, grid, noise, n, t, ctx and sets can be written only once.';
+			DETAIL = 'The parameters of a secure aggregation attempt can be set only once, because Islands rely on them.';
 	ELSIF old.state <> new.state AND NOT (CASE new.state
 		WHEN 'share' THEN old.state = 'advertise'
 		WHEN 'mask' THEN old.state = 'share'
@@ -122,7 +122,7 @@ BEGIN
 		RAISE EXCEPTION USING
 			ERRCODE = 'object_not_in_prerequisite_state',
 			MESSAGE = format('attempt %s of round %s cannot begin in state "%s"', new.attempt, new.round_no, new.state),
-			DETAIL = 'An attempt must begin in state advertise, without a roster or sets.';
+			DETAIL = 'A secure aggregation attempt must begin in state "advertise", with no participants or results recorded.';
 	END IF;
 	RETURN new;
 END
@@ -176,7 +176,7 @@ BEGIN
 		OR num_nonnulls(new.u, new.shared_at, new.complaints, new.upload_signature, new.agreed_at, new.revealed_at) > 0 THEN
 		RAISE EXCEPTION USING
 			ERRCODE = 'object_not_in_prerequisite_state',
-			MESSAGE = 'an Island can join an attempt only by advertising its keys while the attempt is in state "advertise"';
+			MESSAGE = 'an Island can join a secure aggregation attempt only in state "advertise", and must send its public keys first';
 	END IF;
 	RETURN new;
 END
@@ -206,7 +206,7 @@ BEGIN
 		RAISE EXCEPTION USING
 			ERRCODE = 'object_not_in_prerequisite_state',
 			MESSAGE = format('cannot unmask a sum of only %s updates', coalesce(cardinality(summed), 0)),
-			DETAIL = format('Attempt %s of round %s requires %s.', new.attempt, new.round_no, greatest(new.t, 3));
+			DETAIL = format('Attempt %s of round %s requires at least %s updates.', new.attempt, new.round_no, greatest(new.t, 3));
 	END IF;
 	new.sets := federated.secagg_sets(new.ctx, shared, summed);
 	RETURN new;

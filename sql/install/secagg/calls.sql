@@ -109,7 +109,7 @@ BEGIN
 		RAISE EXCEPTION USING
 			ERRCODE = 'object_not_in_prerequisite_state',
 			MESSAGE = format('attempt %s of round %s is in state "%s"', attempt, round, current.state),
-			DETAIL = 'The requested data is not final yet, the attempt has ended, or the Island joined too late.';
+			DETAIL = 'Either the requested data is not ready yet, this secure aggregation attempt was aborted, or the Island joined too late.';
 	END IF;
 	RETURN own;
 END

@@ -109,14 +109,14 @@ BEGIN
 	IF NOT federated.is_private(session.config) THEN
 		RETURN new;
 	ELSIF new.state = 'agree' THEN
-		has := (SELECT 'the result of another' FROM federated.rounds r WHERE r.id = new.round_id AND r.result_version_id IS NOT NULL);
+		has := (SELECT 'the result of another attempt' FROM federated.rounds r WHERE r.id = new.round_id AND r.result_version_id IS NOT NULL);
 	ELSE
 		has := federated.uncharged(new, session);
 	END IF;
 	IF has IS NOT NULL THEN
 		RAISE EXCEPTION USING
 			ERRCODE = 'object_not_in_prerequisite_state',
-			MESSAGE = format('attempt %s of round %s cannot enter state "%s": it has %s', new.attempt, new.round_no, new.state, has),
+			MESSAGE = format('attempt %s of round %s cannot enter state "%s": the round has %s', new.attempt, new.round_no, new.state, has),
 			DETAIL = 'In a differentially private session, each sum must be charged to the privacy budget before any'
 				' share is revealed.';
 	END IF;

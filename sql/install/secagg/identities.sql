@@ -14,7 +14,7 @@ BEGIN
 		RAISE EXCEPTION USING
 			ERRCODE = 'invalid_parameter_value',
 			MESSAGE = format('argument "%s" has the wrong length', argument),
-			DETAIL = format('It has %s bytes, but must have %s.', octet_length(given), expected);
+			DETAIL = format('The value is %s bytes long, but must be %s bytes long.', octet_length(given), expected);
 	END IF;
 END
 $$;

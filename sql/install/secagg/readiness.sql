@@ -15,7 +15,7 @@ BEGIN
 		RAISE EXCEPTION USING
 			ERRCODE = 'invalid_parameter_value',
 			MESSAGE = 'argument "keys" has the wrong length',
-			DETAIL = format('It must consist of at most 16384 keys of 32 bytes each, but has %s bytes.', octet_length(keys));
+			DETAIL = format('The value is %s bytes long, but must be a concatenation of up to 16384 keys of 32 bytes each.', octet_length(keys));
 	END IF;
 	reported := ARRAY(SELECT substr(keys, at, 32) FROM generate_series(1, octet_length(keys), 32) at ORDER BY 1);
 	UPDATE federated.island_identities d SET trusted_keys = reported WHERE d.island_id = me.id AND d.trusted_keys IS DISTINCT FROM reported;

@@ -113,7 +113,7 @@ BEGIN
 		RAISE EXCEPTION USING
 			ERRCODE = 'insufficient_privilege',
 			MESSAGE = format('role "%s" may not send slice %s of update %s to this node', federated.caller_role(), slice, update_id),
-			DETAIL = 'Only the Island that owns the update may send it, and only until the update is restarted or committed.',
+			DETAIL = 'Only the Island that owns the update may send its slices. This permission ends when the update is restarted or committed.',
 			HINT = format('Call federated_update_nodes(%s) on the coordinator, or send the slice there.', update_id);
 	END IF;
 	RETURN permit;

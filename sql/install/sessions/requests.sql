@@ -18,7 +18,7 @@ BEGIN
 		RAISE EXCEPTION USING
 			ERRCODE = 'invalid_parameter_value',
 			MESSAGE = 'argument "request_key" is not valid',
-			DETAIL = format('It must have 1 to 200 characters, but has %s.', length(request_key));
+			DETAIL = format('The length must be between 1 and 200 characters, but is %s.', length(request_key));
 	END IF;
 	-- The first request may still be at work, or its connection lost in an open transaction.
 	PERFORM federated.limit_idle();

@@ -113,7 +113,7 @@ BEGIN
 		RAISE EXCEPTION USING
 			ERRCODE = 'invalid_parameter_value',
 			MESSAGE = 'name of a session is not valid',
-			DETAIL = format('It must have 1 to 200 characters, but has %s.', length(name));
+			DETAIL = format('The length must be between 1 and 200 characters, but is %s.', length(name));
 	END IF;
 	IF total_rounds NOT BETWEEN 1 AND 1000000 THEN
 		RAISE EXCEPTION USING

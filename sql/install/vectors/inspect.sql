@@ -163,7 +163,7 @@ BEGIN
 		RAISE EXCEPTION USING
 			ERRCODE = 'object_not_in_prerequisite_state',
 			MESSAGE = format('the updates of round %s are no longer stored', found_row.round_no),
-			DETAIL = format('The round is %s, and updates are deleted when their round ends.', found_row.state);
+			DETAIL = format('The state of the round is "%s". Updates are deleted when their round ends.', found_row.state);
 	ELSIF federated.uses_secagg(session.config) THEN
 		RAISE EXCEPTION USING
 			ERRCODE = 'object_not_in_prerequisite_state',

@@ -281,7 +281,7 @@ BEGIN
 		RAISE EXCEPTION USING
 			ERRCODE = 'object_not_in_prerequisite_state',
 			MESSAGE = format('delivery %s has not finished yet', delivery),
-			DETAIL = format('Its state is "%s". Only dead and delivered deliveries can be replayed.', found_row.state);
+			DETAIL = format('Its state is "%s". A delivery can be replayed only in state "delivered" or "dead".', found_row.state);
 	END IF;
 END
 $$;

@@ -38,7 +38,7 @@ DECLARE
 BEGIN
 	PERFORM federated.require_argument('url', url);
 	IF length(url) > 2000 THEN
-		PERFORM federated.refuse_url('is too long', format('It must have at most 2000 characters, but has %s.', length(url)));
+		PERFORM federated.refuse_url('is too long', format('The maximum length is 2000 characters, but the URL has %s.', length(url)));
 	ELSIF url ~ '^[^/]*//[^/?#]*@' THEN
 		PERFORM federated.refuse_url('must not contain a user name or password',
 			'Authenticate requests by their Federated-Signature header, or use a secret path.');

@@ -74,7 +74,7 @@ SELECT federated.define_endpoint('export_model', 'workload_id bigint, version in
 			RAISE EXCEPTION USING
 				ERRCODE = 'program_limit_exceeded',
 				MESSAGE = 'the model is too large for a single response',
-				DETAIL = format('It has %s bytes, but responses without nginx are limited to %s bytes.', part.total, most),
+				DETAIL = format('Its size is %s bytes. Without nginx, a response is limited to %s bytes.', part.total, most),
 				HINT = 'Use "fed model export --url", which has no limit.';
 		END IF;
 		RETURN @extschema@.federated_export_model(workload_id, version);
