@@ -33,7 +33,7 @@ def whole(value: Any, name: str, least: int = 1) -> int:
     """A number that counts something. What else was given is said with the argument's name."""
     found = plain(value)
     if isinstance(found, bool) or not isinstance(found, (int, float)) or found != found // 1 or found < least:
-        raise FederatedError(f"{name} is {value!r:.80}, but must be an integer of at least {least}")
+        raise FederatedError(f"{name} must be an integer of at least {least}, but got {value!r:.80}")
     return int(found)
 
 
@@ -41,7 +41,7 @@ def need_function(function: Any, name: str, *given: tuple[str, ...]) -> None:
     """Refuses what is no function, or takes other arguments than one of the given lists has."""
     calls = " or ".join(f"{name}({', '.join(arguments)})" for arguments in given)
     if not callable(function):
-        raise FederatedError(f"{name} is {function!r:.80}, but must be a function with the signature {calls}")
+        raise FederatedError(f"{name} must be a function with the signature {calls}, but got {function!r:.80}")
     try:
         signature = inspect.signature(function)
     except (TypeError, ValueError):
@@ -49,7 +49,7 @@ def need_function(function: Any, name: str, *given: tuple[str, ...]) -> None:
         return
     if not any(fits(signature, arguments) for arguments in given):
         own = getattr(function, "__name__", type(function).__name__)
-        raise FederatedError(f"{name} must have the signature {calls}, but is {own}{signature}")
+        raise FederatedError(f"{name} must have the signature {calls}, but got {own}{signature}")
 
 
 def fits(signature: inspect.Signature, arguments: tuple[str, ...]) -> bool:
@@ -77,7 +77,7 @@ def count(data: Any, name: str = "samples") -> int:
     """How many samples there are. Of several parts, such as (x, y) or {"train": …, "test": …}, those of the first."""
     if isinstance(data, (str, bytes, os.PathLike)):
         raise FederatedError(
-            f"{name} is {data!r:.80}, but must be the data itself, not a path or string; load the data first"
+            f"{name} must be the data itself, not a path or string, but got {data!r:.80}; load the data first"
         )
     if is_number(data):
         return whole(data, name)

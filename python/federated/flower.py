@@ -70,7 +70,7 @@ def simulate(
     """
     if not isinstance(clients, Mapping):
         if partitions is None:
-            raise FederatedError("a single client needs partitions=, the number of Islands to simulate")
+            raise FederatedError("with a single client, pass partitions= to set the number of Islands to simulate")
         clients = {f"node-{number}": clients for number in range(partitions)}
     places = [{"partition-id": number, "num-partitions": len(clients)} for number in range(len(clients))]
     sites = {

@@ -121,7 +121,7 @@ SITE_DATA = {
     "--recipe ward:Notes": 'not "ward:Notes"',
     "--max-epochs 7": "Local epochs: at most 7 ",
     "--require noise": "Noise: yes",
-    "--use tuned": "You use the tuned model",
+    "--use tuned": "You are using the tuned model",
     "--compare no": "python/tests/test_comparison.py",
     **all_of("exit 1\n.*needs a workload with record-level privacy", "--max-epsilon 5", "--dataset ward"),
 }

@@ -65,7 +65,9 @@ def test_the_model_may_be_returned(desk: Callable[..., Any]) -> None:
         return weights
 
     assert desk(SENT).do({}, train)["w"].tolist() == [2, 3]
-    with pytest.raises(FederatedError, match=r'"w" from <lambda>\(\) is not a number .* train the model in place'):
+    with pytest.raises(
+        FederatedError, match=r'"w" from <lambda>\(\) must be a number, but got .* train the model in place'
+    ):
         desk(SENT).do({}, lambda weights, task: {"w": weights["w"] + 1})
 
 
@@ -118,7 +120,7 @@ def test_a_metric_that_is_no_number_is_named(desk: Callable[..., Any]) -> None:
     def evaluate(weights: dict[str, Any]) -> dict[str, object]:
         return {"loss": "good"}
 
-    with pytest.raises(FederatedError, match=r"loss. from evaluate.*is not a number but 'good'"):
+    with pytest.raises(FederatedError, match=r"loss. from evaluate.*must be a number, but got 'good'"):
         desk(SENT).do({}, add_one, evaluate)
 
 
@@ -167,7 +169,7 @@ def test_dicts_that_are_no_models(model: Any) -> None:
 
 
 def test_logged_words(desk: Callable[..., Any]) -> None:
-    with pytest.raises(FederatedError, match=r'"loss" from task\.log\(\) is not a number but \'low\''):
+    with pytest.raises(FederatedError, match=r'"loss" from task\.log\(\) must be a number, but got \'low\''):
         desk(SENT).do({}, lambda weights, task: task.log(loss="low"))
 
 

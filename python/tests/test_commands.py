@@ -97,7 +97,7 @@ def test_what_a_command_cannot_do(monkeypatch: pytest.MonkeyPatch, capsys: pytes
     assert commands.run(code) == 1
     assert capsys.readouterr().err == 'fed: --code-file "missing" cannot be read: No such file or directory\n'
     assert commands.run(["workload", "create", "risk", "--recipe", "table", "--option", "base=small"]) == 1
-    assert 'fed: --option has "base", which is not an option of a recipe' in capsys.readouterr().err
+    assert 'fed: "base" is not a recipe option and cannot be set with --option' in capsys.readouterr().err
     monkeypatch.setitem(sys.modules, "psycopg", None)
     for name in [name for name in sys.modules if name.startswith(("federated.data", "federated.commands."))]:
         monkeypatch.delitem(sys.modules, name)

@@ -233,12 +233,17 @@ def test_a_site_compares_and_uses_its_tuned_model(
     name, home = clinic.name, clinic.home
     patients(clinic.file, 700)
     clinic.start(*clinic.invitation(["--use", "tuned"]), "--yes")
-    assert "also trains alone and tunes each new version: about " in clinic.log.read_text()
+    assert (
+        "also trains a model on your data alone and tunes each new version. This takes about " in clinic.log.read_text()
+    )
     assert "not ready yet" in clinic.fed("export", name, tmp_path / "out", "--as", "merged", status=1)
     version = clinic.train()
     clinic.until(lambda: "See fed status" in clinic.log.read_text())
     status = clinic.fed("status")
-    assert f"It uses version {version}, the current one, tuned here" in status and "tuned here (in use)" in status
+    assert (
+        f"This Island is using version {version}, the current one, tuned here" in status
+        and "tuned here (in use)" in status
+    )
     # A site that trains with nobody else gains nothing.
     assert "Joining paid" not in status and "Memorisation: none detected" in status
     assert [line["event"] for line in home.events()][-1] == "installed", "nothing is sent afterwards"
@@ -282,13 +287,15 @@ def examples_of(home: Home) -> Any:
 
 def test_a_site_that_joined_earlier_stays_as_it_is(joined: Clinic) -> None:  # noqa: F811
     home, resume = joined.home, ["join", "--resume", joined.name]
-    assert "trains alone" not in joined.fed(*resume, "--dry-run")
+    assert "trains a model on your data alone" not in joined.fed(*resume, "--dry-run")
     home.settings = {key: value for key, value in home.settings.items() if key not in comparing.NEW_SITE}
     home.models.mkdir()
     (home.models / "newest.json").write_text(json.dumps({"version": 7, "folder": "model-7", "use": "ask it"}))
     for command in (resume, ["join", *joined.invitation([]), "--yes"]):
-        assert "trains alone" not in joined.fed(*command) and not comparing.is_pending(home)
-    assert "also trains alone" in joined.fed(*resume, "--compare", "yes") and comparing.is_pending(home)
+        assert "trains a model on your data alone" not in joined.fed(*command) and not comparing.is_pending(home)
+    assert "also trains a model on your data alone" in joined.fed(*resume, "--compare", "yes") and comparing.is_pending(
+        home
+    )
     assert "Version 7 is compared with training alone when the Island runs." in joined.fed("status")
 
 
@@ -440,7 +447,7 @@ def test_simulate_uses_the_loss_of_evaluate() -> None:
     assert report["a"]["verdict"] == "did not pay" and report["a"]["models"]["joint"]["loss"] > 4
     for changes, message in (
         ({}, "needs the loss of each example"),
-        ({"compare": "yes"}, "compare must be True or False"),
+        ({"compare": "yes"}, "the compare argument must be True or False"),
         ({"sites": {"a": [1] * 9}}, "at least 10 examples"),
         ({"sites": {"a": set(range(20))}}, "of the type set"),
         ({"sites": {"a": ([1] * 20, [2] * 30)}}, "differ in length"),

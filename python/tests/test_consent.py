@@ -39,11 +39,11 @@ def test_the_screen(joined: Clinic, tmp_path: Path) -> None:
     for phrase in (
         "administrators can read your updates, unless a session uses secure aggregation",
         "You may be the only site in a session",
-        "and the other sites get the model",
+        "The model is shared with the workload's owner, a session's creator, the administrators and the other sites",
         "Models can memorise",
         "Local epochs: at most 10 in a round",
-        "Secure aggregation: no, each session decides",
-        "Noise: no, each session decides",
+        "Secure aggregation: not guaranteed; each session decides",
+        "Noise: not guaranteed; each session decides",
         "Your consent covers all later sessions",
     ):
         assert phrase in said
@@ -128,7 +128,7 @@ def test_keys_are_verified_without_a_restart(joined: Clinic, tmp_path: Path) -> 
         assert f"2 of the 2 other sites' keys are not verified. Run fed keys {names[0]}." in joined.fed("status")
         words = joined.fed("keys", names[0]).splitlines()[1]
         assert verified() == [False] * 3
-        assert "needs all eight words, but has 2" in joined.fed("keys", names[0], "--words", "dajip rozag", status=1)
+        assert "needs all eight words, but got 2" in joined.fed("keys", names[0], "--words", "dajip rozag", status=1)
         # The coordinator knows at once, without the Island's help.
         islands[0].send_signal(signal.SIGSTOP)
         try:

@@ -210,7 +210,7 @@ def test_numbers_of_any_country(tmp_path: Path) -> None:
     assert numbers(path, ["1.234"], decimal=",") == [1234]
     # Nobody writes thousands with a leading zero.
     assert numbers(path, ["0.125"]) == numbers(path, ["0,125"]) == [0.125]
-    with pytest.raises(FederatedError, match='decimal is "comma", but must be'):
+    with pytest.raises(FederatedError, match=r'the decimal separator must be .*, but got "comma"'):
         numbers(path, ["1.234"], decimal="comma")
     assert number(Decimal("1.500"), ",") == 1.5
     with pytest.raises(ValueError, match='"many" is not a number'):
@@ -254,5 +254,5 @@ def test_days_and_months_are_never_guessed() -> None:
         days(["13/04/2025", "04/13/2025"])
     with pytest.raises(FederatedError, match="may have swapped day and month"):
         days([date(2025, 3, 4), "13/04/2025"], **answers)
-    with pytest.raises(FederatedError, match='date-order is "year", but must be'):
+    with pytest.raises(FederatedError, match='date-order must be day or month, but got "year"'):
         days(["03/04/2025"], **{"date-order": "year"})

@@ -219,7 +219,9 @@ def test_what_travels_with_the_base(
     with pytest.raises(FederatedError, match=r'base" does not record which model version it was exported from'):
         version.server.version_of(tmp_path / "base")
     write_origin(tmp_path / "base", {"workload": "w", "version": "7", "digest": "00"})
-    with pytest.raises(FederatedError, match=r'exported from version 7 of workload "w", but no version .* its digest'):
+    with pytest.raises(
+        FederatedError, match=r'exported from version 7 of workload "w", but its digest does not match any version'
+    ):
         version.server.version_of(tmp_path / "base")
 
 

@@ -41,8 +41,8 @@ def test_four_hospitals(cluster, url, tmp_path):  # noqa: F811
     (tmp_path / "token").write_text(token(cluster, "carol", "creator"))
     (tmp_path / "token").chmod(0o600)
     create = command_in(MANUAL, "workload create heart")
-    assert 'workload 1 "heart"' in re.sub(
-        r"workload \d+", "workload 1", said(fed(tmp_path, *create, "--url", url, "--token-file", tmp_path / "token"))
+    assert 'Workload "heart" (ID 1)' in re.sub(
+        r"ID \d+", "ID 1", said(fed(tmp_path, *create, "--url", url, "--token-file", tmp_path / "token"))
     )
     admin = federated.connect(url=url, token=token(cluster, "root", "admin"))
     files = {name: HEART / f"processed.{name}.data" for name in ROWS}

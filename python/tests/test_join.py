@@ -136,7 +136,7 @@ def test_from_a_file_and_a_code_to_a_model(cluster: Cluster, url: str, tmp_path:
         assert len(words) == 8
         others = fed(tmp_path / "home", "keys", "clinic-a", "--words", " ".join(reversed(words)))
         assert "Do not trust" in said(others) and others.returncode == 1
-        assert "Their keys are now trusted" in said(
+        assert "The other sites' keys are now trusted" in said(
             fed(tmp_path / "home", "keys", "clinic-a", "--words", " ".join(words))
         )
         assert len(json.loads((tmp_path / "home/federated/clinic-a/trust").read_text())) == 2
@@ -355,10 +355,10 @@ def test_recipes_and_bases_that_the_owner_allows(tmp_path: Path) -> None:
     training = {"recipe": "chat", "base": {"name": "clinic/base"}}
     policy = tmp_path / "policy.json"
     for rules, message in (
-        ('{"recipes": ["table", "text"]}', '"chat" is not in your policy\'s recipes: table, text'),
+        ('{"recipes": ["table", "text"]}', 'your policy does not allow "chat"; allowed recipes: table, text'),
         (
             '{"recipes": ["chat"], "bases": ["clinic/other"]}',
-            '"clinic/base" is not in your policy\'s bases: clinic/other',
+            'your policy does not allow "clinic/base"; allowed bases: clinic/other',
         ),
         ("{", "is not JSON"),
         ("[]", "is not a JSON object"),
@@ -380,7 +380,7 @@ def test_a_program_runs_only_if_the_site_names_it(tmp_path: Path, monkeypatch: p
     monkeypatch.setattr("federated.site.membership.invited", lambda *_: invitation)
     monkeypatch.setattr("federated.commands.join.authority", lambda *_: None)
     for named, message in (
-        ([], "name it with --recipe"),
+        ([], "trust it, pass --recipe"),
         (["--recipe", "ward:Other"], 'uses the recipe "ward:Notes", not'),
         (["--recipe", "ward:Notes"], "it runs"),
     ):

@@ -155,7 +155,7 @@ def test_utf8_with_one_old_byte(sheet_of):
     )
     with pytest.raises(FederatedError, match="is UTF-8, but line 1 has a character in another encoding"):
         sheet_of(old + good, header="yes")
-    with pytest.raises(FederatedError, match='encoding is "klingon"'):
+    with pytest.raises(FederatedError, match=r'the encoding must be .*, but got "klingon"'):
         sheet_of("text\na\n", encoding="klingon")
 
 

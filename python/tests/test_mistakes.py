@@ -37,13 +37,13 @@ def simulate(train: Any = step, **options: Any) -> federated.Run:
 @pytest.mark.parametrize(
     ("options", "words"),
     [
-        ({"train": "step"}, r"train is 'step', but must be a function with the signature train\(net, task\)"),
-        ({"train": lambda net: None}, r"train must have the signature train\(net, task\), but is <lambda>\(net\)"),
-        ({"evaluate": 0.5}, r"evaluate is 0.5, .* signature evaluate\(net\) or evaluate\(net, task\)"),
+        ({"train": "step"}, r"train must be a function with the signature train\(net, task\), but got 'step'"),
+        ({"train": lambda net: None}, r"train must have the signature train\(net, task\), but got <lambda>\(net\)"),
+        ({"evaluate": 0.5}, r"evaluate must .* signature evaluate\(net\) or evaluate\(net, task\), but got 0.5"),
         ({"sites": [1, 2]}, r"sites must be a dict .* not <class 'list'>"),
         ({"sites": {}}, "sites is empty"),
         ({"sites": {"north": []}}, r"sites\['north'\] is empty"),
-        ({"processes": None}, "processes is None, but must be an integer"),
+        ({"processes": None}, "processes must be an integer .*, but got None"),
     ],
 )
 def test_mistakes_that_need_no_server(options: dict[str, Any], words: str, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -56,12 +56,12 @@ def test_mistakes_that_need_no_server(options: dict[str, Any], words: str, monke
     ("options", "words"),
     [
         ({"sites": {"north ward": 3}}, r"sites\['north ward'\]: .*letters, digits"),
-        ({"held_out": accuracy}, r"held_out must have the signature held_out\(net\), but is accuracy\("),
+        ({"held_out": accuracy}, r"held_out must have the signature held_out\(net\), but got accuracy\("),
         ({"held_out": lambda net: None}, "held_out must return a number"),
-        ({"learning_rate": float("nan")}, r'config key "learning_rate" may contain only finite numbers.* but is nan'),
+        ({"learning_rate": float("nan")}, r'config key "learning_rate" may contain only finite numbers.* but got nan'),
         (
             {"hyperparameters": {"f": accuracy}},
-            'config key "hyperparameters" .* finite numbers, strings.* but is .*function accuracy',
+            'config key "hyperparameters" .* finite numbers, strings.* but got .*function accuracy',
         ),
     ],
 )
@@ -129,7 +129,7 @@ def test_a_session_without_a_round(cluster: Cluster, server: federated.Server) -
             r"no connection to the coordinator: missing .* libpq connection string",
         ),
         (lambda dsn: federated.connect("host=/nowhere"), "no connection to the coordinator"),
-        (lambda dsn: federated.connect(dsn).publish(None, {}), "workload is None, but must be a name"),  # type: ignore[arg-type]
+        (lambda dsn: federated.connect(dsn).publish(None, {}), "workload argument must be a name .* got None"),  # type: ignore[arg-type]
         (
             lambda dsn: Island("n", dsn=dsn, polcy="x").run("w", {}, step, samples=1),
             "^unknown option --polcy; did you mean --policy.$",

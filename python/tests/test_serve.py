@@ -372,7 +372,7 @@ def test_the_manual(common_path: Path, capsys: pytest.CaptureFixture[str], monke
     start = manual("--listen").replace("0.0.0.0", f"127.0.0.1 --port {port} --host localhost")
     with Terminals() as terminals:
         server = terminals.start(start, ".", "Ctrl-C")
-        assert f"The coordinator runs at localhost:{port}," in Path("log").read_text()
+        assert f"The coordinator is running at localhost:{port}," in Path("log").read_text()
         codes = terminals.run(manual("fed workload create")).split()[-2:]
         Path("code").write_text(codes[0])
         looked = fed("join", f"localhost:{port}", "north/patients.csv", "--dry-run", "--code-file", "code")
@@ -380,7 +380,8 @@ def test_the_manual(common_path: Path, capsys: pytest.CaptureFixture[str], monke
         assert manual("fed join").replace("HOST:PORT", "fed.example.org") in (TREE / "README.md").read_text()
         join = manual("fed join").replace("HOST:PORT", f"localhost:{port}") + " --yes"
         north, _ = (
-            terminals.start(join, *site) for site in zip(("north", "south"), ["takes part"] * 2, codes, strict=True)
+            terminals.start(join, *site)
+            for site in zip(("north", "south"), ["is now taking part"] * 2, codes, strict=True)
         )
         # The data outlast a restart, and running Islands reconnect.
         server.send_signal(signal.SIGINT)
@@ -400,7 +401,7 @@ def test_the_manual(common_path: Path, capsys: pytest.CaptureFixture[str], monke
         north.terminate(), north.wait()
         assert "notified" not in fed("leave", "north")
         assert re.search("north\tno\thas not accepted", terminals.run("fed island list --workload heart"))
-        terminals.start("fed join --resume north", "north", "takes part")
+        terminals.start("fed join --resume north", "north", "is now taking part")
         until(lambda: "north\tyes" in terminals.run("fed island list --workload heart"))
         versions = terminals.run("fed model list heart")
     Terminals().run(manual("--dump"))
@@ -426,6 +427,6 @@ def moves_to_a_lasting_coordinator(fed: Callable[..., str], versions: str) -> No
         terminals.start(f"env {own} {POSTGREST} {TREE}/http/postgrest.conf", ".", "istening on")
         url, key = f"http://127.0.0.1:{port}", Home("north").public.read_text()
         Path("code").write_text(federated.connect(url=url, token=token).invite("heart", "north"))
-        assert "moves from the trial" in fed("join", url, "north/patients.csv", "--yes", "--code-file", "code")
-        assert "It uses version 11, the current one" in fed("status", "north")
+        assert "will move from the trial" in fed("join", url, "north/patients.csv", "--yes", "--code-file", "code")
+        assert "This Island is using version 11, the current one" in fed("status", "north")
         assert Home("north").public.read_text() == key and not Home("north").login.exists()

@@ -149,7 +149,7 @@ class Clinic:
 
     def expect(self, version: int, *phrases: str, warning: str = "") -> None:
         """Waits for fed status to say the phrases. fed ask must then answer as the coordinator's version does."""
-        phrases += (f"It uses version {version}",)
+        phrases += (f"This Island is using version {version}",)
         self.until(lambda: self.events("installed")[-1:] and self.events("installed")[-1]["version"] == version)
         self.until(lambda: all(map(self.fed("status").__contains__, phrases)))
         self.until(lambda: warning in (said := self.ask()[0]) and ("out of date" in said) == bool(warning))
@@ -259,7 +259,9 @@ def test_a_year(clinic: Clinic, monkeypatch: pytest.MonkeyPatch) -> None:
     change = f'the workload "{name}" has changed (option columns, ill, values: from ["yes", "no"] to ["no", "yes"])'
     assert change in clinic.log.read_text() and change in clinic.fed("join", "--resume", name, status=1)
     status = clinic.fed("status")
-    assert f'needs new consent for "{name}": {change}' in status and f"It uses version {fourth}: " in status
+    assert (
+        f'needs new consent for "{name}": {change}' in status and f"This Island is using version {fourth}: " in status
+    )
     said, same = clinic.ask()
     assert f"is out of date: {change}" in said and same == answers
     clinic.start("--resume", name, "--yes")

@@ -145,7 +145,7 @@ def test_a_file_without_a_header(loaded):
     for answers in ({"column-order": "yes"}, {"header": "no"}):
         assert loaded(USUAL, answers=answers)[0] == loaded(HEADER + USUAL)[0]
     assert loaded(re.sub(r"(?m)^\d,", "", USUAL), answers={"header": "no"})[0] == loaded(HEADER + USUAL)[0]
-    with pytest.raises(FederatedError, match="no header and 6 columns, but the workload has 5: id, age"):
+    with pytest.raises(FederatedError, match="6 columns and no header, but the workload expects 5: id, age"):
         loaded(USUAL.replace("\n", ",1\n"))
     with pytest.raises(FederatedError, match=r"no header\. Add a header line"):
         loaded(USUAL, answers={"column-order": "no"})

@@ -66,13 +66,13 @@ def test_how_many_samples_of_pandas() -> None:
 @pytest.mark.parametrize(
     ("data", "words"),
     [
-        (0, "samples is 0"),
-        (-3, "samples is -3"),
-        (2.5, "samples is 2.5"),
-        (True, "samples is True"),
+        (0, "samples must be .*, but got 0"),
+        (-3, "samples must be .*, but got -3"),
+        (2.5, "samples must be .*, but got 2.5"),
+        (True, "samples must be .*, but got True"),
         ([], "samples is empty"),
-        ("data.csv", "samples is 'data.csv'"),
-        (Path("data.csv"), r"samples is .*Path\('data.csv'\)"),
+        ("data.csv", "samples must be .*, but got 'data.csv'"),
+        (Path("data.csv"), r"samples must be .*, but got .*Path\('data.csv'\)"),
         (iter([1]), "samples has the type list_iterator, which has no length"),
     ],
 )

@@ -225,7 +225,7 @@ def test_a_token_that_others_can_read(tmp_path: Path) -> None:
 
 def test_mistakes(cluster: Cluster, url: str, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.delenv("FED_TOKEN_FILE", raising=False)
-    with pytest.raises(FederatedError, match="needs token, token_file or FED_TOKEN_FILE"):
+    with pytest.raises(FederatedError, match="needs a token: pass token= or token_file=, or set FED_TOKEN_FILE"):
         federated.connect(url=url)
     with pytest.raises(FederatedError, match="must begin with https://"):
         federated.connect(url="http://federated.invalid", token="t")

@@ -315,7 +315,7 @@ def test_a_workload_trains_on_with_the_same_tensors(upgrade: Upgrade, resumed: C
 def test_a_site_keeps_its_old_model_as_the_previous_one(resumed: Consortium, recipe: str) -> None:
     status = resumed.fed(NEW, (recipe, ["status", f"{recipe}-site"])).stdout
     previous = resumed.folder / f"home/federated/{recipe}-site/models/{recipe}-2"
-    assert "It uses version 3, the current one" in status and f"version 2, is in {previous}." in status
+    assert "This Island is using version 3, the current one" in status and f"version 2, is in {previous}." in status
     assert (previous / "model.safetensors").exists()
 
 

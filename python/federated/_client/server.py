@@ -149,7 +149,7 @@ class Server(Aliased):
             model: A PyTorch module, PEFT model, Hugging Face Trainer or dict of numpy arrays.
         """
         if not isinstance(workload, str):
-            raise FederatedError(f"workload is {workload!r:.80}, but must be a name (a string)")
+            raise FederatedError(f"the workload argument must be a name (a string), but got {workload!r:.80}")
         adapted = adapt(model)
         self._models[workload] = adapted
         with tempfile.TemporaryDirectory() as folder:
@@ -281,8 +281,8 @@ class Server(Aliased):
         found = [Version(self, facts) for facts in self._way.rows("versions", digest=origin["digest"])]
         if not found:
             raise FederatedError(
-                f'"{path}" was exported from version {origin["version"]} of workload "{origin["workload"]}", but no'
-                f" version that you can access has its digest {origin['digest']}"
+                f'"{path}" was exported from version {origin["version"]} of workload "{origin["workload"]}", but its'
+                f" digest does not match any version that you can access: {origin['digest']}"
             )
         # The same weights may have been imported twice.
         return max(found, key=lambda one: (one.workload == origin["workload"], str(one.number) == origin["version"]))
@@ -414,6 +414,6 @@ def checked(config: Mapping[str, Any]) -> dict[str, Any]:
             json.dumps(found[name], allow_nan=False)
         except (TypeError, ValueError):
             raise FederatedError(
-                f'config key "{name}" may contain only finite numbers, strings, lists and dicts, but is {value!r:.80}'
+                f'config key "{name}" may contain only finite numbers, strings, lists and dicts, but got {value!r:.80}'
             ) from None
     return found

@@ -47,7 +47,7 @@ class LocalTask:
         try:
             return {**config.get("hyperparameters", {}), **config}[name]
         except KeyError:
-            raise AttributeError(f'a task for local training has no "{name}"') from None
+            raise AttributeError(f"task.{name} is not available during local training") from None
 
     @property
     def active(self) -> list[str]:

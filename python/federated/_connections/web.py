@@ -69,7 +69,7 @@ class Web(Coordinator):
         super().__init__(env)
         parts = urllib.parse.urlsplit(url)
         if parts.scheme != "https" and parts.hostname not in LOCAL and not insecure:
-            raise FederatedError(f"url is {url!r}, but must begin with https:// to protect the token")
+            raise FederatedError(f"the URL must begin with https:// to protect the token, but got {url!r}")
         self.url = url.rstrip("/")
         self.token = token
         context = context or trusting(ca_file)
@@ -169,7 +169,7 @@ def token_of(token: str | None, token_file: str | Path | None) -> str:
     """As given, or in a file, which FED_TOKEN_FILE names as for fed."""
     file = token_file or os.environ.get("FED_TOKEN_FILE")
     if token is None and file is None:
-        raise FederatedError("connect() with url needs token, token_file or FED_TOKEN_FILE")
+        raise FederatedError("connecting to a URL needs a token: pass token= or token_file=, or set FED_TOKEN_FILE")
     if token is None:
         file = Path(str(file))
         if file.exists() and file.stat().st_mode & 0o077:

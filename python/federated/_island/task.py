@@ -149,7 +149,7 @@ def number_of(name: object, value: Any, where: str) -> float:
         return number(value)
     except (TypeError, ValueError, RuntimeError):
         raise FederatedError(
-            f'"{name}" from {where}() is not a number but {value!r:.80}.'
+            f'the metric "{name}" from {where}() must be a number, but got {value!r:.80}.'
             " Return only metrics, and train the model in place"
         ) from None
 
@@ -168,5 +168,5 @@ def numbers(metrics: object, function: Callable[..., Any], also_infinite: bool =
         return found
     # Some cannot be worked out on every data, such as an AUC of one class. That is no reason not to train.
     for name in [name for name, value in found.items() if not math.isfinite(value)]:
-        warnings.warn(f'the metric "{name}" from {where}() is {found.pop(name)} and is not reported', stacklevel=2)
+        warnings.warn(f'the metric "{name}" from {where}() is {found.pop(name)}, so it is not reported', stacklevel=2)
     return found

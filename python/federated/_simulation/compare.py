@@ -136,7 +136,7 @@ def compare_sites(run: Run, sites: list[Site], splits: Mapping[str, Split]) -> d
     config, rows, reports = run.document["config"], run.rounds, {}
     rounds = max(1, len(rows) - 1)
     print(
-        "each site now trains a local baseline and fine-tunes the joint model; this takes as long as"
+        "training a local baseline and fine-tuning the joint model at each site; this takes as long as"
         f" {2 * rounds + 3} rounds",
         file=sys.stderr,
     )

@@ -53,7 +53,7 @@ def take(data: Any, rows: Sequence[int]) -> Any:
         parts = dict(data if isinstance(data, Mapping) else enumerate(data))
         if len({count(part) for part in parts.values() if is_data(part)}) > 1:
             raise FederatedError(
-                'compare=True cannot divide data whose parts differ in length; pass {"train": …, "test": …}'
+                'compare=True cannot split the data, because its parts differ in length; pass {"train": …, "test": …}'
             )
         taken = {key: take(part, rows) if is_data(part) else part for key, part in parts.items()}
         return taken if isinstance(data, Mapping) else getattr(data, "_make", type(data))(taken.values())

@@ -111,7 +111,7 @@ def simulate(
 
 def splits_of(sites: Any, compare: Any) -> dict[str, Split]:
     if not isinstance(compare, bool):
-        raise FederatedError(f"compare must be True or False, but is {compare!r:.80}")
+        raise FederatedError(f"the compare argument must be True or False, but got {compare!r:.80}")
     is_needed = compare and isinstance(sites, Mapping)
     return {str(name): split(data, f"sites[{name!r}]") for name, data in sites.items()} if is_needed else {}
 
@@ -178,8 +178,8 @@ def refuse_gpu() -> None:
     torch = sys.modules.get("torch")
     if torch is not None and torch.cuda.is_initialized():
         raise FederatedError(
-            "processes must be 1 once PyTorch has initialized CUDA, because forked processes cannot use the GPU."
-            " Load the model on the CPU and move it in train(), or omit processes"
+            "cannot use several processes after PyTorch has initialized CUDA: forked processes cannot use the GPU."
+            " Load the model on the CPU and move it to the GPU in train(), or pass processes=1"
         )
 
 

@@ -83,7 +83,7 @@ def command(arguments: list[str]) -> int:
     if folder is not None:
         if given_options(given, "--compare", "--version"):
             raise FederatedError(
-                f"{folder} has only one model. To use other versions from the coordinator, add --url or --dsn"
+                f"{folder} has only one model version. To get another version from the coordinator, add --url or --dsn"
             )
         warn_ignored(given, f"on the model in {folder}", "--base", *CONNECTION)
     version = None if folder else version_of(given)

@@ -118,7 +118,9 @@ def join(options: argparse.Namespace) -> int:
         membership.make_room(home, for_service=False)
     try:
         if home.has_joined and home.settings["url"] != url:
-            print(f"If you agree, {home.host_id} moves from the trial coordinator at {home.settings['url']} to {url}.")
+            print(
+                f"If you agree, {home.host_id} will move from the trial coordinator at {home.settings['url']} to {url}."
+            )
         print(consent.offer(invitation), flush=True)
         has_agreed = agreed(site, options)
     except (KeyboardInterrupt, EOFError):
@@ -205,7 +207,9 @@ def read(site: Site, options: argparse.Namespace) -> None:
         site.refuse_unused_answers(given)
     if not site.recipe.has_example_losses and (site.settings.get("compare") or site.settings.get("use") == "tuned"):
         if options.compare == "yes" or options.use == "tuned":
-            raise FederatedError("--compare yes and --use tuned need a recipe that defines example_losses")
+            raise FederatedError(
+                "the recipe does not define example_losses(), so it does not support --compare yes or --use tuned"
+            )
         site.settings |= {"compare": False, "use": "joint"}
 
 

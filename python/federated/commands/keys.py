@@ -27,7 +27,7 @@ def command(arguments: list[str]) -> int:
     asked.add_argument("--words", help="the words that another site has read out; skips the question")
     given = asked.parse_args(arguments)
     if given.words is not None and (count := len(given.words.split())) != 8:
-        raise FederatedError(f"--words needs all eight words, but has {count}")
+        raise FederatedError(f"--words needs all eight words, but got {count}")
     home = Home(given.island)
     keys = keys_of(home)
     found = words_of(keys)
@@ -44,7 +44,7 @@ def command(arguments: list[str]) -> int:
         print(f"No key was verified. If all sites see these words, run: fed keys {home.host_id} --words '{found}'")
         return 0
     trust(home, keys)
-    print("Their keys are now trusted; no restart is needed. Repeat this step when another site joins.")
+    print("The other sites' keys are now trusted; no restart is needed. Repeat this step when another site joins.")
     return 0
 
 

@@ -55,7 +55,7 @@ def command(arguments: list[str]) -> int:
         stack.callback(trial.close)
         lines = [log_in(trial), serve_http(trial, stack), *reach(trial), "Ctrl-C stops it."]
         print(
-            f"The coordinator runs at {trial.address}, with its data in {options.directory}.",
+            f"The coordinator is running at {trial.address}, with its data in {options.directory}.",
             *lines,
             sep="\n",
             flush=True,

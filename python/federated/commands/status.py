@@ -64,7 +64,7 @@ def own_evaluation(home: Home) -> Iterator[str]:
         yield f"Your data have changed since version {model['version']} was evaluated on them."
         return
     if is_query(home.settings["file"]):
-        yield f"With the rows that your query returned when version {model['version']} was installed:"
+        yield f"These results are for the rows that your query returned when version {model['version']} was installed:"
     yield from map(one_line, held_out(model["version"], found))
     if weakness := evaluation.weakness(found, model.get("previous", {})):
         yield f"Warning: {weakness}."
@@ -127,7 +127,7 @@ def describe(home: Home) -> Iterator[str]:
         yield no_model
     else:
         which = ", the current one" * is_current + ", tuned here" * ("joint" in model)
-        yield f"It uses version {model['version']}{which}: {model['use']}."
+        yield f"This Island is using version {model['version']}{which}: {model['use']}."
         if "joint" in model:
             yield f"The tuned model has no privacy guarantee; do not share it. The joint model is in {model['joint']}."
         if previous := model.get("previous"):

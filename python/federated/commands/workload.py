@@ -69,11 +69,11 @@ def recipe_options(options: argparse.Namespace) -> dict[str, Any]:
     own = pairs("--option", options.option)
     for name in ("target", "group"):
         if (value := getattr(options, name)) is not None and own.setdefault(name, value) != value:
-            raise FederatedError(f'--{name} is "{value}", but --option {name} is "{own[name]}"')
+            raise FederatedError(f'--{name} "{value}" conflicts with --option {name}="{own[name]}"')
     for name in ("workload", "recipe", "base", "revision", "config", "epsilon"):
         if name in own:
             raise FederatedError(
-                f'--option has "{name}", which is not an option of a recipe; see fed workload create --help'
+                f'"{name}" is not a recipe option and cannot be set with --option; see fed workload create --help'
             )
     return own
 
@@ -101,7 +101,7 @@ def create(options: argparse.Namespace, own: dict[str, Any]) -> dict[str, Any] |
     )
     number = server._workload(options.name)
     print(
-        f'workload {number} "{options.name}" has version {version.number}.'
+        f'Workload "{options.name}" (ID {number}) now has version {version.number}.'
         f" To invite a site: fed workload invite {shlex.quote(options.name)} SITE"
     )
     return {"workload_id": number, "workload": options.name, "version": version.number}

@@ -67,7 +67,7 @@ def first_part(sheet: Sheet, columns: Iterable[str]) -> str:
             doubt = doubt or place
     answer = sheet.answers.get("date-order")
     if answer not in (None, "day", "month"):
-        raise FederatedError(f'date-order is "{answer}", but must be day or month')
+        raise FederatedError(f'the answer to date-order must be day or month, but got "{answer}"')
     if answer is None and len(shown) == 2:
         raise FederatedError(
             f"the dates mix day-first and month-first order: line {shown['day']}, but line {shown['month']}"

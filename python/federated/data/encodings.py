@@ -32,7 +32,7 @@ def decoded(data: bytes, encoding: str, path: Path) -> str:
     try:
         return data.decode(encoding)
     except LookupError:
-        raise FederatedError(f'encoding is "{encoding}", but must be a name such as utf-8 or cp1252') from None
+        raise FederatedError(f'the encoding must be a name such as utf-8 or cp1252, but got "{encoding}"') from None
     except UnicodeDecodeError as error:
         line = data[: error.start].count(b"\n") + 1
         raise FederatedError(f'line {line} of "{path}" is not valid {encoding}') from None
@@ -65,7 +65,9 @@ def detected(data: bytes, path: Path) -> tuple[str, str | None]:
 def refuse_stray_bytes(text: str, path: Path) -> None:
     if stray := INVALID.search(text):
         line = text[: stray.start()].count("\n") + 1
-        raise FederatedError(f'"{path}" is UTF-8, but line {line} has a character in another encoding; retype it')
+        raise FederatedError(
+            f'"{path}" is UTF-8, but line {line} has a character in another encoding; retype that character'
+        )
 
 
 def is_utf16(text: str) -> bool:

@@ -71,7 +71,7 @@ def decimal_sign(sheet: Sheet, ranges: Mapping[str, tuple[float, float]]) -> str
     if "decimal" in sheet.answers:
         answer = sheet.answers["decimal"]
         if answer not in (".", ","):
-            raise FederatedError(f'decimal is "{answer}", but must be "." or ","')
+            raise FederatedError(f'the decimal separator must be "." or ",", but got "{answer}"')
         return answer
     # Spreadsheets separate by semicolons where the comma is in the numbers.
     usual = "," if sheet.separator == ";" else "."

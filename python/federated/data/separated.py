@@ -28,7 +28,7 @@ def separated(text: str, wanted: Sequence[str], answers: Mapping[str, str]) -> S
     if "separator" in answers:
         separators = {"tab": "\t", "space": " "}.get(answers["separator"], answers["separator"])
         if len(separators) != 1 or separators in '"\n':
-            raise FederatedError(f'separator is "{separators}", but must be a single character, "tab" or "space"')
+            raise FederatedError(f'the separator must be a single character, "tab" or "space", but got "{separators}"')
     names = column_names(wanted, answers)
     best = max((Splitter(lines, separator) for separator in separators), key=lambda one: evenness(one.grid, names))
     sheet = table_of(best.grid, wanted, answers, is_text=True)

@@ -63,7 +63,7 @@ def yes_or_no(answers: Mapping[str, str], key: str) -> bool | None:
     """The answer to a yes/no question; None if there is none."""
     answer = answers.get(key)
     if answer not in (None, "yes", "no"):
-        raise FederatedError(f'{key} is "{answer}", but must be yes or no')
+        raise FederatedError(f'the answer to {key} must be yes or no, but got "{answer}"')
     return None if answer is None else answer == "yes"
 
 

@@ -25,7 +25,7 @@ class ArrayModel(Model):
         for name, value in arrays.items():
             if not isinstance(name, str) or not has_numbers(value):
                 raise ModelError(
-                    f"a model given as a dict must map names to numeric arrays, but has {name!r}: {type(value)}"
+                    f"a model given as a dict must map names to numeric arrays, but got {name!r}: {type(value)}"
                 )
         self.target = arrays
         self.takes_all = not arrays

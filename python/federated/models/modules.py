@@ -158,7 +158,7 @@ class ModuleModel(Model):
         tensors = without_twins(self.kept())
         travels = self.travels() & set(tensors)
         if not travels:
-            raise ModelError("the model has nothing to train: none of its parameters has requires_grad")
+            raise ModelError("the model has nothing to train: none of its parameters has requires_grad=True")
         metadata = {**self.metadata(), "order": json.dumps(list(tensors))}
         save_file({name: tensor.detach().cpu().contiguous() for name, tensor in tensors.items()}, path, metadata)
         floats = {name for name, tensor in tensors.items() if tensor.is_floating_point()}

@@ -31,7 +31,7 @@ def new_terms(recipe: Recipe, epsilon: Any, given: Mapping[str, Any]) -> dict[st
     """The "privacy" of a new workload. The coordinator checks the ranges."""
     defaults = {**DEFAULTS, **recipe.private_training}
     if unknown := sorted(given.keys() - defaults.keys()):
-        raise FederatedError(f'"privacy" has the unknown key "{unknown[0]}"; its keys are {", ".join(defaults)}')
+        raise FederatedError(f'"privacy" has the unknown key "{unknown[0]}"; valid keys: {", ".join(defaults)}')
     if type(epsilon) not in (int, float) or not 0.1 <= epsilon <= 100:
         raise FederatedError(f"epsilon must be a number between 0.1 and 100, but is {epsilon!r:.40}")
     refuse_own_loop(recipe)
@@ -71,7 +71,7 @@ def mechanism_of(task: Task) -> Mapping[str, Any]:
     if not task.data.is_independent:
         raise FederatedError("record-level privacy needs a recipe whose examples() returns self.hold_out(...)")
     if mechanism is None:
-        raise FederatedError("the task has no record-level privacy; start the Island with record_privacy")
+        raise FederatedError("record-level privacy is not enabled for this task; start the Island with record_privacy")
     return mechanism
 
 
@@ -107,7 +107,10 @@ class PrivateTrainer:
             optimizer.step()
         net.zero_grad()
         if changed := [name for name, now in net.named_buffers() if not torch.equal(now, buffers.get(name, now))]:
-            raise FederatedError(f'the buffer "{changed[0]}" is computed from the data, but gets no noise')
+            raise FederatedError(
+                f'the buffer "{changed[0]}" is computed from the data without noise, so record-level privacy'
+                " cannot protect it"
+            )
         self.paid[split_of(task)] += mechanism["steps"] * (rate / mechanism["noise_multiplier"]) ** 2
         task.confirm_record_privacy()
 

@@ -74,7 +74,7 @@ class Recipe(ABC):
         if unknown or lacking:
             problem = f'has no option "{unknown[0]}"' if unknown else f'needs the option "{lacking[0]}"'
             raise FederatedError(
-                f'recipe "{training["recipe"]}" {problem}; its options: {", ".join(self.options) or "none"}'
+                f'recipe "{training["recipe"]}" {problem}; valid options: {", ".join(self.options) or "none"}'
             )
         for name, value in given.items():
             least = self.smallest.get(name, 1)

@@ -104,7 +104,10 @@ def describe(host_id: str, settings: Mapping[str, Any]) -> Iterator[str]:
         f" {found['epsilon']:g} over all sessions (delta {found['delta']:g}), of which {found['spent']:.2f} is spent."
     )
     if unit == "row" and GROUP in settings["answers"]:
-        yield "Your --group affects only the held-out split. To protect persons, the workload itself needs --group."
+        yield (
+            "Your --group option affects only the held-out split. To protect all rows of one person, the workload"
+            " must be created with --group."
+        )
     data = f'the dataset "{found["dataset"]}"' if found["dataset"] else "your data"
     yield (
         f"Your budget for all workloads on {data} is epsilon {found['site_epsilon']:g} per {unit}, of which"
@@ -116,6 +119,7 @@ def describe(host_id: str, settings: Mapping[str, Any]) -> Iterator[str]:
     others = max(0, found["site_spent"] ** 2 - found["spent"] ** 2)
     if others + found["epsilon"] ** 2 > 1.001 * found["site_epsilon"] ** 2:
         yield (
-            "Your budget may not cover this workload, and sessions that exceed it are declined. Raise it with"
-            " --max-epsilon, or pass --dataset NAME if your other workloads have no data about the same people."
+            "Your budget may be too small for this workload. Sessions that would exceed the budget are declined."
+            " Raise the budget with --max-epsilon, or pass --dataset NAME if your other workloads have no data"
+            " about the same people."
         )

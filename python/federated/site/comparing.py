@@ -46,15 +46,15 @@ def announcement(settings: Mapping[str, Any]) -> Iterator[str]:
     time_needed = f"{extra_training(settings, USUAL_ROUNDS)} after a session of {USUAL_ROUNDS} rounds"
     if settings.get("compare"):
         yield (
-            "To show whether joining paid, this machine also trains alone and tunes each new version:"
-            f" {time_needed}. None of that is sent, and --compare no turns it off."
+            "To show whether joining paid, this machine also trains a model on your data alone and tunes each new"
+            f" version. This takes {time_needed}. The results are not sent. To turn this off, pass --compare no."
         )
     elif settings.get("use") == "tuned":
-        yield f"This machine tunes each new version on your data: {time_needed}."
+        yield f"This machine tunes each new version on your data. This takes {time_needed}."
     if settings.get("use") == "tuned":
-        yield "You use the tuned model. It has no privacy guarantee, and is never sent."
+        yield "You are using the tuned model. It has no privacy guarantee and is never sent."
     elif settings.get("compare"):
-        yield "You use the joint model. With --use tuned you use the one that is tuned on your data."
+        yield "You are using the joint model. To switch to the model tuned on your data, pass --use tuned."
 
 
 def folder_of(home: Home) -> Path:

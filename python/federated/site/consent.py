@@ -34,7 +34,7 @@ def refuse_unnamed(recipe: str, named: str | None) -> None:
     if named is None and ":" in recipe:
         raise FederatedError(
             f'the workload trains with the recipe "{one_line(recipe)}", which is not built in.'
-            " If you have installed and trust it, name it with --recipe MODULE:CLASS"
+            " If you have installed this recipe and trust it, pass --recipe MODULE:CLASS"
         )
 
 
@@ -70,7 +70,7 @@ def refuse_forbidden(training: dict[str, Any], policy_file: str | Path | None) -
         allowed = rules.get(key, [name])
         if name is not None and name not in allowed:
             given = one_line(name)
-            raise FederatedError(f'"{given}" is not in your policy\'s {key}: {", ".join(allowed)}')
+            raise FederatedError(f'your policy does not allow "{given}"; allowed {key}: {", ".join(allowed)}')
 
 
 def definition(training: Mapping[str, Any]) -> dict[str, Any]:
@@ -254,8 +254,8 @@ def sent_without_noise(reading: Reading, found: Rehearsal, rules: Mapping[str, A
     )
     of_labels = " of each label" if has_labels else ""
     yield (
-        f"Sent when you agree or name a new file: the number of examples{of_labels}, how many were left out, and the"
-        " time above."
+        f"Sent when you agree or switch to another file: the number of examples{of_labels}, how many were left out,"
+        " and the round time shown above."
     )
 
 
@@ -274,10 +274,10 @@ def exposure(recipe: Recipe, rules: Mapping[str, Any]) -> Iterator[str]:
         updates = "your noisy updates" if recipe.privacy else "your updates"
         yield f"The coordinator's administrators can read {updates}, unless a session uses secure aggregation."
         if rules.get("min_cohort", 1) < 2:
-            yield "You may be the only site in a session. Its model then reveals your update."
+            yield "You may be the only site in a session. In that case, the session's model reveals your update."
     seen = "how long your rounds take, and what you report" if recipe.privacy else "your counts and metrics"
     yield f"A session's creator and the coordinator's administrators and viewers can see {seen}."
-    yield "The workload's owner, a session's creator, the administrators and the other sites get the model."
+    yield "The model is shared with the workload's owner, a session's creator, the administrators and the other sites."
     if recipe.privacy:
         yield f"Models can memorise. The noise limits what anybody can learn about one {recipe.privacy['unit']}."
     else:
@@ -287,7 +287,7 @@ def exposure(recipe: Recipe, rules: Mapping[str, Any]) -> Iterator[str]:
 def guarantees(recipe: Recipe, rules: Mapping[str, Any]) -> Iterator[str]:
     """The protections that fed enforces on this machine, and how to get those that it does not."""
     if recipe.privacy:
-        yield "Noise: yes. This machine adds it, and declines any round beyond your budget."
+        yield "Noise: yes. This machine adds the noise and declines any round that would exceed your budget."
     elif limit := rules.get("max_local_epochs"):
         yield f"Local epochs: at most {limit:g} in a round (--max-epochs)."
     else:
@@ -295,7 +295,7 @@ def guarantees(recipe: Recipe, rules: Mapping[str, Any]) -> Iterator[str]:
     if "secure_aggregation" in rules.get("require", ()):
         yield "Secure aggregation: yes. It hides your update, but does not protect the model."
     else:
-        yield "Secure aggregation: no, each session decides (--require secure-aggregation)."
+        yield "Secure aggregation: not guaranteed; each session decides (--require secure-aggregation enforces it)."
     if not recipe.privacy:
         yield f"Noise: {noise_guarantee(rules)}."
 
@@ -311,7 +311,7 @@ def noise_guarantee(rules: Mapping[str, Any]) -> str:
         if key in rules
     ]
     if not amounts and not {"differential_privacy", "local_differential_privacy"} & set(required):
-        return "no, each session decides (--require noise)"
+        return "not guaranteed; each session decides (--require noise enforces it)"
     amount = " and ".join(amounts) or "no minimum (min_noise_multiplier in --policy sets one)"
     # Secure aggregation allows only the noise that the Islands add together.
     is_checked = "differential_privacy" in required or "min_noise_multiplier" in rules

@@ -56,7 +56,7 @@ def model_in_use(workload: str) -> Path | None:
     for home in sorted(joined, key=lambda home: warning(home) is not None):
         if model := kept(home.models):
             if len(joined) > 1:
-                print(f"fed: this is the model of {home.host_id}, version {model['version']}", file=sys.stderr)
+                print(f"fed: using the model of {home.host_id}, version {model['version']}", file=sys.stderr)
             for problem in filter(None, (warning(home), evaluation.warning(home))):
                 print(one_line(f"fed: warning: {problem}"), file=sys.stderr)
             if comparing.in_use(home, model) == "tuned":

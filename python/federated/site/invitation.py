@@ -41,7 +41,7 @@ def as_invited(url: str, code: str) -> trial.TrialDatabase:
     except trial.LoginRefused:
         raise FederatedError(
             f"there is no such invitation at {url.removeprefix(trial.SCHEME)}."
-            " The code is mistyped, was used before, or has expired. Check it, or ask for a new one"
+            " The code is mistyped, already used or expired. Check the code, or ask for a new one"
         ) from None
 
 

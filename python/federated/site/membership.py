@@ -76,8 +76,8 @@ def enroll(
     # fed would refuse a new workload that has the name of one that it accepted earlier.
     (home.folder / "state/accepted.json").unlink(missing_ok=True)
     print(
-        f"Next step, when all sites have joined: run fed keys {home.host_id} in another terminal, and compare its eight"
-        f" words with the other sites. Until then {home.host_id} declines sessions with secure aggregation.",
+        f"Next step, when all sites have joined: run fed keys {home.host_id} in another terminal, and check that the"
+        f" other sites see the same eight words. Until then, {home.host_id} declines sessions with secure aggregation.",
         flush=True,
     )
 

@@ -179,7 +179,7 @@ class Site:
             worker = Worker(home.host_id, adapt(recipe.build()), *self.trainer(), self.reading.examples)
             worker.fetch = partial(island._fetch, name)
             print(
-                f"{home.host_id} now takes part. Press Ctrl-C to stop it; fed status shows its progress.",
+                f"{home.host_id} is now taking part. Press Ctrl-C to stop it; fed status shows its progress.",
                 flush=True,
             )
             worker.serve(CheckedTasks(self, island, worker))

@@ -131,7 +131,7 @@ class Classifier(Recipe):
         """What the first round reveals, for the consent screen."""
         if self.privacy:
             return
-        yield "The first round sends each label's share and mean embedding, and the covariance of the embeddings."
+        yield "The first round sends the proportion and mean embedding of each label, and the embeddings' covariance."
         if few := sum(count < FEW for count in Counter(label for _, label in examples.trained).values()):
             yield (
                 f"{few:,} of your labels {'has' if few == 1 else 'have'} fewer than {FEW} examples. Without secure"

@@ -55,7 +55,7 @@ def name_columns(sheet: Sheet, orders: Sequence[Sequence[str]]) -> None:
         raise FederatedError(f"the file has no header. {advice}")
     if order is None:
         raise FederatedError(
-            f"the file has no header and {len(sheet.columns)} columns, but the workload has {len(orders[0])}:"
+            f"the file has {len(sheet.columns)} columns and no header, but the workload expects {len(orders[0])}:"
             f" {', '.join(orders[0])}. {advice}"
         )
     line, values = sheet.rows[0]
@@ -195,7 +195,7 @@ class ColumnReader:
             if len(outside) > len(inside):
                 raise FederatedError(
                     f"{problem} Most rows would be clamped or left out."
-                    f' If a code stands for "not measured", add --map {column.name}:CODE=?. If the values are'
+                    f' If a special value means "not measured", add --map {column.name}:CODE=?. If the values are'
                     " right, the workload needs a wider range"
                 )
             self.warn(f"Warning: {problem}")

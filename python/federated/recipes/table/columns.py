@@ -132,7 +132,7 @@ def checked(columns: Any) -> list[dict[str, Any]]:
         raise FederatedError(f'option "columns" must be a list of column descriptions or @FILE, but is {columns!r:.80}')
     for about in columns:
         if not isinstance(about, dict) or not isinstance(about.get("name"), str):
-            raise FederatedError(f'the column {about!r:.80} must be an object with a "name"')
+            raise FederatedError(f'each column must be an object with a "name" key, but got {about!r:.80}')
         if unknown := [key for key in about if key not in KEYS]:
             raise FederatedError(
                 f'column "{about["name"]}" has the unknown key "{unknown[0]}"; valid keys: {", ".join(KEYS)}'
