@@ -77,7 +77,7 @@ TALK = [said("user", "Where?"), said("assistant", "Yes"), said("user", "Why?"), 
 @pytest.mark.parametrize(
     ("kind", "shown"),
     [
-        ("turns", "<|turn|>assistant\n⟦Yes<|end|>⟧\n<|turn|>user\nWhy?<|end|>\n<|turn|>assistant\n⟦No<|end|>⟧\n(Only"),
+        ("turns", "<|turn|>assistant\n⟦Yes<|end|>⟧\n<|turn|>user\nWhy?<|end|>\n<|turn|>assistant\n⟦No<|end|>⟧\n(The "),
         ("missing", "<s>user:\nWhere?\nassistant:\n⟦Yes</s>⟧\nuser:\nWhy?\nassistant:\n⟦No</s>⟧"),
         (
             "rewrites",

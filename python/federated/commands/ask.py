@@ -149,9 +149,9 @@ class Asked:
                 f'"{self.folder / RECIPE}" does not describe a table or text model; copy the folder again'
             )
         if not is_table and (self.given.coefficients or self.given.map):
-            raise FederatedError('--coefficients and --map need a workload of the recipe "table"')
+            raise FederatedError('--coefficients and --map need a workload that uses the "table" recipe')
         if recipe not in PREDICTING and self.given.threshold is not None:
-            raise FederatedError('--threshold needs a workload of the recipe "table" or "text"')
+            raise FederatedError('--threshold needs a workload that uses the "table" or "text" recipe')
         if recipe in PREDICTING:
             unused = ["--max-new-tokens", *(["--base"] if is_table and not self.folder else [])]
             warn_ignored(self.given, f'on a model of the recipe "{recipe}"', *unused)

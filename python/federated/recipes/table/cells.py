@@ -87,7 +87,7 @@ def locate(sheet: Sheet, columns: Sequence[Column]) -> dict[str, str]:
                 both = " and ".join(other for other in places if places[other] == place)
                 raise FederatedError(
                     f'the column "{place}" cannot be used for both {both};'
-                    f" answer {name}={ABSENT} if your data has no such column"
+                    f" pass --answer {name}={ABSENT} if your data has no such column"
                 )
             raise sheet.which_column(name, labels[name])
     return places
