@@ -282,7 +282,7 @@ class Server(Aliased):
         if not found:
             raise FederatedError(
                 f'"{path}" was exported from version {origin["version"]} of workload "{origin["workload"]}", but its'
-                f" digest does not match any version that you can access: {origin['digest']}"
+                f" digest does not match any version that you can access (digest {origin['digest']})"
             )
         # The same weights may have been imported twice.
         return max(found, key=lambda one: (one.workload == origin["workload"], str(one.number) == origin["version"]))
