@@ -449,7 +449,7 @@ def test_simulate_uses_the_loss_of_evaluate() -> None:
         ({}, "needs the loss of each example"),
         ({"compare": "yes"}, "the compare argument must be True or False"),
         ({"sites": {"a": [1] * 9}}, "at least 10 examples"),
-        ({"sites": {"a": set(range(20))}}, "of the type set"),
+        ({"sites": {"a": set(range(20))}}, "data of type set"),
         ({"sites": {"a": ([1] * 20, [2] * 30)}}, "differ in length"),
     ):
         with pytest.raises(FederatedError, match=message):

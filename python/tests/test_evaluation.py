@@ -50,7 +50,7 @@ def evaluated(desk: Any, metrics: dict[str, Any]) -> Any:
 def test_a_count_is_a_positive_integer(desk: Any) -> None:
     assert evaluated(desk, {"loss": 1, "num_examples": np.int64(38)}) == {"loss": 1, "num_examples": 38}
     assert evaluated(desk, {"loss": 0, "num_examples": 0}) == {}
-    with pytest.raises(FederatedError, match=r'"num_examples" from evaluate\(\) is 2.5'):
+    with pytest.raises(FederatedError, match=r'"num_examples" from evaluate\(\) must be .* got 2.5'):
         evaluated(desk, {"loss": 1, "num_examples": 2.5})
 
 

@@ -120,7 +120,7 @@ def test_a_wrong_base_is_named(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) 
         ({"recipe": "no.such:Thing"}, "cannot be loaded"),
         ({"recipe": ":Thing"}, "cannot be loaded"),
         ({"recipe": "json:dumps"}, "is not a subclass of federated.recipes.Recipe"),
-        ({"recipe": "federated.recipes:Recipe"}, "lacks build, example_losses, examples, show"),
+        ({"recipe": "federated.recipes:Recipe"}, "does not define build, example_losses, examples, show"),
         ({"recipe": "table", "options": {"target": "x"}}, 'needs the option "columns"'),
         ({"recipe": "table", "options": {"colour": 1}}, 'has no option "colour"'),
         (

@@ -33,7 +33,7 @@ def limits() -> dict[str, dict[str, float]]:
 
 def terms(settings: Mapping[str, Any]) -> dict[str, Any] | None:
     """The value of `fed island run --record-privacy`; None if the workload has no record-level privacy."""
-    if not (privacy := settings["training"].get("privacy")):
+    if not (privacy := settings.get("training", {}).get("privacy")):
         return None
     own = settings.get("budget", {})
     dataset = own.get("dataset", "")
