@@ -50,7 +50,8 @@ static const char usage[] =
 "  --exit-when-done      exit after the session of the first task\n"
 "  --on-version CMD      shell command to run on the result of each session that the Island took part in\n"
 "  --interval S          for step, which exits when no task is due: seconds until the next run.\n"
-"                        The coordinator does not drop the Island during that time. --back is an alias\n"
+"                        The coordinator does not drop the Island during that time\n"
+"  --back S              an older name for --interval\n"
 FED_COMMON_USAGE;
 
 /* What the options say, as text, and what is made of it for as long as the Island runs. */

@@ -330,14 +330,14 @@ MODES = [
     Mode(
         "island run",
         f"{AS_NORTH} --accept toy:1 --heartbeat 0.1 --exit-when-done",
-        {**ISLAND, "--interval 60": REFUSED},
+        {**ISLAND, **all_of(REFUSED, "--interval 60", "--back 60")},
         ISLAND_PROBE,
         NO_CAPABILITIES + NEW_SESSION.replace(": 9", ": 1").replace("id, 2,", "id, 1,"),
     ),
     Mode(
         "island step",
         f"{AS_NORTH} --interval 60",
-        {**ISLAND, "--accept toy:7": "accepted"},
+        {**ISLAND, "--accept toy:7": "accepted", "--back 60": "test/t/066_island_ends.pl"},
         ISLAND_PROBE,
         NO_CAPABILITIES + ENDED_SESSION,
     ),

@@ -320,6 +320,7 @@ def test_a_base_that_is_missing_or_another_one(server: federated.Server, tmp_pat
     with pytest.raises(FederatedError, match="format must be one of peft, merged, ollama, but is 'gguf'"):
         version.save(tmp_path / "out", "gguf")
     (tmp_path / "config.json").write_text("{}")
+    transformers.BertModel(config).save_pretrained(tmp_path)
     with pytest.raises(FederatedError, match=r"does not match the workload's base model .*: config\.json differs"):
         print(Base(str(tmp_path), files={"config.json": "0" * 64}).folder)
 

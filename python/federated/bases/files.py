@@ -157,7 +157,7 @@ def fetch(base: Mapping[str, Any]) -> Path:
     folder = place(base["name"], base.get("revision"))
     problem = difference(base, folder)
     if problem is not None:
-        wanted = f'"{base["name"]}" {base.get("revision", "")}'
+        wanted = f'"{base["name"]}" {base.get("revision", "")}'.rstrip()
         raise FederatedError(
             one_line(f"the base model in {folder} does not match the workload's base model {wanted}: {problem}")
         )
