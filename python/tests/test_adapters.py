@@ -193,5 +193,5 @@ def test_a_lower_rank_needs_its_rule(desk: Callable[..., Any]) -> None:
         raise AssertionError("it is trained all the same")
 
     sent = wide.read(wide.travels())  # type: ignore[attr-defined]
-    with pytest.raises(ModelError, match=r"rank 2 here .* aggregation=\"product_mean\""):
+    with pytest.raises(ModelError, match=r"rank \(2\) is lower .* aggregation=\"product_mean\""):
         desk(sent).do(peft.get_peft_model(llama(), peft.LoraConfig(**LORA)), train)

@@ -242,7 +242,7 @@ class Home:
 
 def shared_summary(settings: Mapping[str, Any]) -> dict[str, Any]:
     """What the coordinator is told about the data. Under record-level privacy, counts stay at the site."""
-    return {} if settings["training"].get("privacy") else dict(settings["summary"])
+    return {} if settings.get("training", {}).get("privacy") else dict(settings["summary"])
 
 
 def homes() -> Iterator[Home]:
