@@ -11,12 +11,12 @@ parts_table() {
 		build      | quick |                        |                              | extension and client, warnings as errors, installed into a private copy of PostgreSQL
 		browser    | ci    | installed http browser | test/browser/tests/*.spec.ts | the dashboard in Chromium, against a federation that trains
 		tap        | quick | installed http         | test/t/*.pl                  | whole servers: crashes, restores, standbys, real Islands
-		chaos      | ci    | installed http         |                              | 25 runs of sessions while processes die, disks fill and the network fails
 		python     | ci    | installed http torch   | python/tests/test_*.py       | the Python package, installed from the tree: types, style, simulations on real servers
+		quality    | ci    | installed bench torch  |                              | bench/run quality --quick: the recipes' models on the public data sets in FEDERATED_DATA
+		chaos      | ci    | installed http         |                              | 25 runs of sessions while processes die, disks fill and the network fails
 		versions   | ci    | installed              |                              | warnings as errors, pg_regress and isolation specs on the PostgreSQL versions of conda-forge (FEDERATED_POSTGRES_VERSIONS), where micromamba is installed; long ones on the newest alone
 		unit       | quick |                        | test/unit/*_test.c           | C functions of src/core, also with sanitizers
 		bench      | ci    | installed bench        |                              | bench/run --quick: that every benchmark runs, not how fast
-		quality    | ci    | installed bench torch  |                              | bench/run quality --quick: the recipes' models on the public data sets in FEDERATED_DATA
 		client     | quick |                        | client/test/*_test.c         | the client library
 		secagg     | quick | installed              | test/secagg/test_*.py        | secure aggregation: the server against scripted Islands
 		demo       | ci    | installed              |                              | scripts/demo, also with psql, with secure aggregation, and with the hospitals
