@@ -13,8 +13,8 @@ parts_table() {
 		tap        | quick | installed http         | test/t/*.pl                  | whole servers: crashes, restores, standbys, real Islands
 		python     | ci    | installed http torch   | python/tests/test_*.py       | the Python package, installed from the tree: types, style, simulations on real servers
 		quality    | ci    | installed bench torch  |                              | bench/run quality --quick: the recipes' models on the public data sets in FEDERATED_DATA
-		chaos      | ci    | installed http         |                              | 25 runs of sessions while processes die, disks fill and the network fails
-		versions   | ci    | installed              |                              | warnings as errors, pg_regress and isolation specs on the PostgreSQL versions of conda-forge (FEDERATED_POSTGRES_VERSIONS), where micromamba is installed; long ones on the newest alone
+		chaos      | ci    | installed http         |                              | 15 runs of sessions while processes die, disks fill and the network fails
+		versions   | ci    | installed              |                              | warnings as errors, pg_regress and isolation specs on the newest PostgreSQL version of conda-forge (FEDERATED_POSTGRES_VERSIONS), where micromamba is installed
 		unit       | quick |                        | test/unit/*_test.c           | C functions of src/core, also with sanitizers
 		bench      | ci    | installed bench        |                              | bench/run --quick: that every benchmark runs, not how fast
 		client     | quick |                        | client/test/*_test.c         | the client library
@@ -51,7 +51,7 @@ parts_table() {
 		trial      | slow  | torch                  |                              | fed serve and two sites with the wheel, as users without root in three network namespaces
 		arm        | slow  | slow                   |                              | the C unit tests on an emulated 64-bit ARM processor
 		containers | slow  | containers             |                              | the images and compose.yaml: as docs/install.md uses them, with Podman and without a registry
-		postgres   | slow  | installed              |                              | TAP tests on the PostgreSQL versions of conda-forge, and pg_upgrade from the oldest to the newest
+		postgres   | slow  | installed              |                              | pg_regress, isolation specs and TAP tests on the PostgreSQL versions of conda-forge, and pg_upgrade from the oldest to the newest
 	TABLE
 }
 

@@ -78,9 +78,11 @@ check_version() {
 	installcheck versions REGRESS="$(after_setup "${tests[@]}")"
 }
 
-part_versions() { with_versions check_version; }
+# CI has time only for the newest version. The other parts run on the oldest.
+part_versions() { conda_versions=${conda_versions##* } with_versions check_version; }
 
 part_postgres() {
+	with_versions check_version
 	with_versions run_server_tests
 	test_pg_upgrade
 }
