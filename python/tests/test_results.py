@@ -51,7 +51,7 @@ def test_results_arrive_in_order(cluster: Cluster, server: federated.Server, tmp
 
 
 @pytest.mark.filterwarnings("ignore:a round of 3 Islands")
-def test_results_arrive_while_a_secure_session_is_refused(
+def test_results_arrive_after_a_secure_session_was_refused(
     cluster: Cluster, server: federated.Server, tmp_path: Path
 ) -> None:
     server.publish("beside", {"w": np.zeros(1, np.float32)})
@@ -70,11 +70,10 @@ def test_results_arrive_while_a_secure_session_is_refused(
             stack.enter_context(process)
             stack.callback(process.terminate)
         masked = server.start("beside", 1, min_participants=3, secure_aggregation=True)
-        stack.callback(masked.cancel)
-        until(lambda: all("identity key" in log.read_text() for log in tmp_path.glob("*.log")))
+        until(lambda: masked.status == "failed")
+        assert "verified" in masked.document["reason"]
         plain = server.start("beside", 1, min_participants=3).wait(show=False)
         until(lambda: [got.read_text().strip() for got in tmp_path.glob("*.got")] == 3 * [str(plain.id)])
-        assert masked.status == "training"
 
 
 def until(condition: Callable[[], Any]) -> None:
