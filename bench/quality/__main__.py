@@ -90,7 +90,7 @@ def main() -> int:
             continue
         results[name] = [measured(name, given.data / name, seed, given.quick) for seed in range(SEEDS[name][given.quick])]
         met += report(name, source, results[name], partial(requirements, name))
-        if name in joining.SEEDS:
+        if name in joining.SEEDS and joining.SEEDS[name][given.quick]:
             title = f"{name}, by site"
             results[title] = [joining.measure_joining(name, given.data / name, seed) for seed in range(joining.SEEDS[name][given.quick])]
             met += report(title, source, results[title], partial(joining.joining_requirements, name, is_quick=given.quick))

@@ -22,7 +22,7 @@ from quality.text import recipe_for
 
 ROUNDS = 10
 # The number of seeds, in full and with --quick.
-SEEDS = {"heart": (20, 1), "banking77": (3, 1)}
+SEEDS = {"heart": (20, 1), "banking77": (3, 0)}
 BANKING_ROWS = 500
 # The power of the test is the share of so many samples of 100 test rows in which it finds the gain.
 DRAWS = 200

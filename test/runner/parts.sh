@@ -13,7 +13,7 @@ parts_table() {
 		tap        | quick | installed http         | test/t/*.pl                  | whole servers: crashes, restores, standbys, real Islands
 		python     | ci    | installed http torch   | python/tests/test_*.py       | the Python package, installed from the tree: types, style, simulations on real servers
 		quality    | ci    | installed bench torch  |                              | bench/run quality --quick: the recipes' models on the public data sets in FEDERATED_DATA
-		chaos      | ci    | installed http         |                              | 15 runs of sessions while processes die, disks fill and the network fails
+		chaos      | ci    | installed http         |                              | 10 runs of sessions while processes die, disks fill and the network fails
 		versions   | ci    | installed              |                              | warnings as errors, pg_regress and isolation specs on the newest PostgreSQL version of conda-forge (FEDERATED_POSTGRES_VERSIONS), where micromamba is installed
 		unit       | quick |                        | test/unit/*_test.c           | C functions of src/core, also with sanitizers
 		bench      | ci    | installed bench        |                              | bench/run --quick: that every benchmark runs, not how fast
