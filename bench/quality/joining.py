@@ -30,7 +30,7 @@ DRAWS = 200
 
 def joint_weights(recipe: Any, net: Any, sites: dict[str, Examples], seed: int) -> Any:
     """Of the version that a workload publishes after a session with the promised config."""
-    config = {**PROMISED, "best_metric": "loss", "publish": "best"}
+    config: dict[str, Any] = {**PROMISED, "best_metric": "loss", "publish": "best"}
     run = federated.simulate("quality", net, recipe.train, sites=sites, evaluate=recipe.evaluate, rounds=ROUNDS, seed=seed, show=False, **config)
     try:
         model = module_model(run.best().load(net))
