@@ -362,9 +362,10 @@ run_or_step(int argc, char **argv, bool step)
 	if (island.only != NULL && island.only[0] == '\0')
 		return fed_usage_error(usage, "--only requires a workload name, not \"\"");
 	island.back = fed_option_seconds("--interval", back, 0);
-	if (step != (back != NULL) || island.back > MAX_BACK)
-		return fed_usage_error(usage, "\"fed island step\" requires an --interval of at most %d seconds,"
-							   " and \"fed island run\" does not accept this option", MAX_BACK);
+	if (!step && back != NULL)
+		return fed_usage_error(usage, "--interval and --back are options of \"fed island step\", not of \"fed island run\"");
+	if (step && (back == NULL || island.back > MAX_BACK))
+		return fed_usage_error(usage, "\"fed island step\" requires an --interval of at most %d seconds", MAX_BACK);
 	if (poll != NULL && common.url == NULL)
 		fed_warn_ignored("--poll", "without --url, because the database announces new tasks");
 	if (given.trust != NULL && given.identity == NULL)
