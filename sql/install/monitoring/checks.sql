@@ -28,11 +28,11 @@ AS $$
 	FROM federated.islands i CROSS JOIN LATERAL federated.last_heard(i.id) h (at)
 	WHERE i.suspended_at IS NULL AND coalesce(h.at < statement_timestamp() - federated.island_timeout(), true)
 	  AND i.id IN (SELECT c.island_id FROM federated.consents c JOIN federated.sessions s ON s.workload_id = c.workload_id
-				   WHERE s.status IN ('recruiting', 'training'))
+				   WHERE s.status IN ('recruiting', 'training') AND NOT federated.is_intermittent(s.config))
 	ORDER BY 2 DESC NULLS FIRST, i.host_id COLLATE "C"
 $$;
 COMMENT ON FUNCTION federated.silent_islands() IS
-	'Islands that accept the workload of an active session and were not heard from for federated.island_timeout; seconds: NULL for never';
+	'Islands that accept the workload of an active session, unless it is intermittent, and were not heard from for federated.island_timeout; seconds: NULL for never';
 
 CREATE OR REPLACE FUNCTION federated.check_islands() RETURNS TABLE ("check" text, ok boolean, detail text, hint text)
 LANGUAGE plpgsql STABLE

@@ -104,7 +104,7 @@ BEGIN
 	FROM federated.tasks t JOIN federated.islands i ON i.id = t.island_id
 	JOIN federated.rounds r ON r.session_id = session.id AND r.kind = 'train' AND r.state = 'closed'
 	JOIN federated.tasks every ON every.round_id = r.id AND every.island_id = t.island_id
-	WHERE t.round_id = newest AND t.state IN ('declined', 'dropped')
+	WHERE t.round_id = newest AND (t.state = 'declined' OR t.state = 'dropped' AND NOT federated.is_intermittent(session.config))
 	GROUP BY i.host_id, t.reason ORDER BY i.host_id COLLATE "C" LIMIT 5;
 END
 $$;
@@ -126,6 +126,8 @@ AS $$
 		  UNION ALL
 		  SELECT unnest(federated.record_notices(session))
 		  WHERE federated.protects_records(session.config) AND session.finished_at IS NULL AND federated.caller_island() IS NULL
+		  UNION ALL
+		  SELECT federated.lacking_notice(session) WHERE federated.is_intermittent(session.config)
 		  UNION ALL
 		  SELECT federated.weaker_mode(session)
 		  UNION ALL

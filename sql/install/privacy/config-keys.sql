@@ -39,6 +39,13 @@ INSERT INTO federated.config_conflicts (private, stage, key, condition, allowed)
  'weighting by samples needs dp_sample_cap, so that no weight is above 1'),
 (true, 'private', 'dp_sample_cap', '$.dp_mode == "central" && exists($.given.dp_sample_cap) && !($.given.dp_weighting == "samples")', 'it needs dp_weighting samples');
 
+-- The number of intermittent Islands at the start says nothing about the size of later rounds.
+INSERT INTO federated.config_conflicts (private, stage, key, condition, allowed) VALUES
+(true, 'private', 'dp_sampling', '$.intermittent == true && $.dp_sampling != "none"',
+ 'with intermittent it must be none, because a secret sample cannot replace offline Islands, and empty rounds would spend the budget'),
+(true, 'private', 'intermittent', '$.intermittent == true && $.dp_mode == "central" && !exists($.dp_divisor)',
+ 'the size of a round varies, so set buffer_size, or set dp_divisor to the number of updates that you expect in a round');
+
 -- A metric is not released with noise, so nothing that it decides is private.
 INSERT INTO federated.config_conflicts (private, stage, key, condition, allowed)
 SELECT true, 'private', k.key, k.condition::jsonpath, 'metrics have no noise, so decisions based on them would leak more than epsilon'

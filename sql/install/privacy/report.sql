@@ -150,9 +150,9 @@ BEGIN
 			MESSAGE = 'argument "parameters" is out of range',
 			DETAIL = format('The value must not be negative, but is %s.', parameters);
 	END IF;
-	-- Secure aggregation has a least of its own.
+	-- Secure aggregation and buffered rounds have minimums of their own.
 	resolved := federated.resolve_config(
-		CASE WHEN federated.is_distributed(config) THEN '{}' ELSE '{"min_participants": 1}' END::jsonb || config);
+		CASE WHEN federated.is_distributed(config) OR federated.is_buffered(config) THEN '{}' ELSE '{"min_participants": 1}' END::jsonb || config);
 	IF NOT federated.is_private(resolved) THEN
 		RAISE EXCEPTION USING
 			ERRCODE = 'invalid_parameter_value',

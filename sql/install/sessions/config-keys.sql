@@ -64,7 +64,9 @@ INSERT INTO federated.config_keys (key, type, minimum, exclusive, maximum, choic
 ('islands', 'array', NULL, false, NULL, NULL, NULL, 'Islands to invite, as a list of host_id values. If not set: every'
  ' eligible Island'),
 ('base_version', 'text', NULL, false, NULL, NULL, NULL, 'Version to start from: its number, as text, or a tag. If not set: the current version'),
-('allow_join', 'boolean', NULL, false, NULL, NULL, 'false', 'Allow eligible Islands to join between rounds'),
+('allow_join', 'boolean', NULL, false, NULL, NULL, 'false', 'Allow eligible Islands to join between rounds. With intermittent the default is true'),
+('intermittent', 'boolean', NULL, false, NULL, NULL, NULL, 'For devices that go offline without notice: rounds sample the'
+ ' Islands that are online and wait until min_updates of them take part. An offline Island is not a drop-out. If not set: false'),
 ('participation_fraction', 'number', 0, true, 1, NULL, '1', 'Fraction of the participants to sample for each round,'
  ' rounded up. At least min_updates Islands are sampled'),
 ('seed', 'integer', 0, false, 9223372036854775807, NULL, NULL, 'Seed for sampling, also passed to trainers. If not set: a random seed, which is recorded. Keep it below 2^53 if a trainer reads JSON numbers as doubles'),
@@ -92,7 +94,7 @@ INSERT INTO federated.config_keys (key, type, minimum, exclusive, maximum, choic
  ' improvement in best_metric'),
 ('best_metric', 'text', NULL, false, NULL, NULL, NULL, 'Metric that decides which version is the best, for publish, keep_versions and patience. If not set: the metric of target, else loss for a built-in recipe, else accuracy, else loss'),
 ('best_goal', 'text', NULL, false, NULL, '{max,min}', NULL, 'Whether a higher (max) or a lower (min) best_metric is better. Needs best_metric. If not set: as for target'),
-('publish', 'text', NULL, false, NULL, '{last,best}', NULL, 'Version to publish as the result: the last one, or the best by best_metric. If not set: best for a recipe, otherwise last'),
+('publish', 'text', NULL, false, NULL, '{last,best}', NULL, 'Version to publish as the result: the last one, or the best by best_metric. If not set: best for a recipe without intermittent, otherwise last'),
 ('make_current', 'text', NULL, false, NULL, '{unless_worse,always}', '"unless_worse"', 'Whether the result becomes the'
  ' workload''s current version: always, or only if it is no worse than both the version that training started from and'
  ' the current one. If the comparison fails, the current version stays'),
@@ -212,6 +214,13 @@ INSERT INTO federated.config_conflicts (stage, key, condition, allowed) VALUES
  'not with aggregation {aggregation}, which needs an evaluation in every round'),
 ('stages', 'evaluate_every', 'exists($.given.evaluate_every) && $.given.secure_aggregation == true',
  'not with secure_aggregation, which sums the same metrics in every round');
+
+-- Intermittent Islands
+INSERT INTO federated.config_conflicts (stage, key, condition, allowed) VALUES
+('given', 'secure_aggregation', '$.intermittent == true && $.secure_aggregation == true',
+ 'only false with intermittent, because most Islands of a round must stay online until its sum is unmasked'),
+('given', 'aggregation', '$.intermittent == true && $.aggregation == "fltrust"',
+ 'any other rule with intermittent, because fltrust needs the trusted Island in every round');
 
 -- With all defaults
 INSERT INTO federated.config_conflicts (stage, key, condition, allowed) VALUES

@@ -244,6 +244,7 @@ BEGIN
 	FROM federated.config_keys k WHERE k.default_value IS NOT NULL;
 	resolved := federated.resolve_stages(config, resolved,
 		(SELECT a.settings FROM federated.algorithms a WHERE a.name = coalesce(config ->> 'algorithm', resolved ->> 'algorithm')));
+	resolved := federated.resolve_intermittent(config, resolved);
 
 	PERFORM federated.check_compared(config, resolved);
 	PERFORM federated.refuse_conflicts('complete', config, resolved);

@@ -26,6 +26,18 @@ $$;
 COMMENT ON FUNCTION federated.invitable_islands(federated.sessions) IS
 	'Eligible Islands that are not in a session yet and for which it has room';
 
+CREATE OR REPLACE FUNCTION federated.has_unjudged_islands(workload_id bigint) RETURNS boolean
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+BEGIN
+	RETURN EXISTS (SELECT FROM federated.consents c JOIN federated.islands i ON i.id = c.island_id
+				   WHERE c.workload_id = has_unjudged_islands.workload_id AND c.judged IS DISTINCT FROM i.revision);
+END
+$$;
+COMMENT ON FUNCTION federated.has_unjudged_islands(bigint) IS
+	'Whether Islands that accept a workload have yet to be compared with its requirements';
+
 -- Asked of each open round at every turn of the worker: one look at all tasks, and at more only where somebody seems silent.
 CREATE OR REPLACE FUNCTION federated.task_counts(session federated.sessions, round federated.rounds, OUT waiting bigint,
 												 OUT accepted bigint, OUT silent_at timestamptz)
@@ -68,9 +80,7 @@ DECLARE
 	ready CONSTANT bigint := (SELECT count(*) FROM federated.ready_participants(session));
 BEGIN
 	due_at := statement_timestamp();
-	IF EXISTS (SELECT FROM federated.invitable_islands(session))
-		OR NOT held AND EXISTS (SELECT FROM federated.consents c JOIN federated.islands i ON i.id = c.island_id
-								WHERE c.workload_id = session.workload_id AND c.judged IS DISTINCT FROM i.revision) THEN
+	IF EXISTS (SELECT FROM federated.invitable_islands(session)) OR NOT held AND federated.has_unjudged_islands(session.workload_id) THEN
 		step := 'invite_islands';
 	ELSIF ready >= wanted AND federated.trusted_is_ready(session) THEN
 		step := 'start_training';
@@ -180,6 +190,8 @@ BEGIN
 		step := 'reclaim_lost';
 	ELSIF round.state = 'aggregating' THEN
 		step := 'aggregate';
+	ELSIF federated.lacking_islands(session, round) > 0 THEN
+		SELECT n.* INTO step, due_at, reason FROM federated.next_while_lacking(session, round) n;
 	ELSE
 		SELECT n.* INTO step, due_at FROM federated.next_while_open(session, round) n;
 	END IF;

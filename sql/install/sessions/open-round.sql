@@ -132,7 +132,7 @@ END
 $$;
 COMMENT ON FUNCTION federated.start_training(federated.sessions) IS 'End recruiting and open the first round';
 
--- Whoever is silent when a round opens is out of it.
+-- Whoever is silent when a round opens is out of it. An intermittent Island drops out only if it was training.
 CREATE OR REPLACE FUNCTION federated.drop_silent(session federated.sessions) RETURNS void
 LANGUAGE plpgsql VOLATILE
 SET search_path = pg_catalog, pg_temp
@@ -143,6 +143,7 @@ BEGIN
 	FOR island_id IN
 		SELECT p.island_id FROM federated.participants p JOIN federated.islands i ON i.id = p.island_id
 		WHERE p.session_id = session.id AND p.status <> 'dropped' AND NOT federated.is_alive(session, p.island_id)
+		  AND (NOT federated.is_intermittent(session.config) OR (federated.pending_task(session.id, p.island_id)).fetched_at IS NOT NULL)
 		ORDER BY i.host_id COLLATE "C"
 	LOOP
 		PERFORM federated.mark_dropped(session.id, island_id, federated.absence_reason(session, island_id));
@@ -251,6 +252,7 @@ LANGUAGE plpgsql VOLATILE
 SET search_path = pg_catalog, pg_temp
 AS $$
 DECLARE
+	intermittent CONSTANT boolean := federated.is_intermittent(session.config);
 	round federated.rounds;
 	island_id bigint;
 	too_few text;
@@ -269,7 +271,7 @@ BEGIN
 	-- One sample for all: what the round can cost, and who has a task in it.
 	present := ARRAY(SELECT federated.present_participants(session));
 	wanted := ARRAY(SELECT federated.choose_participants(session, session.current_round + 1, present));
-	IF cardinality(present) = 0 OR federated.is_deserted(session) THEN
+	IF NOT intermittent AND (cardinality(present) = 0 OR federated.is_deserted(session)) THEN
 		-- Trained is trained: without Islands the last version is not evaluated.
 		IF NOT federated.trains_next(session) THEN
 			RETURN federated.complete_session(session);
@@ -280,7 +282,8 @@ BEGIN
 	END IF;
 
 	IF federated.trains_next(session) THEN
-		session := federated.before_round(session, cardinality(wanted), cardinality(present));
+		session := federated.before_round(session, greatest(cardinality(wanted), CASE WHEN intermittent THEN (session.config -> 'min_updates')::integer END),
+										  cardinality(present));
 		IF session.finished_at IS NOT NULL THEN
 			RETURN 'session_failed';
 		END IF;
@@ -296,7 +299,8 @@ BEGIN
 	END IF;
 	-- Who is not chosen waits.
 	UPDATE federated.participants p SET status = 'invited', reason = NULL
-	WHERE p.session_id = session.id AND p.left_at IS NULL AND p.status = 'gradient_sent';
+	WHERE p.session_id = session.id AND p.left_at IS NULL
+	  AND (p.status = 'gradient_sent' OR intermittent AND p.status = 'training' AND (federated.pending_task(session.id, p.island_id)).round_id IS NULL);
 	FOREACH island_id IN ARRAY wanted
 	LOOP
 		PERFORM federated.assign_task(round, island_id);

@@ -67,7 +67,8 @@ BEGIN
 	WITH expected AS (
 		-- One query for all Islands: there may be thousands, and this runs every second.
 		SELECT p.session_id, heard.at
-		FROM (SELECT s.id FROM federated.sessions s WHERE s.status = 'training' AND federated.at_home(s) OFFSET 0) s
+		FROM (SELECT s.id FROM federated.sessions s
+			  WHERE s.status = 'training' AND federated.at_home(s) AND NOT federated.is_intermittent(s.config) OFFSET 0) s
 		JOIN federated.participants p ON p.session_id = s.id AND p.left_at IS NULL AND p.status <> 'dropped'
 		JOIN federated.islands i ON i.id = p.island_id AND i.suspended_at IS NULL
 		LEFT JOIN federated.heartbeats h ON h.island_id = p.island_id
@@ -77,6 +78,14 @@ BEGIN
 		WHERE h.gone IS NOT TRUE AND heard.at <= clock_timestamp()
 	), training AS (
 		SELECT e.session_id, (array_agg(e.at ORDER BY e.at DESC))[(count(*) - 1) / 4 + 1] AS at FROM expected e GROUP BY e.session_id
+		UNION ALL
+		-- Most intermittent Islands are offline, so any heartbeat rules an outage out. Only Islands that train have work to lose.
+		SELECT s.id, coalesce((SELECT max(h.at) FROM federated.consents c JOIN federated.last_calls() h ON h.island_id = c.island_id
+							   WHERE c.workload_id = s.workload_id AND h.at <= clock_timestamp()), '-infinity')
+		FROM federated.sessions s
+		WHERE s.status = 'training' AND federated.is_intermittent(s.config) AND federated.at_home(s)
+		  AND EXISTS (SELECT FROM federated.open_round_of(s.id) r JOIN federated.tasks t ON t.round_id = r.id
+					  WHERE t.state = 'assigned' AND t.fetched_at IS NOT NULL AND federated.last_heard(t.island_id) <= clock_timestamp())
 	)
 	SELECT t.session_id, t.at FROM training t
 	UNION ALL
@@ -86,7 +95,7 @@ BEGIN
 END
 $$;
 COMMENT ON FUNCTION federated.last_reached() IS
-	'For each active session that expects heartbeats: since when a quarter of its Islands have sent one';
+	'For each active session that expects heartbeats: since when a quarter of its Islands have sent one, or any one if they are intermittent';
 
 -- Again and again while it lasts, so that no deadline and no silence comes to its end meanwhile.
 CREATE OR REPLACE FUNCTION federated.credit_outage() RETURNS boolean

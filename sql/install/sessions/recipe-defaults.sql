@@ -51,7 +51,9 @@ BEGIN
 	IF training ->> 'recipe' NOT LIKE '%:%' AND NOT (defaults || given) ?| '{best_metric,best_goal,target}' THEN
 		defaults := defaults || '{"best_metric": "loss"}';
 	END IF;
-	defaults := jsonb_build_object('publish', 'best', 'secagg_metric_bounds', federated.recipe_metric_bounds(training)) || defaults;
+	-- Intermittent Islands differ from round to round, so the best evaluation may only have had the easiest data.
+	defaults := jsonb_build_object('publish', CASE WHEN federated.is_intermittent(defaults || given) THEN 'last' ELSE 'best' END,
+								   'secagg_metric_bounds', federated.recipe_metric_bounds(training)) || defaults;
 	RETURN (defaults - federated.forbidden_defaults(defaults || given)) || given;
 END
 $$;

@@ -13,8 +13,8 @@ DECLARE
 									ELSE (session.config -> 'min_updates')::integer END;
 	latest timestamptz;
 BEGIN
-	-- Drop-outs after the last training round cannot fail the session.
-	IF NOT coalesce(round.kind = 'train', federated.trains_next(session))
+	-- Drop-outs after the last training round cannot fail the session, and intermittent Islands are replaced at once.
+	IF NOT coalesce(round.kind = 'train', federated.trains_next(session)) OR federated.is_intermittent(session.config)
 		OR NOT EXISTS (SELECT FROM federated.participants p JOIN federated.heartbeats h ON h.island_id = p.island_id WHERE p.session_id = session.id AND h.gone)
 		   AND NOT EXISTS (SELECT FROM federated.tasks t WHERE t.round_id = round.id AND t.state = 'declined') THEN
 		RETURN NULL;

@@ -30,11 +30,17 @@ LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
 BEGIN
+	-- Otherwise all offline devices would be sampled after a restart of the coordinator.
+	IF federated.is_intermittent(session.config) THEN
+		IF (federated.pending_task(session.id, island_id)).round_id IS NULL THEN
+			RETURN coalesce(federated.last_heard(island_id), '-infinity');
+		END IF;
+	END IF;
 	RETURN greatest(session.silence_from, federated.last_heard(island_id));
 END
 $$;
 COMMENT ON FUNCTION federated.last_sign(federated.sessions, bigint) IS
-	'From when an Island''s silence counts in a session: nobody is silent while the coordinator was away';
+	'From when an Island''s silence counts in a session: nobody is silent while the coordinator was away, except intermittent Islands without a task';
 
 CREATE OR REPLACE FUNCTION federated.open_round_of(session_id uuid) RETURNS federated.rounds
 LANGUAGE plpgsql STABLE
@@ -101,13 +107,20 @@ CREATE OR REPLACE FUNCTION federated.drop_participant(session_id uuid, round_id 
 LANGUAGE plpgsql VOLATILE
 SET search_path = pg_catalog, pg_temp
 AS $$
+DECLARE
+	took_task boolean;
 BEGIN
 	UPDATE federated.tasks t SET state = task_state, reason = drop_participant.reason, finished_at = statement_timestamp()
-	WHERE t.round_id = drop_participant.round_id AND t.island_id = drop_participant.island_id AND t.state = 'assigned';
+	WHERE t.round_id = drop_participant.round_id AND t.island_id = drop_participant.island_id AND t.state = 'assigned'
+	RETURNING t.fetched_at IS NOT NULL OR t.state = 'declined' INTO took_task;
 	IF NOT FOUND THEN
 		RETURN false;
+	ELSIF took_task OR NOT federated.is_intermittent((SELECT s.config FROM federated.sessions s WHERE s.id = session_id)) THEN
+		PERFORM federated.mark_dropped(session_id, island_id, reason);
+	ELSE
+		UPDATE federated.participants p SET status = 'invited'
+		WHERE p.session_id = drop_participant.session_id AND p.island_id = drop_participant.island_id AND p.status = 'training';
 	END IF;
-	PERFORM federated.mark_dropped(session_id, island_id, reason);
 	RETURN true;
 END
 $$;
@@ -159,12 +172,15 @@ $$;
 COMMENT ON FUNCTION federated.counted_participants(uuid) IS
 	'Those of whom more than half must not drop out: who is in the session, and who has left it and was not replaced';
 
--- NULL while at least half of the participants are in.
+-- NULL while at least half of the participants are in. Intermittent Islands have their own rule, too_many_lost().
 CREATE OR REPLACE FUNCTION federated.too_few_left(session_id uuid) RETURNS text
 LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
 BEGIN
+	IF federated.is_intermittent((SELECT s.config FROM federated.sessions s WHERE s.id = too_few_left.session_id)) THEN
+		RETURN NULL;
+	END IF;
 	RETURN (
 		SELECT format('%s of %s participants have dropped out', count(*) FILTER (WHERE p.status = 'dropped'), count(*))
 			-- the reason of a session is for everybody who sees it

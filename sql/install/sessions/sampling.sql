@@ -73,6 +73,12 @@ $$;
 COMMENT ON FUNCTION federated.trusted_is_ready(federated.sessions) IS
 	'Whether the Island by which the others are judged is there, where a session names one: no round ends without it';
 
+CREATE OR REPLACE FUNCTION federated.sample_rank(session federated.sessions, round_no integer, host_id text) RETURNS bytea
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$ BEGIN RETURN sha256(convert_to(format('%s/%s/%s', session.seed, round_no, host_id), 'UTF8')); END $$;
+COMMENT ON FUNCTION federated.sample_rank(federated.sessions, integer, text) IS 'Sort key by which a round samples Islands, lowest first';
+
 -- Seeded: the same session, seed, round and participants choose the same Islands.
 CREATE OR REPLACE FUNCTION federated.sample_participants(session federated.sessions, round_no integer)
 RETURNS SETOF bigint
@@ -83,7 +89,7 @@ BEGIN
 	RETURN QUERY
 	WITH candidates AS (
 		SELECT p.island_id,
-			   row_number() OVER (ORDER BY sha256(convert_to(format('%s/%s/%s', session.seed, round_no, i.host_id), 'UTF8'))) AS place,
+			   row_number() OVER (ORDER BY federated.sample_rank(session, round_no, i.host_id)) AS place,
 			   count(*) OVER () AS total
 		FROM federated.participants p JOIN federated.islands i ON i.id = p.island_id
 		WHERE p.session_id = session.id AND p.left_at IS NULL AND federated.is_alive(session, p.island_id)

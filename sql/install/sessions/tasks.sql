@@ -1,6 +1,7 @@
 -- Tasks: the work that an Island is given.
 
--- How many are in a round; where they are drawn in secret, how many were to be.
+-- How many are in a round; where they are drawn in secret, how many were to be. Of intermittent Islands only min_updates are
+-- certain, and an Island's min_cohort relies on this number.
 CREATE OR REPLACE FUNCTION federated.round_size(round federated.rounds, session federated.sessions) RETURNS bigint
 LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
@@ -9,6 +10,9 @@ BEGIN
 	IF round.kind = 'train' AND federated.draws_islands(session.config) THEN
 		RETURN (SELECT floor(count(*) * (session.config -> 'participation_fraction')::numeric)
 				FROM federated.participants p WHERE p.session_id = session.id AND p.left_at IS NULL);
+	END IF;
+	IF federated.is_intermittent(session.config) THEN
+		RETURN session.config -> 'min_updates';
 	END IF;
 	IF federated.is_buffered(session.config) THEN
 		RETURN (SELECT count(*) FROM federated.participants p WHERE p.session_id = session.id AND p.left_at IS NULL);
