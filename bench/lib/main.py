@@ -19,6 +19,7 @@ class Bench:
     quick: bool
     work: pathlib.Path  # a directory that is removed afterwards
     results: pathlib.Path
+    data: pathlib.Path | None  # the public data sets
 
     def size(self, full, quick):
         return quick if self.quick else full
@@ -51,11 +52,12 @@ def main():
     parser = argparse.ArgumentParser()
     parser.add_argument("--work", type=pathlib.Path, required=True)
     parser.add_argument("--results", type=pathlib.Path, required=True)
+    parser.add_argument("--data", type=pathlib.Path)
     parser.add_argument("--quick", action="store_true")
     parser.add_argument("names", nargs="+")
     given = parser.parse_args()
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))  # so that clusters are stopped on the way out
-    bench = Bench(given.quick, given.work, given.results)
+    bench = Bench(given.quick, given.work, given.results, given.data)
     print(f"{machine.facts(native.level())}{'; quick, so no figure counts' if bench.quick else ''}\n", flush=True)
     broken = [name for name in given.names if not run(name, bench)]
     sys.exit(1 if broken else 0)
