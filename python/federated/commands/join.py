@@ -84,7 +84,7 @@ def command(arguments: list[str]) -> int:
         options.file = None if options.address is None else Path(options.address)
     elif options.address is None or options.file is None:
         asked.error("ADDRESS and FILE are required")
-    if options.file is not None and not options.file.is_file():
+    if options.file is not None and not options.file.exists():
         # Before a code is typed and a model is downloaded.
         raise FederatedError(f'there is no file "{options.file}"')
     if options.resume is None:
@@ -201,6 +201,9 @@ def code_of(file: Path | None) -> str:
 
 def read(site: Site, options: argparse.Namespace) -> None:
     """People are asked what the file leaves open."""
+    if options.dry_run:
+        # Reading other data would drop the cached results for the present ones.
+        site.recipe.cache_file = None
     site.read(partial(settle, confirms=options.yes or options.dry_run))
     given = {*answers_of(options), *([GROUP] if options.group else [])}
     if site.is_built_in or options.map or options.group:

@@ -29,6 +29,8 @@ def read(path: str | Path, wanted: Sequence[str] = (), answers: Mapping[str, str
     A file that ends with .sql is a query, which runs in the database that psql would take, and changes nothing there.
     """
     path, answers = Path(path), answers or {}
+    if path.is_dir():
+        raise FederatedError(f'"{path}" is a folder, but this workload needs a data file')
     if not path.is_file():
         raise FederatedError(f'there is no file "{path}"')
     if path.suffix.lower() == ".sql":

@@ -36,6 +36,12 @@ class Row(NamedTuple):
     values: dict[str, Any]
 
 
+class FileLine(int):
+    """The line of a row that stands for a file. Reports name that file instead of the line."""
+
+    name: str
+
+
 class Percent(float):
     """A cell that a workbook shows as a percentage. Its value is the stored fraction: 0.6 for 60%."""
 
@@ -85,6 +91,8 @@ class Sheet:
     renamed: dict[str, str] = field(default_factory=dict)
     # The column that find() has returned for each key, so that unused columns and answers can be reported.
     found: dict[str, str] = field(default_factory=dict)
+    # Of the rows and of the files that they stand for. Empty if one file has all the data.
+    digest: str = ""
 
     def find(self, key: str, *names: str) -> str | None:
         """The column for `key`: the answer to that question, or else the one that has one of these names."""

@@ -5,8 +5,12 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable, Sequence
 
+from .sheet import FileLine
+
 # The parts of a message that differ from row to row: quoted cells and numbers, but not those in a column's name.
 VALUES = re.compile(r'".*"|(?<= is )[-+\d][^\s,]*|^\d+')
+# Of the files with one cause.
+NAMED_FILES = 10
 
 
 def lines_of(lines: Sequence[int]) -> str:
@@ -20,7 +24,12 @@ def by_cause(messages: Iterable[tuple[int, str]]) -> list[str]:
     causes: dict[str, list[tuple[int, str]]] = {}
     for line, message in sorted(messages):
         causes.setdefault(VALUES.sub("", message), []).append((line, message))
-    return [
-        f"{f'{len(rows):,} rows, such as ' if len(rows) > 1 else ''}line {rows[0][0]}: {rows[0][1]}"
-        for rows in sorted(causes.values(), key=len, reverse=True)
-    ]
+    return [one_cause(rows) for rows in sorted(causes.values(), key=len, reverse=True)]
+
+
+def one_cause(rows: Sequence[tuple[int, str]]) -> str:
+    (first, message), others = rows[0], [line.name for line, _ in rows[1:] if isinstance(line, FileLine)]
+    if not isinstance(first, FileLine):
+        return f"{f'{len(rows):,} rows, such as ' if len(rows) > 1 else ''}line {first}: {message}"
+    more = f" and {len(rows) - NAMED_FILES:,} more" if len(rows) > NAMED_FILES else ""
+    return f"{first.name}: {message}" + (f". Likewise {', '.join(others[: NAMED_FILES - 1])}{more}" if others else "")

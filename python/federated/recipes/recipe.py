@@ -14,7 +14,7 @@ import torch
 from .._island.task import Task
 from ..bases import device, fetch, load, precision
 from ..bases.loading import device_memory, has_native_bf16
-from ..data import Sheet
+from ..data import Sheet, read
 from ..data.classes import plain_class
 from ..data.numbers import is_missing
 from ..data.sheet import GROUP
@@ -58,6 +58,8 @@ class Recipe(ABC):
     private_options: ClassVar[Mapping[str, Any]] = {}
     # Makes each site hold out other examples. None at sites that joined with version 0.3.0, which keep their split.
     split_salt: str | None = None
+    # Where a site lets the recipe keep what it has computed from the data. Its folder exists once the site has joined.
+    cache_file: Path | None = None
     # The length of the longest example that prepare() has measured, and the tokens that fit the memory at that length.
     _measured_length = 0
     _tokens_that_fit = math.inf
@@ -131,6 +133,10 @@ class Recipe(ABC):
     def build(self) -> torch.nn.Module:
         """The model that is trained."""
 
+    def read_data(self, path: Path, answers: Mapping[str, str]) -> Sheet:
+        """The rows of a site's data. `answers` are those to earlier questions."""
+        return read(path, self.columns, answers)
+
     @abstractmethod
     def examples(self, sheet: Sheet) -> Examples:
         """What the model is trained on."""
@@ -138,6 +144,10 @@ class Recipe(ABC):
     @abstractmethod
     def show(self, example: Any) -> str:
         """An example as the model will see it."""
+
+    def preview(self, examples: Examples, name: str) -> Iterable[str]:
+        """More lines for the dry run. Files that it writes to the current folder begin with `name`."""
+        return ()
 
     def label(self, example: Any) -> str | None:
         """Its class, if it has one. Those who lead a study see how many there are of each."""

@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Any
 
 from .._client.display import one_line
 from .._island.task import Task
-from ..data import Sheet, read
+from ..data import Sheet
 from ..data.numbers import is_missing
 from ..data.summary import by_cause
 
@@ -37,7 +37,7 @@ def connection(file: str | Path) -> dict[str, str]:
 
 
 def load(recipe: Recipe, file: Path, answers: Mapping[str, str]) -> tuple[Sheet, Examples]:
-    sheet = read(file, recipe.columns, answers)
+    sheet = recipe.read_data(file, answers)
     examples = recipe.examples(sheet)
     # A recipe of one's own may never look at the rows that the reader has rejected.
     return sheet, replace(examples, left_out={**{row.line: why for row, why in sheet.rejected}, **examples.left_out})
@@ -78,6 +78,8 @@ class Reading:
 
     def digest(self) -> str:
         """The SHA-256 of the file, or of the sorted rows of a query."""
+        if self.sheet.digest:
+            return self.sheet.digest
         if not is_query(self.file):
             return hashlib.sha256(self.file.read_bytes()).hexdigest()
         rows = sorted(json.dumps(row.values, default=str) for row in self.sheet.rows)
@@ -87,7 +89,7 @@ class Reading:
 def account(sheet: Sheet, examples: Examples) -> Iterator[str]:
     """The lines that tell a site what became of its file."""
     total = len(examples.trained) + len(examples.held_out) + len(examples.left_out)
-    lines = [f"Your file: {total:,} examples, {len(examples.left_out):,} left out."]
+    lines = [f"Your {'files' if sheet.digest else 'file'}: {total:,} examples, {len(examples.left_out):,} left out."]
     causes = by_cause(examples.left_out.items())
     lines += [f"    {cause}" for cause in causes[:20]]
     if len(causes) > 20:

@@ -64,6 +64,8 @@ class Home:
         self.running = self.folder / "running"
         # What came out of its sessions.
         self.models = self.folder / "models"
+        # What the recipe has computed from the data, such as embeddings.
+        self.cache_file = self.folder / "cache.sqlite"
 
     @property
     def has_joined(self) -> bool:

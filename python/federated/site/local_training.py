@@ -49,6 +49,7 @@ class LocalTraining:
         self.installed = kept(home.models) or {}
         data = fingerprint(self.settings)
         self.recipe = recipe_of(self.installed["training"], self.settings.get("split_salt"))
+        self.recipe.cache_file = home.cache_file
         reading = self.read()
         config, self.rounds, self.earlier_rounds = self.download()
         self.patience = config.get("patience") or self.rounds

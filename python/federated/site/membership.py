@@ -194,6 +194,7 @@ def leave(home: Home) -> str | None:
     had_service = service.remove(home)
     if home.runs():
         raise FederatedError(f"{home.host_id} is running; stop it with Ctrl-C before you run fed leave")
+    home.cache_file.unlink(missing_ok=True)
     is_new = home.state is not State.LEFT
     home.enter(State.LEFT, leave_pending=True, problem=None, outdated=None)
     if is_new:

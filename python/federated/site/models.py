@@ -13,6 +13,7 @@ from pathlib import Path
 from typing import Any
 
 from ..bases import base_of
+from ..data.folders import files_in
 from ..errors import FederatedError
 from ..results.cards import card_of
 from ..results.forms import FORMS, unpack
@@ -109,11 +110,17 @@ def previous_of(before: Mapping[str, Any], place: Path) -> dict[str, Any]:
 def fingerprint(settings: Mapping[str, Any]) -> str:
     """Changes with the site's file and with how it is read. A query is not run for this."""
     try:
-        content = Path(settings["file"]).read_bytes()
+        content = listing(path) if (path := Path(settings["file"])).is_dir() else path.read_bytes()
     except OSError:
         content = b""
     how = json.dumps([settings["file"], settings["answers"], settings.get("connection") or {}], sort_keys=True)
     return hashlib.sha256(how.encode() + content).hexdigest()
+
+
+def listing(folder: Path) -> bytes:
+    """Changes with any file in the folder, without reading them."""
+    files = ((path, path.stat()) for path in files_in(folder) if path.is_file())
+    return json.dumps([[str(path), facts.st_size, facts.st_mtime_ns] for path, facts in files]).encode()
 
 
 def held_out_report(model: Path, settings: Mapping[str, Any]) -> dict[str, Any]:

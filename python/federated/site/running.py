@@ -55,7 +55,9 @@ class Site:
         # PyTorch takes seconds to load.
         from ..recipes import recipe_of
 
-        return recipe_of(self.settings["training"], self.settings.get("split_salt"))
+        recipe = recipe_of(self.settings["training"], self.settings.get("split_salt"))
+        recipe.cache_file = self.home.cache_file
+        return recipe
 
     @property
     def is_built_in(self) -> bool:
@@ -81,7 +83,7 @@ class Site:
     def read(self, settle: Callable[[Question, dict[str, str]], None] | None = None) -> None:
         """`settle` adds the answer to a question that the file leaves open."""
         file = Path(self.settings["file"])
-        if not file.is_file():
+        if not file.exists():
             advice = f"restore it, or give its new path: fed join --resume {self.home.host_id} FILE"
             raise FederatedError(f'there is no file "{file}": {advice}')
         while True:
@@ -105,6 +107,8 @@ class Site:
         """The consent screen. The settings then describe what it showed."""
         summary = consent.show(self.recipe, self.reading, self.home.host_id, self.settings, with_tensors, say)
         self.settings = {"split_salt": None, **self.settings, "summary": summary, **self.baseline()}
+        for line in self.recipe.preview(self.reading.examples, self.home.host_id) if with_tensors else ():
+            say(one_line(line))
 
     def baseline(self) -> dict[str, Any]:
         """What later readings are compared with, besides the summary. It stays at the site."""
