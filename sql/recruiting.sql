@@ -124,3 +124,12 @@ UPDATE federated.tasks SET finished_at = finished_at - interval '5 seconds' WHER
 CALL test.drive(:'sid');
 SELECT r, test.run_as(r, format('SELECT federated_session(%L) ->> ''reason''', :'sid')) AS reason FROM unnest('{regress_creator,regress_a}'::name[]) r;
 SELECT test.run_as('regress_creator', format('SELECT federated_cancel_session(%L)', :'sid')) WHERE test.status(:'sid') !~ 'failed|completed';
+
+-- Islands of other workloads are not missing, unless the session names them or they were invited to its workload, too
+SELECT test.workload('unrelated', 0) AS unrelated \gset
+SELECT count(federated_set_training(w, '{"recipe": "table"}')) FROM unnest(ARRAY[:workload, :unrelated]) w;
+SELECT federated_register_island('new') IS NOT NULL AS registered, federated_invite_site(:workload, 'elsewhere') IS NOT NULL AS invited;
+SELECT test.accept(:unrelated, 'a'), federated_invite_site(:unrelated, 'here') IS NOT NULL AS invited,
+	   federated_invite_site(:workload, 'both') IS NOT NULL AND federated_invite_site(:unrelated, 'both') IS NOT NULL AS twice;
+SELECT test.start('all', :unrelated, 1) AS all, test.start('named', :unrelated, 1, '{"islands": ["island-a", "island-b"]}') AS named \gset
+SELECT jsonb_path_query_array(federated_session(s)::jsonb, '$.recruiting.missing[*].host_id') AS missing FROM unnest(ARRAY[:'all', :'named']::uuid[]) s;

@@ -61,6 +61,19 @@ AS $$
 $$;
 COMMENT ON FUNCTION federated.round_list(uuid, integer) IS 'Rounds of a session as JSON, without so many of the first';
 
+CREATE OR REPLACE FUNCTION federated.islands_of_other_workloads(workload_id bigint) RETURNS SETOF bigint
+LANGUAGE sql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+	SELECT tie.island_id
+	FROM (SELECT c.island_id, c.workload_id FROM federated.consents c
+		  UNION ALL SELECT i.id, i.invited_to FROM federated.islands i
+		  UNION ALL SELECT i.id, t.workload_id FROM federated.tokens t JOIN federated.islands i ON i.host_id = t.host_id
+					WHERE t.revoked_at IS NULL AND t.expires_at > now()) tie
+	GROUP BY tie.island_id HAVING bool_and(tie.workload_id <> islands_of_other_workloads.workload_id)
+$$;
+COMMENT ON FUNCTION federated.islands_of_other_workloads(bigint) IS 'Islands that have accepted or were invited to other workloads, but not this one';
+
 CREATE OR REPLACE FUNCTION federated.missing_participants(session federated.sessions) RETURNS json
 LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
@@ -77,7 +90,10 @@ BEGIN
 													 CASE WHEN NOT federated.accepts_island(session, e.island_id)
 														  THEN 'has no identity key, which secure aggregation requires in'
 														  	' mode active' END) AS reason
-						  FROM federated.eligibility(session.workload_id) e WHERE federated.is_wanted(session, e.host_id)
+						  FROM federated.eligibility(session.workload_id) e
+						  WHERE federated.is_wanted(session, e.host_id)
+							AND (session.config ? 'islands' OR e.host_id = session.config ->> 'trusted_island'
+								 OR e.island_id NOT IN (SELECT federated.islands_of_other_workloads(session.workload_id)))
 						  UNION ALL
 						  SELECT w.host_id, 'is not registered' FROM jsonb_array_elements_text(session.config -> 'islands') w (host_id)
 						  WHERE NOT EXISTS (SELECT FROM federated.islands i WHERE i.host_id = w.host_id)) m
@@ -85,7 +101,7 @@ BEGIN
 END
 $$;
 COMMENT ON FUNCTION federated.missing_participants(federated.sessions) IS
-	'Of a session that recruits: how many participants it needs, how many are ready, and why each other Island is not; NULL otherwise, and for Islands';
+	'Of a session that recruits: how many participants it needs, how many are ready, and why each other Island is not, except those of other workloads; NULL otherwise, and for Islands';
 
 -- A few names are enough to see what is wrong.
 CREATE OR REPLACE FUNCTION federated.left_out(session federated.sessions) RETURNS SETOF text
