@@ -56,6 +56,17 @@ typedef struct List
 	void		(*print_plain) (const json_t *row); /* for a pipe, instead of the columns */
 } List;
 
+/* Whether the metrics of a session or a model version have the noise of record-level privacy. */
+static bool
+has_noisy_metrics(const json_t *row)
+{
+	const char *mode = fed_json_text(row, "dp_mode");
+
+	if (mode == NULL)
+		mode = fed_json_text(json_object_get(json_object_get(row, "provenance"), "privacy"), "mode");
+	return mode != NULL && strcmp(mode, "record") == 0;
+}
+
 /* Returns its width on a terminal. */
 static int
 format_cell(const json_t *row, const char *key, char *out)
@@ -71,7 +82,7 @@ format_cell(const json_t *row, const char *key, char *out)
 	else if (json_is_boolean(value))
 		strcpy(out, json_is_true(value) ? "yes" : "no");
 	else
-		fed_describe_metrics(value, false, out, CELL_SIZE);
+		fed_describe_metrics(value, has_noisy_metrics(row), out, CELL_SIZE);
 	if (out[0] == '\0')
 		strcpy(out, "-");
 	fed_text_clean(out);

@@ -22,17 +22,19 @@ AS $$
 $$;
 COMMENT ON FUNCTION federated.metrics_text(jsonb) IS 'Metrics as names and values in Markdown; NULL if there are none';
 
-CREATE OR REPLACE FUNCTION federated.evaluation_text(metrics jsonb) RETURNS text
+CREATE OR REPLACE FUNCTION federated.evaluation_text(metrics jsonb, noisy boolean DEFAULT false) RETURNS text
 LANGUAGE sql IMMUTABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
 	SELECT string_agg(format('%s %s', federated.markdown(m.key), trim_scale(round(n.value, greatest(0, 3 - floor(log(nullif(abs(n.value), 0))))::integer)))
-				|| CASE m.key WHEN 'accuracy' THEN coalesce(' (95% CI ' || array_to_string(federated.accuracy_interval(metrics), ' to ') || ')', '') ELSE '' END,
+				|| CASE WHEN m.key = 'accuracy' AND NOT noisy THEN coalesce(' (95% CI ' || array_to_string(federated.accuracy_interval(metrics), ' to ') || ')', '') ELSE '' END,
 				', ' ORDER BY m.key COLLATE "C")
-		|| coalesce(' on ' || (metrics ->> 'num_examples') || CASE metrics -> 'num_examples' WHEN '1' THEN ' example' ELSE ' examples' END, '')
+		|| coalesce(CASE WHEN noisy THEN ' on about ' || (metrics ->> 'num_examples') || ' rows or persons (both noisy)'
+						 ELSE ' on ' || (metrics ->> 'num_examples') || CASE metrics -> 'num_examples' WHEN '1' THEN ' example' ELSE ' examples' END END, '')
 	FROM jsonb_each(CASE jsonb_typeof(metrics) WHEN 'object' THEN metrics - 'num_examples' END) m, LATERAL (SELECT m.value::numeric) n (value)
 $$;
-COMMENT ON FUNCTION federated.evaluation_text(jsonb) IS 'Metrics in Markdown, to four significant digits, with the number of examples if it is known; NULL if there are none';
+COMMENT ON FUNCTION federated.evaluation_text(jsonb, boolean) IS
+	'Metrics in Markdown, to four significant digits, with the number of examples if it is known; NULL if there are none. Noisy ones have no confidence interval';
 
 CREATE OR REPLACE FUNCTION federated.card_time(at text) RETURNS text
 LANGUAGE sql STABLE
@@ -98,7 +100,7 @@ AS $$
 		|| CASE WHEN (facts -> 'training' -> 'rounds')::integer > 100 THEN ' Only the last 100 rounds are shown.' ELSE '' END
 		|| E'\n\n| Round | Updates | Samples | Training | Evaluation | Central test set |\n|---|---|---|---|---|---|\n'
 		|| string_agg(format('| %s | %s | %s | %s | %s | %s |', round, r ->> 'updates', r ->> 'samples',
-				coalesce(federated.evaluation_text(r -> 'training'), 'none'), coalesce(federated.evaluation_text(evaluation), 'none'),
+				coalesce(federated.evaluation_text(r -> 'training'), 'none'), coalesce(federated.evaluation_text(evaluation, federated.has_noisy_metrics(facts)), 'none'),
 				coalesce(federated.evaluation_text(held_out), 'none')),
 				E'\n' ORDER BY round)
 	FROM trained FULL JOIN evaluated USING (round)
@@ -150,14 +152,15 @@ AS $$
 		FROM jsonb_array_elements(facts -> 'evaluations') WITH ORDINALITY evaluations (e, place))
 	SELECT concat_ws(E'\n\n', '## Evaluation',
 		coalesce(format('Means over the Islands, weighted by %s: ', CASE WHEN facts -> 'metrics' ? 'num_examples' THEN 'evaluated examples' ELSE 'samples' END)
-					 || federated.evaluation_text(facts -> 'metrics'),
+					 || federated.evaluation_text(facts -> 'metrics', federated.has_noisy_metrics(facts)),
 				 CASE WHEN EXISTS (TABLE measured) THEN 'This version has not been evaluated.' ELSE 'No evaluation is'
 				 	' available.' END),
 		(SELECT 'Evaluated by ' || max(islands) || '.' FROM measured WHERE original),
 		'On the central test set: ' || federated.evaluation_text(facts -> 'held_out'),
 		(SELECT E'### Later evaluations\n\n| Date | Session | Owner | Islands | Evaluation |\n|---|---|---|---|---|\n'
 			|| string_agg(format('| %s | %s | %s | %s | %s |', federated.card_time(e ->> 'at'), federated.markdown(e ->> 'session'),
-					federated.markdown(e ->> 'owner'), coalesce(islands, 'not shown'), federated.evaluation_text(e -> 'metrics')), E'\n' ORDER BY place)
+					federated.markdown(e ->> 'owner'), coalesce(islands, 'not shown'),
+					federated.evaluation_text(e -> 'metrics', federated.has_noisy_metrics(facts))), E'\n' ORDER BY place)
 		 FROM measured WHERE NOT original))
 $$;
 COMMENT ON FUNCTION federated.card_evaluation(jsonb) IS 'The part of a model card on the published evaluation and on later ones';

@@ -115,6 +115,13 @@ END
 $$;
 COMMENT ON FUNCTION federated.accuracy_interval(jsonb) IS 'The 95% Wilson score interval of the accuracy in an evaluation; NULL without accuracy or num_examples';
 
+CREATE OR REPLACE FUNCTION federated.has_noisy_metrics(provenance jsonb) RETURNS boolean
+LANGUAGE plpgsql IMMUTABLE
+SET search_path = pg_catalog, pg_temp
+AS $$ BEGIN RETURN coalesce(provenance #>> '{privacy,mode}' = 'record', false); END $$;
+COMMENT ON FUNCTION federated.has_noisy_metrics(jsonb) IS
+	'Whether the evaluations of a version with this provenance or statement have record-level noise, which a confidence interval would ignore';
+
 -- The masks hide which Islands sent metrics, so all that are in the sum are named.
 CREATE OR REPLACE FUNCTION federated.evaluators(round federated.rounds) RETURNS text[]
 LANGUAGE sql STABLE
@@ -133,7 +140,8 @@ LANGUAGE sql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
 	SELECT coalesce(jsonb_agg(jsonb_build_object('session_id', e.session_id, 'session', e.name, 'owner', e.owner_role, 'at', e.closed_at,
-				'original', e.original, 'metrics', e.evaluation, 'accuracy_interval', federated.accuracy_interval(e.evaluation),
+				'original', e.original, 'metrics', e.evaluation,
+				'accuracy_interval', CASE WHEN NOT federated.has_noisy_metrics(version.provenance) THEN federated.accuracy_interval(e.evaluation) END,
 				'islands', CASE WHEN federated.caller_island() IS NULL AND e.session_id NOT IN (SELECT federated.secret_sessions(false))
 								THEN federated.evaluators(e.stored) END) ORDER BY e.id), '[]')
 	FROM (SELECT stored, r.id, r.session_id, r.closed_at, r.evaluation, s.name, s.owner_role,
@@ -161,7 +169,8 @@ AS $$
 		'software', version.provenance -> 'software',
 		'lineage', federated.stated_lineage(version), 'descendants', federated.count_descendants(version),
 		'training', federated.stated_training(version), 'metrics', version.metrics,
-		'accuracy_interval', federated.accuracy_interval(version.metrics), 'evaluations', federated.stated_evaluations(version),
+		'accuracy_interval', CASE WHEN NOT federated.has_noisy_metrics(version.provenance) THEN federated.accuracy_interval(version.metrics) END,
+		'evaluations', federated.stated_evaluations(version),
 		'held_out', version.held_out, 'privacy', version.provenance -> 'privacy',
 		'secure_aggregation', (SELECT federated.uses_secagg(s.config) FROM federated.sessions s WHERE s.id = (federated.full_version(version)).session_id))
 	FROM federated.workloads w WHERE w.id = version.workload_id
