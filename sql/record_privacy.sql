@@ -47,8 +47,22 @@ SELECT test.status(:'first'), p ->> 'mode' AS mode, p ->> 'unit' AS unit, p ->> 
 FROM (SELECT federated_session(:'first') -> 'privacy') d (p);
 SELECT v.provenance #>> '{privacy,statement}' AS statement, v.provenance -> 'samples' AS samples
 FROM federated.model_versions v JOIN federated.workload_heads h ON h.version_id = v.id WHERE h.workload_id = :workload;
--- It is never mixed with the participant-level epsilon
-SELECT count(*) FROM federated.privacy_spent WHERE session_id = :'first';
+-- The views show it with its unit, so that it is not taken for a participant-level epsilon
+SELECT test.run_as('regress_creator', format($$SELECT (mode, unit, rounds, round(epsilon::numeric, 2), delta, noise_multiplier, sampling_rate,
+	most_by_participant, epsilon_budget, lost)::text FROM federated_api.privacy_spent WHERE session_id = %L$$, :'first')) AS spent;
+SELECT epsilon = (federated_session(:'first') #>> '{privacy,epsilon}')::float8 AS as_in_document FROM federated.privacy_spent WHERE session_id = :'first';
+SELECT role, test.run_as(role, $$SELECT string_agg(concat_ws(' ', host_id, unit, rounds, round(epsilon::numeric, 2), delta), ', ' ORDER BY host_id)
+	FROM federated_api.participant_privacy$$) AS sees
+FROM unnest('{regress_creator,regress_a,regress_other,regress_c}'::name[]) role;
+
+-- A noisy accuracy has no confidence interval, but one on the central test set has
+SELECT result_version_id AS result FROM federated.sessions WHERE id = :'first' \gset
+UPDATE federated.rounds SET evaluation = '{"accuracy": 0.5, "num_examples": 100}' WHERE id = test.round(:'first');
+UPDATE federated.round_details SET evaluation = '{"accuracy": 0.5, "num_examples": 100}' WHERE round_id = test.round(:'first');
+UPDATE federated.model_versions SET metrics = '{"accuracy": 0.5, "num_examples": 100}', metrics_screened = false, held_out = '{"accuracy": 0.6, "num_examples": 10}'
+WHERE id = :result;
+SELECT line FROM string_to_table(federated_model_card(:result), E'\n') line WHERE line ~ 'accuracy 0';
+SELECT jsonb_path_query_array(federated_statement(:result), 'strict $.**.accuracy_interval') AS intervals;
 
 -- A cancelled session returns what it has not spent. A deleted one returns nothing.
 SELECT test.start('second', :workload, 4) AS second \gset
@@ -64,3 +78,9 @@ CALL test.drive(:'third');
 CALL test.finish(:'third', '{1,1,1,1}');
 SELECT d ->> 'status' AS status, d ->> 'current_round' AS rounds, d ->> 'reason' AS reason, (d #>> '{privacy,workload_epsilon}')::float8 < 3 AS within_budget
 FROM federated_session(:'third') d;
+
+-- Over a workload, deleted sessions count too. An Island is not charged for a round in which it had no task.
+DELETE FROM federated.tasks t USING federated.rounds r, federated.islands i
+WHERE r.id = t.round_id AND r.session_id = :'first' AND r.round_no = 1 AND i.id = t.island_id AND i.host_id = 'island-b';
+SELECT host_id, unit, rounds, round(epsilon::numeric, 2) AS epsilon, epsilon = federated.workload_epsilon(:workload, NULL) AS of_workload
+FROM federated.workload_privacy ORDER BY host_id;

@@ -14,7 +14,9 @@ SELECT s.id, s.name, s.status, s.current_round, s.total_rounds, s.workload_id, w
 	   federated.last_evaluation(s.id) AS evaluation,
 	   -- The remaining columns of federated.session_list, so that "fed session list" has the same keys on both.
 	   s.owner_role, s.upper_session, s.upper_island, coalesce(d.stop_reason, s.stop_reason) AS stop_reason, d.best_value,
-	   coalesce(d.last_error, s.last_error) AS last_error
+	   coalesce(d.last_error, s.last_error) AS last_error,
+	   -- With the mode record the evaluation has noise.
+	   s.config ->> 'dp_mode' AS dp_mode
 FROM federated.sessions s JOIN federated.workloads w ON w.id = s.workload_id
 LEFT JOIN federated.session_details d ON d.session_id = s.id;
 COMMENT ON VIEW federated_api.sessions IS 'Training sessions that the caller may see';
@@ -177,12 +179,12 @@ GRANT SELECT ON federated_api.earnings TO federated_admin, federated_creator, fe
 CREATE OR REPLACE VIEW federated_api.privacy_spent WITH (security_invoker = true) AS
 SELECT p.session_id, p.name, p.mode, p.rounds, p.epsilon, p.delta, p.method, p.rdp_order, p.noise_multiplier, p.clip_norms,
 	   p.noise_std_sum, p.noise_std_mean, p.divisor, p.sampling, p.sampling_rate, p.participants, p.most_by_participant,
-	   p.epsilon_budget, p.insecure_seed, p.lost
+	   p.epsilon_budget, p.insecure_seed, p.lost, p.unit
 FROM federated.privacy_spent p;
 COMMENT ON VIEW federated_api.privacy_spent IS 'Privacy budget spent by each differentially private session';
 
 CREATE OR REPLACE VIEW federated_api.participant_privacy WITH (security_invoker = true) AS
-SELECT p.session_id, p.host_id, p.rounds, p.epsilon, p.delta, p.method, p.rdp_order
+SELECT p.session_id, p.host_id, p.rounds, p.epsilon, p.delta, p.method, p.rdp_order, p.unit
 FROM federated.participant_privacy p;
 COMMENT ON VIEW federated_api.participant_privacy IS 'Epsilon of each Island in a session, from the rounds in which it took part';
 

@@ -45,13 +45,20 @@ GRANT SELECT (id, session_id, round_id, round_no, version_id, charged_at, mechan
 	ON federated.privacy_charges TO federated_creator, federated_viewer, federated_auditor, federated_island;
 
 CREATE OR REPLACE VIEW federated.privacy_spent WITH (security_invoker = true) AS
-SELECT s.id AS session_id, s.name, s.config ->> 'dp_mode' AS mode, spent.rounds, spent.epsilon, p.delta, spent.method, spent.rdp_order,
-	   (s.config -> 'dp_sigma')::float8 AS noise_multiplier, charged.clip_norms, charged.noise_std_sum, charged.noise_std_mean,
+SELECT s.id AS session_id, s.name, s.config ->> 'dp_mode' AS mode, spent.rounds, spent.epsilon,
+	   coalesce(p.delta, (record.plan -> 'delta')::float8) AS delta, spent.method, spent.rdp_order,
+	   coalesce(s.config -> 'dp_sigma', record.plan -> 'noise_multiplier')::float8 AS noise_multiplier, charged.clip_norms, charged.noise_std_sum, charged.noise_std_mean,
 	   p.divisor, s.config ->> 'dp_sampling' AS sampling,
-	   CASE s.config ->> 'dp_sampling' WHEN 'none' THEN 1 ELSE (s.config -> 'participation_fraction')::float8 END AS sampling_rate,
-	   p.participants, federated.most_spent(s.id) AS most_by_participant, (s.config -> 'epsilon_budget')::float8 AS epsilon_budget,
-	   coalesce(charged.insecure_seed, false) AS insecure_seed, coalesce(charged.lost, 0) AS lost
+	   CASE s.config ->> 'dp_sampling' WHEN 'none' THEN 1
+			ELSE coalesce(record.plan -> 'sampling_rate', s.config -> 'participation_fraction')::float8 END AS sampling_rate,
+	   p.participants, CASE WHEN record.plan IS NULL THEN federated.most_spent(s.id) END AS most_by_participant,
+	   coalesce(s.config -> 'epsilon_budget', record.plan -> 'epsilon_budget')::float8 AS epsilon_budget,
+	   coalesce(charged.insecure_seed, false) AS insecure_seed,
+	   CASE WHEN record.plan IS NULL THEN coalesce(charged.lost, 0)
+			ELSE spent.rounds - (SELECT count(*) FROM federated.rounds r WHERE r.session_id = s.id AND r.kind = 'train') END AS lost,
+	   coalesce(record.plan ->> 'unit', 'participant') AS unit
 FROM federated.sessions s
+CROSS JOIN LATERAL (SELECT s.config -> 'dp_record') record (plan)
 LEFT JOIN federated.session_privacy p ON p.session_id = s.id
 CROSS JOIN LATERAL federated.spent_by_session(s.id) spent
 CROSS JOIN LATERAL (
@@ -60,13 +67,14 @@ CROSS JOIN LATERAL (
 		   (array_agg(sqrt(c.noise_variance::float8) * c.grid ORDER BY c.id DESC))[1] AS noise_std_sum,
 		   (array_agg(sqrt(c.noise_variance::float8) * c.grid / c.divisor ORDER BY c.id DESC))[1] AS noise_std_mean
 	FROM federated.privacy_charges c WHERE c.session_id = s.id) charged
-WHERE s.config ? 'dp_sigma';
+WHERE s.config ?| '{dp_sigma,dp_record}';
 COMMENT ON VIEW federated.privacy_spent IS 'Privacy budget spent by each differentially private session, and the noise used';
 
 CREATE OR REPLACE VIEW federated.participant_privacy WITH (security_invoker = true) AS
-SELECT s.id AS session_id, i.host_id, spent.rounds, spent.epsilon, d.delta, spent.method, spent.rdp_order
+SELECT s.id AS session_id, i.host_id, spent.rounds, spent.epsilon, coalesce(d.delta, (s.config #> '{dp_record,delta}')::float8) AS delta,
+	   spent.method, spent.rdp_order, coalesce(s.config #>> '{dp_record,unit}', 'participant') AS unit
 FROM federated.participants p
-JOIN federated.sessions s ON s.id = p.session_id AND s.config ? 'dp_sigma'
+JOIN federated.sessions s ON s.id = p.session_id AND s.config ?| '{dp_sigma,dp_record}'
 JOIN federated.islands i ON i.id = p.island_id
 LEFT JOIN federated.session_privacy d ON d.session_id = s.id
 CROSS JOIN LATERAL federated.spent_by_participant(p.session_id, p.island_id) spent;
@@ -75,10 +83,12 @@ COMMENT ON VIEW federated.participant_privacy IS
 
 -- Delta of the composition: the least of the sessions'.
 CREATE OR REPLACE VIEW federated.workload_privacy WITH (security_invoker = true) AS
-SELECT w.id AS workload_id, w.name AS workload, i.host_id, own.sessions, spent.rounds, spent.epsilon, own.delta, spent.method, spent.rdp_order
-FROM (SELECT s.workload_id, p.island_id, count(*) AS sessions, min(d.delta) AS delta
+SELECT w.id AS workload_id, w.name AS workload, i.host_id, own.sessions, spent.rounds, spent.epsilon, own.delta, spent.method, spent.rdp_order,
+	   coalesce(w.training #>> '{privacy,unit}', 'participant') AS unit
+FROM (SELECT s.workload_id, p.island_id, count(*) AS sessions, min(coalesce(d.delta, (s.config #> '{dp_record,delta}')::float8)) AS delta
 	  FROM federated.participants p JOIN federated.sessions s ON s.id = p.session_id
-	  JOIN federated.session_privacy d ON d.session_id = s.id
+	  LEFT JOIN federated.session_privacy d ON d.session_id = s.id
+	  WHERE d.session_id IS NOT NULL OR s.config ? 'dp_record' AND s.current_round > 0
 	  GROUP BY s.workload_id, p.island_id) own
 JOIN federated.workloads w ON w.id = own.workload_id
 JOIN federated.islands i ON i.id = own.island_id

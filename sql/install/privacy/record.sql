@@ -131,18 +131,47 @@ $$;
 COMMENT ON FUNCTION federated.epsilon_left(federated.workloads) IS
 	'The part of a workload''s record-level epsilon that no ended session has spent and no active one has reserved';
 
+CREATE OR REPLACE FUNCTION federated.record_cost(plan jsonb, rounds bigint) RETURNS federated.privacy_cost
+LANGUAGE sql IMMUTABLE
+SET search_path = pg_catalog, pg_temp
+AS $$ SELECT (plan -> 'noise_multiplier')::float8, (plan -> 'sampling_rate')::float8, 'poisson', rounds * (plan -> 'steps')::bigint, true $$;
+COMMENT ON FUNCTION federated.record_cost(jsonb, bigint) IS 'The steps of so many rounds of a dp_record, for compose_privacy()';
+
 CREATE OR REPLACE FUNCTION federated.workload_epsilon(workload_id bigint, next_plan jsonb) RETURNS float8
 LANGUAGE sql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
-	SELECT (federated.compose_privacy(array_agg(
-				ROW((c.plan -> 'noise_multiplier')::float8, (c.plan -> 'sampling_rate')::float8, 'poisson', c.rounds * (c.plan -> 'steps')::bigint, true)::federated.privacy_cost),
-				coalesce(min((c.plan -> 'delta')::float8), 1e-5))).epsilon
+	SELECT (federated.compose_privacy(array_agg(federated.record_cost(c.plan, c.rounds)), coalesce(min((c.plan -> 'delta')::float8), 1e-5))).epsilon
 	FROM (SELECT r.plan, r.rounds FROM federated.record_charges r WHERE r.workload_id = workload_epsilon.workload_id AND r.rounds > 0
 		  UNION ALL SELECT next_plan, (next_plan -> 'rounds')::integer WHERE next_plan IS NOT NULL) c
 $$;
 COMMENT ON FUNCTION federated.workload_epsilon(bigint, jsonb) IS
 	'The record-level epsilon of all sessions of a workload together, with one more planned session if its dp_record is given';
+
+-- An Island is charged every round but those in which it had no task. So it is charged all rounds that were lost or deleted.
+CREATE OR REPLACE FUNCTION federated.spent_on_records(workload_id bigint, session_id uuid, island_id bigint) RETURNS federated.spent_privacy
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+DECLARE
+	spent federated.spent_privacy;
+BEGIN
+	WITH charged AS (
+		SELECT c.plan, c.rounds - (SELECT count(*) FROM federated.rounds r
+								   WHERE spent_on_records.island_id IS NOT NULL AND r.session_id = c.session_id AND r.kind = 'train'
+									 AND NOT EXISTS (SELECT FROM federated.tasks t WHERE t.round_id = r.id AND t.island_id = spent_on_records.island_id)) AS rounds
+		FROM federated.record_charges c
+		WHERE c.workload_id = spent_on_records.workload_id AND c.session_id = coalesce(spent_on_records.session_id, c.session_id)
+	)
+	SELECT total.rounds, composed.epsilon, composed.method, composed.rdp_order INTO spent
+	FROM (SELECT coalesce(sum(c.rounds), 0) AS rounds, array_agg(federated.record_cost(c.plan, c.rounds)) AS costs, min((c.plan -> 'delta')::float8) AS delta
+		  FROM charged c WHERE c.rounds > 0) total,
+		 federated.compose_privacy(total.costs, coalesce(total.delta, 1e-5)) composed;
+	RETURN spent;
+END
+$$;
+COMMENT ON FUNCTION federated.spent_on_records(bigint, uuid, bigint) IS
+	'The record-level epsilon of a workload: of one session or all (NULL), at one Island or at any (NULL)';
 
 -- A session's config
 

@@ -112,12 +112,15 @@ CREATE OR REPLACE FUNCTION federated.spent_by_session(session_id uuid) RETURNS f
 LANGUAGE plpgsql STABLE SECURITY DEFINER
 SET search_path = pg_catalog, pg_temp
 AS $$
+DECLARE
+	session CONSTANT federated.sessions := (SELECT s FROM federated.sessions s WHERE s.id = session_id);
 BEGIN
 	IF NOT federated.sees_session(session_id) THEN
 		RETURN NULL;
+	ELSIF federated.protects_records(session.config) THEN
+		RETURN federated.spent_on_records(session.workload_id, session_id, NULL);
 	END IF;
-	RETURN federated.compose_privacy(federated.session_costs(session_id),
-									 (SELECT federated.session_delta(s) FROM federated.sessions s WHERE s.id = session_id));
+	RETURN federated.compose_privacy(federated.session_costs(session_id), federated.session_delta(session));
 END
 $$;
 COMMENT ON FUNCTION federated.spent_by_session(uuid) IS 'What a session has spent, for those who see it; else NULL';
@@ -127,14 +130,17 @@ RETURNS federated.spent_privacy
 LANGUAGE plpgsql STABLE SECURITY DEFINER
 SET search_path = pg_catalog, pg_temp
 AS $$
+DECLARE
+	session CONSTANT federated.sessions := (SELECT s FROM federated.sessions s WHERE s.id = session_id);
 BEGIN
 	IF island_id IS DISTINCT FROM federated.caller_island()
 		AND (federated.caller_island() IS NOT NULL OR NOT federated.sees_session(session_id)
 			 OR session_id IN (SELECT federated.secret_sessions(true))) THEN
 		RETURN NULL;
+	ELSIF federated.protects_records(session.config) AND federated.sees_session(session_id) THEN
+		RETURN federated.spent_on_records(session.workload_id, session_id, island_id);
 	END IF;
-	RETURN federated.compose_privacy(federated.participant_costs(session_id, island_id, true),
-									 (SELECT federated.session_delta(s) FROM federated.sessions s WHERE s.id = session_id));
+	RETURN federated.compose_privacy(federated.participant_costs(session_id, island_id, true), federated.session_delta(session));
 END
 $$;
 COMMENT ON FUNCTION federated.spent_by_participant(uuid, bigint) IS
@@ -171,6 +177,8 @@ AS $$
 BEGIN
 	IF island_id IS DISTINCT FROM federated.caller_island() AND NOT federated.caller_is('federated_admin') THEN
 		RETURN NULL;
+	ELSIF (SELECT w.training ? 'privacy' FROM federated.workloads w WHERE w.id = spent_by_workload.workload_id) THEN
+		RETURN federated.spent_on_records(workload_id, NULL, island_id);
 	END IF;
 	RETURN federated.compose_privacy(
 		ARRAY(SELECT c FROM federated.participants p
