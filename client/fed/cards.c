@@ -24,6 +24,26 @@ terminal_width(void)
 	return 80;
 }
 
+static bool
+fits_terminal(size_t lines)
+{
+	struct winsize size;
+
+	return ioctl(STDOUT_FILENO, TIOCGWINSZ, &size) != 0 || size.ws_row == 0 || lines < size.ws_row;
+}
+
+/* Appends to a line as far as there is room. */
+static void
+append(char *line, size_t size, const char *format,...)
+{
+	size_t		used = strlen(line);
+	va_list		args;
+
+	va_start(args, format);
+	vsnprintf(line + used, size - used, format, args);
+	va_end(args);
+}
+
 /* One line, cut to the terminal, the rest of what stood there erased. Without cards it is printed plainly. */
 static void
 put_line(FedCards *cards, int width, const char *text)
@@ -79,6 +99,25 @@ put_card(FedCards *cards, int width, const FedParticipant *p)
 }
 
 static void
+put_counts(FedCards *cards, int width, const FedSession *session)
+{
+	static const char *const statuses[] = {"training", "gradient_sent", "completed", "invited", "dropped", FED_MISSING};
+	char		line[256] = "";
+
+	for (size_t s = 0; s < sizeof(statuses) / sizeof(*statuses); s++)
+	{
+		size_t		count = 0;
+
+		for (size_t i = 0; i < session->n_participants; i++)
+			count += strcmp(session->participants[i].status, statuses[s]) == 0;
+		if (count > 0)
+			append(line, sizeof(line), "%s%zu %s", line[0] == '\0' ? "" : ", ", count, statuses[s]);
+	}
+	put_labelled(cards, width, "Islands", line);
+	put_line(cards, width, "\"fed session show\" lists them");
+}
+
+static void
 put_session(FedCards *cards, int width, const FedSession *session)
 {
 	put_line(cards, width, session->name);
@@ -86,9 +125,14 @@ put_session(FedCards *cards, int width, const FedSession *session)
 	put_labelled(cards, width, "privacy", session->privacy);
 	put_labelled(cards, width, "secure aggregation", session->secagg);
 	put_labelled(cards, width, "notice", session->notices);
-	for (size_t i = 0; i < session->n_participants; i++)
-		put_card(cards, width, &session->participants[i]);
-	fflush(stdout);
+	/* Lines that have scrolled off the screen cannot be redrawn. */
+	if (cards != NULL && !fits_terminal((size_t) cards->lines + session->n_participants))
+		put_counts(cards, width, session);
+	else
+	{
+		for (size_t i = 0; i < session->n_participants; i++)
+			put_card(cards, width, &session->participants[i]);
+	}
 }
 
 static void
@@ -98,24 +142,16 @@ draw(FedCards *cards, const FedSession *session)
 		printf("\033[%dA", cards->lines);
 	cards->lines = 0;
 	put_session(cards, terminal_width(), session);
+	/* The previous drawing may have been longer. */
+	fputs("\033[J", stdout);
+	fflush(stdout);
 }
 
 void
 fed_cards_print(const FedSession *session)
 {
 	put_session(NULL, INT_MAX, session);
-}
-
-/* Appends to a line as far as there is room. */
-static void
-append(char *line, size_t size, const char *format,...)
-{
-	size_t		used = strlen(line);
-	va_list		args;
-
-	va_start(args, format);
-	vsnprintf(line + used, size - used, format, args);
-	va_end(args);
+	fflush(stdout);
 }
 
 /* Reasons may say for how long, so they alone are no change. */

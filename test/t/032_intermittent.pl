@@ -77,4 +77,11 @@ for my $case ([ 'open rounds', min_updates => 2 ], [ 'buffered rounds', buffer_s
 	vanish($session, 2, 6);
 }
 
+# A fleet has more Islands than a terminal has lines.
+local @ENV{qw(PGHOST PGPORT PGDATABASE)} = ($fed->node->host, $fed->node->port, 'postgres');
+my $last = $fed->sql('SELECT id FROM federated.sessions ORDER BY created_at DESC LIMIT 1');
+my ($short, $tall) = map { (run_command([ 'script', '-qec', "stty rows $_ cols 80; fed session watch $last", '/dev/null' ]))[0] } 8, 20;
+like($short, qr/Islands: 2 completed, 4 dropped/, 'fed session watch counts Islands that do not fit on the screen');
+like($tall, qr/island-6 +completed/, 'and otherwise lists them');
+
 done_testing();
