@@ -11,7 +11,7 @@ import { charts, secagg, sessionLink, sessionPath, want } from '../support/page'
 import { addUnattended, MASKED, SEMI_HONEST, tryAgain, UNATTENDED } from '../support/secagg';
 
 let running: string;
-let recruiting: string; // for more Islands than there are
+let recruiting: string; // for Islands that have not accepted its workload
 let finished: string;
 let secretive: string; // with differential privacy
 let masked: string; // with secure aggregation, whose first attempt was given up
@@ -28,7 +28,7 @@ test.beforeAll(async ({ playwright }) => {
   await waitForStatus(request, masked, 'completed');
   addUnattended();
   unprotected = (await startSession(request, 'Unprotected', 2, SEMI_HONEST, UNATTENDED)).id;
-  recruiting = (await startSession(request, 'Recruiting', 2, { min_participants: 9 })).id;
+  recruiting = (await startSession(request, 'Recruiting', 2, { min_participants: 2, islands: ['unattended-1', 'unattended-2'] })).id;
   running = (await startSession(request, 'Running', LONG.rounds, { ...LONG.config, ...lasting(5) })).id;
   await waitForStatus(request, running, 'training');
   await request.dispose();
