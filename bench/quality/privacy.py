@@ -6,7 +6,6 @@ from collections.abc import Iterator, Mapping
 from threading import Thread
 from typing import Any
 
-import federated
 import numpy as np
 import pandas as pd
 import torch
@@ -28,7 +27,7 @@ def start_island(federation: Federation, name: str, training: Mapping[str, Any],
     recipe: Any = recipe_of(training)
     recipe.embeddings, trainer, folder = dict(known), PrivateTrainer(recipe), federation.folder / name
     terms = json.dumps({**training["privacy"], "ledger": f"{folder}.ledger"})
-    island = federated.Island(name, dsn=federation.cluster.dsn(federation.roles[name]), state_dir=folder, record_privacy=terms)
+    island = federation.island(name, state_dir=folder, record_privacy=terms)
     options = {"samples": data, "evaluate": trainer.evaluate, "until_done": True, "on_event": lambda _: None}
     thread = Thread(target=island.run, args=("quality", recipe.build(), trainer.train), kwargs=options, daemon=True)
     thread.start()

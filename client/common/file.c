@@ -70,6 +70,17 @@ fed_path_encode(const char *name)
 }
 
 bool
+fed_file_changed(const char *path, struct stat *seen)
+{
+	struct stat before = *seen;
+
+	if (stat(path, seen) != 0)
+		memset(seen, 0, sizeof(*seen));
+	return before.st_ino != seen->st_ino || before.st_size != seen->st_size ||
+		before.st_ctim.tv_sec != seen->st_ctim.tv_sec || before.st_ctim.tv_nsec != seen->st_ctim.tv_nsec;
+}
+
+bool
 fed_make_directory(const char *dir, FedError *err)
 {
 	char	   *path = strdup(dir);

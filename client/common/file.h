@@ -8,6 +8,7 @@
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <sys/stat.h>
 
 #include "common/error.h"
 #include "common/step.h"
@@ -30,6 +31,9 @@ extern char *fed_path_parent(const char *path);
  * inner dots becomes %XX. Injective. malloc'd; NULL if there is no memory.
  */
 extern char *fed_path_encode(const char *name);
+
+/* Whether a file was written, replaced or removed since *seen, which is brought up to date. */
+extern bool fed_file_changed(const char *path, struct stat *seen);
 
 /* Creates dir (mode 0700) and its parents where missing. */
 extern bool fed_make_directory(const char *dir, FedError *err);

@@ -17,12 +17,19 @@
 
 static bool with_timestamps = false;
 static bool with_json = false;
+static const char *scope = NULL;
 
 void
 fed_log_configure(bool timestamps, bool json)
 {
 	with_timestamps = timestamps;
 	with_json = json;
+}
+
+void
+fed_log_scope(const char *host_id)
+{
+	scope = host_id;
 }
 
 void
@@ -48,6 +55,8 @@ print_json(const char *time, const char *level, const char *event,
 								 "message", fed_json_message(message));
 	char	   *text;
 
+	if (line != NULL && scope != NULL)
+		json_object_set_new(line, "host_id", json_string(scope));
 	if (line != NULL && fields != NULL)
 		json_object_update_missing(line, fields);
 	text = line == NULL ? NULL : json_dumps(line, JSON_COMPACT);
@@ -78,8 +87,9 @@ say(const char *level, const char *event, json_t *fields,
 	const char *format, va_list args)
 {
 	char		message[FED_MESSAGE_LEN];
+	size_t		used = scope == NULL ? 0 : (size_t) snprintf(message, sizeof(message), "%.200s: ", scope);
 
-	vsnprintf(message, sizeof(message), format, args);
+	vsnprintf(message + used, sizeof(message) - used, format, args);
 	fed_text_clean(message);
 	print(level, event, fields, message);
 }

@@ -15,6 +15,9 @@ struct json_t;
 
 extern void fed_log_configure(bool timestamps, bool json);
 
+/* The Island of a group that the next messages are about, or NULL. It begins their text, and is their key host_id. */
+extern void fed_log_scope(const char *host_id);
+
 extern void fed_log_info(const char *format,...)
 			__attribute__((format(printf, 1, 2)));
 extern void fed_log_warning(const char *format,...)

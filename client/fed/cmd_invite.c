@@ -2,6 +2,7 @@
  * cmd_invite.c
  *		fed workload invite without the Python package, which a coordinator from Debian's packages does not have.
  */
+#include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -10,6 +11,7 @@
 #include "common/json.h"
 #include "common/log.h"
 #include "server.h"
+#include "server/group_calls.h"
 #include "server/workload.h"
 
 #define MAX_CA_BYTES 65536
@@ -18,11 +20,12 @@ static const char usage[] =
 "usage: fed workload invite WORKLOAD ISLAND\n"
 "  Prints an invitation for one site: how to run fed join, and its code. ISLAND is a name such as clinic-north.\n"
 "  --authority FILE      certificate of your private CA, which the site then trusts\n"
+"  --max-islands N       invite a group of up to N Islands, such as one per tenant (administrators only)\n"
 FED_COMMON_USAGE;
 
 /* The answer of the HTTP API: the code and, if the coordinator knows it, its url. SQL returns only the code. */
 static json_t *
-invite(FedTransport *t, bool over_http, const char *workload, const char *island, const char *ca, FedError *err)
+invite(FedTransport *t, bool over_http, const char *workload, const char *island, const char *ca, int64_t max_islands, FedError *err)
 {
 	char	   *answer = NULL;
 	char	   *url = NULL;
@@ -30,6 +33,7 @@ invite(FedTransport *t, bool over_http, const char *workload, const char *island
 	int64_t		id;
 
 	if (fed_need_workload(t, workload, &id, err) && (over_http || fed_public_url(t, &url, err)) &&
+		(max_islands == 0 || fed_register_group(t, island, max_islands, err)) &&
 		fed_named_call(t, &(FedNamedCall) {"invite_site", 3, {FED_NUMBER("workload_id", id), FED_TEXT("host_id", island),
 					   FED_TEXT("ca", ca)}, .once = true}, &answer, err))
 		invitation = over_http ? fed_json_parse(answer, "the invitation", FED_ERR_PROTOCOL, err) :
@@ -45,16 +49,18 @@ invite(FedTransport *t, bool over_http, const char *workload, const char *island
 
 /* The same text as python/federated/commands/invite.py. Scripts read only the code, and logs get only the rest. */
 static void
-print_message(const char *workload, const char *island, const char *url, const char *code)
+print_message(const char *workload, const char *island, const char *url, const char *code, int64_t max_islands)
 {
 	const char *scheme_end = url == NULL ? NULL : strstr(url, "://");
 
 	fprintf(stderr, "Send this to %s, by telephone or in an encrypted message:\n\n"
 			"You are invited to train \"%s\" as %s. Your data stay on your machine. Run\n"
-			"    fed join %s FILE\n"
-			"with your data file. It shows what would be sent, and asks before it sends anything.\n"
-			"It needs this code, which works once and expires in 7 days:\n",
-			island, workload, island, scheme_end == NULL ? "ADDRESS" : scheme_end + 3);
+			"    fed join %s FILE%s\n"
+			"with your data file. It shows what would be sent, and asks before it sends anything.\n",
+			island, workload, island, scheme_end == NULL ? "ADDRESS" : scheme_end + 3, max_islands > 0 ? " --by COLUMN" : "");
+	if (max_islands > 0)
+		fprintf(stderr, "The invitation is for up to %" PRId64 " Islands, one for each value of COLUMN.\n", max_islands);
+	fputs("It needs this code, which works once and expires in 7 days:\n", stderr);
 	puts(code);
 }
 
@@ -72,22 +78,25 @@ int
 fed_cmd_workload_invite(int argc, char **argv)
 {
 	const char *ca_path = NULL;
-	const FedOption options[] = {{"--authority", &ca_path}, {NULL}};
+	const char *cap = NULL;
+	const FedOption options[] = {{"--authority", &ca_path}, {"--max-islands", &cap}, {NULL}};
 	FedCommon	common = {0};
 	FedError	err = {0};
 	const char *names[2];
 	char	   *ca = NULL;
 	size_t		ca_length;
+	int64_t		max_islands;
 	FedTransport *t;
 	json_t	   *invitation = NULL;
 	int			code = FED_EXIT_OK;
 
 	fed_options_parse(argc, argv, usage, options, &common, names, 2);
 	fed_log_configure(false, common.json);
+	max_islands = fed_option_int("--max-islands", cap, 1, 0);
 	if (ca_path != NULL && (ca = fed_read_file(ca_path, MAX_CA_BYTES, &ca_length, &err)) == NULL)
 		return fed_fail("--authority", &err);
 	t = fed_open_coordinator(&common, &code);
-	if (t != NULL && (invitation = invite(t, common.url != NULL, names[0], names[1], ca, &err)) == NULL)
+	if (t != NULL && (invitation = invite(t, common.url != NULL, names[0], names[1], ca, max_islands, &err)) == NULL)
 		code = fed_fail("could not invite the site", &err);
 	if (invitation != NULL)
 	{
@@ -96,7 +105,7 @@ fed_cmd_workload_invite(int argc, char **argv)
 		if (common.json)
 			print_json(names[1], url, fed_json_text(invitation, "code"));
 		else
-			print_message(names[0], names[1], url, fed_json_text(invitation, "code"));
+			print_message(names[0], names[1], url, fed_json_text(invitation, "code"), max_islands);
 	}
 	json_decref(invitation);
 	if (t != NULL)

@@ -14,6 +14,7 @@
 #include "common/lock.h"
 #include "common/log.h"
 #include "common/text.h"
+#include "island/group.h"
 #include "island/island.h"
 #include "options.h"
 #include "round/record_privacy.h"
@@ -27,6 +28,7 @@ static const char usage[] =
 "       fed island step --interval S --host-id H ...\n"
 "  Runs an Island: downloads the model for each task, runs the trainer and sends the update.\n"
 "  --host-id H           registered name of the Island\n"
+"  --members FILE        H is a group: serve the Islands that this JSON file lists; reloaded when it changes\n"
 "  --train CMD           shell command that trains; it receives FED_MODEL, FED_TASK, FED_UPDATE and FED_RESULT\n"
 "  --worker CMD          persistent trainer: starts once and reads one line of JSON per task;\n"
 "                        \"-\" means the program that started fed\n"
@@ -67,6 +69,7 @@ typedef struct Given
 	const char *identity;
 	const char *trust;
 	const char *journal;
+	const char *members;
 	double		timeout;
 } Given;
 
@@ -140,31 +143,6 @@ read_encoding(const char *option, const char *name)
 	exit(FED_EXIT_USAGE);
 }
 
-static bool
-keep_sum(FedJournal *journal, const char *state_dir, FedError *err)
-{
-	char	   *path = fed_path_join(state_dir, "spent.json");
-	bool		ok = path != NULL ? fed_journal_keep_sum(journal, path, err) : fed_error_memory(err);
-
-	free(path);
-	return ok;
-}
-
-/* Ready for its first line; path may be NULL. */
-static bool
-keep_journal(FedIsland *island, FedJournal *journal, const char *path, FedError *err)
-{
-	bool		has_budget = fed_policy_has_budget(island->policy);
-
-	if (path == NULL)
-		return !has_budget ||
-			fed_error_set(err, FED_ERR_USAGE, "a policy with lifetime_epsilon requires --journal, which records the"
-						  " privacy budget spent");
-	island->journal = journal;
-	return fed_journal_open(journal, path, err) && (!has_budget || fed_journal_hold(journal, err)) &&
-		keep_sum(journal, island->state_dir, err);
-}
-
 /* What it warns of when the region's session starts: noise that drowns the model, for example. */
 static void
 pass_on(const char *text)
@@ -209,6 +187,8 @@ choose_trainer(const Given *given, const Made *made, FedIsland *island, FedError
 
 	if (given->worker != NULL)
 	{
+		/* The last output of a group's worker may be about another member. */
+		quote &= given->members == NULL || strcmp(given->worker, FED_WORKER_IS_PARENT) == 0;
 		island->trainer = (FedTrainer *) fed_worker_new(given->worker, given->timeout, quote, err);
 		return island->trainer != NULL;
 	}
@@ -251,9 +231,9 @@ prepare(const Given *given, Made *made, FedIsland *island, FedError *err)
 		return FED_EXIT_USAGE;
 	}
 	island->accepts.privacy_unit = fed_json_text(island->record_terms, "unit");
-	island->state_dir = state_directory(given->state, island->host_id, err);
+	island->state_dir = island->model_dir = state_directory(given->state, island->host_id, err);
 	if (island->state_dir == NULL || !choose_trainer(given, made, island, err) ||
-		!lock_state(island, err) || !keep_journal(island, &made->journal, given->journal, err))
+		!lock_state(island, err) || (given->members == NULL && !fed_island_keep_journal(island, &made->journal, given->journal, err)))
 		return fed_fail(NULL, err);
 	island->member = (FedMember) {.host_id = island->host_id, .root = fed_path_join(island->state_dir, "secagg"),
 	.journal = island->journal, .policy = island->policy};
@@ -274,7 +254,7 @@ introduce_keys(const Given *given, Made *made, FedIsland *island, FedError *err)
 	if (given->trust != NULL && (island->member.trust = fed_trust_load(given->trust, false, err)) == NULL)
 		return fed_fail(given->trust, err);
 	island->member.identity = given->identity == NULL ? NULL : &made->identity;
-	island->keys.path = given->identity == NULL ? NULL : given->trust;
+	island->keys.path = given->identity == NULL && given->members == NULL ? NULL : given->trust;
 	return FED_EXIT_OK;
 }
 
@@ -298,6 +278,38 @@ run(FedIsland *island, FedTransport *region)
 		return fed_fail(NULL, &err);
 	}
 	return failed ? FED_EXIT_FAILED : FED_EXIT_OK;
+}
+
+static int
+run_group(FedIsland *lead, const char *members)
+{
+	FedError	err = {0};
+
+	lead->t->patience = FED_FOREVER;
+	fed_group_run(lead, members, &err);
+	return fed_fail(NULL, &err);
+}
+
+/* The first option that is for a single Island, or NULL. */
+static const char *
+single_option(const Given *given, const FedIsland *island)
+{
+	const struct
+	{
+		bool		is_given;
+		const char *name;
+	}			options[] = {
+		{given->journal != NULL, "--journal"}, {given->identity != NULL, "--identity"}, {given->record_privacy != NULL, "--record-privacy"},
+		{given->region != NULL, "--region"}, {island->once != NULL, "--once"}, {island->exit_when_done, "--exit-when-done"},
+		{island->on_version != NULL, "--on-version"}, {island->back > 0, "\"fed island step\""}
+	};
+
+	for (size_t i = 0; i < sizeof(options) / sizeof(*options); i++)
+	{
+		if (options[i].is_given)
+			return options[i].name;
+	}
+	return NULL;
 }
 
 static void
@@ -353,7 +365,7 @@ run_or_step(int argc, char **argv, bool step)
 		{"--only", &island.only, NULL, NULL, NULL}, {"--once", &island.once, NULL, NULL, NULL},
 		{"--exit-when-done", NULL, &island.exit_when_done, NULL, NULL}, {"--back", &back, NULL, NULL, NULL},
 		{"--on-version", &island.on_version, NULL, NULL, NULL}, {"--record-privacy", &given.record_privacy, NULL, NULL, NULL},
-		{NULL, NULL, NULL, NULL, NULL}
+		{"--members", &given.members, NULL, NULL, NULL}, {NULL, NULL, NULL, NULL, NULL}
 	};
 	FedError	err = {0};
 	int			code;
@@ -366,9 +378,11 @@ run_or_step(int argc, char **argv, bool step)
 		return fed_usage_error(usage, "--interval and --back are options of \"fed island step\", not of \"fed island run\"");
 	if (step && (back == NULL || island.back > MAX_BACK))
 		return fed_usage_error(usage, "\"fed island step\" requires an --interval of at most %d seconds", MAX_BACK);
+	if (given.members != NULL && single_option(&given, &island) != NULL)
+		return fed_usage_error(usage, "--members cannot be used with %s", single_option(&given, &island));
 	if (poll != NULL && common.url == NULL)
 		fed_warn_ignored("--poll", "without --url, because the database announces new tasks");
-	if (given.trust != NULL && given.identity == NULL)
+	if (given.trust != NULL && given.identity == NULL && given.members == NULL)
 		fed_warn_ignored("--trust", "without --identity");
 	fed_log_configure(true, common.json);
 	given.timeout = fed_option_seconds("--train-timeout", timeout, 0);
@@ -384,7 +398,7 @@ run_or_step(int argc, char **argv, bool step)
 	if (code == FED_EXIT_OK)
 		code = introduce_keys(&given, &made, &island, &err);
 	if (code == FED_EXIT_OK && (island.t = fed_open_transport(&common, fed_option_seconds("--poll", poll, 2), &code)) != NULL)
-		code = run(&island, made.region);
+		code = given.members != NULL ? run_group(&island, given.members) : run(&island, made.region);
 	clean_up(&island, &made);
 	return code;
 }

@@ -8,6 +8,7 @@
 #include <strings.h>
 
 #include "login.h"
+#include "server/group_calls.h"
 #include "server/tls.h"
 #include "server/url.h"
 
@@ -70,11 +71,17 @@ fed_open_transport(const FedCommon *common, double poll, int *exit_code)
 {
 	FedError	err = {0};
 	FedTransport *t = NULL;
+	const char *member = getenv("FED_MEMBER");
 
-	if (fed_check_connection(common, &err) && (t = new_transport(common, poll)) == NULL)
+	if (member != NULL && member[0] == '\0')
+		member = NULL;
+	if (fed_check_connection(common, &err) && (member == NULL || fed_check_host_id(member, &err)) &&
+		(t = new_transport(common, poll)) == NULL)
 		fed_error_memory(&err);
 	if (t == NULL)
 		*exit_code = fed_fail(NULL, &err);
+	else
+		t->member = member;
 	return t;
 }
 

@@ -29,19 +29,19 @@ fed_island_wait(FedIsland *island, FedError *err)
 {
 	bool		announced;
 
-	island->ends = island->back > 0;
+	island->ends = island->back > 0 || island->takes_turns;
 	return island->ends || fed_transport_wait(island->t, island->heartbeat, &announced, err);
 }
 
 bool
-fed_island_pause(double seconds, FedError *err)
+fed_island_pause(FedIsland *island, double seconds, FedError *err)
 {
-	return fed_sleep(seconds) || fed_error_stopped(err);
+	island->ends |= island->takes_turns;
+	return island->takes_turns || fed_sleep(seconds) || fed_error_stopped(err);
 }
 
-/* False if that is still to be done. */
-static bool
-remind(FedIsland *island, FedError *err)
+bool
+fed_island_remind(FedIsland *island, FedError *err)
 {
 	FedTransport *t = island->t;
 	FedHello	hello;
@@ -92,7 +92,7 @@ fed_island_next(FedIsland *island, const char *session_id, FedTask **task, FedEr
 		fed_task_free(*task);
 		*task = NULL;
 		/* Without patience the call is repeated by whoever asks; with it, another server is next. */
-		if (!remind(island, err) && (island->t->patience == 0 || err->kind != FED_ERR_CONNECTION))
+		if (!fed_island_remind(island, err) && (island->t->patience == 0 || err->kind != FED_ERR_CONNECTION))
 			return false;
 	}
 	return false;
@@ -203,16 +203,17 @@ fed_island_give_back(FedIsland *island, const FedTask *task, FedError *why, FedE
 	if (why->kind == FED_ERR_NONE)
 	{
 		fed_log_info("%s round %" PRId64 ": %s", task->session, task->round, why->message);
-		return fed_island_pause(0.5, err);
+		return fed_island_pause(island, 0.5, err);
 	}
 	fed_text_clean(why->message);
 	memcpy(reason, why->message, sizeof(reason));
 	if (why->kind == FED_ERR_LOCAL)
 		hide_names(reason);
 	hide_directory(reason, island->state_dir);
+	hide_directory(reason, island->model_dir);
 	ok = decline(island->t, task, reason, err);
 	say_failed(task, why, ok);
 	island->gave_up = fed_stop_wished();
 	/* The round may have ended meanwhile. If the task comes back all the same, it is not refused in a busy loop. */
-	return ok || (err->kind == FED_ERR_SERVER && fed_island_pause(0.5, err));
+	return ok || (err->kind == FED_ERR_SERVER && fed_island_pause(island, 0.5, err));
 }

@@ -16,6 +16,9 @@
 /* Seconds without an answer after which a connection is taken for dead: to the server, and to a region's coordinator. */
 extern void fed_island_bear(FedIsland *island, double silence);
 
+/* Tells a server that was away which rounds it lacks. False if that is still to be done. */
+extern bool fed_island_remind(FedIsland *island, FedError *err);
+
 /*
  * The next task, of one session or any (NULL). A server that was away is first
  * told which rounds it lacks, since it may have been restored.
@@ -31,8 +34,8 @@ extern bool fed_island_wait(FedIsland *island, FedError *err);
  */
 extern void fed_island_leave(FedIsland *island, double back);
 
-/* Gives the server a moment to see what has changed. False if the Island has to stop. */
-extern bool fed_island_pause(double seconds, FedError *err);
+/* Gives the server a moment to see what has changed. One that takes turns ends its turn instead. False if it has to stop. */
+extern bool fed_island_pause(FedIsland *island, double seconds, FedError *err);
 
 /*
  * Whether nothing can be said to the server any more: the Island has to stop, or,

@@ -8,6 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/file.h"
 #include "common/json.h"
 #include "common/log.h"
 #include "common/stop.h"
@@ -29,28 +30,60 @@
 #define LOOK_HEARTBEATS 6
 
 static bool
-accept_workloads(FedIsland *island, FedError *err)
+keep_sum(FedJournal *journal, const char *state_dir, FedError *err)
+{
+	char	   *path = fed_path_join(state_dir, "spent.json");
+	bool		ok = path != NULL ? fed_journal_keep_sum(journal, path, err) : fed_error_memory(err);
+
+	free(path);
+	return ok;
+}
+
+bool
+fed_island_keep_journal(FedIsland *island, FedJournal *journal, const char *path, FedError *err)
+{
+	bool		has_budget = fed_policy_has_budget(island->policy);
+
+	if (path == NULL)
+		return !has_budget ||
+			fed_error_set(err, FED_ERR_USAGE, "a policy with lifetime_epsilon requires %s, which records the privacy budget spent",
+						  island->takes_turns ? "a \"journal\" for each member" : "--journal");
+	island->journal = journal;
+	return fed_journal_open(journal, path, err) && (!has_budget || fed_journal_hold(journal, err)) &&
+		keep_sum(journal, island->state_dir, err);
+}
+
+bool
+fed_island_accept(FedIsland *island, FedError *err)
 {
 	return fed_accepts_send(&island->accepts, island->t, &island->owner, island->state_dir, LOOK_HEARTBEATS * island->heartbeat, err);
 }
 
-static bool
-introduce(FedIsland *island, FedError *err)
+bool
+fed_island_greet(FedIsland *island, FedHello *hello, FedError *err)
+{
+	if (!fed_heartbeat(island->t, island->capabilities, hello, err))
+		return false;
+	if (strcmp(hello->host_id, island->host_id) != 0)
+	{
+		fed_error_set(err, FED_ERR_POLICY, "the coordinator authenticated this connection as Island \"%s\", not \"%s\"",
+					  hello->host_id, island->host_id);
+		return fed_error_hint(err, "to connect as Island \"%s\", use that Island's token or database role", island->host_id);
+	}
+	memcpy(island->owner.host_id, hello->host_id, sizeof(hello->host_id));
+	memcpy(island->owner.server, hello->server, sizeof(hello->server));
+	return true;
+}
+
+bool
+fed_island_introduce(FedIsland *island, FedError *err)
 {
 	FedHello	hello;
 
-	if (!fed_heartbeat(island->t, island->capabilities, &hello, err))
+	if (!fed_island_greet(island, &hello, err))
 		return false;
-	if (strcmp(hello.host_id, island->host_id) != 0)
-	{
-		fed_error_set(err, FED_ERR_POLICY, "the coordinator authenticated this connection as Island \"%s\", not \"%s\"",
-					  hello.host_id, island->host_id);
-		return fed_error_hint(err, "to connect as Island \"%s\", use that Island's token or database role", island->host_id);
-	}
-	memcpy(island->owner.host_id, hello.host_id, sizeof(hello.host_id));
-	memcpy(island->owner.server, hello.server, sizeof(hello.server));
 	fed_keys_refresh(&island->keys, &island->member);
-	if (!accept_workloads(island, err))
+	if (!fed_island_accept(island, err))
 		return false;
 	fed_log_event("ready", NULL, "Island \"%s\" is ready; the coordinator runs federated %s", hello.host_id, hello.extension_version);
 	return true;
@@ -169,6 +202,47 @@ do_task(FedIsland *island, const FedTask *task, FedError *err)
 	return !refused || (work_elsewhere(island, task, &done, err) && (done || fed_island_wait(island, err)));
 }
 
+bool
+fed_island_take_turn(FedIsland *island, const char *session_id, bool *had_task, FedError *err)
+{
+	FedTask    *task = NULL;
+	bool		ok;
+
+	island->ends = false;
+	island->once = session_id;
+	ok = fed_island_next(island, session_id, &task, err);
+	/* To train ahead of a masked round's next stage would keep the others from sending their keys. */
+	*had_task = ok && task != NULL && (task->secagg == NULL || task->secagg->due != FED_DUE_NOTHING);
+	ok = ok && (!*had_task || do_task(island, task, err));
+	island->once = NULL;
+	fed_task_free(task);
+	return ok;
+}
+
+void
+fed_island_forget(const FedIsland *island, FedSessionEnded ended, void *arg)
+{
+	fed_round_forget(island->state_dir, ended, arg);
+	fed_spool_forget(island->state_dir, ended, arg);
+}
+
+void
+fed_island_postpone_tidying(FedIsland *island)
+{
+	island->tidy_pause = island->heartbeat;
+	island->tidy_next = fed_now() + island->heartbeat;
+}
+
+bool
+fed_island_should_tidy(FedIsland *island)
+{
+	if (fed_now() < island->tidy_next)
+		return false;
+	island->tidy_pause = fmin(2 * island->tidy_pause, TIDY_SECONDS);
+	island->tidy_next = fed_now() + island->tidy_pause;
+	return true;
+}
+
 static bool
 has_ended(void *arg, const char *session_id)
 {
@@ -185,8 +259,7 @@ static void
 settle_ended(FedIsland *island)
 {
 	fed_results_take(island, NULL);
-	fed_round_forget(island->state_dir, has_ended, island->t);
-	fed_spool_forget(island->state_dir, has_ended, island->t);
+	fed_island_forget(island, has_ended, island->t);
 }
 
 /* An Island that always has a task, for example one that it refuses, never gets to tidy(). */
@@ -206,16 +279,13 @@ tidy(FedIsland *island)
 	fed_member_tidy(&island->member);
 	if (island->trainer->ops->idle != NULL)
 		island->trainer->ops->idle(island->trainer, island->t);
-	if (fed_now() < island->tidy_next)
-		return;
-	island->tidy_pause = fmin(2 * island->tidy_pause, TIDY_SECONDS);
-	island->tidy_next = fed_now() + island->tidy_pause;
-	settle_ended(island);
+	if (fed_island_should_tidy(island))
+		settle_ended(island);
 }
 
 /* The server compares names as it has them. */
-static bool
-choose_workload(FedIsland *island, char **name, FedError *err)
+bool
+fed_island_choose_workload(FedIsland *island, char **name, FedError *err)
 {
 	int64_t		id;
 
@@ -248,8 +318,7 @@ work(FedIsland *island, bool *failed, FedError *err)
 			ok = do_task(island, task, err);
 			if (ok)
 				take_other_results(island, task);
-			island->tidy_pause = island->heartbeat;
-			island->tidy_next = fed_now() + island->heartbeat;
+			fed_island_postpone_tidying(island);
 		}
 		else if (ok)
 		{
@@ -259,7 +328,7 @@ work(FedIsland *island, bool *failed, FedError *err)
 				settle_ended(island);
 				return true;
 			}
-			ok = accept_workloads(island, err) && fed_island_wait(island, err);
+			ok = fed_island_accept(island, err) && fed_island_wait(island, err);
 		}
 		fed_task_free(task);
 	}
@@ -274,8 +343,8 @@ fed_island_run(FedIsland *island, bool *failed, FedError *err)
 	bool		ended;
 
 	fed_island_bear(island, FED_ISLAND_SILENCE);
-	known = introduce(island, err);
-	ended = known && choose_workload(island, &name, err) && work(island, failed, err);
+	known = fed_island_introduce(island, err);
+	ended = known && fed_island_choose_workload(island, &name, err) && work(island, failed, err);
 	if (ended && island->ends)
 		fed_island_leave(island, island->back);
 	else if (island->gave_up || (known && !ended && err->kind != FED_ERR_STOPPED))

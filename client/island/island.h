@@ -27,6 +27,7 @@ typedef struct FedIsland
 	const char *only;			/* the one workload whose tasks it does, by its name or id; NULL: all that it has accepted */
 	FedTrainer *trainer;
 	const char *state_dir;		/* absolute */
+	const char *model_dir;		/* where the downloaded model is: its state directory, or its group's */
 	const FedJournal *journal;	/* or NULL */
 	FedPolicy  *policy;			/* or NULL: everything is allowed */
 	json_t	   *record_terms;	/* of record-level privacy, or NULL: the trainer has none */
@@ -36,6 +37,7 @@ typedef struct FedIsland
 	const char *once;			/* the only session it works for, with whose end it ends, or NULL */
 	bool		exit_when_done; /* it ends with the session of its first task */
 	double		back;			/* it ends when nothing is due, and is started again after so many seconds; 0: it waits */
+	bool		takes_turns;	/* with others of a group: it never waits, but ends its turn */
 	bool		ends;			/* it has nothing to do but wait, and must not */
 	bool		gave_up;		/* it was asked to stop as its task had failed */
 	FedMember	member;			/* of sessions with secure aggregation */
@@ -53,5 +55,32 @@ typedef struct FedIsland
  * over; *failed: without a result. False, and err filled, if it has to stop before.
  */
 extern bool fed_island_run(FedIsland *island, bool *failed, FedError *err);
+
+/* Opens its journal, which keeps its sum in the state directory. path may be NULL, unless the policy has a budget. */
+extern bool fed_island_keep_journal(FedIsland *island, FedJournal *journal, const char *path, FedError *err);
+
+/*
+ * The steps of fed_island_run, for a group that interleaves those of many Islands.
+ */
+
+/* Sends the first heartbeat, and checks that the coordinator takes it for this Island. */
+extern bool fed_island_greet(FedIsland *island, FedHello *hello, FedError *err);
+extern bool fed_island_accept(FedIsland *island, FedError *err);
+
+/* Both of these, and says that it is ready. */
+extern bool fed_island_introduce(FedIsland *island, FedError *err);
+
+/* Restricts the transport to island->only. *name is malloc'd, and must outlive that. */
+extern bool fed_island_choose_workload(FedIsland *island, char **name, FedError *err);
+
+/* Does its task in one session, if it has one. island->ends then says that it has to wait. */
+extern bool fed_island_take_turn(FedIsland *island, const char *session_id, bool *had_task, FedError *err);
+
+/* Tidying is due a heartbeat after the last task, and then less and less often. */
+extern void fed_island_postpone_tidying(FedIsland *island);
+extern bool fed_island_should_tidy(FedIsland *island);
+
+/* Removes what it keeps of sessions that have ended. */
+extern void fed_island_forget(const FedIsland *island, FedSessionEnded ended, void *arg);
 
 #endif							/* FED_ISLAND_ISLAND_H */

@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/file.h"
 #include "common/log.h"
 
 typedef struct Packed
@@ -45,40 +46,30 @@ report(const FedMember *member)
 	return sent || !fed_error_is_transient(&why);
 }
 
-static bool
-has_changed(FedKeys *keys)
-{
-	struct stat before = keys->loaded;
-
-	if (stat(keys->path, &keys->loaded) != 0)
-		memset(&keys->loaded, 0, sizeof(keys->loaded));
-	return before.st_ino != keys->loaded.st_ino || before.st_size != keys->loaded.st_size ||
-		before.st_ctim.tv_sec != keys->loaded.st_ctim.tv_sec || before.st_ctim.tv_nsec != keys->loaded.st_ctim.tv_nsec;
-}
-
-static void
-reload(FedKeys *keys, FedMember *member)
+bool
+fed_keys_reload(FedKeys *keys, FedMember *member)
 {
 	FedError	why = {0};
-	FedTrust   *trust = fed_trust_load(keys->path, false, &why);
+	FedTrust   *trust;
 
+	if (keys->path == NULL || !fed_file_changed(keys->path, &keys->loaded))
+		return false;
+	trust = fed_trust_load(keys->path, false, &why);
 	if (trust == NULL)
 	{
 		fed_log_warning("could not reload \"%s\", so the previously loaded keys stay trusted: %s", keys->path, why.message);
-		return;
+		return false;
 	}
 	fed_trust_free((FedTrust *) member->trust);
 	member->trust = trust;
 	keys->reported = false;
+	return true;
 }
 
 void
 fed_keys_refresh(FedKeys *keys, FedMember *member)
 {
-	if (keys->path == NULL)
-		return;
-	if (has_changed(keys))
-		reload(keys, member);
-	if (!keys->reported)
+	(void) fed_keys_reload(keys, member);
+	if (member->identity != NULL && !keys->reported)
 		keys->reported = report(member);
 }

@@ -11,7 +11,7 @@
 
 typedef struct FedKeys
 {
-	const char *path;			/* of the trust file; NULL if the Island has no identity */
+	const char *path;			/* of the trust file; NULL if the Island has no identity, or its group reads it */
 	struct stat loaded;			/* the file when it was last read */
 	bool		reported;		/* the coordinator knows the keys in it */
 } FedKeys;
@@ -22,5 +22,8 @@ typedef struct FedKeys
  * a file that cannot be read leaves the earlier keys in force, with a warning.
  */
 extern void fed_keys_refresh(FedKeys *keys, FedMember *member);
+
+/* Only the first half of that. Returns whether member->trust was replaced. */
+extern bool fed_keys_reload(FedKeys *keys, FedMember *member);
 
 #endif							/* FED_ISLAND_KEYS_H */

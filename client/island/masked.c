@@ -70,10 +70,10 @@ static bool
 fetch(void *arg, const FedTask *task, uint8_t base[FED_SHA256_BYTES], FedManifest **manifest, FedError *err)
 {
 	Masked	   *masked = arg;
-	const char *state_dir = masked->training.island->state_dir;
+	const FedIsland *island = masked->training.island;
 	const FedMemberWork *meanwhile = masked->watch.masked;
-	char	   *path = fed_spool_model_path(state_dir);
-	char	   *control = fed_control_path(state_dir);
+	char	   *path = fed_spool_model_path(island->model_dir);
+	char	   *control = fed_control_path(island->state_dir);
 	bool		ok;
 
 	masked->watch.masked = NULL;

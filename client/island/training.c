@@ -29,7 +29,7 @@ bool
 fed_training_fetch(FedTraining *training, const FedTask *task, FedEncoding encoding, FedManifest **manifest, FedError *err)
 {
 	const FedIsland *island = training->island;
-	char	   *path = fed_spool_model_path(island->state_dir);
+	char	   *path = fed_spool_model_path(island->model_dir);
 	bool		ok = (path != NULL || fed_error_memory(err)) && fed_model(island->t, task->version_id, manifest, err) &&
 		check_manifest(task, *manifest, err) &&
 		fed_download_vector(island->t, *manifest, encoding, path, training->model_digest, &training->step, err) &&
@@ -46,7 +46,7 @@ fed_training_begin(FedTraining *training, FedError *err)
 	const char *what = task->evaluate_only ? "evaluating" : "training";
 
 	fed_log_event(what, NULL, "%s round %" PRId64 "/%" PRId64 ": %s", task->session, task->round, task->total_rounds, what);
-	return fed_work_begin(&training->files, training->island->state_dir, training->island->host_id, err);
+	return fed_work_begin(&training->files, training->island->state_dir, training->island->model_dir, training->island->host_id, err);
 }
 
 static bool

@@ -102,10 +102,10 @@ send(FedIsland *island, const FedTask *task, const FedSpool *spool, FedError *er
 		return true;
 	}
 	if (fed_rejection_meaning(&reply) == FED_REJECTION_SOON)
-		return fed_island_pause(0.5, err);
+		return fed_island_pause(island, 0.5, err);
 	fed_log_warning("%s round %" PRId64 ": update rejected (%s): %s", task->session, task->round, reply.reason, reply.detail);
 	if (fed_rejection_meaning(&reply) == FED_REJECTION_WAIT)
-		return fed_island_pause(5, err);
+		return fed_island_pause(island, 5, err);
 	fed_spool_drop(island->state_dir);
 	/* It would be asked for again, and refused again. */
 	return fed_rejection_meaning(&reply) != FED_REJECTION_BAD ||
@@ -128,7 +128,9 @@ send_patiently(FedIsland *island, const FedTask *task, const FedSpool *spool, Fe
 		if (err->kind != FED_ERR_LOCAL || fed_now() > until)
 			return false;
 		fed_island_complain(island, task, err);
-		if (!fed_island_pause(1, err) || !fed_step(&step, 0, 0, err))
+		if (!fed_sleep(1))
+			return fed_error_stopped(err);
+		if (!fed_step(&step, 0, 0, err))
 			return false;
 	}
 	return true;

@@ -37,6 +37,7 @@ fed_journal_open(FedJournal *journal, const char *path, FedError *err)
 
 	journal->path = path;
 	journal->sum = NULL;
+	journal->lock = 0;
 	if (!fed_output_stream(path, &journal->stream, err))
 		return false;
 	if (journal->stream >= 0)
@@ -114,13 +115,16 @@ append(const FedJournal *journal, json_t *record, FedError *err)
 }
 
 bool
-fed_journal_hold(const FedJournal *journal, FedError *err)
+fed_journal_hold(FedJournal *journal, FedError *err)
 {
 	int			fd = journal->stream >= 0 ? -1 : open_file(journal->path);
 	bool		held = fd >= 0 && flock(fd, LOCK_EX | LOCK_NB) == 0;
 
 	if (held)
-		return true;			/* for as long as the descriptor is open: until the process ends */
+	{
+		journal->lock = fd;
+		return true;
+	}
 	if (journal->stream >= 0)
 		return fed_error_set(err, FED_ERR_USAGE, "a policy with lifetime_epsilon requires a journal that can be read"
 							 " back, but \"%s\" is not a regular file",
@@ -169,6 +173,9 @@ fed_journal_close(FedJournal *journal)
 {
 	fed_sum_close(journal->sum);
 	journal->sum = NULL;
+	if (journal->lock > 0)
+		close(journal->lock);
+	journal->lock = 0;
 }
 
 bool

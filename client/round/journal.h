@@ -19,6 +19,7 @@ typedef struct FedJournal
 	const char *path;
 	int			stream;			/* a pipe, device or descriptor, open; -1: a file, which is opened for each line */
 	FedSum	   *sum;				/* of what updates have cost; NULL: the journal is read each time */
+	int			lock;			/* the descriptor of fed_journal_hold; 0: none */
 } FedJournal;
 
 /*
@@ -29,10 +30,10 @@ extern bool fed_journal_open(FedJournal *journal, const char *path, FedError *er
 
 /*
  * For whoever has a budget: no other process that has one goes by this journal
- * until this one ends, or both could spend what is left (FED_ERR_POLICY). It must
+ * until this one closes it, or both could spend what is left (FED_ERR_POLICY). It must
  * be a file, since it is read again (FED_ERR_USAGE).
  */
-extern bool fed_journal_hold(const FedJournal *journal, FedError *err);
+extern bool fed_journal_hold(FedJournal *journal, FedError *err);
 
 /*
  * Also keeps what updates have cost in a file of its own, which survives a journal

@@ -51,19 +51,29 @@ check_terms(json_t *terms, FedError *err)
 }
 
 json_t *
-fed_record_terms(const char *argument, FedError *err)
+fed_record_terms_of(const json_t *given, FedError *err)
 {
-	char	   *text = fed_json_argument(OPTION, argument, MAX_TERMS, err);
-	json_t	   *terms = text == NULL ? NULL : fed_json_parse(text, OPTION, FED_ERR_USAGE, err);
+	json_t	   *terms = json_deep_copy(given);
 	json_t	   *defaults = json_pack("{s:f, s:s, s:s}", "site_epsilon", number(terms, "epsilon"), "dataset", "", "workload", "");
 
 	json_object_update_missing(terms, defaults);
 	json_decref(defaults);
-	free(text);
-	if (terms != NULL && check_terms(terms, err))
+	if (check_terms(terms, err))
 		return terms;
 	json_decref(terms);
 	return NULL;
+}
+
+json_t *
+fed_record_terms(const char *argument, FedError *err)
+{
+	char	   *text = fed_json_argument(OPTION, argument, MAX_TERMS, err);
+	json_t	   *given = text == NULL ? NULL : fed_json_parse(text, OPTION, FED_ERR_USAGE, err);
+	json_t	   *terms = given == NULL ? NULL : fed_record_terms_of(given, err);
+
+	json_decref(given);
+	free(text);
+	return terms;
 }
 
 /*

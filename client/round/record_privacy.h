@@ -17,6 +17,9 @@
 /* Reads the argument of --record-privacy. NULL, and err filled (FED_ERR_USAGE), if it is not valid. */
 extern json_t *fed_record_terms(const char *argument, FedError *err);
 
+/* The same from a value that is parsed already. */
+extern json_t *fed_record_terms_of(const json_t *given, FedError *err);
+
 /*
  * Before the trainer runs: its document, with the mechanism that it must apply. malloc'd.
  * NULL, and err filled, if the task is against the terms or beyond the budget. terms may be NULL.

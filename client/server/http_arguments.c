@@ -52,6 +52,7 @@ value_of(const FedArgument *argument)
 			return json_stringn(argument->value, argument->len);
 		case FED_ARGUMENT_UUID:
 		case FED_ARGUMENT_TEXT:
+		case FED_ARGUMENT_TEXTS:
 			return argument->value == NULL ? json_null() : json_string(argument->value);
 		default:
 			return argument->value == NULL ? json_null() : bytes_value(argument);

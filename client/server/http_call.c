@@ -187,6 +187,7 @@ make_headers(const FedHttpRequest *request, struct curl_slist **list)
 	/* Without the second, libcurl asks before it sends a long body. */
 	bool		ok = append(list, "Accept: ", request->accept) && append(list, "Expect:", "") &&
 		(request->token == NULL || append(list, "Authorization: Bearer ", request->token)) &&
+		(request->member == NULL || append(list, "X-Federated-Member: ", request->member)) &&
 		(request->type == NULL || append(list, "Content-Type: ", request->type));
 
 	for (int i = 0; ok && request->headers[i] != NULL; i++)

@@ -28,6 +28,7 @@ typedef struct FedHttpRequest
 {
 	const char *path;			/* below the server's URL, with query, escaped */
 	const char *token;			/* NULL: none */
+	const char *member;			/* as whom a group calls; NULL: itself */
 	const char *headers[5];		/* "Name: value", more of them; NULL ends */
 	const char *type;			/* of the body; NULL: a GET, else a POST */
 	const void *body;

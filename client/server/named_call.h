@@ -25,7 +25,8 @@ typedef enum FedArgumentType
 	FED_ARGUMENT_BYTES,			/* bytea */
 	FED_ARGUMENT_DIGEST,		/* bytea, which endpoints that plain updates use too take as hexadecimal text */
 	FED_ARGUMENT_HEADER,		/* bytea, which endpoints take as the text that it is */
-	FED_ARGUMENT_INTEGERS		/* integer[] */
+	FED_ARGUMENT_INTEGERS,		/* integer[] */
+	FED_ARGUMENT_TEXTS			/* text[], as an array literal */
 } FedArgumentType;
 
 typedef struct FedArgument

@@ -18,7 +18,8 @@ static const char *const sql_types[] = {
 	[FED_ARGUMENT_BYTES] = "bytea",
 	[FED_ARGUMENT_DIGEST] = "bytea",
 	[FED_ARGUMENT_HEADER] = "bytea",
-	[FED_ARGUMENT_INTEGERS] = "integer[]"
+	[FED_ARGUMENT_INTEGERS] = "integer[]",
+	[FED_ARGUMENT_TEXTS] = "text[]"
 };
 
 /* The text of a number or of an array, malloc'd. */

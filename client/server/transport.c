@@ -66,16 +66,25 @@ note_contact(FedTransport *t)
 }
 
 static bool
+act_as(FedTransport *t, FedError *err)
+{
+	return t->ops->act_as == NULL || t->ops->act_as(t, err);
+}
+
+static bool
 ready(FedTransport *t, FedError *err)
 {
 	if (fed_stop_requested())
 		return fed_error_stopped(err);
+	if (t->before_call != NULL)
+		t->before_call(t->before_call_arg);
 	t->bears = fmax(t->bears, t->silence);
 	t->kept = t->ops->is_connected(t);
 	if (t->kept)
-		return true;
+		return act_as(t, err);
 	t->returned = true;
-	return t->ops->connect(t, err);
+	t->connections++;
+	return t->ops->connect(t, err) && act_as(t, err);
 }
 
 /*
@@ -605,7 +614,8 @@ slice_of_standby(FedTransport *t, int64_t version_id, FedSection section, uint64
 	if (standby == NULL || fed_now() < t->models_again)
 		return false;
 	standby->bears = t->silence;
-	if ((standby->ops->is_connected(standby) || standby->ops->connect(standby, &why)) &&
+	standby->member = t->member;
+	if ((standby->ops->is_connected(standby) || standby->ops->connect(standby, &why)) && act_as(standby, &why) &&
 		standby->ops->model_slice(standby, version_id, section, slice, following, encoding, out, &why))
 		return true;
 	if (why.kind == FED_ERR_CONNECTION)

@@ -97,6 +97,7 @@ typedef struct FedTransportOps
 	void		(*keep_token) (FedTransport *t);	/* NULL: has none */
 	void		(*take_in) (FedTransport *t);	/* NULL: nothing comes unasked */
 	bool		(*leave_out) (FedTransport *t);	/* NULL: knows one server alone */
+	bool		(*act_as) (FedTransport *t, FedError *err);	/* NULL: each call names t->member */
 
 	/* A function of the server. *document may be NULL if that returns null. */
 	bool		(*named_call) (FedTransport *t, const FedNamedCall *call,
@@ -158,6 +159,14 @@ struct FedTransport
 	 * state than the one we knew. Whoever looks into that clears it.
 	 */
 	bool		returned;
+	uint64_t	connections;	/* how often that was set */
+
+	/* The Island as which a group makes its calls; NULL: the caller itself. */
+	const char *member;
+
+	/* Runs before each attempt of a call, and may make calls of its own. NULL: nothing. */
+	void		(*before_call) (void *arg);
+	void	   *before_call_arg;
 
 	/* The one workload whose tasks are asked for; NULL: any. */
 	const char *workload;

@@ -73,6 +73,7 @@ exchange(FedTransport *base, FedHttpRequest *request, FedHttpAnswer *out, FedErr
 	FedHttpTransport *t = (FedHttpTransport *) base;
 
 	request->token = t->token;
+	request->member = base->member;
 	fed_http_bear(t->http, base->bears);
 	if (!fed_http_call(t->http, request, out, err))
 		return false;
@@ -248,7 +249,8 @@ http_named_call(FedTransport *base, const FedNamedCall *request, char **document
 	FedHttpTransport *t = (FedHttpTransport *) base;
 
 	if (strcmp(request->function, "next_task") != 0 && strcmp(request->function, "heartbeat") != 0 &&
-		strcmp(request->function, "session") != 0)
+		strcmp(request->function, "session") != 0 && strcmp(request->function, "member_tasks") != 0 &&
+		strcmp(request->function, "heartbeat_members") != 0)
 		t->pause = FIRST_LOOK;
 	return post(base, request, document, err);
 }

@@ -53,6 +53,7 @@ typedef struct FedPq
 	uint64_t	once_left_out;	/* a bit for each that ever was: two names may lead to the same server */
 	FedPqLink	link;
 	char		schema[136];	/* quoted, with the dot */
+	char		member[104];	/* as whom the connection acts; "": the caller itself */
 	Run			run;
 	uint64_t	run_length;		/* of the next one: longer while runs are quick, from 1 on */
 } FedPq;
@@ -172,6 +173,7 @@ pq_disconnect(FedTransport *base)
 
 	PQfinish(t->link.conn);
 	t->link.conn = NULL;
+	t->member[0] = '\0';
 	t->run = (Run) {0};
 }
 
@@ -264,6 +266,22 @@ pq_connect(FedTransport *base, FedError *err)
 		return true;
 	pq_disconnect(base);
 	return false;
+}
+
+static bool
+pq_act_as(FedTransport *base, FedError *err)
+{
+	FedPq	   *t = (FedPq *) base;
+	const char *wanted = base->member == NULL ? "" : base->member;
+	char	   *nothing;
+
+	if (strcmp(t->member, wanted) == 0)
+		return true;
+	if (!pq_named_call(base, &(FedNamedCall) {"act_as", 1, {FED_TEXT("host_id", base->member)}}, &nothing, err))
+		return false;
+	free(nothing);
+	snprintf(t->member, sizeof(t->member), "%s", wanted);
+	return true;
 }
 
 static bool
@@ -495,6 +513,7 @@ static const FedTransportOps pq_ops = {
 	.wait = pq_wait,
 	.take_in = pq_take_in,
 	.leave_out = pq_leave_out,
+	.act_as = pq_act_as,
 	.named_call = pq_named_call,
 	.put_slice = pq_put_slice,
 	.put_on_nodes = pq_put_on_nodes,

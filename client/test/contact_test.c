@@ -36,7 +36,7 @@ named_call(FedTransport *t, const FedNamedCall *call, char **document, FedError 
 static const FedTransportOps ops = {.is_connected = yes, .named_call = named_call};
 static FedTransport transport = {.ops = &ops};
 static FedTransport region = {.ops = &ops};
-static FedIsland island = {.t = &transport, .accepts.region = &region, .state_dir = "/srv/ward 7/fed"};
+static FedIsland island = {.t = &transport, .accepts.region = &region, .state_dir = "/srv/ward 7/fed", .model_dir = "/srv/ward 7/fed"};
 
 /* Whether a task that failed for this reason is given back with that one. */
 static bool

@@ -50,10 +50,10 @@ test_what_is_left(void)
 	FedWork		work;
 	char	   *closed;
 
-	check(fed_work_begin(&work, dir, "a", &err), "a task begins");
+	check(fed_work_begin(&work, dir, dir, "a", &err), "a task begins");
 	leave_behind(&work);
 	fed_work_end(&work);
-	check(fed_work_begin(&work, dir, "a", &err) && access(work.update, F_OK) != 0 && access(work.result, F_OK) != 0, "and so does the next");
+	check(fed_work_begin(&work, dir, dir, "a", &err) && access(work.update, F_OK) != 0 && access(work.result, F_OK) != 0, "and so does the next");
 	closed = fed_path_join(work.dir, "closed");
 	check(access(closed, F_OK) != 0, "without what the first has left, also in folders that it has closed");
 	free(closed);

@@ -249,7 +249,7 @@ hand_on_result(const Region *region, FedTransport *t, const json_t *upper, FedEr
 	int64_t		version;
 	int64_t		version_id;
 	FedWork		work;
-	bool		ok = fed_work_begin(&work, region->state_dir, region->host_id, err) && (document != NULL || fed_error_memory(err)) &&
+	bool		ok = fed_work_begin(&work, region->state_dir, region->state_dir, region->host_id, err) && (document != NULL || fed_error_memory(err)) &&
 		fed_json_int(upper, "workload_id", &workload) && fed_json_int(upper, "result_version", &version) &&
 		fed_find_version(t, workload, version, &version_id, err) && fed_model(t, version_id, &manifest, err) &&
 		fed_download_vector(t, manifest, FED_ENCODING_F32, work.model, digest, NULL, err) &&

@@ -20,7 +20,7 @@ remove_old(const char *path, FedError *err)
 }
 
 bool
-fed_work_begin(FedWork *work, const char *state_dir, const char *host_id, FedError *err)
+fed_work_begin(FedWork *work, const char *state_dir, const char *model_dir, const char *host_id, FedError *err)
 {
 	memset(work, 0, sizeof(*work));
 	work->state_dir = state_dir;
@@ -29,7 +29,7 @@ fed_work_begin(FedWork *work, const char *state_dir, const char *host_id, FedErr
 	if (work->dir == NULL)
 		return fed_error_memory(err);
 	fed_remove_tree(work->dir);
-	work->model = fed_spool_model_path(state_dir);
+	work->model = fed_spool_model_path(model_dir);
 	work->task = fed_path_join(work->dir, "task.json");
 	work->update = fed_path_join(work->dir, "update.safetensors");
 	work->result = fed_path_join(work->dir, "result.json");

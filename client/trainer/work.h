@@ -22,8 +22,8 @@ typedef struct FedWork
 	FedCorrection correction;
 } FedWork;
 
-/* Makes the directory, empty. fed_work_end in any case. */
-extern bool fed_work_begin(FedWork *work, const char *state_dir, const char *host_id, FedError *err);
+/* Makes the directory, empty. The model is in model_dir. fed_work_end in any case. */
+extern bool fed_work_begin(FedWork *work, const char *state_dir, const char *model_dir, const char *host_id, FedError *err);
 extern void fed_work_end(FedWork *work);
 
 #endif							/* FED_TRAINER_WORK_H */

@@ -55,6 +55,7 @@ WORKLOAD = "SELECT trainable, training FROM federated.workloads WHERE name = 'fr
 
 ISLAND = {
     "--host-id south": "south",
+    "--members none.json": REFUSED,
     "--worker cat": "one of --train, --worker or --region",
     "--region host=nowhere": "test/perl/FederatedTest/Region.pm",
     "--region-config {}": REFUSED,

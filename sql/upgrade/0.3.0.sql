@@ -35,7 +35,9 @@ ALTER TABLE federated.model_versions ADD COLUMN metrics_screened boolean NOT NUL
 -- Grants on single columns go with these. access.sql grants the whole tables.
 REVOKE SELECT ON federated.sessions, federated.rounds, federated.model_versions FROM federated_island, federated_creator;
 ALTER TABLE federated.tokens ADD COLUMN workload_id bigint;
-ALTER TABLE federated.islands ADD COLUMN invited_to bigint;
+ALTER TABLE federated.islands ADD COLUMN invited_to bigint, ADD COLUMN max_islands integer, ADD COLUMN group_name text,
+	ADD COLUMN retired_at timestamptz;
+CREATE INDEX ON federated.islands (group_name) WHERE group_name IS NOT NULL;
 ALTER TABLE federated.island_identities ADD COLUMN trusted_keys bytea[];
 ALTER TABLE federated.workloads ADD COLUMN earlier_trainings jsonb NOT NULL DEFAULT '[]';
 CREATE TABLE federated.island_details (
@@ -60,3 +62,4 @@ CREATE TABLE federated.record_charges (
 );
 CREATE INDEX ON federated.record_charges (workload_id);
 DROP FUNCTION IF EXISTS @extschema@.federated_accept_workload(bigint, bigint), federated.complete_config(jsonb, federated.workloads);
+DROP FUNCTION IF EXISTS federated.island_states(), federated_api.island_states();

@@ -6,7 +6,8 @@ import os
 import time
 import warnings
 from abc import ABC, abstractmethod
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
 from typing import Any
 
 import psycopg
@@ -43,6 +44,17 @@ class Coordinator(ABC):
         self.env = {**os.environ, **{name: str(plain(value)) for name, value in (env or {}).items()}}
         # Passed to each call of fed.
         self.options: list[str] = []
+        self.member: str | None = None
+
+    @contextmanager
+    def acting_as(self, member: str | None) -> Iterator[None]:
+        """A group makes the calls of the block, and those of fed, as this member. With None, as itself."""
+        before = self.member, self.env
+        self.member, self.env = member, {**self.env, "FED_MEMBER": member or ""}
+        try:
+            yield
+        finally:
+            self.member, self.env = before
 
     @abstractmethod
     def rows(self, view: str, **equal: object) -> list[dict[str, Any]]:
@@ -89,6 +101,7 @@ class Database(Coordinator):
         options = {**timeouts, **conninfo_to_dict(self.dsn)}
         connection = psycopg.connect(make_conninfo("", **options), autocommit=True, row_factory=dict_row)
         connection.add_notice_handler(show_notice)
+        self.connected_as: str | None = None
         return connection
 
     def query(self, sql: str, *parameters: object) -> list[dict[str, Any]]:
@@ -104,6 +117,9 @@ class Database(Coordinator):
             try:
                 if self.connection.closed:
                     self.connection = self.open()
+                if self.connected_as != self.member:
+                    self.connection.execute("SELECT federated_act_as(%s)", (self.member,))
+                    self.connected_as = self.member
                 cursor = self.connection.execute(sql, None if is_literal else parameters)
                 return cursor.fetchall() if cursor.description else []
             except psycopg.Error as error:

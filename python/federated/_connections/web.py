@@ -119,6 +119,8 @@ class Web(Coordinator):
         headers = {"Accept": "application/json, text/plain", "User-Agent": f"fed/{VERSION} (Python)"}
         if self.token:
             headers["Authorization"] = f"Bearer {self.token}"
+        if self.member is not None:
+            headers["X-Federated-Member"] = self.member
         data = None if body is None else json.dumps(plain(body)).encode()
         if data is not None:
             headers["Content-Type"] = "application/json"

@@ -56,20 +56,23 @@ class Island(Aliased):
             self._options["dsn"], secret = _program.without_password(dsn)
             self._env.update(secret)
 
-    def _arguments(self, workload: str, samples: int) -> list[str]:
+    def _arguments(self, workload: str, samples: int | None = None) -> list[str]:
         """The command line of fed."""
-        arguments = ["island", "run", "--host-id", self.host_id, "--accept", f"{workload}:{samples}"]
+        # A group's samples are in its members file. fed takes whatever follows the last colon for a count.
+        accepted = workload if samples is None and ":" not in workload else f"{workload}:{samples or 1}"
+        arguments = ["island", "run", "--host-id", self.host_id, "--accept", accepted]
         # What the host has accepted for other programs is theirs.
         arguments += ["--only", workload]
         return arguments + flags(self._options)
 
-    def _fetch(self, workload: str, path: Path, version: int | None = None) -> None:
+    def _fetch(self, workload: str, path: Path, version: int | None = None, member: str | None = None) -> None:
         """Writes the workload's file, with what does not travel in rounds."""
         chosen = {"version": version, **{name: self._options.get(name) for name in CONNECTION}}
         if chosen["url"] is None and chosen["dsn"] is None:
             # An Island does not use the saved login.
             chosen["dsn"] = ""
-        _program.run("model", "export", workload, str(path), *flags(chosen), env=self._env)
+        env = self._env if member is None else {**self._env, "FED_MEMBER": member}
+        _program.run("model", "export", workload, str(path), *flags(chosen), env=env)
 
     def run(
         self,

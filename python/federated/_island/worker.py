@@ -78,28 +78,7 @@ class Worker:
         self.completed = ""
 
     def serve(self, conversation: Conversation) -> None:
-        try:
-            for files in conversation.tasks():
-                try:
-                    with self.turn:
-                        conversation.work.run(partial(self.do, files))
-                except Cancelled:
-                    say("the task was cancelled because it timed out or the round is over")
-                except Exception as error:
-                    ends = not self.has_worked or isinstance(error, ModelError)
-                    if ends:
-                        self.last_words(error)
-                    conversation.answer(f"{type(error).__name__}: {error}")
-                    if ends:
-                        conversation.wait_for_decline()
-                        raise
-                    say(f"the task failed and was declined:\n{traceback.format_exc()}")
-                    continue
-                else:
-                    self.has_worked = True
-                conversation.answer()
-        finally:
-            conversation.close()
+        serve_tasks(conversation, lambda _: self)
 
     def report(self, task: Task, metrics: Mapping[str, float]) -> None:
         words = " ".join(f"{name}={value:.4g}" for name, value in metrics.items())
@@ -182,3 +161,30 @@ class Worker:
                     f'the shape of tensor "{name}" changed from {received[name].shape} to {value.shape} during training'
                 )
         save_file({name: np.asarray(value, dtype=np.float32, order="C") for name, value in trained.items()}, path)
+
+
+def serve_tasks(conversation: Conversation, worker_for: Callable[[Mapping[str, str]], Worker]) -> None:
+    """Until fed ends. A failed task is declined. If it is a worker's first, or the error is a ModelError, it raises."""
+    try:
+        for files in conversation.tasks():
+            worker = worker_for(files)
+            try:
+                with worker.turn:
+                    conversation.work.run(partial(worker.do, files))
+            except Cancelled:
+                say("the task was cancelled because it timed out or the round is over")
+            except Exception as error:
+                ends = not worker.has_worked or isinstance(error, ModelError)
+                if ends:
+                    worker.last_words(error)
+                conversation.answer(f"{type(error).__name__}: {error}")
+                if ends:
+                    conversation.wait_for_decline()
+                    raise
+                say(f"the task failed and was declined:\n{traceback.format_exc()}")
+                continue
+            else:
+                worker.has_worked = True
+            conversation.answer()
+    finally:
+        conversation.close()

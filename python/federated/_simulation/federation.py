@@ -16,14 +16,16 @@ import psycopg
 from .. import _program
 from .._client.server import Server, connect
 from .._connections.coordinator import words_of
-from .._island.conversation import Conversation
+from .._island.group import write_members
 from .._island.island import Island
 from ..errors import FederatedError, SessionError
 from .cluster import Cluster
-from .sites import Site, serve_apart
+from .sites import Site, Sites, serve_apart
 
 # Ends the name of a temporary folder whose beginning is that of the server's.
 ISLANDS = "-islands"
+# The sites are the members of one group, which logs in with this role.
+GROUP, ROLE = "simulation.sites", "sites"
 
 
 class Federation:
@@ -39,26 +41,30 @@ class Federation:
         self.folder.mkdir(mode=0o700, exist_ok=not self.is_temporary)
         self.secure = False
         self.errors: list[BaseException] = []
-        self.threads: list[threading.Thread] = []
-        self.conversations: list[Conversation] = []
+        self.serving: tuple[Sites, threading.Thread] | None = None
         self.context = multiprocessing.get_context("fork")
         self.apart: list[Any] = []
         self.failed = self.context.SimpleQueue()
-        self.roles = {host_id: f"island_{zlib.crc32(host_id.encode()):08x}" for host_id in sites}
+        self.folders = {host_id: self.folder / f"island_{zlib.crc32(host_id.encode()):08x}" for host_id in sites}
 
     def register(self) -> None:
         with self.cluster.connect() as admin:
             known = {name for (name,) in admin.execute("SELECT rolname FROM pg_roles")}
             if "creator" not in known:
                 admin.execute("CREATE ROLE creator LOGIN IN ROLE federated_creator")
-            for host_id, role in self.roles.items():
-                if role in known:
-                    continue
-                admin.execute(f"CREATE ROLE {role} LOGIN IN ROLE federated_island")
+            if ROLE not in known:
+                admin.execute(f"CREATE ROLE {ROLE} LOGIN IN ROLE federated_island")
+            admin.execute("SELECT federated_register_group(%s, %s, %s)", (GROUP, len(self.folders), ROLE))
+            registered = {host_id for (host_id,) in admin.execute("SELECT host_id FROM federated.islands")}
+            for host_id in (host_id for host_id in self.folders if host_id not in registered):
                 try:
-                    admin.execute("SELECT federated_register_island(%s, role_name => %s)", (host_id, role))
+                    admin.execute("SELECT federated_register_island(%s)", (host_id,))
                 except psycopg.Error as error:
                     raise FederatedError(f"sites[{host_id!r}]: {words_of(error)}") from None
+            # federated_add_member() would put the group's name before each site's.
+            admin.execute(
+                "UPDATE federated.islands SET group_name = %s WHERE host_id = ANY (%s)", (GROUP, list(self.folders))
+            )
 
     def creator(self, secure: bool) -> Server:
         """The server, which knows its Islands, as somebody who starts sessions there."""
@@ -75,42 +81,58 @@ class Federation:
         """Everybody's keys, known to the server and to each other, as secure aggregation needs them."""
         trust = str(self.folder / "trust")
         with self.cluster.connect() as admin:
-            for host_id, role in self.roles.items():
-                if (self.folder / f"{role}.identity").exists():
+            for host_id, own in self.folders.items():
+                if own.with_suffix(".identity").exists():
                     continue
-                key = _program.run("island", "keygen", str(self.folder / f"{role}.identity")).strip()
+                key = _program.run("island", "keygen", str(own.with_suffix(".identity"))).strip()
                 admin.execute("SELECT federated_enroll_identity(%s, %s)", (host_id, bytes.fromhex(key)))
                 _program.run("island", "trust", trust, host_id, key)
 
-    def start(self, workload: str, workers: list[Site], apart: bool) -> None:
-        for worker in workers:
-            role = self.roles[worker.host_id]
-            options: dict[str, Any] = {"state_dir": self.folder / role, "heartbeat": 1}
-            if self.secure:
-                options.update(identity=self.folder / f"{role}.identity", trust=self.folder / "trust")
-            island = Island(worker.host_id, dsn=self.cluster.dsn(role), **options)
-            worker.fetch = partial(island._fetch, workload)
-            arguments = island._arguments(workload, worker.samples)
-            if apart:
-                self.apart.append(
-                    self.context.Process(
-                        target=serve_apart,
-                        args=(worker, arguments, island._env, self.failed),
-                        name=worker.host_id,
-                    )
-                )
-                self.apart[-1].start()
-                continue
-            worker.tell = self.errors.append
-            conversation = Conversation(arguments, island._env, worker.hear)
-            conversation.keeps_task = True
-            self.conversations.append(conversation)
-            self.threads.append(threading.Thread(target=self.serve, args=(worker, conversation), daemon=True))
-            self.threads[-1].start()
+    def island(self, host_id: str, **options: Any) -> Island:
+        """One site with a fed of its own."""
+        return Island(host_id, dsn=self.cluster.dsn(ROLE), env={"FED_MEMBER": host_id}, **options)
 
-    def serve(self, worker: Site, conversation: Conversation) -> None:
+    def group(self, workload: str, sites: list[Site]) -> Island:
+        """Writes the members file of a fed that serves these sites."""
+        members: dict[str, dict[str, Any]] = {}
+        for site in sites:
+            own = self.folders[site.host_id]
+            members[site.host_id] = {"samples": site.samples, "state_dir": own}
+            if self.secure:
+                members[site.host_id]["identity"] = own.with_suffix(".identity")
+        first = self.folders[sites[0].host_id]
+        write_members(first.with_suffix(".members"), members)
+        group = Island(
+            GROUP,
+            dsn=self.cluster.dsn(ROLE),
+            members=first.with_suffix(".members"),
+            state_dir=first.with_suffix(".group"),
+            trust=self.folder / "trust" if self.secure else None,
+            heartbeat=1,
+        )
+        for site in sites:
+            site.fetch = partial(group._fetch, workload, member=site.host_id)
+        return group
+
+    def start(self, workload: str, sites: list[Site], apart: bool) -> None:
+        """One fed serves all sites, unless each has its own process."""
+        if apart:
+            for site in sites:
+                group = self.group(workload, [site])
+                arguments = (site, group._arguments(workload), group._env, self.failed)
+                self.apart.append(self.context.Process(target=serve_apart, args=arguments, name=site.host_id))
+                self.apart[-1].start()
+            return
+        for site in sites:
+            site.tell = self.errors.append
+        group = self.group(workload, sites)
+        conversation = Sites(sites, group._arguments(workload), group._env)
+        self.serving = conversation, threading.Thread(target=self.serve, args=(conversation,), daemon=True)
+        self.serving[1].start()
+
+    def serve(self, conversation: Sites) -> None:
         try:
-            worker.serve(conversation)
+            conversation.serve()
         except BaseException as error:
             self.errors.append(error)
 
@@ -135,9 +157,9 @@ class Federation:
             process.terminate()
         for process in self.apart:
             process.join()
-        for conversation in self.conversations:
+        if self.serving is not None:
+            conversation, thread = self.serving
             conversation.close()
-        for thread in self.threads:
             thread.join()
         # Each fed ends a moment after its process, and may still write.
         for _ in range(50 if self.is_temporary else 0):

@@ -4,9 +4,8 @@ from __future__ import annotations
 
 import multiprocessing
 import sys
-import threading
 from collections.abc import Callable, Mapping
-from contextlib import AbstractContextManager
+from contextlib import AbstractContextManager, nullcontext
 from pathlib import Path
 from typing import Any, SupportsIndex
 
@@ -67,7 +66,7 @@ def simulate(
     processes = whole(processes, "processes")
     if processes > 1:
         refuse_gpu()
-    turn = multiprocessing.get_context("fork").Semaphore(processes) if processes > 1 else threading.Lock()
+    turn = multiprocessing.get_context("fork").Semaphore(processes) if processes > 1 else nullcontext()
     splits = splits_of(sites, compare)
     workers = workers_of({name: one.data for name, one in splits.items()} or sites, model, train, evaluate, turn)
     if compare:

@@ -18,7 +18,7 @@ import numpy as np
 
 from .._island.conversation import Conversation
 from .._island.task import Task
-from .._island.worker import Worker
+from .._island.worker import Worker, serve_tasks
 from ..errors import FederatedError, SessionError
 
 
@@ -40,6 +40,8 @@ class Site(Worker):
         """What fed has to say. A first result that cannot be sent is a mistake, like a first task that fails."""
         if event["event"] == "accepted":
             self.has_sent = True
+        elif event["event"] == "member_failed":
+            self.tell(FederatedError(event["message"]))
         elif "declined" in event and not self.has_sent:
             self.tell(SessionError(f"site {self.host_id!r} declined its task: {event['declined']}"))
 
@@ -54,6 +56,22 @@ class Site(Worker):
         """Several sites at a time would only drown the rounds."""
 
 
+class Sites(Conversation):
+    """One fed for several sites. It keeps their tasks when it is closed, so that a session can be resumed."""
+
+    def __init__(self, sites: list[Site], arguments: list[str], env: dict[str, str]) -> None:
+        self.sites = {site.host_id: site for site in sites}
+        super().__init__(arguments, env, self.pass_on)
+        self.keeps_task = True
+
+    def pass_on(self, event: dict[str, Any]) -> None:
+        if "host_id" in event:
+            self.sites[event["host_id"]].hear(event)
+
+    def serve(self) -> None:
+        serve_tasks(self, lambda files: self.sites[files["FED_HOST_ID"]])
+
+
 def serve_apart(site: Site, arguments: list[str], env: dict[str, str], errors: Any) -> None:
     """What a process does that has one site to itself. It ends in good order when it is told to."""
     signal.signal(signal.SIGTERM, lambda *_: sys.exit())
@@ -64,9 +82,7 @@ def serve_apart(site: Site, arguments: list[str], env: dict[str, str], errors: A
         sys.modules["torch"].set_num_threads(1)
     site.tell = lambda error: errors.put(portable(error))
     try:
-        conversation = Conversation(arguments, env, site.hear)
-        conversation.keeps_task = True
-        site.serve(conversation)
+        Sites([site], arguments, env).serve()
     except Exception as error:
         errors.put(portable(error))
 

@@ -45,7 +45,8 @@ COMMENT ON VIEW federated_api.contributions IS 'Contribution of each Island to e
 
 CREATE OR REPLACE VIEW federated_api.islands WITH (security_invoker = true) AS
 SELECT i.host_id, coalesce(d.capabilities, i.capabilities) AS capabilities,
-	   greatest(h.last_seen, (SELECT max(s.last_seen) FROM federated.spare_heartbeats s WHERE s.island_id = i.id)) AS last_seen, i.suspended_at, i.suspend_reason, i.registered_at
+	   greatest(h.last_seen, (SELECT max(s.last_seen) FROM federated.spare_heartbeats s WHERE s.island_id = i.id)) AS last_seen, i.suspended_at, i.suspend_reason, i.registered_at,
+	   i.group_name, i.max_islands, i.retired_at
 FROM federated.islands i LEFT JOIN federated.heartbeats h ON h.island_id = i.id LEFT JOIN federated.island_details d ON d.island_id = i.id;
 COMMENT ON VIEW federated_api.islands IS 'Registered Islands';
 

@@ -110,7 +110,7 @@ SET search_path = pg_catalog, pg_temp
 AS $$
 BEGIN
 	IF EXISTS (SELECT FROM federated.tokens t WHERE t.jti = federated.caller_jti() AND t.workload_id <> workload.id)
-		AND NOT EXISTS (SELECT FROM federated.tokens t WHERE t.host_id = island.host_id AND t.workload_id = workload.id
+		AND NOT EXISTS (SELECT FROM federated.tokens t WHERE t.host_id IN (island.host_id, island.group_name) AND t.workload_id = workload.id
 						AND t.role = 'federated_island' AND t.revoked_at IS NULL AND t.expires_at > now())
 		AND NOT EXISTS (SELECT FROM federated.consents c WHERE c.island_id = island.id AND c.workload_id = workload.id) THEN
 		RAISE EXCEPTION USING
@@ -132,7 +132,7 @@ DECLARE
 	document json;
 BEGIN
 	SELECT json_build_object('host_id', t.host_id, 'invite', federated.token_text(t), 'expires_at', t.expires_at,
-							 'workload', w.name, 'training', w.training, 'owner', w.owner_role)
+							 'workload', w.name, 'training', w.training, 'owner', w.owner_role, 'max_islands', s.max_islands)
 	INTO document
 	FROM federated.invitations i JOIN federated.tokens t ON t.jti = i.jti JOIN federated.workloads w ON w.id = i.workload_id
 	JOIN federated.islands s ON s.host_id = t.host_id AND s.suspended_at IS NULL

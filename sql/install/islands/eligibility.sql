@@ -10,6 +10,12 @@ DECLARE
 	me federated.islands := federated.require_island();
 	workload federated.workloads := federated.get_workload(workload_id);
 BEGIN
+	IF me.max_islands IS NOT NULL THEN
+		RAISE EXCEPTION USING
+			ERRCODE = 'object_not_in_prerequisite_state',
+			MESSAGE = format('"%s" is a group of Islands and cannot train', me.host_id),
+			HINT = 'Its members train. Use "fed join --by COLUMN" or "fed island run --members FILE".';
+	END IF;
 	PERFORM federated.require_invited(me, workload);
 	PERFORM federated.require_record_unit(workload, privacy_unit);
 	IF num_samples <= 0 THEN
@@ -180,7 +186,7 @@ AS $$
 									WHEN c.island_id IS NOT NULL AND w.requirements <> '{}' THEN federated.unmet_requirement(w.requirements, i.capabilities) END OFFSET 0) u (unmet)
 	CROSS JOIN LATERAL (SELECT CASE WHEN c.island_id IS NOT NULL AND w.training ? 'requires_fed' THEN federated.too_old_for_workload(
 									w.training, (SELECT b.client FROM federated.heartbeats b WHERE b.island_id = i.id)) END OFFSET 0) o (outdated)
-	WHERE w.id = eligibility.workload_id
+	WHERE w.id = eligibility.workload_id AND i.max_islands IS NULL AND i.retired_at IS NULL
 	ORDER BY i.host_id COLLATE "C"
 $$;
 COMMENT ON FUNCTION federated.eligibility(bigint) IS

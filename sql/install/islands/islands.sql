@@ -1,7 +1,7 @@
 -- Islands: who is calling, registration and removal.
 
-CREATE OR REPLACE FUNCTION federated.caller_island() RETURNS bigint
-LANGUAGE plpgsql STABLE SECURITY DEFINER
+CREATE OR REPLACE FUNCTION federated.authenticated_island() RETURNS bigint
+LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
 BEGIN
@@ -15,8 +15,24 @@ BEGIN
 	RETURN (SELECT i.id FROM federated.islands i WHERE i.role_name = federated.login_name(session_user)::name);
 END
 $$;
+COMMENT ON FUNCTION federated.authenticated_island() IS 'The Island or group that the caller''s token or role identifies; NULL if none';
+
+-- A name that is not a member is an error and not NULL, because callers that are no Island may see more.
+CREATE OR REPLACE FUNCTION federated.caller_island() RETURNS bigint
+LANGUAGE plpgsql STABLE SECURITY DEFINER
+SET search_path = pg_catalog, pg_temp
+AS $$
+DECLARE
+	member text := nullif(current_setting('federated_group.member', true), '');
+BEGIN
+	IF member IS NULL AND session_user = 'federated_authenticator' THEN
+		member := nullif(current_setting('request.headers', true), '')::json ->> 'x-federated-member';
+	END IF;
+	RETURN CASE WHEN member IS NULL THEN federated.authenticated_island() ELSE federated.require_member(member) END;
+END
+$$;
 COMMENT ON FUNCTION federated.caller_island() IS
-	'The Island that is calling; NULL when the caller is none';
+	'The Island that is calling, or the member that its group acts as; NULL when the caller is none';
 GRANT EXECUTE ON FUNCTION federated.caller_island()
 	TO federated_admin, federated_creator, federated_island, federated_viewer, federated_auditor;
 
@@ -220,6 +236,14 @@ BEGIN
 	PERFORM federated.require_read_committed();
 	island := federated.get_island(host_id);
 	PERFORM federated.limit_idle();
+	-- The next group of this name would inherit the members. The lock keeps federated_add_member() out.
+	PERFORM FROM federated.islands i WHERE i.id = island.id AND i.max_islands IS NOT NULL FOR NO KEY UPDATE;
+	IF EXISTS (SELECT FROM federated.islands i WHERE i.group_name = island.host_id) THEN
+		RAISE EXCEPTION USING
+			ERRCODE = 'object_in_use',
+			MESSAGE = format('group "%s" has members', host_id),
+			HINT = 'Remove its members first, or suspend the group with federated_suspend_island(host_id, reason).';
+	END IF;
 	PERFORM federated.lock_chain(NULL);
 	BEGIN
 		-- Refused calls are no part in a session. They stay, and count.

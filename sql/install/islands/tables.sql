@@ -10,8 +10,12 @@ CREATE TABLE federated.islands (
 	suspended_at	timestamptz,
 	suspend_reason	text,
 	registered_at	timestamptz NOT NULL DEFAULT now(),
-	invited_to		bigint
+	invited_to		bigint,
+	max_islands		integer,
+	group_name		text,
+	retired_at		timestamptz
 );
+CREATE INDEX ON federated.islands (group_name) WHERE group_name IS NOT NULL;
 COMMENT ON TABLE federated.islands IS 'Islands: the clients that hold data and train';
 COMMENT ON COLUMN federated.islands.role_name IS 'Login name of the Island''s database role (see federated.logins); NULL if it connects only over HTTP';
 COMMENT ON COLUMN federated.islands.account_id IS 'Account that receives the Island''s earnings: its own, or its'
@@ -19,6 +23,9 @@ COMMENT ON COLUMN federated.islands.account_id IS 'Account that receives the Isl
 COMMENT ON COLUMN federated.islands.capabilities IS 'Capabilities that the Island reports: tags, numbers and any other'
 	' values that requirements can test';
 COMMENT ON COLUMN federated.islands.invited_to IS 'Workload whose owner registered the Island by an invitation; NULL if an administrator did. No foreign key: the limit outlasts the workload';
+COMMENT ON COLUMN federated.islands.max_islands IS 'Cap on the members of a group; NULL if the row is not a group. A group does not train';
+COMMENT ON COLUMN federated.islands.group_name IS 'host_id of the group that may act as this Island. No foreign key, which pg_dump would report as circular';
+COMMENT ON COLUMN federated.islands.retired_at IS 'Time at which its group retired the Island';
 COMMENT ON COLUMN federated.islands.revision IS 'Goes up with each change of capabilities';
 
 CREATE TABLE federated.island_details (

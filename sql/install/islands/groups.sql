@@ -1,0 +1,273 @@
+-- Groups: many Islands behind one token or role, such as the tenants of one database.
+--
+-- A group is a row of federated.islands that has max_islands and never trains, so it is invited, enrolled, revoked and
+-- suspended like any Island. Its members are ordinary Islands. caller_island() resolves the member that a call names.
+
+CREATE OR REPLACE FUNCTION @extschema@.federated_register_group(host_id text, max_islands integer, role_name name DEFAULT NULL)
+RETURNS void
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER
+SET search_path = pg_catalog, pg_temp
+AS $$
+DECLARE
+	known federated.islands;
+BEGIN
+	PERFORM federated.require_role('federated_admin', 'register a group of Islands');
+	PERFORM federated.require_argument('max_islands', max_islands);
+	IF max_islands NOT BETWEEN 1 AND 100000 THEN
+		RAISE EXCEPTION USING
+			ERRCODE = 'invalid_parameter_value',
+			MESSAGE = 'argument "max_islands" is out of range',
+			DETAIL = format('The value must be between 1 and 100000, but is %s.', max_islands);
+	END IF;
+	SELECT * INTO known FROM federated.islands i WHERE i.host_id = federated_register_group.host_id;
+	IF NOT FOUND THEN
+		known.id := federated.add_island(host_id, '{}', role_name);
+	ELSIF known.max_islands IS NULL THEN
+		-- Whoever holds that Island's token or invitation would gain the group.
+		RAISE EXCEPTION USING
+			ERRCODE = 'unique_violation',
+			MESSAGE = format('Island "%s" already exists and is not a group', host_id),
+			HINT = 'Choose another name for the group.';
+	ELSIF role_name IS NOT NULL AND known.role_name IS DISTINCT FROM federated.login_name(role_name)::name THEN
+		RAISE EXCEPTION USING
+			ERRCODE = 'unique_violation',
+			MESSAGE = format('group "%s" already exists, and its role is not "%s"', host_id, role_name);
+	END IF;
+	UPDATE federated.islands i SET max_islands = federated_register_group.max_islands
+	WHERE i.id = known.id AND i.max_islands IS DISTINCT FROM federated_register_group.max_islands;
+	IF FOUND THEN
+		PERFORM federated.log_event(NULL, 'group_set', jsonb_build_object('host_id', host_id, 'max_islands', max_islands));
+	END IF;
+END
+$$;
+COMMENT ON FUNCTION @extschema@.federated_register_group(text, integer, name) IS
+	'Register a group, whose token or role may add and act as up to max_islands Islands, or change its cap. A lower cap'
+	' removes no member';
+GRANT EXECUTE ON FUNCTION @extschema@.federated_register_group(text, integer, name) TO federated_admin;
+
+CREATE OR REPLACE FUNCTION federated.require_group() RETURNS federated.islands
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+DECLARE
+	own federated.islands;
+BEGIN
+	SELECT * INTO own FROM federated.islands i WHERE i.id = federated.authenticated_island() AND i.max_islands IS NOT NULL;
+	IF NOT FOUND THEN
+		-- As in require_island(): during a restore the caller may ask again.
+		RAISE EXCEPTION USING
+			ERRCODE = CASE WHEN federated.restoring() THEN 'undefined_object' ELSE 'insufficient_privilege' END,
+			MESSAGE = format('"%s" is not a group of Islands', federated.caller_name()),
+			HINT = 'An administrator can invite one with "fed workload invite --max-islands".';
+	END IF;
+	PERFORM federated.refuse_suspended(own);
+	RETURN own;
+END
+$$;
+COMMENT ON FUNCTION federated.require_group() IS
+	'The calling group, whichever member it acts as; refuses (42501) everybody else and suspended groups';
+
+CREATE OR REPLACE FUNCTION federated.require_member(host_id text) RETURNS bigint
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+DECLARE
+	own CONSTANT federated.islands := federated.require_group();
+	member_id CONSTANT bigint := (SELECT i.id FROM federated.islands i
+								  WHERE i.host_id = require_member.host_id AND i.group_name = own.host_id AND i.retired_at IS NULL);
+BEGIN
+	IF member_id IS NULL THEN
+		RAISE EXCEPTION USING
+			ERRCODE = 'insufficient_privilege',
+			MESSAGE = format('"%s" is not an Island of group "%s"', federated.one_line(host_id, 100), own.host_id),
+			DETAIL = 'The group has not added it, or has retired it.';
+	END IF;
+	RETURN member_id;
+END
+$$;
+COMMENT ON FUNCTION federated.require_member(text) IS 'The id of an active member of the calling group, or an error (42501)';
+
+-- Anybody can set the setting, so caller_island() checks the membership in every call.
+CREATE OR REPLACE FUNCTION @extschema@.federated_act_as(host_id text) RETURNS void
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER
+SET search_path = pg_catalog, pg_temp
+AS $$
+BEGIN
+	IF host_id IS NOT NULL THEN
+		PERFORM federated.require_member(host_id);
+	END IF;
+	PERFORM set_config('federated_group.member', coalesce(host_id, ''), false);
+END
+$$;
+COMMENT ON FUNCTION @extschema@.federated_act_as(text) IS
+	'Make all further calls of this connection as a member of the calling group, or with NULL as the group again. Over'
+	' HTTP, send the header X-Federated-Member instead';
+GRANT EXECUTE ON FUNCTION @extschema@.federated_act_as(text) TO federated_island;
+
+-- A retired member counts until its sessions end, or a group could send any number of updates to one round.
+CREATE OR REPLACE FUNCTION federated.require_room(own federated.islands, newcomer text) RETURNS void
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+BEGIN
+	IF (SELECT count(*) FROM federated.islands i
+		WHERE i.group_name = own.host_id AND i.host_id <> newcomer
+		  AND (i.retired_at IS NULL OR i.suspended_at IS NOT NULL
+			   OR i.id IN (SELECT p.island_id FROM federated.sessions s JOIN federated.participants p ON p.session_id = s.id
+						   WHERE s.finished_at IS NULL))) >= own.max_islands THEN
+		RAISE EXCEPTION USING
+			ERRCODE = 'object_not_in_prerequisite_state',
+			MESSAGE = format('group "%s" has reached its cap of %s Islands', own.host_id, own.max_islands),
+			DETAIL = 'Suspended members count, and retired ones count until their sessions have ended.',
+			HINT = 'An administrator can raise the cap with federated_register_group(host_id, max_islands).';
+	END IF;
+END
+$$;
+COMMENT ON FUNCTION federated.require_room(federated.islands, text) IS 'Refuse (55000) a member that would exceed the cap of its group';
+
+CREATE OR REPLACE FUNCTION @extschema@.federated_add_member(host_id text) RETURNS void
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER
+SET search_path = pg_catalog, pg_temp
+AS $$
+DECLARE
+	own federated.islands := federated.require_group();
+	member federated.islands;
+BEGIN
+	PERFORM federated.require_argument('host_id', host_id);
+	PERFORM federated.require_read_committed();
+	PERFORM federated.limit_idle();
+	-- Concurrent calls count the members one after the other.
+	SELECT * INTO STRICT own FROM federated.islands i WHERE i.id = own.id FOR NO KEY UPDATE;
+	SELECT * INTO member FROM federated.islands i WHERE i.host_id = federated_add_member.host_id AND i.group_name = own.host_id;
+	IF FOUND AND member.retired_at IS NULL THEN
+		RETURN;
+	ELSIF NOT FOUND AND NOT starts_with(host_id, own.host_id || '.') THEN
+		-- The group could otherwise take the name that an administrator is about to give to another site.
+		RAISE EXCEPTION USING
+			ERRCODE = 'invalid_parameter_value',
+			MESSAGE = 'argument "host_id" is not valid',
+			DETAIL = format('The value is "%s", but must begin with "%s.".', federated.one_line(host_id, 100), own.host_id);
+	END IF;
+	PERFORM federated.require_room(own, host_id);
+	IF member.id IS NULL THEN
+		member.id := federated.add_island(host_id, '{}', NULL);
+	END IF;
+	UPDATE federated.islands i SET group_name = own.host_id, retired_at = NULL WHERE i.id = member.id;
+	PERFORM federated.log_event(NULL, 'member_added', jsonb_build_object('host_id', host_id, 'group', own.host_id));
+END
+$$;
+COMMENT ON FUNCTION @extschema@.federated_add_member(text) IS
+	'Register an Island in the calling group, or bring a retired one back. Its name is the group''s name, a dot, and any'
+	' suffix. Repeating the call changes nothing';
+GRANT EXECUTE ON FUNCTION @extschema@.federated_add_member(text) TO federated_island;
+
+CREATE OR REPLACE FUNCTION @extschema@.federated_retire_member(host_id text) RETURNS void
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER
+SET search_path = pg_catalog, pg_temp
+AS $$
+DECLARE
+	own CONSTANT federated.islands := federated.require_group();
+	acting CONSTANT text := coalesce(current_setting('federated_group.member', true), '');
+	member federated.islands;
+BEGIN
+	PERFORM federated.require_argument('host_id', host_id);
+	SELECT * INTO member FROM federated.islands i
+	WHERE i.host_id = federated_retire_member.host_id AND i.group_name = own.host_id AND i.retired_at IS NULL;
+	IF NOT FOUND THEN
+		RETURN;
+	END IF;
+	-- A suspended member may not call, and has been dropped from its rounds.
+	IF member.suspended_at IS NULL THEN
+		PERFORM set_config('federated_group.member', host_id, true);
+		PERFORM @extschema@.federated_leave(s.id, 'retired by its group')
+		FROM federated.sessions s JOIN federated.participants p ON p.session_id = s.id
+		WHERE p.island_id = member.id AND s.finished_at IS NULL ORDER BY s.id;
+		PERFORM @extschema@.federated_away(NULL);
+		PERFORM set_config('federated_group.member', acting, true);
+	END IF;
+	PERFORM federated.withdraw_consent(member, w.id)
+	FROM (SELECT c.workload_id FROM federated.consents c WHERE c.island_id = member.id
+		  UNION SELECT t.workload_id FROM federated.trash t WHERE t.version IS NULL) w (id);
+	UPDATE federated.islands i SET retired_at = now(), capabilities = '{}', revision = i.revision + 1 WHERE i.id = member.id;
+	PERFORM federated.log_event(NULL, 'member_retired', jsonb_build_object('host_id', host_id, 'group', own.host_id));
+	PERFORM federated.make_durable();
+END
+$$;
+COMMENT ON FUNCTION @extschema@.federated_retire_member(text) IS
+	'Retire an Island of the calling group: it leaves its sessions and withdraws its consents. Its updates and credits'
+	' stay on record. Any other name is ignored';
+GRANT EXECUTE ON FUNCTION @extschema@.federated_retire_member(text) TO federated_island;
+
+CREATE OR REPLACE FUNCTION @extschema@.federated_members() RETURNS json
+LANGUAGE plpgsql STABLE SECURITY DEFINER
+SET search_path = pg_catalog, pg_temp
+AS $$
+DECLARE
+	own CONSTANT federated.islands := federated.require_group();
+BEGIN
+	RETURN (SELECT coalesce(json_agg(m ORDER BY m.host_id COLLATE "C"), '[]') FROM (
+		SELECT i.host_id, i.retired_at IS NOT NULL AS retired, i.suspended_at IS NOT NULL AS suspended,
+			   federated.last_heard(i.id) AS last_seen, federated.credits(coalesce(a.balance, 0)) AS credits,
+			   (SELECT count(*) FROM federated.updates u WHERE u.island_id = i.id AND u.state = 'accepted') AS updates
+		FROM federated.islands i LEFT JOIN federated.accounts a ON a.kind = 'island' AND a.holder = i.host_id
+		WHERE i.group_name = own.host_id) m);
+END
+$$;
+COMMENT ON FUNCTION @extschema@.federated_members() IS
+	'List the Islands of the calling group as an array of {host_id, retired, suspended, last_seen, credits, updates}';
+GRANT EXECUTE ON FUNCTION @extschema@.federated_members() TO federated_island;
+
+-- A member without a row has not introduced itself yet. A row that is locked is being written by the member's own call.
+CREATE OR REPLACE FUNCTION @extschema@.federated_heartbeat_members(host_ids text[]) RETURNS void
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER
+SET search_path = pg_catalog, pg_temp
+AS $$
+DECLARE
+	own CONSTANT federated.islands := federated.require_group();
+	oldest timestamptz;
+BEGIN
+	PERFORM federated.require_argument('host_ids', host_ids);
+	PERFORM federated.note_heartbeat(own.id);
+	WITH heard AS (
+		UPDATE federated.heartbeats h SET last_seen = clock_timestamp(), gone = false
+		FROM (SELECT b.island_id, b.last_seen FROM federated.heartbeats b JOIN federated.islands i ON i.id = b.island_id
+			  WHERE i.host_id IN (SELECT unnest(host_ids)) AND i.group_name = own.host_id AND i.retired_at IS NULL AND i.suspended_at IS NULL
+			  FOR NO KEY UPDATE OF b SKIP LOCKED) previous
+		WHERE h.island_id = previous.island_id RETURNING previous.last_seen)
+	SELECT min(heard.last_seen) INTO oldest FROM heard;
+	IF oldest < clock_timestamp() - federated.island_timeout() THEN
+		PERFORM federated.wake_worker();
+	END IF;
+	PERFORM federated.make_lazy();
+END
+$$;
+COMMENT ON FUNCTION @extschema@.federated_heartbeat_members(text[]) IS
+	'Send one heartbeat for the calling group and these of its Islands. Any other name is ignored';
+GRANT EXECUTE ON FUNCTION @extschema@.federated_heartbeat_members(text[]) TO federated_island;
+
+-- With secure aggregation a member is listed only while it owes a call. If it trained ahead, as a single Island does, the
+-- members that wait for their turn would miss the deadline for their keys.
+CREATE OR REPLACE FUNCTION @extschema@.federated_member_tasks(workload text DEFAULT NULL) RETURNS json
+LANGUAGE plpgsql STABLE SECURITY DEFINER
+SET search_path = pg_catalog, pg_temp
+AS $$
+DECLARE
+	own CONSTANT federated.islands := federated.require_group();
+BEGIN
+	RETURN (
+		WITH live AS MATERIALIZED (
+			SELECT r.id, r.session_id, r.state, r.opened_at, federated.live_attempt(r.id) AS attempt
+			FROM federated.rounds r JOIN federated.sessions s ON s.id = r.session_id JOIN federated.workloads w ON w.id = s.workload_id
+			WHERE r.state IN ('open', 'aggregating') AND s.status = 'training' AND federated.at_home(s) AND w.name = coalesce(workload, w.name))
+		SELECT coalesce(json_agg(json_build_object('host_id', i.host_id, 'session_id', r.session_id,
+												   'urgent', coalesce((r.attempt).state <> 'mask', false)) ORDER BY r.opened_at, r.id, i.id), '[]')
+		FROM live r JOIN federated.tasks t ON t.round_id = r.id JOIN federated.islands i ON i.id = t.island_id
+		WHERE i.group_name = own.host_id AND i.suspended_at IS NULL
+		  AND CASE WHEN (r.attempt).id IS NOT NULL THEN federated.due_call(r.attempt, i.id, t.state) IS NOT NULL
+				   ELSE t.state = 'assigned' AND (r.state = 'open' OR t.fetched_at IS NOT NULL) END);
+END
+$$;
+COMMENT ON FUNCTION @extschema@.federated_member_tasks(text) IS
+	'List the Islands of the calling group that have work to do, as an array of {host_id, session_id, urgent}. urgent: a'
+	' short step of secure aggregation that others wait for';
+GRANT EXECUTE ON FUNCTION @extschema@.federated_member_tasks(text) TO federated_island;
