@@ -23,6 +23,8 @@ from conftest import in_background
 
 import federated
 from federated import FederatedError, Task, _program, commands
+from federated._connections.web import Web
+from federated._island.group import write_members
 from federated._simulation.cluster import Cluster
 
 TREE = Path(os.environ.get("FEDERATED_TREE", Path(__file__).parents[2]))
@@ -88,6 +90,35 @@ def test_a_session_from_model_to_model(cluster: Cluster, url: str, tmp_path: Pat
     assert server.version("web", 1).publish().facts["current"]
     again = server.run(run.id)
     assert again.status == "completed"
+
+
+def test_a_group_until_its_token_is_revoked(cluster: Cluster, url: str, tmp_path: Path) -> None:
+    admin = Web(url, token(cluster, "operator", "admin"))
+    admin.tell("register_group", host_id="shop", max_islands=2)
+    issued = admin.tell("issue_token", subject="shop", role="island")
+    (tmp_path / "token").touch(0o600)
+    (tmp_path / "token").write_text(issued["token"])
+    write_members(tmp_path / "members", {"shop.1": {"samples": 1}, "shop.2": {"samples": 3}})
+    server = federated.connect(url=url, token=token(cluster, "web-alice", "creator"))
+    server.publish("web-group", {"w": np.zeros(1)})
+    trainer = """cp "$FED_MODEL" "$FED_UPDATE" && echo "{\\"num_samples\\": ${FED_HOST_ID#shop.}}" >"$FED_RESULT" """
+    options = f"--host-id shop --members members --accept web-group --url {url} --token-file token".split()
+    command = [_program.path(), "island", "run", *options, "--train", trainer]
+    with subprocess.Popen(command, cwd=tmp_path, stderr=subprocess.PIPE, text=True) as fed:
+        try:
+            run = server.start("web-group", 1, min_participants=2).wait(show=False)
+            assert {row["host_id"]: row["num_samples"] for row in run.contributions} == {"shop.1": 1, "shop.2": 2}
+            group = Web(url, issued["token"])
+            with group.acting_as("shop.2"):
+                assert [row["host_id"] for row in group.rows("islands")] == ["shop.2"]
+            assert [(row["host_id"], row["updates"] > 0) for row in group.tell("members")] == [
+                ("shop.1", True),
+                ("shop.2", True),
+            ]
+            admin.tell("revoke_token", jti=issued["jti"])
+            assert "revoked" in fed.communicate(timeout=60)[1] and fed.returncode != 0
+        finally:
+            fed.kill()
 
 
 def test_an_adapter_is_averaged(cluster: Cluster, url: str, tmp_path: Path) -> None:
@@ -267,6 +298,12 @@ def test_inviting_without_the_python_package(
     assert commands.run(["workload", "invite", name, name, "--json", *where]) == 0
     printed = json.loads(in_c(name, name, "--json").stdout)
     assert {**json.loads(capsys.readouterr().out), "code": printed["code"]} == printed
+
+    done = in_c(name, f"{name}-group", "--max-islands", "7")
+    assert "--by COLUMN" in done.stderr and "up to 7 Islands" in done.stderr
+    with cluster.connect() as admin:
+        opened = admin.execute("SELECT federated.open_invitation(%s) ->> 'max_islands'", [done.stdout.strip()])
+        assert opened.fetchone() == ("7",)
 
     refused = in_c("missing", name)
     assert refused.returncode == 1 and '"missing"' in refused.stderr and not refused.stdout

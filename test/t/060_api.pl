@@ -151,6 +151,13 @@ my %function = (
 	report_trust => [ 400, { keys => '\\x00' }, 'island' ],
 	renew_token => [ 200, {}, 'island' ],
 	enroll => [ 201, {}, 'invited' ],
+	register_group => [ 409, { host_id => 'island-1', max_islands => 2 }, 'admin' ],
+	# This Island is not a group.
+	add_member => [ '403 42501', { host_id => 'island-1.a' }, 'island' ],
+	retire_member => [ '403 42501', { host_id => 'island-2' }, 'island' ],
+	members => [ '403 42501', {}, 'island' ],
+	heartbeat_members => [ '403 42501', { host_ids => ['island-2'] }, 'island' ],
+	member_tasks => [ '403 42501', {}, 'island' ],
 	register_island => [ 409, { host_id => 'island-1' }, 'admin' ],
 	suspend_island => [ 404, { host_id => 'nobody', reason => 'none' }, 'admin' ],
 	reinstate_island => [ 404, { host_id => 'nobody' }, 'admin' ],
