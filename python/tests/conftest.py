@@ -6,6 +6,7 @@ import json
 import os
 import shutil
 import signal
+import subprocess
 import sys
 import tempfile
 import threading
@@ -36,6 +37,30 @@ os.environ.setdefault("OMP_NUM_THREADS", "1")
 def own_state(tmp_path_factory: pytest.TempPathFactory) -> None:
     """Where the package notes the folders of base models."""
     os.environ["XDG_STATE_HOME"] = str(tmp_path_factory.mktemp("state"))
+
+
+@pytest.fixture(scope="session", autouse=True)
+def copied_clusters() -> Iterator[None]:
+    """Temporary servers start from a copy of one data directory, which saves each of them seconds of CPU time.
+
+    Servers with a directory of their own, and those of other processes, still run initdb and CREATE EXTENSION.
+    """
+    initdb, templates = Cluster.create, {}
+
+    def create(cluster: Cluster) -> None:
+        if cluster.directory != cluster.folder:
+            return initdb(cluster)
+        if cluster.programs not in templates:
+            # A worker would record the server's identity, and the copies would then report that they are clones.
+            template = Cluster(Path(folder, str(len(templates))), fsync="off", **{"federated.worker": "off"})
+            template.close()
+            templates[cluster.programs] = template.data
+        subprocess.run(["cp", "-a", templates[cluster.programs], cluster.data], check=True)
+
+    with tempfile.TemporaryDirectory() as folder, pytest.MonkeyPatch.context() as patch:
+        os.chmod(folder, 0o755)
+        patch.setattr(Cluster, "create", create)
+        yield
 
 
 @pytest.fixture(scope="session")
