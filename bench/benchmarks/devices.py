@@ -5,7 +5,8 @@ most devices have a single one. The model is a logistic regression, tested on th
 trainer of all devices (`--worker -`), which keeps 200 of them affordable.
 
 Whenever a round begins, a quarter of the online devices are killed with SIGKILL, in the middle of their tasks or not, and as
-many others are started.
+many others are started. The baseline with all devices online is the same FedAvg in a plain loop: through the coordinator its
+10,000 updates would take many minutes.
 """
 
 import json
@@ -18,8 +19,9 @@ from typing import Any
 import numpy
 
 from lib.cluster import Cluster
-from lib.federation import FED, Federation
+from lib.federation import FED, Federation, model_file
 from lib.main import Bench
+from lib.memory import anonymous_bytes
 from lib.programs import running, wait_for
 from lib.report import Report
 
@@ -51,18 +53,29 @@ def read_model(path: pathlib.Path) -> tuple[bytes, numpy.ndarray]:
     return content[:start], numpy.frombuffer(content[start:], "<f4").astype(float)
 
 
+def local_training(weights: numpy.ndarray, rows: Rows, config: dict[str, Any]) -> numpy.ndarray:
+    """The weights after minibatch SGD on one device."""
+    x, y = rows
+    for first in [*range(0, len(y), config["batch_size"])] * config["local_epochs"]:
+        batch = slice(first, first + config["batch_size"])
+        errors = 1 / (1 + numpy.exp(-x[batch] @ weights)) - y[batch]
+        weights = weights - config["learning_rate"] * x[batch].T @ errors / config["batch_size"]
+    return weights
+
+
+def train_all_online(weights: numpy.ndarray, shards: list[Rows], rounds: int) -> numpy.ndarray:
+    for _ in range(rounds):
+        weights = numpy.average([local_training(weights, rows, TRAINING) for rows in shards], axis=0, weights=[len(y) for _, y in shards])
+    return weights
+
+
 def perform(files: dict[str, str], rows: Rows) -> int:
-    """Does a task by minibatch SGD, and returns its round."""
+    """Does a task, and returns its round."""
     task = json.loads(pathlib.Path(files["FED_TASK"]).read_text())
-    config, (x, y) = task["config"], rows
     header, weights = read_model(pathlib.Path(files["FED_MODEL"]))
     if task["kind"] == "train":
-        for first in [*range(0, len(y), config["batch_size"])] * config["local_epochs"]:
-            batch = slice(first, first + config["batch_size"])
-            errors = 1 / (1 + numpy.exp(-x[batch] @ weights)) - y[batch]
-            weights -= config["learning_rate"] * x[batch].T @ errors / config["batch_size"]
-        pathlib.Path(files["FED_UPDATE"]).write_bytes(header + weights.astype("<f4").tobytes())
-    pathlib.Path(files["FED_RESULT"]).write_text(json.dumps({"num_samples": len(y)}))
+        pathlib.Path(files["FED_UPDATE"]).write_bytes(header + local_training(weights, rows, task["config"]).astype("<f4").tobytes())
+    pathlib.Path(files["FED_RESULT"]).write_text(json.dumps({"num_samples": len(rows[1])}))
     return task["round"]
 
 
@@ -79,7 +92,7 @@ class Fleet:
         for device in self.random.sample(sorted(set(range(len(self.shards))) - set(self.online)), count):
             self.online[device] = subprocess.Popen(
                 [FED, "island", "run", "--host-id", f"island-{device + 1}", "--accept", self.workload, "--only", self.workload, "--worker", "-",
-                 "--state-dir", self.fed.work / self.workload / str(device), "--heartbeat", "1" if count < len(self.shards) else "10"],
+                 "--state-dir", self.fed.work / self.workload / str(device), "--heartbeat", "1"],
                 env=self.fed.cluster.environment(f"island_{device + 1}"), stdin=subprocess.PIPE, stdout=subprocess.PIPE,
                 stderr=subprocess.DEVNULL, bufsize=0)
             self.tasks.register(self.online[device].stdout, selectors.EVENT_READ, device)
@@ -111,8 +124,8 @@ def train(fed: Federation, shards: list[Rows], online: int, rounds: int, **confi
     name = fed.value("SELECT name FROM federated.workloads WHERE id = %s", workload)
     (fed.work / name).mkdir()
     session = fed.value("SELECT federated_start_session('devices', %s, %s, %s)", workload, rounds,
-                        json.dumps({**TRAINING, "min_participants": online, **config}))
-    fleet, current, changing = Fleet(fed, name, shards), 0, max(1, online // 4) if online < len(shards) else 0
+                        json.dumps({**TRAINING, "intermittent": True, "heartbeat_timeout": 3, "min_participants": online, **config}))
+    fleet, current, changing = Fleet(fed, name, shards), 0, online // 4
     try:
         fleet.switch_on(online)
         while fed.value("SELECT finished_at IS NULL FROM federated.sessions WHERE id = %s", session):
@@ -133,36 +146,39 @@ def train(fed: Federation, shards: list[Rows], online: int, rounds: int, **confi
 
 
 def fed_memory(fed: Federation, parameters: int) -> str:
-    """The peak memory of an Island over one round, without its trainer."""
+    """The peak memory of an Island over one round, without its trainer. Private memory is sampled every 20 ms."""
     session = fed.start(fed.workload(parameters), 1)
     trainer = """cp "$FED_MODEL" "$FED_UPDATE"; echo '{"num_samples": 1}' >"$FED_RESULT\""""
     command = [FED, "island", "run", "--host-id", "island-1", "--train", trainer, "--state-dir", fed.work / f"memory-{parameters}"]
     with running(command, env=fed.cluster.environment("island_1")) as (island,):
-        wait_for(lambda: fed.value("SELECT status = 'completed' FROM federated.sessions WHERE id = %s", session), "the session's end")
-        status = dict(line.split(":", 1) for line in pathlib.Path(f"/proc/{island.pid}/status").read_text().splitlines())
-    peak, private = (int(status[name].split()[0]) * 1024 / 1e6 for name in ("VmHWM", "RssAnon"))
-    return f"fed with {parameters:,} parameters: peak resident memory {peak:.1f} MB; {private:.1f} MB private when idle"
+        private = []
+
+        def is_complete() -> bool:
+            private.append(anonymous_bytes(island.pid))
+            return fed.value("SELECT status = 'completed' FROM federated.sessions WHERE id = %s", session)
+
+        wait_for(is_complete, "the session's end")
+        resident = int(pathlib.Path(f"/proc/{island.pid}/status").read_text().partition("VmHWM:")[2].split()[0]) * 1024
+    return f"peak memory of fed with {parameters:,} parameters: {max(private) / 1e6:.1f} MB private, {resident / 1e6:.1f} MB with mapped files"
 
 
 def run(bench: Bench, report: Report) -> None:
     devices, online, rounds = bench.size((200, 20, 50), (12, 4, 4))
     (x, y), (test_x, test_y) = read_adult(bench.data)
     shards = [(x[rows], y[rows]) for rows in numpy.array_split(numpy.arange(len(y)), devices)]
-    intermittent = {"intermittent": True, "heartbeat_timeout": 3}
-    sessions = {
-        "all online": (devices, {}),
-        "open rounds": (online, {**intermittent, "min_updates": online // 2, "grace": 0.5}),
-        "buffered rounds": (online, {**intermittent, "buffer_size": online // 2}),
-    }
-    with Cluster(bench.work / "devices", max_connections=devices + 20, fsync="off") as cluster:
+    sessions = {"open rounds": {"min_updates": online // 2, "grace": 0.5}, "buffered rounds": {"buffer_size": online // 2}}
+
+    def accuracy(weights: numpy.ndarray) -> float:
+        return 100 * numpy.mean((test_x @ weights > 0) == test_y)
+
+    # Federation.workload() imports the same initial weights.
+    baseline = accuracy(train_all_online(read_model(model_file(bench.work / "base.safetensors", x.shape[1]))[1], shards, rounds))
+    report.note(f"all online: accuracy {baseline:.2f} %; always the majority class: {100 * (1 - test_y.mean()):.2f} %")
+    with Cluster(bench.work / "devices", fsync="off") as cluster:
         fed = Federation(cluster, cluster.directory, devices)
+        for label, config in sessions.items():
+            weights, numbers = train(fed, shards, online, rounds, **config)
+            report.ratio(f"accuracy of {label}, in percent", accuracy(weights), round(baseline - 2, 2))
+            report.note(f"{label}: {numbers}")
         for parameters in bench.size([1000, 1_000_000, 25_000_000], [1000]):
             report.note(fed_memory(fed, parameters))
-        accuracy = {}
-        for label, (count, config) in sessions.items():
-            weights, numbers = train(fed, shards, count, rounds, **config)
-            accuracy[label] = numpy.mean((test_x @ weights > 0) == test_y)
-            report.note(f"{label}: accuracy {accuracy[label]:.4f}; {numbers}")
-    report.note(f"always the majority class: accuracy {1 - test_y.mean():.4f}")
-    for label in ("open rounds", "buffered rounds"):
-        report.ratio(f"accuracy of {label}, in percent", 100 * accuracy[label], round(100 * accuracy["all online"] - 2, 2))

@@ -37,9 +37,10 @@ part_quality() {
 
 # Each benchmark is a test: that it runs and writes ratios with aims.
 part_bench() {
-	local status=0 names
+	local status=0 names data=()
 	mapfile -t names < <("$top/bench/run" --list)
-	"$top/bench/run" --quick --results "$work/bench" || status=$?
+	if [ -d "${FEDERATED_DATA:-}/adult" ]; then names+=(devices) data=(--data "$FEDERATED_DATA"); fi
+	"$top/bench/run" "${names[@]}" "${data[@]}" --quick --results "$work/bench" || status=$?
 	/usr/bin/python3 -B "$top/bench/lib/check.py" "$work/bench" "${names[@]}" || status=$?
 	return "$status"
 }
