@@ -107,7 +107,8 @@ def test_a_group_until_its_token_is_revoked(cluster: Cluster, url: str, tmp_path
     with subprocess.Popen(command, cwd=tmp_path, stderr=subprocess.PIPE, text=True) as fed:
         try:
             run = server.start("web-group", 1, min_participants=2).wait(show=False)
-            assert {row["host_id"]: row["num_samples"] for row in run.contributions} == {"shop.1": 1, "shop.2": 2}
+            updates = admin.rows("contributions", session_id=run.id)
+            assert {row["host_id"]: row["num_samples"] for row in updates} == {"shop.1": 1, "shop.2": 2}
             group = Web(url, issued["token"])
             with group.acting_as("shop.2"):
                 assert [row["host_id"] for row in group.rows("islands")] == ["shop.2"]
