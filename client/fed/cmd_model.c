@@ -29,11 +29,12 @@ FED_COMMON_USAGE;
 
 static const char export_usage[] =
 "usage: fed model export WORKLOAD FILE [--version N]\n"
-"       fed model export WORKLOAD DIR --as FORMAT [--version N] [--base MODEL]\n"
+"       fed model export WORKLOAD DIR --as FORMAT [--version N] [--base MODEL] [--tenant ID]\n"
 "  Exports a model version as a safetensors file, preserving each tensor's dtype.\n"
 "  --version N           version to export (default: the current one)\n"
 "  --as FORMAT           write a folder instead: peft, merged or ollama; requires the Python package\n"
 "  --base MODEL          with --as: the base model, if the workload does not name it\n"
+"  --tenant ID           with --as: export the model that is tuned on this tenant's data\n"
 FED_COMMON_USAGE;
 
 static const char rollback_usage[] =
@@ -138,16 +139,17 @@ fed_cmd_model_export(int argc, char **argv)
 	const char *version = NULL;
 	const char *names[2];
 	const char *base = NULL;
+	const char *tenant = NULL;
 	/* With --as, main() has handed the command to the Python package. It is here for "did you mean". */
-	const FedOption options[] = {{"--version", &version}, {"--base", &base}, {"--as", &base}, {NULL}};
+	const FedOption options[] = {{"--version", &version}, {"--base", &base}, {"--as", &base}, {"--tenant", &tenant}, {NULL}};
 	FedTransport *t;
 	FedError	err = {0};
 	int64_t		number;
 	int			code = FED_EXIT_OK;
 
 	fed_options_parse(argc, argv, export_usage, options, &common, names, 2);
-	if (base != NULL)
-		return fed_usage_error(export_usage, "--base requires --as");
+	if (base != NULL || tenant != NULL)
+		return fed_usage_error(export_usage, base != NULL ? "--base requires --as" : "--tenant requires --as");
 	fed_log_configure(false, common.json);
 	number = fed_option_int("--version", version, 1, -1);
 	t = fed_open_coordinator(&common, &code);

@@ -11,6 +11,7 @@ KEY = "d75a980182b10ab7d54bfed3c964073a0ee172f3daa62325af021a68f707511a"
 IGNORED = "warning: OPTION has no effect"
 REFUSED = r"exit [12]\n(?s:.*)^fed: .*OPTION"
 JSON = r"exit \d\n[\[{]"
+TENANTS = "python/tests/test_tenants.py"
 
 
 @dataclass
@@ -113,7 +114,10 @@ NEEDS_SAMPLE = all_of(REFUSED, "--columns a", "--map a:1=2", "--missing a=1", "-
 
 INVITE = "SELECT federated_invite_site(id, 'site') AS invitation FROM federated.workloads WHERE name = 'risk'"
 JOIN = "URL sample.csv --code-file invitation"
+DIVIDING = ("--by ward", "--tenant-list rows.csv", "--tenant-role {}", "--tenant-setting app.id")
 SITE_DATA = {
+    **all_of("exit 1\n.*OPTION needs an invitation for many Islands", *DIVIDING),
+    "--tenant 7": REFUSED,
     "--answer colour=red": '"colour" does not apply',
     "--map colour:a=b": REFUSED,
     "--group colour": "exit 1\n(?s:.*)colour",
@@ -149,14 +153,21 @@ MODES = [
             **all_of("python/tests/test_consent.py", "--max-epochs 7", "--require noise"),
             **{option: SITE_DATA[option] for option in ("--group colour", "--use tuned", "--compare no")},
             **all_of("python/tests/test_hospitals.py", "--max-epsilon 5", "--dataset ward"),
+            **{option: SITE_DATA[option] for option in (*DIVIDING, "--tenant 7")},
             "--background": "as a service",
         },
         prepare=INVITE,
         joined=True,
     ),
-    Mode("status", "", {"--json": r'^\[{"host_id": "site", .* "state": "joined"'}, prepare=INVITE, joined=True),
+    Mode(
+        "status",
+        "",
+        {"--json": r'^\[{"host_id": "site", .* "state": "joined"', **all_of(TENANTS, "--tenant 7", "--tenants")},
+        prepare=INVITE,
+        joined=True,
+    ),
     Mode("keys", "site", {"--words 'a b'": "python/tests/test_join.py"}, exit_code=1),
-    Mode("leave", "site", prepare=INVITE, joined=True),
+    Mode("leave", "site", {"--tenant 7": TENANTS}, prepare=INVITE, joined=True),
     Mode("install-model", "models", {"--base project": "exit 1", "--settings settings.json": "fed ask risk --file"}),
     Mode(
         "ask",
@@ -264,7 +275,7 @@ MODES = [
     Mode(
         "workload invite",
         "risk clinic",
-        {"--authority ca.pem": "BEGIN CERTIFICATE", "--json": JSON},
+        {"--authority ca.pem": "BEGIN CERTIFICATE", "--max-islands 5": TENANTS, "--json": JSON},
         "SELECT ca FROM federated.invitations",
         "DELETE FROM federated.invitations",
     ),
@@ -375,3 +386,6 @@ MODES = [
     Mode("completion"),
     Mode("manpage"),
 ]
+for mode in MODES:
+    if mode.command in ("ask", "model export"):
+        mode.effects["--tenant 7"] = REFUSED

@@ -313,9 +313,10 @@ def test_a_session_comes_first(joined: Clinic, tmp_path: Path, monkeypatch: pyte
     background.resume(way)
     process: Any = background.process
     tasks: Any = CheckedTasks.__new__(CheckedTasks)
-    vars(tasks).update(home=joined.home, look_at=float("inf"), checked_sessions={"s"})
+    site = SimpleNamespace(island_for=lambda host_id: site, begin_turn=lambda worker, task: None)
+    vars(tasks).update(home=joined.home, site=site, worker=None, look_at=float("inf"), checked_sessions={"s"})
     tasks.follower = SimpleNamespace(comparison=background)
-    tasks.waiting = SimpleNamespace(get=lambda timeout: {"FED_SESSION": "s"})
+    tasks.waiting = SimpleNamespace(get=lambda timeout: {"FED_SESSION": "s", "FED_HOST_ID": joined.name})
     assert process.poll() is None and tasks.next_task() and process.poll() == -9
 
     program.write_text("#!/bin/sh\necho no memory >&2; exit 1\n")

@@ -26,7 +26,7 @@ from ..results.forms import open_folder
 from ..results.predictions import Prediction
 from ..results.predictor import PREDICTING, RECIPE, Predictor, load, training_of
 from ..results.text_predictor import TextPredictor
-from ..site.following import model_in_use
+from ..site.following import model_in_use, tenant_model
 from ..site.home import homes
 from ..site.models import kept
 from .connection import CONNECTION, add_answers, add_maps, answers_of, parser, print_json, server_of, settle
@@ -62,6 +62,7 @@ def command(arguments: list[str]) -> int:
         metavar="N",
         help=f"maximum length of an answer, in tokens (default {MAX_NEW_TOKENS})",
     )
+    add("--tenant", metavar="ID", help="use the model that is tuned on this tenant's data")
     add_answers(asked)
     table = asked.add_argument_group("For the recipes table and text")
     table.add_argument(
@@ -79,7 +80,17 @@ def command(arguments: list[str]) -> int:
         asked.error(f"{unused[0]} needs --file, and cannot be used with --coefficients")
     if given.file is None:
         warn_ignored(given, "without --file", "--out", "--answer")
-    folder = place_of(given)
+    if given.tenant is None:
+        ask_model(given, place_of(given))
+        return 0
+    if remote := given_options(given, "--dsn", "--url", "--compare", "--version"):
+        asked.error(f"--tenant cannot be used with {remote[0]}, because a tuned model exists only at its site")
+    with tenant_model(given.workload, given.tenant) as folder:
+        ask_model(given, folder)
+    return 0
+
+
+def ask_model(given: argparse.Namespace, folder: Path | None) -> None:
     if folder is not None:
         if given_options(given, "--compare", "--version"):
             raise FederatedError(
@@ -88,7 +99,6 @@ def command(arguments: list[str]) -> int:
         warn_ignored(given, f"on the model in {folder}", "--base", *CONNECTION)
     version = None if folder else version_of(given)
     Asked(given, version, folder, answers_of(given)).answer()
-    return 0
 
 
 @dataclass
@@ -316,7 +326,7 @@ def cell_for(sheet: Sheet, value: Any) -> str:
 def site_answers(folder: Path | None, sheet: Sheet) -> dict[str, str]:
     """The replacements and column names that a site gave when it joined, for the model that it keeps."""
     for home in homes():
-        if folder is not None and folder.resolve().parent == home.models.resolve():
+        if folder is not None and home.models.resolve() in folder.resolve().parents:
             answers = home.settings["answers"].items()
             return {key: value for key, value in answers if key.startswith(MAP) or value in sheet.columns}
     return {}

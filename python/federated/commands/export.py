@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import argparse
 import shlex
+from contextlib import ExitStack
 from datetime import datetime, timezone
 from pathlib import Path
 
@@ -12,7 +13,7 @@ from .._client.versions import Version
 from ..errors import FederatedError
 from ..results.forms import FORMS
 from ..results.ollama import model_name
-from ..site.following import tuning_site
+from ..site.following import tuned_tenant, tuning_site
 from ..site.home import State, homes
 from ..site.models import TUNED_FILE, export_tuned, kept
 from .connection import CONNECTION, parser, print_json, server_of
@@ -26,7 +27,7 @@ NEXT = {
 }
 
 
-def joint_version(given: argparse.Namespace) -> Version:
+def joint_version(given: argparse.Namespace, stack: ExitStack) -> Version:
     """The user's own connection comes first, because a creator may read more than an Island on the same machine."""
     try:
         return server_of(given).version(given.workload, given.version)
@@ -35,7 +36,9 @@ def joint_version(given: argparse.Namespace) -> Version:
         if not joined or given_options(given, *CONNECTION):
             raise
     home = min(joined, key=lambda home: home.state is State.LEFT)
-    return Server(way=home.coordinator()).version(given.workload, given.version)
+    way = home.coordinator()
+    stack.enter_context(home.reading(way))
+    return Server(way=way).version(given.workload, given.version)
 
 
 def command(arguments: list[str]) -> int:
@@ -46,12 +49,19 @@ def command(arguments: list[str]) -> int:
     asked.add_argument("--as", dest="form", metavar="FORMAT", choices=FORMS, required=True, help=", ".join(FORMS))
     asked.add_argument("--version", type=int, metavar="N", help="version to export (default: the current one)")
     asked.add_argument("--base", metavar="MODEL", help="the base model, if the workload does not specify one")
+    asked.add_argument("--tenant", metavar="ID", help="export the model that is tuned on this tenant's data")
     given = asked.parse_args(arguments)
-    home = None if given_options(given, "--version", *CONNECTION) else tuning_site(given.workload)
+    if remote := given_options(given, "--version", *CONNECTION):
+        if given.tenant is not None:
+            asked.error(f"--tenant cannot be used with {remote[0]}, because a tuned model exists only at its site")
+        home = None
+    else:
+        home = tuning_site(given.workload) if given.tenant is None else tuned_tenant(given.workload, given.tenant)
     if home is None:
-        version = joint_version(given)
-        version.save(given.folder, given.form, given.base)
-        training, name = version.training, f"version {version.number} of {given.workload}"
+        with ExitStack() as stack:
+            version = joint_version(given, stack)
+            version.save(given.folder, given.form, given.base)
+            training, name = version.training, f"version {version.number} of {given.workload}"
     else:
         model = kept(home.models) or {}
         export_tuned(home.folder / TUNED_FILE, model, Path(given.folder), given.form, given.base)

@@ -10,6 +10,7 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
+from .._client.display import one_line
 from .._connections.trial import is_trial
 from .._connections.web import trusting
 from ..data.sheet import GROUP, MAP
@@ -18,10 +19,17 @@ from ..site import budget, comparing, consent, membership, policy, service
 from ..site.home import Home, State
 from ..site.invitation import authority, certificate_file, locate
 from ..site.running import Site
+from ..site.tenants import choices
+from ..site.tenants.homes import find
+from ..site.tenants.provider import Provider, site_of
 from .connection import add_answers, add_maps, answers_of, settle, text_of
-from .options import Parser, warn_ignored
+from .options import Parser, given_options, warn_ignored
 
 FORMS = ("ADDRESS FILE [OPTION]...", "--resume ISLAND [FILE] [OPTION]...")
+SITE_OPTIONS = (
+    *("--background", "--answer", "--map", "--group", "--compare", "--use", "--ca-file", "--max-epochs", "--require"),
+    *("--max-epsilon", "--dataset", "--policy", "--recipe", *choices.OPTIONS.values()),
+)
 NOTHING = "You have not joined. None of your data was sent, and the code is still valid."
 
 
@@ -57,6 +65,14 @@ def parser() -> Parser:
     add("--policy", metavar="FILE", type=Path, help='your own rules as JSON, such as {"min_cohort": 5}')
     add("--recipe", metavar="MODULE:CLASS", help="consent to a recipe that is not built in")
     add("--resume", metavar="ISLAND", help="restart an Island that has joined, optionally with a new FILE or options")
+    add = found.add_argument_group("For many tenants").add_argument
+    add("--by", metavar="COLUMN", help="make an Island of each value of this column, such as tenant_id")
+    add(
+        "--tenant-list", metavar="FILE", help="file or query with the tenants that take part (default: all in the data)"
+    )
+    add("--tenant-role", metavar="ROLE", help="run each tenant's query as this role; {} stands for the tenant's ID")
+    add("--tenant-setting", metavar="NAME", help="run each tenant's query with its ID in this setting")
+    add("--tenant", metavar="ID", help="with --resume: take back a tenant that has opted out or needs new consent")
     return found
 
 
@@ -84,6 +100,12 @@ def command(arguments: list[str]) -> int:
         options.file = None if options.address is None else Path(options.address)
     elif options.address is None or options.file is None:
         asked.error("ADDRESS and FILE are required")
+    if options.tenant is not None:
+        if options.resume is None:
+            asked.error("--tenant needs --resume")
+        if others := given_options(options, *SITE_OPTIONS) or ["FILE"] * bool(options.file):
+            asked.error(f"{others[0]} applies to all tenants, and cannot be used with --tenant")
+        return take_back(Home(options.resume), options)
     if options.file is not None and not options.file.exists():
         # Before a code is typed and a model is downloaded.
         raise FederatedError(f'there is no file "{options.file}"')
@@ -110,7 +132,7 @@ def join(options: argparse.Namespace) -> int:
         invitation = membership.invited(url, code, ca_file)
     home = Home(invitation["host_id"])
     home.refuse_other(url, invitation["workload"])
-    site = Site(home, with_options(membership.first_settings(home, url, invitation, options.file), options))
+    site = site_of(home, with_options(membership.first_settings(home, url, invitation, options.file), options))
     site.settings = comparing.with_choices(site.settings, home, options.compare, options.use)
     consent.refuse_forbidden(invitation["training"], site.settings["policy"])
     consent.refuse_unnamed(invitation["training"]["recipe"], options.recipe)
@@ -137,7 +159,7 @@ def join(options: argparse.Namespace) -> int:
 def resume(home: Home, options: argparse.Namespace) -> int:
     saved = home.settings
     ignore_ca_file(options, saved["url"])
-    site = Site(home, comparing.with_choices(with_options(saved, options), home, options.compare, options.use))
+    site = site_of(home, comparing.with_choices(with_options(saved, options), home, options.compare, options.use))
     if not options.dry_run and not options.background:
         membership.make_room(home, for_service=False)
     if options.ca_file:
@@ -148,13 +170,15 @@ def resume(home: Home, options: argparse.Namespace) -> int:
     if options.recipe or recipe != saved["training"]["recipe"]:
         consent.refuse_unnamed(recipe, options.recipe)
     consent.refuse_forbidden(site.settings["training"], site.settings["policy"])
-    if moved := consent.connection_change(site.settings):
+    for moved in filter(None, (consent.connection_change(site.settings), choices.change(saved, site.settings))):
         change = f"{change}, and {moved}" if change else moved
     if change is None:
         read(site, options)
         change = site.data_change()
     if change and not (options.dry_run or options.yes or sys.stdin.isatty()):
-        site.stop_for_consent(change, is_saved=site.settings["file"] == saved["file"])
+        site.stop_for_consent(
+            change, is_saved=all(site.settings.get(key) == saved.get(key) for key in ("file", "tenants"))
+        )
     if change or options.dry_run:
         print(f"{home.host_id} needs new consent: {change}." if change else f"Dry run of {home.host_id}.")
         if site.workload is not None:
@@ -174,6 +198,20 @@ def resume(home: Home, options: argparse.Namespace) -> int:
     return service.install(home) if options.background else site.run()
 
 
+def take_back(home: Home, options: argparse.Namespace) -> int:
+    """Shows the consent screen for one tenant. The site may be running."""
+    find([home], options.tenant)
+    if moved := consent.connection_change(home.settings):
+        raise FederatedError(f"{moved}; use the same PG* variables as the site")
+    tenant = Provider(home, home.settings).read_one(options.tenant)
+    if agreed(tenant, options):
+        tenant.agree()
+        print(one_line(f'Tenant "{tenant.name}" takes part again, at the latest from the next session on.'))
+    else:
+        print("Nothing was changed, and none of your data was sent.")
+    return 0
+
+
 def ignore_ca_file(options: argparse.Namespace, url: str) -> None:
     if is_trial(url):
         warn_ignored(options, "with fed serve, which needs no certificate", "--ca-file")
@@ -187,7 +225,9 @@ def with_options(settings: dict[str, Any], options: argparse.Namespace) -> dict[
     for key in [key for key in settings["answers"] if not answers[key] and not key.startswith(MAP)]:
         del answers[key]
     bounded = policy.with_bounds({**settings, **paths, "answers": answers}, options.max_epochs, options.require)
-    return budget.with_budget(bounded, options.max_epsilon, options.dataset)
+    how = (options.by, options.tenant_list, options.tenant_role, options.tenant_setting)
+    divided = choices.with_options(bounded, dict(zip(choices.OPTIONS, how, strict=True)))
+    return budget.with_budget(divided, options.max_epsilon, options.dataset)
 
 
 def code_of(file: Path | None) -> str:

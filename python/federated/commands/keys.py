@@ -54,8 +54,9 @@ def agreed() -> bool:
 
 def keys_of(home: Home) -> list[str]:
     way = home.coordinator()
-    workload = membership.workload_of(home, way)
-    keys = membership.peer_keys(home, way, workload) if workload else []
+    with home.reading(way):
+        workload = membership.workload_of(home, way)
+        keys = membership.peer_keys(home, way, workload) if workload else []
     if not keys:
         raise FederatedError(f"the coordinator does not have the key of {home.host_id}: start the Island first")
     return keys

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import json
 import os
 import re
@@ -17,7 +18,9 @@ from ..site.dataset import is_query
 from ..site.following import lag
 from ..site.home import Home, State, homes
 from ..site.models import kept
-from .options import Parser
+from ..site.tenants import report as tenants
+from ..site.tenants.homes import find, tenant_homes
+from .options import Parser, warn_ignored
 
 OVER = {"completed": "completed", "failed": "failed", "cancelled": "was cancelled"}
 LABELS = {
@@ -36,12 +39,24 @@ ROLLBACK = re.compile(r"[.;] (SELECT )?federated_rollback\(.*?\) makes version \
 
 
 def command(arguments: list[str]) -> int:
-    asked = Parser("status", "Shows the Islands that have joined from this machine.", ["[ISLAND]... [--json]"])
+    asked = Parser("status", "Shows the Islands that have joined from this machine.", ["[ISLAND]... [OPTION]..."])
     asked.add_argument("islands", metavar="ISLAND", nargs="*", help="name of an Island (default: all of them)")
     asked.add_argument("--json", action="store_true", help="print JSON, one document per line")
+    asked.add_argument("--tenants", action="store_true", help="list the tenants of a site that has joined with --by")
+    asked.add_argument("--tenant", metavar="ID", help="show only this tenant")
     given = asked.parse_args(arguments)
     found = [Home(name) for name in given.islands] or list(homes())
-    if given.json:
+    if given.tenant is not None:
+        warn_ignored(given, "with --tenant", "--tenants")
+        tenant = find(found, given.tenant)
+        (facts,) = tenants.facts_of(tenant.site, tenant)
+        print(json.dumps(facts) if given.json else "\n".join(map(one_line, tenants.describe(tenant, facts))))
+    elif given.tenants:
+        if not (sites := [home for home in found if home.has_tenants]):
+            raise FederatedError("--tenants needs a site that has joined with --by")
+        rows = [facts for home in sites for facts in tenants.facts_of(home)]
+        print(json.dumps(rows) if given.json else "\n".join(tenants.table(rows)))
+    elif given.json:
         print(json.dumps([as_json(home) for home in found]))
     elif not found:
         print("No Island has joined from this machine. Start with fed join ADDRESS FILE.")
@@ -51,7 +66,11 @@ def command(arguments: list[str]) -> int:
 
 
 def report(home: Home) -> Iterator[str]:
-    yield from map(one_line, [*describe(home), *budget.describe(home.host_id, home.settings)])
+    yield from map(one_line, describe(home))
+    if home.has_tenants:
+        yield from map(one_line, tenants.overview(tenants.facts_of(home)))
+    else:
+        yield from map(one_line, budget.describe(home.host_id, home.settings))
     yield from own_evaluation(home)
     yield from map(one_line, comparing.describe(home))
 
@@ -81,12 +100,17 @@ def as_json(home: Home) -> dict[str, Any]:
         "version": model.get("version"),
         "folder": model.get("folder"),
         "comparison": comparing.shareable(home),
-        "privacy": budget.account(home.host_id, home.settings),
+        "privacy": None if home.has_tenants else budget.account(home.host_id, home.settings),
         "messages": list(report(home)),
     }
 
 
 def describe(home: Home) -> Iterator[str]:
+    with contextlib.ExitStack() as stack:
+        yield from describe_site(home, stack)
+
+
+def describe_site(home: Home, stack: contextlib.ExitStack) -> Iterator[str]:
     """The Island's state and last session, then its model, then any problem."""
     status, model, name = home.status, kept(home.models), home.settings["workload"]
     outdated, is_current, pending = status.get("outdated"), False, None
@@ -98,10 +122,11 @@ def describe(home: Home) -> Iterator[str]:
     else:
         try:
             way = home.coordinator()
+            stack.enter_context(home.reading(way))
             workload = membership.workload_of(home, way)
             version = version_of(way, workload, model) if workload else {}
             sessions = [row for row in way.rows("sessions") if row["workload"] == name]
-            notes = membership.exclusion(way, sessions)
+            notes = [] if home.has_tenants else membership.exclusion(way, sessions)
         except FederatedError as error:
             yield f"{state_of(home, status.get('reason'))} The coordinator is unreachable: {error}."
         else:
@@ -179,9 +204,7 @@ def last_session(home: Home, sessions: list[dict[str, Any]], source: int | None,
     outlook = " The Island joins the next one automatically." * (continues and is_idle)
     if latest is None:
         return f"No session has started yet.{outlook}"
-    # Each round once, however often it was tried. Masked updates have no answer of their own.
-    updates = [line for line in home.events() if line.get("event") == "sending" and line["bytes"]]
-    sent = len({(line["session_id"], line["round"]) for line in updates})
+    sent = sum(one.updates_sent() for one in (home, *tenant_homes(home)))
     is_noisy = "privacy" in home.settings["training"]
     return f"{progress(latest, latest['id'] == source, is_noisy)}{outlook} Updates sent so far: {sent}."
 

@@ -39,6 +39,9 @@ class Lookup:
     def __init__(self, names: Sequence[Any]) -> None:
         self.exact = {class_name(name): index for index, name in enumerate(names)}
         loose = [loose_name(name) for name in names]
+        if sorted(loose) == ["f", "t"]:
+            # A boolean as psql prints it. A query gives True and False.
+            loose = ["yes" if name == "t" else "no" for name in loose]
         self.loose = {name: index for index, name in enumerate(loose) if loose.count(name) == 1}
 
     def index(self, cell: Any) -> int | None:

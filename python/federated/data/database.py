@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+import contextlib
+from collections.abc import Iterator, Mapping
+from typing import Any
 
 import psycopg
 from psycopg.rows import dict_row
@@ -10,15 +12,43 @@ from psycopg.rows import dict_row
 from ..errors import FederatedError
 from .sheet import Row, Sheet
 
+Connection = psycopg.Connection[dict[str, Any]]
+
 
 def query(sql: str, answers: Mapping[str, str]) -> Sheet:
-    """Its rows. The database is the one that PGHOST, PGSERVICE, PGPASSFILE and the like name, and stays as it is."""
+    with connected() as connection:
+        return sheet_of(connection.execute(sql.encode()), answers)
+
+
+@contextlib.contextmanager
+def connected() -> Iterator[Connection]:
+    """To the database that PGHOST, PGSERVICE, PGPASSFILE and the like name. Its transactions are read-only."""
     try:
         with psycopg.connect(row_factory=dict_row) as connection:
             # Not with `options`, which would replace PGOPTIONS and with it a role or a setting for row security.
             connection.execute("SET default_transaction_read_only = on")
             connection.commit()
-            rows = [Row(line, row) for line, row in enumerate(connection.execute(sql.encode()), 1)]
+            yield connection
     except psycopg.Error as error:
-        raise FederatedError(f"the query failed: {str(error).strip()}") from None
-    return Sheet(list(rows[0].values) if rows else [], rows, answers)
+        raise failure(error) from None
+
+
+def failure(error: psycopg.Error) -> FederatedError:
+    return FederatedError(f"the query failed: {str(error).strip()}")
+
+
+def sheet_of(cursor: psycopg.Cursor[dict[str, Any]], answers: Mapping[str, str]) -> Sheet:
+    """A row with a value that Python cannot represent, such as the date infinity, is rejected."""
+    names = [column.name for column in cursor.description or ()]
+    sheet = Sheet(list(dict.fromkeys(names)), [], answers)
+    # Without a result set, the first fetch raises the error that says so.
+    for index in range(cursor.rowcount if names else 1):
+        try:
+            cursor.scroll(index, "absolute")
+            sheet.rows.append(Row(index + 1, cursor.fetchone() or {}))
+        except psycopg.DataError as error:
+            assert cursor.pgresult is not None
+            cells = (cursor.pgresult.get_value(index, position) or b"" for position in range(len(names)))
+            texts = {name: cell.decode(errors="replace") for name, cell in zip(names, cells, strict=True)}
+            sheet.rejected.append((Row(index + 1, texts), str(error)))
+    return sheet

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import codecs
 import re
 from pathlib import Path
 
@@ -19,10 +20,15 @@ GARBLED = re.compile(r"[^\W\d_][\u00a1-\u00bf\u00d7\u00f7\u02c6-\u02dd\u2030-\u2
 INVALID = re.compile("[\udc80-\udcff]")
 
 
-def text_of(path: Path, encoding: str | None = None) -> tuple[str, list[str]]:
+def text_of(path: Path, encoding: str | None = None, guesses: bool = True) -> tuple[str, list[str]]:
     """The text with Unix line ends, and a note if its encoding had to be guessed. Stray bytes in UTF-8 are INVALID."""
     data = path.read_bytes()
-    text, guess = (decoded(data, encoding, path), None) if encoding else detected(data, path)
+    if encoding:
+        text, guess = decoded(data, encoding, path), None
+    elif guesses or data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):
+        text, guess = detected(data, path)
+    else:
+        text, guess = data.decode("utf-8", "surrogateescape"), None
     # Exports of columns with a fixed width fill them with NUL.
     text = text.removeprefix("\ufeff").replace("\0", "").replace("\r\n", "\n").replace("\r", "\n")
     return text, [] if guess is None else guess_note(text, guess)

@@ -23,7 +23,12 @@ ZIP, OLE = b"PK\x03\x04", b"\xd0\xcf\x11\xe0"
 MARKUP = re.compile(r"\s*<(!|\?xml|html|head|meta|style|table)", re.IGNORECASE)
 
 
-def read(path: str | Path, wanted: Sequence[str] = (), answers: Mapping[str, str] | None = None) -> Sheet:
+def read(
+    path: str | Path,
+    wanted: Sequence[str] = (),
+    answers: Mapping[str, str] | None = None,
+    guesses_encoding: bool = True,
+) -> Sheet:
     """A table or a list of documents. `wanted` are names of columns, by which the header is known below a title.
 
     A file that ends with .sql is a query, which runs in the database that psql would take, and changes nothing there.
@@ -34,13 +39,11 @@ def read(path: str | Path, wanted: Sequence[str] = (), answers: Mapping[str, str
     if not path.is_file():
         raise FederatedError(f'there is no file "{path}"')
     if path.suffix.lower() == ".sql":
-        text, _ = text_of(path, answers.get("encoding"))
-        refuse_stray_bytes(text, path)
-        sheet = query(text, answers)
+        sheet = query(sql_of(path, answers), answers)
     elif is_workbook(path):
         sheet = table_of(workbook(path, wanted, answers), wanted, answers)
     else:
-        text, notes = text_of(path, answers.get("encoding"))
+        text, notes = text_of(path, answers.get("encoding"), guesses_encoding)
         sheet = sheet_of(text, path, wanted, answers)
         sheet.notes += notes
         if INVALID.search(text):
@@ -53,6 +56,12 @@ def read(path: str | Path, wanted: Sequence[str] = (), answers: Mapping[str, str
     if not sheet.rows:
         raise FederatedError(f'"{path}" has no data')
     return sheet
+
+
+def sql_of(path: Path, answers: Mapping[str, str]) -> str:
+    text, _ = text_of(path, answers.get("encoding"))
+    refuse_stray_bytes(text, path)
+    return text
 
 
 def reject_stray_bytes(sheet: Sheet) -> None:

@@ -43,7 +43,8 @@ def terms(settings: Mapping[str, Any]) -> dict[str, Any] | None:
         **privacy,
         "ledger": str(ledger()),
         "site_epsilon": limit,
-        "dataset": dataset,
+        # Tenants have different rows, so each one has the whole budget.
+        "dataset": f"tenant {settings['tenant']}" if "tenant" in settings else dataset,
         "workload": settings["workload"],
     }
 
@@ -56,6 +57,8 @@ def with_budget(settings: Mapping[str, Any], max_epsilon: float | None, dataset:
             f"--{next(iter(given)).replace('_', '-')} needs a workload with record-level privacy, but this one has"
             " none. To decline sessions without noise, use --require noise"
         )
+    if dataset is not None and "tenants" in settings:
+        raise FederatedError("--dataset cannot be used with --by: each tenant is a dataset with a budget of its own")
     return {**settings, "budget": {**settings.get("budget", {}), **given}} if given else dict(settings)
 
 

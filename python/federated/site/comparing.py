@@ -20,6 +20,7 @@ from .._connections.coordinator import Coordinator
 from .consent import duration
 from .home import Home
 from .models import fingerprint, kept
+from .tenants.homes import TenantHome, islands_of
 
 # Seconds before a failed comparison is repeated. The pause doubles.
 FIRST_PAUSE, LONGEST_PAUSE = 60, 6 * 3600
@@ -30,7 +31,10 @@ USUAL_ROUNDS = 10
 
 def with_choices(settings: Mapping[str, Any], home: Home, compare: str | None, use: str | None) -> dict[str, Any]:
     """The settings after --compare and --use."""
-    before = {key: value for key, value in home.settings.items() if key in NEW_SITE} if home.has_joined else NEW_SITE
+    # Tenants get the joint model too, from fed ask without --tenant.
+    before = {**NEW_SITE, "use": "tuned"} if "tenants" in settings else NEW_SITE
+    if home.has_joined:
+        before = {key: value for key, value in home.settings.items() if key in NEW_SITE}
     return {**settings, **before, **({"compare": compare == "yes"} if compare else {}), **({"use": use} if use else {})}
 
 
@@ -51,7 +55,9 @@ def announcement(settings: Mapping[str, Any]) -> Iterator[str]:
         )
     elif settings.get("use") == "tuned":
         yield f"This machine tunes each new version on your data. This takes {time_needed}."
-    if settings.get("use") == "tuned":
+    if settings.get("use") == "tuned" and "tenants" in settings:
+        yield "fed ask --tenant ID uses that tenant's tuned model. It has no privacy guarantee and is never sent."
+    elif settings.get("use") == "tuned":
         yield "You are using the tuned model. It has no privacy guarantee and is never sent."
     elif settings.get("compare"):
         yield "You are using the joint model. To switch to the model tuned on your data, pass --use tuned."
@@ -76,15 +82,23 @@ def saved_state(home: Home, model: Mapping[str, Any]) -> dict[str, Any]:
 
 
 def is_pending(home: Home) -> bool:
-    settings, model = home.settings, kept(home.models)
-    if model is None:
-        return False
-    lacks_tuned = settings.get("use") == "tuned" and "joint" not in model
+    model = kept(home.models)
+    return model is not None and any(has_work(island, model) for island in islands_of(home))
+
+
+def has_work(home: Home, model: Mapping[str, Any]) -> bool:
+    settings = home.settings
+    lacks_tuned = settings.get("use") == "tuned" and not has_tuned(home, model)
     return lacks_tuned or (bool(settings.get("compare")) and "result" not in saved_state(home, model))
 
 
+def has_tuned(home: Home, model: Mapping[str, Any]) -> bool:
+    """A site installs its tuned model. A tenant has only the trained weights, because a whole model may be large."""
+    return "tuning_rounds" in saved_state(home, model) if isinstance(home, TenantHome) else "joint" in model
+
+
 def in_use(home: Home, model: Mapping[str, Any]) -> str:
-    return "tuned" if "joint" in model and home.settings.get("use") == "tuned" else "joint"
+    return "tuned" if has_tuned(home, model) and home.settings.get("use") == "tuned" else "joint"
 
 
 def shareable(home: Home) -> dict[str, Any] | None:
@@ -113,7 +127,7 @@ def describe(home: Home) -> Iterator[str]:
             yield "This comparison was made before your data changed:"
         yield from table(f"{model['workload']}, version {version}, on your", state["result"], used)
         yield verdict(state["result"], used)
-        yield from advice(state["result"], used, home.host_id)
+        yield from advice(state["result"], used, (home.site if isinstance(home, TenantHome) else home).host_id)
     if is_pending(home):
         work = "tuned" if "result" in state or not home.settings.get("compare") else "compared with training alone"
         progress = " ({} of {} rounds done)".format(*state["progress"]) if "progress" in state else ""

@@ -174,10 +174,9 @@ def show(
     settings: Mapping[str, Any],
     with_tensors: bool,
     say: Callable[[str], None],
-) -> dict[str, Any]:
-    """The consent screen, line by line. Returns the summary that the coordinator gets if the site agrees."""
-    # PyTorch takes seconds to load.
-    from .rehearsal import rehearse
+    rehearse: Callable[[], Rehearsal],
+) -> float:
+    """The consent screen, line by line. Returns the seconds that a round takes."""
 
     def lines(*texts: str) -> None:
         for text in texts:
@@ -194,7 +193,7 @@ def show(
         )
     # The indent keeps the creator's and the data's text apart from ours.
     lines("The model will see:", *indented(recipe.show(data.trained[0]).split("\n")))
-    found = rehearse(recipe, data)
+    found = rehearse()
     lines(
         f"A round takes {duration(found.seconds)} on this machine and uses {found.memory / 1e9:.1f} GB of memory.",
         *found.notes,
@@ -210,7 +209,7 @@ def show(
     )
     if with_tensors:
         lines("Tensors:", *indented(f"{name}  {' x '.join(map(str, shape))}" for name, shape in found.tensors.items()))
-    return reading.summary(recipe, found.seconds)
+    return found.seconds
 
 
 def indented(texts: Iterable[str]) -> Iterator[str]:

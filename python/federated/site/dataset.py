@@ -7,16 +7,17 @@ import json
 import math
 import os
 from collections import Counter
-from collections.abc import Callable, Collection, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from .._client.display import one_line
 from .._island.task import Task
-from ..data import Sheet
+from ..data import Row, Sheet
 from ..data.numbers import is_missing
 from ..data.summary import by_cause
+from ..errors import FederatedError
 
 if TYPE_CHECKING:
     from ..recipes import Examples, Recipe
@@ -38,9 +39,13 @@ def connection(file: str | Path) -> dict[str, str]:
 
 def load(recipe: Recipe, file: Path, answers: Mapping[str, str]) -> tuple[Sheet, Examples]:
     sheet = recipe.read_data(file, answers)
+    return sheet, examples_of(recipe, sheet)
+
+
+def examples_of(recipe: Recipe, sheet: Sheet) -> Examples:
     examples = recipe.examples(sheet)
     # A recipe of one's own may never look at the rows that the reader has rejected.
-    return sheet, replace(examples, left_out={**{row.line: why for row, why in sheet.rejected}, **examples.left_out})
+    return replace(examples, left_out={**{row.line: why for row, why in sheet.rejected}, **examples.left_out})
 
 
 @dataclass
@@ -50,6 +55,8 @@ class Reading:
     file: Path
     sheet: Sheet
     examples: Examples
+    # Of the rows, if they are only a part of the file.
+    sha256: str = ""
 
     @property
     def counts(self) -> dict[str, int]:
@@ -67,23 +74,38 @@ class Reading:
         rows = self.sheet.rows
         return {name: sum(is_missing(row.values.get(name)) for row in rows) / len(rows) for name in self.columns}
 
-    def summary(self, recipe: Recipe, seconds: float) -> dict[str, Any]:
-        """What the coordinator is told. `seconds` is the time of a round."""
-        labels = self.labels(recipe)
-        return {**self.counts, "seconds_a_round": round(seconds), **({"labels": labels} if labels else {})}
-
     def labels(self, recipe: Recipe) -> dict[str, int]:
         labels = Counter(filter(None, map(recipe.label, [*self.examples.trained, *self.examples.held_out])))
         return dict(sorted(labels.items()))
 
     def digest(self) -> str:
         """The SHA-256 of the file, or of the sorted rows of a query."""
-        if self.sheet.digest:
-            return self.sheet.digest
-        if not is_query(self.file):
-            return hashlib.sha256(self.file.read_bytes()).hexdigest()
-        rows = sorted(json.dumps(row.values, default=str) for row in self.sheet.rows)
-        return hashlib.sha256("\n".join(rows).encode()).hexdigest()
+        if known := self.sha256 or self.sheet.digest:
+            return known
+        return digest_of(self.sheet.rows) if is_query(self.file) else hashlib.sha256(self.file.read_bytes()).hexdigest()
+
+
+def part_of(recipe: Recipe, file: Path, sheet: Sheet | FederatedError) -> Reading:
+    """One tenant's data."""
+    if isinstance(sheet, FederatedError):
+        raise sheet
+    if not sheet.rows:
+        raise FederatedError(f"it has no readable row: {sheet.rejected[0][1]}" if sheet.rejected else "it has no rows")
+    return Reading(file, sheet, examples_of(recipe, sheet), digest_of(sheet.rows))
+
+
+def digest_of(rows: Iterable[Row]) -> str:
+    lines = sorted(json.dumps(row.values, default=str) for row in rows)
+    return hashlib.sha256("\n".join(lines).encode()).hexdigest()
+
+
+def summary_of(readings: Iterable[Reading], recipe: Recipe, seconds: float) -> dict[str, Any]:
+    """What the coordinator is told. `seconds` is the time of a round."""
+    counts, labels = Counter[str](), Counter[str]()
+    for reading in readings:
+        counts.update(reading.counts)
+        labels.update(reading.labels(recipe))
+    return {**counts, "seconds_a_round": round(seconds), **({"labels": dict(sorted(labels.items()))} if labels else {})}
 
 
 def account(sheet: Sheet, examples: Examples) -> Iterator[str]:

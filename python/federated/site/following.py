@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
+import contextlib
 import json
 import os
 import subprocess
 import sys
 import tempfile
 import time
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import Any
 
@@ -19,7 +20,8 @@ from ..errors import FederatedError
 from . import comparing, evaluation
 from .consent import definition
 from .home import Home, State, homes
-from .models import kept
+from .models import TUNED_FILE, kept, write
+from .tenants.homes import TenantHome, find
 
 # Seconds before a failed installation is repeated. The pause doubles, because each attempt may load the base model.
 FIRST_PAUSE, LONGEST_PAUSE = 30, 6 * 3600
@@ -61,7 +63,7 @@ def model_in_use(workload: str) -> Path | None:
                 print(one_line(f"fed: warning: {problem}"), file=sys.stderr)
             if comparing.in_use(home, model) == "tuned":
                 return Path(model["folder"])
-            if home.settings.get("use") == "tuned":
+            if home.settings.get("use") == "tuned" and not home.has_tenants:
                 print(
                     "fed: warning: the tuned model is not ready yet, so the joint model is used instead",
                     file=sys.stderr,
@@ -75,10 +77,40 @@ def model_in_use(workload: str) -> Path | None:
     return None
 
 
+def tuned_tenant(workload: str, tenant: str) -> TenantHome | None:
+    """The tenant, if it uses a tuned model. Otherwise the user is told why it has the joint one."""
+    home = find([home for home in homes() if home.settings["workload"] == workload], tenant)
+    model = kept(home.models)
+    if model and comparing.in_use(home, model) == "tuned":
+        if problem := warning(home.site):
+            print(one_line(f"fed: warning: {problem}"), file=sys.stderr)
+        return home
+    if model and home.settings.get("use") == "tuned":
+        when = " yet" if home.host_id in home.site.members else ", because it does not take part"
+        print(
+            one_line(f'fed: warning: tenant "{tenant}" has no tuned model{when}. The joint model is used'),
+            file=sys.stderr,
+        )
+    return None
+
+
+@contextlib.contextmanager
+def tenant_model(workload: str, tenant: str) -> Iterator[Path | None]:
+    """The folder of a tenant's model. That of a tuned one exists only meanwhile."""
+    if (home := tuned_tenant(workload, tenant)) is None:
+        yield model_in_use(workload)
+        return
+    model = kept(home.models) or {}
+    with tempfile.TemporaryDirectory(prefix=".tenant-", dir=home.models) as temporary:
+        folder = Path(temporary, f"{Path(model['folder']).name}-tuned")
+        write(home.folder / TUNED_FILE, folder, None, model["training"])
+        yield folder
+
+
 def tuning_site(workload: str) -> Home | None:
     """The Island on this machine that has chosen the tuned model of this workload, if there is one."""
     for home in homes():
-        if home.settings["workload"] == workload and home.settings.get("use") == "tuned":
+        if home.settings["workload"] == workload and home.settings.get("use") == "tuned" and not home.has_tenants:
             if "joint" not in (model := kept(home.models) or {}):
                 hint = f". For the joint model, add --version {model['version']}" if model else ""
                 raise FederatedError(f"the tuned model of {home.host_id} is not ready yet; see fed status{hint}")

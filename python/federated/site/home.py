@@ -44,7 +44,7 @@ def root() -> Path:
 class Home:
     """The folder of one Island, which nobody else can read."""
 
-    def __init__(self, host_id: str) -> None:
+    def __init__(self, host_id: str, parent: Path | None = None) -> None:
         # The coordinator's rule, checked here too: another name would lead to another folder.
         if not re.fullmatch(r"[A-Za-z0-9][A-Za-z0-9._-]{0,99}", host_id):
             raise FederatedError(
@@ -52,7 +52,7 @@ class Home:
                 " use up to 100 letters, digits, dots, dashes and underscores"
             )
         self.host_id = host_id
-        self.folder = root() / host_id
+        self.folder = (parent or root()) / host_id
         self.token, self.ca = self.folder / "token", self.folder / "ca.pem"
         # The role and password for fed serve, in place of a token.
         self.login = self.folder / "login.json"
@@ -62,6 +62,7 @@ class Home:
         self.trust = self.folder / "trust"
         self.journal = self.folder / "journal"
         self.running = self.folder / "running"
+        self.members_file = self.folder / "members.json"
         # What came out of its sessions.
         self.models = self.folder / "models"
         # What the recipe has computed from the data, such as embeddings.
@@ -70,6 +71,31 @@ class Home:
     @property
     def has_joined(self) -> bool:
         return (self.folder / "settings.json").exists()
+
+    @property
+    def has_tenants(self) -> bool:
+        """Whether the site has joined with --by. Its name is then that of a group of Islands, which never trains."""
+        return "tenants" in self.settings
+
+    @property
+    def members(self) -> dict[str, Any]:
+        """The tenants that fed serves, by host id. fed reloads the file when it changes."""
+        try:
+            return dict(json.loads(self.members_file.read_text()))
+        except FileNotFoundError:
+            return {}
+
+    @members.setter
+    def members(self, members: Mapping[str, Any]) -> None:
+        if members != self.members or not self.members_file.exists():
+            self.write(self.members_file, json.dumps(members) + "\n")
+
+    def reading(self, way: Coordinator) -> contextlib.AbstractContextManager[object]:
+        """For sessions and models. A group reads them as one of its Islands, preferably the last that had a task."""
+        if not (members := self.members):
+            return contextlib.nullcontext()
+        last = self.status.get("last_member")
+        return way.acting_as(last if last in members else next(iter(members)))
 
     def refuse_other(self, url: str, workload: str) -> None:
         """An Island that joins again would lose what it does already. Only a trial's workload may move."""
@@ -231,6 +257,11 @@ class Home:
                 with contextlib.suppress(ValueError):
                     found.append(json.loads(line))
         return [event for event in found if isinstance(event, dict)]
+
+    def updates_sent(self) -> int:
+        """Each round once, however often it was tried. Masked updates have no answer of their own."""
+        updates = [line for line in self.events() if line.get("event") == "sending" and line["bytes"]]
+        return len({(line["session_id"], line["round"]) for line in updates})
 
     def record(self, **facts: Any) -> None:
         """A line in the journal of what leaves this machine."""

@@ -17,6 +17,8 @@ from ..errors import FederatedError
 from . import budget, policy, service
 from .home import Home, State, homes, root, shared_summary
 from .invitation import as_invited, digest, look
+from .tenants import choices
+from .tenants.homes import retire_others
 
 
 def invited(url: str, code: str, ca_file: Path | None) -> dict[str, Any]:
@@ -38,7 +40,7 @@ def invited(url: str, code: str, ca_file: Path | None) -> dict[str, Any]:
 def first_settings(home: Home, url: str, invitation: Mapping[str, Any], file: Path) -> dict[str, Any]:
     """A site that joins again keeps its policy, bounds and split, and its answers if the file is the same."""
     before = home.settings if (home.folder / "settings.json").exists() else {}
-    return {
+    settings = {
         "url": url,
         "workload": invitation["workload"],
         "training": invitation["training"],
@@ -46,8 +48,10 @@ def first_settings(home: Home, url: str, invitation: Mapping[str, Any], file: Pa
         "policy": before.get("policy"),
         "bounds": {**policy.default_bounds(invitation["training"]), **before.get("bounds", {})},
         "split_salt": home.split_salt(invitation["workload"]),
+        **{key: before[key] for key in ("tenants",) if key in before},
         **({"budget": before["budget"]} if "budget" in before and before["workload"] == invitation["workload"] else {}),
     }
+    return choices.invited(settings, invitation.get("max_islands"))
 
 
 def enroll(
@@ -75,6 +79,9 @@ def enroll(
     home.invitation.unlink()
     # fed would refuse a new workload that has the name of one that it accepted earlier.
     (home.folder / "state/accepted.json").unlink(missing_ok=True)
+    if home.has_tenants:
+        # Its Islands trust each other. fed status says if there are keys of other sites to verify.
+        return
     print(
         f"Next step, when all sites have joined: run fed keys {home.host_id} in another terminal, and check that the"
         f" other sites see the same eight words. Until then, {home.host_id} declines sessions with secure aggregation.",
@@ -121,7 +128,7 @@ def workload_of(home: Home, way: Coordinator) -> dict[str, Any] | None:
 
 def introduce(home: Home) -> None:
     """Enrolls the key for secure aggregation. It runs at each start, which completes an interrupted join."""
-    if not home.identity.exists():
+    if not home.identity.exists() and not home.has_tenants:
         new = home.folder / "identity.new"
         new.unlink(missing_ok=True)
         home.public.write_text(_program.run("island", "keygen", str(new)))
@@ -141,28 +148,39 @@ def introduce(home: Home) -> None:
 def peer_keys(home: Home, way: Coordinator, workload: Mapping[str, Any]) -> list[str]:
     """The keys of all Islands of the workload, as the coordinator states them. Empty if it lacks this Island's."""
     keys: list[str] = way.tell("identity_keys", workload_id=workload["id"])
-    return keys if home.public.exists() and home.public.read_text().strip() in keys else []
+    return keys if own_keys(home) & set(keys) else []
+
+
+def trusted_keys(home: Home) -> dict[str, str]:
+    trusted = json.loads(home.trust.read_text()) if home.trust.exists() else {}
+    return {name: key.lower() for name, key in trusted.items()}
+
+
+def own_keys(home: Home) -> set[str]:
+    """fed makes those of tenants, and adds them to the trust file."""
+    if home.has_tenants:
+        return {key for name, key in trusted_keys(home).items() if name.startswith(f"{home.host_id}.")}
+    return {home.public.read_text().strip()} if home.public.exists() else set()
 
 
 def unverified(home: Home, keys: Iterable[str]) -> list[str]:
-    trusted = json.loads(home.trust.read_text()) if home.trust.exists() else {}
-    return sorted(set(keys) - {home.public.read_text().strip(), *(key.lower() for key in trusted.values())})
+    return sorted(set(keys) - own_keys(home) - set(trusted_keys(home).values()))
 
 
 def key_status(home: Home, way: Coordinator, workload: Mapping[str, Any]) -> list[str]:
     """For fed status: whether the Island is ready for secure aggregation. Nothing while it has no peers."""
     try:
-        keys = peer_keys(home, way, workload)
+        keys = set(peer_keys(home, way, workload)) - own_keys(home)
         missing = len(unverified(home, keys)) if keys else 0
     except (FederatedError, OSError, ValueError):
         # The Island has not accepted the workload yet. Other lines report other causes.
         return []
     if missing:
         return [
-            f"It declines sessions with secure aggregation, because {missing} of the {len(keys) - 1} other sites' keys"
+            f"It declines sessions with secure aggregation, because {missing} of the {len(keys)} other sites' keys"
             f" {'is' if missing == 1 else 'are'} not verified. Run fed keys {home.host_id}."
         ]
-    return ["It is ready for secure aggregation: the keys of all other sites are verified."] * (len(keys) > 1)
+    return ["It is ready for secure aggregation: the keys of all other sites are verified."] * bool(keys)
 
 
 def exclusion(way: Coordinator, sessions: list[dict[str, Any]]) -> list[str]:
@@ -219,7 +237,15 @@ def finish_leaving(home: Home) -> str | None:
 
 
 def withdraw(home: Home, way: Coordinator) -> None:
-    workload = home.settings["workload"]
+    if home.has_tenants:
+        home.members = {}
+        retire_others(way, {})
+    else:
+        refuse_workload(way, home.settings["workload"])
+    send_summary(home, way, {})
+
+
+def refuse_workload(way: Coordinator, workload: str) -> None:
     try:
         # By name, because a workload in the trash is not listed.
         way.tell("refuse_workload", workload_id=None, workload=workload)
@@ -230,4 +256,3 @@ def withdraw(home: Home, way: Coordinator) -> None:
     for session in way.rows("sessions"):
         if session["workload"] == workload and session["status"] not in OVER:
             way.tell("leave", session_id=session["id"], reason="consent withdrawn")
-    send_summary(home, way, {})

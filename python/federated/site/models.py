@@ -56,7 +56,7 @@ def keep(
     new = folder / NEW
     can_answer = write(Path(told["FED_MODEL"]), new, base, training)
     about: dict[str, Any] = {"workload": workload, "version": int(told["FED_VERSION"]), "training": training}
-    if (training or {}).get("recipe") in PREDICTING and settings and "file" in settings:
+    if (training or {}).get("recipe") in PREDICTING and settings and "file" in settings and "tenants" not in settings:
         about["held_out"] = held_out_report(new, settings)
     if is_tuned:
         write_tuned_card(new, about)
@@ -109,6 +109,8 @@ def previous_of(before: Mapping[str, Any], place: Path) -> dict[str, Any]:
 
 def fingerprint(settings: Mapping[str, Any]) -> str:
     """Changes with the site's file and with how it is read. A query is not run for this."""
+    if "tenant" in settings:
+        return str(settings.get("sha256"))
     try:
         content = listing(path) if (path := Path(settings["file"])).is_dir() else path.read_bytes()
     except OSError:

@@ -64,18 +64,19 @@ class Rehearsal:
         return 4 * sum(map(math.prod, self.tensors.values()))
 
 
-def rehearse(recipe: Recipe, data: Examples) -> Rehearsal:
+def rehearse(recipe: Recipe, data: Examples, net: Any = None, examples: int | None = None) -> Rehearsal:
+    """Trains `net`, by default a new model. The times are for so many `examples`, by default those of `data`."""
     config = {**DEFAULTS, **recipe.config, **recipe.training.get("config", {})}
     if recipe.privacy:
         config["local_epochs"] = recipe.privacy["sampling_rate"] * recipe.privacy["steps"]
-    model = module_model(recipe.build())
+    model = module_model(recipe.build() if net is None else net)
     model.begin_training()
     one_epoch = {**config, "local_epochs": 1}
     # The longest examples need the most memory. The first step also loads what the later ones need.
     longest = next(micro_batches(recipe, data.trained))[: config["batch_size"]]
     recipe.train(model.target, Trial(Examples(longest, data.held_out[:2], {}), one_epoch))  # type: ignore[arg-type]
     trial = Trial(Examples(data.trained[-config["batch_size"] :], data.held_out[:2], {}), one_epoch)
-    scale = len(data) / len(trial.data)
+    scale = (examples or len(data)) / len(trial.data)
     first_seconds = scale * timed(recipe.prepare, model.target, trial.data.trained)
     seconds = scale * timed(recipe.train, model.target, trial) * config["local_epochs"]
     evaluated = model.measure(recipe.session_metrics, trial)

@@ -11,7 +11,7 @@ import queue
 import shutil
 import signal
 import time
-from collections.abc import Callable, Collection, Iterator
+from collections.abc import Callable, Collection, Iterator, Mapping
 from dataclasses import replace
 from functools import cached_property, partial
 from pathlib import Path
@@ -31,6 +31,7 @@ from .home import Home, State
 
 if TYPE_CHECKING:
     from ..recipes import Recipe
+    from .rehearsal import Rehearsal
 
 # Seconds between two looks at the workload. After a task they are more frequent, because a result is likely.
 LOOK_SECONDS = 15.0
@@ -49,6 +50,8 @@ class Site:
         self.reading: dataset.Reading
         self.has_read = False
         self.digest = ""
+        # The number of samples that the coordinator knows.
+        self.declared: int | None = None
 
     @cached_property
     def recipe(self) -> Recipe:
@@ -88,13 +91,24 @@ class Site:
             raise FederatedError(f'there is no file "{file}": {advice}')
         while True:
             try:
-                self.reading = dataset.Reading(file, *dataset.load(self.recipe, file, self.settings["answers"]))
+                self.reading = self.load(file)
                 self.has_read = True
                 return
             except Question as question:
                 if settle is None:
                     raise FederatedError(f"{question}, using fed join --resume {self.home.host_id} --answer") from None
                 settle(question, self.settings["answers"])
+
+    def load(self, file: Path) -> dataset.Reading:
+        return dataset.Reading(file, *dataset.load(self.recipe, file, self.settings["answers"]))
+
+    def summary(self, seconds: float) -> dict[str, Any]:
+        return dataset.summary_of([self.reading], self.recipe, seconds)
+
+    def rehearse(self) -> Rehearsal:
+        from .rehearsal import rehearse
+
+        return rehearse(self.recipe, self.reading.examples)
 
     def refuse_unused_answers(self, given: Collection[str]) -> None:
         """Saved answers may be about an earlier file, so only the given ones count."""
@@ -105,8 +119,10 @@ class Site:
 
     def show(self, with_tensors: bool, say: Callable[[str], None]) -> None:
         """The consent screen. The settings then describe what it showed."""
-        summary = consent.show(self.recipe, self.reading, self.home.host_id, self.settings, with_tensors, say)
-        self.settings = {"split_salt": None, **self.settings, "summary": summary, **self.baseline()}
+        seconds = consent.show(
+            self.recipe, self.reading, self.home.host_id, self.settings, with_tensors, say, self.rehearse
+        )
+        self.settings = {"split_salt": None, **self.settings, "summary": self.summary(seconds), **self.baseline()}
         for line in self.recipe.preview(self.reading.examples, self.home.host_id) if with_tensors else ():
             say(one_line(line))
 
@@ -118,8 +134,8 @@ class Site:
     def renew_summary(self) -> None:
         """For a file or answers that the owner has named, and that need no consent screen."""
         before = self.home.summary
-        growth = consent.usable(self.reading.counts) / max(1, consent.usable(before))
-        summary = self.reading.summary(self.recipe, before.get("seconds_a_round", 0) * growth)
+        growth = consent.usable(self.summary(0)) / max(1, consent.usable(before))
+        summary = self.summary(before.get("seconds_a_round", 0) * growth)
         self.settings = {**self.settings, "summary": summary, **self.baseline()}
 
     def adopt_workload(self, ca_file: Path | None) -> str | None:
@@ -162,11 +178,45 @@ class Site:
 
     def island(self) -> Island:
         home = self.home
-        files: dict[str, Any] = {"journal": home.journal}
-        files |= {"state_dir": home.folder / "state", "identity": home.identity, "trust": home.trust}
-        if terms := budget.terms(self.settings):
-            files["record_privacy"] = json.dumps(terms)
-        return home.island(policy=policy.file_for(home, self.settings), **files)
+        files = {
+            "state_dir": home.folder / "state",
+            "trust": home.trust,
+            "policy": policy.file_for(home, self.settings),
+        }
+        return home.island(**files, **self.fed_options())
+
+    def fed_options(self) -> dict[str, Any]:
+        terms = budget.terms(self.settings)
+        return {
+            "journal": self.home.journal,
+            "identity": self.home.identity,
+            "record_privacy": terms and json.dumps(terms),
+        }
+
+    def worker(self) -> Worker:
+        worker = Worker(self.home.host_id, adapt(self.recipe.build()), *self.trainer(), self.reading.examples)
+        self.declared = worker.samples
+        return worker
+
+    def island_for(self, host_id: str) -> Site | None:
+        """The one whose data a task needs. None if it no longer takes part."""
+        return self
+
+    def begin_turn(self, worker: Worker, task: Mapping[str, str]) -> None:
+        worker.data, worker.samples = self.reading.examples, len(self.reading.examples)
+
+    def needs_reading(self) -> bool:
+        """Whether the data are to be read although no session begins."""
+        return False
+
+    def declare(self, way: Coordinator, workload: Mapping[str, Any]) -> None:
+        """Tells the coordinator what the last reading has changed."""
+        if self.declared != (samples := len(self.reading.examples)) and not self.recipe.privacy:
+            way.tell("accept_workload", workload_id=workload["id"], num_samples=samples)
+            self.declared = samples
+
+    def hear(self, event: dict[str, Any]) -> None:
+        show_event(event)
 
     def run(self) -> int:
         """Until it is interrupted, or needs consent to a changed workload."""
@@ -179,8 +229,7 @@ class Site:
             # Left by a killed process, and by version 0.3.0, which waited for the result of each session.
             for folder in (*home.folder.glob("download-*"), home.folder / "state/awaited"):
                 shutil.rmtree(folder, ignore_errors=True)
-            island, recipe = self.island(), self.recipe
-            worker = Worker(home.host_id, adapt(recipe.build()), *self.trainer(), self.reading.examples)
+            island, worker = self.island(), self.worker()
             worker.fetch = partial(island._fetch, name)
             print(
                 f"{home.host_id} is now taking part. Press Ctrl-C to stop it; fed status shows its progress.",
@@ -223,14 +272,13 @@ class CheckedTasks(Conversation):
         self.follower = Follower(site.home)
         self.checked_sessions: set[str] = set()
         self.has_sent_summary = False
-        self.declared = worker.samples
-        self.look_at = self.last_task_at = 0.0
-        super().__init__(island._arguments(site.settings["workload"], worker.samples), island._env, self.on_fed_event)
+        self.look_at = self.looked_at = self.last_task_at = 0.0
+        super().__init__(island._arguments(site.settings["workload"], site.declared), island._env, self.on_fed_event)
 
     def on_fed_event(self, event: dict[str, Any]) -> None:
         if event.get("event") == "accepted":
             service.reset_back_off(self.home)
-        show_event(event)
+        self.site.hear(event)
 
     def enter(self, state: State, reason: str | None = None, **notes: Any) -> None:
         # A disk that is full for a while must not stop the Island.
@@ -241,11 +289,11 @@ class CheckedTasks(Conversation):
         if self.home.state is State.TRAINING:
             self.enter(State.JOINED)
             self.last_task_at = time.monotonic()
-            self.look_at = min(self.look_at, self.last_task_at + 1)
+            self.look_at = min(self.looked_at + LOOK_SECONDS, self.last_task_at + 1)
         while True:
             if time.monotonic() >= self.look_at:
                 self.check_in()
-                now = time.monotonic()
+                self.looked_at = now = time.monotonic()
                 self.look_at = now + min(max(1, now - self.last_task_at), LOOK_SECONDS)
             try:
                 task = self.waiting.get(timeout=max(0, self.look_at - time.monotonic()))
@@ -254,8 +302,12 @@ class CheckedTasks(Conversation):
             self.follower.comparison.stop()
             if task is None:
                 return None
-            if task["FED_SESSION"] in self.checked_sessions or self.begin_session(task):
-                self.enter(State.TRAINING, problem=None)
+            is_checked = task["FED_SESSION"] in self.checked_sessions or self.begin_session(task)
+            if is_checked and (island := self.site.island_for(task["FED_HOST_ID"])):
+                island.begin_turn(self.worker, task)
+                self.enter(
+                    State.TRAINING, problem=None, last_member=None if island is self.site else task["FED_HOST_ID"]
+                )
                 return task
             # The cause stays here: it may quote the data.
             self.answer("the site's data has changed or cannot be read, and its owner must review it")
@@ -274,42 +326,47 @@ class CheckedTasks(Conversation):
     def check_in(self) -> None:
         with tolerating_outage():
             way = self.home.coordinator()
-            if workload := self.check_workload(way):
-                if not self.has_sent_summary:
-                    membership.send_summary(self.home, way, self.home.shared_summary)
-                    self.has_sent_summary = True
+            with self.home.reading(way):
+                workload = self.check_workload(way)
+                is_due = self.site.needs_reading() and not way.rows("sessions", status="training")
+            if workload is None:
+                return
+            if not self.has_sent_summary:
+                membership.send_summary(self.home, way, self.home.shared_summary)
+                self.site.declare(way, workload)
+                self.has_sent_summary = True
+            if is_due and self.read_data():
+                self.site.declare(way, workload)
+            with self.home.reading(way):
                 self.follower.follow(way, workload)
 
     def begin_session(self, task: dict[str, str]) -> bool:
         """Whether the site takes part. An outage is waited out, because declining could cost the Island its place."""
-        if not self.read_data(task["FED_SESSION"]):
+        if not self.read_data(session_id=task["FED_SESSION"]):
             return False
         while TAKEN_BACK not in task and self.process.poll() is None:
             with tolerating_outage():
                 way = self.home.coordinator()
                 if workload := self.check_workload(way):
-                    if self.declared != self.worker.samples and not self.site.recipe.privacy:
-                        way.tell("accept_workload", workload_id=workload["id"], num_samples=self.worker.samples)
-                        self.declared = self.worker.samples
+                    self.site.declare(way, workload)
                     self.checked_sessions.add(task["FED_SESSION"])
                     return True
             time.sleep(1)
         return False
 
-    def read_data(self, session_id: str) -> bool:
+    def read_data(self, **facts: str) -> bool:
         """Whether the data can be trained on. Otherwise the owner is told once, and the next task tries again."""
         before = self.home.status
         try:
             self.site.read()
             change = self.site.data_change()
-            self.site.record_data(session_id=session_id, **({"declined": True} if change else {}))
+            self.site.record_data(**facts, **({"declined": True} if change else {}))
         except (FederatedError, OSError) as error:
             cause = one_line(str(error))
             self.enter(State.JOINED, problem=f"tasks are declined: {cause}")
         else:
             if change is None:
-                self.worker.data = self.site.reading.examples
-                self.worker.samples = len(self.worker.data)
+                self.enter(State.JOINED, problem=None)
                 return True
             cause = f"{change}. Correct the data, or agree with fed join --resume {self.home.host_id}"
             self.enter(State.NEEDS_CONSENT, change, problem=None)

@@ -1,0 +1,138 @@
+"""Divides a file or the result of a query by tenant.
+
+Each tenant gets a sheet of its own, without the tenant column. Guesses that a recipe makes about a sheet, such as its
+decimal sign, then depend on no other tenant's rows.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from pathlib import Path
+
+import psycopg
+
+from ..errors import FederatedError
+from . import database
+from .reader import read, sql_of
+from .sheet import Row, Sheet, text_of_cell
+
+# In the name of a role, it stands for the tenant's ID.
+PLACEHOLDER = "{}"
+
+
+@dataclass
+class Division:
+    """The sheet of each tenant, or the reason why it could not be read."""
+
+    sheets: dict[str, Sheet | FederatedError] = field(default_factory=dict)
+    # About rows that belong to none of them.
+    notes: list[str] = field(default_factory=list)
+
+
+@dataclass
+class Source:
+    """Where the tenants' rows come from. The last four fields are the options of fed join."""
+
+    file: Path
+    wanted: Sequence[str]
+    answers: Mapping[str, str]
+    column: str
+    listed_in: str | None = None
+    role: str | None = None
+    setting: str | None = None
+
+    def divide(self, is_excluded: Callable[[str], bool]) -> Division:
+        """The query of an excluded tenant is not run. Its sheet is empty."""
+        names = None if self.listed_in is None else self.listed(Path(self.listed_in))
+        if self.role is None and self.setting is None:
+            return self.split(self.read(self.file), names)
+        sql, found = sql_of(self.file, self.answers), Division()
+        with database.connected() as connection:
+            for name in self.visible(connection, sql) if names is None else names:
+                found.sheets[name] = Sheet([], []) if is_excluded(name) else self.query(connection, sql, name)
+        return found
+
+    def read(self, file: Path) -> Sheet:
+        # One tenant's stray bytes could change the guessed encoding for all.
+        return read(file, [self.column, *self.wanted], self.answers, guesses_encoding=False)
+
+    def column_of(self, sheet: Sheet) -> str:
+        matches = sheet.matches(self.column)
+        if len(matches) != 1:
+            problem = "several columns match" if matches else "there is no column"
+            raise FederatedError(f'{problem} "{self.column}" (--by); the columns are {", ".join(sheet.columns)}')
+        return matches[0]
+
+    def listed(self, file: Path) -> list[str]:
+        sheet = read(file, [self.column], guesses_encoding=False)
+        if len(sheet.columns) == 1 and file.suffix.lower() == ".sql":
+            return names_in(sheet.rows, sheet.columns[0])
+        try:
+            return names_in(sheet.rows, self.column_of(sheet))
+        except FederatedError as error:
+            raise FederatedError(f'--tenant-list "{file}": {error}') from None
+
+    def visible(self, connection: database.Connection, sql: str) -> list[str]:
+        """The tenants whose rows the query returns without a role or setting."""
+        advice = "If row security hides the tenants from this connection, name them with --tenant-list"
+        try:
+            with connection.transaction(force_rollback=True):
+                sheet = database.sheet_of(connection.execute(sql.encode()), self.answers)
+        except psycopg.Error as error:
+            raise FederatedError(f"{database.failure(error)}. {advice}") from None
+        if not sheet.rows:
+            raise FederatedError(f'"{self.file}" has no data. {advice}')
+        return names_in(sheet.rows, self.column_of(sheet))
+
+    def query(self, connection: database.Connection, sql: str, name: str) -> Sheet | FederatedError:
+        """In a transaction that is rolled back, which also undoes the role and the setting."""
+        settings = {self.setting: name, "role": self.role and self.role.replace(PLACEHOLDER, name)}
+        try:
+            with connection.transaction(force_rollback=True):
+                for key, value in settings.items():
+                    if key and value:
+                        connection.execute("SELECT set_config(%s, %s, true)", (key, value))
+                sheet = database.sheet_of(connection.execute(sql.encode()), self.answers)
+        except psycopg.Error as error:
+            if connection.closed:
+                raise
+            return database.failure(error)
+        sheets = self.split(sheet, None).sheets
+        if sheets.keys() - {name}:
+            return FederatedError(
+                "its query returned rows of other tenants, so row security is not in effect for this connection"
+            )
+        return sheets.get(name, Sheet([], []))
+
+    def split(self, sheet: Sheet, names: Sequence[str] | None) -> Division:
+        column = self.column_of(sheet)
+        # Only the rows that fit the header name tenants. In the others, cells may have moved.
+        own = {
+            name: replace(sheet, rows=[], rejected=[], notes=[], found={})
+            for name in (names_in(sheet.rows, column) if names is None else names)
+        }
+        for row in sheet.rows:
+            if (name := text_of_cell(row.values.get(column))) in own:
+                own[name].rows.append(without(row, column))
+        for row, reason in sheet.rejected:
+            if (name := text_of_cell(row.values.get(column))) in own:
+                own[name].rejected.append((without(row, column), reason))
+        for part in own.values():
+            # In JSON, only some tenants may have a field.
+            present = {key for row in part.rows for key in row.values}
+            part.columns = [key for key in sheet.columns if key in present]
+        unused = len(sheet.rows) + len(sheet.rejected) - sum(len(one.rows) + len(one.rejected) for one in own.values())
+        whose = "no tenant" if names is None else "no tenant of --tenant-list"
+        return Division(
+            dict(own), sheet.notes + [f"Rows that are left out because they have {whose}: {unused:,}."] * (unused > 0)
+        )
+
+
+def names_in(rows: Iterable[Row], column: str) -> list[str]:
+    """In the order of their first rows."""
+    return list(dict.fromkeys(filter(None, (text_of_cell(row.values.get(column)) for row in rows))))
+
+
+def without(row: Row, column: str) -> Row:
+    return Row(row.line, {name: cell for name, cell in row.values.items() if name != column})
