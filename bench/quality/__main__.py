@@ -13,6 +13,7 @@ import numpy as np
 
 from lib.report import table
 from quality import datasets, joining
+from quality.images import measure_images
 from quality.language import measure_chat
 from quality.privacy import private_requirements, private_scores
 from quality.sources import SOURCES
@@ -20,11 +21,14 @@ from quality.tables import Scores, measure
 from quality.text import measure_text
 
 # The number of seeds, in full and with --quick.
-SEEDS = {"heart": (10, 3), "adult": (3, 1), "concrete": (5, 1), "banking77": (3, 1), "medquad": (2, 1)}
+SEEDS = {"heart": (10, 3), "adult": (3, 1), "concrete": (5, 1), "banking77": (3, 1), "blood-cells": (3, 1), "medquad": (2, 1)}
 
 
-def measured(name: str, folder: Path, seed: int, is_quick: bool) -> Scores:
+def measured(name: str, folder: Path, seed: int, is_quick: bool, results: Path) -> Scores:
     random = np.random.default_rng(seed)
+    if name == "blood-cells":
+        split = datasets.images(folder, random, (5, 2) if is_quick else (None, None))
+        return measure_images(split, seed, is_quick, results / f"{name}{'-quick' * is_quick}.sqlite")
     if name == "medquad":
         scores = measure_chat(datasets.medquad(folder, random, 12, 250), seed, is_quick)
         # More answers, or the membership AUC would be mostly chance.
@@ -34,7 +38,7 @@ def measured(name: str, folder: Path, seed: int, is_quick: bool) -> Scores:
     return {**scores, **private_scores(name, split, is_quick)}
 
 
-def requirements(name: str, means: Scores) -> Iterator[tuple[str, float, float]]:
+def requirements(name: str, means: Scores, is_quick: bool) -> Iterator[tuple[str, float, float]]:
     """What must hold: a description, the measured value and its lower bound."""
     ours = means["federated"]
     yield from private_requirements(name, means)
@@ -50,6 +54,10 @@ def requirements(name: str, means: Scores) -> Iterator[tuple[str, float, float]]
     if name == "banking77":
         yield "accuracy", ours["accuracy"], 0.9
         yield "accuracy with the promised config", means["federated, promised config"]["accuracy"], 0.9
+    if name == "blood-cells":
+        # The quick form trains on 5 images of each class instead of 100.
+        yield "accuracy", ours["accuracy"], 0.5 if is_quick else 0.94
+        yield "macro AUC", ours["AUC"], 0.8 if is_quick else 0.99
     if name == "medquad":
         yield "the loss falls below the base model's", means["base model"]["loss"] - ours["loss"], 0.01
     if name == "medquad" and "pooled" in means:
@@ -83,18 +91,18 @@ def main() -> int:
     given = parser.parse_args()
     # So that servers are stopped on the way out.
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))
+    given.results.mkdir(parents=True, exist_ok=True)
     results, met = {}, []
     for name, (files, source) in SOURCES.items():
-        if lacking := [file for file in files if not (given.data / name / file).is_file()]:
+        if lacking := [file for file in files if not (given.data / name / file).exists()]:
             print(f"1..0 # SKIP {name}: {given.data / name} lacks {', '.join(lacking)}\n")
             continue
-        results[name] = [measured(name, given.data / name, seed, given.quick) for seed in range(SEEDS[name][given.quick])]
-        met += report(name, source, results[name], partial(requirements, name))
+        results[name] = [measured(name, given.data / name, seed, given.quick, given.results) for seed in range(SEEDS[name][given.quick])]
+        met += report(name, source, results[name], partial(requirements, name, is_quick=given.quick))
         if name in joining.SEEDS and joining.SEEDS[name][given.quick]:
             title = f"{name}, by site"
             results[title] = [joining.measure_joining(name, given.data / name, seed) for seed in range(joining.SEEDS[name][given.quick])]
             met += report(title, source, results[title], partial(joining.joining_requirements, name, is_quick=given.quick))
-    given.results.mkdir(parents=True, exist_ok=True)
     (given.results / "quality.json").write_text(json.dumps(results, indent=2, ensure_ascii=False) + "\n")
     return int(not results or not all(met))
 

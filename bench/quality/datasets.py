@@ -69,15 +69,29 @@ def concrete(folder: Path, random: np.random.Generator) -> Split:
 
 
 def banking77(folder: Path, random: np.random.Generator) -> Split:
-    """Each label's queries are spread over the sites by a Dirichlet distribution with concentration 0.5."""
-    train, test = read(folder / "train.csv"), read(folder / "test.csv")
-    shares = {label: random.dirichlet([0.5] * 3) for label in sorted(set(train["category"]))}
+    return uneven_sites(read(folder / "train.csv"), read(folder / "test.csv"), "category", random)
+
+
+def images(folder: Path, random: np.random.Generator, counts: tuple[int | None, int | None]) -> Split:
+    """The paths in train/ and test/, at most so many of each class. They are divided again until each site can join."""
+    train, test = (
+        pd.DataFrame([(str(path), one.name) for one in sorted(folder.resolve().glob(f"{part}/*/")) for path in sorted(one.iterdir())[:count]], columns=["path", "label"])
+        for part, count in zip(("train", "test"), counts)
+    )
+    while min(map(len, (split := uneven_sites(train, test, "label", random)).sites.values())) < max(10, len(train) // 20):
+        pass
+    return split
+
+
+def uneven_sites(train: pd.DataFrame, test: pd.DataFrame, target: str, random: np.random.Generator) -> Split:
+    """Each label's rows are spread over the sites by a Dirichlet distribution with concentration 0.5."""
+    shares = {label: random.dirichlet([0.5] * 3) for label in sorted(set(train[target]))}
 
     def spread(rows: pd.DataFrame) -> dict[str, pd.DataFrame]:
-        site = np.array([random.choice(3, p=shares[label]) for label in rows["category"]])
+        site = np.array([random.choice(3, p=shares[label]) for label in rows[target]])
         return {name: rows[site == index] for index, name in enumerate(THREE_SITES)}
 
-    return Split(spread(train), test, "category", site_tests=spread(test))
+    return Split(spread(train), test, target, site_tests=spread(test))
 
 
 def medquad(folder: Path, random: np.random.Generator, each: int, characters: int) -> Split:

@@ -98,7 +98,7 @@ def private_scores(name: str, split: Split, is_quick: bool) -> Scores:
 
 
 def private_requirements(name: str, means: Scores) -> Iterator[tuple[str, float, float]]:
-    lowest = {("adult", 1): 0.82, ("banking77", 1): 0.5, ("banking77", 3): 0.74, ("banking77", 8): 0.82}
+    lowest = {("adult", 1): 0.82, ("banking77", 1): 0.5, ("banking77", 3): 0.74, ("banking77", 8): 0.82, ("blood-cells", 3): 0.4, ("blood-cells", 8): 0.6}
     for epsilon in (1, 3, 8):
         if (scores := means.get(f"federated, epsilon {epsilon}")) is None:
             continue

@@ -49,7 +49,8 @@ def federated_scores(recipe: Any, sites: dict[str, Examples], test: list[Any], s
         if run.status != "completed":
             raise RuntimeError(f"the session is {run.status}")
         seconds = (time.monotonic() - began) / ROUNDS
-        return {"accuracy": recipe.report(run.best().load(net).eval(), test)["metrics"]["accuracy"], "seconds a round": seconds}
+        metrics = recipe.report(run.best().load(net).eval(), test)["metrics"]
+        return {"accuracy": metrics["accuracy"], "AUC": metrics["auc"], "seconds a round": seconds}
     finally:
         server.cluster.close()
 

@@ -466,5 +466,5 @@ def test_a_saved_model_needs_no_coordinator(server, cluster, tmp_path, capsys):
     (folder / "model.safetensors").write_text("cut off")
     assert commands.run(["ask", str(folder), "--file", str(file)]) == 1
     assert 'model.safetensors" cannot be read' in capsys.readouterr().err
-    with pytest.raises(FederatedError, match='does not contain a saved "table" or "text" model'):
+    with pytest.raises(FederatedError, match='does not contain a saved "table", "text" or "image" model'):
         federated.load(tmp_path)

@@ -18,6 +18,12 @@ PLAIN = (
 )
 
 
+def has_head(training: Mapping[str, Any]) -> bool:
+    """Whether the workload's file has the head of a classifier recipe, which only that recipe can open."""
+    recipe = training.get("recipe")
+    return bool(recipe == "image" or (recipe == "text" and training.get("recipe_revision", 1) > 1))
+
+
 @dataclass(frozen=True)
 class Base:
     """What a trained model was made from."""
@@ -34,8 +40,7 @@ class Base:
 
     @property
     def has_head(self) -> bool:
-        """Whether the workload's file has the head of a classifier recipe, which only that recipe can open."""
-        return bool(self.training.get("recipe") == "text" and self.training.get("recipe_revision", 1) > 1)
+        return has_head(self.training)
 
     @cached_property
     def folder(self) -> Path:

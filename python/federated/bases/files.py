@@ -20,8 +20,11 @@ from ..errors import FederatedError
 WEIGHTS = ("model.safetensors", "model*-of-*.safetensors", "pytorch_model*-of-*.safetensors")
 # How sentence-transformers says which tokens make an embedding.
 POOLING = "1_Pooling/config.json"
+# How images are resized and normalised. The second file overrides the first.
+PREPROCESSING = ("preprocessor_config.json", "processor_config.json")
+TOKENIZER = ("tokenizer*.json", "vocab*.json", "vocab*.txt", "merges.txt", "*.model", "*.jinja")
 # Decide what a model computes. Others, such as its card, may differ.
-COMPARED = (*WEIGHTS, "config.json", "tokenizer*.json", "vocab*.json", "vocab*.txt", "merges.txt", "*.model", "*.jinja")
+COMPARED = (*WEIGHTS, "config.json", *TOKENIZER, *PREPROCESSING)
 FILES: dict[str, Any] = {
     "allow_patterns": [*WEIGHTS, "*.json", "*.txt", "*.model", "*.jinja", "README.md", "LICENSE*", "NOTICE*"],
     # All folders but that of POOLING.
@@ -194,4 +197,6 @@ def difference(base: Mapping[str, Any], folder: Path) -> str | None:
         if matches(file, COMPARED) and own.get(file) != known[file]:
             return f"{file} {'differs' if file in own else 'is missing'}"
     strangers = [path.name for path in weights_of(folder) if path.name not in known]
+    if known.keys() & PREPROCESSING:
+        strangers += [name for name in PREPROCESSING if name in own and name not in known]
     return f"it has the unexpected file {strangers[0]}" if strangers else None

@@ -17,7 +17,7 @@ from safetensors import SafetensorError, safe_open
 
 from .._client.display import one_line
 from ..errors import FederatedError
-from .files import weights_of
+from .files import PREPROCESSING, weights_of
 
 # Attention that needs no code besides PyTorch's. A base's config can also name a kernel on the Hub.
 BUILT_IN_ATTENTION = (None, "eager", "sdpa")
@@ -131,6 +131,18 @@ def load_tokenizer(folder: Path) -> Any:
     from transformers import AutoTokenizer
 
     return from_files(AutoTokenizer, folder)
+
+
+def load_image_processor(folder: Path) -> Any:
+    """With Pillow, also where torchvision is installed, which would resize slightly differently."""
+    from transformers import AutoImageProcessor
+
+    if not any((folder / name).exists() for name in PREPROCESSING):
+        raise FederatedError(
+            f"the model in {folder} has no {PREPROCESSING[0]}, so it does not take images; choose an image encoder,"
+            " such as facebook/dinov2-small"
+        )
+    return from_files(AutoImageProcessor, folder, backend="pil")
 
 
 def load(

@@ -14,6 +14,7 @@ from typing import Any
 
 from .._client.display import one_line
 from .._client.versions import Version, find_version
+from ..bases.base import has_head
 from ..data import Question, Sheet, read
 from ..data.numbers import is_number
 from ..data.questions import TITLES, question_column
@@ -23,9 +24,8 @@ from ..data.summary import by_cause
 from ..errors import FederatedError, with_exit_code
 from ..results.answers import Answerer
 from ..results.forms import open_folder
-from ..results.predictions import Prediction
-from ..results.predictor import PREDICTING, RECIPE, Predictor, load, training_of
-from ..results.text_predictor import TextPredictor
+from ..results.predictions import ClassifierPredictor, Prediction
+from ..results.predictor import PREDICTING, RECIPE, Predictor, classifier_of, load, training_of
 from ..site.following import model_in_use, tenant_model
 from ..site.home import homes
 from ..site.models import kept
@@ -43,15 +43,25 @@ Columns = dict[str, dict[int, str]]
 
 def command(arguments: list[str]) -> int:
     """The exit status is fed's."""
-    forms = ("WORKLOAD QUESTION [OPTION]...", "WORKLOAD --file FILE [OPTION]...", "WORKLOAD --coefficients [OPTION]...")
+    forms = (
+        "WORKLOAD QUESTION [OPTION]...",
+        "WORKLOAD IMAGE|FOLDER [OPTION]...",
+        "WORKLOAD --file FILE [OPTION]...",
+        "WORKLOAD --coefficients [OPTION]...",
+    )
     asked = parser(
         "ask", "Gets answers or predictions from a trained model, optionally compared with another model.", *forms
     )
     add = asked.add_argument
     add("workload", metavar="WORKLOAD", help="a workload, or a folder from fed model export --as or fed install-model")
     add("question", metavar="QUESTION", nargs="?")
-    add("--file", type=Path, help="CSV or Excel file with the questions, texts or rows")
-    add("--out", type=Path, metavar="FILE", help="with --file: CSV file for the answers (default: FILE-answers.csv)")
+    add("--file", type=Path, help="CSV or Excel file with the questions, texts, rows or paths of images")
+    add(
+        "--out",
+        type=Path,
+        metavar="FILE",
+        help="with --file or a folder: CSV file for the answers (default: FILE-answers.csv)",
+    )
     add("--version", type=int, metavar="N", help="model version to ask (default: the current one)")
     add("--compare", nargs="?", const=BASE, metavar="N", help="also ask the base model, or version N")
     add("--base", metavar="MODEL", help="the base model, if the workload does not specify one")
@@ -64,7 +74,7 @@ def command(arguments: list[str]) -> int:
     )
     add("--tenant", metavar="ID", help="use the model that is tuned on this tenant's data")
     add_answers(asked)
-    table = asked.add_argument_group("For the recipes table and text")
+    table = asked.add_argument_group("For the recipes table, text and image")
     table.add_argument(
         "--threshold",
         type=float,
@@ -78,8 +88,6 @@ def command(arguments: list[str]) -> int:
         asked.error("exactly one of QUESTION, --file and --coefficients is required")
     if given.coefficients and (unused := given_options(given, "--out", "--threshold", "--map", "--answer")):
         asked.error(f"{unused[0]} needs --file, and cannot be used with --coefficients")
-    if given.file is None:
-        warn_ignored(given, "without --file", "--out", "--answer")
     if given.tenant is None:
         ask_model(given, place_of(given))
         return 0
@@ -146,22 +154,26 @@ class Asked:
             del opened
             yield name, answers
 
-    def text_predictors(self) -> Iterator[tuple[str, TextPredictor]]:
-        if self.given.compare == BASE and self.training.get("recipe_revision", 1) > 1:
+    def classifiers(self) -> Iterator[tuple[str, ClassifierPredictor]]:
+        if self.given.compare == BASE and has_head(self.training):
             raise FederatedError("the base model is not a classifier, so --compare needs a version number")
-        return ((name, TextPredictor(self.training, *opened)) for name, opened in self.models())
+        return ((name, classifier_of(self.training, *opened)) for name, opened in self.models())
 
     def answer(self) -> None:
         recipe = self.training.get("recipe")
         is_table = recipe == "table"
+        if recipe == "image":
+            self.take_images()
+        if self.given.file is None:
+            warn_ignored(self.given, "without --file", "--out", "--answer")
         if self.folder is not None and (self.folder / RECIPE).exists() and recipe not in PREDICTING:
             raise FederatedError(
-                f'"{self.folder / RECIPE}" does not describe a table or text model; copy the folder again'
+                f'"{self.folder / RECIPE}" does not describe a table, text or image model; copy the folder again'
             )
         if not is_table and (self.given.coefficients or self.given.map):
             raise FederatedError('--coefficients and --map need a workload that uses the "table" recipe')
         if recipe not in PREDICTING and self.given.threshold is not None:
-            raise FederatedError('--threshold needs a workload that uses the "table" or "text" recipe')
+            raise FederatedError('--threshold needs a workload that uses the "table", "text" or "image" recipe')
         if recipe in PREDICTING:
             unused = ["--max-new-tokens", *(["--base"] if is_table and not self.folder else [])]
             warn_ignored(self.given, f'on a model of the recipe "{recipe}"', *unused)
@@ -173,24 +185,36 @@ class Asked:
                 else:
                     print(f"{name}: {predictor.meaning}", *map(one_line, str(coefficients).splitlines()), sep="\n")
         elif self.given.file is not None:
-            self.answer_file(
-                {"table": self.predict, "text": self.classify_file}.get(recipe or "", self.answer_questions)
-            )
+            ways = {"table": self.predict, "text": self.classify_texts, "image": self.classify_images}
+            self.answer_file(ways.get(recipe or "", self.answer_questions))
         elif is_table:
             raise FederatedError(
                 f'"{self.given.workload}" is a table model and cannot answer a question; pass rows with --file'
             )
-        elif recipe == "text":
-            for name, classifier in self.text_predictors():
+        elif recipe in PREDICTING:
+            for name, classifier in self.classifiers():
                 (row,) = classifier.predict([self.given.question], self.given.threshold)
                 if row["label"] is None:
-                    raise FederatedError("the text is empty")
+                    raise FederatedError("the text is empty" if recipe == "text" else f"{row['path']}: {row['note']}")
                 self.print_answer(
                     name, row["label"], probabilities={one: row[f"p({one})"] for one in classifier.class_names}
                 )
         else:
             for name, (answer,) in self.answers_to([self.given.question]):
                 self.print_answer(name, answer)
+
+    def take_images(self) -> None:
+        """The question is a path. A folder or a table is answered like a --file, and so is any path with --out."""
+        from ..data.image_sheet import is_image
+
+        given = self.given
+        if given.question is not None:
+            if not (path := Path(given.question)).exists():
+                raise FederatedError(f'"{given.workload}" classifies images, but there is no file or folder "{path}"')
+            if given.out or not is_image(path):
+                given.file = path
+        if given.file is not None and given.file.is_dir() and given.out is None:
+            given.out = Path(os.path.relpath(f"{os.path.abspath(given.file)}-answers.csv"))
 
     def print_answer(self, model: str, answer: str, **more: Any) -> None:
         if self.given.json:
@@ -230,19 +254,26 @@ class Asked:
         own = {key: value for key, value in site_answers(self.folder, sheet).items() if key in TITLES}
         if not self.answers.keys() & set(TITLES):
             sheet.answers = {**own, **self.answers}
-        is_new_classifier = self.training.get("recipe") == "text" and self.training.get("recipe_revision", 1) > 1
-        column = question_column(sheet, asks=is_new_classifier)
+        column = question_column(sheet, asks=has_head(self.training))
         sheet.refuse_unused_answers()
         return sheet, column
 
-    def classify_file(self) -> tuple[Sheet, Columns]:
-        """The probabilities of each model, then their labels. Revision 1 has the labels alone, as it always had."""
-        sheet, _ = self.read_questions()
-        results = {name: one._predictions(sheet, self.given.threshold) for name, one in self.text_predictors()}
+    def classify_texts(self) -> tuple[Sheet, Columns]:
+        return self.classify(self.read_questions()[0])
+
+    def classify_images(self) -> tuple[Sheet, Columns]:
+        from ..data.image_sheet import images_to_classify
+
+        sheet = images_to_classify(self.given.file, self.answers)
+        sheet.refuse_unused_answers()
+        return self.classify(sheet)
+
+    def classify(self, sheet: Sheet) -> tuple[Sheet, Columns]:
+        """The probabilities of each model, then their labels. Revision 1 of `text` has the labels alone."""
+        results = {name: one._predictions(sheet, self.given.threshold) for name, one in self.classifiers()}
         sheet.notes += failures(next(iter(results.values())))
         labels = {name: {line: one.text for line, one in result.items()} for name, result in results.items()}
-        has_probabilities = self.training.get("recipe_revision", 1) > 1
-        return sheet, {**(probability_columns(sheet, results) if has_probabilities else {}), **labels}
+        return sheet, {**(probability_columns(sheet, results) if has_head(self.training) else {}), **labels}
 
     def answer_questions(self) -> tuple[Sheet, Columns]:
         sheet, column = self.read_questions()

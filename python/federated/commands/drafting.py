@@ -1,4 +1,4 @@
-"""fed workload create --like FILE: drafts a table's columns from a sample, and lets their author edit them."""
+"""fed workload create --like FILE: drafts a table's columns, or the labels of images, from a sample."""
 
 from __future__ import annotations
 
@@ -10,25 +10,32 @@ import shutil
 import subprocess
 import sys
 import tempfile
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
+from functools import partial
 from pathlib import Path
-from typing import Any
+from typing import Any, TypeVar
 
 from .._client.display import one_line
 from ..data import Question
 from ..data.mapping import parse_maps
 from ..errors import FederatedError
 from .connection import add_answers, add_maps, connection_options, settle
-from .options import given_options
+from .options import given_options, warn_ignored
 
+T = TypeVar("T")
 VISIBLE = (
     "Invited sites will see this description, including its ranges, means and class names, but not the sample file."
 )
 
 
 def add_options(create: argparse.ArgumentParser) -> None:
-    table = create.add_argument_group("Drafting the columns of a table")
-    table.add_argument("--like", type=Path, metavar="FILE", help="sample file from which to infer the columns")
+    table = create.add_argument_group("Drafting from a sample")
+    table.add_argument(
+        "--like",
+        type=Path,
+        metavar="FILE",
+        help="sample from which to infer a table's columns, or the labels of a folder of images",
+    )
     table.add_argument("--target", metavar="COLUMN", help="the column to predict")
     table.add_argument("--columns", metavar="A,B,…", help="column names, if the sample file has no header")
     add_maps(table, "replace values at every site, such as num:1,2,3,4=yes")
@@ -51,8 +58,16 @@ def unused_option(given: argparse.Namespace, options: Mapping[str, Any]) -> str 
     if given.like is None:
         unused = given_options(given, "--columns", "--map", "--missing", "--answer", "--draft", "--yes")
         return f"{unused[0]} needs a sample file: add --like FILE" if unused else None
+    if given.recipe == "image":
+        if unused := given_options(given, "--target", "--columns", "--map", "--missing", "--draft"):
+            return f'{unused[0]} works only with the recipe "table"'
+        return (
+            "--like cannot be used with --option labels, because both define the labels"
+            if "labels" in options
+            else None
+        )
     if given.recipe != "table":
-        return f'--like works only with the recipe "table", but the recipe is "{given.recipe}"'
+        return f'--like works only with the recipes "table" and "image", but the recipe is "{given.recipe}"'
     if "columns" in options:
         return "--like cannot be used with --option columns, because both define the columns"
     if "target" not in options:
@@ -77,18 +92,37 @@ def drafted(given: argparse.Namespace, options: Mapping[str, Any]) -> dict[str, 
             raise FederatedError(f'--missing is "{argument}", but must be COLUMN=CODES, such as chol=0 or age=-1,999')
         missing.setdefault(column, []).extend(code.strip() for code in codes.split(","))
     wishes = Wishes(str(options["target"]), names, str(options.get("group", "")), parse_maps(given.map), missing)
-    answers = dict(answer.partition("=")[::2] for answer in given.answer)
-    while True:
-        try:
-            result = draft(given.like, wishes, answers)
-            break
-        except Question as question:
-            settle(question, answers)
+    result = answering(given, partial(draft, given.like, wishes))
     print(f"Columns, drafted from {given.like}:\n{as_json(result.options['columns'])}", end="")
     print(*map(one_line, result.notes), VISIBLE, sep="\n")
     chosen = {name: value for name, value in options.items() if name not in ("target", "group")}
     recipe_of(new_training("table", **{**result.options, **chosen}))
     return {**result.options, **chosen}
+
+
+def with_labels(given: argparse.Namespace, options: Mapping[str, Any]) -> dict[str, Any]:
+    """The options of the recipe `image` with the sample's labels, which are shown."""
+    from ..recipes import recipe_class
+
+    warn_ignored(given, 'with the recipe "image"', "--yes")
+    # Says what to install if a library is missing.
+    recipe_class("image")
+    from ..recipes.image.labels import sample_labels
+
+    counts = answering(given, partial(sample_labels, given.like))
+    print(one_line(f"Labels in {given.like}: {', '.join(f'{label} ({count:,})' for label, count in counts.items())}."))
+    print("Invited sites will see the labels, but nothing else of the sample.")
+    return {**options, "labels": list(counts)}
+
+
+def answering(given: argparse.Namespace, read_sample: Callable[[dict[str, str]], T]) -> T:
+    """Asks what the sample leaves open, until it can be read."""
+    answers = dict(answer.partition("=")[::2] for answer in given.answer)
+    while True:
+        try:
+            return read_sample(answers)
+        except Question as question:
+            settle(question, answers)
 
 
 def as_json(columns: Sequence[Any]) -> str:

@@ -37,7 +37,7 @@ def parser() -> Parser:
     found = Parser("join", "Takes part in federated learning with data that stay on this machine.", FORMS)
     add = found.add_argument
     add("address", nargs="?", help="the coordinator, such as fed.example.org, or HOST:PORT of fed serve")
-    add("file", nargs="?", type=Path, help="CSV, Excel, JSON, JSON Lines, or an SQL query (.sql)")
+    add("file", nargs="?", type=Path, help="CSV, Excel, JSON, JSON Lines, an SQL query (.sql), or a folder of images")
     add("--dry-run", "--rehearse", action="store_true", help="show what would be trained and sent, and exit")
     add("--yes", action="store_true", help="consent without being asked, for scripts")
     add("--background", action="store_true", help="run as a service that restarts after a reboot")

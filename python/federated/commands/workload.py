@@ -20,7 +20,7 @@ def parser() -> Parser:
     found = Parser("workload create", "Creates a workload and its first model version. Sites then need only data.")
     add = found.add_argument
     add("name", metavar="NAME")
-    add("--recipe", required=True, help="chat, text, table, or MODULE:CLASS")
+    add("--recipe", required=True, help="chat, text, image, table, or MODULE:CLASS")
     add("--base", metavar="MODEL", help="base model: a name on the Hugging Face Hub, or a folder")
     add("--revision", help="revision of the base model (default: the newest)")
     add("--option", action="append", default=[], metavar="KEY=VALUE", help="option of the recipe: text, JSON or @FILE")
@@ -82,7 +82,9 @@ def create(options: argparse.Namespace, own: dict[str, Any]) -> dict[str, Any] |
     config = pairs("--config", options.config)
     # Before anybody edits a draft.
     server = server_of(options)
-    if options.like:
+    if options.like and options.recipe == "image":
+        own = drafting.with_labels(options, own)
+    elif options.like:
         own = drafting.drafted(options, own)
         if sys.stdin.isatty() and not options.yes:
             if (edited := drafting.reviewed(own)) is None:

@@ -13,6 +13,7 @@ from .sheet import text_of_cell
 # pandas writes 1.0 for 1 in a column with a gap. Three zeros may be thousands.
 WHOLE_NUMBER = re.compile(r"([+-]?\d+)[.,](?!000$)0+")
 SYNONYMS = {"true": "yes", "false": "no"}
+LABEL_COLUMNS = ("label", "category", "class")
 
 
 def class_name(cell: Any) -> str:

@@ -18,7 +18,12 @@ __all__ = ["RECIPES", "Examples", "Recipe", "describe", "first_revision", "new_t
 # PEFT imports bitsandbytes, which then asks for an optional kernel that training does not use.
 logging.getLogger("bitsandbytes.backends.cpu.ops").setLevel(logging.ERROR)
 
-RECIPES = {"chat": ".chat:ChatRevision2", "table": ".table:Table", "text": ".text:TextClassifier"}
+RECIPES = {
+    "chat": ".chat:ChatRevision2",
+    "image": ".image:ImageClassifier",
+    "table": ".table:Table",
+    "text": ".text:TextClassifier",
+}
 # Earlier revisions, which existing workloads and saved models still use.
 SUPERSEDED = {("chat", 1): ".chat:Chat", ("table", 1): ".table:Numbers", ("text", 1): ".text:Text"}
 OPTIONS_OF_0_3_0 = {
@@ -67,7 +72,8 @@ def new_training(recipe: str, **options: Any) -> dict[str, Any]:
     found = recipe_class(recipe)
     training = {"recipe": recipe, "recipe_revision": found.recipe_revision, "options": found.stored_options(options)}
     needs_loop = recipe not in RECIPES and found.train is Recipe.train
-    if found.recipe_revision > 1 or needs_loop or (recipe in RECIPES and "group" in options):
+    is_new = recipe in RECIPES and (recipe not in OPTIONS_OF_0_3_0 or "group" in options)
+    if found.recipe_revision > 1 or needs_loop or is_new:
         # Version 0.3.0 ignores the revision, and has neither the shared training loop nor groups.
         training["requires_fed"] = "0.4.0"
     return training
@@ -86,6 +92,8 @@ def first_revision(training: Mapping[str, Any], options: Mapping[str, Any], reas
     """The `training` as version 0.3.0 stores it."""
     name = training["recipe"]
     options = renamed(options, recipe_class(name, 1).options)
+    if name in RECIPES and name not in OPTIONS_OF_0_3_0:
+        raise FederatedError(f'{reason}, but the recipe "{name}" needs version 0.4.0 or later')
     if "requires_fed" in training:
         if not is_of_0_3_0(name, options):
             raise FederatedError(

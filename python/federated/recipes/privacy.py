@@ -18,9 +18,9 @@ from tqdm.auto import tqdm
 
 from .._island.task import Task
 from ..errors import FederatedError
-from .clipping import Unit, clipped_sum, trainable
+from .clipping import Unit, clip_factors, clipped_sum, trainable
 from .loop import micro_batches
-from .recipe import Recipe
+from .recipe import Recipe, Statistic
 
 DEFAULTS = {"delta": 1e-5, "sampling_rate": 0.2, "steps": 10}
 # Divides the noisy sum in place of the batch size, which is secret. With Adam it only scales the proximal term.
@@ -55,6 +55,24 @@ def uniform(count: int) -> Tensor:
 def gaussian(shape: Sequence[int], deviation: float) -> Tensor:
     noise: Tensor = deviation * torch.special.ndtri(uniform(math.prod(shape))).view(*shape)
     return noise
+
+
+def poisson_sample(count: int, rate: float) -> Tensor:
+    return (uniform(count) < rate).nonzero()[:, 0]
+
+
+def noisy_sum(statistic: Statistic, units: Sequence[Unit], mechanism: Mapping[str, Any]) -> Tensor:
+    """The mechanism of DP-SGD with other vectors than gradients, so a round costs the same."""
+    vectors = torch.zeros(len(units), statistic.size, dtype=torch.double)
+    with torch.no_grad():
+        for index, unit in enumerate(units):
+            vectors[index] = statistic.contributions(unit).mean(0).cpu()
+    vectors = (vectors * clip_factors(vectors.norm(dim=1, keepdim=True), 1)).nan_to_num()
+    total = torch.zeros(statistic.size, dtype=torch.double)
+    for _ in range(mechanism["steps"]):
+        total += vectors[poisson_sample(len(units), mechanism["sampling_rate"])].sum(0)
+        total += gaussian(total.shape, mechanism["noise_multiplier"])
+    return total
 
 
 def units_of(examples: Sequence[Any], groups: Sequence[Any], unit: str) -> list[Unit]:
@@ -92,12 +110,29 @@ class PrivateTrainer:
         """Trains the model in place for one round. Nothing here may depend on the number of units."""
         recipe, mechanism = self.recipe, mechanism_of(task)
         units = units_of(task.data.trained, task.data.groups, mechanism["unit"])
-        rate, clip_norm = mechanism["sampling_rate"], mechanism["clip_norm"]
         buffers = {name: buffer.clone() for name, buffer in net.named_buffers()} if not recipe.is_built_in else {}
         recipe.prepare(net, task.data.trained)
+        if statistic := recipe.private_statistic(net, task):
+            statistic.store(noisy_sum(statistic, units, mechanism))
+            # This round takes no step, so there is nothing to add the term to.
+            task.proximal(net)
+        else:
+            self.descend(net, task, units, mechanism)
+        if changed := [name for name, now in net.named_buffers() if not torch.equal(now, buffers.get(name, now))]:
+            raise FederatedError(
+                f'the buffer "{changed[0]}" is computed from the data without noise, so record-level privacy'
+                " cannot protect it"
+            )
+        self.paid[split_of(task)] += (
+            mechanism["steps"] * (mechanism["sampling_rate"] / mechanism["noise_multiplier"]) ** 2
+        )
+        task.confirm_record_privacy()
+
+    def descend(self, net: Any, task: Task, units: Sequence[Unit], mechanism: Mapping[str, Any]) -> None:
+        recipe, clip_norm = self.recipe, mechanism["clip_norm"]
         optimizer = recipe.make_private_optimizer(net, mechanism["learning_rate"])
         for _ in tqdm(range(mechanism["steps"]), f"round {task.round}/{task.total_rounds}", disable=None, leave=False):
-            sample = [units[index] for index in (uniform(len(units)) < rate).nonzero()[:, 0].tolist()]
+            sample = [units[index] for index in poisson_sample(len(units), mechanism["sampling_rate"]).tolist()]
             sums = clipped_sum(recipe, net, sample, clip_norm, recipe.is_rowwise)
             for parameter, summed in zip(trainable(net), sums, strict=True):
                 noise = gaussian(summed.shape or (1,), mechanism["noise_multiplier"] * clip_norm).view_as(summed)
@@ -106,13 +141,6 @@ class PrivateTrainer:
                 proximal.backward()
             optimizer.step()
         net.zero_grad()
-        if changed := [name for name, now in net.named_buffers() if not torch.equal(now, buffers.get(name, now))]:
-            raise FederatedError(
-                f'the buffer "{changed[0]}" is computed from the data without noise, so record-level privacy'
-                " cannot protect it"
-            )
-        self.paid[split_of(task)] += mechanism["steps"] * (rate / mechanism["noise_multiplier"]) ** 2
-        task.confirm_record_privacy()
 
     def evaluate(self, net: Any, task: Task) -> dict[str, float]:
         """After the last round, a classifier's accuracy over the held-out units, and their number, both with noise."""

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import math
 from abc import ABC, abstractmethod
-from collections.abc import Collection, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from functools import cached_property
 from pathlib import Path
-from typing import Any, ClassVar
+from typing import Any, ClassVar, NamedTuple
 
 import torch
 
@@ -33,6 +33,16 @@ def renamed(given: Mapping[str, Any], known: Collection[str]) -> dict[str, Any]:
         raise FederatedError('the option "longest" is an alias of "max_length"; give only max_length')
     other = {"longest": "max_length", "max_length": "longest"}
     return {other[name] if name not in known and other.get(name) in known else name: given[name] for name in given}
+
+
+class Statistic(NamedTuple):
+    """A sum of vectors of `size` numbers, which a round releases with noise in place of training."""
+
+    size: int
+    # A row for each example, made from that example alone. A unit's mean row is clipped to norm 1.
+    contributions: Callable[[Sequence[Any]], torch.Tensor]
+    # Puts the noisy sum into the model.
+    store: Callable[[torch.Tensor], None]
 
 
 class Recipe(ABC):
@@ -192,6 +202,10 @@ class Recipe(ABC):
     def make_private_optimizer(self, net: Any, learning_rate: float) -> torch.optim.Optimizer:
         """A new optimizer for one round of DP-SGD. It must not depend on the data."""
         return torch.optim.Adam((parameter for parameter in net.parameters() if parameter.requires_grad), learning_rate)
+
+    def private_statistic(self, net: Any, task: Task) -> Statistic | None:
+        """Under record-level privacy: what this round measures, or None if it trains. The data must not decide."""
+        return None
 
     def train(self, net: Any, task: Task) -> None:
         """Trains the model in place for one round."""

@@ -18,6 +18,7 @@ PIPELINES = {
     "CAUSAL_LM": "text-generation",
     "SequenceClassification": "text-classification",
     "SEQ_CLS": "text-classification",
+    "ImageClassification": "image-classification",
     "TokenClassification": "token-classification",
     "TOKEN_CLS": "token-classification",
 }
@@ -77,6 +78,7 @@ def card_of(folder: Path, text: str, statement: Mapping[str, Any]) -> str:
         loading = f'from {library} import {name}\n\nmodel = {name}.from_pretrained(".")'
         text += f"\n## Load this folder\n\n```python\n{loading}\n```\n"
     if (folder / RECIPE).exists() and library != "peft":
-        loading = 'import federated\n\nprint(federated.load(".").predict("new.csv"))'
+        rows = "new/" if kind == "ImageClassification" else "new.csv"
+        loading = f'import federated\n\nprint(federated.load(".").predict("{rows}"))'
         text += f"\n## Load this folder\n\n```python\n{loading}\n```\n"
     return "\n".join(["---", *lines, "---", "", text])

@@ -1,4 +1,4 @@
-"""A trained classifier of the recipe `text` as a model of transformers, or as an adapter of PEFT."""
+"""A trained classifier of the recipe `text` or `image` as a model of transformers, or as an adapter of PEFT."""
 
 from __future__ import annotations
 
@@ -24,20 +24,20 @@ def open_network(source: Path, base: Base, trained: bool = True) -> tuple[Any, A
 
 
 def open_classifier(source: Path, base: Base, trained: bool = True) -> tuple[Any, Any]:
-    """The model and its tokenizer."""
+    """The model and its tokenizer or image processor."""
     recipe, net = open_network(source, base, trained)
-    return net.as_classifier(), recipe.tokenizer
+    return net.as_classifier(), recipe.preprocessor
 
 
 def write_classifier(source: Path, folder: Path, base: Base) -> None:
-    net, tokenizer = open_classifier(source, base)
+    net, preprocessor = open_classifier(source, base)
     net.save_pretrained(folder)
-    write_companions(tokenizer, folder, base)
+    write_companions(preprocessor, folder, base)
 
 
-def write_companions(tokenizer: Any, folder: Path, base: Base) -> None:
+def write_companions(preprocessor: Any, folder: Path, base: Base) -> None:
     """Not the base's own tokenizer files, which know neither the padding nor the length that were trained."""
-    tokenizer.save_pretrained(folder)
+    preprocessor.save_pretrained(folder)
     for path in (*base.folder.glob("LICENSE*"), *base.folder.glob("NOTICE*")):
         shutil.copy(path, folder)
 
@@ -47,8 +47,11 @@ def write_classifier_adapter(source: Path, folder: Path, base: Base) -> None:
     from peft import get_peft_model
 
     recipe, net = open_network(source, base)
-    own, given = net.encoder.config, recipe.base_config
-    adds_layer = own.num_hidden_layers > given.num_hidden_layers
+    own, is_text = net.encoder.config, base.training["recipe"] == "text"
+    if not net.base_layers:
+        raise FederatedError(f'a {own.model_type} model has no layers for an adapter; export it in the format "merged"')
+    count = recipe.base_config.num_hidden_layers if is_text else 0
+    adds_layer = is_text and own.num_hidden_layers > count
     # PEFT can add a layer to BERT alone, and cannot change a config.
     if (adds_layer and own.model_type != "bert") or hasattr(own, "classifier_pooling"):
         raise FederatedError(
@@ -56,12 +59,13 @@ def write_classifier_adapter(source: Path, folder: Path, base: Base) -> None:
         )
     factors = {name.removeprefix("encoder."): value for name, value in net.state_dict().items() if ".lora_" in name}
     classifier = net.as_classifier(with_adapter=False)
-    count = given.num_hidden_layers
-    config = net.lora_config(recipe.given["rank"] or 1, modules_to_save=net.added_modules, task_type="SEQ_CLS")
+    # PEFT has no task type for image classification.
+    task = "SEQ_CLS" if is_text else None
+    config = net.lora_config(recipe.given["rank"] or 1, modules_to_save=net.added_modules, task_type=task)
     adapter = get_peft_model(classifier, config)
     adapter.load_state_dict({name.replace(".weight", ".default.weight"): one for name, one in factors.items()}, False)
     config = adapter.peft_config["default"]
     config.layer_replication = [(0, count), (count - 1, count)] if adds_layer else None
     config.base_model_name_or_path, config.revision = base.place, base.revision
     adapter.save_pretrained(folder, save_embedding_layers=False)
-    write_companions(recipe.tokenizer, folder, base)
+    write_companions(recipe.preprocessor, folder, base)

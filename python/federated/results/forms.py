@@ -14,7 +14,7 @@ from safetensors import safe_open
 
 from ..bases import Base, load, load_tokenizer, quiet
 from ..bases.chat_template import stop_ids, workload_template
-from ..bases.loading import from_files
+from ..bases.loading import from_files, load_image_processor
 from ..errors import FederatedError
 from .classifiers import open_classifier, write_classifier, write_classifier_adapter
 from .ollama import write_modelfile
@@ -117,7 +117,8 @@ def open_folder(folder: Path) -> tuple[Any, Any]:
     if not (folder / CONFIG).exists():
         raise FederatedError(f'"{folder}" does not contain a full model; export one with fed model export --as merged')
     (kind, *_) = json.loads((folder / CONFIG).read_text())["architectures"]
-    return from_files(getattr(transformers, kind), folder, dtype="auto"), load_tokenizer(folder)
+    load_preprocessor = load_image_processor if kind.endswith("ImageClassification") else load_tokenizer
+    return from_files(getattr(transformers, kind), folder, dtype="auto"), load_preprocessor(folder)
 
 
 def load_base(adapter: Path, base: Base) -> Any:

@@ -10,6 +10,7 @@ from pathlib import Path
 from typing import Any
 
 from .._client.tables import Table
+from ..bases import device
 from ..data import Row, Sheet, read
 from ..errors import FederatedError
 from ..models.model import is_a
@@ -51,7 +52,8 @@ class BasePredictor(ABC):
 
         Args:
             rows: The path of a data file, a list of dicts or a pandas DataFrame. A text model also accepts a list of
-                strings.
+                strings. An image model also accepts a folder, an image file or a list of paths, and adds the `path` to
+                each row of the result.
             threshold: With two classes, predict the positive one if its probability is at least this value.
             answers: Answers to questions about the file's format, as for `fed ask --answer`.
 
@@ -61,7 +63,7 @@ class BasePredictor(ABC):
         """
         is_frame = is_a(rows, "pandas", "DataFrame")
         if isinstance(rows, (str, Path)):
-            sheet = read(rows, self._recipe.columns, answers)
+            sheet = self._read(Path(rows), answers or {})
         else:
             records = self._records(rows)
             if not all(isinstance(record, Mapping) for record in records):
@@ -69,17 +71,26 @@ class BasePredictor(ABC):
             columns = list(dict.fromkeys(name for record in records for name in record))
             sheet = Sheet(columns, [Row(line, dict(record)) for line, record in enumerate(records, 1)], answers or {})
         predictions = self._predictions(sheet, threshold) if sheet.rows else {}
+        identifiers = self._identifiers(sheet)
         result = Table(
             {
+                **identifiers.get(line, {}),
                 self.target: one.value,
                 **{f"p({name})": one.probabilities.get(name) for name in self.class_names},
                 "note": one.note,
             }
-            for one in predictions.values()
+            for line, one in predictions.items()
         )
         for note in sheet.notes:
             warnings.warn(note, stacklevel=2)
         return result.frame().set_axis(rows.index) if is_frame else result
+
+    def _read(self, path: Path, answers: Mapping[str, str]) -> Sheet:
+        return read(path, self._recipe.columns, answers)
+
+    def _identifiers(self, sheet: Sheet) -> dict[int, dict[str, Any]]:
+        """By line: the cells with which a row of the result begins."""
+        return {}
 
     def _records(self, rows: Any) -> list[Any]:
         return list(rows.to_dict("records") if is_a(rows, "pandas", "DataFrame") else rows)
@@ -98,3 +109,37 @@ class BasePredictor(ABC):
         return Prediction(
             values[index], self.class_names[index], dict(zip(self.class_names, probabilities, strict=True))
         )
+
+
+class ClassifierPredictor(BasePredictor):
+    """Predicts labels with a model of transformers."""
+
+    target = "label"
+
+    def __init__(self, training: Mapping[str, Any], net: Any) -> None:
+        super().__init__(training)
+        self.net = net.eval().to(device())
+        self.class_names = [str(net.config.id2label[index]) for index in range(net.config.num_labels)]
+        # Labels that are numbers stay numbers.
+        given = {str(label): label for label in self._recipe.given["labels"]}
+        self._labels = [given.get(name, name) for name in self.class_names]
+
+    @abstractmethod
+    def _logits(self, inputs: Sequence[Any]) -> Any:
+        """A row for each input, on the CPU."""
+
+    def _classify_all(
+        self, inputs: Mapping[int, Any], problems: Mapping[int, str], threshold: float | None
+    ) -> dict[int, Prediction]:
+        """Both mappings and the result are by line."""
+        self._check_threshold(threshold, f"the labels are {', '.join(self.class_names):.200}")
+        result = {line: Prediction(None, problem, note=problem) for line, problem in problems.items()}
+        for line, row in zip(inputs, self._logits(list(inputs.values())).double().softmax(1).tolist(), strict=True):
+            result[line] = self._classify(row, threshold, self._labels)
+        return dict(sorted(result.items()))
+
+    def _report(self, examples: Sequence[Any]) -> dict[str, Any]:
+        from ..recipes.classifier.recipe import report_of
+
+        logits = self._logits([given for given, _ in examples])
+        return report_of(logits, examples, self.class_names, self._recipe.positive)

@@ -15,19 +15,19 @@ from ..data import Sheet
 from ..errors import FederatedError
 from ..models import adapt
 from .forms import open_folder
-from .predictions import BasePredictor, Prediction
+from .predictions import BasePredictor, ClassifierPredictor, Prediction
 from .text_predictor import TextPredictor
 
 # In the folder of a saved model: the workload's `training`, which says how rows are encoded.
 RECIPE = "recipe.json"
 # The recipes that have a predictor.
-PREDICTING = ("table", "text")
+PREDICTING = ("image", "table", "text")
 
 
 def load(folder: str | Path) -> Any:
-    """Load a saved model of the recipe `table` or `text`, and return its predictor. Needs no coordinator.
+    """Load a saved model of the recipe `table`, `text` or `image`, and return its predictor. Needs no coordinator.
 
-    Both kinds of predictor have `predict()`, `target`, `class_names` and `net`. See `Predictor`.
+    Every predictor has `predict()`, `target`, `class_names` and `net`. See `Predictor`.
 
     Args:
         folder: A model that a site has saved, or one that was exported in the format "merged".
@@ -35,9 +35,9 @@ def load(folder: str | Path) -> Any:
     folder = Path(folder)
     training = training_of(folder)
     if training.get("recipe") not in PREDICTING:
-        raise FederatedError(f'"{folder}" does not contain a saved "table" or "text" model')
-    if training["recipe"] == "text":
-        return TextPredictor(training, *open_folder(folder))
+        raise FederatedError(f'"{folder}" does not contain a saved "table", "text" or "image" model')
+    if training["recipe"] != "table":
+        return classifier_of(training, *open_folder(folder))
     predictor = Predictor(training)
     try:
         adapt(predictor.net).restore(folder / "model.safetensors")
@@ -46,6 +46,16 @@ def load(folder: str | Path) -> Any:
             f'"{folder / "model.safetensors"}" cannot be read: {error}. Copy the folder again'
         ) from None
     return predictor
+
+
+def classifier_of(training: Mapping[str, Any], net: Any, preprocessor: Any) -> ClassifierPredictor:
+    """The predictor of the recipe `text` or `image`, for a model of transformers."""
+    if training["recipe"] == "text":
+        return TextPredictor(training, net, preprocessor)
+    # Pillow is optional.
+    from .image_predictor import ImagePredictor
+
+    return ImagePredictor(training, net, preprocessor)
 
 
 def training_of(folder: Path) -> dict[str, Any]:

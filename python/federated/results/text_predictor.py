@@ -5,28 +5,21 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from ..bases import device
 from ..data import Sheet
 from ..data.numbers import is_missing
 from ..data.questions import question_column
 from ..data.sheet import text_of_cell
-from .predictions import BasePredictor, Prediction
+from .predictions import ClassifierPredictor, Prediction
 
 BATCH_SIZE = 32
 
 
-class TextPredictor(BasePredictor):
+class TextPredictor(ClassifierPredictor):
     """Classifies texts. `net` and `tokenizer` are those of transformers."""
 
-    target = "label"
-
     def __init__(self, training: Mapping[str, Any], net: Any, tokenizer: Any) -> None:
-        super().__init__(training)
-        self.net, self.tokenizer = net.eval().to(device()), tokenizer
-        self.class_names = [str(net.config.id2label[index]) for index in range(net.config.num_labels)]
-        options = self._recipe.given
-        # Labels that are numbers stay numbers.
-        self._labels = [{str(label): label for label in options["labels"]}.get(name, name) for name in self.class_names]
+        super().__init__(training, net)
+        self.tokenizer, options = tokenizer, self._recipe.given
         self._max_length = min(tokenizer.model_max_length, options.get("max_length") or options["longest"])
 
     def _records(self, rows: Any) -> list[Any]:
@@ -55,18 +48,8 @@ class TextPredictor(BasePredictor):
         return logits
 
     def _predictions(self, sheet: Sheet, threshold: float | None = None) -> dict[int, Prediction]:
-        self._check_threshold(threshold, f"the labels are {', '.join(self.class_names):.200}")
         column = question_column(sheet, asks=self._recipe.recipe_revision > 1)
         cells = {line: row.get(column) for line, row in sheet.rows}
         texts = {line: text_of_cell(cell) for line, cell in cells.items() if not is_missing(cell)}
         problems = {row.line: why for row, why in sheet.rejected} | dict.fromkeys(cells.keys() - texts, "no text")
-        result = {line: Prediction(None, problem, note=problem) for line, problem in problems.items()}
-        for line, row in zip(texts, self._logits(list(texts.values())).double().softmax(1).tolist(), strict=True):
-            result[line] = self._classify(row, threshold, self._labels)
-        return dict(sorted(result.items()))
-
-    def _report(self, examples: Sequence[Any]) -> dict[str, Any]:
-        from ..recipes.classifier.recipe import report_of
-
-        logits = self._logits([text for text, _ in examples])
-        return report_of(logits, examples, self.class_names, self._recipe.positive)
+        return self._classify_all(texts, problems, threshold)

@@ -64,7 +64,9 @@ def keep(
     ours = {folders.get(workload), *earlier_folders(before)} - {None}
     place = next(place for place in places if not place.exists() or place.name in ours or is_tuned)
     use = f"the model is in {place}"
-    if can_answer:
+    if (training or {}).get("recipe") == "image":
+        use += f"; try it with fed ask {shlex.quote(workload)} FOLDER"
+    elif can_answer:
         # Of an Island that has joined, fed ask knows the place.
         use += f'; try it with fed ask {shlex.quote(workload if training else str(place))} "TEXT"'
     elif (training or {}).get("recipe") == "table":
@@ -126,7 +128,7 @@ def listing(folder: Path) -> bytes:
 
 
 def held_out_report(model: Path, settings: Mapping[str, Any]) -> dict[str, Any]:
-    """How a table or text model does on this site's held-out rows, for fed status. The model is kept in any case."""
+    """How a model that predicts does on this site's held-out rows, for fed status. The model is kept in any case."""
     data = fingerprint(settings)
     try:
         predictor = load(model)

@@ -63,7 +63,7 @@ LANGUAGE plpgsql IMMUTABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
 DECLARE
-	built_in CONSTANT text[] := '{chat,table,text}';
+	built_in CONSTANT text[] := '{chat,image,table,text}';
 BEGIN
 	IF recipe NOT LIKE '%:%' AND recipe <> ALL (built_in) THEN
 		RAISE EXCEPTION USING

@@ -135,14 +135,17 @@ class Head(nn.Module):
 class PlainHead(nn.Module):
     """The head under record-level privacy. It has no statistics, whose noise would drown them."""
 
-    is_untrained = False
-
     def __init__(self, classes: int, width: int, has_bias: bool = True) -> None:
         super().__init__()
         self.has_bias = has_bias
         self.linear = nn.Linear(width, classes, has_bias)
         for parameter in self.parameters():
             nn.init.zeros_(parameter)
+
+    @property
+    def is_untrained(self) -> bool:
+        """Whether the next round would measure statistics."""
+        return False
 
     def forward(self, embeddings: Tensor) -> Tensor:
         logits: Tensor = LOGIT_SCALE * BIAS_INPUT * self.linear(embeddings / BIAS_INPUT)

@@ -9,8 +9,6 @@ import torch
 from peft import LoraConfig, get_peft_model
 from torch import Tensor, nn
 
-from .head import Head, PlainHead
-
 # PEFT puts an adapter's name into the names of its tensors, and leaves it out of files.
 IN_MODULE, IN_FILE = re.compile(r"(\.lora_[AB])\.default(\.weight)$"), re.compile(r"(\.lora_[AB])(\.weight)$")
 
@@ -26,18 +24,21 @@ class Network(nn.Module):
     """An embedding is the input of the classifier's last layer, less `offset`, divided by `scale`.
 
     Training and export thus run the same code of transformers. Only the head and LoRA are in the state dict: all else
-    comes from the base's files, or is in `added_modules`, which are set the same way everywhere.
+    comes from the base's files, or is in `added_modules`, which are set the same way everywhere. `head` is the head's
+    class, and `rank` that of LoRA, or 0.
     """
 
     def __init__(
-        self, classifier: Any, offset: float, scale: float, added_modules: list[str], has_statistics: bool = True
+        self, classifier: Any, offset: float, scale: float, added_modules: list[str], head: Any, rank: int
     ) -> None:
         super().__init__()
         self.last_name = linear_layers(classifier)[-1]
         self.added_modules = added_modules
         added = tuple(f"{name}." for name in added_modules)
         self.base_layers = [name for name in linear_layers(classifier) if not f"{name}.".startswith(added)]
-        self.is_transposed = not isinstance(classifier.get_submodule(self.base_layers[0]), nn.Linear)
+        self.is_transposed = any(
+            not isinstance(classifier.get_submodule(name), nn.Linear) for name in self.base_layers[:1]
+        )
         last = classifier.get_submodule(self.last_name)
         classifier.set_submodule(self.last_name, nn.Identity())
         # Whitening would amplify the noise of dropout.
@@ -45,9 +46,11 @@ class Network(nn.Module):
             if isinstance(part, nn.Dropout):
                 part.p = 0.0
         self.encoder = classifier.requires_grad_(False)
-        self.head = (Head if has_statistics else PlainHead)(last.out_features, last.in_features, last.bias is not None)
+        self.head = head(last.out_features, last.in_features, last.bias is not None)
         self.offset, self.scale = offset, scale
-        self.has_adapter = False
+        self.has_adapter = rank > 0
+        if self.has_adapter:
+            self.encoder = get_peft_model(self.encoder, self.lora_config(rank))
         self.register_state_dict_post_hook(keep_trained)
         self.register_load_state_dict_pre_hook(name_adapter)
 
@@ -55,10 +58,6 @@ class Network(nn.Module):
         return LoraConfig(
             r=rank, lora_alpha=2 * rank, target_modules=self.base_layers, fan_in_fan_out=self.is_transposed, **options
         )
-
-    def add_adapter(self, rank: int) -> None:
-        self.encoder = get_peft_model(self.encoder, self.lora_config(rank))
-        self.has_adapter = True
 
     def train(self, mode: bool = True) -> Network:
         super().train(mode)

@@ -4,18 +4,23 @@ from __future__ import annotations
 
 from abc import abstractmethod
 from collections import Counter
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any, ClassVar
 
 import torch
 from torch import Tensor
+from tqdm.auto import tqdm
+from transformers import AutoConfig
 
 from ..._island.task import Task
+from ...bases.loading import from_files
 from ...data.classes import classes
 from ..loop import micro_batches
 from ..metrics import classification_report, positive_class
-from ..recipe import Examples, Recipe
+from ..recipe import Examples, Recipe, Statistic
+from .centring import RADII, CentredHead
 from .head import LOGIT_SCALE
+from .network import Network
 
 Example = tuple[Any, int]
 # Config keys with the values under which a round computes the plain mean of the updates.
@@ -57,12 +62,35 @@ class Classifier(Recipe):
         return self.is_frozen and self.is_built_in
 
     @abstractmethod
+    def network(self, for_export: bool) -> Network:
+        """An export is in float32, whatever the device."""
+
+    @abstractmethod
     def encode(self, inputs: Sequence[Any]) -> Mapping[str, Tensor]:
         """The arguments of the encoder for a batch."""
 
     @abstractmethod
     def input_length(self, given: Any) -> int:
         """Its size in tokens."""
+
+    def build(self) -> Network:
+        net: Network = self.network(for_export=False).to(self.device)
+        return net
+
+    def labelled_config(self) -> Any:
+        """The base's config with the workload's labels."""
+        config = from_files(AutoConfig, self.folder)
+        config.id2label = dict(enumerate(self.class_names))
+        config.label2id = {name: index for index, name in config.id2label.items()}
+        config.problem_type = "single_label_classification"
+        return config
+
+    def save_embeddings(self, embeddings: Mapping[Any, Tensor]) -> None:
+        """Gets each new batch of the frozen encoder. A recipe with a slow encoder keeps them on the disk."""
+
+    def split_keys(self, examples: Iterable[Any]) -> Iterable[Any]:
+        """An input stays on one side, even if it occurs with several labels."""
+        return (given for given, _ in examples)
 
     def label(self, example: Example) -> str:
         return self.class_names[example[1]]
@@ -74,11 +102,22 @@ class Classifier(Recipe):
         """In the order of the examples. Gradients need examples that fit one micro-batch."""
         found = self.embeddings if self.is_frozen else {}
         new = list({example[0]: example for example in examples if example[0] not in found}.values())
-        for part in micro_batches(self, new):
-            inputs = [given for given, _ in part]
-            with self.autocast():
-                found.update(zip(inputs, net.embed(**self.encode(inputs)), strict=True))
+        if new:
+            found.update(self.run_encoder(net, new))
         return torch.stack([found[given] for given, _ in examples])
+
+    def run_encoder(self, net: Any, examples: Sequence[Example]) -> Iterator[tuple[Any, Tensor]]:
+        """Each input with its embedding. A terminal shows the time that is left."""
+        is_quiet = None if self.is_frozen else True
+        with tqdm(desc="computing embeddings", total=len(examples), disable=is_quiet, leave=False, delay=1) as bar:
+            for part in micro_batches(self, examples):
+                inputs = [given for given, _ in part]
+                with self.autocast():
+                    batch = dict(zip(inputs, net.embed(**self.encode(inputs)), strict=True))
+                if self.is_frozen:
+                    self.save_embeddings(batch)
+                yield from batch.items()
+                bar.update(len(part))
 
     def truth(self, examples: Sequence[Example]) -> Tensor:
         return torch.tensor([label for _, label in examples], device=self.device)
@@ -102,6 +141,14 @@ class Classifier(Recipe):
 
     def make_private_optimizer(self, net: Any, learning_rate: float) -> torch.optim.Optimizer:
         return self.make_optimizer(net, learning_rate, 0)
+
+    def private_statistic(self, net: Any, task: Task) -> Statistic | None:
+        # At least two rounds are left for training.
+        is_early = task.round <= min(len(RADII), task.total_rounds - 2)
+        if not (isinstance(net.head, CentredHead) and net.head.can_centre and is_early and can_sum(task)):
+            return None
+        centre = net.head.statistics
+        return Statistic(centre.sums.shape[1], lambda unit: centre.contributions(self.embed(net, unit)), centre.store)
 
     def train(self, net: Any, task: Task) -> None:
         if not (net.head.is_untrained and can_sum(task)):

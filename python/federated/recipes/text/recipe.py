@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from functools import cached_property
 from typing import Any, ClassVar
 
@@ -14,6 +14,7 @@ from ...bases.loading import from_files
 from ...data import Sheet
 from ...errors import FederatedError
 from ..classifier import Classifier, Network
+from ..classifier.head import Head, PlainHead
 from ..recipe import Examples
 from .encoder import added_modules, added_patterns, is_added, own_pooling, pass_embedding, set_pooling
 from .texts import COLUMNS, labelled_texts, length_note
@@ -67,17 +68,13 @@ class TextClassifier(Classifier):
         limit = getattr(self.base_config, "max_position_embeddings", None) or self.given["max_length"]
         return int(limit - 2 if limit % 8 == 2 else limit)
 
-    def build(self) -> Network:
-        net: Network = self.network(for_export=False).to(self.device)
-        return net
+    @property
+    def preprocessor(self) -> Any:
+        return self.tokenizer
 
     def network(self, for_export: bool) -> Network:
-        """An export is in float32, whatever the device."""
-        config = from_files(AutoConfig, self.folder)
-        config.id2label = dict(enumerate(self.class_names))
-        config.label2id = {name: index for index, name in config.id2label.items()}
+        config = self.labelled_config()
         config.pad_token_id = self.tokenizer.pad_token_id
-        config.problem_type = "single_label_classification"
         mean_layer = set_pooling(config, self.resolved_options()["pooling"] == "mean")
         options = {
             "config": config,
@@ -88,10 +85,8 @@ class TextClassifier(Classifier):
         kind = AutoModelForSequenceClassification
         classifier = load(kind, self.folder, **options) if for_export else self.load_base(kind, True, **options)
         offset, scale = pass_embedding(classifier, mean_layer)
-        net = Network(classifier, offset, scale, added_modules(classifier, mean_layer), self.privacy is None)
-        if not self.is_frozen:
-            net.add_adapter(self.given["rank"])
-        return net
+        head = PlainHead if self.privacy else Head
+        return Network(classifier, offset, scale, added_modules(classifier, mean_layer), head, self.given["rank"])
 
     def examples(self, sheet: Sheet) -> Examples:
         found, left_out = labelled_texts(sheet, self.labels, self.class_names)
@@ -103,10 +98,6 @@ class TextClassifier(Classifier):
         note = length_note(self.tokenizer, [text for text, _ in found.values()], self.tokenizer.model_max_length)
         examples.note = "\n".join(filter(None, [note, *self.notes_on_statistics(examples)]))
         return examples
-
-    def split_keys(self, examples: Iterable[Any]) -> Iterable[Any]:
-        """A text stays on one side, even if it occurs with several labels."""
-        return (text for text, _ in examples)
 
     def show(self, example: Any) -> str:
         text = example[0] if len(example[0]) <= 400 else f"{example[0][:400]} …"

@@ -6,12 +6,12 @@ from collections.abc import Sequence
 from typing import Any
 
 from ...data import Sheet
-from ...data.classes import Lookup
-from ...data.mapping import site_mapping
+from ...data.classes import LABEL_COLUMNS, Lookup
 from ...data.numbers import is_missing
 from ...data.sheet import text_of_cell
+from ..classifier.labels import row_labels
 
-TEXT_COLUMNS, LABEL_COLUMNS = ("text", "message", "note"), ("label", "category", "class")
+TEXT_COLUMNS = ("text", "message", "note")
 COLUMNS = (*TEXT_COLUMNS, *LABEL_COLUMNS)
 
 
@@ -20,19 +20,9 @@ def labelled_texts(
 ) -> tuple[dict[int, tuple[str, int]], dict[int, str]]:
     """The examples by line, and the reason for each other line."""
     text = sheet.need("text", "the texts", *TEXT_COLUMNS)
-    label = sheet.need("label", "the labels", *LABEL_COLUMNS)
-    mapping = site_mapping(sheet, "label")
-    found, left_out = {}, {}
-    for line, row in sheet.rows:
-        index = labels.index(mapping(row.get(label)))
-        if is_missing(row.get(text)):
-            left_out[line] = "no text"
-        elif index is None:
-            known = ", ".join(map(str, names[:12])) + (f" and {len(names) - 12} more" if len(names) > 12 else "")
-            given = text_of_cell(row.get(label)).strip()
-            left_out[line] = f'label is "{given}", but the labels are {known}' if given else "no label"
-        else:
-            found[line] = (text_of_cell(row[text]), index)
+    indexes, left_out = row_labels(sheet, labels, names)
+    left_out |= {line: "no text" for line, row in sheet.rows if is_missing(row.get(text))}
+    found = {line: (text_of_cell(row[text]), indexes[line]) for line, row in sheet.rows if line not in left_out}
     return found, left_out
 
 

@@ -1,0 +1,158 @@
+"""A folder of images, or a table of their paths, as a sheet with a row for each file."""
+
+from __future__ import annotations
+
+import hashlib
+import json
+import mimetypes
+import os
+from collections.abc import Mapping
+from dataclasses import dataclass, field, replace
+from pathlib import Path
+
+from PIL import Image
+from tqdm.auto import tqdm
+
+from ..errors import FederatedError
+from .cache import Cache
+from .classes import LABEL_COLUMNS
+from .folders import files_in
+from .images import Unusable, decode, format_of
+from .numbers import is_missing
+from .reader import read
+from .sheet import FileLine, Row, Sheet, text_of_cell
+
+PATH_COLUMNS = ("path", "file", "filename", "file name", "filepath", "file path", "image", "image path")
+PATIENT_COLUMNS = ("patient", "patient id", "patientid", "subject", "subject id")
+COLUMNS = (*PATH_COLUMNS, *LABEL_COLUMNS)
+
+
+@dataclass(frozen=True)
+class Picture:
+    """An image that stays on the disk. Pictures with the same pixels are equal, whatever their files."""
+
+    digest: str
+    path: Path = field(compare=False, repr=False)
+    name: str = field(compare=False, repr=False)
+
+    def open(self) -> Image.Image:
+        """Raises Unusable if the file has changed since it was read."""
+        image = decode(self.path).image
+        if pixel_digest(image) != self.digest:
+            raise Unusable("it has changed")
+        return image
+
+
+@dataclass
+class ImageSheet(Sheet):
+    """`paths` has the file of each row. After scan(), `pictures` has its image, and other rows are rejected."""
+
+    paths: dict[int, Path] = field(default_factory=dict)
+    pictures: dict[int, Picture] = field(default_factory=dict)
+
+    def add(self, number: int, name: str, values: dict[str, object], path: Path, problem: str = "") -> None:
+        line = FileLine(number)
+        line.name = name
+        if problem:
+            self.rejected.append((Row(line, values), problem))
+        else:
+            self.rows.append(Row(line, values))
+            self.paths[line] = path
+
+
+def list_images(path: Path, answers: Mapping[str, str]) -> ImageSheet:
+    """Of a folder or a table. No image is opened yet."""
+    if path.is_dir():
+        return of_folder(path, answers)
+    if is_image(path):
+        raise FederatedError(f'"{path}" is a single image; give a folder of images, or a table of their paths')
+    return of_table(read(path, COLUMNS, answers), path.parent)
+
+
+def images_to_classify(path: Path, answers: Mapping[str, str]) -> ImageSheet:
+    """One image is allowed too, and subfolders are no labels."""
+    if is_image(path):
+        return of_table(Sheet(["path"], [Row(1, {"path": str(path)})], answers), Path())
+    sheet = list_images(path, answers)
+    return replace(sheet, columns=["path"]) if path.is_dir() else sheet
+
+
+def is_image(path: Path) -> bool:
+    """Also of a type or size that is not supported."""
+    try:
+        return bool(format_of(path))
+    except Unusable:
+        return path.is_file() and (mimetypes.guess_type(path)[0] or "").startswith("image/")
+
+
+def of_folder(folder: Path, answers: Mapping[str, str]) -> ImageSheet:
+    """The label is the name of the outermost subfolder. The next one may name a patient."""
+    sheet = ImageSheet(["path"], [], answers, found={"path": "path"})
+    for number, path in enumerate(files_in(folder), 1):
+        # A file name need not be valid UTF-8.
+        name = os.fsencode(path.relative_to(folder)).decode(errors="replace")
+        values: dict[str, object] = {
+            "path": name,
+            **dict(zip(("label", "subfolder"), name.split("/")[:-1], strict=False)),
+        }
+        sheet.columns += [column for column in values if column not in sheet.columns]
+        sheet.add(number, name, values, path, "hidden" if path.name.startswith(".") else "")
+    if not sheet.rows:
+        raise FederatedError(f'the folder "{folder}" has no images')
+    return sheet
+
+
+def of_table(table: Sheet, folder: Path) -> ImageSheet:
+    """Relative paths begin at `folder`."""
+    column = table.need("path", "the paths of the images", *PATH_COLUMNS)
+    sheet = ImageSheet(**{**vars(table), "rows": []})
+    for line, row in table.rows:
+        name = text_of_cell(row.get(column)).strip()
+        if is_missing(name):
+            sheet.rejected.append((Row(line, row), "no path"))
+        else:
+            # The table may have been written on Windows.
+            sheet.add(line, f"{name} (line {line})", row, folder / name.replace("\\", "/"))
+    return sheet
+
+
+def scan(sheet: ImageSheet, cache: Cache) -> dict[int, str]:
+    """Decodes each new file, one at a time. Returns a pseudonym of the patient for each line whose file names one."""
+    known, seen, patients = cache.load(), {}, {}
+    for row in tqdm(sheet.rows, "reading images", unit=" files", disable=None, leave=False, delay=2):
+        path = sheet.paths[row.line]
+        try:
+            key = file_digest(path)
+            seen[key] = known.get(key) or seen.get(key) or describe(path)
+        except Unusable as problem:
+            sheet.rejected.append((row, str(problem)))
+            continue
+        digest, _, patient = seen[key].partition(" ")
+        sheet.pictures[row.line] = Picture(digest, path, getattr(row.line, "name", path.name))
+        if patient:
+            patients[row.line] = patient
+    cache.add({key: value for key, value in seen.items() if key not in known})
+    cache.retain(seen)
+    sheet.rows = [row for row in sheet.rows if row.line in sheet.pictures]
+    content = [[values, sheet.pictures[line].digest, patients.get(line)] for line, values in sheet.rows]
+    sheet.digest = hashlib.sha256(json.dumps(content, default=str).encode()).hexdigest()
+    return patients
+
+
+def describe(path: Path) -> str:
+    image, patient = decode(path)
+    return f"{pixel_digest(image)} {patient and hashlib.sha256(patient.encode(errors='replace')).hexdigest()[:16]}"
+
+
+def pixel_digest(image: Image.Image) -> str:
+    return hashlib.sha256(f"{image.size}".encode() + image.tobytes()).hexdigest()
+
+
+def file_digest(path: Path) -> str:
+    """Raises Unusable for other and oversized files, without reading them."""
+    format_of(path)
+    found = hashlib.sha256()
+    with path.open("rb") as file:
+        while part := file.read(1 << 20):
+            found.update(part)
+    return found.hexdigest()

@@ -1,0 +1,5 @@
+"""The recipe `image`: classifies images."""
+
+from .recipe import ImageClassifier
+
+__all__ = ["ImageClassifier"]

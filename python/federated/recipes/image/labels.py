@@ -1,0 +1,80 @@
+"""The labels and patients of a site's images."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Mapping
+from pathlib import Path
+from typing import Any
+
+from ...data.classes import LABEL_COLUMNS, class_name, plain_class
+from ...data.image_sheet import PATIENT_COLUMNS, ImageSheet, is_image, list_images
+from ...data.numbers import is_missing
+from ...data.sheet import GROUP
+from ...errors import FederatedError
+
+# Names of folders that divide a data set, and are no classes.
+SPLITS = {"train", "training", "test", "testing", "val", "valid", "validation"}
+LAYOUT = "Put the images in a subfolder for each class, or give a table with the columns path and label"
+
+
+def check_layout(sheet: ImageSheet, path: Path) -> None:
+    if not path.is_dir():
+        return
+    names = {row["label"].casefold() for _, row in sheet.rows if "label" in row}
+    if not names:
+        raise FederatedError(f'the folder "{path}" has no subfolders with images. {LAYOUT}')
+    if names <= SPLITS and "subfolder" in sheet.columns:
+        raise FederatedError(
+            f'the subfolders of "{path}" are {", ".join(sorted(names))}, which are not classes; give one of them'
+        )
+
+
+def sample_labels(path: Path, answers: Mapping[str, str]) -> dict[str, int]:
+    """The labels of a sample, each with its number of images."""
+    sheet = list_images(path, answers)
+    check_layout(sheet, path)
+    column = sheet.need("label", "the labels", *LABEL_COLUMNS)
+    sheet.refuse_unused_answers()
+    # The images of a table need not be at hand.
+    cells = [row.get(column) for line, row in sheet.rows if not path.is_dir() or is_image(sheet.paths[line])]
+    spellings: dict[str, str] = {}
+    names = (plain_class(cell) for cell in cells if cell is not None and str(cell).strip())
+    counts = Counter(spellings.setdefault(class_name(name), name) for name in names)
+    if len(counts) < 2:
+        raise FederatedError(f'"{path}" has images of fewer than two classes. {LAYOUT}')
+    return dict(sorted(counts.items()))
+
+
+def add_dicom_patients(sheet: ImageSheet, patients: Mapping[int, str]) -> None:
+    """As the column "patient", unless the site has its own."""
+    if not patients or any(sheet.matches(name) for name in PATIENT_COLUMNS):
+        return
+    if len(set(patients.values())) == 1 and sheet.answers.get(GROUP) != "patient":
+        sheet.notes.append("All DICOM files have the same PatientID, so it is not used to tell patients apart.")
+        return
+    sheet.columns.append("patient")
+    for line, row in sheet.rows:
+        row["patient"] = patients.get(line)
+    sheet.notes.append('The column "patient" is the PatientID of the DICOM files.')
+
+
+def merge_patients(sheet: ImageSheet, column: str) -> None:
+    """Gives patients who share an image the same name, so that duplicates too stay on one side of the split."""
+    parents: dict[Any, Any] = {}
+
+    def root(node: tuple[int, str]) -> tuple[int, str]:
+        while parents.setdefault(node, node) != node:
+            parents[node] = node = parents[parents[node]]
+        return node
+
+    # Patients sort before images, so the root of a group is a patient if it has one.
+    for line, row in sheet.rows:
+        if not is_missing(row.get(column)):
+            patient = (0, plain_class(row[column]).casefold())
+            first, second = sorted([root(patient), root((1, sheet.pictures[line].digest))])
+            parents[second] = first
+    for line, row in sheet.rows:
+        is_image_alone, name = root((1, sheet.pictures[line].digest))
+        if not is_image_alone:
+            row[column] = name

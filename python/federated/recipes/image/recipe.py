@@ -1,0 +1,172 @@
+"""The recipe `image`."""
+
+from __future__ import annotations
+
+import hashlib
+import json
+import math
+import os
+import sys
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from functools import cached_property
+from pathlib import Path
+from typing import Any, ClassVar
+
+import torch
+from PIL import Image
+from torch import Tensor
+from transformers import AutoModelForImageClassification
+
+from ..._client.display import one_line
+from ...bases.loading import load, load_image_processor
+from ...data import Sheet
+from ...data.cache import Cache
+from ...data.image_sheet import COLUMNS, PATIENT_COLUMNS, ImageSheet, Picture, list_images, scan
+from ...data.images import Unusable
+from ...data.sheet import GROUP, FileLine
+from ...data.summary import NAMED_FILES
+from ...errors import FederatedError
+from ..classifier import Classifier, Network
+from ..classifier.centring import CentredHead
+from ..classifier.head import LOGIT_SCALE, Head
+from ..classifier.labels import row_labels
+from ..recipe import Examples
+from .contact_sheet import as_seen, contact_sheet
+from .encoder import check_encoder, embedding_norm, is_last_layer
+from .labels import add_dicom_patients, check_layout, merge_patients
+
+
+class ImageClassifier(Classifier):
+    """A head on the embeddings of an image encoder."""
+
+    columns = COLUMNS
+    options: ClassVar[Mapping[str, Any]] = {"labels": None, "rank": 0, "positive": "", "group": "", "scale": 0.0}
+    # The noisy estimate of the embeddings' spread is too high rather than too low, which makes gradients smaller.
+    private_training: ClassVar[Mapping[str, float]] = {**Classifier.private_training, "clip_norm": LOGIT_SCALE / 2}
+
+    def __init__(self, training: Mapping[str, Any]) -> None:
+        super().__init__(training)
+        if type(scale := self.given["scale"]) not in (int, float) or not 0 <= scale < math.inf:
+            raise FederatedError(f'option "scale" is {scale!r:.80}, but must be a positive number')
+
+    def resolved_options(self) -> dict[str, Any]:
+        return {"scale": self.scale}
+
+    @cached_property
+    def scale(self) -> float:
+        """Divides the embeddings."""
+        return float(self.given["scale"] or embedding_norm(self.load_classifier(True), self.preprocessor))
+
+    @cached_property
+    def preprocessor(self) -> Any:
+        return load_image_processor(self.folder)
+
+    def load_classifier(self, for_export: bool) -> Any:
+        config = self.labelled_config()
+        if hasattr(config, "drop_path_rate"):
+            config.drop_path_rate = 0.0
+        kind, options = AutoModelForImageClassification, {"ignore_mismatched_sizes": True, "may_lack": is_last_layer}
+        options["config"] = config
+        classifier = load(kind, self.folder, **options) if for_export else self.load_base(kind, True, **options)
+        check_encoder(classifier, self.given["rank"])
+        return classifier
+
+    def network(self, for_export: bool) -> Network:
+        head = CentredHead if self.privacy else Head
+        return Network(self.load_classifier(for_export), 0.0, self.scale, ["classifier"], head, self.given["rank"])
+
+    def read_data(self, path: Path, answers: Mapping[str, str]) -> Sheet:
+        sheet = list_images(path, answers)
+        check_layout(sheet, path)
+        add_dicom_patients(sheet, scan(sheet, Cache(self.cache_file, "files")))
+        return sheet
+
+    def examples(self, sheet: Sheet) -> Examples:
+        assert isinstance(sheet, ImageSheet)
+        labels, left_out = row_labels(sheet, self.labels, self.class_names)
+        found = {line: (sheet.pictures[line], label) for line, label in labels.items()}
+        # Under record-level privacy no example may change sides because of another one.
+        if not self.privacy and (column := self.group_column(sheet)):
+            merge_patients(sheet, column)
+        # Without a salt, hold_out() would split like version 0.3.0, which ignores split_keys().
+        self.split_salt = self.split_salt or ""
+        examples = self.hold_out(sheet, found, left_out)
+        pictures = {picture for picture, _ in found.values()}
+        self.restore_embeddings(pictures)
+        copies = len(found) - len(pictures)
+        note = f"Duplicates of another image: {copies:,}." if copies else ""
+        examples.note = "\n".join(filter(None, [note, *self.notes_on_statistics(examples)]))
+        return examples
+
+    def group_column(self, sheet: Sheet) -> str | None:
+        if sheet.answers.get(GROUP) == "none" and not self.protects_persons:
+            sheet.found[GROUP] = ""
+            return None
+        return super().group_column(sheet) or sheet.find(GROUP, *PATIENT_COLUMNS)
+
+    @cached_property
+    def encoder_digest(self) -> str:
+        return hashlib.sha256(json.dumps([self.training["base"], self.scale], sort_keys=True).encode()).hexdigest()[:16]
+
+    def cache_key(self, picture: Picture) -> str:
+        return f"{self.encoder_digest} {picture.digest}"
+
+    def restore_embeddings(self, pictures: Iterable[Picture]) -> None:
+        """Those of other images leave the memory and the disk."""
+        by_key, cache = {self.cache_key(picture): picture for picture in pictures}, Cache(self.cache_file, "embeddings")
+        cache.retain(by_key)
+        self.embeddings = {one: self.embeddings[one] for one in by_key.values() if one in self.embeddings}
+        saved = cache.load()
+        # The consent screen has computed some before the site had a cache.
+        self.save_embeddings(
+            {one: vector for one, vector in self.embeddings.items() if self.cache_key(one) not in saved}
+        )
+        for key, vector in saved.items():
+            if key in by_key and by_key[key] not in self.embeddings:
+                self.embeddings[by_key[key]] = torch.frombuffer(bytearray(vector), dtype=torch.float32).to(self.device)
+
+    def save_embeddings(self, embeddings: Mapping[Any, Tensor]) -> None:
+        vectors = {self.cache_key(picture): vector.cpu().numpy().tobytes() for picture, vector in embeddings.items()}
+        Cache(self.cache_file, "embeddings").add(vectors)
+
+    def encode(self, inputs: Sequence[Picture]) -> Mapping[str, Tensor]:
+        return {"pixel_values": pixel_values(self.preprocessor, inputs).to(self.device)}
+
+    def input_length(self, given: Picture) -> int:
+        """The patches of a usual vision transformer."""
+        return 256
+
+    def show(self, example: Any) -> str:
+        width, height = as_seen(self.preprocessor, opened(example[0])).size
+        return f"{example[0].name}, as {width} x {height} pixels  →  {self.label(example)}"
+
+    def preview(self, examples: Examples, name: str) -> Iterator[str]:
+        if len(files := [line for line in examples.left_out if isinstance(line, FileLine)]) > NAMED_FILES:
+            yield "All files that are left out:"
+            yield from (f"    {line.name}: {examples.left_out[line]}" for line in files)
+        by_label: dict[str, list[Picture]] = {}
+        for example in sorted([*examples.trained, *examples.held_out], key=lambda example: example[1]):
+            by_label.setdefault(self.label(example), []).append(example[0])
+        sheet = contact_sheet(by_label, lambda picture: as_seen(self.preprocessor, opened(picture)))
+        path = Path(f"{name}-contact-sheet.png").absolute()
+        try:
+            with open(path, "wb", opener=lambda file, flags: os.open(file, flags, 0o600)) as file:
+                sheet.save(file, "PNG")
+        except OSError as error:
+            yield f"The contact sheet {path} cannot be written ({error.strerror}); run this in another folder."
+        else:
+            yield f"The contact sheet {path} shows images as the model will see them. It is not sent."
+
+
+def pixel_values(processor: Any, pictures: Sequence[Picture]) -> Tensor:
+    """Only one image at a time has its full size."""
+    return torch.cat([processor(opened(picture), return_tensors="pt")["pixel_values"] for picture in pictures])
+
+
+def opened(picture: Picture) -> Image.Image:
+    try:
+        return picture.open()
+    except Unusable as problem:
+        # The error of a task is sent to the coordinator, so it must not name the file.
+        print(one_line(f"fed: {picture.name}: {problem}"), file=sys.stderr, flush=True)
+        raise FederatedError("an image was changed or removed after the data were read") from None
