@@ -73,9 +73,11 @@ SET search_path = pg_catalog, pg_temp
 AS $$
 DECLARE
 	own CONSTANT federated.islands := federated.require_group();
-	member_id CONSTANT bigint := (SELECT i.id FROM federated.islands i
-								  WHERE i.host_id = require_member.host_id AND i.group_name = own.host_id AND i.retired_at IS NULL);
+	member_id bigint;
 BEGIN
+	-- Only host_id is in WHERE: a plan from the time when the group was small would scan all its members.
+	SELECT CASE WHEN i.group_name = own.host_id AND i.retired_at IS NULL THEN i.id END INTO member_id
+	FROM federated.islands i WHERE i.host_id = require_member.host_id;
 	IF member_id IS NULL THEN
 		RAISE EXCEPTION USING
 			ERRCODE = 'insufficient_privilege',
@@ -221,6 +223,8 @@ GRANT EXECUTE ON FUNCTION @extschema@.federated_members() TO federated_island;
 CREATE OR REPLACE FUNCTION @extschema@.federated_heartbeat_members(host_ids text[]) RETURNS void
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pg_catalog, pg_temp
+-- The planner takes a new group for a few rows, and would compare each member with each name.
+SET enable_nestloop = off SET jit = off
 AS $$
 DECLARE
 	own CONSTANT federated.islands := federated.require_group();
