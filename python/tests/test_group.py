@@ -42,12 +42,12 @@ class Group:
         self.trained: list[str] = []
         register(cluster, "acme", CAP)
         self.server = federated.connect(cluster.dsn("alice"))
-        self.server.publish("shared", {"w": np.zeros(1)})
+        self.server.publish("grouped", {"w": np.zeros(1)})
         (folder / "trust").write_text("{}")
         write_members(folder / "members", {})
         files = {"members": folder / "members", "state_dir": folder / "state", "trust": folder / "trust"}
         island = Island("acme", dsn=cluster.dsn("acme"), env=None, url=None, **files)
-        self.conversation = Conversation(island._arguments("shared"), island._env, self.events.put)
+        self.conversation = Conversation(island._arguments("grouped"), island._env, self.events.put)
         self.thread = threading.Thread(target=serve_tasks, args=(self.conversation, self.worker))
         self.thread.start()
         self.until_loaded()
@@ -85,8 +85,8 @@ class Group:
     def run(self, rounds: int, **config: Any) -> tuple[federated.Run, float]:
         """Returns the session, and how far it has moved the model."""
         self.trained.clear()
-        before = self.server.version("shared").load({"w": np.zeros(1)})["w"][0]
-        run = self.server.start("shared", rounds, **config).wait(show=False)
+        before = self.server.version("grouped").load({"w": np.zeros(1)})["w"][0]
+        run = self.server.start("grouped", rounds, **config).wait(show=False)
         assert run.status == "completed"
         return run, float(run.last().load({"w": np.zeros(1)})["w"][0] - before)
 
