@@ -19,6 +19,7 @@ from collections.abc import Callable, Iterator, Mapping
 from functools import cache
 from pathlib import Path
 from typing import Any
+from unittest import mock
 
 import federated
 import numpy as np
@@ -38,7 +39,7 @@ from quality import datasets
 from quality.tables import drafted
 from quality.text import ENCODER
 
-ROUNDS = 4
+ROUNDS = 3
 # In full, and with --quick.
 TENANTS = (200, 20)
 # Of each tenant. With 200 tenants, that is nearly all of Adult's and Banking77's training rows.
@@ -223,7 +224,9 @@ def flower_figures(data: Path, tenants: int) -> Figures:
     counts: list[int] = []
     server = ServerApp(server_fn=lambda _: ServerAppComponents(strategy=strategy, config=ServerConfig(num_rounds=ROUNDS)))
     backend: Any = {"client_resources": {"num_cpus": 1, "num_gpus": 0}, "init_args": {"num_cpus": 1, "include_dashboard": False, "_node_ip_address": "127.0.0.1"}}
-    run_simulation(server, ClientApp(client_fn=client_of), tenants, backend_config=backend)
+    # Ray's API server queries the metadata addresses of cloud providers, even without dashboard and usage statistics.
+    with mock.patch("ray._private.node.Node.start_api_server"):
+        run_simulation(server, ClientApp(client_fn=client_of), tenants, backend_config=backend)
     if counts != [tenants] * ROUNDS:
         raise RuntimeError(f"Flower's rounds had {counts} updates")
     seconds, cpu = (clocks[-1] - clocks[1]) / (ROUNDS - 1)
@@ -263,14 +266,15 @@ def main() -> None:
         training, rows = workload(recipe, given.data, count)
         ours, tenth = federated_figures(training, rows, True), federated_figures(training, rows.head(len(rows) // 10), False)
         results[recipe] = {f"{count} tenants": ours, f"{count // 10} tenants": tenth, "plain loop": (loop := loop_figures(training, rows))}
-        if recipe == "table":
-            # In a process of its own, so that the memory is Flower's alone.
-            code = f"from quality.tenants import *; print(json.dumps(flower_figures(Path(sys.argv[1]), {count})))"
-            done = subprocess.run([sys.executable, "-c", code, given.data], stdout=subprocess.PIPE, text=True, check=True)
-            results[recipe]["Flower's simulation"] = json.loads(done.stdout.splitlines()[-1])
         show(recipe, results[recipe])
         for what, value, bound in aims(ours, tenth, loop):
             print(f"- {what}: {value:.3g}, at most {bound:g}: {'met' if value <= bound else 'MISSED'}", flush=True)
+    # In a process of its own, so that the memory is Flower's alone.
+    code = f"from quality.tenants import *; print(json.dumps(flower_figures(Path(sys.argv[1]), {count})))"
+    quiet = {**os.environ, "RAY_USAGE_STATS_ENABLED": "0", "FLWR_TELEMETRY_ENABLED": "0"}
+    done = subprocess.run([sys.executable, "-c", code, given.data], env=quiet, stdout=subprocess.PIPE, text=True, check=True)
+    results["table"]["Flower's simulation"] = json.loads(done.stdout.splitlines()[-1])
+    show("table, beside Flower", results["table"])
     (given.results / "tenants.json").write_text(json.dumps(results, indent=2) + "\n")
 
 

@@ -16,7 +16,7 @@ from quality.federation import examples_of
 from quality.tenants import ADULT, TENANTS, Figures, Provider, Trainer, arguments, show, workload
 
 ROUNDS = 10
-SIGMAS = (4, 12)
+SIGMA = 4
 # Training alone is measured for so many tenants.
 ALONE = 20
 
@@ -41,7 +41,7 @@ def main() -> None:
     results = {"a tenant alone, mean": {name: statistics.fmean(one[name] for one in alone) for name in alone[0]}}
     with contextlib.ExitStack() as stack:
         provider = Provider(stack, training, rows, "--compare", "no", "--use", "joint")
-        for sigma in (None, *SIGMAS):
+        for sigma in (None, SIGMA):
             noise = {} if sigma is None else {"dp_sigma": sigma, "dp_adaptive_clip": {}}
             run = provider.creator.start("bench", ROUNDS, min_participants=provider.tenants, base_version="1", make_current="always", publish="last", seed=0, **noise)
             run.wait()
