@@ -221,6 +221,7 @@ aggregate_slices(const FedPlan *plan, int first, int count, ReturnSetInfo *rsinf
 	{
 		CHECK_FOR_INTERRUPTS();
 		aggregate_slice(pass, output, slice, rsinfo);
+		fed_page_writer_start_flush();
 	}
 	fed_pass_close(pass);
 	close_output(output);

@@ -27,6 +27,7 @@
 #include "access/table.h"
 #include "access/tableam.h"
 #include "access/xact.h"
+#include "access/xlog.h"
 #include "base/compat.h"
 #include "executor/executor.h"
 #include "pages/layout.h"
@@ -93,6 +94,16 @@ fed_page_writer_add(FedPageWriter *writer, int page_no, const void *data, Size b
 	table_tuple_insert(writer->table, slot, GetCurrentCommandId(true), writer->options, NULL);
 	fed_insert_into_indexes(writer->target, slot, writer->executor);
 	ResetPerTupleExprContext(writer->executor);
+}
+
+/*
+ * fed_page_writer_start_flush has the WAL writer flush what has been added so far
+ * while the caller goes on. The commit then has little left to wait for.
+ */
+void
+fed_page_writer_start_flush(void)
+{
+	XLogSetAsyncXactLSN(XactLastRecEnd);
 }
 
 /* fed_page_writer_close frees the writer; locks stay. */
