@@ -12,6 +12,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "common/log.h"
 #include "common/output.h"
 #include "model/modelfile.h"
 
@@ -32,19 +33,14 @@ typedef struct Fetch
 	uint64_t	total;			/* and of all */
 } Fetch;
 
-/* Puts n values as little-endian float32 in the place of encoded ones. */
-static bool
-widen(FedBytes *bytes, FedEncoding encoding, size_t n, FedError *err)
+/* Puts n values as little-endian float32 in the place of encoded ones; values has room for them. */
+static void
+widen(FedBytes *bytes, FedEncoding encoding, size_t n, float *values)
 {
-	float	   *values = malloc(n * sizeof(float) + 1);
-
-	if (values == NULL)
-		return fed_error_memory(err);
 	fed_decode_plain(encoding, bytes->data, values, n);
 	fed_floats_to_wire(values, n);
 	fed_bytes_free(bytes);
-	*bytes = (FedBytes) {(const uint8_t *) values, n * sizeof(float), free, values};
-	return true;
+	*bytes = (FedBytes) {(const uint8_t *) values, n * sizeof(float)};
 }
 
 /* Of a slice, in pieces; the next one, which is on its way, would not fit where the system keeps it meanwhile. */
@@ -68,7 +64,8 @@ hash_slice(const Fetch *fetch, const FedBytes *bytes, uint8_t *hash, FedError *e
 
 /* len: of the slice as it is used; following: as in fed_model_slice. */
 static bool
-take_slice(const Fetch *fetch, uint64_t slice, uint64_t following, size_t len, uint8_t *hash, SliceUse use, void *arg, FedError *err)
+take_slice(const Fetch *fetch, uint64_t slice, uint64_t following, size_t len, float *scratch, uint8_t *hash, SliceUse use,
+		   void *arg, FedError *err)
 {
 	FedBytes	bytes = {0};
 	bool		narrow = fetch->encoding != FED_ENCODING_F32;
@@ -81,8 +78,9 @@ take_slice(const Fetch *fetch, uint64_t slice, uint64_t following, size_t len, u
 	if (ok && bytes.len != expected)
 		ok = fed_error_set(err, FED_ERR_PROTOCOL, "slice %llu of the model has %zu bytes, expected %zu",
 						   (unsigned long long) slice, bytes.len, expected);
-	ok = ok && (!narrow || widen(&bytes, fetch->encoding, len / 4, err)) &&
-		hash_slice(fetch, &bytes, hash, err) &&
+	if (ok && narrow)
+		widen(&bytes, fetch->encoding, len / 4, scratch);
+	ok = ok && hash_slice(fetch, &bytes, hash, err) &&
 		use(arg, slice * FED_SLICE_BYTES, bytes.data, bytes.len, err);
 	fed_bytes_free(&bytes);
 	return ok;
@@ -99,23 +97,40 @@ is_as_stated(const Fetch *fetch, const uint8_t *digest, FedError *err)
 
 /* Every slice of a section; digest is that of what was used. */
 static bool
-take_section(const Fetch *fetch, SliceUse use, void *arg, uint8_t digest[FED_SHA256_BYTES], FedError *err)
+take_slices(const Fetch *fetch, SliceUse use, void *arg, uint8_t digest[FED_SHA256_BYTES], FedError *err)
 {
 	uint64_t	total = fetch->section == FED_SECTION_FROZEN ? fetch->manifest->frozen_bytes : fetch->manifest->parameters * 4;
 	uint64_t	slices = fed_slice_count(total);
 	uint8_t    *hashes = malloc((size_t) slices * FED_SHA256_BYTES + 1);
-	bool		ok = hashes != NULL || fed_error_memory(err);
+	float	   *scratch = malloc(FED_SLICE_BYTES);
+	bool		ok = (hashes != NULL && scratch != NULL) || fed_error_memory(err);
 
 	for (uint64_t slice = 0; ok && slice < slices; slice++)
 	{
 		size_t		len = fed_slice_length(total, slice);
 
-		ok = take_slice(fetch, slice, slices - slice - 1, len, hashes + slice * FED_SHA256_BYTES, use, arg, err) &&
+		ok = take_slice(fetch, slice, slices - slice - 1, len, scratch, hashes + slice * FED_SHA256_BYTES, use, arg, err) &&
 			fed_step(fetch->step, fetch->before + slice * FED_SLICE_BYTES + len, fetch->total, err);
 	}
-	ok = ok && fed_vector_digest(hashes, slices, digest, err) && is_as_stated(fetch, digest, err);
+	ok = ok && fed_vector_digest(hashes, slices, digest, err);
+	free(scratch);
 	free(hashes);
 	return ok;
+}
+
+/* The same, verified. */
+static bool
+take_section(const Fetch *fetch, SliceUse use, void *arg, uint8_t digest[FED_SHA256_BYTES], FedError *err)
+{
+	if (!take_slices(fetch, use, arg, digest, err))
+		return false;
+	if (!is_as_stated(fetch, digest, NULL) && fed_transport_bypass_cache(fetch->t))
+	{
+		fed_log_warning("the model from the coordinator's cache does not match its digest; downloading it again without the cache");
+		if (!take_slices(fetch, use, arg, digest, err))
+			return false;
+	}
+	return is_as_stated(fetch, digest, err);
 }
 
 typedef struct VectorFile
@@ -203,6 +218,7 @@ typedef struct ModelTarget
 {
 	const FedModel *model;
 	uint8_t    *data;
+	float	   *values;			/* room for a slice, aligned */
 } ModelTarget;
 
 static bool
@@ -219,14 +235,11 @@ static bool
 write_vector(void *arg, uint64_t first_byte, const uint8_t *data, size_t len, FedError *err)
 {
 	ModelTarget *target = arg;
-	float	   *values = malloc(len + 1);
 
-	if (values == NULL)
-		return fed_error_memory(err);
-	memcpy(values, data, len);
-	fed_floats_to_wire(values, len / 4);
-	fed_model_write_vector(target->model, target->data, first_byte / 4, len / 4, values);
-	free(values);
+	(void) err;
+	memcpy(target->values, data, len);
+	fed_floats_to_wire(target->values, len / 4);
+	fed_model_write_vector(target->model, target->data, first_byte / 4, len / 4, target->values);
 	return true;
 }
 
@@ -238,9 +251,13 @@ fill(FedTransport *t, const FedManifest *manifest, ModelTarget *target, const Fe
 	Fetch		frozen = {t, manifest, FED_SECTION_FROZEN, FED_ENCODING_F32, step, 0, total};
 	Fetch		vector = {t, manifest, FED_SECTION_VECTOR, FED_ENCODING_F32, step, manifest->frozen_bytes, total};
 	uint8_t		digest[FED_SHA256_BYTES];
+	bool		ok;
 
-	return take_section(&frozen, write_frozen, target, digest, err) &&
+	target->values = malloc(FED_SLICE_BYTES);
+	ok = (target->values != NULL || fed_error_memory(err)) && take_section(&frozen, write_frozen, target, digest, err) &&
 		take_section(&vector, write_vector, target, digest, err);
+	free(target->values);
+	return ok;
 }
 
 static bool

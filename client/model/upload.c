@@ -8,6 +8,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "server/sender.h"
+
 /* The server refuses such a value by its number; here its tensor is known. */
 static bool
 check_finite(const FedModel *model, uint64_t first, const float *values, size_t n, FedError *err)
@@ -40,28 +42,41 @@ read_section(const FedModelFile *file, FedSection section, uint64_t first_byte, 
 	return true;
 }
 
-/* Hashed and sent in turn: what is overlapped for updates, which come every round, would save little here. */
+typedef struct SliceBuffer
+{
+	float		data[FED_SLICE_VALUES];
+	uint8_t		hash[FED_SHA256_BYTES];
+} SliceBuffer;
+
+typedef struct Source
+{
+	const FedModelFile *file;
+	SliceBuffer *buffers;		/* one for each slice in flight */
+} Source;
+
+static bool
+load_slice(const void *arg, int place, FedOutgoing *slice, FedError *err)
+{
+	const Source *source = arg;
+	SliceBuffer *buffer = &source->buffers[place];
+
+	slice->data = buffer->data;
+	slice->hash = buffer->hash;
+	return read_section(source->file, slice->section, slice->slice * FED_SLICE_BYTES, slice->len, buffer->data, err) &&
+		(fed_sha256(buffer->data, slice->len, buffer->hash) || fed_digest_error(err));
+}
+
 static bool
 put_section(FedTransport *t, int64_t version_id, const FedModelFile *file, FedSection section, uint64_t total,
 			const FedSliceSet *present, uint64_t before, uint64_t grand_total, const FedStep *step, FedError *err)
 {
-	uint8_t		hash[FED_SHA256_BYTES];
-	void	   *buffer = malloc(FED_SLICE_BYTES);
-	bool		ok = buffer != NULL || fed_error_memory(err);
+	const Source source = {file, malloc(FED_SLICES_IN_FLIGHT * sizeof(SliceBuffer))};
+	const FedUpload upload = {.of_model = true, .id = version_id, .section = section, .bytes = total, .present = present,
+	.load = load_slice, .arg = &source, .step = step, .before = before, .total = grand_total};
+	FedReply	none = {0};
+	bool		ok = (source.buffers != NULL || fed_error_memory(err)) && fed_send_slices(t, &upload, &none, err);
 
-	for (uint64_t slice = 0; ok && slice < fed_slice_count(total); slice++)
-	{
-		size_t		bytes = fed_slice_length(total, slice);
-
-		if (!fed_slice_set_has(present, slice))
-		{
-			ok = read_section(file, section, slice * FED_SLICE_BYTES, bytes, buffer, err) &&
-				(fed_sha256(buffer, bytes, hash) || fed_digest_error(err)) &&
-				fed_put_model_slice(t, version_id, section, slice, hash, buffer, bytes, err);
-		}
-		ok = ok && fed_step(step, before + slice * FED_SLICE_BYTES + bytes, grand_total, err);
-	}
-	free(buffer);
+	free(source.buffers);
 	return ok;
 }
 

@@ -6,27 +6,20 @@
 
 #include <string.h>
 
+#include "server/sender.h"
+
 /* How often an update is begun anew when the server has lost a part of it. */
 #define MAX_RESTARTS 3
 
-/* The slices that are missing; stops early when one is rejected. */
 static bool
-put_slices(FedTransport *t, int64_t update_id, const FedSpool *spool, const FedSliceSet *present, const FedStep *step,
-		   FedReply *out, FedError *err)
+point_at_slice(const void *arg, int place, FedOutgoing *slice, FedError *err)
 {
-	uint64_t	bytes = spool->delta.len;
+	const FedSliced *update = arg;
 
-	for (uint64_t slice = 0; slice < fed_slice_count(bytes); slice++)
-	{
-		if (!fed_slice_set_has(present, slice) &&
-			!fed_put_slice(t, update_id, slice, spool->hashes + slice * FED_SHA256_BYTES, spool->delta.data + slice * FED_SLICE_BYTES,
-						   fed_slice_length(bytes, slice), out, err))
-			return false;
-		if (out->status == FED_REPLY_REJECTED)
-			return true;
-		if (!fed_step(step, slice * FED_SLICE_BYTES + fed_slice_length(bytes, slice), bytes, err))
-			return false;
-	}
+	(void) place;
+	(void) err;
+	slice->hash = update->hashes + slice->slice * FED_SHA256_BYTES;
+	slice->data = update->data + slice->slice * FED_SLICE_BYTES;
 	return true;
 }
 
@@ -56,7 +49,6 @@ send_once(FedTransport *t, const FedSpool *spool, const FedStep *step, FedReply 
 {
 	const FedSliced update = {spool->delta.data, spool->delta.len, spool->hashes};
 	FedSliceSet present = {0};
-	int64_t		update_id;
 	bool		ok = fed_slice_set_init(&present, fed_slice_count(spool->delta.len), err) && begin(t, spool, out, &present, err);
 
 	if (ok && out->direct && fed_put_on_nodes(t, out->update_id, &update, step))
@@ -64,10 +56,12 @@ send_once(FedTransport *t, const FedSpool *spool, const FedStep *step, FedReply 
 	*begun = ok && out->status == FED_REPLY_UPLOADING;
 	if (*begun)
 	{
-		update_id = out->update_id;
-		ok = put_slices(t, update_id, spool, &present, step, out, err) &&
+		const FedUpload upload = {.id = out->update_id, .bytes = update.bytes, .present = &present, .load = point_at_slice,
+		.arg = &update, .step = step, .total = update.bytes};
+
+		ok = fed_send_slices(t, &upload, out, err) &&
 			(out->status == FED_REPLY_REJECTED ||
-			 fed_commit_update(t, update_id, spool->digest, spool->num_samples, spool->metrics, out, err));
+			 fed_commit_update(t, upload.id, spool->digest, spool->num_samples, spool->metrics, out, err));
 	}
 	fed_slice_set_free(&present);
 	return ok;

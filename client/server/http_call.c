@@ -16,9 +16,8 @@
 #include <string.h>
 #include <sys/socket.h>
 
-#include <curl/curl.h>
-
 #include "common/stop.h"
+#include "server/http_transfer.h"
 #include "server/proxy.h"
 #include "server/url.h"
 
@@ -28,18 +27,6 @@
  * a request by default: their words for it come first.
  */
 #define STALLED_SECONDS 130L
-
-struct FedHttp
-{
-	CURL	   *curl;			/* NULL: not used yet */
-	char	   *url;			/* without "/" at its end */
-	char	   *ca_file;
-	bool		insecure;
-	bool		local;
-	double		silence;		/* that is borne; 0: STALLED_SECONDS */
-	char		address[64];	/* that was tried last: the server's, or a proxy's */
-	char		port[8];
-};
 
 static char *
 copy_or_null(const char *text)
@@ -84,7 +71,9 @@ void
 fed_http_disconnect(FedHttp *http)
 {
 	curl_easy_cleanup(http->curl);
+	curl_multi_cleanup(http->multi);
 	http->curl = NULL;
+	http->multi = NULL;
 }
 
 void
@@ -104,18 +93,8 @@ fed_http_close(FedHttp *http)
 	free(http);
 }
 
-/* The body that arrives */
-typedef struct Collected
-{
-	char	   *data;
-	size_t		len;
-	size_t		size;
-	size_t		max;
-	bool		too_long;
-} Collected;
-
 static bool
-make_room(Collected *c, size_t more)
+make_room(FedHttpBody *c, size_t more)
 {
 	size_t		size = c->size == 0 ? 4096 : c->size;
 	char	   *data;
@@ -140,7 +119,7 @@ make_room(Collected *c, size_t more)
 static size_t
 collect(char *data, size_t unit, size_t n, void *arg)
 {
-	Collected  *c = arg;
+	FedHttpBody *c = arg;
 
 	(void) unit;				/* always 1 */
 	if (!make_room(c, n))
@@ -272,7 +251,7 @@ no_answer(const FedHttp *http, CURLcode code, FedError *err)
 
 /* Why there is no answer. Texts with times in them would be new at every attempt. */
 static bool
-transfer_error(const FedHttp *http, const Collected *c, CURLcode code, const char *text, FedError *err)
+transfer_error(const FedHttp *http, const FedHttpBody *c, CURLcode code, const char *text, FedError *err)
 {
 	switch (code)
 	{
@@ -299,49 +278,57 @@ transfer_error(const FedHttp *http, const Collected *c, CURLcode code, const cha
 	}
 }
 
-static bool
-perform(FedHttp *http, Collected *c, FedHttpAnswer *out, FedError *err)
+bool
+fed_http_prepare(FedHttp *http, const FedHttpRequest *request, FedHttpTransfer *transfer, FedError *err)
 {
-	char		text[CURL_ERROR_SIZE] = "";
-	CURL	   *curl = http->curl;
-	CURLcode	code;
+	CURL	   *curl = transfer->curl;
+
+	transfer->body.max = request->max_bytes;
+	if (!make_room(&transfer->body, 0))
+		return fed_error_memory(err);
+	transfer->body.data[0] = '\0';
+	return (make_headers(request, &transfer->headers) && set_limits(curl, http) && set_trust(curl, http) &&
+			set_request(curl, http, request, transfer->headers) &&
+			SET(ERRORBUFFER, transfer->error) && SET(WRITEFUNCTION, collect) && SET(WRITEDATA, &transfer->body)) ||
+		fed_error_set(err, FED_ERR_LOCAL, "libcurl could not set up the request");
+}
+
+bool
+fed_http_conclude(const FedHttp *http, const FedHttpTransfer *transfer, CURLcode code, FedHttpAnswer *out, FedError *err)
+{
 	curl_off_t	retry_after = 0;
 	char	   *type;
 
-	if (!SET(ERRORBUFFER, text) || !SET(WRITEFUNCTION, collect) || !SET(WRITEDATA, c) || !make_room(c, 0))
-		return fed_error_memory(err);
-	c->data[0] = '\0';
-	code = curl_easy_perform(curl);
-	curl_easy_setopt(curl, CURLOPT_ERRORBUFFER, NULL);
+	memset(out, 0, sizeof(*out));
+	curl_easy_getinfo(transfer->curl, CURLINFO_RESPONSE_CODE, &out->status);
+	out->aborted = code == CURLE_GOT_NOTHING || code == CURLE_HTTP2_STREAM;
 	if (code != CURLE_OK)
-		return transfer_error(http, c, code, text, err);
-	curl_easy_getinfo(curl, CURLINFO_RESPONSE_CODE, &out->status);
-	curl_easy_getinfo(curl, CURLINFO_RETRY_AFTER, &retry_after);
+		return transfer_error(http, &transfer->body, code, transfer->error, err);
+	curl_easy_getinfo(transfer->curl, CURLINFO_RETRY_AFTER, &retry_after);
 	out->retry_after = (double) retry_after;
-	if (curl_easy_getinfo(curl, CURLINFO_CONTENT_TYPE, &type) == CURLE_OK && type != NULL)
+	if (curl_easy_getinfo(transfer->curl, CURLINFO_CONTENT_TYPE, &type) == CURLE_OK && type != NULL)
 		snprintf(out->type, sizeof(out->type), "%s", type);
-	out->body = c->data;
-	out->len = c->len;
+	out->body = transfer->body.data;
+	out->len = transfer->body.len;
 	return true;
 }
 
 bool
 fed_http_call(FedHttp *http, const FedHttpRequest *request, FedHttpAnswer *out, FedError *err)
 {
-	Collected	c = {.max = request->max_bytes};
-	struct curl_slist *headers = NULL;
+	FedHttpTransfer transfer = {0};
 	bool		ok;
 
 	memset(out, 0, sizeof(*out));
 	if (http->curl == NULL && (http->curl = curl_easy_init()) == NULL)
 		return fed_error_memory(err);
 	curl_easy_reset(http->curl);	/* keeps connections */
-	ok = (make_headers(request, &headers) && set_limits(http->curl, http) && set_trust(http->curl, http) &&
-		  set_request(http->curl, http, request, headers)) ||
-		fed_error_set(err, FED_ERR_LOCAL, "libcurl could not set up the request");
-	ok = ok && perform(http, &c, out, err);
+	transfer.curl = http->curl;
+	ok = fed_http_prepare(http, request, &transfer, err) &&
+		fed_http_conclude(http, &transfer, curl_easy_perform(http->curl), out, err);
+	curl_easy_setopt(http->curl, CURLOPT_ERRORBUFFER, NULL);
 	if (!ok)
-		free(c.data);
-	curl_slist_free_all(headers);
+		free(transfer.body.data);
+	curl_slist_free_all(transfer.headers);
 	return ok;
 }

@@ -41,6 +41,7 @@ typedef struct FedHttpRequest
 typedef struct FedHttpAnswer
 {
 	long		status;
+	bool		aborted;		/* after a failure: the server ended the request without a response */
 	double		retry_after;	/* seconds; 0: not said */
 	char		type[32];		/* Content-Type, as far as it fits; "": not said */
 	char	   *body;			/* malloc'd, NUL-terminated */
@@ -56,7 +57,7 @@ extern void fed_http_close(FedHttp *http);
 /* Seconds without a byte that the next calls bear; 0, as at first: as long as a server may work on an answer. */
 extern void fed_http_bear(FedHttp *http, double silence);
 
-/* Gives up the connections that are kept. */
+/* Gives up the connections that are kept. All streams (http_stream.h) must be closed first. */
 extern void fed_http_disconnect(FedHttp *http);
 
 /*

@@ -1,6 +1,6 @@
 /*
  * pq_call.c
- *		One statement over libpq: sent, waited for, judged.
+ *		Statements over libpq, alone or in a pipeline: sent, waited for, judged.
  */
 #include "server/pq_call.h"
 
@@ -75,19 +75,47 @@ next_result(const FedPqLink *link, PGresult **res, FedError *err)
 	return true;
 }
 
-PGresult *
-fed_pq_collect(const FedPqLink *link, FedError *err)
+static bool
+flush(const FedPqLink *link, FedError *err)
 {
-	PGresult   *res = NULL;
+	int			unsent;
 
-	if (!next_result(link, &res, err))
-		return NULL;
-	fed_pq_end_rows(link);
-	if (PQresultStatus(res) == PGRES_TUPLES_OK || PQresultStatus(res) == PGRES_COMMAND_OK)
+	while ((unsent = PQflush(link->conn)) > 0)
+	{
+		if (!move(link, true, err))
+			return false;
+	}
+	return unsent == 0 || fed_pq_error(link->conn, err);
+}
+
+static bool
+succeeded(const PGresult *res)
+{
+	return PQresultStatus(res) == PGRES_TUPLES_OK || PQresultStatus(res) == PGRES_COMMAND_OK;
+}
+
+/* The result if it is a success. Otherwise it is cleared. */
+static PGresult *
+judge(const FedPqLink *link, PGresult *res, FedError *err)
+{
+	if (succeeded(res))
 		return res;
 	server_error(link->conn, res, err);
 	PQclear(res);
 	return NULL;
+}
+
+PGresult *
+fed_pq_collect(const FedPqLink *link, FedError *err)
+{
+	PGresult   *res = NULL;
+	PGresult   *rest;
+
+	if (!next_result(link, &res, err))
+		return NULL;
+	while (next_result(link, &rest, NULL) && rest != NULL)
+		PQclear(rest);
+	return judge(link, res, err);
 }
 
 bool
@@ -96,7 +124,6 @@ fed_pq_send(const FedPqLink *link, const char *sql, bool binary, int n, const Fe
 	const char *values[FED_PQ_MAX_PARAMS];
 	int			lengths[FED_PQ_MAX_PARAMS];
 	int			formats[FED_PQ_MAX_PARAMS];
-	int			unsent;
 
 	for (int i = 0; i < n; i++)
 	{
@@ -106,12 +133,7 @@ fed_pq_send(const FedPqLink *link, const char *sql, bool binary, int n, const Fe
 	}
 	if (!PQsendQueryParams(link->conn, sql, n, NULL, values, lengths, formats, binary ? 1 : 0))
 		return fed_pq_error(link->conn, err);
-	while ((unsent = PQflush(link->conn)) > 0)
-	{
-		if (!move(link, true, err))
-			return false;
-	}
-	return unsent == 0 || fed_pq_error(link->conn, err);
+	return flush(link, err);
 }
 
 PGresult *
@@ -120,35 +142,87 @@ fed_pq_call(const FedPqLink *link, const char *sql, bool binary, int n, const Fe
 	return fed_pq_send(link, sql, binary, n, params, err) ? fed_pq_collect(link, err) : NULL;
 }
 
-bool
-fed_pq_begin_rows(const FedPqLink *link, const char *sql, int n, const FedPqParam *params, FedError *err)
+/* libpq 13 has no pipeline mode. There, a statement is sent when the one before has been answered. */
+#ifdef LIBPQ_HAS_PIPELINING
+#define ENTER_PIPELINE(pipeline, link, err) (PQenterPipelineMode((link)->conn) || fed_pq_error((link)->conn, err))
+#define END_TRANSACTION(conn) PQpipelineSync(conn)
+#define EXIT_PIPELINE(conn) PQexitPipelineMode(conn)
+#define ENDS_STATEMENT(res) (PQresultStatus(res) == PGRES_PIPELINE_SYNC)
+#else
+#define ENTER_PIPELINE(pipeline, link, err) fed_pq_pipeline_suspend(pipeline, link, err)
+#define END_TRANSACTION(conn) true
+#define EXIT_PIPELINE(conn) true
+#define ENDS_STATEMENT(res) ((res) == NULL)
+#endif
+
+/* Receives the next statement's result. If its commit fails, that error follows the result and replaces it. */
+static bool
+receive(FedPqPipeline *pipeline, const FedPqLink *link, FedError *err)
 {
-	return fed_pq_send(link, sql, true, n, params, err) && (PQsetSingleRowMode(link->conn) || fed_pq_error(link->conn, err));
+	PGresult  **kept = &pipeline->results[pipeline->received % FED_PQ_PIPELINE_DEPTH];
+	PGresult   *res;
+
+	while (next_result(link, &res, err))
+	{
+		if (ENDS_STATEMENT(res))
+		{
+			PQclear(res);
+			pipeline->received++;
+			return true;
+		}
+		if (res != NULL && (*kept == NULL || succeeded(*kept)))
+		{
+			PQclear(*kept);
+			*kept = res;
+		}
+		else
+			PQclear(res);
+		/* After an error of libpq itself, such as lack of memory, the end may never come. */
+		if (PQstatus(link->conn) != CONNECTION_OK || (!succeeded(*kept) && PQresultErrorField(*kept, PG_DIAG_SQLSTATE) == NULL))
+			return fed_pq_error(link->conn, err);
+	}
+	return false;
+}
+
+bool
+fed_pq_pipeline_send(FedPqPipeline *pipeline, const FedPqLink *link, const char *sql, bool binary, int n,
+					 const FedPqParam *params, FedError *err)
+{
+	if (!ENTER_PIPELINE(pipeline, link, err) || !fed_pq_send(link, sql, binary, n, params, err))
+		return false;
+	pipeline->sent++;
+	return (END_TRANSACTION(link->conn) || fed_pq_error(link->conn, err)) && flush(link, err);
 }
 
 PGresult *
-fed_pq_next_row(const FedPqLink *link, FedError *err)
+fed_pq_pipeline_take(FedPqPipeline *pipeline, const FedPqLink *link, FedError *err)
 {
+	PGresult  **kept = &pipeline->results[pipeline->taken % FED_PQ_PIPELINE_DEPTH];
 	PGresult   *res;
 
-	if (!next_result(link, &res, err))
+	if (pipeline->taken == pipeline->received && !receive(pipeline, link, err))
 		return NULL;
-	if (PQresultStatus(res) == PGRES_SINGLE_TUPLE)
-		return res;
-	if (PQresultStatus(res) == PGRES_TUPLES_OK)
-		fed_error_set(err, FED_ERR_PROTOCOL, "the coordinator sent fewer rows than requested");
-	else
-		server_error(link->conn, res, err);
-	PQclear(res);
-	fed_pq_end_rows(link);
-	return NULL;
+	res = *kept;
+	*kept = NULL;
+	pipeline->taken++;
+	return judge(link, res, err);
+}
+
+bool
+fed_pq_pipeline_suspend(FedPqPipeline *pipeline, const FedPqLink *link, FedError *err)
+{
+	while (pipeline->received < pipeline->sent)
+	{
+		if (!receive(pipeline, link, err))
+			return false;
+	}
+	return EXIT_PIPELINE(link->conn) || fed_pq_error(link->conn, err);
 }
 
 void
-fed_pq_end_rows(const FedPqLink *link)
+fed_pq_pipeline_clear(FedPqPipeline *pipeline)
 {
-	PGresult   *res;
-
-	while (next_result(link, &res, NULL) && res != NULL)
-		PQclear(res);
+	for (int i = 0; i < FED_PQ_PIPELINE_DEPTH; i++)
+		PQclear(pipeline->results[i]);
+	*pipeline = (FedPqPipeline) {0};
 }

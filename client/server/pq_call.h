@@ -1,6 +1,6 @@
 /*
  * pq_call.h
- *		One statement over libpq: sent, waited for, judged.
+ *		Statements over libpq, alone or in a pipeline: sent, waited for, judged.
  */
 #ifndef FED_SERVER_PQ_CALL_H
 #define FED_SERVER_PQ_CALL_H
@@ -64,17 +64,31 @@ extern bool fed_pq_send(const FedPqLink *link, const char *sql, bool binary, int
 						const FedPqParam *params, FedError *err);
 extern PGresult *fed_pq_collect(const FedPqLink *link, FedError *err);
 
+#define FED_PQ_PIPELINE_DEPTH 16
+
 /*
- * A statement whose binary rows are taken one by one, while the server makes
- * the next. Each fed_pq_next_row gives a result of one row, that the caller
- * clears; NULL, and err filled, when there is none, which ends the statement.
- * fed_pq_end_rows ends it before, or after the last row that is wanted: what
- * is still to come is received and dropped. A connection on which that fails
- * is broken, which the next call finds out.
+ * Statements that are sent without waiting for the results of earlier ones. Each
+ * is a transaction of its own. {0} is an empty pipeline.
  */
-extern bool fed_pq_begin_rows(const FedPqLink *link, const char *sql, int n,
-							  const FedPqParam *params, FedError *err);
-extern PGresult *fed_pq_next_row(const FedPqLink *link, FedError *err);
-extern void fed_pq_end_rows(const FedPqLink *link);
+typedef struct FedPqPipeline
+{
+	uint64_t	sent;
+	uint64_t	received;
+	uint64_t	taken;
+	PGresult   *results[FED_PQ_PIPELINE_DEPTH]; /* a ring of those received but not taken */
+} FedPqPipeline;
+
+/* At most FED_PQ_PIPELINE_DEPTH results may be waiting to be taken. */
+extern bool fed_pq_pipeline_send(FedPqPipeline *pipeline, const FedPqLink *link, const char *sql, bool binary, int n,
+								 const FedPqParam *params, FedError *err);
+
+/* The oldest result, which must exist, as fed_pq_call returns it. */
+extern PGresult *fed_pq_pipeline_take(FedPqPipeline *pipeline, const FedPqLink *link, FedError *err);
+
+/* Frees the connection for other calls. Outstanding results are received and kept. */
+extern bool fed_pq_pipeline_suspend(FedPqPipeline *pipeline, const FedPqLink *link, FedError *err);
+
+/* Forgets all results. The pipeline must be suspended, or its connection closed. */
+extern void fed_pq_pipeline_clear(FedPqPipeline *pipeline);
 
 #endif							/* FED_SERVER_PQ_CALL_H */

@@ -40,6 +40,19 @@ fed_section_name(FedSection section)
 	return names[section];
 }
 
+bool
+fed_same_position(const FedSlicePosition *a, const FedSlicePosition *b)
+{
+	return a->version_id == b->version_id && a->section == b->section && a->encoding == b->encoding && a->slice == b->slice;
+}
+
+bool
+fed_slice_lost(const FedOutgoing *slice, FedError *err)
+{
+	return fed_error_set(err, FED_ERR_CONNECTION, "the connection was closed before slice %llu was acknowledged",
+						 (unsigned long long) slice->slice);
+}
+
 void
 fed_transport_free(FedTransport *t)
 {
@@ -245,6 +258,12 @@ fed_keep_token(FedTransport *t)
 }
 
 bool
+fed_transport_bypass_cache(FedTransport *t)
+{
+	return t->ops->bypass_cache != NULL && t->ops->bypass_cache(t);
+}
+
+bool
 fed_transport_leave_out(FedTransport *t)
 {
 	if (t->ops->leave_out == NULL || !t->ops->leave_out(t))
@@ -440,20 +459,39 @@ fed_begin_update(FedTransport *t, int64_t round_id, const uint8_t *digest, FedEn
 }
 
 static bool
-put_slice(FedTransport *t, int64_t update_id, uint64_t slice, const uint8_t *hash, const void *data, size_t len,
-		  char **document, FedError *err)
+put_slice(FedTransport *t, const FedOutgoing *slice, char **document, FedError *err)
 {
-	CALL(t->ops->put_slice(t, update_id, slice, hash, data, len, document, why));
+	CALL(t->ops->put_slice(t, slice, document, why));
+}
+
+bool
+fed_take_slice_answer(const FedOutgoing *slice, char *document, FedReply *out, FedError *err)
+{
+	if (!slice->of_model)
+		return is_answer(document, err) && take_reply(document, out, NULL, err);
+	free(document);
+	return true;
+}
+
+bool
+fed_send_outgoing(FedTransport *t, const FedOutgoing *slice, FedError *err)
+{
+	return ready(t, err) && t->ops->send_slice(t, slice, err);
+}
+
+bool
+fed_put_outgoing(FedTransport *t, const FedOutgoing *slice, FedReply *out, FedError *err)
+{
+	char	   *document;
+
+	return put_slice(t, slice, &document, err) && fed_take_slice_answer(slice, document, out, err);
 }
 
 bool
 fed_put_slice(FedTransport *t, int64_t update_id, uint64_t slice, const uint8_t *hash, const void *data, size_t len,
 			  FedReply *out, FedError *err)
 {
-	char	   *document;
-
-	return put_slice(t, update_id, slice, hash, data, len, &document, err) && is_answer(document, err) &&
-		take_reply(document, out, NULL, err);
+	return fed_put_outgoing(t, &(FedOutgoing) {.id = update_id, .slice = slice, .hash = hash, .data = data, .len = len}, out, err);
 }
 
 /* For the coordinator, who sees nothing of what goes to nodes, an Island that sends it is silent. */
@@ -605,8 +643,7 @@ fed_model_header(FedTransport *t, int64_t version_id, FedBytes *out, FedError *e
 
 /* Whatever is wrong with the standby, the server itself has the model too. */
 static bool
-slice_of_standby(FedTransport *t, int64_t version_id, FedSection section, uint64_t slice, uint64_t following,
-				 FedEncoding encoding, FedBytes *out)
+slice_of_standby(FedTransport *t, const FedSlicePosition *at, uint64_t following, FedBytes *out)
 {
 	FedTransport *standby = t->models;
 	FedError	why = {0};
@@ -616,7 +653,7 @@ slice_of_standby(FedTransport *t, int64_t version_id, FedSection section, uint64
 	standby->bears = t->silence;
 	standby->member = t->member;
 	if ((standby->ops->is_connected(standby) || standby->ops->connect(standby, &why)) && act_as(standby, &why) &&
-		standby->ops->model_slice(standby, version_id, section, slice, following, encoding, out, &why))
+		standby->ops->model_slice(standby, at, following, out, &why))
 		return true;
 	if (why.kind == FED_ERR_CONNECTION)
 		standby->ops->disconnect(standby);
@@ -628,9 +665,11 @@ bool
 fed_model_slice(FedTransport *t, int64_t version_id, FedSection section, uint64_t slice, uint64_t following,
 				FedEncoding encoding, FedBytes *out, FedError *err)
 {
-	if (slice_of_standby(t, version_id, section, slice, following, encoding, out))
+	const FedSlicePosition at = {version_id, section, encoding, slice};
+
+	if (slice_of_standby(t, &at, following, out))
 		return true;
-	CALL(t->ops->model_slice(t, version_id, section, slice, following, encoding, out, why));
+	CALL(t->ops->model_slice(t, &at, following, out, why));
 }
 
 bool
@@ -645,13 +684,6 @@ fed_begin_import(FedTransport *t, int64_t workload_id, const char *header, size_
 	/* Version 0.1.0 takes no digest. */
 	call.n = 3;
 	return fed_is_unknown_function(err) && call_manifest(t, &call, out, err);
-}
-
-bool
-fed_put_model_slice(FedTransport *t, int64_t version_id, FedSection section, uint64_t slice, const uint8_t *hash,
-					const void *data, size_t len, FedError *err)
-{
-	CALL(t->ops->put_model_slice(t, version_id, section, slice, hash, data, len, why));
 }
 
 bool

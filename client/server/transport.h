@@ -53,6 +53,35 @@ typedef enum FedSection
 
 extern const char *fed_section_name(FedSection section);
 
+/* Identifies a slice to download. */
+typedef struct FedSlicePosition
+{
+	int64_t		version_id;
+	FedSection	section;
+	FedEncoding encoding;
+	uint64_t	slice;
+} FedSlicePosition;
+
+extern bool fed_same_position(const FedSlicePosition *a, const FedSlicePosition *b);
+
+/* A slice to upload. */
+typedef struct FedOutgoing
+{
+	bool		of_model;		/* id is a version's, not an update's */
+	int64_t		id;
+	FedSection	section;		/* of a model */
+	uint64_t	slice;
+	const uint8_t *hash;
+	const void *data;
+	size_t		len;
+} FedOutgoing;
+
+/* Uploaded slices whose answers may be outstanding: enough for 500 Mbit/s at a round trip of 100 ms. */
+#define FED_SLICES_IN_FLIGHT 8
+
+/* For carriers: fills err for a slice that was sent on a connection that has been closed since. Always false. */
+extern bool fed_slice_lost(const FedOutgoing *slice, FedError *err);
+
 /* Whom the server takes us for. */
 typedef struct FedHello
 {
@@ -96,6 +125,7 @@ typedef struct FedTransportOps
 						 FedError *err);
 	void		(*keep_token) (FedTransport *t);	/* NULL: has none */
 	void		(*take_in) (FedTransport *t);	/* NULL: nothing comes unasked */
+	bool		(*bypass_cache) (FedTransport *t);	/* NULL: has none */
 	bool		(*leave_out) (FedTransport *t);	/* NULL: knows one server alone */
 	bool		(*act_as) (FedTransport *t, FedError *err);	/* NULL: each call names t->member */
 
@@ -104,22 +134,23 @@ typedef struct FedTransportOps
 							   char **document, FedError *err);
 
 	/* Slices and headers of models, whose bytes travel as they are. */
-	bool		(*put_slice) (FedTransport *t, int64_t update_id,
-							  uint64_t slice, const uint8_t *hash,
-							  const void *data, size_t len, char **document,
-							  FedError *err);
+	bool		(*put_slice) (FedTransport *t, const FedOutgoing *slice,
+							  char **document, FedError *err);
 	bool		(*put_on_nodes) (FedTransport *t, const FedDirectUpload *upload,
 								 FedError *err);	/* NULL: cannot */
-	bool		(*put_model_slice) (FedTransport *t, int64_t version_id,
-									FedSection section, uint64_t slice,
-									const uint8_t *hash, const void *data,
-									size_t len, FedError *err);
 	bool		(*model_header) (FedTransport *t, int64_t version_id,
 								 FedBytes *out, FedError *err);
-	bool		(*model_slice) (FedTransport *t, int64_t version_id,
-								FedSection section, uint64_t slice,
-								uint64_t following, FedEncoding encoding,
-								FedBytes *out, FedError *err);
+	bool		(*model_slice) (FedTransport *t, const FedSlicePosition *at,
+								uint64_t following, FedBytes *out, FedError *err);
+
+	/*
+	 * put_slice in two steps, for sender.c; NULL: cannot. Answers are taken in the
+	 * order of sending, and a slice's data stay valid until then or until drop_slices.
+	 */
+	bool		(*send_slice) (FedTransport *t, const FedOutgoing *slice, FedError *err);
+	bool		(*slice_answer) (FedTransport *t, const FedOutgoing *slice,
+								 char **document, FedError *err);
+	void		(*drop_slices) (FedTransport *t);
 
 	/* Views, and the one function that has another name over HTTPS. */
 	bool		(*find_workloads) (FedTransport *t, const char *given,
@@ -239,6 +270,9 @@ extern void fed_keep_token(FedTransport *t);
  */
 extern void fed_transport_take_in(FedTransport *t);
 
+/* After a damaged download: whether it came from a cache, which is then bypassed for a while. */
+extern bool fed_transport_bypass_cache(FedTransport *t);
+
 /*
  * For a server that has forgotten what it said: an old primary that runs again
  * beside its successor. Whether the next call goes to another one; the same is left
@@ -275,6 +309,15 @@ extern bool fed_begin_update(FedTransport *t, int64_t round_id,
 extern bool fed_put_slice(FedTransport *t, int64_t update_id, uint64_t slice,
 						  const uint8_t *hash, const void *data, size_t len,
 						  FedReply *out, FedError *err);
+
+/* The same for a slice of either kind. A model's slice has no reply, and leaves out alone. */
+extern bool fed_put_outgoing(FedTransport *t, const FedOutgoing *slice, FedReply *out, FedError *err);
+
+/* Sends it without waiting for the answer, if the carrier has send_slice. Tried once. */
+extern bool fed_send_outgoing(FedTransport *t, const FedOutgoing *slice, FedError *err);
+
+/* Reads the answer to a slice as fed_put_outgoing does, and frees it. */
+extern bool fed_take_slice_answer(const FedOutgoing *slice, char *document, FedReply *out, FedError *err);
 
 /*
  * Sends slices of an update that fed_begin_update calls direct to the servers
@@ -316,7 +359,7 @@ extern bool fed_model_header(FedTransport *t, int64_t version_id,
 /*
  * The same values in every encoding; frozen bytes have none but f32. following:
  * how many slices behind this one will be asked for next, in their order; a
- * carrier may have them sent in advance.
+ * carrier may have them sent in advance. *out is valid until the next call on t.
  */
 extern bool fed_model_slice(FedTransport *t, int64_t version_id,
 							FedSection section, uint64_t slice,
@@ -326,10 +369,6 @@ extern bool fed_begin_import(FedTransport *t, int64_t workload_id,
 							 const char *header, size_t header_len,
 							 uint64_t data_bytes, const uint8_t *data_digest,
 							 FedManifest **out, FedError *err);
-extern bool fed_put_model_slice(FedTransport *t, int64_t version_id,
-								FedSection section, uint64_t slice,
-								const uint8_t *hash, const void *data,
-								size_t len, FedError *err);
 extern bool fed_commit_import(FedTransport *t, int64_t version_id,
 							  int64_t *version, FedError *err);
 

@@ -5,7 +5,8 @@
  * Functions of schema federated_api are at /rpc/NAME, its views at /NAME. A
  * function is called by a POST with its arguments in a JSON object; views and the
  * bytes of models are read by a GET. Slices travel as they are, their arguments in
- * headers.
+ * headers. A model of several slices is downloaded as one stream, if nginx has a
+ * cache for that, and otherwise slice by slice.
  *
  * "Connected" means that the token has been read: a file that is written anew
  * while the server is away, or has refused the token, is taken in.
@@ -22,6 +23,7 @@
 #include "common/stop.h"
 #include "common/text.h"
 #include "server/http_error.h"
+#include "server/http_stream.h"
 #include "server/token.h"
 #include "server/token_call.h"
 #include "server/transport.h"
@@ -36,6 +38,16 @@
 /* Seconds until the first look for a task after something was sent; each further pause is twice as long. */
 #define FIRST_LOOK 0.1
 
+/* Seconds for which models are fetched slice by slice after a stream was refused or damaged. */
+#define STREAM_PAUSE 300.0
+
+/* A slice that has been sent, and whose answer has not been taken. */
+typedef struct Upload
+{
+	FedHttpStream *stream;		/* NULL: none */
+	uint64_t	slice;
+} Upload;
+
 typedef struct FedHttpTransport
 {
 	FedTransport base;
@@ -45,6 +57,10 @@ typedef struct FedHttpTransport
 	double		poll;			/* longest pause between two looks for a task */
 	double		pause;			/* the next one */
 	double		next_renewal;	/* fed_now() */
+	FedHttpStream *download;	/* NULL: none */
+	FedSlicePosition position;	/* of the slice that it delivers next */
+	double		stream_again;	/* fed_now() before which no download is streamed */
+	Upload		uploads[FED_SLICES_IN_FLIGHT];
 } FedHttpTransport;
 
 /* requests */
@@ -86,13 +102,19 @@ exchange(FedTransport *base, FedHttpRequest *request, FedHttpAnswer *out, FedErr
 
 /* A good answer, or, if verdicts are expected, a rejection, which is one too. */
 static bool
+is_good(const FedHttpAnswer *answer, bool verdict, FedError *err)
+{
+	return (answer->status / 100 == 2 && !fed_http_is_page(answer)) || (verdict && fed_http_is_rejection(answer)) ||
+		fed_http_error(answer, err);
+}
+
+static bool
 call(FedTransport *base, FedHttpRequest *request, bool verdict, FedHttpAnswer *out, FedError *err)
 {
 	if (!exchange(base, request, out, err))
 		return false;
-	if ((out->status / 100 == 2 && !fed_http_is_page(out)) || (verdict && fed_http_is_rejection(out)))
+	if (is_good(out, verdict, err))
 		return true;
-	fed_http_error(out, err);
 	free(out->body);
 	return false;
 }
@@ -154,25 +176,6 @@ get_bytes(FedTransport *base, const char *path, size_t max_bytes, FedBytes *out,
 	return true;
 }
 
-/* A slice. Its arguments are headers; those that say of what, and perhaps of which section, are the caller's. */
-static bool
-put_bytes(FedTransport *base, const char *path, const char *owner, const char *section, uint64_t slice,
-		  const uint8_t *hash, const void *data, size_t len, bool verdict, char **document, FedError *err)
-{
-	char		slice_header[64];
-	char		digest_header[FED_SHA256_HEX + 32] = "X-Federated-Digest: ";
-	FedHttpRequest request = {.path = path, .headers = {owner, slice_header, digest_header, section}, .type = FED_HTTP_BYTES,
-	.body = data, .len = len, .accept = FED_HTTP_JSON, .max_bytes = MAX_DOCUMENT};
-	FedHttpAnswer answer;
-
-	snprintf(slice_header, sizeof(slice_header), "X-Federated-Slice: %" PRIu64, slice);
-	fed_hex_encode(hash, FED_SHA256_BYTES, digest_header + strlen(digest_header));
-	if (!call(base, &request, verdict, &answer, err))
-		return false;
-	*document = answer.body;
-	return true;
-}
-
 /* answers */
 
 /* Any JSON value; the text is freed. NULL, and err filled, if it is none. */
@@ -211,10 +214,21 @@ http_is_connected(FedTransport *base)
 }
 
 static void
+http_drop_slices(FedTransport *base)
+{
+	FedHttpTransport *t = (FedHttpTransport *) base;
+
+	fed_http_stream_close(&t->download);
+	for (int i = 0; i < FED_SLICES_IN_FLIGHT; i++)
+		fed_http_stream_close(&t->uploads[i].stream);
+}
+
+static void
 http_disconnect(FedTransport *base)
 {
 	FedHttpTransport *t = (FedHttpTransport *) base;
 
+	http_drop_slices(base);
 	fed_http_disconnect(t->http);
 	free(t->token);
 	t->token = NULL;
@@ -225,6 +239,7 @@ http_destroy(FedTransport *base)
 {
 	FedHttpTransport *t = (FedHttpTransport *) base;
 
+	http_drop_slices(base);
 	fed_http_close(t->http);
 	free(t->token_file);
 	free(t->token);
@@ -283,30 +298,87 @@ http_keep_token(FedTransport *base)
 
 /* slices and headers */
 
-static bool
-http_put_slice(FedTransport *base, int64_t update_id, uint64_t slice, const uint8_t *hash, const void *data, size_t len,
-			   char **document, FedError *err)
+/* The request that uploads a slice, and the headers in which its arguments are sent. */
+typedef struct SliceRequest
 {
+	FedHttpRequest http;
 	char		owner[64];
+	char		slice[64];
+	char		digest[FED_SHA256_HEX + 32];
+	char		section[64];
+} SliceRequest;
 
-	snprintf(owner, sizeof(owner), "X-Federated-Update: %" PRId64, update_id);
-	return put_bytes(base, "/rpc/put_slice", owner, NULL, slice, hash, data, len, true, document, err);
+static FedHttpRequest *
+slice_request(const FedOutgoing *slice, SliceRequest *r)
+{
+	snprintf(r->owner, sizeof(r->owner), "X-Federated-%s: %" PRId64, slice->of_model ? "Version" : "Update", slice->id);
+	snprintf(r->slice, sizeof(r->slice), "X-Federated-Slice: %" PRIu64, slice->slice);
+	snprintf(r->section, sizeof(r->section), "X-Federated-Section: %s", fed_section_name(slice->section));
+	strcpy(r->digest, "X-Federated-Digest: ");
+	fed_hex_encode(slice->hash, FED_SHA256_BYTES, r->digest + strlen(r->digest));
+	r->http = (FedHttpRequest) {.path = slice->of_model ? "/rpc/put_model_slice" : "/rpc/put_slice",
+		.headers = {r->owner, r->slice, r->digest, slice->of_model ? r->section : NULL}, .type = FED_HTTP_BYTES,
+	.body = slice->data, .len = slice->len, .accept = FED_HTTP_JSON, .max_bytes = MAX_DOCUMENT};
+	return &r->http;
 }
 
 static bool
-http_put_model_slice(FedTransport *base, int64_t version_id, FedSection section, uint64_t slice, const uint8_t *hash,
-					 const void *data, size_t len, FedError *err)
+http_put_slice(FedTransport *base, const FedOutgoing *slice, char **document, FedError *err)
 {
-	char		owner[64];
-	char		section_header[64];
-	char	   *document = NULL;
+	SliceRequest request;
+	FedHttpAnswer answer;
+
+	if (!call(base, slice_request(slice, &request), !slice->of_model, &answer, err))
+		return false;
+	*document = answer.body;
+	return true;
+}
+
+static FedHttpStream *
+open_stream(FedHttpTransport *t, FedHttpRequest *request, FedError *err)
+{
+	request->token = t->token;
+	request->member = t->base.member;
+	fed_http_bear(t->http, t->base.bears);
+	return fed_http_stream_open(t->http, request, err);
+}
+
+/*
+ * Bodies are written one after the other. If they shared the link, all would end
+ * at the same moment, and the link would be idle while their answers are awaited.
+ */
+static bool
+http_send_slice(FedTransport *base, const FedOutgoing *slice, FedError *err)
+{
+	FedHttpTransport *t = (FedHttpTransport *) base;
+	Upload	   *upload = t->uploads;
+	SliceRequest request;
+
+	fed_http_stream_close(&t->download);
+	while (upload->stream != NULL && upload < t->uploads + FED_SLICES_IN_FLIGHT - 1)
+		upload++;
+	fed_http_stream_close(&upload->stream);
+	*upload = (Upload) {open_stream(t, slice_request(slice, &request), err), slice->slice};
+	return upload->stream != NULL && fed_http_stream_flush(upload->stream, err);
+}
+
+static bool
+http_slice_answer(FedTransport *base, const FedOutgoing *slice, char **document, FedError *err)
+{
+	FedHttpTransport *t = (FedHttpTransport *) base;
+	FedHttpAnswer answer;
 	bool		ok;
 
-	snprintf(owner, sizeof(owner), "X-Federated-Version: %" PRId64, version_id);
-	snprintf(section_header, sizeof(section_header), "X-Federated-Section: %s", fed_section_name(section));
-	ok = put_bytes(base, "/rpc/put_model_slice", owner, section_header, slice, hash, data, len, false, &document, err);
-	free(document);
-	return ok;
+	for (Upload *upload = t->uploads; upload < t->uploads + FED_SLICES_IN_FLIGHT; upload++)
+	{
+		if (upload->stream == NULL || upload->slice != slice->slice)
+			continue;
+		ok = fed_http_stream_read(upload->stream, SIZE_MAX, &answer, err) && is_good(&answer, !slice->of_model, err) &&
+			((*document = strdup(answer.body)) != NULL || fed_error_memory(err));
+		fed_http_stream_close(&upload->stream);
+		return ok;
+	}
+	return fed_slice_lost(slice, err);
 }
 
 static bool
@@ -319,15 +391,99 @@ http_model_header(FedTransport *base, int64_t version_id, FedBytes *out, FedErro
 }
 
 static bool
-http_model_slice(FedTransport *base, int64_t version_id, FedSection section, uint64_t slice, uint64_t following,
-				 FedEncoding encoding, FedBytes *out, FedError *err)
+get_slice(FedTransport *base, const FedSlicePosition *at, FedBytes *out, FedError *err)
 {
 	char		path[160];
 
-	(void) following;
 	snprintf(path, sizeof(path), "/rpc/model_slice?version_id=%" PRId64 "&slice=%" PRIu64 "&section=%s&encoding=%s",
-			 version_id, slice, fed_section_name(section), fed_encoding_name(encoding));
+			 at->version_id, at->slice, fed_section_name(at->section), fed_encoding_name(at->encoding));
 	return get_bytes(base, path, MAX_SLICE, out, err);
+}
+
+static size_t
+encoded_slice_bytes(FedEncoding encoding)
+{
+	size_t		bytes = FED_SLICE_BYTES;
+
+	(void) fed_encoded_length(encoding, FED_SLICE_VALUES, &bytes);
+	return bytes;
+}
+
+static bool
+open_download(FedHttpTransport *t, const FedSlicePosition *at, FedError *err)
+{
+	char		path[160];
+	char		range[64];
+	FedHttpRequest request = {.path = path, .headers = {at->slice > 0 ? range : NULL}, .accept = FED_HTTP_BYTES, .max_bytes = MAX_DOCUMENT};
+
+	snprintf(path, sizeof(path), "/rpc/model_data?version_id=%" PRId64 "&section=%s&encoding=%s", at->version_id,
+			 fed_section_name(at->section), fed_encoding_name(at->encoding));
+	snprintf(range, sizeof(range), "Range: bytes=%" PRIu64 "-", at->slice * encoded_slice_bytes(at->encoding));
+	fed_http_stream_close(&t->download);
+	t->download = open_stream(t, &request, err);
+	t->position = *at;
+	return t->download != NULL;
+}
+
+/* The next slice of the download, in the stream's own buffer. */
+static bool
+read_download(FedHttpTransport *t, FedHttpAnswer *answer, FedBytes *out, FedError *err)
+{
+	if (!fed_http_stream_read(t->download, encoded_slice_bytes(t->position.encoding), answer, err) || !is_good(answer, false, err))
+	{
+		fed_http_stream_close(&t->download);
+		return false;
+	}
+	t->position.slice++;
+	*out = (FedBytes) {(const uint8_t *) answer->body, answer->len};
+	return true;
+}
+
+/* Whether single slices might work where a stream did not: with an older server or nginx configuration, or a full cache disk. */
+static bool
+slices_may_work(const FedHttpAnswer *answer)
+{
+	return answer->aborted || (answer->status != 0 && answer->status != 429 && (answer->status < 502 || answer->status > 504));
+}
+
+static bool
+http_model_slice(FedTransport *base, const FedSlicePosition *at, uint64_t following, FedBytes *out, FedError *err)
+{
+	FedHttpTransport *t = (FedHttpTransport *) base;
+	FedHttpAnswer answer;
+
+	if (t->download != NULL && fed_same_position(&t->position, at))
+		return read_download(t, &answer, out, err);
+	if (following == 0 || fed_now() < t->stream_again)
+		return get_slice(base, at, out, err);
+	if (!open_download(t, at, err))
+		return false;
+	if (!read_download(t, &answer, out, err))
+	{
+		if (!slices_may_work(&answer))
+			return false;
+	}
+	else if (at->slice == 0 || answer.status == 206)	/* a proxy may ignore the range */
+		return true;
+	fed_http_stream_close(&t->download);
+	if (!get_slice(base, at, out, err))
+		return false;
+	/* After 401 the slice has been fetched with a new token, which will do for a stream too. */
+	if (answer.status != 401)
+		t->stream_again = fed_now() + STREAM_PAUSE;
+	return true;
+}
+
+static bool
+http_bypass_cache(FedTransport *base)
+{
+	FedHttpTransport *t = (FedHttpTransport *) base;
+
+	if (t->download == NULL)
+		return false;
+	fed_http_stream_close(&t->download);
+	t->stream_again = fed_now() + STREAM_PAUSE;
+	return true;
 }
 
 /* views, and a function with another name */
@@ -480,9 +636,12 @@ static const FedTransportOps http_ops = {
 	.destroy = http_destroy,
 	.wait = http_wait,
 	.keep_token = http_keep_token,
+	.bypass_cache = http_bypass_cache,
 	.named_call = http_named_call,
 	.put_slice = http_put_slice,
-	.put_model_slice = http_put_model_slice,
+	.send_slice = http_send_slice,
+	.slice_answer = http_slice_answer,
+	.drop_slices = http_drop_slices,
 	.model_header = http_model_header,
 	.model_slice = http_model_slice,
 	.find_workloads = http_find_workloads,

@@ -4,11 +4,11 @@
  *
  * The public functions live in whatever schema the extension was created in:
  * found out once per connection. In the statements here "@" stands for it.
- * Slices travel as binary parameters and results; those of a model that are
- * asked for in their order are rows of one statement, so that the server makes
- * and sends the next while this one is used. Any other call ends it.
+ * Slices are binary parameters and results of statements in a pipeline. Any other
+ * call first waits for the slices that are in flight, and keeps their results.
  */
 #include <inttypes.h>
+#include <math.h>
 #include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -23,25 +23,10 @@
 #include "server/transport.h"
 
 /*
- * Slices of one statement: what comes in about half a second, whatever the line.
- * So little is received for nothing when a heartbeat ends the run, and the
- * server keeps the snapshot for no longer. Between two runs nothing is on its
- * way.
+ * Slices are requested so far ahead that they take this long to arrive, beyond a
+ * round trip. A heartbeat has to wait for them.
  */
-#define MAX_RUN 64
-#define RUN_GROWTH 4
-#define RUN_SECONDS 0.5
-
-/* Slices that are on their way: next up to before end; none if they are equal. */
-typedef struct Run
-{
-	int64_t		version_id;
-	FedSection	section;
-	FedEncoding encoding;
-	uint64_t	next;
-	uint64_t	end;
-	double		began;
-} Run;
+#define READ_AHEAD_SECONDS 0.5
 
 typedef struct FedPq
 {
@@ -54,8 +39,12 @@ typedef struct FedPq
 	FedPqLink	link;
 	char		schema[136];	/* quoted, with the dot */
 	char		member[104];	/* as whom the connection acts; "": the caller itself */
-	Run			run;
-	uint64_t	run_length;		/* of the next one: longer while runs are quick, from 1 on */
+	FedPqPipeline pipeline;
+	bool		uploading;		/* the pipeline holds uploads, not downloads */
+	uint64_t	uploaded[FED_PQ_PIPELINE_DEPTH];	/* their slice numbers, a ring like the results */
+	FedSlicePosition position;	/* of the oldest download in the pipeline */
+	double		round_trip;		/* seconds */
+	double		pace;			/* seconds per downloaded slice, a moving average; 0: not known */
 } FedPq;
 
 /* As patient as the attempt that is being made. */
@@ -94,30 +83,38 @@ expand(const FedPq *t, const char *sql, char *out, size_t size)
 	out[used < size ? used : size - 1] = '\0';
 }
 
-static void
-end_run(FedPq *t)
-{
-	if (t->run.next < t->run.end)
-		fed_pq_end_rows(link(t));
-	t->run = (Run) {0};
-}
-
-static bool
-send_call(FedPq *t, const char *sql, bool binary, int n, const FedPqParam *params, FedError *err)
-{
-	char		text[1024];
-
-	end_run(t);
-	expand(t, sql, text, sizeof(text));
-	return fed_pq_send(link(t), text, binary, n, params, err);
-}
-
 static PGresult *
 call(FedTransport *base, const char *sql, bool binary, int n, const FedPqParam *params, FedError *err)
 {
 	FedPq	   *t = (FedPq *) base;
+	char		text[1024];
 
-	return send_call(t, sql, binary, n, params, err) ? fed_pq_collect(link(t), err) : NULL;
+	expand(t, sql, text, sizeof(text));
+	return fed_pq_pipeline_suspend(&t->pipeline, link(t), err) ? fed_pq_call(link(t), text, binary, n, params, err) : NULL;
+}
+
+static bool
+send_ahead(FedPq *t, const char *sql, bool binary, int n, const FedPqParam *params, FedError *err)
+{
+	char		text[1024];
+
+	expand(t, sql, text, sizeof(text));
+	return fed_pq_pipeline_send(&t->pipeline, link(t), text, binary, n, params, err);
+}
+
+static uint64_t
+in_flight(const FedPq *t)
+{
+	return t->pipeline.sent - t->pipeline.taken;
+}
+
+static bool
+empty_pipeline(FedPq *t, FedError *err)
+{
+	if (!fed_pq_pipeline_suspend(&t->pipeline, link(t), err))
+		return false;
+	fed_pq_pipeline_clear(&t->pipeline);
+	return true;
 }
 
 /* The one text value of a result, which it frees; malloc'd; *out is NULL for null or no row. */
@@ -141,8 +138,8 @@ pq_named_call(FedTransport *base, const FedNamedCall *call, char **document, Fed
 {
 	FedPq	   *t = (FedPq *) base;
 
-	end_run(t);
-	return take_text(fed_pq_function(link(t), t->schema, call, err), document, err);
+	*document = NULL;
+	return fed_pq_pipeline_suspend(&t->pipeline, link(t), err) && take_text(fed_pq_function(link(t), t->schema, call, err), document, err);
 }
 
 static void
@@ -174,7 +171,7 @@ pq_disconnect(FedTransport *base)
 	PQfinish(t->link.conn);
 	t->link.conn = NULL;
 	t->member[0] = '\0';
-	t->run = (Run) {0};
+	fed_pq_pipeline_clear(&t->pipeline);
 }
 
 static bool
@@ -188,6 +185,7 @@ pq_is_connected(FedTransport *base)
 static bool
 find_schema(FedPq *t, FedError *err)
 {
+	double		began = fed_now();
 	PGresult   *res = fed_pq_call(link(t),
 								  "SELECT quote_ident(n.nspname) || '.' FROM pg_catalog.pg_extension e"
 								  " JOIN pg_catalog.pg_namespace n ON n.oid = e.extnamespace"
@@ -196,6 +194,7 @@ find_schema(FedPq *t, FedError *err)
 
 	if (res == NULL)
 		return false;
+	t->round_trip = fed_now() - began;
 	found = PQntuples(res) == 1;
 	if (found)
 		snprintf(t->schema, sizeof(t->schema), "%s", PQgetvalue(res, 0, 0));
@@ -304,7 +303,7 @@ pq_destroy(FedTransport *base)
 {
 	FedPq	   *t = (FedPq *) base;
 
-	PQfinish(t->link.conn);
+	pq_disconnect(base);
 	free(t->conninfo);
 	free(t);
 }
@@ -330,7 +329,8 @@ pq_wait(FedTransport *base, double seconds, bool *announced, FedError *err)
 	FedPq	   *t = (FedPq *) base;
 	short		revents = 0;
 
-	end_run(t);
+	if (!empty_pipeline(t, err))
+		return false;
 	/* One may have come along with the last answer: the socket will not tell of it. */
 	*announced = take_announcements(t);
 	if (*announced)
@@ -344,16 +344,45 @@ pq_wait(FedTransport *base, double seconds, bool *announced, FedError *err)
 }
 
 static bool
-pq_put_slice(FedTransport *base, int64_t update_id, uint64_t slice, const uint8_t *hash, const void *data, size_t len,
-			 char **document, FedError *err)
+pq_send_slice(FedTransport *base, const FedOutgoing *slice, FedError *err)
 {
+	FedPq	   *t = (FedPq *) base;
 	Number		id;
 	Number		slice_no;
-	FedPqParam	params[] = {FED_PQ_TEXT(number(&id, update_id)), FED_PQ_TEXT(number(&slice_no, (int64_t) slice)),
-	FED_PQ_BYTES(hash, FED_SHA256_BYTES), FED_PQ_BYTES(data, len)};
+	FedPqParam	params[] = {FED_PQ_TEXT(number(&id, slice->id)), FED_PQ_TEXT(number(&slice_no, (int64_t) slice->slice)),
+		FED_PQ_BYTES(slice->hash, FED_SHA256_BYTES), FED_PQ_BYTES(slice->data, slice->len),
+	FED_PQ_TEXT(fed_section_name(slice->section))};
 
-	return take_text(call(base, "SELECT @federated_put_slice($1::bigint, $2::integer, $3::bytea, $4::bytea)", false, 4,
-						  params, err), document, err);
+	if (!t->uploading && !empty_pipeline(t, err))
+		return false;
+	t->uploading = true;
+	t->uploaded[t->pipeline.sent % FED_PQ_PIPELINE_DEPTH] = slice->slice;
+	if (slice->of_model)
+		return send_ahead(t, "SELECT @federated_put_model_slice($1::bigint, $5::text, $2::integer, $3::bytea, $4::bytea)", false, 5, params, err);
+	return send_ahead(t, "SELECT @federated_put_slice($1::bigint, $2::integer, $3::bytea, $4::bytea)", false, 4, params, err);
+}
+
+static bool
+pq_slice_answer(FedTransport *base, const FedOutgoing *slice, char **document, FedError *err)
+{
+	FedPq	   *t = (FedPq *) base;
+
+	if (!t->uploading || in_flight(t) == 0 || t->uploaded[t->pipeline.taken % FED_PQ_PIPELINE_DEPTH] != slice->slice)
+		return fed_slice_lost(slice, err);
+	return take_text(fed_pq_pipeline_take(&t->pipeline, link(t), err), document, err);
+}
+
+static void
+pq_drop_slices(FedTransport *base)
+{
+	if (pq_is_connected(base) && !empty_pipeline((FedPq *) base, NULL))
+		pq_disconnect(base);
+}
+
+static bool
+pq_put_slice(FedTransport *base, const FedOutgoing *slice, char **document, FedError *err)
+{
+	return empty_pipeline((FedPq *) base, err) && pq_send_slice(base, slice, err) && pq_slice_answer(base, slice, document, err);
 }
 
 static bool
@@ -375,85 +404,57 @@ pq_model_header(FedTransport *base, int64_t version_id, FedBytes *out, FedError 
 	return take_bytes(call(base, "SELECT @federated_model_header($1::bigint)", true, 1, params, err), out);
 }
 
+/* Keeps as many slices requested as the pace allows, of the wanted ones that begin at t->position. */
 static bool
-begin_run(FedPq *t, const Run *run, FedError *err)
+read_ahead(FedPq *t, uint64_t wanted, FedError *err)
 {
-	Number		id;
-	Number		first;
-	Number		last;
-	FedPqParam	params[] = {FED_PQ_TEXT(number(&id, run->version_id)), FED_PQ_TEXT(number(&first, (int64_t) run->next)),
-		FED_PQ_TEXT(fed_section_name(run->section)), FED_PQ_TEXT(fed_encoding_name(run->encoding)),
-	FED_PQ_TEXT(number(&last, (int64_t) run->end - 1))};
-	char		text[1024];
+	const FedSlicePosition *at = &t->position;
+	double		depth = t->pace > 0 ? fmin(ceil((t->round_trip + READ_AHEAD_SECONDS) / t->pace), FED_PQ_PIPELINE_DEPTH) : 1;
 
-	end_run(t);
-	expand(t, "SELECT @federated_model_slice($1::bigint, s, $3::text, $4::text)"
-		   " FROM pg_catalog.generate_series($2::integer, $5::integer) s", text, sizeof(text));
-	if (!fed_pq_begin_rows(link(t), text, 5, params, err))
-		return false;
-	t->run = *run;
+	while (in_flight(t) < wanted && in_flight(t) < (uint64_t) depth)
+	{
+		Number		id;
+		Number		slice_no;
+		FedPqParam	params[] = {FED_PQ_TEXT(number(&id, at->version_id)), FED_PQ_TEXT(number(&slice_no, (int64_t) (at->slice + in_flight(t)))),
+		FED_PQ_TEXT(fed_section_name(at->section)), FED_PQ_TEXT(fed_encoding_name(at->encoding))};
+
+		if (!send_ahead(t, "SELECT @federated_model_slice($1::bigint, $2::integer, $3::text, $4::text)", true, 4, params, err))
+			return false;
+	}
 	return true;
 }
 
-/* After the last slice of a run. */
-static void
-complete_run(FedPq *t)
-{
-	double		seconds = fed_now() - t->run.began;
-
-	fed_pq_end_rows(link(t));
-	if (seconds * RUN_GROWTH < RUN_SECONDS && t->run_length < MAX_RUN)
-		t->run_length *= RUN_GROWTH;
-	else if (seconds > RUN_SECONDS && t->run_length > 1)
-		t->run_length /= RUN_GROWTH;
-}
-
 static bool
-is_next(const Run *run, const Run *wanted)
-{
-	return run->next < run->end && run->next == wanted->next && run->version_id == wanted->version_id &&
-		run->section == wanted->section && run->encoding == wanted->encoding;
-}
-
-static bool
-pq_model_slice(FedTransport *base, int64_t version_id, FedSection section, uint64_t slice, uint64_t following,
-			   FedEncoding encoding, FedBytes *out, FedError *err)
+pq_model_slice(FedTransport *base, const FedSlicePosition *at, uint64_t following, FedBytes *out, FedError *err)
 {
 	FedPq	   *t = (FedPq *) base;
-	Run			wanted = {version_id, section, encoding, slice, slice + (following < t->run_length ? following + 1 : t->run_length), fed_now()};
-	PGresult   *res;
+	double		began = fed_now();
+	bool		was_kept = t->pipeline.taken < t->pipeline.received;
 
-	if (!is_next(&t->run, &wanted) && !begin_run(t, &wanted, err))
+	if ((t->uploading || !fed_same_position(&t->position, at)) && !empty_pipeline(t, err))
 		return false;
-	res = fed_pq_next_row(link(t), err);
-	if (res == NULL)
-		t->run = (Run) {0};
-	else if (++t->run.next == t->run.end)
-		complete_run(t);
-	return take_bytes(res, out);
+	t->uploading = false;
+	t->position = *at;
+	if (!read_ahead(t, following + 1, err) || !take_bytes(fed_pq_pipeline_take(&t->pipeline, link(t), err), out))
+	{
+		t->position = (FedSlicePosition) {0};
+		return false;
+	}
+	t->position.slice++;
+	/* Neither a short last slice nor one that was kept during another call says how fast the link is. */
+	if (following > 0 && !was_kept)
+		t->pace += (fed_now() - began - t->pace) / (t->pace > 0 ? 4 : 1);
+	return true;
 }
 
+/* Only until the next result is complete: libpq moves all that it has buffered whenever it reads. */
 static void
 pq_take_in(FedTransport *base)
 {
 	FedPq	   *t = (FedPq *) base;
 
-	if (t->run.next < t->run.end)
+	if (t->pipeline.received < t->pipeline.sent && PQisBusy(t->link.conn))
 		(void) PQconsumeInput(t->link.conn);
-}
-
-static bool
-pq_put_model_slice(FedTransport *base, int64_t version_id, FedSection section, uint64_t slice, const uint8_t *hash,
-				   const void *data, size_t len, FedError *err)
-{
-	const FedNamedCall call = {"put_model_slice", 5, {FED_NUMBER("version_id", version_id),
-			FED_TEXT("section", fed_section_name(section)), FED_INTEGER("slice", (int64_t) slice),
-			FED_BYTES("sha256", hash, FED_SHA256_BYTES), FED_BYTES("data", data, len)}};
-	char	   *document = NULL;
-	bool		ok = pq_named_call(base, &call, &document, err);
-
-	free(document);
-	return ok;
 }
 
 static bool
@@ -517,7 +518,9 @@ static const FedTransportOps pq_ops = {
 	.named_call = pq_named_call,
 	.put_slice = pq_put_slice,
 	.put_on_nodes = pq_put_on_nodes,
-	.put_model_slice = pq_put_model_slice,
+	.send_slice = pq_send_slice,
+	.slice_answer = pq_slice_answer,
+	.drop_slices = pq_drop_slices,
 	.model_header = pq_model_header,
 	.model_slice = pq_model_slice,
 	.find_workloads = pq_find_workloads,
@@ -535,7 +538,6 @@ fed_transport_pq(const char *conninfo, bool listen)
 	if (t == NULL)
 		return NULL;
 	t->base.ops = &pq_ops;
-	t->run_length = 1;
 	t->left_out = -1;
 	t->listen = listen;
 	if (conninfo != NULL && (t->conninfo = strdup(conninfo)) == NULL)

@@ -682,24 +682,22 @@ server_named_call(FedTransport *t, const FedNamedCall *call, char **document, Fe
 }
 
 static bool
-server_put_slice(FedTransport *t, int64_t update_id, uint64_t slice, const uint8_t *hash, const void *data, size_t len,
-				 char **document, FedError *err)
+server_put_slice(FedTransport *t, const FedOutgoing *sent, char **document, FedError *err)
 {
 	Host	   *host = (Host *) t;
 	uint8_t		own[FED_SHA256_BYTES];
-	uint8_t    *at = host->update + slice * FED_SLICE_BYTES;
+	uint8_t    *at = host->update + sent->slice * FED_SLICE_BYTES;
 
-	(void) update_id;
 	(void) err;
 	host->messages++;
-	fed_sha256(data, len, own);
-	if (memcmp(own, hash, sizeof(own)) != 0 || (host->has_slice[slice] && memcmp(at, data, len) != 0))
+	fed_sha256(sent->data, sent->len, own);
+	if (memcmp(own, sent->hash, sizeof(own)) != 0 || (host->has_slice[sent->slice] && memcmp(at, sent->data, sent->len) != 0))
 	{
 		*document = dump(rejection(host, "secagg_conflict"));
 		return true;
 	}
-	memcpy(at, data, len);
-	host->has_slice[slice] = true;
+	memcpy(at, sent->data, sent->len);
+	host->has_slice[sent->slice] = true;
 	*document = dump(status("stored"));
 	return true;
 }

@@ -70,9 +70,9 @@ heartbeat(FedTransport *t, const FedNamedCall *call, char **document, FedError *
 static double borne;			/* seconds that a standby may be silent */
 
 static bool
-model_slice(FedTransport *t, int64_t version_id, FedSection section, uint64_t slice, uint64_t following, FedEncoding encoding, FedBytes *out, FedError *err)
+model_slice(FedTransport *t, const FedSlicePosition *at, uint64_t following, FedBytes *out, FedError *err)
 {
-	(void) version_id, (void) section, (void) slice, (void) following, (void) encoding, (void) out, (void) err;
+	(void) at, (void) following, (void) out, (void) err;
 	borne = t->bears;
 	return true;
 }

@@ -16,7 +16,8 @@
 #define REJECTED(reason) "{\"status\": \"rejected\", \"reason\": \"" reason "\"}"
 
 static const char *const *script;	/* the next answers: a document, or the SQLSTATE of an error */
-static char calls[200];			/* b: begin, c: commit, a digit: that slice */
+static char calls[200];			/* b: begin, c: commit, a digit: the answer to that slice, a capital: slice 0, 1 … is sent ahead, x: those are dropped */
+static bool pipelined;
 
 static bool
 answer(char call, char **document, FedError *err)
@@ -38,10 +39,25 @@ named_call(FedTransport *t, const FedNamedCall *call, char **document, FedError 
 }
 
 static bool
-put_slice(FedTransport *t, int64_t update_id, uint64_t slice, const uint8_t *hash, const void *data, size_t len, char **document, FedError *err)
+put_slice(FedTransport *t, const FedOutgoing *slice, char **document, FedError *err)
 {
-	(void) t, (void) update_id, (void) hash, (void) data, (void) len;
-	return answer((char) ('0' + slice), document, err);
+	(void) t;
+	return answer((char) ('0' + slice->slice), document, err);
+}
+
+static bool
+send_slice(FedTransport *t, const FedOutgoing *slice, FedError *err)
+{
+	(void) t, (void) err;
+	strncat(calls, &(char) {(char) ('A' + slice->slice)}, 1);
+	return true;
+}
+
+static void
+drop_slices(FedTransport *t)
+{
+	(void) t;
+	strcat(calls, "x");
 }
 
 static bool
@@ -55,7 +71,8 @@ is_connected(FedTransport *t)
 static bool
 upload(const char *const *answers, const char *expected_calls, const char *outcome)
 {
-	static const FedTransportOps ops = {.is_connected = is_connected, .named_call = named_call, .put_slice = put_slice};
+	const FedTransportOps ops = {.is_connected = is_connected, .named_call = named_call, .put_slice = put_slice,
+	.send_slice = pipelined ? send_slice : NULL, .slice_answer = put_slice, .drop_slices = drop_slices};
 	static uint8_t delta[FED_SLICE_BYTES + 4];
 	static uint8_t hashes[2 * FED_SHA256_BYTES];
 	static char metrics[] = "{}";
@@ -93,5 +110,12 @@ main(void)
 	check(upload(ANSWERS("P0002"), "b", "P0002"), "a round that the server does not know is not tried again");
 	check(upload(ANSWERS(BEGUN("[]"), "P0002", BEGUN("[]"), "P0002", BEGUN("[]"), "P0002", BEGUN("[]")), "b0b0b0", "P0002"),
 		  "a server that keeps losing the update gets three attempts");
+
+	pipelined = true;
+	check(upload(ANSWERS(BEGUN("[]"), STORED, STORED, ACCEPTED), "bAB01c", "accepted"), "a pipeline is emptied before the commit");
+	check(upload(ANSWERS(BEGUN("[]"), STORED, "40P01", STORED, ACCEPTED), "bAB01x1c", "accepted"),
+		  "after an error in it, only the unanswered slices are sent again");
+	check(upload(ANSWERS(BEGUN("[]"), "22004", "22004"), "bAB0x0x", "22004"), "an error that repeats ends the upload");
+	check(upload(ANSWERS(BEGUN("[]"), REJECTED("non_finite"), STORED), "bAB0x", "non_finite"), "a later answer does not hide a rejection");
 	return checks_done();
 }

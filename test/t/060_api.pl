@@ -106,6 +106,7 @@ my %function = (
 	find_version => [ 404, { workload_id => 0 }, qw(admin creator viewer island) ],
 	model => [ 404, { version_id => 0 }, qw(admin creator island) ],
 	model_header => [ 404, { version_id => 0 }, qw(admin creator island) ],
+	model_data => [ 404, { version_id => 0 }, qw(admin creator island) ],
 	model_slice => [ 404, { version_id => 0, slice => 0 }, qw(admin creator island) ],
 	begin_import => [ 404, { workload_id => 0, header => '{}', data_bytes => 0 }, qw(admin creator) ],
 	put_model_slice => [ 404, [ Version => 0, Section => 'vector', Slice => 0, Digest => $digest ], qw(admin creator) ],
@@ -196,7 +197,7 @@ my %function = (
 	worker_status => [ 200, {}, qw(admin viewer) ],
 	metrics => [ 200, {}, qw(admin viewer) ]
 );
-my @in_get = qw(session find_version model model_header model_slice export_model eligible_islands site_data lineage diff model_card statement find_tag audit_ledger
+my @in_get = qw(session find_version model model_data model_header model_slice export_model eligible_islands site_data lineage diff model_card statement find_tag audit_ledger
 	ledger_anchor verify_events event_anchors health worker_status metrics island_states openapi);
 
 is_deeply([ split /\n/, $fed->sql(q{SELECT proname FROM pg_proc WHERE pronamespace = 'federated_api'::regnamespace

@@ -74,6 +74,7 @@ AS $$
 		('post', '/workloads', 'create_workload'), ('post', '/islands', 'register_island'),
 		('get', '/versions/{version_id}/header', 'model_header'), ('get', '/versions/{version_id}/lineage', 'lineage'),
 		('get', '/versions/{version_id}/card', 'model_card'), ('get', '/versions/{version_id}/{section}/slices/{slice}', 'model_slice'),
+		('get', '/versions/{version_id}/{section}/data', 'model_data'),
 		('put', '/versions/{version_id}/{section}/slices/{slice}', 'put_model_slice'), ('put', '/updates/{update_id}/slices/{slice}', 'put_slice')
 	UNION ALL
 	SELECT 'get', format('/sessions/{session_id}/%s', view), view

@@ -50,6 +50,45 @@ SELECT federated.define_endpoint('model_slice',
 	'Download one slice of the weights: 262,080 little-endian values (fewer in the last slice) in encoding f32, f16 or bf16', $$
 	RETURN @extschema@.federated_model_slice(version_id, slice, section, encoding);$$);
 
+-- See downloads.sql. Only nginx sends the headers X-Federated-Cache and X-Federated-Range.
+SELECT federated.define_endpoint('model_data', 'version_id bigint, section text DEFAULT ''vector'', encoding text DEFAULT ''f32''',
+	'federated_api."application/octet-stream"', 'STABLE', '{admin,creator,island}',
+	'Download all slices of a section in one response, from nginx''s cache. Supports the Range header', $$
+	DECLARE
+		most CONSTANT bigint := 4 * 1048576; -- at once
+		download CONSTANT record := federated.describe_download(version_id, section, encoding);
+		cache CONSTANT text := federated.request_header('X-Federated-Cache', '');
+		range CONSTANT text[] := regexp_match(federated.request_header('X-Federated-Range', ''), '^bytes=([0-9]{1,18})-([0-9]{1,18})$');
+		first CONSTANT bigint := coalesce(range[1]::bigint, 0);
+		last CONSTANT bigint := least(range[2]::bigint, download.bytes - 1);
+	BEGIN
+		IF cache = 'redirect' THEN
+			PERFORM federated.respond(200, json_build_array(json_build_object('X-Accel-Redirect',
+				format('/cache/%s?version_id=%s&section=%s&encoding=%s', download.tag, version_id, section, encoding))));
+			RETURN '';
+		ELSIF cache NOT IN ('', '/cache/' || download.tag) THEN
+			RAISE EXCEPTION USING
+				ERRCODE = 'object_not_in_prerequisite_state',
+				MESSAGE = format('the coordinator was restarted or restored during the download of model version %s', version_id);
+		ELSIF first > last THEN
+			PERFORM federated.respond(416, json_build_array(json_build_object('Content-Range', format('bytes */%s', download.bytes))));
+			RETURN '';
+		ELSIF last - first >= most THEN
+			RAISE EXCEPTION USING
+				ERRCODE = 'program_limit_exceeded',
+				MESSAGE = 'the section is too large for a single response',
+				DETAIL = format('Its size is %s bytes. Without nginx''s cache, a response is limited to %s bytes.', download.bytes, most),
+				HINT = 'Install the nginx-site.conf of this release, or download slices.';
+		ELSIF range IS NOT NULL THEN
+			PERFORM federated.respond(206, json_build_array(
+				json_build_object('Content-Range', format('bytes %s-%s/%s', first, last, download.bytes)),
+				json_build_object('ETag', format('"%s"', download.tag))));
+		END IF;
+		RETURN (SELECT substr(string_agg(@extschema@.federated_model_slice(version_id, s, section, encoding), ''),
+							  (first % download.slice_bytes)::integer + 1, (last - first)::integer + 1)
+				FROM generate_series((first / download.slice_bytes)::integer, (last / download.slice_bytes)::integer) s);
+	END;$$);
+
 -- nginx asks for the file in parts, because PostgREST needs several times the
 -- memory of an answer. By the ETag it notices parts of different versions.
 SELECT federated.define_endpoint('export_model', 'workload_id bigint, version integer DEFAULT NULL',

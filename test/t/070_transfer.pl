@@ -1,0 +1,209 @@
+# Models and updates of many slices: downloads from nginx's cache, pipelined uploads, and what neither may cost.
+
+use strict;
+use warnings;
+
+use Digest::SHA qw(sha256_hex);
+use FederatedTest;
+use FederatedTest::Connection;
+use FederatedTest::Http;
+use FederatedTest::Processes;
+use FederatedTest::Site;
+use IPC::Run;
+use PostgreSQL::Test::Utils;
+use Test::More;
+use Time::HiRes qw(usleep);
+
+my $values = 2_400_000;    # ten slices: more than are in flight, and three parts in the cache
+my $fed = FederatedTest->new('main', islands => 2);
+my $node = $fed->node;
+my $site = FederatedTest::Site->new($fed);
+my $dir = $site->{dir};
+my $cache = "$dir/federated-models";
+my ($port) = $site->{url} =~ /(\d+)$/;
+local @ENV{qw(PGHOST PGPORT PGDATABASE)} = ($node->host, $node->port, 'postgres');
+
+sub write_file { unlink $_[0]; append_to_file(@_); return }
+
+sub token
+{
+	my ($name, $role) = @_;
+	my $token = FederatedTest::Http::token({ fed => $fed }, $name, $role);
+	write_file("$dir/$name", $token);
+	chmod 0600, "$dir/$name";
+	return $token;
+}
+my $alice = token('alice', 'creator');
+
+sub https { return ('--url', "https://127.0.0.1:$_[0]", '--ca-file', "$dir/tls/ca.pem", '--token-file', "$dir/" . ($_[1] // 'alice')) }
+my %way = (
+	HTTPS => [ $port, https('PORT') ],
+	'the database protocol' => [ $node->host . '/.s.PGSQL.' . $node->port, '--dsn', 'host=127.0.0.1 port=PORT' ]);
+
+# No two slices are alike, so one in the wrong place shows.
+my $header = qq({"w":{"dtype":"F32","shape":[$values],"data_offsets":[0,@{[ 4 * $values ]}]}});
+$header .= ' ' x (-length($header) % 8);
+my $vector = join '', map { pack('f<', $_ / 64) x 1000 } 1 .. $values / 1000;
+my $model = pack('Q<', length $header) . $header . $vector;
+write_file("$dir/model", $model);
+
+sub succeeds
+{
+	my $said = '';
+	return IPC::Run::run([@_], '>&', \$said) || diag($said) && 0;
+}
+
+sub faulty
+{
+	my ($fault, $way, @arguments) = @_;
+	my ($target, @options) = @{ $way{$way} };
+	return succeeds('/usr/bin/python3', 'test/http/faulty_link.py', $fault, $target, 'fed', @arguments, @options);
+}
+
+sub exported { return slurp_file("$dir/exported") eq $model && unlink "$dir/exported" }
+sub export_works { return succeeds(qw(fed model export), $_[0] // 'main', "$dir/exported", https($port)) && exported() }
+
+# Downloads since the last call, as nginx has logged them when it has caught up with a last request.
+my $marks = 0;
+sub downloads
+{
+	$site->curl(undef, '/mark-' . ++$marks);
+	usleep(10_000) until slurp_file("$dir/access.log") =~ m{/mark-$marks };
+	my $log = slurp_file("$dir/access.log");
+	truncate "$dir/access.log", 0;
+	my %count;
+	$count{"$1 $2"}++ while $log =~ m{"GET /rpc/model_(data|slice)\S* \S+ (\d+)}g;
+	return join ', ', map { "$count{$_} $_" } sort keys %count;
+}
+
+sub version_of { return $fed->sql("SELECT max(v.id) FROM federated.model_versions v JOIN federated.workloads w ON w.id = v.workload_id WHERE w.name = '$_[0]'") }
+
+# Both protocols
+
+for my $way (sort keys %way)
+{
+	ok(faulty('hold', $way, qw(model import), "held $way", "$dir/model", '--create'), "over $way an upload does not wait for answers");
+	ok(faulty('cut', $way, qw(model import), "cut $way", "$dir/model", '--create'), 'and survives the loss of slices in flight');
+	is($fed->sql('SELECT count(DISTINCT digest) FROM federated.model_versions'), 1, 'with the same digest');
+	ok(faulty('cut', $way, qw(model export), "cut $way", "$dir/exported") && exported(), 'a download survives the loss of its connection');
+}
+is(downloads(), '1 data 200, 1 data 206', 'over HTTPS it resumes with a range');
+
+# The cache
+
+ok(succeeds(qw(fed model import main), "$dir/model", '--create', https($port)) && export_works(), 'a model comes back as it was sent');
+is(downloads(), '1 data 200', 'in one request');
+my $version = version_of('main');
+my $data = "/api/v1/federated/versions/$version/vector/data";
+
+my $holder = FederatedTest::Connection->new($node);
+$holder->sql("BEGIN; LOCK TABLE federated.version_$version");
+my $whole = $site->curl($alice, $data);
+ok($whole->{content} eq $vector, 'the next download does not read its pages');
+$holder->close;
+is("@{ $whole->{headers} }{qw(content-type cache-control)}", 'application/octet-stream no-store', 'no other cache may keep it');
+ok($site->curl($alice, $data, '-r', '4000001-5000000')->{content} eq substr($vector, 4_000_001, 1_000_000), 'a range may span parts');
+is($site->curl($alice, $data, '-r', '99000000-')->{status}, 416, 'but not lie beyond the end');
+is($site->curl($alice, $data, '-I')->{headers}{'content-length'}, length $vector, 'HEAD tells the length');
+for my $encoding (qw(f16 bf16))
+{
+	is(sha256_hex($site->curl($alice, "$data?encoding=$encoding")->{content}),
+		$fed->sql("SELECT encode(sha256(string_agg(federated_model_slice($version, s, 'vector', '$encoding'), '' ORDER BY s)), 'hex') FROM generate_series(0, 9) s"),
+		"$encoding has entries of its own");
+}
+is($site->curl($alice, "$data?encoding=f8")->{json}{code}, '22023', 'an unknown encoding is refused');
+is(join(' ', grep { (stat)[2] & 077 } $cache, glob "$cache/*"), '', 'other users cannot read the cache');
+my ($tag) = $whole->{headers}{etag} =~ /(\w+)/;
+is($site->curl($alice, "/cache/$tag?version_id=$version")->{status}, 404, 'and clients cannot address it');
+$fed->sql("UPDATE federated.model_versions SET created_at = now() WHERE id = $version");
+isnt($site->curl($alice, $data, '-I')->{headers}{etag}, qq("$tag"), 'a version that reuses an id after a restore has other entries');
+
+# Real Islands, whose heartbeats interrupt every transfer
+
+my $workload = $fed->sql("SELECT workload_id FROM federated.model_versions WHERE id = $version");
+write_file("$dir/trained", pack('Q<', length $header) . $header . join '', map { pack('f<', $_ / 32) x 1000 } 1 .. $values / 1000);
+my $island = token('island-1', 'island');
+my $real = FederatedTest::Processes->new($fed);
+my @options = ('--train', qq(cp '$dir/trained' "\$FED_UPDATE"; echo '{"num_samples": 1}' >"\$FED_RESULT"), '--accept', "$workload:1", '--heartbeat', '0.01');
+$real->run(1, @options, https($port, 'island-1'));
+$real->run(2, @options);
+$fed->wait_for("(SELECT count(*) FROM federated.consents WHERE workload_id = $workload) = 2");
+my $session = $fed->start_session($workload, 100);
+$fed->wait_for_round($session, 2);
+$real->end('KILL', 1, 2);
+my $trained = $fed->sql("SELECT result_version_id FROM federated.rounds WHERE session_id = '$session' AND round_no = 1");
+ok($site->curl($alice, "/api/v1/federated/versions/$trained/vector/data")->{content} eq substr(slurp_file("$dir/trained"), -4 * $values),
+	'a round over both protocols has the exact result');
+unlike($real->log_of(1) . $real->log_of(2), qr/trying again/, 'without a lost connection');
+
+# Rights hold for what is cached
+
+sub refusal { my $answer = $site->curl($_[0], $_[1] // $data); return "$answer->{status} " . ($answer->{json}{code} // '') }
+my $current = '/api/v1/federated/versions/' . $fed->sql("SELECT base_version_id FROM federated.rounds WHERE session_id = '$session' ORDER BY id DESC LIMIT 1") . '/vector/data';
+is(refusal($island, $current), '200 ', 'an Island of the session may download');
+$fed->sql(q{SELECT federated_suspend_island('island-1', 'a test')});
+is(refusal($island, $current), '403 42501', 'but not once it is suspended');
+$fed->sql("SELECT federated_cancel_session('$session')");
+is(refusal($alice), '200 ', 'the owner may');
+is(refusal(token('bob', 'creator')), '403 42501', 'another creator may not');
+like(refusal(undef), qr/^401/, 'nor a caller without a token');
+$fed->sql(q{SELECT federated_revoke_token(jti) FROM federated.tokens WHERE subject = 'alice'});
+is(refusal($alice), '401 28000', 'nor one whose token was revoked');
+$alice = token('alice', 'creator');
+
+my $deleted = '/api/v1/federated/versions/' . version_of('held HTTPS') . '/vector/data';
+is(refusal($alice, $deleted), '200 ', 'a version is cached');
+$fed->sql(q{SELECT federated_delete_workload(id, true) FROM federated.workloads WHERE name = 'held HTTPS'});
+is(refusal($alice, $deleted), '404 P0002', 'and not served after its deletion');
+
+# Without a working cache, fed downloads slices
+
+sub falls_back
+{
+	my ($name) = @_;
+	downloads();
+	ok(export_works('cut HTTPS'), $name);
+	like(downloads(), qr/^1 data \d+, 10 slice 200$/, 'slice by slice, after one attempt');
+	return;
+}
+
+sub restart_nginx
+{
+	my ($edit) = @_;
+	local $_ = slurp_file("$dir/nginx-site.conf");
+	$edit->() or die 'nginx-site.conf has changed';
+	write_file("$dir/nginx-site.conf", $_);
+	$site->shell('end_group "$1/nginx.group"; start_nginx "$1"; http_wait "$1"');
+	return;
+}
+
+for my $entry (glob "$cache/*")
+{
+	open(my $file, '+<:raw', $entry) or die "$entry: $!";
+	seek $file, -8, 2;
+	print {$file} 'spoiled!';
+}
+falls_back('a damaged entry is noticed by the digest');
+
+unlink glob "$cache/*";
+chmod 0500, $cache;
+falls_back('a cache that cannot be written costs no download');
+chmod 0700, $cache;
+
+restart_nginx(sub { s/max_size=4g/max_size=5m/ });
+ok(export_works('cut HTTPS'), 'a model may be larger than the cache');
+my $size = sub { my $sum = 0; $sum += -s || 0 for glob "$cache/*"; return $sum };
+for (my $left = 10 * $PostgreSQL::Test::Utils::timeout_default; $left > 0 && $size->() > 5 << 20; $left--) { usleep(100_000) }
+cmp_ok($size->(), '<=', 5 << 20, 'which shrinks to its limit');
+
+restart_nginx(sub { s/^(?:proxy_cache_path|\thttp2_body_preread_size) .*//mg && s{^\tlocation (?:= /rpc/model_data|/cache/) .*?^\t\}}{}msg });
+falls_back('an nginx configuration of an earlier release works');
+ok(succeeds(qw(fed model import old), "$dir/model", '--create', https($port)), 'also for uploads');
+
+$fed->sql(q{ALTER FUNCTION federated_api.model_data(text, text, text) RENAME TO gone; ALTER FUNCTION federated_api.model_data(json) RENAME TO gone;
+	NOTIFY pgrst, 'reload schema'});
+usleep(50_000) until $site->curl($alice, '/rpc/model_data')->{json}{code} eq 'PGRST202';
+falls_back('and so does a coordinator without the endpoint');
+
+$site->stop;
+done_testing();
