@@ -7,8 +7,9 @@
  *	island receive VERSION			the same into memory; nothing is written
  *	island play SESSION				trains nothing, in every round, until it is ended
  *
- * The server and the role are libpq's environment. The first three print the
- * seconds that they took, connected and with everything in memory before.
+ * The server and the role are libpq's environment, unless "dsn CONNINFO" or
+ * "https URL CA_FILE TOKEN_FILE" comes first. The first three print the seconds
+ * that they took, connected and with everything in memory before.
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -183,27 +184,47 @@ play(FedTransport *t, const char *session)
 	}
 }
 
-int
-main(int argc, char **argv)
+/* Connects as the leading arguments say; *used is their number. */
+static FedTransport *
+connect_as(int argc, char **argv, int *used)
 {
-	const char *command = argc > 1 ? argv[1] : "";
-	bool		plays = strcmp(command, "play") == 0;
+	bool		https = argc > 4 && strcmp(argv[1], "https") == 0;
 	FedTransport *t;
 	FedError	err = {0};
 
-	fed_log_configure(true, false);
-	t = fed_transport_pq(NULL, plays);
+	*used = https ? 4 : argc > 2 && strcmp(argv[1], "dsn") == 0 ? 2 : 0;
+	if (https)
+		t = fed_transport_http(&(FedHttpServer) {argv[2], argv[3]}, argv[4], 2);
+	else
+		t = fed_transport_pq(*used > 0 ? argv[2] : NULL, argc > *used + 1 && strcmp(argv[*used + 1], "play") == 0);
 	if (t == NULL)
 		check(fed_error_memory(&err), &err);
 	t->patience = 30;
-	check(t->ops->connect(t, &err), &err);
+	/* Over HTTPS only a request opens a connection. */
+	check(https ? fed_heartbeat(t, NULL, NULL, &err) : t->ops->connect(t, &err), &err);
+	return t;
+}
+
+int
+main(int argc, char **argv)
+{
+	const char *command;
+	FedTransport *t;
+	FedError	err = {0};
+	int			used;
+
+	fed_log_configure(true, false);
+	t = connect_as(argc, argv, &used);
+	argc -= used;
+	argv += used;
+	command = argc > 1 ? argv[1] : "";
 	if (argc == 4 && strcmp(command, "upload") == 0)
 		upload(t, argv[2], argv[3]);
 	else if (argc == 4 && strcmp(command, "download") == 0)
 		download(t, argv[2], argv[3]);
 	else if (argc == 3 && strcmp(command, "receive") == 0)
 		receive(t, argv[2]);
-	else if (argc == 3 && plays)
+	else if (argc == 3 && strcmp(command, "play") == 0)
 		play(t, argv[2]);
 	else
 		check(fed_error_set(&err, FED_ERR_USAGE, "usage: upload ROUND FILE, download VERSION PATH, receive VERSION or play SESSION"), &err);

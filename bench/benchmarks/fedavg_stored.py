@@ -34,18 +34,19 @@ class Rounds:
         return seconds
 
 
-def run(bench, report):
+def run(bench, report, repeats=None):
+    repeats = repeats or bench.repeats
     values = bench.size(25_000_000, 1_000_000)
     gigabytes = UPDATES * 4 * values / 1e9
     with Cluster(bench.work / "stored", shared_buffers=bench.size("3GB", "192MB"), max_wal_size="16GB", min_wal_size="8GB",
                  federated__aggregator_workers=machine.cores()) as cluster:
         fed = Federation(cluster, bench.work, UPDATES)
         cluster.touch_buffers(fed.admin)
-        session = fed.start(fed.workload(values), UPDATES, bench.repeats + 1, keep_versions="last")
+        session = fed.start(fed.workload(values), UPDATES, repeats + 1, keep_versions="last")
         rounds = Rounds(fed, session, random_file(bench.work / "update.f32", values))
         updates = flower.Updates(UPDATES, values)
-        taken = in_turns({"freeze to closed": rounds.play} | updates.contestants(), bench.repeats)
+        taken = in_turns({"freeze to closed": rounds.play} | updates.contestants(), repeats)
         ours = report.figure("freeze to closed", taken["freeze to closed"], gigabytes)
-        report.ratio("stored over Flower", flower.best(report, taken, gigabytes) / ours, 1.5)
+        report.ratio("stored over Flower", flower.best(report, taken, gigabytes) / ours, 2)
         report.note(cluster.shown_settings(fed.admin))
         report.note(f"The last round's timings: {rounds.timings}")

@@ -17,7 +17,10 @@ BIN = pathlib.Path(sys.executable).parent
 class Deployment:
     """Is there inside a with statement; keeps its state below a directory, as SuperLink does by itself: in memory."""
 
-    def __init__(self, directory):
+    def __init__(self, directory, link_to=contextlib.nullcontext):
+        """link_to(port) is a context that gives the port by which a SuperNode reaches the SuperLink."""
+        self.link_to = link_to
+        self.links = contextlib.ExitStack()
         self.directory = directory
         self.runs = 0
         self.programs = []
@@ -40,7 +43,8 @@ class Deployment:
         self.launch("flower-superlink", "--insecure", "--host", "127.0.0.1", "--port", port, "--disable-runtime-dependency-installation")
         wait_for(lambda: listening(port), "Flower's SuperLink")
         for _ in range(CLIENTS):
-            self.launch("flower-supernode", "--insecure", "--superlink", address, "--host", "127.0.0.1", "--port", free_port())
+            link = f"127.0.0.1:{self.links.enter_context(self.link_to(port))}"
+            self.launch("flower-supernode", "--insecure", "--superlink", link, "--host", "127.0.0.1", "--port", free_port())
 
     def launch(self, program, *arguments):
         """In a session of its own, with what it starts; an executor that leaves it ends by itself when its SuperLink is gone."""
@@ -53,12 +57,13 @@ class Deployment:
             with contextlib.suppress(ProcessLookupError):
                 os.killpg(program.pid, signal.SIGKILL)
             program.wait()
+        self.links.close()
 
-    def seconds(self, rounds):
+    def seconds(self, rounds, parameters=PARAMETERS):
         """Seconds of so many rounds, from the first one's start to the last one's end."""
         self.runs += 1
         times = self.directory / f"times.{self.runs}"
-        config = f'rounds={rounds} clients={CLIENTS} parameters={PARAMETERS} times="{times}"'
+        config = f'rounds={rounds} clients={CLIENTS} parameters={parameters} times="{times}"'
         subprocess.run([BIN / "flwr", "run", APP, "bench", "--run-config", config], env=self.environment, check=True,
                        stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
         wait_for(lambda: times.exists() and len(times.read_text().split()) == rounds + 1, "Flower's rounds")
