@@ -6,6 +6,7 @@ curl does neither. Each Island has a link of its own (lib/relay.py).
 
 import contextlib
 import functools
+import hashlib
 import pathlib
 import shutil
 import subprocess
@@ -13,6 +14,7 @@ import tempfile
 import time
 from collections.abc import Iterator
 
+from benchmarks import fedavg_stored
 from lib.cluster import Cluster
 from lib.federation import FED, Federation, random_file
 from lib.flower_deployment import Deployment
@@ -24,8 +26,6 @@ from lib.relay import relay
 from lib.report import Report
 from lib.site import Site
 from lib.timing import in_turns
-
-from benchmarks import fedavg_stored
 
 BITS_PER_SECOND, ROUND_TRIP = 200e6, 0.1
 AT_ONCE = 8
@@ -83,6 +83,8 @@ def on_loopback(report: Report, site: Site, workload: int, size: int, repeats: i
                 site.empty_cache()
             return at_once(commands)
 
+        model = (site.files / "model").read_bytes()
+        report.figure("SHA-256 of the model, on one core", in_turns({"": lambda: hashlib.sha256(model)}, repeats)[""], size / 1e9)
         for n, aim in ((1, 0.6), (AT_ONCE, 0.8)):
             ours = [[*over_https(site, site.port, i), "download", version, folder / str(i)] for i in range(1, n + 1)]
             static = [curl(site, site.port, "model", "--output", folder / str(i)) for i in range(n)]
