@@ -75,7 +75,7 @@ class Home:
     @property
     def has_tenants(self) -> bool:
         """Whether the site has joined with --by. Its name is then that of a group of Islands, which never trains."""
-        return "tenants" in self.settings
+        return self.has_joined and "tenants" in self.settings
 
     @property
     def members(self) -> dict[str, Any]:
