@@ -165,6 +165,8 @@ my %function = (
 	remove_island => [ 404, { host_id => 'nobody' }, 'admin' ],
 	island_states => [ 200, {}, qw(admin viewer) ],
 	enroll_identity => [ 404, { host_id => 'nobody', identity_pk => '\\x' . '00' x 32 }, 'admin' ],
+	invited_sites => [ 404, { workload_id => 0 }, qw(admin creator) ],
+	public_address => [ 200, {}, qw(admin creator) ],
 	invite_island => [ 400, { host_id => 'no host' }, 'admin' ],
 	invite_site => [ 404, { workload_id => 0, host_id => 'x' }, 'admin', 'creator' ],
 	invitation => [ 404, { code => 'x' }, 'nobody' ],
@@ -198,7 +200,7 @@ my %function = (
 	metrics => [ 200, {}, qw(admin viewer) ]
 );
 my @in_get = qw(session find_version model model_data model_header model_slice export_model eligible_islands site_data lineage diff model_card statement find_tag audit_ledger
-	ledger_anchor verify_events event_anchors health worker_status metrics island_states openapi);
+	ledger_anchor verify_events event_anchors health worker_status metrics island_states invited_sites public_address openapi);
 
 is_deeply([ split /\n/, $fed->sql(q{SELECT proname FROM pg_proc WHERE pronamespace = 'federated_api'::regnamespace
 		GROUP BY proname ORDER BY proname COLLATE "C"}) ], [ sort keys %function ], 'every function of the interface is in the table');

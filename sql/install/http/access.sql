@@ -16,10 +16,16 @@ SELECT s.id, s.name, s.status, s.current_round, s.total_rounds, s.workload_id, w
 	   s.owner_role, s.upper_session, s.upper_island, coalesce(d.stop_reason, s.stop_reason) AS stop_reason, d.best_value,
 	   coalesce(d.last_error, s.last_error) AS last_error,
 	   -- With the mode record the evaluation has noise.
-	   s.config ->> 'dp_mode' AS dp_mode
+	   s.config ->> 'dp_mode' AS dp_mode,
+	   -- The round is that of last_evaluation(). Its count is NULL where Islands are sampled in secret.
+	   (SELECT r.updates_accepted FROM federated.rounds r LEFT JOIN federated.round_details e ON e.round_id = r.id
+		WHERE r.session_id = s.id AND coalesce(e.evaluation, r.evaluation) <> '{}' AND NOT r.compares
+		  AND r.base_version_id <= coalesce(s.result_version_id, s.current_version_id)
+		ORDER BY r.round_no DESC, r.kind LIMIT 1) AS evaluated_by,
+	   (SELECT count(*) FROM federated.participants p WHERE p.session_id = s.id) AS participant_count
 FROM federated.sessions s JOIN federated.workloads w ON w.id = s.workload_id
 LEFT JOIN federated.session_details d ON d.session_id = s.id;
-COMMENT ON VIEW federated_api.sessions IS 'Training sessions that the caller may see';
+COMMENT ON VIEW federated_api.sessions IS 'Training sessions that the caller may see. evaluated_by is the number of Islands behind evaluation';
 
 CREATE OR REPLACE VIEW federated_api.participants WITH (security_invoker = true) AS
 SELECT p.session_id, i.host_id, p.status, p.reason, p.total_samples, p.joined_at, p.left_at,

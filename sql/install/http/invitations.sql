@@ -103,6 +103,25 @@ COMMENT ON FUNCTION @extschema@.federated_invite_site(bigint, text, interval, te
 	' to include; the default is federated.public_ca';
 GRANT EXECUTE ON FUNCTION @extschema@.federated_invite_site(bigint, text, interval, text) TO federated_admin, federated_creator;
 
+CREATE OR REPLACE FUNCTION federated.invited_sites(workload_id bigint) RETURNS TABLE (host_id text, expires_at timestamptz)
+LANGUAGE plpgsql STABLE SECURITY DEFINER
+SET search_path = pg_catalog, pg_temp
+AS $$
+DECLARE
+	workload CONSTANT federated.workloads := federated.get_workload(workload_id);
+BEGIN
+	PERFORM federated.require_owner(workload.owner_role, format('view the invitations of workload "%s"', workload.name));
+	RETURN QUERY SELECT t.host_id, max(t.expires_at)
+	FROM federated.tokens t
+	WHERE t.role = 'federated_invited' AND t.revoked_at IS NULL AND t.expires_at > now()
+	  AND coalesce(t.workload_id = workload.id, federated.caller_is('federated_admin'))
+	GROUP BY t.host_id ORDER BY t.host_id COLLATE "C";
+END
+$$;
+COMMENT ON FUNCTION federated.invited_sites(bigint) IS
+	'The sites with an unused invitation code for a workload, for its owner. Administrators also get those invited to no particular workload';
+GRANT EXECUTE ON FUNCTION federated.invited_sites(bigint) TO federated_admin, federated_creator;
+
 -- An Island may have come with several codes, or have had a consent before it got one.
 CREATE OR REPLACE FUNCTION federated.require_invited(island federated.islands, workload federated.workloads) RETURNS void
 LANGUAGE plpgsql STABLE

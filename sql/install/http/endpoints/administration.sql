@@ -42,6 +42,15 @@ SELECT federated.define_endpoint('invite_site', 'workload_id bigint, host_id tex
 		RETURN json_strip_nulls(json_build_object('host_id', host_id, 'code', code, 'url', nullif(current_setting('federated.public_url', true), '')));
 	END;$$);
 
+SELECT federated.define_endpoint('invited_sites', 'workload_id bigint', 'TABLE (host_id text, expires_at timestamptz)', 'STABLE',
+	'{admin,creator}', 'List the sites with an unused invitation for a workload. Only for its owner and administrators', $$
+	RETURN QUERY SELECT * FROM federated.invited_sites(workload_id);$$);
+
+SELECT federated.define_endpoint('public_address', '', 'json', 'STABLE', '{admin,creator}',
+	'Return the settings federated.public_url and federated.public_ca as url and ca. Each is null if it is not set', $$
+	RETURN json_build_object('url', nullif(current_setting('federated.public_url', true), ''),
+							 'ca', nullif(current_setting('federated.public_ca', true), ''));$$);
+
 -- Volatile, so that no code can stand in an address.
 SELECT federated.define_endpoint('invitation', 'code text', 'json', 'VOLATILE', '{anonymous}',
 	'Describe the invitation behind a code. Needs no token and does not use up the code', $$
