@@ -32,12 +32,14 @@
 
 static const char start_usage[] =
 "usage: fed session start [NAME] --workload W --rounds N [--config JSON|@FILE] [--watch]\n"
+"       fed session start [NAME] --config @FILE [OPTION]...\n"
 "  Starts a session from the workload's current version and prints its id.\n"
 "  Warnings from the coordinator go to standard error.\n"
 "  NAME                  name of the session (default: W)\n"
 "  --workload W          name or id of the workload\n"
 "  --rounds N            number of rounds\n"
-"  --config JSON         session config, such as {\"min_participants\": 3}; or @FILE\n"
+"  --config JSON         session config, such as {\"min_participants\": 3}; or @FILE.\n"
+"                        A settings file of the dashboard also gives defaults for NAME, W and N\n"
 "  --watch               follow the session until it ends, like fed session watch\n"
 FED_COMMON_USAGE;
 
@@ -113,50 +115,95 @@ parse_without_start_notices(const char *document, FedError *err)
 
 static int	follow(FedTransport *t, const FedCommon *common, const char *id, double grace, FedError *err);
 
-static bool
-start(FedTransport *t, const char *name, const char *workload, int64_t rounds, const char *config, char **id, FedError *err)
+/* What a session is started with. Options override a settings file. */
+typedef struct Request
 {
+	const char *name;
+	const char *workload;
+	const char *rounds;
+	char	   *config;
+	char		saved_name[1024];
+	char		saved_workload[32];
+	char		saved_rounds[32];
+} Request;
+
+static const char *
+saved_integer(const json_t *settings, const char *key, char *out, size_t size)
+{
+	int64_t		value;
+
+	if (!fed_json_int(settings, key, &value))
+		return NULL;
+	snprintf(out, size, "%" PRId64, value);
+	return out;
+}
+
+/* The dashboard saves the body of POST /sessions. No config has a key "config", so the two cannot be confused. */
+static bool
+unwrap_settings(Request *request, FedError *err)
+{
+	json_t	   *settings = json_loads(request->config, 0, NULL);
+	const json_t *config = json_object_get(settings, "config");
+
+	if (json_is_object(config))
+	{
+		fed_json_copy(settings, "name", request->saved_name, sizeof(request->saved_name));
+		if (request->name == NULL && request->saved_name[0] != '\0')
+			request->name = request->saved_name;
+		if (request->workload == NULL)
+			request->workload = saved_integer(settings, "base_workload_id", request->saved_workload, sizeof(request->saved_workload));
+		if (request->rounds == NULL)
+			request->rounds = saved_integer(settings, "total_rounds", request->saved_rounds, sizeof(request->saved_rounds));
+		free(request->config);
+		request->config = fed_json_shortest(config);
+	}
+	json_decref(settings);
+	return request->config != NULL || fed_error_set(err, FED_ERR_LOCAL, "out of memory");
+}
+
+static bool
+start(FedTransport *t, const Request *request, char **id, FedError *err)
+{
+	int64_t		rounds = fed_option_int("--rounds", request->rounds, 1, 1);
 	int64_t		workload_id;
 
-	if (!fed_need_workload(t, workload, &workload_id, err))
+	if (!fed_need_workload(t, request->workload, &workload_id, err))
 		return false;
 	t->heard = pass_on;
-	return fed_start_session(t, name, workload_id, rounds, config, id, err);
+	return fed_start_session(t, request->name != NULL ? request->name : request->workload, workload_id, rounds, request->config, id, err);
 }
 
 int
 fed_cmd_session_start(int argc, char **argv)
 {
 	FedCommon	common = {0};
-	const char *workload = NULL;
-	const char *rounds = NULL;
+	Request		request = {0};
 	const char *given = "{}";
-	const char *name = NULL;
 	bool		watches = false;
 	const FedOption options[] = {
-		{"--workload", &workload, NULL, NULL, NULL}, {"--rounds", &rounds, NULL, NULL, NULL},
+		{"--workload", &request.workload, NULL, NULL, NULL}, {"--rounds", &request.rounds, NULL, NULL, NULL},
 		{"--config", &given, NULL, NULL, NULL}, {"--watch", NULL, &watches, NULL, NULL}, {NULL, NULL, NULL, NULL, NULL}
 	};
-	FedTransport *t;
+	FedTransport *t = NULL;
 	FedError	err = {0};
-	char	   *config = NULL;
 	char	   *id = NULL;
 	int			code = FED_EXIT_OK;
 
-	fed_options_parse_up_to(argc, argv, start_usage, options, &common, &name, 1);
+	fed_options_parse_up_to(argc, argv, start_usage, options, &common, &request.name, 1);
 	fed_log_configure(false, false);
-	if (workload == NULL || rounds == NULL)
-		return fed_usage_error(start_usage, "--workload and --rounds are required");
-	config = fed_json_argument("--config", given, FED_MAX_CONFIG, &err);
-	if (config == NULL)
+	request.config = fed_json_argument("--config", given, FED_MAX_CONFIG, &err);
+	if (request.config == NULL || !unwrap_settings(&request, &err))
 		return fed_fail(NULL, &err);
-	t = fed_open_coordinator(&common, &code);
+	if (request.workload == NULL || request.rounds == NULL)
+		code = fed_usage_error(start_usage, "--workload and --rounds are required");
+	else
+		t = fed_open_coordinator(&common, &code);
 	if (t == NULL)
 	{
-		free(config);
+		free(request.config);
 		return code;
 	}
-	if (!start(t, name != NULL ? name : workload, workload, fed_option_int("--rounds", rounds, 1, 1), config, &id, &err))
+	if (!start(t, &request, &id, &err))
 		code = fed_fail("could not start the session", &err);
 	else
 		printf(common.json ? "{\"id\": \"%s\"}\n" : "%s\n", id);
@@ -166,7 +213,7 @@ fed_cmd_session_start(int argc, char **argv)
 		code = follow(t, &common, id, INVITATION_SECONDS, &err);
 	}
 	free(id);
-	free(config);
+	free(request.config);
 	fed_transport_free(t);
 	return code;
 }
