@@ -6,6 +6,11 @@ export default defineConfig({
   // One federation, one set of Islands: one test at a time.
   workers: 1,
   fullyParallel: false,
+  // The runner starts the Islands after the first project.
+  projects: [
+    { name: 'empty', testMatch: 'journey.spec.ts', fullyParallel: true },
+    { name: 'federation', testIgnore: 'journey.spec.ts' },
+  ],
   // What is waited for comes, but may take long on a busy machine.
   timeout: 600_000,
   expect: { timeout: 120_000 },

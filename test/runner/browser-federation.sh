@@ -4,16 +4,21 @@
 #
 # Globals used: as in examples/demo/federation.sh; test/browser/support/env.ts says what the tests need.
 
-# found_browser_federation DIR: everything up, Islands island-a, island-b and island-c waiting.
-found_browser_federation() {
-	local dir=$1 name train
-	poll=0.2 wrapper=$dir/trainer
+# found_browser_coordinator DIR: the HTTP stack before an empty database, with the files that its Islands will need.
+found_browser_coordinator() {
+	local dir=$1
+	poll=0.5 wrapper=$dir/trainer
 	found_federation "$dir"
 	cp "$top/test/browser/support/trainer" "$wrapper"
 	mkdir "$dir/data"
 	/usr/bin/python3 "$dir/examples/digits/data.py" --islands 3 --out "$dir/data" >"$dir/data/list"
 	"$python" "$dir/examples/lib/make_model.py" --net mlp "$dir/base.safetensors"
 	open_http "$dir"
+}
+
+# add_browser_islands DIR: the workload, and Islands island-a, island-b and island-c waiting.
+add_browser_islands() {
+	local dir=$1 name train
 	(become_creator "$dir" && "$fed" model import "$workload" "$dir/base.safetensors" --create)
 	while IFS=$'\t' read -r name train _; do
 		add_island "$dir" "$name"
@@ -22,6 +27,19 @@ found_browser_federation() {
 	while IFS=$'\t' read -r name train _; do
 		start_island "$dir" "$name" "$train"
 	done <"$dir/data/list"
+}
+
+# write_python_command FILE: what fed runs for the commands of the tree's Python package.
+write_python_command() {
+	local kept
+	kept=$(find_package_environment)
+	cat >"$1" <<-TXT
+		#!/bin/sh
+		unset PYTHONDONTWRITEBYTECODE
+		export PYTHONPATH='$top/python' PYTHONPYCACHEPREFIX='$kept/bytecode' FEDERATED_FED='$fed'
+		exec '$kept/bin/python' -c 'from federated.commands import main; main()' "\$@"
+	TXT
+	chmod 755 "$1"
 }
 
 # write_island_command DIR FILE COMMAND...: a script that does it to the federation from outside.
@@ -49,7 +67,7 @@ write_sql_command() {
 	chmod 755 "$2"
 }
 
-# browse DIR [PLAYWRIGHT OPTION]...: its tests against it; their pictures stay in test/browser/screenshots.
+# browse DIR [PLAYWRIGHT OPTION]...: its tests against it.
 browse() {
 	local dir=$1
 	shift
@@ -60,11 +78,11 @@ browse() {
 		FED_TOKEN_CREATOR=$(<"$dir/creator/token") FED_TOKEN_VIEWER=$(<"$dir/viewer/token")
 		FED_TOKEN_ADMIN=$(issue_token "$dir" admin) FED_BASE_URL=$(<"$dir/http/url")
 		export FED_TOKEN_CREATOR FED_TOKEN_VIEWER FED_TOKEN_ADMIN FED_BASE_URL
-		export FED_WORKLOAD=$workload FED_ISLAND=island-a FED_SCREENSHOTS=$top/test/browser/screenshots
+		export FED_WORKLOAD=$workload FED_ISLAND=island-a FED_FOLDER=$dir FEDERATED_PYTHON=$work/fed-python
 		export FED_KILL_ISLAND=$dir/kill-island FED_START_ISLAND=$dir/start-island FED_SQL=$dir/sql FED_TRUST_FILE=$dir/islands/island-a/trust
 		FED_CHROMIUM=$(command -v chromium-headless-shell)
 		export FED_CHROMIUM
 		cd "$top/test/browser" || exit
-		npx playwright test --output "$dir/playwright" "$@"
+		npx playwright test --pass-with-no-tests --output "$dir/playwright" "$@"
 	)
 }

@@ -9,7 +9,7 @@ parts_table() {
 	cat <<-'TABLE'
 		part       | when  | needs                  | files                        | what
 		build      | quick |                        |                              | extension and client, warnings as errors, installed into a private copy of PostgreSQL
-		browser    | ci    | installed http browser | test/browser/tests/*.spec.ts | the dashboard in Chromium, against a federation that trains
+		browser    | ci    | installed http browser torch | test/browser/tests/*.spec.ts | the dashboard in Chromium, against a federation that trains
 		tap        | quick | installed http         | test/t/*.pl                  | whole servers: crashes, restores, standbys, real Islands
 		python     | ci    | installed http torch   | python/tests/test_*.py       | the Python package, installed from the tree: types, style, simulations on real servers
 		quality    | ci    | installed bench torch  |                              | bench/run quality --quick: the recipes' models on the public data sets in FEDERATED_DATA

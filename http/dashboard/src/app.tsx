@@ -11,6 +11,7 @@ import { SessionPage } from './pages/session';
 import { Sessions } from './pages/sessions';
 import { SignIn } from './pages/sign-in';
 import { Start } from './pages/start';
+import { VersionPage } from './pages/version';
 import { WorkloadPage } from './pages/workload';
 import { Workloads } from './pages/workloads';
 import { Link, route, sessionsPath, type Route } from './route';
@@ -39,6 +40,8 @@ function Page({ at, who }: { at: Route; who: Account }) {
       return <Workloads who={who} />;
     case 'workload':
       return <WorkloadPage key={at.id} id={at.id} who={who} />;
+    case 'version':
+      return <VersionPage key={`${at.id} ${at.version}`} workloadId={at.id} number={at.version} who={who} />;
     case 'islands':
       return <Islands who={who} />;
     case 'credits':

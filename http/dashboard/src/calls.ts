@@ -1,7 +1,9 @@
 // The calls that the dashboard makes, by their paths.
 import { get, getFile, getText, post } from './api';
 import { ROUTINE } from './event-words';
+import { SITE } from './route';
 import type {
+  Address,
   Balance,
   ChainVerdict,
   Check,
@@ -14,6 +16,7 @@ import type {
   IslandRow,
   ParticipantPrivacy,
   Preset,
+  Provenance,
   SecaggAttempt,
   SecaggHashes,
   Session,
@@ -91,9 +94,27 @@ export const listEvents = (sessionId: string, limit: number, ids: string | null,
     signal,
   );
 
-// Those whose weights are there.
-export const listVersions = (workloadId: number, limit: number, signal: AbortSignal): Promise<Version[]> =>
-  getRows(`${API}/versions`, limit, { workload_id: `eq.${workloadId}`, status: 'eq.ready', order: 'version.desc' }, signal);
+// Those of a session whose weights are there: its result, then the newest.
+export const listVersions = (sessionId: string, limit: number, signal: AbortSignal): Promise<Version[]> =>
+  getRows(`${API}/versions`, limit, { session_id: `eq.${sessionId}`, status: 'eq.ready', order: 'published_at.desc.nullslast,version.desc' }, signal);
+
+export const getVersion = async (workloadId: number, version: number, signal: AbortSignal): Promise<Version | undefined> =>
+  (await get<Version[]>(`${API}/versions`, { query: { workload_id: `eq.${workloadId}`, version: `eq.${version}` }, signal }))[0];
+
+export const getProvenance = (versionId: number, signal: AbortSignal): Promise<Provenance> => get('/rpc/statement', { query: { version_id: versionId }, signal });
+
+const IDS_PER_REQUEST = 50; // which fit into any URL
+
+// By id, of the sessions that exist and that the caller may see.
+export async function sessionNames(ids: (string | null | undefined)[], signal: AbortSignal): Promise<Record<string, string>> {
+  const wanted = [...new Set(ids.filter((id) => id != null))];
+  const names: Record<string, string> = {};
+  for (let first = 0; first < wanted.length; first += IDS_PER_REQUEST) {
+    const query = { id: `in.(${wanted.slice(first, first + IDS_PER_REQUEST).join()})`, select: 'id,name' };
+    for (const { id, name } of await get<SessionRow[]>(`${API}/sessions`, { query, signal })) names[id] = name;
+  }
+  return names;
+}
 
 // The nodes of the lineage that people know, the newest first: published ones, and of those between rounds the tagged ones.
 export const listPublished = (workloadId: number, limit: number, signal: AbortSignal): Promise<Version[]> =>
@@ -105,7 +126,7 @@ export const listTagged = (workloadId: number, signal: AbortSignal): Promise<Ver
 // What the next sessions start from, one of each workload.
 export const listCurrent = (signal: AbortSignal): Promise<Version[]> => getRows(`${API}/versions`, MANY, { current: 'is.true', order: 'workload_id' }, signal);
 
-export const getCard = (versionId: number, signal: AbortSignal): Promise<string> => getText(`${API}/versions/${versionId}/card`, signal);
+export const getCard = (versionId: number): Promise<string> => getText(`${API}/versions/${versionId}/card`);
 
 export const workloadOwner = async (workloadId: number, signal: AbortSignal): Promise<string | undefined> =>
   (await get<{ owner: string }[]>(`${API}/workloads`, { query: { id: `eq.${workloadId}`, select: 'owner' }, signal }))[0]?.owner;
@@ -185,14 +206,24 @@ export const listEligible = (workloadId: number, signal: AbortSignal): Promise<E
 export const listSiteData = (workloadId: number, signal: AbortSignal): Promise<{ host_id: string; data: Record<string, unknown> }[]> =>
   get('/rpc/site_data', { query: { workload_id: workloadId }, signal });
 
+export const listInvited = (workloadId: number, signal: AbortSignal): Promise<{ host_id: string }[]> => get('/rpc/invited_sites', { query: { workload_id: workloadId }, signal });
+
+export const getAddress = (): Promise<Address> => get('/rpc/public_address');
+
+// The administrator builds the installer, so a coordinator may have none.
+export const hasInstaller = (): Promise<boolean> =>
+  fetch(`${SITE}/get/install`, { method: 'HEAD', credentials: 'omit' }).then(
+    ({ ok }) => ok,
+    () => false,
+  );
+
 export const listIslands = (signal: AbortSignal): Promise<IslandRow[]> => get('/rpc/island_states', { signal });
 
 export const listHealth = (signal: AbortSignal): Promise<Check[]> => get('/rpc/health', { signal });
 
-// url: the server's public address, if it knows that.
-export const inviteIsland = (hostId: string): Promise<{ invite: string; url?: string }> => post('/rpc/invite_island', JSON.stringify({ host_id: hostId }));
+export const inviteIsland = (hostId: string): Promise<{ invite: string }> => post('/rpc/invite_island', JSON.stringify({ host_id: hostId }));
 
-export const inviteSite = (workloadId: number, hostId: string): Promise<{ code: string; url?: string }> =>
+export const inviteSite = (workloadId: number, hostId: string): Promise<{ code: string }> =>
   post('/rpc/invite_site', JSON.stringify({ workload_id: workloadId, host_id: hostId }));
 
 export type IslandAction = 'suspend' | 'reinstate' | 'remove';

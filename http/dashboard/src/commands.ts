@@ -1,32 +1,104 @@
-// What one types to do the same without this page.
+// Shell commands that do what a page cannot. Each works as it is copied, after `fed login`.
 import { SITE } from './route';
 import { fileName } from './save';
+
+// How a machine reaches the coordinator and gets fed from it.
+export interface Reach {
+  url: string;
+  ca: string | null; // the certificate of a private CA
+  hasInstaller: boolean;
+}
 
 export const serverUrl = (): string => `${location.origin}${SITE}`;
 
 // As a shell reads it.
-const quoted = (word: string): string => (/^[\w.@:/-]+$/.test(word) ? word : `'${word.replaceAll("'", `'\\''`)}'`);
+export const quoted = (word: string): string => (/^[\w.,=@:/-]+$/.test(word) ? word : `'${word.replaceAll("'", `'\\''`)}'`);
 
-export const importCommand = (workload: string): string => `fed model import ${quoted(workload)} model.safetensors --create \\\n  --url ${serverUrl()} --token-file my.token`;
+const CA_FILE = 'federated-ca.pem';
 
-// The formats of `fed model export`. Without one it writes the trained tensors as they are stored.
-export const EXPORT_FORMATS: Record<string, string> = {
-  '': 'safetensors file, for PyTorch and others',
-  ollama: 'Ollama',
-  merged: 'Merged model, for transformers, vLLM or llama.cpp',
-  peft: 'LoRA adapter, for PEFT or vLLM',
-};
+export const caOption = ({ ca }: Reach): string => (ca ? ` --ca-file ${CA_FILE}` : '');
 
-export function exportCommand(workload: string, version: number, format: string): string {
-  const what = format === '' ? 'model.safetensors' : `${fileName(workload)}-${format} --as ${format}`;
-  return `fed model export ${quoted(workload)} ${what} --version ${version} \\\n  --url ${serverUrl()} --token-file my.token`;
+// The certificate is part of the command, because a download of it could not be verified.
+export const saveCaCommand = (ca: string): string => `cat > ${CA_FILE} <<'EOF'\n${ca.trim()}\nEOF`;
+
+export function installCommand(reach: Reach): string {
+  const install = reach.ca ? `curl -fsS --cacert ${CA_FILE} ${reach.url}/get/install | sh -s --${caOption(reach)}` : `curl -fsS ${reach.url}/get/install | sh`;
+  return `${install}\nexport PATH="$HOME/.local/bin:$PATH"`;
 }
 
-export const createCommand = (): string =>
-  `fed workload create support --recipe chat --base HuggingFaceTB/SmolLM2-135M-Instruct \\\n  --url ${serverUrl()} --token-file my.token`;
+// The login keeps the token and the CA for all commands with this --url.
+export const setupCommand = (reach: Reach): string =>
+  [reach.ca && saveCaCommand(reach.ca), reach.hasInstaller && installCommand(reach), `fed login ${reach.url}${caOption(reach)}`].filter(Boolean).join('\n');
 
-// For a site with data and no program. The address is the one that the server gives, as this page may have been opened by
-// another name of it.
-export const joinCommand = (url = serverUrl()): string => `fed join ${url.replace(/^https:\/\//, '')} my-data.csv`;
+export interface WorkloadKind {
+  id: string;
+  title: string;
+  text: string;
+  fields: [label: string, example: string][];
+  command: (name: string, values: string[]) => string; // with quoted arguments
+}
 
-export const enrollCommand = (hostId: string, url = serverUrl()): string => `fed island enroll --url ${url} --invite - --token-file ${hostId}.token`;
+export const WORKLOAD_KINDS: WorkloadKind[] = [
+  {
+    id: 'table',
+    title: 'Tables',
+    text: 'Predicts one column from the others. The sample stays on your machine, but every invited site sees its column names, ranges and classes.',
+    fields: [['Sample file', 'sample.csv'], ['Column to predict', 'outcome']],
+    command: (name, [sample, target]) => `fed workload create ${name} --recipe table --like ${sample} --target ${target}`,
+  },
+  {
+    id: 'text',
+    title: 'Labelled texts',
+    text: 'Classifies texts with a pretrained encoder.',
+    fields: [['Labels', 'billing,delivery,returns'], ['Base model', 'sentence-transformers/all-MiniLM-L6-v2']],
+    command: (name, [labels, base]) => `fed workload create ${name} --recipe text --base ${base} --option labels=${labels}`,
+  },
+  {
+    id: 'image',
+    title: 'Images',
+    text: 'Classifies images with a pretrained encoder. Each site has a folder of images for each label.',
+    fields: [['Labels', 'benign,malignant'], ['Base model', 'facebook/dinov2-small']],
+    command: (name, [labels, base]) => `fed workload create ${name} --recipe image --base ${base} --option labels=${labels}`,
+  },
+  {
+    id: 'chat',
+    title: 'Conversations',
+    text: 'Fine-tunes a language model with LoRA.',
+    fields: [['Base model', 'HuggingFaceTB/SmolLM2-135M-Instruct']],
+    command: (name, [base]) => `fed workload create ${name} --recipe chat --base ${base}`,
+  },
+  {
+    id: 'own',
+    title: 'My own model',
+    text: 'Imports the initial weights from a safetensors file. Each site runs your training program.',
+    fields: [['Model file', 'model.safetensors']],
+    command: (name, [file]) => `fed model import ${name} ${file} --create`,
+  },
+];
+
+export const createCommand = (kind: WorkloadKind, name: string, values: string[], url: string): string => `${kind.command(quoted(name), values.map(quoted))} --url ${url}`;
+
+export interface Use {
+  title: string;
+  command: string;
+}
+
+// The ways to use a version that its recipe supports, the simplest first. The last one needs no Python.
+export function usesOf(name: string, recipe: string | null, version: number, url: string): Use[] {
+  const [workload, stem, from] = [quoted(name), fileName(name), `--version ${version} --url ${url}`];
+  const ask = (title: string, what: string): Use => ({ title, command: `fed ask ${workload} ${what} ${from}` });
+  const folder = (title: string, format: string, then = ''): Use => ({ title, command: `fed model export ${workload} ${stem}-${format} --as ${format} ${from}${then}` });
+  const inOllama = stem.toLowerCase();
+  const byRecipe: Record<string, Use[]> = {
+    table: [ask('Predict the rows of a file', '--file new.csv'), folder('Export a folder that works offline', 'merged')],
+    text: [ask('Classify the texts of a file', '--file new.csv'), folder('Export for transformers', 'merged')],
+    image: [ask('Classify the images of a folder', 'new/'), folder('Export for transformers', 'merged')],
+    chat: [
+      ask('Ask a question', '"What can you help me with?"'),
+      folder('Run it in Ollama', 'ollama', `\nollama create ${inOllama} -f ${stem}-ollama/Modelfile\nollama run ${inOllama}`),
+      folder('Export for transformers, vLLM or llama.cpp', 'merged'),
+      folder('Export the LoRA adapter for PEFT', 'peft'),
+    ],
+  };
+  return [...(byRecipe[recipe ?? ''] ?? []), { title: 'Export the weights', command: `fed model export ${workload} ${stem}-${version}.safetensors ${from}` }];
+}

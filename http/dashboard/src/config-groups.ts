@@ -4,7 +4,6 @@ import type { ConfigKey, Stages } from './types';
 
 export interface Choice {
   id: string;
-  part: 'training' | 'more';
   title: string;
   text: string; // what it does, and what it costs
   turnsOn?: [key: string, value: string]; // set by the box itself, which needs no field for it
@@ -21,21 +20,18 @@ interface Plan extends Omit<Choice, 'keys' | 'rare'> {
   others?: RegExp; // rarely changed
 }
 
-const ALWAYS = ['local_epochs', 'learning_rate', 'batch_size', 'min_participants', 'max_participants', 'round_timeout'];
-const OWN_PLACE = ['algorithm'];
+const ALWAYS = ['algorithm', 'local_epochs', 'learning_rate', 'batch_size', 'min_participants', 'max_participants', 'round_timeout'];
 
 const PLANS: Plan[] = [
   {
     id: 'islands',
-    part: 'training',
     title: 'Island selection and stragglers',
     text: 'By default, every eligible Island is invited and trains in every round.',
-    keys: ['islands', 'participation_fraction', 'grace', 'buffer_size'],
+    keys: ['islands', 'participation_fraction', 'grace', 'intermittent', 'buffer_size'],
     others: /^(min_updates|allow_join|max_staleness|max_extensions|(recruit|heartbeat)_timeout)$/,
   },
   {
     id: 'trainer',
-    part: 'training',
     title: 'Advanced local training',
     text: 'Set a learning rate schedule or LoRA options, or start from an earlier model version.',
     keys: ['learning_rate_schedule', 'min_learning_rate', 'base_version', 'lora', 'train_turns'],
@@ -43,7 +39,6 @@ const PLANS: Plan[] = [
   },
   {
     id: 'adapters',
-    part: 'training',
     title: 'Average LoRA products',
     text: 'The coordinator averages each adapter’s product BA instead of averaging A and B separately. This helps with non-IID data and lets Islands use different ranks. It cannot be used with secure aggregation.',
     turnsOn: ['aggregation', 'product_mean'],
@@ -51,7 +46,6 @@ const PLANS: Plan[] = [
   },
   {
     id: 'step',
-    part: 'training',
     title: 'Server optimizer and weighting',
     text: 'Momentum or an adaptive optimizer can reduce the number of rounds needed. The coordinator then stores one or two extra model-sized vectors.',
     keys: ['server_optimizer', 'server_learning_rate', 'server_momentum', 'weighting', 'sample_cap'],
@@ -61,7 +55,6 @@ const PLANS: Plan[] = [
   },
   {
     id: 'traffic',
-    part: 'training',
     title: 'Compression',
     text: 'Reduce network traffic by sending lower-precision values, or only the largest values of each update. This can cost a little accuracy.',
     keys: ['download_encoding', 'update_encoding', 'top_k_fraction'],
@@ -70,7 +63,6 @@ const PLANS: Plan[] = [
   },
   {
     id: 'mask',
-    part: 'more',
     title: 'Secure aggregation',
     text: 'The coordinator sees only the sum of the updates, never an individual one. This requires at least 3 Islands, or 4 to tolerate a dropout. Rounds take longer, but accuracy is not affected.',
     turnsOn: ['secure_aggregation', 'true'],
@@ -80,7 +72,6 @@ const PLANS: Plan[] = [
   },
   {
     id: 'noise',
-    part: 'more',
     title: 'Participant-level differential privacy',
     text: 'Noise hides each Island’s entire contribution to the model. This reduces accuracy, especially with few Islands.',
     keys: ['dp_sigma', 'epsilon_budget'],
@@ -90,7 +81,6 @@ const PLANS: Plan[] = [
   },
   {
     id: 'robust',
-    part: 'more',
     title: 'Byzantine-robust aggregation',
     text: 'Prevents a few faulty or malicious Islands from poisoning the model. It requires more Islands and may also discard honest updates from Islands with unusual data. It works with local differential privacy, but not with central differential privacy or secure aggregation.',
     keys: ['aggregation'],
@@ -100,7 +90,6 @@ const PLANS: Plan[] = [
   },
   {
     id: 'pay',
-    part: 'more',
     title: 'Pay the Islands',
     text: 'You pay credits for accepted updates. The maximum cost is reserved at the start, and unspent credits are refunded at the end.',
     keys: ['price', 'budget'],
@@ -108,7 +97,6 @@ const PLANS: Plan[] = [
   },
   {
     id: 'stop',
-    part: 'more',
     title: 'Early stopping',
     text: 'Training ends when a metric reaches its target or stops improving. By default, all rounds run.',
     keys: ['patience', 'target'],
@@ -117,7 +105,6 @@ const PLANS: Plan[] = [
   },
   {
     id: 'keep',
-    part: 'more',
     title: 'Publishing and version retention',
     text: 'Choose which model version is published as the result, and which intermediate versions keep their weights.',
     keys: ['publish', 'keep_versions', 'make_current'],
@@ -125,13 +112,16 @@ const PLANS: Plan[] = [
   },
   {
     id: 'other',
-    part: 'more',
     title: 'Other settings',
     text: 'Additional settings that this coordinator supports.',
     keys: [],
     others: /./,
   },
 ];
+
+// Privacy is what most people come here for.
+const FIRST = ['mask', 'noise'];
+export const inFormOrder = (choices: Choice[]): Choice[] => [...choices].sort((a, b) => Number(FIRST.includes(b.id)) - Number(FIRST.includes(a.id)));
 
 // The name of the box that turns a group on, as fields have names.
 export const boxOf = ({ id }: Choice): string => `choice-${id}`;
@@ -152,7 +142,6 @@ export function groupKeys(rules: ConfigKey[], stages: Stages): { always: ConfigK
     });
   const readBy = (chooser: string, idle: string[] = []): string[] =>
     (stages[chooser] ?? []).filter(({ name }) => !idle.includes(name)).flatMap(({ settings }) => Object.keys(settings));
-  take(OWN_PLACE);
   const always = take(ALWAYS);
   const named = PLANS.map((plan) => ({ plan, keys: take(plan.keys) }));
   take(PLANS.flatMap(({ turnsOn }) => turnsOn?.[0] ?? []));

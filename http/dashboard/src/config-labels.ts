@@ -9,6 +9,7 @@ export const LABELS: Record<string, string> = {
 
   islands: 'Islands to invite',
   participation_fraction: 'Fraction of Islands per round',
+  intermittent: 'Devices go offline without notice',
   allow_join: 'Allow Islands to join later',
   min_updates: 'Minimum updates per round',
   grace: 'Grace period for stragglers (seconds)',
@@ -101,6 +102,17 @@ export const LABELS: Record<string, string> = {
   make_current: 'Make the result the current version',
   keep_versions: 'Versions to keep',
   keep_every: 'Also keep a version every N rounds',
+};
+
+// For the fields that a purpose shows.
+export const SHORT_HINTS: Record<string, string> = {
+  local_epochs: 'Passes over an Island’s data in each round',
+  learning_rate: 'Of the Islands’ optimizer',
+  batch_size: 'Examples in each training step',
+  min_participants: 'Training starts when so many are ready',
+  round_timeout: 'How long a round waits for updates',
+  participation_fraction: 'A number above 0 and up to 1',
+  grace: 'The wait after enough updates have arrived',
 };
 
 // dp_record is in a session's complete config, but nobody can set it.

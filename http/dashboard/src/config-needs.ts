@@ -25,17 +25,18 @@ const NOT_WITH: Record<string, string> = {
 };
 
 // The server says which rules and steps read a key. One with a default of its own is always read.
-function isRead({ key, default_value }: ConfigKey, chosen: Chosen, stages: Stages): boolean {
-  const readers = Object.entries(stages).flatMap(([chooser, kinds]) => kinds.filter(({ settings }) => key in settings).map(({ name }) => ({ chooser, name })));
-  return default_value !== null || readers.length === 0 || readers.some(({ chooser, name }) => chosen(chooser) === name);
+const readersOf = ({ key, default_value }: ConfigKey, stages: Stages) =>
+  default_value !== null ? [] : Object.entries(stages).flatMap(([chooser, kinds]) => kinds.filter(({ settings }) => key in settings).map(({ name }) => ({ chooser, name })));
+
+// The other key that keeps this one from counting, and what it would have to be.
+export function unmetCondition(rule: ConfigKey, chosen: Chosen, stages: Stages): { key: string; words: string } | null {
+  const [needed, ...values] = ONLY_WITH[rule.key] ?? [];
+  if (needed !== undefined && (values.length === 0 ? chosen(needed) === '' : !values.includes(chosen(needed)))) return { key: needed, words: values.join(' or ') || 'set' };
+  const excluded = NOT_WITH[rule.key];
+  if (excluded !== undefined && chosen(excluded) !== '') return { key: excluded, words: 'not set' };
+  const readers = readersOf(rule, stages);
+  if (readers.length === 0 || readers.some(({ chooser, name }) => chosen(chooser) === name)) return null;
+  return { key: readers[0]!.chooser, words: readers.map(({ name }) => name).join(' or ') };
 }
 
-export function counts(rule: ConfigKey, chosen: Chosen, stages: Stages): boolean {
-  const [needed, ...values] = ONLY_WITH[rule.key] ?? [];
-  const excluded = NOT_WITH[rule.key];
-  return (
-    (needed === undefined || (values.length === 0 ? chosen(needed) !== '' : values.includes(chosen(needed)))) &&
-    (excluded === undefined || chosen(excluded) === '') &&
-    isRead(rule, chosen, stages)
-  );
-}
+export const counts = (rule: ConfigKey, chosen: Chosen, stages: Stages): boolean => unmetCondition(rule, chosen, stages) === null;

@@ -1,5 +1,5 @@
 // An evaluation in words: its metrics, the interval of its accuracy, and the number of its examples.
-import { formatMetric, plural } from './format';
+import { formatCount, formatMetric, plural } from './format';
 import type { Metrics } from './types';
 
 const FIRST = ['loss', 'accuracy'];
@@ -12,25 +12,32 @@ export function sortMetrics(names: string[]): string[] {
 }
 
 // The 95% Wilson score interval. Other proportions, such as recall, have denominators that are not reported.
-export function intervalWords(metrics: Metrics, name: string): string {
-  const { accuracy: share = NaN, num_examples: examples = NaN } = metrics;
-  if (name !== 'accuracy' || !(share >= 0 && share <= 1 && examples >= 1)) return '';
+export function intervalOf({ accuracy: share = NaN, num_examples: examples = NaN }: Metrics): number[] | null {
+  if (!(share >= 0 && share <= 1 && examples >= 1)) return null;
   const centre = examples * share + (Z * Z) / 2;
   const radius = Z * Math.sqrt(examples * share * (1 - share) + (Z * Z) / 4);
-  const [low, high] = [Math.max(0, centre - radius), centre + radius].map((end) => (end / (examples + Z * Z)).toFixed(3));
-  return ` (95% CI ${low} to ${high})`;
+  return [Math.max(0, centre - radius), centre + radius].map((end) => end / (examples + Z * Z));
 }
 
-export const countWords = ({ num_examples: examples }: Metrics): string => (examples === undefined ? '' : ` on ${plural(examples, 'example')}`);
+export function intervalWords(metrics: Metrics, name: string): string {
+  const interval = name === 'accuracy' ? intervalOf(metrics) : null;
+  return interval ? ` (95% CI ${interval.map((end) => end.toFixed(3)).join(' to ')})` : '';
+}
 
-export function evaluationWords(metrics: Metrics, most: number): string {
+// With record-level privacy, the accuracy and its count include noise. The interval would ignore it, so there is none.
+export function countWords({ num_examples: examples }: Metrics, isNoisy: boolean): string {
+  if (examples === undefined) return '';
+  return isNoisy ? ` on about ${formatCount(Math.round(examples))} rows or persons (both noisy)` : ` on ${plural(examples, 'example')}`;
+}
+
+export function evaluationWords(metrics: Metrics, most: number, isNoisy = false): string {
   const shown = sortMetrics(Object.keys(metrics)).slice(0, most);
   if (shown.length === 0) return '';
-  return shown.map((name) => `${name} ${formatMetric(metrics[name]!)}${intervalWords(metrics, name)}`).join(', ') + countWords(metrics);
+  return shown.map((name) => `${name} ${formatMetric(metrics[name]!)}${isNoisy ? '' : intervalWords(metrics, name)}`).join(', ') + countWords(metrics, isNoisy);
 }
 
 // Islands evaluate the model that they receive, which the round before has made.
-export function roundEvaluationWords(round: number, metrics: Metrics, most: number): string {
-  const words = evaluationWords(metrics, most);
+export function roundEvaluationWords(round: number, metrics: Metrics, most: number, isNoisy = false): string {
+  const words = evaluationWords(metrics, most, isNoisy);
   return words && `. After round ${round - 1}: ${words}`;
 }

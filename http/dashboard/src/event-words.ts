@@ -18,8 +18,8 @@ type Detail = Partial<Record<(typeof AMOUNTS)[number], number | null>> &
 
 const because = (d: Detail): string => (d.reason ? `: ${d.reason}` : '');
 
-const metrics = (values: Metrics | null | undefined): string => {
-  const words = evaluationWords(values ?? {}, 3);
+const metrics = (values: Metrics | null | undefined, isNoisy = false): string => {
+  const words = evaluationWords(values ?? {}, 3, isNoisy);
   return words && `: ${words}`;
 };
 
@@ -60,7 +60,7 @@ const SECAGG: Record<string, (d: Detail) => string> = {
 // What a round that is extended has too few of.
 const LACKING: Record<string, string> = { advertise: 'keys', share: 'sets of secret shares', mask: 'masked updates' };
 
-export const WORDS: Record<string, (d: Detail, actor: string) => string> = {
+export const WORDS: Record<string, (d: Detail, actor: string, isNoisy: boolean) => string> = {
   session_created: (d, actor) => `${actor} started the session: ${plural(d.total_rounds, 'round')} of ${d.workload}`,
   session_started: (d) => `Training started with ${plural(d.participants, 'Island')}`,
   session_paused: (d) => `Session paused${because(d)}`,
@@ -74,14 +74,14 @@ export const WORDS: Record<string, (d: Detail, actor: string) => string> = {
   participant_returned: (d) => `${d.host_id} reconnected`,
   round_opened: (d) => `${roundOf(d)} opened${d.islands?.length ? ` for ${islandsOf(d.islands)}` : ''}`,
   round_frozen: (d) => `${roundOf(d)}: aggregating ${plural(d.updates, d.kind === 'evaluate' ? 'result' : 'update')}`,
-  round_closed: (d) => `${roundOf(d)} closed${d.samples ? ` with ${plural(d.samples, 'sample')}` : ''}${d.round == null ? '' : roundEvaluationWords(d.round, d.evaluation ?? {}, 3)}`,
+  round_closed: (d, _actor, isNoisy) => `${roundOf(d)} closed${d.samples ? ` with ${plural(d.samples, 'sample')}` : ''}${d.round == null ? '' : roundEvaluationWords(d.round, d.evaluation ?? {}, 3, isNoisy)}`,
   model_received: (d) => `Received the parent coordinator’s model for ${d.kind === 'evaluate' ? 'the final evaluation' : `round ${count(d.upper_round)}`}`,
   round_extended: (d) => `${roundOf(d)} extended${d.updates == null || d.needed == null ? '' : `: only ${d.updates} of ${d.needed} required ${LACKING[d.secagg_state] ?? 'updates'} received`}`,
   update_accepted: (d, actor) => `${actor} sent its update for round ${count(d.round)}${samples(d)}`,
   evaluation_accepted: (d, actor) => `${actor} sent its evaluation${samples(d)}`,
   updates_lost: (d) => `${roundOf(d)}: ${plural(d.updates, 'update')} lost in a crash and requested again`,
   metric_missing: (d) => `${roundOf(d)}: ${d.problem}`,
-  version_published: (d) => `Version ${count(d.version)} published${metrics(d.metrics)}`,
+  version_published: (d, _actor, isNoisy) => `Version ${count(d.version)} published${metrics(d.metrics, isNoisy)}`,
   clock_set_back: (d) => `The coordinator's clock was set back by ${duration(d.seconds)}; deadlines and heartbeats were corrected`,
   downtime_credited: (d) => `The coordinator was down for ${duration(d.seconds)}; deadlines were extended accordingly`,
   outage_noticed: (d) => `Deadlines and heartbeat timeouts are temporarily suspended${because(d)}`,
@@ -119,15 +119,15 @@ function places(indices: number[] | null): string {
 const plain = (value: unknown): string =>
   typeof value === 'number' ? (Number.isInteger(value) ? formatCount(value) : formatMetric(value)) : typeof value === 'string' ? value : JSON.stringify(value);
 
-export function eventText(event: FedEvent): string {
+export function eventText(event: FedEvent, isNoisy = false): string {
   const words = WORDS[event.kind];
-  if (words) return words(event.detail as Detail, event.actor);
+  if (words) return words(event.detail as Detail, event.actor, isNoisy);
   const numbers = Object.entries(event.detail).map(([key, value]) => `${humanize(key).toLowerCase()} ${plain(value)}`);
   return humanize(event.kind) + (numbers.length ? `: ${numbers.join(', ')}` : '');
 }
 
 // What happens in each round, which one seldom looks for.
-export const ROUTINE = ['round_opened', 'round_frozen', 'update_accepted', 'evaluation_accepted', 'secagg_stage', 'privacy_charged', 'credits_paid'];
+export const ROUTINE = ['participant_invited', 'round_opened', 'round_frozen', 'round_closed', 'update_accepted', 'evaluation_accepted', 'secagg_stage', 'privacy_charged', 'credits_paid'];
 
 // What came of verifying the chain of events.
 export function verdictText({ ok, verified, position, event_id, problem }: ChainVerdict): string {

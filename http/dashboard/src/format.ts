@@ -69,11 +69,14 @@ export const plural = (amount: number | null | undefined, one: string, many = `$
 
 export const listWords = (words: string[]): string => (words.length < 2 ? words.join('') : `${words.slice(0, -1).join(', ')} and ${words.at(-1)}`);
 
+// "a, b, c and 197 more".
+export const someNames = (names: string[], most = 4): string => listWords(names.length > most + 1 ? [...names.slice(0, most), `${formatCount(names.length - most)} more`] : names);
+
 // "learning_rate" as a label: "Learning rate".
 export function humanize(key: string): string {
   const words = key.replace(/_/g, ' ').trim();
   return words.charAt(0).toUpperCase() + words.slice(1);
 }
 
-// What the server says in a message's style: "a metric is missing".
-export const sentence = (text: string): string => `${text.charAt(0).toUpperCase()}${text.slice(1)}.`;
+// What the server says in a message's style: "a metric is missing". A config key keeps its spelling.
+export const sentence = (text: string): string => `${/^[a-z]+_/.test(text) ? text : text.charAt(0).toUpperCase() + text.slice(1)}.`;

@@ -1,7 +1,7 @@
 // The rounds' metrics as series. A task evaluates the model that it receives and
 // then trains it: the evaluation in round r is about the model after r - 1 rounds.
 import { sortMetrics } from './evaluation';
-import { formatMetric } from './format';
+import { formatMetric, humanize } from './format';
 import { roundsDone } from './phase';
 import { isRecordLevel } from './record-privacy';
 import { isActive, type IslandMetrics, type Participant, type Round, type Session } from './types';
@@ -18,9 +18,18 @@ export interface Curves {
   curves: Curve[];
 }
 
-// Trainers report local_steps for the aggregation. It says nothing about the model, so it gets no chart.
+// These say nothing about the model, so they get no chart.
+const UNCHARTED = ['local_steps', 'majority_accuracy'];
+
 export const metricNames = (rounds: Round[]): string[] =>
-  sortMetrics([...new Set(rounds.flatMap((round) => [...Object.keys(round.evaluation), ...Object.keys(round.training)]))]).filter((name) => name !== 'local_steps');
+  sortMetrics([...new Set(rounds.flatMap((round) => [...Object.keys(round.evaluation), ...Object.keys(round.training)]))]).filter((name) => !UNCHARTED.includes(name));
+
+const LABELS: Record<string, string> = { auc: 'AUC', mae: 'MAE', rmse: 'RMSE', r2: 'R²', majority_accuracy: 'Majority-class baseline' };
+
+export const metricLabel = (name: string): string => LABELS[name] ?? humanize(name);
+
+// The rounds of training behind the model that a round evaluates.
+export const roundsTrained = ({ kind, round }: Round): number => (kind === 'train' ? round - 1 : round);
 
 // Why there is no chart.
 export function withoutMetrics(session: Session): string {
@@ -32,7 +41,7 @@ export function withoutMetrics(session: Session): string {
 type Points = Map<number, number>;
 
 const evaluationOf = (rounds: Round[], name: string): Points =>
-  new Map(rounds.flatMap((r) => (r.evaluation[name] === undefined ? [] : [[r.kind === 'train' ? r.round - 1 : r.round, r.evaluation[name]]])));
+  new Map(rounds.flatMap((r) => (r.evaluation[name] === undefined ? [] : [[roundsTrained(r), r.evaluation[name]]])));
 
 const trainingOf = (rounds: Round[], name: string): Points =>
   new Map(rounds.flatMap((r) => (r.training[name] === undefined ? [] : [[r.round, r.training[name]]])));
@@ -42,11 +51,14 @@ function together(points: (Omit<Curve, 'values'> & { points: Points })[]): Curve
   return { rounds, curves: points.map(({ points: known, ...curve }) => ({ ...curve, values: rounds.map((round) => known.get(round) ?? null) })) };
 }
 
-export const metricCurves = (rounds: Round[], name: string): Curves =>
-  together([
+export function metricCurves(rounds: Round[], name: string): Curves {
+  const curves = [
     { label: 'Evaluation', look: 'evaluation', points: evaluationOf(rounds, name) },
     { label: 'Training', look: 'training', points: trainingOf(rounds, name) },
-  ]);
+    { label: metricLabel('majority_accuracy'), look: 'baseline', points: evaluationOf(rounds, `majority_${name}`) },
+  ];
+  return together(curves.filter(({ points }) => points.size > 0));
+}
 
 // What single Islands have measured, over their mean.
 export function islandCurves(rounds: Round[], rows: IslandMetrics[], hosts: string[], name: string): Curves {
@@ -58,7 +70,7 @@ export function islandCurves(rounds: Round[], rows: IslandMetrics[], hosts: stri
         return host_id === host && value !== undefined ? [[isEvaluated ? round - 1 : round, value]] : [];
       }),
     );
-  const mean = { label: 'Mean', look: isEvaluated ? 'evaluation' : 'training', points: isEvaluated ? evaluationOf(rounds, name) : trainingOf(rounds, name) };
+  const mean = { label: 'Mean', look: 'mean', points: isEvaluated ? evaluationOf(rounds, name) : trainingOf(rounds, name) };
   return together([mean, ...hosts.map((host, place) => ({ label: host, look: `curve-${place + 1}`, points: pointsOf(host) })).filter(({ points }) => points.size > 0)]);
 }
 

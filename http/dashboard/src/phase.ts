@@ -1,11 +1,11 @@
 // What a session is doing right now, in words.
 import { roundEvaluationWords } from './evaluation';
-import { plural } from './format';
+import { formatCount, plural } from './format';
 import type { IslandRow, ParticipantStatus, Round, Session, SessionStatus } from './types';
 import { isActive } from './types';
 
 // A participant of a session that ended early stays in the state it was in.
-export type ShownStatus = SessionStatus | ParticipantStatus | IslandRow['state'] | 'unseen' | 'ended';
+export type ShownStatus = SessionStatus | ParticipantStatus | IslandRow['state'] | 'unseen' | 'ready' | 'unready' | 'ended';
 
 export const STATUS_WORDS: Record<ShownStatus, string> = {
   recruiting: 'Recruiting',
@@ -20,7 +20,9 @@ export const STATUS_WORDS: Record<ShownStatus, string> = {
   ended: 'Ended',
   alive: 'Connected',
   silent: 'Unresponsive',
-  unseen: 'Never connected',
+  unseen: 'Invited',
+  ready: 'Ready',
+  unready: 'Not ready',
   suspended: 'Suspended',
 };
 
@@ -46,6 +48,8 @@ export const versionsText = (session: Session): string =>
 
 export const roundsDone = (session: Session): number =>
   session.rounds.filter((round) => round.kind === 'train' && round.state === 'closed').length;
+
+export const roundsText = (session: Session): string => `${formatCount(roundsDone(session))} of ${plural(session.total_rounds, 'round')}`;
 
 function recruitingText(session: Session): string {
   const there = session.recruiting?.ready ?? session.participants.filter((p) => p.status !== 'dropped').length;

@@ -6,30 +6,34 @@ export interface Purpose {
   id: string;
   title: string;
   text: string;
+  fields: string[]; // the keys that the form shows outside "All settings"
   on: string[]; // groups of the start form
   texts: Texts;
 }
 
 export const PURPOSES: Purpose[] = [
-  { id: 'usual', title: 'General', text: 'Uses the coordinator’s defaults.', on: [], texts: {} },
+  { id: 'usual', title: 'General', text: 'Uses the defaults of the workload and the coordinator.', fields: ['local_epochs', 'learning_rate', 'batch_size'], on: [], texts: {} },
   {
     id: 'sensitive',
     title: 'Few sites, sensitive data',
-    text: 'Suitable for hospitals and similar sites. With secure aggregation, the coordinator sees only the sum of the updates and the mean loss and accuracy.',
+    text: 'With secure aggregation, the coordinator sees only sums.',
+    fields: ['min_participants', 'local_epochs', 'round_timeout'],
     on: ['mask'],
     texts: startsOfGroup('mask'),
   },
   {
     id: 'devices',
     title: 'Many devices',
-    text: 'Samples 10% of the devices in each round, limits the wait for stragglers and compresses updates.',
+    text: 'Each round samples the devices that are online. Updates are compressed.',
+    fields: ['participation_fraction', 'grace', 'local_epochs'],
     on: ['islands', 'traffic'],
-    texts: { ...startsOfGroup('traffic'), participation_fraction: '0.1', grace: '60', update_encoding: 'int8' },
+    texts: { ...startsOfGroup('traffic'), intermittent: 'true', participation_fraction: '0.1', min_updates: '3', grace: '60', update_encoding: 'int8' },
   },
   {
     id: 'language',
     title: 'Large language model',
-    text: 'Uses the low learning rate and small batches typical for LoRA, and halves network traffic.',
+    text: 'Uses typical LoRA settings and halves network traffic.',
+    fields: ['learning_rate', 'batch_size', 'local_epochs'],
     on: ['traffic'],
     texts: { ...startsOfGroup('traffic'), learning_rate: '0.0002', batch_size: '4' },
   },

@@ -3,14 +3,13 @@
 import type { Choice } from './config-groups';
 import { formatMetric, roundedUp } from './format';
 import type { Schema } from './start-config';
-import type { ConfigKey, RecordTerms, SessionPrivacy, Workload } from './types';
-
-export const recordTermsOf = (workloads: Workload[], id: string | undefined): RecordTerms | undefined =>
-  workloads.find((workload) => String(workload.id) === id)?.training?.privacy;
+import type { ConfigKey, RecordTerms, SessionPrivacy, Version } from './types';
 
 export const termsWords = ({ epsilon, unit }: RecordTerms): string => `epsilon ${formatMetric(epsilon)} per ${unit}, in total over all sessions`;
 
-export const isRecordLevel = (privacy: SessionPrivacy | undefined): boolean => privacy?.mode === 'record';
+export const isRecordLevel = (privacy: { mode: string } | null | undefined): boolean => privacy?.mode === 'record';
+
+export const hasNoisyMetrics = (version: Version): boolean => isRecordLevel(version.provenance.privacy);
 
 const ofBudget = (spent = 0, budget: number | null | undefined): string => `${formatMetric(roundedUp(spent, 4))}${budget == null ? '' : ` of ${formatMetric(budget)}`}`;
 

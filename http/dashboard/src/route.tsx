@@ -8,6 +8,7 @@ export type Route =
   | { page: 'compare'; ids: string[] }
   | { page: 'session'; id: string }
   | { page: 'workload'; id: number }
+  | { page: 'version'; id: number; version: number }
   | { page: 'workloads' | 'islands' | 'start' | 'credits' | 'unknown' };
 
 const TRAINING = '/training';
@@ -31,7 +32,8 @@ export function parseRoute(pathname: string, search = ''): Route {
   if (page) return { page };
   if (parts.length === 2 && parts[0] === 'sessions' && UUID.test(parts[1]!)) return { page: 'session', id: parts[1]!.toLowerCase() };
   if (parts.length === 2 && parts[0] === 'workloads' && /^\d{1,15}$/.test(parts[1]!)) return { page: 'workload', id: Number(parts[1]) };
-  return { page: 'unknown' };
+  const [, id, version] = /^workloads\/(\d{1,15})\/versions\/(\d{1,9})$/.exec(parts.join('/')) ?? [];
+  return version === undefined ? { page: 'unknown' } : { page: 'version', id: Number(id), version: Number(version) };
 }
 
 export function sessionsPath({ status, workload, search, order }: Partial<Omit<Extract<Route, { page: 'sessions' }>, 'page'>> = {}): string {
@@ -42,6 +44,7 @@ export const comparePath = (ids: string[]): string => `${BASE}/compare?sessions=
 export const sessionPath = (id: string): string => `${BASE}/sessions/${id}`;
 export const workloadsPath = `${BASE}/workloads`;
 export const workloadPath = (id: number): string => `${workloadsPath}/${id}`;
+export const versionPath = (workloadId: number, version: number): string => `${workloadPath(workloadId)}/versions/${version}`;
 export const islandsPath = `${BASE}/islands`;
 export const creditsPath = `${BASE}/credits`;
 export const startPath = `${BASE}/start`;

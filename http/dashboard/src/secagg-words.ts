@@ -1,5 +1,5 @@
 // Secure aggregation in human words: who learns what on which assumption, and how far an attempt has come.
-import { formatCount, listWords, plural } from './format';
+import { formatCount, plural, someNames } from './format';
 import type { SecaggAttempt, SecureAggregation, Session } from './types';
 
 // In the order of the protocol. Mode semi_honest signs nothing, so that it has
@@ -89,10 +89,8 @@ export function mayDropOut(session: Session, { n, t }: Pick<SecaggAttempt, 'n' |
   return n === null || t === null ? null : n - Math.max(t, Number(session.config.min_updates ?? 3), 3);
 }
 
-const MOST_NAMED = 10;
-
 export function unverifiedWords(hosts: string[]): string {
-  const named = listWords(hosts.length > MOST_NAMED ? [...hosts.slice(0, MOST_NAMED), `${formatCount(hosts.length - MOST_NAMED)} more`] : hosts);
+  const named = someNames(hosts, 10);
   const remedy = hosts.length === 1 ? `Ask that site to run “fed keys ${hosts[0]}”.` : 'Ask each of these sites to run “fed keys NAME”, where NAME is the name of its Island.';
   return `${named} ${hosts.length === 1 ? 'has' : 'have'} not verified the other Islands’ keys and would decline secure aggregation. ${remedy}`;
 }

@@ -43,7 +43,12 @@ export const requestOf = ({ name, workload_id, total_rounds, config, given }: Se
   config: given ?? config,
 });
 
-export const requestAgain = (session: Session): SessionRequest => ({ ...requestOf(session), name: nextName(session.name), isComplete: !session.given });
+// From the given version, or with null from whichever is current.
+export function requestAgain(session: Session, version: number | null): SessionRequest {
+  const request = requestOf(session);
+  const config = Object.fromEntries(Object.entries(request.config).filter(([key]) => key !== 'base_version'));
+  return { ...request, name: nextName(session.name), config: version === null ? config : { ...config, base_version: String(version) }, isComplete: !session.given };
+}
 
 function textOf(value: unknown): string {
   if (typeof value === 'number') return writeNumber(value);

@@ -25,7 +25,7 @@ function without(texts: Texts, rules: ConfigKey[]): Texts {
   return Object.fromEntries(Object.entries(texts).filter(([key]) => !dropped.has(key)));
 }
 
-export function algorithmOf(texts: Texts, { rules, algorithms }: Schema): Preset | undefined {
+function algorithmOf(texts: Texts, { rules, algorithms }: Schema): Preset | undefined {
   const name = texts.algorithm || rules.find(({ key }) => key === 'algorithm')?.default_value;
   return algorithms.find((candidate) => candidate.name === name);
 }

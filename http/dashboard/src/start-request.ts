@@ -13,7 +13,6 @@ const ROUNDS: ConfigKey = { key: 'total_rounds', type: 'integer', minimum: 1, ex
 // What is missing is said here; whether what is there is right, the server says.
 function missing(texts: Texts): Texts {
   return {
-    ...(texts.name?.trim() ? {} : { name: 'Enter a name for the session.' }),
     ...(texts.base_workload_id ? {} : { base_workload_id: 'Choose a workload.' }),
     ...(texts.total_rounds?.trim() ? {} : { total_rounds: 'Enter the number of rounds.' }),
   };

@@ -1,20 +1,27 @@
 // The start form's state: what was typed and turned on, and what is wrong with it.
 import { useEffect, useState } from 'preact/hooks';
 import { controlId } from './components/field';
-import { boxOf, groupKeys, keysOf, type Choice } from './config-groups';
+import { boxOf, groupKeys, keysOf, startsOfGroup, type Choice } from './config-groups';
 import { fieldsOf } from './config-parts';
 import { keepDraft, readDraft } from './draft';
 import { fillFor, PURPOSES, type Purpose } from './purposes';
-import { budgetChoice, recordTermsOf, schemaFor } from './record-privacy';
+import { budgetChoice, schemaFor } from './record-privacy';
 import { fillFrom, type SessionRequest } from './session-request';
 import { isEffective, whatCounts, withoutEffect, type Schema } from './start-config';
 import { ARGUMENTS, type Texts } from './start-request';
 import type { Workload } from './types';
 
+const DEFAULT_ROUNDS = '10';
+
 function focusOn(name: string | undefined): void {
   const field = document.getElementById(name === undefined ? 'form-problem' : controlId(name));
   field?.closest('details')?.setAttribute('open', '');
   field?.focus();
+}
+
+// A recipe has bounds for all of its metrics, which the form's general ones would replace.
+function withoutGeneralBounds(texts: Texts, workload: Workload | undefined): Texts {
+  return workload?.training && texts.secagg_metric_bounds === startsOfGroup('mask').secagg_metric_bounds ? { ...texts, secagg_metric_bounds: '' } : texts;
 }
 
 // What the fields of a group begin with: payments with those that are usual for the workload.
@@ -23,9 +30,9 @@ function startsOf(choice: Choice, { base_workload_id }: Texts, { prices }: Schem
   return { ...choice.starts, ...Object.fromEntries(Object.entries(price ?? {}).map(([part, value]) => [`price.${part}`, String(value)])) };
 }
 
-function chosenWorkload(texts: Texts | undefined, workloads: Workload[]): string {
+function withDefaults(texts: Texts | undefined, workloads: Workload[]): Texts {
   const ids = workloads.map(({ id }) => String(id));
-  return ids.find((id) => id === texts?.base_workload_id) ?? (ids.length === 1 ? ids[0]! : '');
+  return { total_rounds: DEFAULT_ROUNDS, ...texts, base_workload_id: ids.find((id) => id === texts?.base_workload_id) ?? (ids.length === 1 ? ids[0]! : '') };
 }
 
 export function useStartForm(complete: Schema) {
@@ -34,25 +41,39 @@ export function useStartForm(complete: Schema) {
     const kept = readDraft();
     return kept?.request ? { ...kept, ...fillFrom(kept.request, complete) } : kept;
   });
-  const [texts, setTexts] = useState<Texts>(() => ({ ...draft?.texts, base_workload_id: chosenWorkload(draft?.texts, workloads) }));
+  const [texts, setTexts] = useState<Texts>(() => withDefaults(draft?.texts, workloads));
   const [problems, setProblems] = useState<Texts>({});
   const [on, setOn] = useState<ReadonlySet<string>>(() => new Set(draft?.on));
   const [purpose, setPurpose] = useState(draft?.purpose ?? PURPOSES[0]!.id);
   const [search, setSearch] = useState(''); // for a setting
+  const [isOpen, setOpen] = useState(false); // "All settings"
   useEffect(() => keepDraft(texts, on, purpose), [texts, on, purpose]);
-  const terms = recordTermsOf(workloads, texts.base_workload_id);
+  const workload = workloads.find(({ id }) => String(id) === texts.base_workload_id);
+  const terms = workload?.training?.privacy;
   const schema = schemaFor(complete, terms);
   const { rules } = schema;
   const { always, choices } = groupKeys(rules, stages);
   const groups = { always, choices: choices.map((choice) => (terms && choice.id === 'noise' ? budgetChoice(choice, terms) : choice)) };
 
-  const counting = whatCounts(texts, on, schema);
+  const featured = PURPOSES.find(({ id }) => id === purpose)!.fields.flatMap((key) => rules.filter((rule) => rule.key === key));
+  const shown = withoutGeneralBounds(texts, workload);
+  const counting = whatCounts({ ...shown, name: shown.name?.trim() || (workload?.name ?? '') }, on, schema);
+  const isOutside = (name: string) => ARGUMENTS.includes(name) || featured.some(({ key }) => key === name);
   const boxes = groups.choices.map(boxOf);
 
   const homeOf = (name: string) => groups.choices.find((choice) => keysOf(choice).flatMap(fieldsOf).some(({ key }) => key === name));
 
+  // A version's number means nothing in another workload.
+  const forgetBase = (base_workload_id: string) => {
+    const others = { ...texts, base_workload_id, base_version: '' };
+    const home = homeOf('base_version')!;
+    setTexts(others);
+    if (!isEffective(home, whatCounts(others, on, schema))) setOn(new Set([...on].filter((id) => id !== home.id)));
+  };
+
   const set = (name: string, value: string) => {
     setTexts({ ...texts, [name]: value });
+    if (name === 'base_workload_id' && texts.base_version) forgetBase(value);
     const home = homeOf(name);
     if (home && !on.has(home.id)) setOn(new Set([...on, home.id])); // found by its name
     setProblems(Object.fromEntries(Object.entries(problems).filter(([key]) => key !== name && !boxes.includes(key))));
@@ -78,7 +99,7 @@ export function useStartForm(complete: Schema) {
 
   const fill = (request: SessionRequest) => {
     const filled = fillFrom(request, complete);
-    setTexts({ ...filled.texts, base_workload_id: chosenWorkload(filled.texts, workloads) });
+    setTexts(withDefaults(filled.texts, workloads));
     setOn(filled.on);
     setPurpose(PURPOSES[0]!.id);
     setProblems({});
@@ -91,10 +112,11 @@ export function useStartForm(complete: Schema) {
     setSearch(''); // which hides fields and boxes
     const names = [...ARGUMENTS, ...boxes, ...rules.flatMap(fieldsOf).map((field) => field.key)].filter((name) => found[name] !== undefined);
     setOn((now) => new Set([...now, ...names.flatMap((name) => homeOf(name)?.id ?? [])]));
+    if (!names.every(isOutside)) setOpen(true);
     setTimeout(() => focusOn(names[0]));
   };
 
-  return { ...groups, schema, terms, texts, purpose, choosePurpose, fill, search, setSearch, set, on, turn, problems, show, counting, idle: withoutEffect(on, groups.choices, counting) };
+  return { ...groups, schema, workload, terms, texts: shown, featured, isOutside, isOpen, setOpen, purpose, choosePurpose, fill, search, setSearch, set, on, turn, problems, show, counting, idle: withoutEffect(on, groups.choices, counting) };
 }
 
 export type StartState = ReturnType<typeof useStartForm>;

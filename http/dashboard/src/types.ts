@@ -19,6 +19,9 @@ export interface SessionRow {
   finished_at: string | null;
   rounds_done: number;
   evaluation: Metrics | null; // the last
+  evaluated_by?: number | null; // Islands behind it
+  participant_count?: number;
+  dp_mode?: string | null;
 }
 
 export interface Participant {
@@ -39,6 +42,7 @@ export interface Round {
   tasks: number | null; // null where it would tell who was drawn
   updates: number | null;
   samples: number | null;
+  base_version_id?: number; // the version that it evaluates
   deadline: string | null;
   opened_at: string;
   closed_at: string | null;
@@ -48,7 +52,7 @@ export interface Round {
 
 export type Config = Record<string, unknown>;
 
-export interface Session extends Omit<SessionRow, 'rounds_done' | 'evaluation'> {
+export interface Session extends Omit<SessionRow, 'rounds_done' | 'evaluation' | 'evaluated_by' | 'participant_count' | 'dp_mode'> {
   participants: Participant[];
   workload_id: number;
   config: Config;
@@ -241,12 +245,20 @@ export interface IslandMetrics {
   metrics: { evaluation?: Metrics; training?: Metrics };
 }
 
+export interface Training {
+  recipe: string;
+  base?: { name?: string };
+  options?: Record<string, unknown>;
+  config?: Config;
+  privacy?: RecordTerms;
+}
+
 export interface Workload {
   id: number;
   name: string;
   owner: string;
   trainable: string | null; // of which tensors, by their names; null: of all
-  training?: { recipe: string; base?: { name?: string }; privacy?: RecordTerms } | null; // how Islands without a program of their own train it
+  training?: Training | null; // how Islands without a program of their own train it
   current_version: number | null;
   created_at: string;
 }
@@ -264,7 +276,30 @@ export interface Version {
   owner: string;
   tags: string[];
   session_id: string | null;
-  provenance: { base_version?: number | null };
+  provenance: { base_version?: number | null; privacy?: { mode: string } | null };
+}
+
+// The facts behind a model card, as far as the caller may know them.
+export interface Provenance {
+  imported: boolean;
+  digest: string | null;
+  trainable_tensors: number;
+  frozen_tensors: number;
+  recipe: string | null;
+  base: { name: string; revision?: string; license?: string; license_name?: string } | null;
+  software: Record<string, string> | null;
+  lineage: { version: number; base_version?: number; session_id?: string; rounds?: number; participants?: number }[];
+  training: { rounds: number; participants: number; samples: number | null; sites?: string[]; session?: { id: string; name: string } | null } | null;
+  evaluations: { session_id: string; session: string; at: string; original: boolean; metrics: Metrics; islands: string[] | null }[];
+  held_out: Metrics | null;
+  privacy: SessionPrivacy | null;
+  secure_aggregation: boolean | null;
+}
+
+// How others reach the coordinator.
+export interface Address {
+  url: string | null;
+  ca: string | null; // the certificate of a private CA
 }
 
 // One line of the answer of verify_events.
@@ -335,6 +370,9 @@ export interface IslandRow {
   workloads: Accepted[];
   measured: Measured | null;
   problem: { at: string; reason: string; session_id: string; round: number } | null;
+  group_name?: string | null; // of a member
+  max_islands?: number | null; // only a group has it
+  retired_at?: string | null;
 }
 
 // One line of health().

@@ -1,8 +1,52 @@
 import assert from 'node:assert/strict';
+import { execFileSync } from 'node:child_process';
 import { test } from 'node:test';
-import { enrollCommand, joinCommand } from '../src/commands';
+import { createCommand, quoted, setupCommand, usesOf, WORKLOAD_KINDS } from '../src/commands';
+import { invitationText } from '../src/invitation';
 
-test('an invitation names the address that the server gives', () => {
-  assert.equal(joinCommand('https://fed.example.org/fl'), 'fed join fed.example.org/fl my-data.csv');
-  assert.match(enrollCommand('clinic', 'https://fed.example.org/fl'), / --url https:\/\/fed\.example\.org\/fl /);
+const URL = 'https://fed.example.org/fl';
+const PEM = '-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n';
+const open = { url: URL, ca: null, hasInstaller: true };
+const ownCa = { ...open, ca: PEM };
+
+test('a shell reads a quoted word as it was', () => {
+  for (const word of ['plain', 'a,b', "it's $HOME; `x`", 'two words']) assert.equal(execFileSync('/bin/sh', ['-c', `printf %s ${quoted(word)}`], { encoding: 'utf8' }), word);
+  assert.equal(createCommand(WORKLOAD_KINDS[0]!, 'my ward', ['a.csv', 'came back'], URL), `fed workload create 'my ward' --recipe table --like a.csv --target 'came back' --url ${URL}`);
+});
+
+test('the login has the CA and the installation only where there are such', () => {
+  assert.equal(setupCommand({ ...open, hasInstaller: false }), `fed login ${URL}`);
+  assert.deepEqual(setupCommand(ownCa).split('\n'), [
+    "cat > federated-ca.pem <<'EOF'",
+    ...PEM.trim().split('\n'),
+    'EOF',
+    `curl -fsS --cacert federated-ca.pem ${URL}/get/install | sh -s -- --ca-file federated-ca.pem`,
+    'export PATH="$HOME/.local/bin:$PATH"',
+    `fed login ${URL} --ca-file federated-ca.pem`,
+  ]);
+});
+
+test('only the commands that a recipe supports are offered', () => {
+  const offered = (recipe: string | null) => usesOf('w', recipe, 4, URL).map(({ command }) => /^fed ask|--as \w+|safetensors/.exec(command)![0]);
+  assert.deepEqual(offered('chat'), ['fed ask', '--as ollama', '--as merged', '--as peft', 'safetensors']);
+  for (const recipe of ['table', 'text', 'image']) assert.deepEqual(offered(recipe), ['fed ask', '--as merged', 'safetensors']);
+  for (const recipe of [null, 'ward.notes:Notes']) assert.deepEqual(offered(recipe), ['safetensors']);
+  assert.equal(usesOf('w', 'chat', 4, URL)[1]!.command, `fed model export w w-ollama --as ollama --version 4 --url ${URL}\nollama create w -f w-ollama/Modelfile\nollama run w`);
+});
+
+test('an invitation has the installation, the CA if needed, the columns and the code', () => {
+  const training = { recipe: 'table', options: { columns: [{ name: 'id', ignore: 'identifier' }, { name: 'age' }, { name: 'num' }], target: 'num' } };
+  const message = invitationText(ownCa, 'north', { name: 'heart', training }, 'K7QM');
+  assert.match(message, /^You are invited to train “heart” as north.*1\. Save the cert.*AAAA.*2\. Install fed.*--cacert.*3\. .*columns: age, num\. The model predicts num.*\nfed join fed\.example\.org\/fl data\.csv\n.*\nK7QM$/s);
+  assert.doesNotMatch(invitationText(open, 'north', { name: 'heart', training }, 'K7QM'), /CERTIFICATE|--ca/);
+  assert.doesNotMatch(invitationText({ ...ownCa, hasInstaller: false }, 'north', { name: 'heart', training }, 'K7QM'), /CERTIFICATE|curl/);
+  const about = (other: object) => invitationText(open, 'north', { name: 'w', training: { recipe: 'table', ...other } }, 'K7QM');
+  assert.match(about({ options: { columns: { age: {}, num: {} } } }), /columns: age, num\./);
+  assert.match(about({ recipe: 'text', options: { labels: ['a', 'b'] } }), /columns text and label\. The labels are: a, b\./);
+  assert.match(about({ recipe: 'image', options: { labels: ['a', 'b'] } }), /subfolder for each label\. The labels are: a, b\..*\nfed join \S+ images\/\n/s);
+  assert.match(about({ recipe: 'ward.notes:Notes' }), /data\.csv --recipe ward\.notes:Notes\n/);
+});
+
+test('a site with its own trainer enrolls at the address that the server gives', () => {
+  assert.match(invitationText(ownCa, 'north', { name: 'my net' }, 'a.b.c'), /enroll --url https:\/\/fed\.example\.org\/fl --ca-file .*island run .* --accept 'my net' /s);
 });

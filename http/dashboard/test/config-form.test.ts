@@ -9,6 +9,7 @@ import { fieldsOf, firstField } from '../src/config-parts';
 import { fieldError } from '../src/field-errors';
 import { fillFor, PURPOSES } from '../src/purposes';
 import { Unreadable } from '../src/read-number';
+import { findSettings } from '../src/settings-search';
 import { whatCounts, withoutEffect } from '../src/start-config';
 import { configOf, requestBody } from '../src/start-request';
 import type { ConfigKey, Preset, Stages } from '../src/types';
@@ -67,7 +68,7 @@ const algorithmRule = rule({ key: 'algorithm', default_value: 'fed_avg' });
 
 test('every key has a place, also one that nobody has heard of', () => {
   const { always, choices } = groupKeys(rulesFor('algorithm', 'learning_rate', 'seed', 'unheard_of', 'dp_unheard_of', 'new_key'), stages);
-  assert.deepEqual(always.map((k) => k.key), ['learning_rate']);
+  assert.deepEqual(always.map((k) => k.key), ['algorithm', 'learning_rate']);
   const places = choices.map(({ id, keys, rare }) => [id, keys.map((k) => k.key), rare.map((k) => k.key)]);
   assert.deepEqual(places, [['trainer', [], ['seed']], ['noise', [], ['dp_unheard_of']], ['robust', ['new_key'], []], ['other', [], ['unheard_of']]]);
 });
@@ -138,7 +139,7 @@ test('only what was filled in is sent', () => {
   assert.equal(requestBody(texts, rules).body, '{"name":"A","base_workload_id":7,"total_rounds":3,"config":{"seed":9007199254740993}}');
   const { body, problems } = requestBody({}, rules);
   assert.equal(body, undefined);
-  assert.deepEqual(Object.keys(problems), ['name', 'base_workload_id', 'total_rounds']);
+  assert.deepEqual(Object.keys(problems), ['base_workload_id', 'total_rounds']);
 });
 
 test('an error goes to the field that it names', () => {
@@ -163,4 +164,17 @@ test('a purpose fills in its settings, and takes them away again unless they wer
   const second = fillFor(sensitive!, devices, { ...first, texts: { ...first.texts, participation_fraction: '0.5' } });
   assert.deepEqual(Object.keys(second.texts).sort(), ['grace', 'name', 'participation_fraction', 'secagg_metric_bounds']);
   assert.deepEqual([...second.on], ['stop', 'mask']);
+});
+
+test('the search finds boxes, parts of keys, and the choice that puts a key to use', () => {
+  const rules = rulesFor('aggregation', 'krum_f', 'secure_aggregation', 'price');
+  const { choices } = groupKeys(rules, stages);
+  const find = (search: string, aggregation = 'mean') => {
+    const found = findSettings(search, choices.flatMap(({ keys }) => keys), choices, () => aggregation, stages);
+    return [...found.choices.map(({ id }) => id), ...found.rules.map(({ key }) => key), ...found.notes];
+  };
+  assert.deepEqual(find('SECURE_agg'), ['mask']);
+  assert.deepEqual(find('per update'), ['price']);
+  assert.deepEqual(find('krum_f'), ['aggregation', 'Malicious Islands to tolerate (krum_f) applies only if “Aggregation rule” is krum or new_rule.']);
+  assert.deepEqual(find('krum_f', 'krum'), ['krum_f']);
 });

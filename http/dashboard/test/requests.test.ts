@@ -63,7 +63,12 @@ for (const config of CONFIGS) {
 test('of a session whose request nobody has kept, defaults are left out', () => {
   const config = { algorithm: 'fed_avg', aggregation: 'mean', local_epochs: 1, learning_rate: 0.5, secure_aggregation: false, seed: 123 };
   const session = { name: 'Digits 9', workload_id: 7, total_rounds: 2, config, given: null } as unknown as Session;
-  assert.deepEqual(sentAgain(requestAgain(session)), { name: 'Digits 10', base_workload_id: 7, total_rounds: 2, config: { learning_rate: 0.5 } });
+  assert.deepEqual(sentAgain(requestAgain(session, null)), { name: 'Digits 10', base_workload_id: 7, total_rounds: 2, config: { learning_rate: 0.5 } });
+});
+
+test('a session starts again from the version that was chosen', () => {
+  const session = { name: 'A', config: {}, given: { base_version: 'prod', seed: 1 } } as unknown as Session;
+  assert.deepEqual([requestAgain(session, 4).config, requestAgain(session, null).config], [{ base_version: '4', seed: 1 }, { seed: 1 }]);
 });
 
 test('a file can be a config alone, and what it is not is said', () => {

@@ -89,6 +89,7 @@ test('addresses', () => {
   assert.deepEqual(parseRoute('/training/compare', `?sessions=${id},x`), { page: 'compare', ids: [id] });
   assert.deepEqual(parseRoute(`/training/sessions/${id.toUpperCase()}`), { page: 'session', id });
   assert.deepEqual(parseRoute('/training/sessions/1'), { page: 'unknown' });
+  assert.deepEqual(parseRoute('/training/workloads/3/versions/14'), { page: 'version', id: 3, version: 14 });
   assert.deepEqual(parseRoute('/trainings'), { page: 'unknown' });
 });
 

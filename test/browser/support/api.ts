@@ -14,6 +14,7 @@ export async function workloadId(request: APIRequestContext, name = env.workload
 
 export interface SessionDocument {
   workload_id: number;
+  base_version: number;
   result_version: number | null;
   credits: { reserved: number; paid: number; refunded: number; left: number } | null;
   id: string;
@@ -50,6 +51,12 @@ export async function waitForStatus(request: APIRequestContext, id: string, stat
   await expect.poll(async () => (await getSession(request, id)).status).toBe(status);
 }
 
+export async function runSession(request: APIRequestContext, name: string, rounds: number, config: object): Promise<SessionDocument> {
+  const { id } = await startSession(request, name, rounds, config);
+  await waitForStatus(request, id, 'completed');
+  return getSession(request, id);
+}
+
 export async function currentVersion(request: APIRequestContext): Promise<number> {
   const answer = await request.get(`${API}/workloads`, { headers, params: { name: `eq.${env.workload}`, select: 'current_version' } });
   return ((await answer.json()) as { current_version: number }[])[0]!.current_version;
@@ -64,4 +71,4 @@ export async function rollBack(request: APIRequestContext, version: number): Pro
 export const lasting = (seconds: number): object => ({ hyperparameters: { seconds } });
 
 // Runs until it is cancelled.
-export const LONG = { rounds: 100_000, config: { ...lasting(2), min_participants: 2 } };
+export const LONG = { rounds: 100_000, config: { ...lasting(6), min_participants: 2 } };

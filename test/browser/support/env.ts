@@ -21,7 +21,8 @@ export const env = {
   startCommand: need('FED_START_ISLAND'), // and start it again
   trustFile: need('FED_TRUST_FILE'), // the identity keys that this Island has verified
   sqlCommand: need('FED_SQL'), // a program that runs the SQL in its argument as superuser
-  screenshots: process.env.FED_SCREENSHOTS ?? null, // a directory; without it no pictures are taken
+  folder: need('FED_FOLDER'), // has base.safetensors, data/ and examples/
+  screenshots: process.env.FEDERATED_SCREENSHOTS ?? null, // a directory; without it no pictures are taken
   readmePicture: process.env.FEDERATED_README_PICTURE === '1',
   chromium: process.env.FED_CHROMIUM ?? '/usr/bin/chromium-headless-shell',
 };

@@ -1,12 +1,13 @@
 // Every test's page is watched: it may ask nobody but its own origin, break no
 // rule of the content security policy, and throw nothing.
 import { test as base, expect, type Page } from '@playwright/test';
+import { runSession, type SessionDocument } from './api';
 import { env } from './env';
 
 export type Role = keyof typeof env.tokens;
 
 // Answers what is found as long as the page lives. Call it before the page goes anywhere.
-export async function watch(page: Page): Promise<string[]> {
+async function watch(page: Page): Promise<string[]> {
   const problems: string[] = [];
   const origin = new URL(env.baseUrl).origin;
   page.on('request', (request) => {
@@ -25,7 +26,18 @@ export async function watch(page: Page): Promise<string[]> {
   return problems;
 }
 
-export const test = base.extend<{ watched: void }>({
+// The config of the completed session that tests share. They must not change that session.
+export const SHARED = { base_version: '1', min_participants: 3, max_participants: 3, learning_rate: 0.125, price: { per_round: 2 }, hyperparameters: { seconds: 0 } };
+
+export const test = base.extend<{ watched: void }, { finished: SessionDocument }>({
+  finished: [
+    async ({ playwright }, use) => {
+      const request = await playwright.request.newContext({ baseURL: env.baseUrl, ignoreHTTPSErrors: true });
+      await use(await runSession(request, 'Already finished', 2, SHARED));
+      await request.dispose();
+    },
+    { scope: 'worker', timeout: 600_000 },
+  ],
   watched: [
     async ({ page }, use) => {
       const problems = await watch(page);
@@ -47,4 +59,10 @@ export async function openWith(page: Page, given: string, path: string): Promise
     sessionStorage.setItem('signed in once', 'yes'); // signing out stays possible
   }, given);
   await page.goto(path);
+}
+
+// Another user on the same page, without loading it again.
+export async function become(page: Page, role: Role): Promise<void> {
+  await page.evaluate((token) => (location.hash = `token=${token}`), env.tokens[role]);
+  await expect(page.getByRole('banner').locator('.role')).toHaveText(role);
 }

@@ -1,8 +1,10 @@
 // Where things are on the pages.
+import { readFile } from 'node:fs/promises';
 import type { Locator, Page } from '@playwright/test';
 import { env } from './env';
 
 export const phase = (page: Page): Locator => page.getByTestId('phase');
+export const result = (page: Page): Locator => page.getByRole('region', { name: 'Result' });
 export const roundsBar = (page: Page): Locator => page.getByRole('progressbar', { name: 'Rounds completed' });
 export const card = (page: Page, host: string): Locator => page.getByRole('listitem').filter({ has: page.getByRole('heading', { name: host, exact: true }) });
 // A card has other words too that are those of a status.
@@ -21,11 +23,22 @@ export const wish = (page: Page, title: string): Locator => page.getByRole('grou
 export const sessionPath = (id: string): string => `/training/sessions/${id}`;
 export const sessionLink = (page: Page, id: string): Locator => page.locator(`a[href="${sessionPath(id)}"]`);
 
+export const openedSession = (page: Page): string => page.url().split('/').at(-1)!;
+export const openAllSettings = (page: Page): Promise<void> => page.getByRole('button', { name: 'All settings' }).click();
+export const showRoutineEvents = (page: Page): Promise<void> => page.getByLabel('Show routine events').check();
+
+export async function downloaded(page: Page, button: Locator): Promise<{ name: string; bytes: Buffer }> {
+  const [file] = await Promise.all([page.waitForEvent('download'), button.click()]);
+  return { name: file.suggestedFilename(), bytes: await readFile(await file.path()) };
+}
+
+// Leaves "All settings" open.
 export async function describeSession(page: Page, name: string, rounds: number): Promise<void> {
   await page.getByLabel('Name').fill(name);
   await page.getByLabel('Rounds', { exact: true }).fill(String(rounds));
-  await page.getByLabel('Workload', { exact: true }).selectOption({ label: await page.locator('option', { hasText: env.workload }).first().innerText() });
+  await page.getByLabel('Workload', { exact: true }).selectOption({ label: env.workload });
   await page.getByText('can take part now').waitFor();
+  await openAllSettings(page);
 }
 
 // Presses the button; answers the config that was sent.

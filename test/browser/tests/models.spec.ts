@@ -1,9 +1,10 @@
 // Models as products: lineage and the way back, credits, contributions, events that are verified.
 import type { Page } from '@playwright/test';
-import { currentVersion, getSession, rollBack, startSession, waitForStatus } from '../support/api';
+import { currentVersion, getSession, rollBack, runSession, startSession, waitForStatus } from '../support/api';
 import { env, sql } from '../support/env';
-import { expect, openAs, test } from '../support/fixtures';
-import { credits, events, lineage, sessionPath, versionRow } from '../support/page';
+import { become, expect, openAs, test } from '../support/fixtures';
+import { expectGoodLooks } from '../support/looks';
+import { credits, downloaded, events, lineage, sessionPath, showRoutineEvents, versionRow } from '../support/page';
 
 const SHORT = { min_participants: 2, make_current: 'always' }; // after so short a training it may be worse
 const head = (page: Page) => lineage(page).locator('.lineage-row').filter({ has: page.locator('.mark-current') }).locator('strong');
@@ -13,21 +14,29 @@ const numberIn = (text: string): number => {
 };
 const rollBackButtons = (page: Page) => lineage(page).getByRole('button', { name: /^(Roll back|Make current)/ });
 
-test.describe('lineage', () => {
-  let id: string;
-  let base: number;
-  let result: number;
+test('a version is rolled back, branched from and taken along', async ({ page, request }) => {
+  const { id, workload_id, base_version: base, result_version } = await runSession(request, 'Rolled back', 1, { ...SHORT, contribution: false });
+  const result = result_version!;
+  const confirm = (version: number) => page.getByRole('dialog').getByRole('button', { name: `Make version ${version} current` }).click();
 
-  test.beforeEach(async ({ request }, info) => {
-    base = await currentVersion(request);
-    id = (await startSession(request, info.title, 1, SHORT)).id;
-    await waitForStatus(request, id, 'completed');
-    result = (await getSession(request, id)).result_version!;
+  await test.step('only the owner and administrators are offered a rollback', async () => {
+    await openAs(page, 'viewer', sessionPath(id));
+    await expect(versionRow(page, base)).toBeVisible();
+    await expect(rollBackButtons(page)).toHaveCount(0);
+    await become(page, 'admin');
+    await expect(rollBackButtons(page).first()).toBeVisible();
+    await become(page, 'creator');
   });
 
-  test('a workload is rolled back by clicking, and forth again', async ({ page, request }) => {
-    await openAs(page, 'creator', sessionPath(id));
+  await test.step('a session without a price or contributions says nothing of them', async () => {
+    await expect(credits(page)).toHaveCount(0);
+    await expect(page.getByRole('region', { name: 'Contribution' })).toHaveCount(0);
+  });
+
+  await test.step('back by clicking, and forth again', async () => {
+    const ownMark = page.getByRole('region', { name: 'Model versions' }).locator('.mark-current');
     await expect(head(page)).toHaveText(`Version ${result}`);
+    await expect(ownMark).toHaveCount(1);
     const button = versionRow(page, base).getByRole('button', { name: `Roll back to version ${base}` });
     await button.press('Enter');
     const dialog = page.getByRole('dialog', { name: `Make version ${base} current?` });
@@ -37,73 +46,103 @@ test.describe('lineage', () => {
     expect(await currentVersion(request)).toBe(result);
 
     await button.click();
-    await dialog.getByRole('button', { name: `Make version ${base} current` }).click();
+    await confirm(base);
     await expect(dialog).toHaveCount(0);
     await expect(head(page)).toHaveText(`Version ${base}`);
     await expect(versionRow(page, base)).toBeFocused();
     await expect(page.getByTestId('announcer')).toContainText(`Version ${base} is now the current version.`);
-    const files = page.getByRole('region', { name: 'Model versions' }).getByRole('row');
-    await expect(files.filter({ has: page.locator('.mark-current') }).getByRole('rowheader')).toHaveText(new RegExp(`^${base}current`));
+    await expect(ownMark).toHaveCount(0);
     expect(await currentVersion(request)).toBe(base);
 
     await versionRow(page, result).getByRole('button', { name: `Make current (version ${result})` }).click();
-    await page.getByRole('dialog').getByRole('button', { name: `Make version ${result} current` }).click();
+    await confirm(result);
     await expect(head(page)).toHaveText(`Version ${result}`);
     expect(await currentVersion(request)).toBe(result);
   });
 
-  test('what is trained after a rollback is a branch; tags and deleted versions are shown', async ({ page, request }) => {
-    await rollBack(request, base);
-    const other = (await startSession(request, 'after the rollback', 1, SHORT)).id;
-    await waitForStatus(request, other, 'completed');
-    const newest = (await getSession(request, other)).result_version!;
-    const workload = (await getSession(request, id)).workload_id;
-    sql(`SELECT federated_tag_version(${workload}, ${newest}, 'ward-7')`);
-    sql(`SELECT federated_delete_version(${workload}, ${result})`);
+  await test.step('what the server refuses is said in the dialog', async () => {
+    await versionRow(page, base).getByRole('button').click();
+    await rollBack(request, base); // somebody else was quicker
+    await confirm(base);
+    await expect(page.getByRole('dialog').getByRole('alert')).toContainText(`Version ${base} is already current.`);
+  });
 
-    await openAs(page, 'creator', sessionPath(id));
+  const other = await runSession(request, 'After the rollback', 1, SHORT);
+  const newest = other.result_version!;
+  await test.step('what is trained after a rollback is a branch; tags and deleted versions are shown', async () => {
+    sql(`SELECT federated_tag_version(${workload_id}, ${newest}, 'ward-7'); SELECT federated_delete_version(${workload_id}, ${result})`);
+    await page.reload();
     const branch = lineage(page).getByRole('group', { name: `Branch from version ${base}` });
     await expect(branch.locator(`#lineage-${result}`)).toContainText('weights deleted');
     await expect(branch.locator(`#lineage-${newest}`)).toHaveCount(0);
     await expect(versionRow(page, newest)).toContainText('ward-7');
     await expect(head(page)).toHaveText(`Version ${newest}`);
     await expect(versionRow(page, result).getByRole('button')).toHaveCount(0);
-    await expect(versionRow(page, newest).getByRole('link', { name: 'session' })).toHaveAttribute('href', sessionPath(other));
+    await expect(versionRow(page, newest).getByRole('link', { name: 'After the rollback' })).toHaveAttribute('href', sessionPath(other.id));
+    await expect(page.getByRole('link', { name: 'Use this model' })).toHaveCount(0);
   });
 
-  test('what the server refuses is said in the dialog', async ({ page, request }) => {
-    await openAs(page, 'creator', sessionPath(id));
-    await versionRow(page, base).getByRole('button').click();
-    await rollBack(request, base); // somebody else was quicker
-    await page.getByRole('dialog').getByRole('button', { name: `Make version ${base} current` }).click();
-    await expect(page.getByRole('dialog').getByRole('alert')).toContainText(`Version ${base} is already current.`);
-    await rollBack(request, result);
+  await test.step('the workload has the same versions, with files and cards', async () => {
+    await page.getByRole('link', { name: 'Workloads' }).click();
+    await expect(page.getByRole('row', { name: env.workload })).toContainText(`Version ${newest}`);
+    await expectGoodLooks(page, 'workloads');
+    await page.getByRole('link', { name: env.workload, exact: true }).click();
+    await expect(page.getByRole('heading', { level: 1 })).toHaveText(env.workload);
+    await expect(versionRow(page, newest)).toContainText('accuracy');
+    await expect(page.getByText('can take part now')).toBeVisible();
+    await expectGoodLooks(page, 'workload');
+    expect((await downloaded(page, versionRow(page, newest).getByRole('button', { name: 'Download' }))).name).toBe(`${env.workload}-${newest}.safetensors`);
+
+    await versionRow(page, result).getByRole('link', { name: `Version ${result}` }).click();
+    const card = page.getByRole('region', { name: 'Model card' });
+    await expect(card.getByRole('link', { name: 'Rolled back' })).toHaveAttribute('href', sessionPath(id));
+    await expect(card).toContainText(/Loss\d\.\d{1,5}Accuracy/);
+    await expect(page.getByRole('region', { name: 'Use this model' })).toContainText('The weights of this version are not available.');
+    expect(String((await downloaded(page, card.getByRole('button', { name: 'Save as Markdown' }))).bytes)).toContain('## Lineage');
+    await page.goBack();
+
+    await versionRow(page, base).getByRole('button', { name: 'Roll back' }).click();
+    await confirm(base);
+    await expect(versionRow(page, base)).toContainText('current');
+    await page.getByRole('button', { name: 'Start a session' }).click();
+    await expect(page.getByLabel('Workload', { exact: true })).toHaveValue(String(workload_id));
   });
 
-  test('only who owns the workload is offered a rollback', async ({ page }) => {
-    await openAs(page, 'viewer', sessionPath(id));
-    await expect(versionRow(page, base)).toBeVisible();
-    await expect(rollBackButtons(page)).toHaveCount(0);
-  });
+  await test.step('the chain of events is verified, and shown where it is broken', async () => {
+    const count = Number(sql(`SELECT count(*) FROM federated.events WHERE session_id = '${id}'`));
+    await page.goto(`${sessionPath(id)}#token=${env.tokens.viewer}`);
+    const region = page.getByRole('region', { name: 'Events' });
+    await expect(events(page).first()).toBeVisible();
+    await expect(region).not.toContainText('sent its update');
+    await showRoutineEvents(page);
+    await expect(region).toContainText('sent its update');
+    await region.getByRole('button', { name: 'Verify' }).press('Enter');
+    await expect(region.getByRole('status')).toContainText(`${count} events verified`);
 
-  test('an administrator is, too', async ({ page }) => {
-    await openAs(page, 'admin', sessionPath(id));
-    await expect(rollBackButtons(page).first()).toBeVisible();
+    // As only somebody can who may do everything.
+    sql(`SET session_replication_role = replica;
+         UPDATE federated.events SET detail = detail || '{"participants": 7}' WHERE session_id = '${id}' AND kind = 'session_started'`);
+    await region.getByRole('button', { name: 'Verify' }).click();
+    await expect(region.getByRole('status')).toContainText(/The hash chain is broken at position \d+ \(event \d+\): hash differs/);
+    await expect(events(page).filter({ hasText: 'The hash chain is broken here.' })).toHaveText([/Training started with 7 Islands/]);
   });
 });
 
 test('credits: reserved, paid, the budget that runs low, the refund, the statement', async ({ page, request }) => {
-  const config = { ...SHORT, max_participants: 3, price: { per_round: 2 }, budget: 100 };
+  const config = { ...SHORT, min_participants: 4, price: { per_round: 2 }, budget: 14 };
   const { id } = await startSession(request, 'Paid', 1000, config);
+  // It cannot start with three Islands, so the warning stays until the test has seen it. sql/credits.sql tests when it is due.
+  sql(`SELECT federated.note_low_budget(s, 4, 6) FROM federated.sessions s WHERE id = '${id}'`);
   await openAs(page, 'creator', sessionPath(id));
   await expect(credits(page)).toContainText('Islands earn 2 per update');
   await expect(credits(page).getByRole('status')).toContainText('The budget is running low');
+  sql(`UPDATE federated.sessions SET config = config || '{"min_participants": 3}' WHERE id = '${id}'; SELECT federated.wake_worker()`);
   await waitForStatus(request, id, 'completed');
 
   const { paid, refunded } = (await getSession(request, id)).credits!;
-  expect(paid).toBeGreaterThan(80);
+  expect([paid, refunded]).toEqual([12, 2]);
   const fact = (name: string) => credits(page).locator('.facts > div').filter({ hasText: name }).locator('dd');
-  await expect(fact('Reserved')).toHaveText('100');
+  await expect(fact('Reserved')).toHaveText('14');
   await expect(fact('Paid so far')).toHaveText(String(paid));
   await expect(fact('Refunded')).toHaveText(String(refunded));
   await expect(fact('Left in escrow')).toHaveText('0');
@@ -117,23 +156,14 @@ test('credits: reserved, paid, the budget that runs low, the refund, the stateme
   await page.getByRole('link', { name: 'Credits' }).click();
   await expect(page.getByRole('heading', { level: 1 })).toHaveText('Credits');
   const lines = page.getByRole('table', { name: /^Statement of demo_creator/ }).getByRole('row');
-  if (refunded > 0) await expect(lines.nth(1)).toContainText('Refund of unspent credits');
-  await expect(lines.filter({ hasText: 'Reserved for a session' }).first()).toContainText('-100');
-  await expect(lines.getByRole('link').first()).toHaveAttribute('href', sessionPath(id));
+  await expect(lines.nth(1)).toContainText('Refund of unspent credits');
+  await expect(lines.filter({ hasText: 'Reserved for a session' }).first()).toContainText('-14');
+  await expect(lines.getByRole('link', { name: 'Paid', exact: true }).first()).toHaveAttribute('href', sessionPath(id));
+  await become(page, 'admin');
+  await expectGoodLooks(page, 'credits');
 });
 
-test('a session without a price says nothing of credits, one that is not measured nothing of contributions', async ({ page, request }) => {
-  const { id } = await startSession(request, 'Neither paid nor measured', 1, { ...SHORT, contribution: false });
-  await waitForStatus(request, id, 'completed');
-  await openAs(page, 'creator', sessionPath(id));
-  await expect(lineage(page)).toBeVisible();
-  await expect(credits(page)).toHaveCount(0);
-  await expect(page.getByRole('region', { name: 'Contribution' })).toHaveCount(0);
-});
-
-test('contributions, round by round', async ({ page, request }) => {
-  const { id } = await startSession(request, 'Measured', 2, SHORT);
-  await waitForStatus(request, id, 'completed');
+test('contributions, round by round', async ({ page, finished: { id } }) => {
   const measured = (round: number): string[][] =>
     sql(`SELECT host_id, norm_share, cosine, leave_one_out FROM federated.contributions WHERE session_id = '${id}' AND round = ${round} ORDER BY host_id`)
       .split('\n')
@@ -156,22 +186,4 @@ test('contributions, round by round', async ({ page, request }) => {
   await expectRound(2);
   await region.getByLabel('Round').selectOption('1');
   await expectRound(1);
-});
-
-test('the chain of events is verified, and shown where it is broken', async ({ page, request }) => {
-  const { id } = await startSession(request, 'Verified', 1, SHORT);
-  await waitForStatus(request, id, 'completed');
-  const count = Number(sql(`SELECT count(*) FROM federated.events WHERE session_id = '${id}'`));
-  await openAs(page, 'viewer', sessionPath(id));
-  const region = page.getByRole('region', { name: 'Events' });
-  await region.getByRole('button', { name: 'Verify' }).press('Enter');
-  await expect(region.getByRole('status')).toContainText(`${count} events verified`);
-
-  // As only somebody can who may do everything.
-  sql(`SET session_replication_role = replica;
-       UPDATE federated.events SET detail = detail || '{"participants": 7}' WHERE session_id = '${id}' AND kind = 'session_started'`);
-  await region.getByRole('button', { name: 'Verify' }).click();
-  await expect(region.getByRole('status')).toContainText(/The hash chain is broken at position \d+ \(event \d+\): hash differs/);
-  await expect(events(page).filter({ hasText: 'The hash chain is broken here.' })).toContainText('Training started with 7 Islands');
-  await expect(events(page).filter({ hasText: 'The hash chain is broken here.' })).toHaveCount(1);
 });

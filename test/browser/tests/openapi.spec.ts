@@ -2,7 +2,6 @@
 import SwaggerParser from '@apidevtools/swagger-parser';
 import type { APIRequestContext } from '@playwright/test';
 import { Ajv, type AnySchema } from 'ajv';
-import { startSession, waitForStatus } from '../support/api';
 import { env } from '../support/env';
 import { expect, test } from '../support/fixtures';
 
@@ -37,9 +36,7 @@ async function compare(request: APIRequestContext, role: keyof typeof env.tokens
 }
 
 for (const role of ['admin', 'creator', 'viewer'] as const) {
-  test(`the description holds for the role ${role}`, async ({ request }) => {
-    const { id } = await startSession(request, `Described for ${role}`, 1, { min_participants: 2 });
-    await waitForStatus(request, id, 'completed');
+  test(`the description holds for the role ${role}`, async ({ request, finished: { id } }) => {
     const paths = await describe(request, role);
     const simple = Object.entries(paths).filter(([path, { get }]) => !path.includes('{') && get && !get.parameters?.some(({ required }) => required));
     expect(simple.length).toBeGreaterThan(20);

@@ -1,6 +1,6 @@
 // The front without a browser: the documented requests literally, through nginx,
 // and what it answers by itself.
-import { cancelSession } from '../support/api';
+import { cancelSession, workloadId } from '../support/api';
 import { env } from '../support/env';
 import { expect, test } from '../support/fixtures';
 
@@ -29,13 +29,14 @@ test('the three documented requests', async ({ request }) => {
 });
 
 test('errors are JSON with the right status', async ({ request }) => {
+  const base_workload_id = await workloadId(request);
   const refused: [number, string, string, object][] = [
     [401, 'GET', `${API}/sessions`, {}],
     [401, 'PUT', `${API}/updates/1/slices/0`, { data: 'x' }],
     [401, 'POST', '/rpc/enroll', { data: {} }],
     [401, 'GET', '/metrics', {}],
-    [403, 'POST', `${API}/sessions`, { headers: as('viewer'), data: { name: 'x', base_workload_id: 1, total_rounds: 1 } }],
-    [400, 'POST', `${API}/sessions`, { headers: as('creator'), data: { name: 'x', base_workload_id: 1, total_rounds: 1, config: { learning_rate: -1 } } }],
+    [403, 'POST', `${API}/sessions`, { headers: as('viewer'), data: { name: 'x', base_workload_id, total_rounds: 1 } }],
+    [400, 'POST', `${API}/sessions`, { headers: as('creator'), data: { name: 'x', base_workload_id, total_rounds: 1, config: { learning_rate: -1 } } }],
     [400, 'POST', `${API}/sessions`, { headers: as('creator'), data: { name: 'x' } }],
     [404, 'GET', `${API}/sessions/00000000-0000-4000-8000-000000000000`, { headers: as('creator') }],
     [404, 'GET', '/nothing/here', { headers: as('creator') }],

@@ -1,21 +1,24 @@
-// A private session that its budget ends: epsilon by round, what it means, what each Island has spent.
-import { startSession, waitForStatus } from '../support/api';
-import { env } from '../support/env';
+// A private session that its budget ends: its cost before the start, epsilon by round, what it means, what each Island has spent.
 import { expect, openAs, test } from '../support/fixtures';
-import { sessionPath } from '../support/page';
+import { expectGoodLooks } from '../support/looks';
+import { describeSession, openAllSettings, result, submitSession, want, wish } from '../support/page';
 
-let id: string;
+test('epsilon is said before the start, and shown round by round against its budget', async ({ page }) => {
+  await openAs(page, 'creator', '/training/start');
+  await describeSession(page, 'Private', 5);
+  await page.getByLabel('Minimum number of Islands').fill('3');
+  await want(page, 'Participant-level differential privacy').check();
+  const noise = wish(page, 'Participant-level differential privacy');
+  await noise.getByLabel('Epsilon budget').fill('7');
+  await noise.getByText('Advanced settings').click();
+  await noise.getByLabel('Clip norm').fill('0.5');
+  await expect(noise).toContainText(/2 rounds with 3 Islands will spend epsilon 6\.58/);
+  await expect(noise).toContainText(/times that of the largest possible update/);
+  await openAllSettings(page); // closes them
+  await expect(page.getByText('The session will end after 2 of 5 rounds')).toBeInViewport();
+  expect(await submitSession(page)).toEqual({ min_participants: 3, dp_sigma: 1, dp_clip_norm: 0.5, epsilon_budget: 7 });
 
-test.beforeAll(async ({ playwright }) => {
-  const request = await playwright.request.newContext({ baseURL: env.baseUrl, ignoreHTTPSErrors: true });
-  const config = { min_participants: 3, dp_sigma: 1, dp_clip_norm: 0.5, epsilon_budget: 7, local_epochs: 1 };
-  id = (await startSession(request, 'Private', 5, config)).id;
-  await waitForStatus(request, id, 'completed');
-  await request.dispose();
-});
-
-test('epsilon is shown round by round against its budget, with what it means', async ({ page }) => {
-  await openAs(page, 'creator', sessionPath(id));
+  await expect(result(page)).toContainText('with participant-level differential privacy (epsilon 6.58)');
   const panel = page.getByRole('region', { name: 'Participant-level differential privacy' });
   await expect(panel.getByText('The coordinator clips updates')).toBeVisible();
   await expect(panel.getByText('6.573 of 7')).toBeVisible(); // of noise multiplier 1, twice
@@ -28,4 +31,5 @@ test('epsilon is shown round by round against its budget, with what it means', a
   const odometers = panel.getByRole('table', { name: /each Island/ });
   await expect(odometers.getByRole('row')).toHaveCount(4);
   await expect(odometers.getByRole('row', { name: /island-b/ })).toHaveText('island-b26.573');
+  await expectGoodLooks(page, 'private');
 });

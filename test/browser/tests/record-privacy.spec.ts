@@ -1,12 +1,21 @@
 // A workload with record-level differential privacy: what the start form offers, and the epsilon with its unit.
 import { sql } from '../support/env';
 import { expect, openAs, test } from '../support/fixtures';
-import { submitSession, want } from '../support/page';
+import { expectGoodLooks } from '../support/looks';
+import { openAllSettings, openedSession, result, submitSession, want } from '../support/page';
 import { addUnattended, smallModel } from '../support/secagg';
 
 const TERMS = { epsilon: 3, delta: 1e-5, unit: 'person', sampling_rate: 0.2, steps: 10, learning_rate: 0.002, clip_norm: 1 };
 
 let workload: string;
+
+// Nobody runs these Islands, so the test sends what they would.
+async function answerRound(session: string, kind: string, call: (round: string) => string): Promise<void> {
+  const open = () => sql(`SELECT id FROM federated.rounds WHERE session_id = '${session}' AND kind = '${kind}' AND state = 'open'`);
+  await expect.poll(open).not.toBe('');
+  const round = open();
+  for (const n of [1, 2, 3]) expect(sql(`SET SESSION AUTHORIZATION unattended_${n}; SELECT ${call(round)}`)).toContain('accepted');
+}
 
 test.beforeAll(() => {
   addUnattended();
@@ -21,6 +30,7 @@ test.beforeEach(async ({ page }) => {
   await expect(page.getByRole('region', { name: 'Overview' })).toContainText('epsilon 3 per person');
   await page.getByRole('button', { name: 'Start a session' }).click();
   await expect(page.getByText('This workload has record-level differential privacy: epsilon 3 per person')).toBeVisible();
+  await openAllSettings(page);
 });
 
 test('the start form offers nothing that the coordinator refuses or overrides', async ({ page }) => {
@@ -42,22 +52,38 @@ test('the start form offers nothing that the coordinator refuses or overrides', 
   expect(refused.split('\n').map((line) => JSON.parse(line) as unknown)).toEqual(controls);
 });
 
-test('a session takes a share of the budget, and shows its epsilon per person', async ({ page }) => {
+test('a session takes a share of the budget, shows its epsilon per person, and gives a noisy accuracy no interval', async ({ page }) => {
   await page.getByLabel('Name').fill('Per person');
-  await page.getByLabel('Rounds', { exact: true }).fill('4');
+  await page.getByLabel('Rounds', { exact: true }).fill('1');
   await want(page, 'Use only part of the privacy budget').check();
   await page.getByLabel('Epsilon budget').fill('1');
+  await page.getByLabel('Minimum number of Islands').fill('3');
   await expect(page.getByText(/record-level epsilon 1 per person/)).toBeVisible();
-  expect(await submitSession(page)).toEqual({ epsilon_budget: 1 });
+  expect(await submitSession(page)).toEqual({ epsilon_budget: 1, min_participants: 3 });
   for (const n of [1, 2, 3]) sql(`SET SESSION AUTHORIZATION unattended_${n}; SELECT federated_heartbeat()`);
 
   const panel = page.getByRole('region', { name: 'Record-level differential privacy' });
   await expect(panel.locator('dl.facts > div').filter({ hasText: 'Epsilon' })).toHaveText([
-    /^Epsilon per person, this session0\.\d+ of 1$/, // round 1 is charged when it opens
-    /^Epsilon per person, all sessions0\.\d+ of 3$/,
+    /^Epsilon per person, this session(0\.\d+|1) of 1$/, // round 1 is charged when it opens
+    /^Epsilon per person, all sessions(0\.\d+|1) of 3$/,
     'Epsilon per person, left for new sessions2',
   ]);
   await expect(panel).toContainText('all rows of one person');
   await expect(page.getByRole('main')).not.toContainText(/participant-level/i);
-  sql(`SELECT federated_cancel_session('${page.url().split('/').at(-1)}')`);
+
+  const id = openedSession(page);
+  await answerRound(id, 'train', (round) => `federated_submit_update(${round}, '\\x0000003f0000003f', 1)`);
+  await answerRound(id, 'evaluate', (round) => `federated_submit_evaluation(${round}, 1, '{"evaluation": {"accuracy": 0.8, "num_examples": 40}}')`);
+  await expect(result(page)).toContainText(/Accuracy is 80% on about 120 rows or persons \(both noisy\) at 3 Islands, after training with record-level differential privacy \(epsilon [\d.]+ per person\)/);
+  await expect(page.getByRole('region', { name: 'Metrics' })).toContainText('about 80% accuracy');
+  await expect(page.getByRole('region', { name: 'Events' })).toContainText('published: accuracy 0.8');
+  await expect(page.getByRole('region', { name: 'Model versions' })).toContainText('both noisy');
+  await expect(page.getByRole('main')).not.toContainText('95% CI');
+  await expectGoodLooks(page, 'record-level');
+  for (const link of ['Use this model', 'Workloads', 'Sessions']) {
+    await page.getByRole('link', { name: link, exact: true }).first().click();
+    await expect(page.getByRole('heading', { level: 1 })).toHaveText(link === 'Use this model' ? 'patients, version 2' : link);
+    await expect(page.getByRole('main')).toContainText('both noisy');
+    await expect(page.getByRole('main')).not.toContainText('95% CI');
+  }
 });

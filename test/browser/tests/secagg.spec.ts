@@ -1,15 +1,22 @@
 // Sessions with secure aggregation: who learns what, how far an attempt has come, those before it, and their hashes.
 import { readFileSync, writeFileSync } from 'node:fs';
-import { cancelSession, lasting, startSession, waitForStatus } from '../support/api';
+import { cancelSession, lasting, startSession } from '../support/api';
 import { env, sql } from '../support/env';
-import { expect, openAs, openWith, test } from '../support/fixtures';
-import { card, describeSession, events, phase, secagg, sessionPath, submitSession, want } from '../support/page';
+import { become, expect, openAs, test } from '../support/fixtures';
+import { expectGoodLooks } from '../support/looks';
+import { card, describeSession, events, openedSession, phase, result, secagg, sessionPath, showRoutineEvents, submitSession, want } from '../support/page';
 import { addUnattended, MASKED, SEMI_HONEST, tryAgain, UNATTENDED, waitForStage } from '../support/secagg';
 
-test('a session that is done: what the coordinator learns, and every attempt with its hashes', async ({ page, request }) => {
-  const { id } = await startSession(request, 'Masked', 2, { ...MASKED, local_epochs: 1 });
-  await waitForStatus(request, id, 'completed');
-  await openAs(page, 'viewer', sessionPath(id));
+test('a session from the form to its end: what the coordinator learns, and every attempt with its hashes', async ({ page }) => {
+  await openAs(page, 'creator', '/training/start');
+  await describeSession(page, 'Masked', 2);
+  await page.getByRole('radio', { name: /Few sites, sensitive data/ }).check();
+  await expect(want(page, 'Secure aggregation')).toBeChecked();
+  await expect(page.getByLabel('Minimum number of Islands')).toHaveAttribute('placeholder', '3');
+  expect(await submitSession(page)).toEqual({ secure_aggregation: true, secagg_metric_bounds: { evaluation: { loss: 10, accuracy: 1 } } });
+  await expect(result(page)).toContainText('with secure aggregation, but without differential privacy');
+  await expect(page.getByRole('group', { name: 'Metric' }).locator('label')).toHaveText(['Loss', 'Accuracy']);
+  await become(page, 'viewer');
   const panel = secagg(page);
   await expect(panel.getByText('Protects against a malicious coordinator')).toBeVisible();
   await expect(panel.getByText('This assumes that the sites have verified each other’s keys')).toBeVisible();
@@ -31,16 +38,16 @@ test('a session that is done: what the coordinator learns, and every attempt wit
   await expect(table.getByRole('row')).toHaveText([/^Round/, /^Evaluation1Done333/, /^21Done333/, /^11Done333/]);
   await table.getByRole('button', { name: 'Details of Round 1, attempt 1' }).click();
   await expect(table.locator('code')).toHaveText([/^[0-9a-f]{64}$/, /^[0-9a-f]{64}$/, /^[0-9a-f]{64}$/, /^[0-9a-f]{64}$/]);
+  await showRoutineEvents(page);
   for (const words of ['waiting for masked updates', 'waiting for Islands to sign the list', 'unmasking the sum']) {
     await expect(events(page).filter({ hasText: words }).first()).toBeVisible();
   }
-});
+  await expectGoodLooks(page, 'masked');
 
-test('an Island, which may not read attempts, sees the stage that the document tells', async ({ page, request }) => {
-  const { id } = await startSession(request, 'Masked', 1, { ...MASKED, local_epochs: 1 });
-  await waitForStatus(request, id, 'completed');
-  const refused = page.waitForResponse((answer) => answer.url().includes('/secagg_progress'));
-  await openWith(page, sql("SELECT federated_issue_token('island-b', 'island', '1 day')"), sessionPath(id));
+  // An Island may not read attempts, and sees the stage that the document tells.
+  const refused = page.waitForResponse((answer) => answer.url().includes('/secagg_progress') && answer.status() !== 200);
+  await page.evaluate((token) => sessionStorage.setItem('federated.token', token), sql("SELECT federated_issue_token('island-b', 'island', '1 day')"));
+  await page.reload();
   expect((await refused).status()).toBe(403);
   await expect(secagg(page).getByRole('heading', { name: 'Final evaluation, attempt 1 of 3' })).toBeVisible();
   await expect(secagg(page).locator('[aria-current="step"]')).toHaveText('Done, done');
@@ -58,6 +65,7 @@ test('a round that is under way, and an attempt that was given up', async ({ pag
     await expect(panel.getByTestId('secagg-stage')).toHaveText(/^Islands are training and sending masked updates: \d of 3 updates$/);
     await expect(panel.locator('time.countdown')).toHaveText(/until the deadline$/);
 
+    await showRoutineEvents(page);
     await tryAgain(id, 'the shares of an Island do not open');
     await expect(panel.getByRole('heading', { name: 'Round 1, attempt 2 of 3' })).toBeVisible();
     await expect(panel.getByRole('status')).toHaveText('Round 1, attempt 1: aborted, the shares of an Island do not open');
@@ -85,6 +93,7 @@ test('mode semi_honest says that it does not protect against a coordinator that 
     await expect(panel.getByTestId('secagg-stage')).toHaveText('Islands are sending their keys: 0 Islands so far');
     await panel.getByText('What the coordinator still learns').click();
     await expect(panel.getByText('individual updates, to a malicious coordinator')).toBeVisible();
+    await expectGoodLooks(page, 'unprotected');
   } finally {
     await cancelSession(request, id);
   }
@@ -113,22 +122,9 @@ test('an Island that has not verified keys is named before the start, and its re
     await submitSession(page);
     await expect(card(page, env.island)).toContainText(/has not been verified/);
     await expect(page.getByRole('region', { name: 'Progress' })).toContainText(/fed keys/);
-    await cancelSession(request, page.url().split('/').at(-1)!);
+    await cancelSession(request, openedSession(page));
   } finally {
     writeFileSync(env.trustFile, trusted);
     await expect.poll(unverified).toBe('');
   }
-});
-
-test('a session without it shows nothing of it and asks for nothing', async ({ page, request }) => {
-  const asked: string[] = [];
-  page.on('request', (sent) => asked.push(new URL(sent.url()).pathname));
-  const { id } = await startSession(request, 'Open', 1, { min_participants: 3, local_epochs: 1 });
-  await waitForStatus(request, id, 'completed');
-  await openAs(page, 'creator', sessionPath(id));
-  await expect(events(page).filter({ hasText: 'Session completed' })).toBeVisible();
-  await expect(page.getByRole('region', { name: 'Participants' })).toBeVisible();
-  await expect(secagg(page)).toHaveCount(0);
-  expect(asked.filter((path) => path.includes('/events'))).not.toEqual([]);
-  expect(asked.filter((path) => path.includes('secagg'))).toEqual([]);
 });

@@ -1,4 +1,5 @@
 import { expect, openAs, test } from '../support/fixtures';
+import { expectGoodLooks } from '../support/looks';
 import { env } from '../support/env';
 
 const forged = () => {
@@ -6,16 +7,14 @@ const forged = () => {
   return `${head}.${body}.${'A'.repeat(43)}`;
 };
 
-test('what is no token is refused without asking the server', async ({ page }) => {
+test('what is no token is refused without asking the server, and a forged one in the server’s words', async ({ page }) => {
   await page.goto('/training/');
   await page.getByLabel('Access token').fill('hello');
   await page.getByRole('button', { name: 'Sign in' }).click();
   await expect(page.getByText('This is not a token')).toBeVisible();
   await expect(page.getByLabel('Access token')).toBeFocused();
-});
+  await expectGoodLooks(page, 'sign-in');
 
-test('a token that the server does not accept is refused in its words', async ({ page }) => {
-  await page.goto('/training/');
   await page.getByLabel('Access token').fill(forged());
   const answer = page.waitForResponse(/sessions/);
   await page.getByRole('button', { name: 'Sign in' }).click();
@@ -26,7 +25,7 @@ test('a token that the server does not accept is refused in its words', async ({
   expect(await page.evaluate(() => sessionStorage.length + localStorage.length)).toBe(0);
 });
 
-test('a pasted token is accepted, kept for the tab, and forgotten by signing out', async ({ page }) => {
+test('a token, pasted or from a file, is kept for the tab and forgotten by signing out', async ({ page }) => {
   await page.goto('/training/');
   await page.getByLabel('Access token').fill(` ${env.tokens.creator}\n`);
   await page.getByRole('button', { name: 'Sign in' }).click();
@@ -40,6 +39,10 @@ test('a pasted token is accepted, kept for the tab, and forgotten by signing out
   await page.getByRole('button', { name: 'Sign out' }).click();
   await expect(page.getByRole('heading', { name: 'Sign in' })).toBeVisible();
   expect(await page.evaluate(() => sessionStorage.length)).toBe(0);
+
+  await page.locator('input[type=file]').setInputFiles({ name: 'token', mimeType: 'text/plain', buffer: Buffer.from(`${env.tokens.viewer}\n`) });
+  await page.getByRole('button', { name: 'Sign in' }).click();
+  await expect(page.getByRole('heading', { name: 'Sessions' })).toBeVisible();
 });
 
 test('a new tab does not ask for the token again, and both forget it', async ({ page, context }) => {
@@ -68,23 +71,11 @@ test('where everybody may look, no token is needed', async ({ page }) => {
   await expect(page.getByRole('heading', { name: 'Sessions' })).toBeVisible();
 });
 
-test('a token can come from a file', async ({ page }) => {
-  await page.goto('/training/');
-  await page.locator('input[type=file]').setInputFiles({ name: 'token', mimeType: 'text/plain', buffer: Buffer.from(`${env.tokens.viewer}\n`) });
-  await page.getByRole('button', { name: 'Sign in' }).click();
-  await expect(page.getByRole('heading', { name: 'Sessions' })).toBeVisible();
-});
-
-test('a link with a token signs in, and keeps the token out of the address', async ({ page }) => {
-  await page.goto(`/training/#token=${env.tokens.creator}`);
-  await expect(page.getByRole('heading', { name: 'Sessions' })).toBeVisible();
-  expect(page.url()).not.toContain('token');
-});
-
-test('a link with a token counts more than who was signed in', async ({ page }) => {
-  await openAs(page, 'viewer', '/training/workloads');
+test('a link with a token signs in, counts more than who was signed in, and leaves the address', async ({ page }) => {
+  await page.goto(`/training/workloads#token=${env.tokens.viewer}`);
   const role = page.getByRole('banner').locator('.role');
   await expect(role).toHaveText('viewer');
+  expect(page.url()).not.toContain('token');
   await page.goto(`/training/#token=${env.tokens.creator}`);
   await expect(role).toHaveText('creator');
   await page.goto(`/training/#token=${env.tokens.admin}`); // loads nothing anew
@@ -99,4 +90,21 @@ test('a token that stops counting leads back to signing in, with the reason', as
   await page.route('**/api/v1/federated/sessions*', (route) => route.fulfill({ status: 401, json: body }));
   await expect(page.getByText('You were signed out. The token is not accepted. It is revoked.')).toBeVisible();
   expect(await page.evaluate(() => sessionStorage.getItem('federated.token'))).toBeNull();
+});
+
+test('nothing moves for those who asked for that', async ({ page }) => {
+  await page.goto('/training/');
+  const moving = await page.evaluate(() => {
+    const found: string[] = [];
+    const search = (rules: CSSRuleList) => {
+      for (const rule of rules) {
+        if (rule instanceof CSSMediaRule) {
+          if (!/prefers-reduced-motion: no-preference/.test(rule.conditionText)) search(rule.cssRules);
+        } else if (/\b(transition|animation|scroll-behavior)\b/.test(rule.cssText)) found.push(rule.cssText);
+      }
+    };
+    for (const sheet of document.styleSheets) search(sheet.cssRules);
+    return found;
+  });
+  expect(moving).toEqual([]);
 });

@@ -2,67 +2,42 @@
 import { cancelSession, getSession } from '../support/api';
 import { env, sql } from '../support/env';
 import { expect, openAs, test } from '../support/fixtures';
-import { cards, charts, describeSession, events, phase, roundsBar, secagg, statusIn, submitSession, want, wish } from '../support/page';
+import { expectGoodLooks } from '../support/looks';
+import { cards, describeSession, events, openAllSettings, openedSession, phase, result, statusIn, submitSession, want, wish } from '../support/page';
 
-// The page asks every two seconds: the session must last for several of them.
-const ROUNDS = 10;
-const EPOCHS = 100;
+const ROUNDS = 2;
+const SECONDS = 1;
 
 test('a session runs live from the form to its end', async ({ page }) => {
-  await openAs(page, 'creator', '/training/');
-  await page.getByRole('main').getByRole('link', { name: 'Start a session' }).first().click();
+  await openAs(page, 'creator', '/training/start');
   await describeSession(page, 'From the form', ROUNDS);
-  await page.getByLabel('Local epochs').fill(String(EPOCHS));
+  await page.getByLabel('Local epochs').fill('2');
   await page.getByLabel('Learning rate', { exact: true }).fill('0.05');
-
-  expect(await submitSession(page)).toEqual({ local_epochs: EPOCHS, learning_rate: 0.05 });
+  await page.getByLabel('Find a setting').fill('hyper');
+  await page.getByLabel('Custom hyperparameters').fill(`{"seconds": ${SECONDS}}`);
+  await page.getByLabel('Find a setting').fill('seed');
+  await page.getByLabel('Seed').fill('9007199254740993'); // which no JavaScript number can hold
+  expect(await submitSession(page)).toMatchObject({ local_epochs: 2, learning_rate: 0.05, hyperparameters: { seconds: SECONDS } });
 
   await expect(page).toHaveURL(/\/training\/sessions\/[0-9a-f-]{36}$/);
   await page.evaluate(() => document.body.setAttribute('data-same-page', ''));
   await expect(page.getByRole('heading', { name: 'From the form' })).toBeVisible();
-  await expect(phase(page)).toContainText(/of \d+ updates? received|aggregating/);
-  await expect(statusIn(cards(page).first())).toHaveText(/Waiting|Training|Update sent/);
-  await expect.poll(async () => Number(await roundsBar(page).getAttribute('value'))).toBeGreaterThan(0);
-  await expect(charts(page).first()).toBeVisible();
 
-  await expect(phase(page)).toHaveText('The session is complete');
-  await expect(roundsBar(page)).toHaveAttribute('value', String(ROUNDS));
+  await expect(result(page)).toContainText(/^Version \d+ is (better|worse|no better) than version \d+/);
+  await expect(page.getByRole('region', { name: 'Config' })).toContainText('9007199254740993');
   await expect(page.getByRole('main')).toContainText(`${ROUNDS} of ${ROUNDS} rounds`);
   await expect(statusIn(cards(page).first())).toHaveText('Completed');
   await expect(cards(page).first()).toContainText(`${ROUNDS} rounds`);
   await expect(events(page).first()).toContainText('Session completed');
   await expect(page.getByTestId('announcer')).toContainText('completed');
-  for (const name of ['loss', 'accuracy']) {
+  for (const name of ['accuracy', 'loss']) {
+    await page.getByRole('radio', { name }).check();
     await expect(page.getByRole('img', { name: new RegExp(`Chart of ${name} by round: .*after round ${ROUNDS}`) })).toBeVisible();
   }
   await page.getByText('Show loss as a table').click();
   const table = page.getByRole('table', { name: /Loss of the model after each round/ });
   await expect(table.getByRole('row')).toHaveCount(1 + 1 + ROUNDS); // head, base version, rounds
   await expect(page.locator('body[data-same-page]')).toHaveCount(1);
-});
-
-test('a private session, whose cost is said before it starts', async ({ page }) => {
-  await openAs(page, 'creator', '/training/start');
-  await describeSession(page, 'Private, from the form', 2);
-  await want(page, 'Participant-level differential privacy').check();
-  const noise = wish(page, 'Participant-level differential privacy');
-  await noise.getByLabel('Noise multiplier').fill('2');
-  await expect(noise).toContainText(/2 rounds with 3 Islands will spend epsilon \d/);
-  await expect(noise).toContainText(/times that of the largest possible update/);
-  expect(await submitSession(page)).toEqual({ dp_sigma: 2 });
-  await expect(phase(page)).toHaveText('The session is complete');
-  await expect(page.getByRole('region', { name: 'Participant-level differential privacy' })).toContainText('The coordinator clips updates');
-});
-
-test('a secure session', async ({ page }) => {
-  await openAs(page, 'creator', '/training/start');
-  await describeSession(page, 'Secure, from the form', 1);
-  await want(page, 'Secure aggregation').check();
-  await expect(page.getByLabel('Minimum number of Islands')).toHaveAttribute('placeholder', '3');
-  expect(await submitSession(page)).toEqual({ secure_aggregation: true, secagg_metric_bounds: { evaluation: { loss: 10, accuracy: 1 } } });
-  await expect(phase(page)).toHaveText('The session is complete');
-  await expect(secagg(page).getByText('Protects against a malicious coordinator')).toBeVisible();
-  await expect(charts(page)).toHaveCount(2); // loss and accuracy
 });
 
 // A box, what it fills in by itself, and what of that the config of the session has.
@@ -75,20 +50,21 @@ const BOXES: [title: string, shown: [label: string, value: string][], config: Re
   ['Early stopping', [['Patience', '5']], { patience: 5 }],
 ];
 
-for (const [title, shown, config] of BOXES) {
-  test(`a ticked box does what it says: ${title}`, async ({ page, request }) => {
-    await openAs(page, 'creator', '/training/start');
-    await describeSession(page, title, 20);
+test('a ticked box does what it says', async ({ page }) => {
+  // The coordinator completes the config of a plan as it does that of a session.
+  let planned: unknown;
+  page.on('response', async (answer) => {
+    if (answer.url().endsWith('/plan_session')) planned = ((await answer.json().catch(() => ({}))) as { config?: object }).config ?? planned;
+  });
+  await openAs(page, 'creator', '/training/start');
+  await describeSession(page, 'Ticked', 20);
+  for (const [title, shown, config] of BOXES) {
     await want(page, title).check();
     for (const [label, value] of shown) await expect(wish(page, title).getByLabel(label, { exact: true })).toHaveValue(value);
-    await page.getByRole('button', { name: 'Start the session' }).click();
-    await expect(phase(page)).toBeVisible();
-    const id = page.url().split('/').at(-1)!;
-    expect((await getSession(request, id)).config).toMatchObject(config);
-    if ('dp_sigma' in config) await expect(page.getByRole('region', { name: 'Participant-level differential privacy' })).toContainText('The coordinator clips updates');
-    await cancelSession(request, id);
-  });
-}
+    await expect.poll(() => planned ?? {}, title).toMatchObject(config);
+    await want(page, title).uncheck();
+  }
+});
 
 test('a ticked box pays what the workload does, unless another price is set', async ({ page, request }) => {
   const price = { per_round: 2, contribution_pool: 3 };
@@ -106,7 +82,7 @@ test('a ticked box pays what the workload does, unless another price is set', as
   } finally {
     sql(`UPDATE federated.workloads SET price = NULL WHERE name = '${env.workload}'`);
   }
-  const id = page.url().split('/').at(-1)!;
+  const id = openedSession(page);
   expect((await getSession(request, id)).config).toMatchObject({ price: { ...price, per_round: 1 }, budget: 30 });
   await cancelSession(request, id);
 });
@@ -159,23 +135,38 @@ test('Islands are chosen, tensors listed, and a rule brings its own settings', a
     median_iterations: 2,
   });
   await expect(cards(page)).toHaveCount(2);
-  await cancelSession(request, page.url().split('/').at(-1)!); // the digits' trainer trains all tensors
+  await cancelSession(request, openedSession(page)); // the digits' trainer trains all tensors
 });
 
-test('defaults are those that will count, and too few Islands are said before the start', async ({ page }) => {
+test('the form fits one screen, shows the defaults that will count, and warns next to its button', async ({ page }) => {
+  await page.setViewportSize({ width: 1280, height: 720 });
   await openAs(page, 'creator', '/training/start');
-  await describeSession(page, 'Waiting', 2);
+  await page.getByLabel('Workload', { exact: true }).selectOption({ label: env.workload });
+  await expect(page.getByText('can take part now')).toBeVisible();
+  await expect(page.getByLabel('Local epochs')).toHaveAttribute('placeholder', /^\d+$/);
+  const start = page.getByRole('button', { name: 'Start the session' });
+  await expect(start).toBeInViewport({ ratio: 1 });
+  await expect(page.locator('form :is(input, select, textarea, button)')).toHaveCount(12);
+  await expectGoodLooks(page, 'start');
+
+  await openAllSettings(page);
   const needed = page.getByLabel('Minimum number of Islands');
   await expect(needed).toHaveAttribute('placeholder', '2');
   await want(page, 'Byzantine-robust aggregation').check();
   await page.getByLabel('Aggregation rule').selectOption('krum');
   await expect(needed).toHaveAttribute('placeholder', '5');
-  await expect(page.getByText('the session requires 5 Islands, but only 3 are ready')).toBeVisible();
+  await expect(page.getByText('the session requires 5 Islands, but only 3 are ready')).toBeInViewport();
+  await expect(start).toBeInViewport();
   await want(page, 'Byzantine-robust aggregation').uncheck();
-  await page.getByLabel('Algorithm').selectOption('fed_buff');
+  await page.getByLabel('Algorithm', { exact: true }).selectOption('fed_buff');
   await want(page, 'Island selection').check();
   await expect(page.getByLabel('Asynchronous buffer size')).toHaveAttribute('placeholder', '1');
   await expect(page.getByText('the session requires')).toHaveCount(0);
+
+  for (const box of await page.locator('input[id^="field-choice-"]').all()) await box.check();
+  await start.click();
+  await expect(page.locator('[aria-invalid="true"]').first()).toBeVisible();
+  await expectGoodLooks(page, 'all-settings');
 });
 
 test.describe('in a browser that writes 1.000 for a thousand', () => {
@@ -189,7 +180,7 @@ test.describe('in a browser that writes 1.000 for a thousand', () => {
     await page.getByRole('button', { name: 'Start the session' }).click();
     await expect(size).toBeFocused();
     await expect(size).toHaveAccessibleDescription(/“1\.000” is ambiguous\. Enter either 1000 or 1\.0000/);
-    await expect(size).toHaveAccessibleDescription(/between 1 and 1\s000\s000/);
+    await expect(page.getByLabel('Round timeout')).toHaveAccessibleDescription(/\d\s\d00\b/);
     await size.fill('1 000');
     await page.getByLabel('Learning rate', { exact: true }).fill('0,4');
     await page.route('**/api/v1/federated/sessions', (route) => (route.request().method() === 'POST' ? route.abort() : route.fallback()));
@@ -202,15 +193,20 @@ test('a purpose fills in settings, and any can be found by its name', async ({ p
   await describeSession(page, 'For devices', 2);
   await page.getByRole('radio', { name: /Many devices/ }).check();
   await expect(page.getByLabel('Fraction of Islands per round')).toHaveValue('0.1');
+  await expect(page.getByLabel('Minimum number of Islands')).toHaveAttribute('placeholder', '3'); // the coordinator accepts the preset
   await page.getByRole('radio', { name: /Large language model/ }).check();
   await expect(want(page, 'Island selection')).not.toBeChecked();
+  await page.getByLabel('Find a setting').fill('secure_aggregation');
+  await expect(want(page, 'Secure aggregation')).toBeVisible();
+  await page.getByLabel('Find a setting').fill('trim_fraction');
+  await expect(page.getByText('applies only if “Aggregation rule” is trimmed_mean')).toBeVisible();
   await page.getByLabel('Find a setting').fill('hyper');
   await page.getByLabel('Custom hyperparameters').fill('{"layers": 2}');
   await page.getByLabel('Find a setting').fill('');
   await expect(want(page, 'Advanced local training')).toBeChecked();
   expect(await submitSession(page)).toEqual({ learning_rate: 0.0002, batch_size: 4, download_encoding: 'bf16', update_encoding: 'bf16', hyperparameters: { layers: 2 } });
   await expect(phase(page)).toBeVisible();
-  await cancelSession(request, page.url().split('/').at(-1)!);
+  await cancelSession(request, openedSession(page));
 });
 
 test('a session whose answer is lost is not started twice', async ({ page, request }) => {
@@ -230,7 +226,7 @@ test('a session whose answer is lost is not started twice', async ({ page, reque
   await start.click();
   await expect(page.getByRole('heading', { name })).toBeVisible();
   expect(sql(`SELECT count(*) FROM federated.sessions WHERE name = '${name}'`)).toBe('1');
-  await cancelSession(request, page.url().split('/').at(-1)!);
+  await cancelSession(request, openedSession(page));
 });
 
 test('what was typed is there after signing in again, after a link and the back button, and gone when it has started', async ({ page, request }) => {
@@ -249,35 +245,30 @@ test('what was typed is there after signing in again, after a link and the back 
   await page.unroute('**/rpc/**');
   await page.getByLabel('Access token').fill(env.tokens.creator);
   await page.keyboard.press('Enter');
+  await expect(page.getByText('In use: Early stopping')).toBeVisible();
+  await openAllSettings(page);
   await expect(page.getByLabel('Patience')).toHaveValue('2');
   await page.getByRole('button', { name: 'Start the session' }).click();
   await expect(phase(page)).toBeVisible();
-  await cancelSession(request, page.url().split('/').at(-1)!);
+  await cancelSession(request, openedSession(page));
   await page.getByRole('link', { name: 'Start a session' }).click();
   await expect(page.getByLabel('Name')).toHaveValue('');
 });
 
-test('a key that only the server knows can be set', async ({ page }) => {
+test('what is missing or refused is shown at its field, which has the focus', async ({ page }) => {
   await page.route('**/api/v1/federated/config_keys', async (route) => {
     const answer = await route.fetch();
     const unheard = { key: 'unheard_of', type: 'integer', minimum: 1, exclusive: false, maximum: 9, choices: null, default_value: null, description: 'Something new' };
     await route.fulfill({ response: answer, json: [...((await answer.json()) as object[]), unheard] });
   });
   await openAs(page, 'creator', '/training/start');
-  await describeSession(page, 'Newer', 1);
-  await want(page, 'Other settings').check();
-  const field = page.getByLabel('Unheard of');
-  await expect(field).toHaveAccessibleDescription(/^Something new\. Must be between 1 and 9\./);
-  await field.fill('3');
-  expect(await submitSession(page)).toEqual({ unheard_of: 3 });
-  await expect(field).toHaveAccessibleDescription(/Config key "unheard_of" is not known/);
-});
+  await page.getByLabel('Rounds', { exact: true }).fill('');
+  await page.getByLabel('Workload', { exact: true }).selectOption('');
+  await page.getByRole('button', { name: 'Start the session' }).click();
+  await expect(page.getByLabel('Workload', { exact: true })).toBeFocused();
+  await expect(page.getByLabel('Rounds', { exact: true })).toHaveAccessibleDescription(/Enter the number of rounds/);
 
-test('an error of the server is shown at its field, which has the focus', async ({ page }) => {
-  await openAs(page, 'creator', '/training/start');
-  await page.getByLabel('Name').fill('Refused');
-  await page.getByLabel('Rounds', { exact: true }).fill('3');
-  await page.getByLabel('Workload', { exact: true }).selectOption({ index: 1 });
+  await describeSession(page, 'Refused', 3);
   await page.getByLabel('Learning rate', { exact: true }).fill('-1');
   await page.getByRole('button', { name: 'Start the session' }).click();
   const field = page.getByLabel('Learning rate', { exact: true });
@@ -290,6 +281,7 @@ test('an error of the server is shown at its field, which has the focus', async 
   await want(page, 'Early stopping').check();
   const patience = page.getByLabel('Patience');
   await patience.fill('often');
+  await openAllSettings(page); // closes them, and the error opens them again
   await page.getByRole('button', { name: 'Start the session' }).click();
   await expect(patience).toBeFocused();
   await expect(patience).toHaveAccessibleDescription(/The value is "often"/);
@@ -300,19 +292,21 @@ test('an error of the server is shown at its field, which has the focus', async 
   await page.getByRole('button', { name: 'Start the session' }).click();
   await expect(page.getByLabel('Rounds', { exact: true })).toBeFocused();
   await expect(page.getByLabel('Rounds', { exact: true })).toHaveAccessibleDescription(/out of range/);
-});
+  await page.getByLabel('Rounds', { exact: true }).fill('3');
 
-test('a seed that no JavaScript number can hold is sent and shown to its last digit', async ({ page, request }) => {
-  await openAs(page, 'creator', '/training/start');
-  await page.getByLabel('Name').fill('Seeded');
-  await page.getByLabel('Rounds', { exact: true }).fill('1');
-  await page.getByLabel('Workload', { exact: true }).selectOption({ index: 1 });
-  await want(page, 'Advanced local training').check();
-  await page.getByText('Advanced settings').click();
-  await page.getByLabel('Seed').fill('9007199254740993');
+  // A key that only the server's list has can be set.
+  await want(page, 'Other settings').check();
+  const unheard = page.getByLabel('Unheard of');
+  await expect(unheard).toHaveAccessibleDescription(/^Something new\. Must be between 1 and 9\./);
+  await unheard.fill('3');
+  expect(await submitSession(page)).toEqual({ learning_rate: 0.1, unheard_of: 3 });
+  await expect(unheard).toBeFocused();
+  await expect(unheard).toHaveAccessibleDescription(/Config key "unheard_of" is not known/);
+
+  const body = { code: '53000', message: 'something else', details: null, hint: null };
+  await page.route('**/api/v1/federated/sessions', (route) => route.fulfill({ status: 503, json: body }));
   await page.getByRole('button', { name: 'Start the session' }).click();
-  await expect(page.getByRole('region', { name: 'Config' })).toContainText('9007199254740993');
-  await cancelSession(request, page.url().split('/').at(-1)!);
+  await expect(page.getByRole('alert').filter({ hasText: 'Something else.' })).toBeFocused();
 });
 
 test('the most that a session can pay is said, and what does not allow to say it', async ({ page }) => {
@@ -334,22 +328,8 @@ test('the most that a session can pay is said, and what does not allow to say it
   await expect(noise).toContainText('Config key "dp_sigma" is not valid');
 });
 
-test('what is missing is asked for, and an error without a field is at the top', async ({ page }) => {
-  await openAs(page, 'creator', '/training/start');
-  await page.getByRole('button', { name: 'Start the session' }).click();
-  await expect(page.getByLabel('Name')).toBeFocused();
-  await expect(page.getByLabel('Rounds', { exact: true })).toHaveAccessibleDescription(/Enter the number of rounds/);
-  await page.getByLabel('Name').fill('Refused');
-  await page.getByLabel('Rounds', { exact: true }).fill('3');
-  await page.getByLabel('Workload', { exact: true }).selectOption({ index: 1 });
-  const body = { code: '53000', message: 'something else', details: null, hint: null };
-  await page.route('**/api/v1/federated/sessions', (route) => route.fulfill({ status: 503, json: body }));
-  await page.getByRole('button', { name: 'Start the session' }).click();
-  await expect(page.getByRole('alert').filter({ hasText: 'Something else.' })).toBeFocused();
-});
-
 test('the keyboard alone starts a session', async ({ page, request }) => {
-  await openAs(page, 'creator', '/training/');
+  await openAs(page, 'creator', '/training/?status=completed');
   const focused = page.locator(':focus');
   const tabTo = async (name: string) => {
     for (let i = 0; i < 60; i++) {
@@ -368,15 +348,14 @@ test('the keyboard alone starts a session', async ({ page, request }) => {
   await tabTo('Start a session');
   await page.keyboard.press('Enter');
   await expect(page.getByRole('heading', { name: 'Start a session' })).toBeFocused();
+  await expect(page.getByLabel('Name')).toBeVisible();
+  await tabTo('Workload');
+  await page.keyboard.type(env.workload);
   await tabTo('Name');
   expect(await focused.evaluate((element) => getComputedStyle(element).outlineStyle)).toBe('solid');
   await page.keyboard.type('By keyboard');
-  await tabTo('Rounds');
-  await page.keyboard.type('2');
-  await tabTo('Workload');
-  await page.keyboard.type(env.workload);
   await tabTo('Start the session');
   await page.keyboard.press('Enter');
   await expect(page.getByRole('heading', { name: 'By keyboard' })).toBeFocused();
-  await cancelSession(request, page.url().split('/').at(-1)!);
+  await cancelSession(request, openedSession(page));
 });

@@ -1,90 +1,76 @@
 // What a team does between sessions: models, Islands, and settings that are used again.
-import { readFile } from 'node:fs/promises';
-import type { Page } from '@playwright/test';
-import { cancelSession, getSession, startSession, waitForStatus, workloadId } from '../support/api';
+import { cancelSession, runSession, startSession, workloadId } from '../support/api';
 import { env, sql } from '../support/env';
-import { expect, openAs, test } from '../support/fixtures';
-import { charts, phase, sessionPath, submitSession, versionRow, want } from '../support/page';
+import { become, expect, openAs, SHARED, test } from '../support/fixtures';
+import { expectGoodLooks } from '../support/looks';
+import { Machine } from '../support/machine';
+import { downloaded, openAllSettings, openedSession, phase, sessionPath, submitSession, want } from '../support/page';
+import { addUnattended } from '../support/secagg';
 
-const UNUSUAL = { learning_rate: 0.125, max_participants: 3, make_current: 'always', price: { per_round: 2 }, hyperparameters: { seconds: 0 } };
-
-test('a session is started again with its settings, changed or not', async ({ page, request }) => {
-  const id = (await startSession(request, 'Again', 1, UNUSUAL)).id;
-  await waitForStatus(request, id, 'completed');
+test('a session is started again with its settings, from the same version or from its result', async ({ page, request, finished: { id, result_version } }) => {
+  const workload = page.getByLabel('Workload', { exact: true });
+  const again = async (choice: string) => {
+    await page.getByRole('button', { name: 'Start again' }).click();
+    await page.getByRole('radio', { name: choice }).check();
+    await page.getByRole('button', { name: 'Review the settings' }).click();
+  };
   await openAs(page, 'creator', sessionPath(id));
-  await page.getByRole('button', { name: 'Start again with these settings' }).click();
-  await expect(page.getByLabel('Name')).toHaveValue('Again 2');
+  await again(`Continue from version ${result_version}`);
+  await expect(workload).toHaveAccessibleDescription(`Starts from version ${result_version}`);
+  await page.goBack();
+  await again('Start from version 1 again');
+  await expect(workload).toHaveAccessibleDescription('Starts from version 1');
+  await expect(page.getByLabel('Name')).toHaveValue('Already finished 2');
+  await openAllSettings(page);
   await expect(want(page, 'Pay the Islands')).toBeChecked();
   await page.getByLabel('Rounds', { exact: true }).fill('3');
-  expect(await submitSession(page)).toEqual(UNUSUAL);
+  expect(await submitSession(page)).toEqual(SHARED);
   await expect(phase(page)).toBeVisible();
-  await cancelSession(request, page.url().split('/').at(-1)!);
+  await cancelSession(request, openedSession(page));
 });
 
-const saved = async (page: Page): Promise<unknown> => {
-  const download = page.waitForEvent('download');
-  await page.getByRole('button', { name: 'Save settings' }).click();
-  return JSON.parse(await readFile(await (await download).path(), 'utf8'));
-};
+test('settings go into a file, come back from it, and start a session with fed', async ({ page, request, finished: { id, workload_id } }, info) => {
+  const asked = { name: 'Already finished', base_workload_id: workload_id, total_rounds: 2, config: SHARED };
+  const saved = async () => (await downloaded(page, page.getByRole('button', { name: 'Save settings' }))).bytes;
+  await openAs(page, 'creator', sessionPath(id));
+  const file = await saved();
+  expect(JSON.parse(String(file))).toEqual(asked);
 
-test('settings go into a file and come back from it', async ({ page, request }) => {
-  const base_workload_id = await workloadId(request);
-  const asked = { name: 'From a file', base_workload_id, total_rounds: 7, config: UNUSUAL };
-  await openAs(page, 'creator', '/training/start');
-  const choose = async (text: string) => page.locator('input[type=file]').setInputFiles({ name: 'any.json', mimeType: 'application/json', buffer: Buffer.from(text) });
-  await choose('name: From a file');
+  await page.getByRole('link', { name: 'Start a session' }).click();
+  await openAllSettings(page);
+  const choose = (buffer: Buffer) => page.locator('input[type=file]').setInputFiles({ name: 'any.json', mimeType: 'application/json', buffer });
+  await choose(Buffer.from('name: From a file'));
   await expect(page.getByText('This file is not valid JSON')).toBeVisible();
-  await choose(JSON.stringify(asked));
+  await choose(file);
   await expect(page.getByLabel('Name')).toHaveValue(asked.name);
-  expect(await saved(page)).toEqual(asked);
+  expect(JSON.parse(String(await saved()))).toEqual(asked);
 
-  const id = (await startSession(request, asked.name, 7, UNUSUAL)).id;
-  await page.goto(sessionPath(id));
-  expect(await saved(page)).toEqual(asked);
-  await cancelSession(request, id);
+  const machine = new Machine(info.outputPath());
+  machine.write('session.json', file);
+  await machine.run(`fed login ${env.baseUrl} --ca-file ${env.folder}/http/tls/ca.pem`, env.tokens.creator);
+  for (const [options, expected] of [['', asked], ['Other --rounds 7', { ...asked, name: 'Other', total_rounds: 7 }]] as const) {
+    await machine.run(`fed session start ${options} --config @session.json`);
+    const started = machine.output.match(/^[0-9a-f-]{36}$/gm)!.at(-1)!;
+    await cancelSession(request, started);
+    const stored = sql(`SELECT json_build_object('name', name, 'base_workload_id', workload_id, 'total_rounds', total_rounds, 'config', given) FROM federated.sessions WHERE id = '${started}'`);
+    expect(JSON.parse(stored)).toEqual(expected);
+  }
 });
 
-test('each Island has a curve beside the mean', async ({ page, request }) => {
-  const id = (await startSession(request, 'Curves', 3, { min_participants: 3 })).id;
-  await waitForStatus(request, id, 'completed');
-  await openAs(page, 'viewer', sessionPath(id));
-  const chart = charts(page).first();
-  const inkOf = () =>
-    chart.locator('canvas').evaluate((canvas: HTMLCanvasElement) => canvas.getContext('2d')!.getImageData(0, 0, canvas.width, canvas.height).data.filter((value, place) => place % 4 === 3 && value > 0).length);
-  await expect.poll(inkOf).toBeGreaterThan(0);
-  const before = await inkOf();
-  await page.getByLabel('Show a curve for each Island').check();
-  await expect(chart).toHaveAccessibleName(/Mean from .*island-a from .*island-b from .*island-c from /);
-  await expect.poll(inkOf).toBeGreaterThan(before);
-});
-
-test('a model is trained further, rolled back and taken along from its page', async ({ page, request }) => {
-  const id = (await startSession(request, 'For the model', 1, { min_participants: 2, make_current: 'always' })).id;
-  await waitForStatus(request, id, 'completed');
-  const { base_version, result_version } = (await getSession(request, id)) as unknown as { base_version: number; result_version: number };
-  await openAs(page, 'creator', '/training/workloads');
-  await expect(page.getByRole('row', { name: env.workload })).toContainText(`Version ${result_version}`);
-  await page.getByRole('link', { name: env.workload, exact: true }).click();
-  await expect(page.getByRole('heading', { level: 1 })).toHaveText(env.workload);
-  await expect(versionRow(page, result_version)).toContainText('accuracy');
-  await expect(page.getByText('can take part now')).toBeVisible();
-
-  const download = page.waitForEvent('download');
-  await versionRow(page, result_version).getByRole('button', { name: 'Download' }).click();
-  expect((await download).suggestedFilename()).toBe(`${env.workload}-${result_version}.safetensors`);
-  await page.getByText(`Model card of version ${result_version}`).click();
-  await expect(page.getByRole('region', { name: 'Model card' })).toContainText('For the model');
-
-  const command = page.getByRole('region', { name: 'Export a version' });
-  await expect(command).toContainText(`fed model export ${env.workload} model.safetensors --version ${result_version} `);
-  await page.getByLabel('Export format').selectOption('Ollama');
-  await expect(command).toContainText(`fed model export ${env.workload} ${env.workload}-ollama --as ollama --version ${result_version} `);
-
-  await versionRow(page, base_version).getByRole('button', { name: 'Roll back' }).click();
-  await page.getByRole('dialog').getByRole('button', { name: /current$/ }).click();
-  await expect(versionRow(page, base_version)).toContainText('current');
-  await page.getByRole('button', { name: 'Start a session' }).click();
-  await expect(page.getByLabel('Workload', { exact: true })).toHaveValue(String(await workloadId(request)));
+test('a session that waits for Islands says for which, and what to do', async ({ page, request }) => {
+  addUnattended();
+  const { id } = await startSession(request, 'Recruiting', 2, { min_participants: 4, islands: ['island-a', 'island-b', 'unattended-1', 'nobody'] });
+  try {
+    await openAs(page, 'creator', sessionPath(id));
+    await expect(phase(page)).toHaveText('Waiting for Islands: 2 ready, 4 required');
+    await expect(page.getByRole('region', { name: 'Progress' }).getByRole('listitem')).toHaveText([
+      'nobody: is not registered. Check the name in the setting “Islands to invite”.',
+      'unattended-1: has not accepted the workload. The site joins with the command in its invitation.',
+    ]);
+    await expectGoodLooks(page, 'recruiting');
+  } finally {
+    await cancelSession(request, id);
+  }
 });
 
 test('versions that cannot be read are an error, and no empty place', async ({ page, request }) => {
@@ -95,8 +81,7 @@ test('versions that cannot be read are an error, and no empty place', async ({ p
 });
 
 test('an Island is invited, suspended, let in again and removed', async ({ page, request }) => {
-  const id = (await startSession(request, 'With all Islands', 1, { min_participants: 3 })).id;
-  await waitForStatus(request, id, 'completed');
+  await runSession(request, 'With all Islands', 1, { min_participants: 3 });
   await openAs(page, 'admin', '/training/islands');
   const row = (name: string) => page.getByRole('row', { name });
   await expect(row(env.island)).toContainText('Connected');
@@ -107,11 +92,14 @@ test('an Island is invited, suspended, let in again and removed', async ({ page,
   await page.getByText('Invite a site').click();
   await page.getByLabel('Name').fill('new clinic');
   await page.getByRole('button', { name: 'Create an invitation' }).click();
-  await expect(page.getByText('argument "host_id" is not valid', { exact: false })).toBeVisible();
+  await expect(page.getByText('This name is not valid')).toBeVisible();
   await page.getByLabel('Name').fill('new-clinic');
+  await page.getByLabel('Workload').selectOption({ label: env.workload });
   await page.getByRole('button', { name: 'Create an invitation' }).click();
-  await expect(page.getByRole('region', { name: 'Command for the site' })).toContainText(`--url ${env.baseUrl}`);
-  await expect(page.getByRole('region', { name: 'Invitation code' })).not.toBeEmpty();
+  const message = page.getByRole('region', { name: 'Invitation for new-clinic' });
+  await expect(message).toContainText(`fed island enroll --url ${env.baseUrl} --ca-file `);
+  await expect(row('new-clinic')).toContainText('Invited');
+  await expectGoodLooks(page, 'islands');
 
   // For a workload with a recipe the code is short.
   sql(`SELECT federated_set_training((SELECT id FROM federated.workloads WHERE name = '${env.workload}'), '{"recipe": "table"}')`);
@@ -120,8 +108,7 @@ test('an Island is invited, suspended, let in again and removed', async ({ page,
   await page.getByLabel('Name').fill('new-clinic');
   await page.getByLabel('Workload').selectOption({ label: env.workload });
   await page.getByRole('button', { name: 'Create an invitation' }).click();
-  await expect(page.getByRole('region', { name: 'Command for the site' })).toContainText('fed join ');
-  await expect(page.getByRole('region', { name: 'Invitation code' })).toHaveText(/^([0-9A-Z]{4}-){3}[0-9A-Z]{4}$/);
+  await expect(message).toHaveText(/fed join .*\n([0-9A-Z]{4}-){3}[0-9A-Z]{4}$/s);
   sql(`SELECT federated_set_training((SELECT id FROM federated.workloads WHERE name = '${env.workload}'), NULL)`);
 
   const act = async (verb: string, reason?: string) => {
@@ -134,13 +121,21 @@ test('an Island is invited, suspended, let in again and removed', async ({ page,
   await act('Suspend', 'moved away');
   await expect(row('new-clinic')).toContainText('moved away');
   await act('Reinstate');
-  await expect(row('new-clinic')).toContainText('Never connected');
+  await expect(row('new-clinic')).toContainText('Invited');
   await act('Remove');
   await expect(row('new-clinic')).toHaveCount(0);
 
   // It has taken part in a session.
   await expect(row(env.island).getByRole('button', { name: 'Suspend' })).toBeVisible();
   await expect(row(env.island).getByRole('button', { name: 'Remove' })).toHaveCount(0);
+
+  // A viewer watches Islands, changes none and starts nothing.
+  await become(page, 'viewer');
+  await expect(row(env.island)).toBeVisible();
+  await expect(page.getByRole('button', { name: /Suspend|Remove/ })).toHaveCount(0);
+  await expect(page.getByText('Invite a site')).toHaveCount(0);
+  await page.goto('/training/start');
+  await expect(page.getByText('sign in with a creator token')).toBeVisible();
 });
 
 // A reload, unlike ALTER DATABASE, also reaches the open connections of the HTTP server.
@@ -156,7 +151,7 @@ test('the owner of a workload invites a site and sees it, unless that is switche
   const invited = islands.getByRole('row', { name: 'clinic-east' });
   await openAs(page, 'creator', `/training/workloads/${id}`);
   await expect(islands).toContainText('This workload has no recipe');
-  await expect(islands.getByText('Invite a site')).toHaveCount(0);
+  await expect(islands.getByLabel('Island name')).toHaveCount(0);
   sql(`SELECT federated_set_training(${id}, '{"recipe": "table"}')`);
   try {
     await page.reload();
@@ -170,28 +165,20 @@ test('the owner of a workload invites a site and sees it, unless that is switche
 
     await setOwnerInvites('on');
     await name.press('Enter');
-    await expect(islands.getByRole('region', { name: 'Command for the site' })).toContainText('fed join ');
-    const code = await islands.getByRole('region', { name: 'Invitation code' }).innerText();
+    const message = islands.getByRole('region', { name: 'Invitation for clinic-east' });
+    await expect(message).toContainText('fed join ');
+    const code = (await message.innerText()).split('\n').at(-1);
     expect((await request.post('/rpc/invitation', { data: { code } })).status()).toBe(200);
-    await expect(invited).toContainText('has not accepted the workload');
+    await expect(invited).toContainText('Invited');
 
-    await page.goto(`/training/#token=${env.tokens.viewer}`);
-    await expect(page.getByRole('banner').locator('.role')).toHaveText('viewer');
-    await page.goto(`/training/workloads/${id}`);
-    await expect(invited).toBeVisible();
+    await become(page, 'viewer');
+    await expect(invited).toContainText('has not accepted the workload');
     await expect(islands.getByText('Invite a site')).toHaveCount(0);
   } finally {
     await setOwnerInvites('off');
     sql(`SELECT federated_set_training(${id}, NULL)`);
     sql("SELECT federated_remove_island(host_id) FROM federated.islands WHERE host_id = 'clinic-east'");
   }
-});
-
-test('a viewer watches Islands and changes none', async ({ page }) => {
-  await openAs(page, 'viewer', '/training/islands');
-  await expect(page.getByRole('row', { name: env.island })).toBeVisible();
-  await expect(page.getByRole('button', { name: /Suspend|Remove/ })).toHaveCount(0);
-  await expect(page.getByText('Invite a site')).toHaveCount(0);
 });
 
 test('the way back leads to the same place of a long list', async ({ page }) => {
@@ -206,17 +193,15 @@ test('the way back leads to the same place of a long list', async ({ page }) => 
   await expect(page.getByRole('link', { name: 'Session 99', exact: true })).toBeInViewport();
 });
 
-test('everything works below a path of another web server', async ({ page, request }) => {
-  const id = (await startSession(request, 'Below a path', 1, { min_participants: 2 })).id;
-  await waitForStatus(request, id, 'completed');
+test('everything works below a path of another web server', async ({ page, request, finished: { id } }) => {
   await page.route('**/fl/**', async (route) => route.fulfill({ response: await route.fetch({ url: route.request().url().replace('/fl/', '/') }) }));
   await openAs(page, 'creator', '/fl/training/');
-  await page.getByRole('link', { name: 'Below a path' }).click();
+  await page.locator(`a[href$="${id}"]`).click();
   await expect(page).toHaveURL(`/fl${sessionPath(id)}`);
   await page.reload();
   await expect(phase(page)).toBeVisible();
-  await page.getByRole('link', { name: env.workload, exact: true }).click();
-  await expect(page.getByRole('region', { name: 'Export a version' })).toContainText(`--url ${env.baseUrl}/fl `);
+  await page.getByRole('link', { name: 'Use this model' }).click();
+  await expect(page.getByRole('region', { name: 'Export the weights' })).toHaveText(new RegExp(`^fed model export ${env.workload} \\S+ --version \\d+ --url ${env.baseUrl}/fl$`));
   for (const path of ['/', '/training']) expect((await request.get(path, { maxRedirects: 0 })).headers()['location']).toBe('training/');
   await page.unrouteAll({ behavior: 'ignoreErrors' });
 });

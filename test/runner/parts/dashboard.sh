@@ -37,8 +37,10 @@ test_browser() {
 	shift
 	mkdir "$dir"
 	chmod 755 "$dir"
-	found_browser_federation "$dir"
-	browse "$dir" "$@" || status=$?
+	found_browser_coordinator "$dir"
+	browse "$dir" --project=empty "$@" || status=$?
+	add_browser_islands "$dir"
+	browse "$dir" --project=federation "$@" || status=$?
 	stop_islands "$dir"
 	http_stop "$dir/http"
 	cluster_stop "$dir/server"
@@ -52,6 +54,6 @@ part_browser() {
 	once dashboard make -C "$top" dashboard
 	make -C "$top" PG_CONFIG="$PG_CONFIG" install-http
 	install_browser_tests
+	write_python_command "$work/fed-python"
 	if [ $# = 0 ]; then halves half_browser; else test_browser 1 "${@#test/browser/}"; fi
-	printf '# figure: screenshots of the dashboard are in test/browser/screenshots\n'
 }

@@ -10,11 +10,12 @@ interface Props {
   dismiss: string;
   danger?: boolean;
   asksReason?: boolean;
+  fields?: ComponentChildren;
   run: (reason: string) => Promise<void>;
   onClose: () => void;
 }
 
-export function ActionDialog({ title, children, confirm, dismiss, danger, asksReason, run, onClose }: Props) {
+export function ActionDialog({ title, children, confirm, dismiss, danger, asksReason, fields, run, onClose }: Props) {
   const dialog = useRef<HTMLDialogElement>(null);
   const [reason, setReason] = useState('');
   const [busy, setBusy] = useState(false);
@@ -41,6 +42,7 @@ export function ActionDialog({ title, children, confirm, dismiss, danger, asksRe
       <form onSubmit={submit}>
         <h2 id="dialog-title">{title}</h2>
         <p>{children}</p>
+        {fields}
         {asksReason && (
           <label class="field">
             <span class="label">Reason (optional)</span>

@@ -1,41 +1,44 @@
 // Curves of one metric by round, which differ in dash and mark too, with a table of the same values.
+import type { ComponentChildren } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
 import uPlot from 'uplot';
-import { formatMetric, humanize } from '../format';
-import { describeChart, type Curves } from '../metrics';
+import { formatCount, formatMetric } from '../format';
+import { describeChart, metricLabel, type Curves } from '../metrics';
 
-const HEIGHT = 220;
 const MOST_ROWS = 500;
 
 const colour = (name: string): string => getComputedStyle(document.documentElement).getPropertyValue(name).trim();
 
-// Five colours, each once with a line and once with dashes; the styles have the same for the legend.
-const placeOf = (look: string): number => Number(/\d+$/.exec(look)?.[0] ?? 0);
-const dashOf = (look: string): number[] | undefined => (look === 'training' || placeOf(look) > 5 ? [6, 4] : undefined);
-const colourOf = (look: string): string => colour(placeOf(look) > 5 ? `--curve-${placeOf(look) - 5}` : `--${look}`);
+// The style sheet has a colour for each look, and the same dashes for the legend.
+const isDashed = (look: string): boolean => /^(training|baseline|curve-([6-9]|10))$/.test(look);
+const colourOf = (look: string): string => colour(`--${look}`);
+
+const sizeOf = (place: HTMLElement) => ({ width: place.clientWidth, height: place.clientHeight });
+
+// uPlot would write numbers in the browser's language, unlike the rest of the page.
+const ticks = (format: (value: number) => string) => (_plot: uPlot, values: (number | null)[]) => values.map((value) => (value === null ? '' : format(value)));
 
 const columns = ({ rounds, curves }: Curves): uPlot.AlignedData => [rounds, ...curves.map((curve) => curve.values)];
 
 const isPositive = ({ curves }: Curves): boolean => curves.every(({ values }) => values.every((value) => value === null || value > 0));
 
-function options({ curves }: Curves, isLogarithmic: boolean, width: number, onCursor: (index: number | null) => void): uPlot.Options {
+function options({ curves }: Curves, isLogarithmic: boolean, place: HTMLElement, onCursor: (index: number | null) => void): uPlot.Options {
   const axis = { stroke: colour('--muted'), grid: { stroke: colour('--line'), width: 1 }, ticks: { show: false }, font: '12px system-ui, sans-serif' };
   return {
-    width,
-    height: HEIGHT,
+    ...sizeOf(place),
     legend: { show: false },
     cursor: { drag: { x: true, y: false }, y: false },
-    scales: { x: { time: false }, y: { distr: isLogarithmic ? 3 : 1 } },
+    scales: { x: { time: false, range: (_plot, first, last) => (first === last ? [Math.max(0, first - 1), last + 1] : [first, last]) }, y: { distr: isLogarithmic ? 3 : 1 } },
     axes: [
-      { ...axis, label: 'Round', labelFont: axis.font, labelSize: 18, incrs: [1, 2, 5, 10, 20, 50, 100, 200, 500, 1000, 5000, 10000, 50000, 100000], size: 28 },
+      { ...axis, values: ticks(formatCount), label: 'Round', labelFont: axis.font, labelSize: 18, incrs: [1, 2, 5, 10, 20, 50, 100, 200, 500, 1000, 5000, 10000, 50000, 100000], size: 28 },
       // as wide as its longest label
-      { ...axis, size: (_plot, labels) => 16 + 7.5 * Math.max(0, ...(labels ?? []).map((label) => label?.length ?? 0)) },
+      { ...axis, values: ticks(formatMetric), size: (_plot, labels) => 16 + 7.5 * Math.max(0, ...(labels ?? []).map((label) => label?.length ?? 0)) },
     ],
     series: [
       {},
       ...curves.map(({ look }) => {
-        const dash = dashOf(look);
-        return { stroke: colourOf(look), width: 2, spanGaps: true, points: { size: 6, fill: dash ? colour('--panel') : colourOf(look) }, ...(dash ? { dash } : {}) };
+        const dash = isDashed(look) && [6, 4];
+        return { stroke: colourOf(look), width: look === 'mean' ? 3.5 : 2, spanGaps: true, points: { size: 6, fill: dash ? colour('--panel') : colourOf(look) }, ...(dash ? { dash } : {}) };
       }),
     ],
     hooks: { setCursor: [(plot) => onCursor(plot.cursor.idx ?? null)] },
@@ -62,11 +65,11 @@ function usePlot(data: Curves, isLogarithmic: boolean, onCursor: (index: number 
     const place = element.current!;
     const draw = () => {
       plot.current?.destroy();
-      plot.current = new uPlot(options(latest.current, isLogarithmic, place.clientWidth, onCursor), columns(latest.current), place);
+      plot.current = new uPlot(options(latest.current, isLogarithmic, place, onCursor), columns(latest.current), place);
     };
     draw();
     const dark = matchMedia('(prefers-color-scheme: dark)');
-    const size = new ResizeObserver(() => plot.current?.setSize({ width: place.clientWidth, height: HEIGHT }));
+    const size = new ResizeObserver(() => plot.current?.setSize(sizeOf(place)));
     dark.addEventListener('change', draw);
     size.observe(place);
     return () => {
@@ -91,7 +94,7 @@ function Legend({ data: { rounds, curves }, at }: { data: Curves; at: number | n
         if (values.every((known) => known === null)) return null;
         return (
           <li key={look}>
-            <svg class={`sample ${look}`} viewBox="0 0 24 8" width="24" height="8" aria-hidden="true">
+            <svg class={`sample ${look}${isDashed(look) ? ' dashed' : ''}`} viewBox="0 0 24 8" width="24" height="8" aria-hidden="true">
               <path d="M0 4h24" />
               <circle cx="12" cy="4" r="2.5" />
             </svg>
@@ -113,7 +116,7 @@ function Values({ name, data: { rounds, curves } }: { name: string; data: Curves
       {open && (
         <table class="values">
           <caption>
-            {humanize(name)} of the model after each round{first > 0 && `, the last ${MOST_ROWS} of ${rounds.length}`}
+            {metricLabel(name)} of the model after each round{first > 0 && `, the last ${MOST_ROWS} of ${rounds.length}`}
           </caption>
           <thead>
             <tr>
@@ -141,7 +144,7 @@ function Values({ name, data: { rounds, curves } }: { name: string; data: Curves
   );
 }
 
-export function Chart({ name, data }: { name: string; data: Curves }) {
+export function Chart({ name, data, children }: { name: string; data: Curves; children?: ComponentChildren }) {
   const [at, setAt] = useState<number | null>(null);
   const [isLogarithmic, setLogarithmic] = useState(false);
   const mayBe = isPositive(data);
@@ -149,17 +152,19 @@ export function Chart({ name, data }: { name: string; data: Curves }) {
   return (
     <figure class="chart">
       <figcaption>
-        <h3>{humanize(name)}</h3>
         <Legend data={data} at={at} />
       </figcaption>
       <div ref={place} class="plot" role="img" aria-label={describeChart(name, data)} title="Drag to zoom, double-click to reset" />
-      {mayBe && (
-        <label class="turn small">
-          <input type="checkbox" checked={isLogarithmic} onChange={() => setLogarithmic(!isLogarithmic)} />
-          Log scale
-        </label>
-      )}
-      <Values name={name} data={data} />
+      <div class="chart-options">
+        {children}
+        {mayBe && (
+          <label class="turn">
+            <input type="checkbox" checked={isLogarithmic} onChange={() => setLogarithmic(!isLogarithmic)} />
+            Log scale
+          </label>
+        )}
+        <Values name={name} data={data} />
+      </div>
     </figure>
   );
 }

@@ -9,7 +9,7 @@ interface Props {
   isOn: boolean;
   onTurn: () => void;
   error: string | undefined; // about the group as a whole
-  fields: (rules: ConfigKey[]) => ComponentChildren;
+  fields: ((rules: ConfigKey[]) => ComponentChildren) | null; // null: only the box
   children: ComponentChildren; // what it costs
 }
 
@@ -30,7 +30,7 @@ export function ChoiceGroup({ choice, isOn, onTurn, error, fields, children }: P
         {error}
       </p>
       {children}
-      {isOn && (
+      {isOn && fields && (
         <div class="chosen">
           {fields(choice.keys)}
           {choice.rare.length > 0 && (

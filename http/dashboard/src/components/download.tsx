@@ -10,9 +10,10 @@ interface Props {
   workloadId: number;
   workload: string;
   version: number;
+  isPrimary?: boolean;
 }
 
-export function Download({ workloadId, workload, version }: Props) {
+export function Download({ workloadId, workload, version, isPrimary }: Props) {
   const [busy, setBusy] = useState(false);
   const [error, setError] = useState<unknown>();
   const run = async () => {
@@ -29,7 +30,7 @@ export function Download({ workloadId, workload, version }: Props) {
   };
   return (
     <>
-      <button type="button" class="button small" aria-disabled={busy} onClick={run}>
+      <button type="button" class={`button ${isPrimary ? 'primary' : 'small'}`} aria-disabled={busy} onClick={run}>
         <Icon name="download" />
         {busy ? 'Downloading …' : 'Download'}
         <span class="visually-hidden"> version {version}</span>

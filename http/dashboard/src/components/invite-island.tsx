@@ -1,111 +1,95 @@
-// An invitation: a single-use code and the command that asks for it. For a workload with a recipe the code is
-// short, and the site needs no trainer of its own.
+// Invites a site. For a workload with a recipe the code is short, and the site needs no trainer of its own.
 import type { ComponentChildren } from 'preact';
 import { useState } from 'preact/hooks';
+import { mayAdminister, type Account } from '../account';
 import { describe } from '../api';
-import { inviteIsland, inviteSite, listWorkloads } from '../calls';
-import { enrollCommand, joinCommand } from '../commands';
+import { getAddress, hasInstaller, inviteIsland, inviteSite, listWorkloads } from '../calls';
+import { serverUrl } from '../commands';
+import { invitationText } from '../invitation';
 import { SELDOM, usePoll } from '../poll';
 import type { Workload } from '../types';
 import { Command } from './command';
 import { Field } from './field';
 
-const NAME_HINT = 'Use letters, digits, dots and hyphens, for example clinic-north.';
-
-interface Invited {
-  hostId: string;
-  command: string;
-  code: string;
-}
-
-async function invite(hostId: string, workloadId: string): Promise<Invited> {
-  if (workloadId === '') {
-    const { invite: code, url } = await inviteIsland(hostId);
-    return { hostId, command: enrollCommand(hostId, url), code };
-  }
-  const { code, url } = await inviteSite(Number(workloadId), hostId);
-  return { hostId, command: joinCommand(url), code };
-}
-
-function Code({ invited: { hostId, command, code } }: { invited: Invited }) {
-  return (
-    <div class="prose" role="status">
-      <p>Send this command and code to {hostId}. The code can be used once, expires in a week, and will not be shown again.</p>
-      <Command label="Command for the site">{command}</Command>
-      <Command label="Invitation code">{code}</Command>
-    </div>
-  );
+// The address is the public one, because this page may have been opened under another name.
+async function invite(hostId: string, workload: Workload | undefined): Promise<string> {
+  const [{ url, ca }, installer] = await Promise.all([getAddress(), hasInstaller()]);
+  const code = workload?.training ? (await inviteSite(workload.id, hostId)).code : (await inviteIsland(hostId)).invite;
+  return invitationText({ url: url ?? serverUrl(), ca, hasInstaller: installer }, hostId, workload, code);
 }
 
 interface FormProps {
-  workloadId: string; // '' for an Island with its own trainer
-  hint: string;
+  workload: Workload | undefined;
   onInvited: () => void;
   children?: ComponentChildren;
 }
 
-function InvitationForm({ workloadId, hint, onInvited, children }: FormProps) {
+function InvitationForm({ workload, onInvited, children }: FormProps) {
   const [hostId, setHostId] = useState('');
   const [busy, setBusy] = useState(false);
   const [error, setError] = useState<string>();
-  const [invited, setInvited] = useState<Invited>();
+  const [invited, setInvited] = useState<{ hostId: string; message: string }>();
   const submit = async (event: Event) => {
     event.preventDefault();
     if (busy) return;
     setBusy(true);
     setError(undefined);
     try {
-      setInvited(await invite(hostId.trim(), workloadId));
+      setInvited({ hostId: hostId.trim(), message: await invite(hostId.trim(), workload) });
       setHostId('');
       onInvited();
     } catch (problem) {
-      setError(describe(problem));
+      setError(describe(problem).replace('Argument "host_id"', 'This name'));
     }
     setBusy(false);
   };
   return (
-    <>
+    <div class="invitation">
       <form onSubmit={submit} noValidate>
-        <Field name="host_id" label="Island name" hint={`${NAME_HINT} ${hint}`} error={error}>
-          {(control) => <input {...control} type="text" required autocomplete="off" autocapitalize="off" value={hostId} onInput={(event) => setHostId(event.currentTarget.value)} />}
+        <Field name="host_id" label="Island name" hint="Letters, digits, dots and hyphens. To replace a lost code, invite the same name again." error={error}>
+          {(control) => <input {...control} type="text" required autocomplete="off" autocapitalize="off" placeholder="clinic-north" value={hostId} onInput={(event) => setHostId(event.currentTarget.value)} />}
         </Field>
         {children}
-        <button type="submit" class="button primary" aria-disabled={busy}>
+        <button type="submit" class="button" aria-disabled={busy}>
           {busy ? 'Please wait …' : 'Create an invitation'}
         </button>
       </form>
-      {invited && <Code invited={invited} />}
-    </>
+      {invited && (
+        <div class="prose">
+          <p role="status">
+            Send this to <strong>{invited.hostId}</strong> in an encrypted message. It will not be shown again.
+          </p>
+          <Command label={`Invitation for ${invited.hostId}`} isPrimary>
+            {invited.message}
+          </Command>
+        </div>
+      )}
+    </div>
   );
 }
 
 // For a workload's owner. Only the coordinator knows whether owners may invite; its refusal names the remedy.
-export function InviteSite({ workload, onInvited }: { workload: Workload; onInvited: () => void }) {
-  return (
-    <details class="invite below">
-      <summary>Invite a site</summary>
-      <InvitationForm workloadId={String(workload.id)} hint="To replace a lost code, invite the same name again." onInvited={onInvited} />
-    </details>
-  );
+export function InviteSite({ workload, who, onInvited }: { workload: Workload; who: Account; onInvited: () => void }) {
+  if (workload.training || mayAdminister(who)) return <InvitationForm workload={workload} onInvited={onInvited} />;
+  return <p class="muted">This workload has no recipe, so each Island needs its own trainer and an invitation from an administrator.</p>;
 }
 
 // For administrators.
 export function InviteIsland({ onInvited }: { onInvited: () => void }) {
-  const [workloadId, setWorkloadId] = useState('');
-  const { data: workloads } = usePoll('workloads', listWorkloads, () => SELDOM);
-  const withRecipe = (workloads ?? []).filter(({ training }) => training);
+  const [chosen, choose] = useState<string>();
+  const { data: workloads = [] } = usePoll('workloads', listWorkloads, () => SELDOM);
+  const workload = chosen === undefined ? (workloads.find(({ training }) => training) ?? workloads[0]) : workloads.find(({ id }) => String(id) === chosen);
   return (
     <details class="panel invite">
       <summary>Invite a site</summary>
-      <InvitationForm workloadId={workloadId} hint="If an Island has lost its token, invite it again under the same name." onInvited={onInvited}>
-        {withRecipe.length > 0 && (
-          <Field name="workload" label="Workload" hint="To join a workload that has a recipe, the site needs only a data file.">
+      <InvitationForm workload={workload} onInvited={onInvited}>
+        {workload && (
+          <Field name="workload" label="Workload" hint={workload.training ? 'The site needs only a data file.' : 'The site needs its own trainer.'}>
             {(control) => (
-              <select {...control} value={workloadId} onInput={(event) => setWorkloadId(event.currentTarget.value)}>
-                <option value="">Any (the site has its own trainer)</option>
-                {withRecipe.map((workload) => (
-                  <option key={workload.id} value={String(workload.id)}>
-                    {workload.name}
+              <select {...control} value={String(workload.id)} onInput={(event) => choose(event.currentTarget.value)}>
+                {workloads.map(({ id, name }) => (
+                  <option key={id} value={String(id)}>
+                    {name}
                   </option>
                 ))}
               </select>

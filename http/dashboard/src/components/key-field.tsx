@@ -1,7 +1,7 @@
 // The control of one config key, made from its row in config_keys. Left empty it
 // means the default.
 import { defaultOf, rangeWords, showValue } from '../config-form';
-import { labelOf } from '../config-labels';
+import { labelOf, SHORT_HINTS } from '../config-labels';
 import type { Config, ConfigKey } from '../types';
 import { Field, type ControlProps } from './field';
 
@@ -11,6 +11,7 @@ interface Props {
   value: string;
   about?: string | undefined; // the value
   error: string | undefined;
+  isBrief: boolean; // a hint of one line
   onChange: (value: string) => void;
 }
 
@@ -48,7 +49,7 @@ function Control({ rule, value, onChange, control, preset }: ControlOfKey) {
   );
 }
 
-export function KeyField({ rule, completed, value, about, error, onChange }: Props) {
+export function KeyField({ rule, completed, value, about, error, isBrief, onChange }: Props) {
   const given = defaultOf(rule, value.trim() === '' ? completed : undefined); // a config has what was given, not its default
   const preset = given === undefined ? undefined : showValue(given);
   const range = rangeWords(rule);
@@ -62,7 +63,7 @@ export function KeyField({ rule, completed, value, about, error, onChange }: Pro
     </>
   );
   return (
-    <Field name={rule.key} label={labelOf(rule.key)} hint={hint} error={error} wide={isLong(rule)}>
+    <Field name={rule.key} label={labelOf(rule.key)} hint={isBrief ? (SHORT_HINTS[rule.key] ?? rule.description) : hint} error={error} wide={isLong(rule)}>
       {(control) => <Control rule={rule} value={value} onChange={onChange} control={control} preset={preset} />}
     </Field>
   );

@@ -3,9 +3,16 @@ import { countWords, intervalWords, sortMetrics } from '../evaluation';
 import { formatMetric } from '../format';
 import type { Metrics } from '../types';
 
-export function MetricWords({ metrics, most }: { metrics: Metrics | null | undefined; most: number }) {
+interface Props {
+  metrics: Metrics | null | undefined;
+  most: number;
+  isNoisy: boolean; // with record-level privacy
+  isBrief?: boolean; // without the interval
+}
+
+export function MetricWords({ metrics, most, isNoisy, isBrief }: Props) {
   if (!metrics) return null;
-  const count = countWords(metrics);
+  const count = countWords(metrics, isNoisy);
   return (
     <>
       {sortMetrics(Object.keys(metrics))
@@ -13,10 +20,10 @@ export function MetricWords({ metrics, most }: { metrics: Metrics | null | undef
         .map((name) => (
           <span key={name} class="metric">
             {name} <strong>{formatMetric(metrics[name]!)}</strong>
-            {intervalWords(metrics, name)}
+            {!isNoisy && !isBrief && intervalWords(metrics, name)}
           </span>
         ))}
-      {count && <span class="metric">{count}</span>}
+      {count && <span class="metric muted">{count}</span>}
     </>
   );
 }

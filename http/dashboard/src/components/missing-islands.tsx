@@ -1,11 +1,13 @@
-// Islands that cannot take part, each with its reason.
+// Islands that cannot take part, by their reason, each with its remedy.
+import { someNames } from '../format';
+import { absencesOf } from '../waiting';
 
 export function MissingIslands({ islands }: { islands: { host_id: string; reason: string | null }[] }) {
   return (
-    <ul>
-      {islands.map((island) => (
-        <li key={island.host_id}>
-          <strong>{island.host_id}</strong>: {island.reason}
+    <ul class="absences">
+      {absencesOf(islands).map(({ names, reason, remedy }) => (
+        <li key={reason}>
+          <strong>{someNames(names)}</strong>: {reason}. {remedy}
         </li>
       ))}
     </ul>

@@ -1,32 +1,28 @@
-// The form that starts a session, made from the server's own list of config keys. What people may want
-// beside training are groups that they turn on; each says what it costs.
+// The form that starts a session. It fits one screen; everything else is in "All settings".
 import { useState } from 'preact/hooks';
 import { announce } from '../announce';
 import { Unreachable } from '../api';
 import { createSession, listEligible } from '../calls';
-import { boxOf, keysOf } from '../config-groups';
-import { labelOf } from '../config-labels';
+import { boxOf } from '../config-groups';
 import { fieldsOf, firstField } from '../config-parts';
 import { forgetDraft, requestKey } from '../draft';
 import { fieldError, type FieldError } from '../field-errors';
 import { sentence } from '../format';
 import { usePoll } from '../poll';
-import { Link, navigate, sessionPath, sessionsPath } from '../route';
+import { navigate, sessionPath } from '../route';
 import { numberIn } from '../read-number';
 import { termsWords } from '../record-privacy';
-import { useSessionPlan, type Planned } from '../session-plan';
-import { algorithmOf, isEffective, type Schema } from '../start-config';
-import { ARGUMENTS, fileOf, requestBody } from '../start-request';
+import { useSessionPlan } from '../session-plan';
+import { isEffective, type Schema } from '../start-config';
+import { ARGUMENTS, requestBody } from '../start-request';
 import { useStartForm, type StartState } from '../start-state';
-import type { ConfigKey, EligibleIsland, SessionPlan } from '../types';
-import { ChoiceGroup } from './choice-group';
+import type { EligibleIsland } from '../types';
+import { AllSettings, KeyFields, type Parts } from './all-settings';
 import { Cost } from './costs';
 import { Eligible } from './eligible';
-import { IslandChoice } from './island-choice';
-import { KeyField } from './key-field';
+import { Notice } from './notice';
 import { PurposeChoice } from './purpose-choice';
 import { SessionFields } from './session-fields';
-import { SettingsFile } from './settings-file';
 
 const ISLANDS_PERIOD = 10_000;
 
@@ -38,48 +34,6 @@ function useEligible(workloadId: string): EligibleIsland[] | null | undefined {
   ).data;
 }
 
-interface Parts {
-  schema: Schema;
-  form: StartState;
-  planned: Planned;
-  ready: string[]; // Islands that can take part
-}
-
-function KeyFields({ rules, schema, form, planned, ready }: Parts & { rules: ConfigKey[] }) {
-  const { counting, problems, set } = form;
-  const field = (rule: ConfigKey) => {
-    const { key } = rule;
-    const common = { value: form.texts[key] ?? '', error: problems[key], onChange: (value: string) => set(key, value) };
-    if (key === 'islands' && ready.length > 0) return <IslandChoice key={key} name={key} label={labelOf(key)} islands={ready} {...common} />;
-    const about = schema.stages[key]?.find(({ name }) => name === counting.chosen(key))?.description;
-    const choices = key === 'trusted_island' && ready.length > 0 ? ready : rule.choices;
-    return <KeyField key={key} rule={{ ...rule, choices }} completed={planned.plan?.config} about={about} {...common} />;
-  };
-  return <div class="fields">{counting.shown(rules).flatMap(fieldsOf).map(field)}</div>;
-}
-
-function Choices({ part, ...parts }: Parts & { part: 'training' | 'more' }) {
-  const { form, planned } = parts;
-  return (
-    <div class="choices">
-      {form.choices
-        .filter((choice) => choice.part === part)
-        .map((choice) => (
-          <ChoiceGroup
-            key={choice.id}
-            choice={choice}
-            isOn={form.on.has(choice.id)}
-            onTurn={() => form.turn(choice)}
-            error={form.problems[boxOf(choice)]}
-            fields={(rules) => <KeyFields rules={rules} {...parts} />}
-          >
-            <Cost id={choice.id} plan={planned.plan} rounds={numberIn(form.texts.total_rounds)} />
-          </ChoiceGroup>
-        ))}
-    </div>
-  );
-}
-
 // An error of the server, at the box or the field that has set what it is about.
 function placeError(error: unknown, { rules }: Schema, { choices, counting, on }: StartState): FieldError {
   const shown = counting.shown(rules);
@@ -88,7 +42,7 @@ function placeError(error: unknown, { rules }: Schema, { choices, counting, on }
   return { ...found, field: box ? boxOf(box) : found.field && firstField(found.field) };
 }
 
-// Sends the form; an error goes to its field, or above the form where it has none.
+// Sends the form; an error goes to its field, or next to the button where it has none.
 function useSubmit(schema: Schema, form: StartState) {
   const { counting, idle, show } = form;
   const [problem, setProblem] = useState<string>();
@@ -116,52 +70,19 @@ function useSubmit(schema: Schema, form: StartState) {
   return { submit, busy, problem };
 }
 
-// All settings by name, for those who know them.
-function Found(parts: Parts) {
-  const { form } = parts;
-  const all = [...form.always, ...form.choices.flatMap(keysOf)];
-  const wanted = form.search.trim().toLowerCase();
-  const found = form.counting.shown(all).filter(({ key, description }) => [key, labelOf(key), description].some((words) => words.toLowerCase().includes(wanted)));
-  return found.length > 0 ? <KeyFields rules={found} {...parts} /> : <p class="empty">No settings match your search.</p>;
-}
-
-function Settings(parts: Parts) {
-  const { search, setSearch, always } = parts.form;
-  const isSearching = search.trim() !== '';
+// What the coordinator would say at the start. Costs are here while their groups are out of sight.
+function Warnings({ form, planned: { plan }, refused }: Parts & { refused: FieldError | null }) {
+  const rounds = numberIn(form.texts.total_rounds);
+  if (refused) return refused.field !== null && form.isOutside(refused.field) ? null : <Notice>{refused.text}</Notice>;
+  const notices = rounds > 0 ? (plan?.notices ?? []).filter((notice) => !notice.includes('fed keys')) : []; // Eligible names those Islands
   return (
     <>
-      <fieldset>
-        <legend>Training</legend>
-        <label class="inline-field find">
-          <span class="label">Find a setting</span>
-          <input type="search" value={search} placeholder="For example: timeout" onInput={(event) => setSearch(event.currentTarget.value)} />
-        </label>
-        {isSearching ? (
-          <Found {...parts} />
-        ) : (
-          <>
-            <KeyFields rules={always} {...parts} />
-            <Choices part="training" {...parts} />
-          </>
-        )}
-      </fieldset>
-      {!isSearching && (
-        <fieldset>
-          <legend>More options</legend>
-          <Choices part="more" {...parts} />
-        </fieldset>
-      )}
+      {!form.isOpen && ['noise', 'pay'].map((id) => <Cost key={id} id={id} plan={plan} rounds={rounds} />)}
+      {notices.map((notice) => (
+        <Notice key={notice}>{sentence(notice)}</Notice>
+      ))}
     </>
   );
-}
-
-// What the coordinator would say at the start, next to the button that starts.
-function Notices({ plan }: { plan: SessionPlan | undefined }) {
-  return plan?.notices?.map((notice) => (
-    <p key={notice} class="notice">
-      {sentence(notice)}
-    </p>
-  ));
 }
 
 export function StartForm({ schema: complete }: { schema: Schema }) {
@@ -174,31 +95,26 @@ export function StartForm({ schema: complete }: { schema: Schema }) {
   const { submit, busy, problem } = useSubmit(schema, form);
   const islands = useEligible(form.texts.base_workload_id ?? '');
   const ready = (islands ?? []).filter((island) => island.eligible).map((island) => island.host_id);
-  const parts = { schema, form, planned, ready };
+  const parts = { form, planned, ready };
   return (
     <form class="panel start" onSubmit={submit} noValidate aria-labelledby="page-title">
-      <div id="form-problem" tabIndex={-1} role="alert" class={problem ? 'alert' : ''}>
-        {problem}
-      </div>
-      <fieldset>
-        <legend>Session</legend>
-        <SessionFields {...schema} {...form} algorithm={algorithmOf(form.texts, schema)} />
-        {terms && <p class="cost">This workload has record-level differential privacy: {termsWords(terms)}. It sets the local training parameters, and no session can turn it off.</p>}
-        {islands && <Eligible islands={islands} plan={planned.plan} />}
-      </fieldset>
-      <fieldset>
-        <legend>Preset</legend>
+      <SessionFields form={form} />
+      <fieldset class="choices">
+        <legend>Purpose</legend>
         <PurposeChoice chosen={form.purpose} choose={form.choosePurpose} />
-        <SettingsFile fill={form.fill} write={() => fileOf(form.counting.texts, schema.rules)} />
+        <KeyFields rules={form.featured} isBrief {...parts} />
+        {terms && <p class="cost">This workload has record-level differential privacy: {termsWords(terms)}. It sets the local training parameters, and no session can turn it off.</p>}
       </fieldset>
-      <Settings {...parts} />
-      {!refused && numberIn(form.texts.total_rounds) > 0 && <Notices plan={planned.plan} />}
-      {refused && !refused.field && <p class="notice">{refused.text}</p>}
-      <div class="buttons">
-        <Link to={sessionsPath()} class="button">
-          Back
-        </Link>
-        <button type="submit" class="button primary" aria-disabled={busy}>
+      <AllSettings {...parts} />
+      <div class={`launch${form.isOpen ? ' stays' : ''}`}>
+        <div class="launch-notes">
+          <div id="form-problem" tabIndex={-1} role="alert" class={problem ? 'alert' : ''}>
+            {problem}
+          </div>
+          {islands && <Eligible islands={islands} plan={planned.plan} />}
+          <Warnings refused={refused} {...parts} />
+        </div>
+        <button type="submit" class="button primary large" aria-disabled={busy}>
           {busy ? 'Starting …' : 'Start the session'}
         </button>
       </div>

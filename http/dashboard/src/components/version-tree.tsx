@@ -2,10 +2,11 @@
 import { useState } from 'preact/hooks';
 import { account, mayDownload, maySteer } from '../account';
 import { announce } from '../announce';
-import { listPublished, listTagged, rollBack, workloadOwner } from '../calls';
+import { listPublished, listTagged, rollBack, sessionNames, workloadOwner } from '../calls';
 import { lineageOf, originOf, type LineageNode } from '../lineage';
 import { retryNow, SELDOM, useKept, usePoll, useRefreshed } from '../poll';
-import { Link, sessionPath } from '../route';
+import { hasNoisyMetrics } from '../record-privacy';
+import { Link, versionPath } from '../route';
 import { useStore } from '../store';
 import type { Session, Version } from '../types';
 import { ActionDialog } from './action-dialog';
@@ -15,6 +16,7 @@ import { Marks } from './marks';
 import { MetricWords } from './metric-words';
 import { More } from './more';
 import { Panel } from './panel';
+import { SessionLink } from './session-link';
 import { Time } from './time';
 
 const STEP = 50;
@@ -22,6 +24,7 @@ const STEP = 50;
 interface Family {
   versions: Version[];
   owner: string; // of the workload: who started a session of it may be another
+  names: Record<string, string>; // of the sessions that made them
 }
 
 async function loadFamily(workloadId: number, limit: number, signal: AbortSignal): Promise<Family> {
@@ -32,7 +35,8 @@ async function loadFamily(workloadId: number, limit: number, signal: AbortSignal
   ]);
   const oldest = published.at(-1)?.version ?? 0;
   const shown = published.length < limit ? tagged : tagged.filter((version) => version.version > oldest);
-  return { versions: [...published, ...shown], owner: owner ?? '' };
+  const versions = [...published, ...shown];
+  return { versions, owner: owner ?? '', names: await sessionNames(versions.map(({ session_id }) => session_id), signal) };
 }
 
 interface Shown {
@@ -42,6 +46,7 @@ interface Shown {
 
 interface LineProps extends Shown {
   line: LineageNode[];
+  names: Family['names'];
   mayMove: (version: Version) => boolean;
   mayFetch: (version: Version) => boolean;
   head: number | undefined;
@@ -50,28 +55,32 @@ interface LineProps extends Shown {
 
 const rowId = (version: number): string => `lineage-${version}`;
 
-function Row({ node, workload, session, mayMove, mayFetch, head, ask }: Omit<LineProps, 'line'> & { node: LineageNode }) {
+function Row({ node, workload, session, names, mayMove, mayFetch, head, ask }: Omit<LineProps, 'line'> & { node: LineageNode }) {
   const { version } = node;
   const later = head !== undefined && version.version > head;
   return (
     <div class="lineage-row" id={rowId(version.version)} tabIndex={-1}>
       <span>
-        <strong>Version {version.version}</strong>
+        <strong>
+          <Link to={versionPath(workload.id, version.version)}>Version {version.version}</Link>
+        </strong>
         <Marks version={version} session={session} />
       </span>
       <span class="muted lineage-origin">
         {originOf(node)}
         <Time at={version.published_at ?? version.created_at} />
-        {version.session_id !== null && version.session_id !== session?.id && (
+        {version.session_id !== session?.id && (
           <>
             {' '}
-            <Link to={sessionPath(version.session_id)}>
-              session<span class="visually-hidden"> of version {version.version}</span>
-            </Link>
+            <SessionLink id={version.session_id} names={names} />
           </>
         )}
       </span>
-      {!session && <MetricWords metrics={version.metrics} most={3} />}
+      {!session && (
+        <span class="small-lines">
+          <MetricWords metrics={version.metrics} most={2} isNoisy={hasNoisyMetrics(version)} isBrief />
+        </span>
+      )}
       <span class="lineage-actions">
         {mayMove(version) && (
           <button type="button" class="button small" onClick={() => ask(version)}>
@@ -150,6 +159,7 @@ export function VersionTree({ workload, session, title, mark = '' }: Props) {
         <Line
           key={line[0]!.version.version}
           line={line}
+          names={data.names}
           workload={workload}
           {...(session ? { session } : {})}
           mayMove={(version) => maySteer(who, data) && canBeCurrent(version)}

@@ -2,49 +2,80 @@
 import type { ComponentChildren } from 'preact';
 import { useState } from 'preact/hooks';
 import { ApiError } from '../api';
-import { getSession } from '../calls';
+import { getSession, getVersion } from '../calls';
 import { Alert } from '../components/alert';
-import { Chart } from '../components/chart';
+import { FewerIslands } from '../components/fewer-islands';
+import { Icon } from '../components/icon';
+import { MetricChart } from '../components/metric-chart';
 import { MetricWords } from '../components/metric-words';
+import { Notice } from '../components/notice';
 import { PageTitle } from '../components/page-title';
 import { Panel } from '../components/panel';
 import { Status } from '../components/status';
 import { differences } from '../config-differences';
 import { showValue } from '../config-form';
 import { labelOf } from '../config-labels';
-import { formatCount, formatDuration, plural } from '../format';
+import { evaluationsCsv } from '../csv';
+import { formatDuration, plural } from '../format';
 import { comparedCurves, metricNames } from '../metrics';
-import { roundsDone, versionsText } from '../phase';
+import { roundsText, versionsText } from '../phase';
 import { OFTEN, SELDOM, usePoll } from '../poll';
+import { isRecordLevel } from '../record-privacy';
+import { partialWords, resultRound } from '../result';
 import { Link, sessionPath, sessionsPath, workloadPath } from '../route';
-import { isActive, type Session } from '../types';
+import { save } from '../save';
+import { isActive, type Round, type Session } from '../types';
+
+interface Compared extends Session {
+  evaluated: Round | undefined; // has the evaluation of its result, or its newest one
+}
 
 // One that was deleted meanwhile is left out.
-async function load(ids: string[], signal: AbortSignal): Promise<Session[]> {
-  const found = await Promise.all(
-    ids.map((id) =>
-      getSession(id, signal).catch((error) => {
-        if (error instanceof ApiError && error.status === 404) return null;
-        throw error;
-      }),
-    ),
+async function load(id: string, signal: AbortSignal): Promise<Compared[]> {
+  try {
+    const session = await getSession(id, signal);
+    const result = session.result_version === null ? undefined : await getVersion(session.workload_id, session.result_version, signal);
+    return [{ ...session, evaluated: resultRound(session, result) }];
+  } catch (error) {
+    if (error instanceof ApiError && error.status === 404) return [];
+    throw error;
+  }
+}
+
+function Evaluation({ session: { evaluated, participants, privacy } }: { session: Compared }) {
+  if (!evaluated) return <>–</>;
+  return (
+    <>
+      <MetricWords metrics={evaluated.evaluation} most={4} isNoisy={isRecordLevel(privacy)} />
+      <FewerIslands evaluators={evaluated.updates} participants={participants.length} />
+    </>
   );
-  return found.filter((session) => session !== null);
+}
+
+// Why the curves may not be comparable.
+function caveatsOf(sessions: Compared[]): string[] {
+  const starts = new Set(sessions.map(({ workload_id, base_version }) => `${workload_id} ${base_version}`));
+  const partial = sessions.flatMap(({ name, evaluated, participants }) => {
+    const words = partialWords(evaluated?.updates, participants.length);
+    return words ? [`“${name}” was evaluated by only ${words}.`] : [];
+  });
+  return [...(starts.size > 1 ? ['These sessions started from different model versions.'] : []), ...partial];
 }
 
 const trainingTime = ({ started_at: began, finished_at: ended }: Session): string =>
   began === null ? '–' : formatDuration(((ended === null ? Date.now() : Date.parse(ended)) - Date.parse(began)) / 1000);
 
-const FACTS: [name: string, fact: (session: Session) => ComponentChildren][] = [
+const FACTS: [name: string, fact: (session: Compared) => ComponentChildren][] = [
   ['Workload', ({ workload_id, workload }) => <Link to={workloadPath(workload_id)}>{workload}</Link>],
   ['Versions', versionsText],
   ['Status', ({ status }) => <Status status={status} />],
-  ['Rounds', (session) => `${formatCount(roundsDone(session))} of ${formatCount(session.total_rounds)}`],
+  ['Progress', roundsText],
+  ['Participants', ({ participants }) => plural(participants.length, 'Island')],
   ['Training time', trainingTime],
-  ['Last evaluation', ({ rounds }) => <MetricWords metrics={rounds.findLast((round) => Object.keys(round.evaluation).length > 0)?.evaluation} most={4} />],
+  ['Evaluation', (session) => <Evaluation session={session} />],
 ];
 
-function Differences({ sessions }: { sessions: Session[] }) {
+function Differences({ sessions }: { sessions: Compared[] }) {
   const [isAll, setAll] = useState(false);
   const found = differences(sessions);
   const given = found.filter(({ isGiven }) => isGiven);
@@ -97,10 +128,11 @@ function Differences({ sessions }: { sessions: Session[] }) {
 export function Compare({ ids }: { ids: string[] }) {
   const { data: sessions, error } = usePoll(
     `compare ${ids.join()}`,
-    (signal) => load(ids, signal),
+    async (signal) => (await Promise.all(ids.map((id) => load(id, signal)))).flat(),
     (found) => (found.some(isActive) ? 2 * OFTEN : SELDOM),
   );
-  const names = metricNames(sessions?.flatMap((session) => session.rounds) ?? []);
+  const names = metricNames(sessions?.flatMap((session) => session.rounds.map((round) => ({ ...round, training: {} }))) ?? []);
+  const caveats = caveatsOf(sessions ?? []);
   return (
     <>
       <p class="crumb">
@@ -108,19 +140,20 @@ export function Compare({ ids }: { ids: string[] }) {
       </p>
       <div class="page-head">
         <PageTitle>Compare sessions</PageTitle>
+        {sessions && names.length > 0 && (
+          <button type="button" class="button" onClick={() => save(new Blob([evaluationsCsv(sessions)], { type: 'text/csv' }), 'sessions.csv')}>
+            <Icon name="download" />
+            Export CSV
+          </button>
+        )}
       </div>
       <Alert error={error} />
       {!sessions && !error && <p class="loading">Loading …</p>}
       {sessions && (
-        <div class="main-column">
+        <div class="main-column comparison">
           <Panel id="metrics" title="Evaluation" note="Model metrics after each round">
-            {names.length === 0 && <p class="empty">These sessions have no metrics yet.</p>}
-            <div class="charts">
-              {names.map((name) => {
-                const curves = comparedCurves(sessions, name);
-                return curves.curves.length > 0 && <Chart key={name} name={name} data={curves} />;
-              })}
-            </div>
+            {caveats.length > 0 && <Notice>{caveats.join(' ')}</Notice>}
+            {names.length === 0 ? <p class="empty">These sessions have no metrics yet.</p> : <MetricChart names={names} curvesOf={(name) => comparedCurves(sessions, name)} />}
           </Panel>
           <Differences sessions={sessions} />
         </div>

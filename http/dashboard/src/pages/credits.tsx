@@ -1,30 +1,35 @@
 // Accounts that one may see, and the statement of one of them: one's own, unless another is chosen.
 import { useState } from 'preact/hooks';
 import type { Account } from '../account';
-import { listBalances, listStatement } from '../calls';
+import { listBalances, listStatement, sessionNames } from '../calls';
 import { Alert } from '../components/alert';
 import { More } from '../components/more';
 import { PageTitle } from '../components/page-title';
 import { Panel } from '../components/panel';
+import { SessionLink } from '../components/session-link';
 import { Time } from '../components/time';
 import { lineWords } from '../credit-words';
 import { formatCredits } from '../format';
 import { SELDOM, useKept, usePoll } from '../poll';
-import { Link, sessionPath } from '../route';
 import type { Balance, StatementLine } from '../types';
 
 const STEP = 50;
 
-function Line({ line }: { line: StatementLine }) {
+interface Lines {
+  lines: StatementLine[];
+  names: Record<string, string>; // of their sessions
+}
+
+async function loadLines(accountId: number, limit: number, signal: AbortSignal): Promise<Lines> {
+  const lines = await listStatement(accountId, limit, signal);
+  return { lines, names: await sessionNames(lines.map(({ session_id }) => session_id), signal) };
+}
+
+function Line({ line, names }: { line: StatementLine; names: Lines['names'] }) {
   return (
     <tr>
       <td>
-        {lineWords(line)}{' '}
-        {line.session_id !== null && (
-          <Link to={sessionPath(line.session_id)}>
-            session<span class="visually-hidden"> of entry {line.entry_id}</span>
-          </Link>
-        )}
+        {lineWords(line)} <SessionLink id={line.session_id} names={names} />
       </td>
       <td class="cell-time optional">
         <Time at={line.at} />
@@ -38,7 +43,7 @@ function Line({ line }: { line: StatementLine }) {
   );
 }
 
-function Table({ holder, lines }: { holder: string; lines: StatementLine[] }) {
+function Table({ holder, lines, names }: Lines & { holder: string }) {
   return (
     <table class="list">
       <caption class="visually-hidden">Statement of {holder}, newest first</caption>
@@ -58,7 +63,7 @@ function Table({ holder, lines }: { holder: string; lines: StatementLine[] }) {
       </thead>
       <tbody>
         {lines.map((line) => (
-          <Line key={line.entry_id} line={line} />
+          <Line key={line.entry_id} line={line} names={names} />
         ))}
       </tbody>
     </table>
@@ -69,7 +74,7 @@ function Statement({ balance }: { balance: Balance }) {
   const [limit, setLimit] = useState(STEP);
   const { data: latest, error } = usePoll(
     `statement ${balance.account_id} ${balance.credits} ${limit}`,
-    (signal) => listStatement(balance.account_id, limit, signal),
+    (signal) => loadLines(balance.account_id, limit, signal),
     () => SELDOM,
   );
   const data = useKept(latest);
@@ -79,8 +84,8 @@ function Statement({ balance }: { balance: Balance }) {
         Balance of {balance.holder}: <strong>{formatCredits(balance.credits)}</strong>
       </p>
       <Alert error={error} />
-      {data && (data.length > 0 ? <Table holder={balance.holder} lines={data} /> : <p class="empty">This account has no entries yet.</p>)}
-      {data && <More shown={data.length} limit={limit} isLoading={latest === undefined} onMore={() => setLimit(limit + STEP)} />}
+      {data && (data.lines.length > 0 ? <Table holder={balance.holder} {...data} /> : <p class="empty">This account has no entries yet.</p>)}
+      {data && <More shown={data.lines.length} limit={limit} isLoading={latest === undefined} onMore={() => setLimit(limit + STEP)} />}
     </Panel>
   );
 }

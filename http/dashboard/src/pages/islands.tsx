@@ -10,7 +10,8 @@ import { PageTitle } from '../components/page-title';
 import { Status } from '../components/status';
 import { Ago, Time } from '../components/time';
 import { declaredWords, measuredWords } from '../data-words';
-import { formatCount } from '../format';
+import { formatCount, plural } from '../format';
+import { isTrainer, listed, membersOf, MOST_LISTED } from '../island-list';
 import { islandStatus, STATUS_WORDS } from '../phase';
 import { OFTEN, usePoll } from '../poll';
 import { Link, sessionPath, workloadPath } from '../route';
@@ -34,11 +35,29 @@ function Ready({ workloads }: { workloads: Accepted[] }) {
 
 interface RowProps {
   island: IslandRow;
+  all: IslandRow[];
+  find: (search: string) => void;
   mayAct: boolean;
   onChange: () => void;
 }
 
-function Row({ island, mayAct, onChange }: RowProps) {
+function Members({ island, all, find }: RowProps) {
+  const members = membersOf(island, all);
+  return (
+    <p>
+      Group of {plural(members.length, 'Island')}, at most {formatCount(island.max_islands!)}
+      {members.length > 0 && `: ${countWords(members)}`}.{' '}
+      {members.length > 0 && (
+        <button type="button" class="button small" onClick={() => find(`${island.host_id}.`)}>
+          Show members<span class="visually-hidden"> of {island.host_id}</span>
+        </button>
+      )}
+    </p>
+  );
+}
+
+function Row(props: RowProps) {
+  const { island, mayAct, onChange } = props;
   const { host_id, state, last_seen, registered_at, client, suspend_reason, workloads, measured, problem } = island;
   const fit = measured ? measuredWords(measured) : '';
   return (
@@ -50,11 +69,11 @@ function Row({ island, mayAct, onChange }: RowProps) {
         </span>
       </th>
       <td>
-        <Status status={islandStatus(island)} />
+        {(island.max_islands == null || state === 'suspended') && <Status status={islandStatus(island)} />}
         <span class="muted small-lines">{state === 'suspended' ? suspend_reason : last_seen !== null && <Ago at={last_seen} />}</span>
       </td>
       <td class="small-lines">
-        <Ready workloads={workloads} />
+        {island.max_islands == null ? <Ready workloads={workloads} /> : <Members {...props} />}
         {measured && fit && (
           <p class="muted">
             <Link to={sessionPath(measured.session_id)}>Last session</Link>: {fit}
@@ -75,16 +94,16 @@ function Row({ island, mayAct, onChange }: RowProps) {
   );
 }
 
-function Table({ islands, mayAct, onChange }: { islands: IslandRow[]; mayAct: boolean; onChange: () => void }) {
+function Table({ islands, ...rest }: { islands: IslandRow[] } & Omit<RowProps, 'island'>) {
   return (
     <table class="list boxed islands" role="table">
-      <caption class="visually-hidden">Islands by name</caption>
+      <caption class="visually-hidden">Islands</caption>
       <thead>
         <tr>
           <th scope="col">Island</th>
           <th scope="col">State</th>
           <th scope="col">Workloads</th>
-          {mayAct && (
+          {rest.mayAct && (
             <th scope="col" class="end">
               <span class="visually-hidden">Actions</span>
             </th>
@@ -93,7 +112,7 @@ function Table({ islands, mayAct, onChange }: { islands: IslandRow[]; mayAct: bo
       </thead>
       <tbody>
         {islands.map((island) => (
-          <Row key={island.host_id} island={island} mayAct={mayAct} onChange={onChange} />
+          <Row key={island.host_id} island={island} {...rest} />
         ))}
       </tbody>
     </table>
@@ -112,7 +131,7 @@ function Watched({ who }: { who: Account }) {
   const [search, setSearch] = useState('');
   const health = usePoll('health', listHealth, () => 5 * OFTEN);
   const { data: islands, error, refresh } = usePoll('islands', listIslands, () => 2 * OFTEN);
-  const shown = islands?.filter(({ host_id }) => host_id.toLowerCase().includes(search.trim().toLowerCase()));
+  const shown = islands && listed(islands, search);
   return (
     <>
       {health.data && <Health checks={health.data} />}
@@ -121,8 +140,8 @@ function Watched({ who }: { who: Account }) {
       {!islands && !error && <p class="loading">Loading …</p>}
       {islands && islands.length > 0 && (
         <div class="tools">
-          <p>{countWords(islands)}</p>
-          {islands.length > MANY && (
+          <p>{countWords(islands.filter(isTrainer))}</p>
+          {(islands.length > MANY || search !== '') && (
             <label class="inline-field">
               <span class="label">Search</span>
               <input type="search" value={search} placeholder="Part of a name" onInput={(event) => setSearch(event.currentTarget.value)} />
@@ -130,7 +149,8 @@ function Watched({ who }: { who: Account }) {
           )}
         </div>
       )}
-      {shown && shown.length > 0 && <Table islands={shown} mayAct={mayAdminister(who)} onChange={refresh} />}
+      {shown && shown.length > 0 && <Table islands={shown.slice(0, MOST_LISTED)} all={islands} find={setSearch} mayAct={mayAdminister(who)} onChange={refresh} />}
+      {shown && shown.length > MOST_LISTED && <p class="muted below">{plural(shown.length - MOST_LISTED, 'more Island')} not shown. Search for a name to find one.</p>}
       {shown?.length === 0 && (
         <div class="panel empty">
           <p>{islands?.length === 0 ? 'No Islands are registered yet.' : 'No Islands match your search.'}</p>

@@ -7,14 +7,15 @@ import { followSession } from '../calls';
 import { Alert } from '../components/alert';
 import { Controls } from '../components/controls';
 import { PageTitle } from '../components/page-title';
+import { StartAgain } from '../components/start-again';
 import { Status } from '../components/status';
-import { beginWith } from '../draft';
 import { changes } from '../phase';
 import { OFTEN, SELDOM, usePoll } from '../poll';
-import { Link, navigate, sessionsPath, startPath } from '../route';
+import { Link, sessionsPath } from '../route';
 import { MAIN_SECTIONS, SIDE_SECTIONS } from '../sections';
-import { Overview } from '../sections/overview';
-import { requestAgain } from '../session-request';
+import { MetricCharts } from '../sections/metrics';
+import { Participants } from '../sections/participants';
+import { Summary } from '../sections/summary';
 import { isActive, type Session } from '../types';
 
 function useChangesAnnounced(session: Session | undefined): void {
@@ -23,11 +24,6 @@ function useChangesAnnounced(session: Session | undefined): void {
     if (session && before.current) announce(changes(before.current, session));
     before.current = session;
   }, [session]);
-}
-
-function startAgain(session: Session): void {
-  beginWith(requestAgain(session));
-  navigate(startPath);
 }
 
 export function SessionPage({ id, who }: { id: string; who: Account }) {
@@ -52,18 +48,18 @@ export function SessionPage({ id, who }: { id: string; who: Account }) {
         </div>
         <div class="buttons">
           {session && maySteer(who, session) && <Controls session={session} onChange={put} />}
-          {session && mayCreate(who) && (
-            <button type="button" class="button" onClick={() => startAgain(session)}>
-              Start again with these settings
-            </button>
-          )}
+          {session && mayCreate(who) && <StartAgain session={session} />}
         </div>
       </div>
       <Alert error={error} />
       {!session && !error && <p class="loading">Loading …</p>}
       {session && (
         <>
-          <Overview session={session} />
+          <Summary session={session} />
+          <div class="columns first-screen">
+            <MetricCharts session={session} />
+            <Participants session={session} />
+          </div>
           <div class="columns">
             <div class="main-column">
               {MAIN_SECTIONS.map((Section, place) => (

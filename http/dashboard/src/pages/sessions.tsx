@@ -2,6 +2,9 @@
 import { mayCreate, type Account } from '../account';
 import { listSessions, listWorkloads } from '../calls';
 import { Alert } from '../components/alert';
+import { Checklist } from '../components/checklist';
+import { Chips } from '../components/chips';
+import { FewerIslands } from '../components/fewer-islands';
 import { MetricWords } from '../components/metric-words';
 import { More } from '../components/more';
 import { PageTitle } from '../components/page-title';
@@ -20,23 +23,8 @@ const STATUSES = ['recruiting', 'training', 'paused', 'completed', 'failed', 'ca
 type At = Extract<Route, { page: 'sessions' }>;
 
 function Filter({ at }: { at: At }) {
-  return (
-    <fieldset class="filter">
-      <legend class="visually-hidden">Show sessions with status</legend>
-      {[null, ...STATUSES].map((choice) => (
-        <label key={choice ?? 'all'} class="chip">
-          <input
-            type="radio"
-            name="status"
-            class="visually-hidden"
-            checked={choice === at.status}
-            onChange={() => navigate(sessionsPath({ ...at, status: choice }), true)}
-          />
-          <span>{choice === null ? 'All' : STATUS_WORDS[choice]}</span>
-        </label>
-      ))}
-    </fieldset>
-  );
+  const choices = STATUSES.map((status): [string, string] => [status, STATUS_WORDS[status]]);
+  return <Chips legend="Show sessions with status" choices={[['', 'All'], ...choices]} chosen={at.status ?? ''} choose={(status) => navigate(sessionsPath({ ...at, status }), true)} />;
 }
 
 const ORDER_WORDS: Record<string, string> = { name: 'Name', loss: 'Lowest loss', accuracy: 'Highest accuracy' };
@@ -107,7 +95,8 @@ function Row({ session, marked, mark }: { session: SessionRow } & Marking) {
         </span>
       </td>
       <td role="cell" class="cell-metrics">
-        <MetricWords metrics={session.evaluation} most={2} />
+        <MetricWords metrics={session.evaluation} most={2} isNoisy={session.dp_mode === 'record'} />
+        <FewerIslands evaluators={session.evaluated_by} participants={session.participant_count ?? 0} />
       </td>
       <td role="cell" class="cell-time">
         <Time at={session.created_at} />
@@ -200,26 +189,30 @@ export function Sessions({ at, who }: { at: At; who: Account }) {
     (sessions) => (sessions.some(isActive) ? OFTEN : 2 * OFTEN),
   );
   const sessions = useKept(data, question);
+  const isFirstVisit = sessions?.length === 0 && !status && !workload && !search && mayCreate(who);
   useScrollBack(sessions !== undefined);
   const mark = (id: string) => setMarked(marked.includes(id) ? marked.filter((other) => other !== id) : [...marked, id]);
   return (
     <>
       <div class="page-head">
         <PageTitle>Sessions</PageTitle>
-        {mayCreate(who) && (
+        {mayCreate(who) && !isFirstVisit && (
           <Link to={startPath} class="button primary">
             Start a session
           </Link>
         )}
       </div>
-      <div class="tools">
-        <Filter at={at} />
-        <Search at={at} />
-      </div>
+      {!isFirstVisit && (
+        <div class="tools">
+          <Filter at={at} />
+          <Search at={at} />
+        </div>
+      )}
       <Compare marked={marked} clear={() => setMarked([])} />
       <Alert error={error} />
       {!sessions && !error && <p class="loading">Loading …</p>}
-      {sessions && (sessions.length > 0 ? <Table sessions={sessions} marked={marked} mark={mark} /> : <Empty at={at} who={who} />)}
+      {isFirstVisit && <Checklist who={who} />}
+      {sessions && !isFirstVisit && (sessions.length > 0 ? <Table sessions={sessions} marked={marked} mark={mark} /> : <Empty at={at} who={who} />)}
       {sessions && sessions.length > 0 && <More shown={sessions.length} limit={limit} isLoading={data === undefined} onMore={() => setLimit(limit + STEP)} />}
     </>
   );

@@ -4,11 +4,9 @@ import { listAlgorithms, listConfigKeys, listPrices, listStages, listWorkloads }
 import { Alert } from '../components/alert';
 import { PageTitle } from '../components/page-title';
 import { StartForm } from '../components/start-form';
-import { usePoll } from '../poll';
-import { Link, sessionsPath, workloadsPath } from '../route';
+import { useOnce } from '../poll';
+import { Link, workloadsPath } from '../route';
 import type { Schema } from '../start-config';
-
-const SELDOM_NEW = 600_000;
 
 async function loadSchema(): Promise<Schema> {
   const [all, rules, algorithms, stages, prices] = await Promise.all([listWorkloads(), listConfigKeys(), listAlgorithms(), listStages(), listPrices()]);
@@ -17,7 +15,7 @@ async function loadSchema(): Promise<Schema> {
 }
 
 function Form() {
-  const { data: schema, error } = usePoll('schema', loadSchema, () => SELDOM_NEW);
+  const { data: schema, error } = useOnce('schema', loadSchema);
   return (
     <>
       <Alert error={error} />
@@ -35,9 +33,6 @@ function Form() {
 export function Start({ who }: { who: Account }) {
   return (
     <>
-      <p class="crumb">
-        <Link to={sessionsPath()}>Sessions</Link>
-      </p>
       <div class="page-head">
         <PageTitle>Start a session</PageTitle>
       </div>

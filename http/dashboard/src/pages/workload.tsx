@@ -1,21 +1,18 @@
-// One workload: its Islands, its versions, who may use them, and how to export one.
-import { useState } from 'preact/hooks';
+// One workload: its Islands, its versions, and who may use them.
 import { mayCreate, mayDownload, type Account } from '../account';
-import { getCard, getWorkload, listCurrent } from '../calls';
-import { exportCommand, EXPORT_FORMATS } from '../commands';
+import { getWorkload, listCurrent } from '../calls';
 import { Alert } from '../components/alert';
-import { Command } from '../components/command';
 import { MetricWords } from '../components/metric-words';
 import { PageTitle } from '../components/page-title';
 import { Panel } from '../components/panel';
+import { StartButton } from '../components/start-button';
 import { Time } from '../components/time';
 import { VersionTree } from '../components/version-tree';
 import { WorkloadIslands } from '../components/workload-islands';
-import { beginWith } from '../draft';
 import { formatCount } from '../format';
 import { SELDOM, usePoll } from '../poll';
-import { termsWords } from '../record-privacy';
-import { Link, navigate, sessionsPath, startPath, workloadsPath } from '../route';
+import { hasNoisyMetrics, termsWords } from '../record-privacy';
+import { Link, sessionsPath, versionPath, workloadsPath } from '../route';
 import type { Version, Workload } from '../types';
 
 interface Model {
@@ -28,18 +25,6 @@ async function loadModel(id: number, signal: AbortSignal): Promise<Model | null>
   return workload ? { workload, version: current.find((version) => version.workload_id === id) } : null;
 }
 
-function Card({ version }: { version: Version }) {
-  const [isOpen, setOpen] = useState(false);
-  const { data, error } = usePoll(`card ${isOpen && version.version_id}`, async (signal) => (isOpen ? getCard(version.version_id, signal) : null), () => SELDOM);
-  return (
-    <details onToggle={(event) => setOpen(event.currentTarget.open)}>
-      <summary>Model card of version {version.version}</summary>
-      <Alert error={error} />
-      {data && <Command label="Model card">{data}</Command>}
-    </details>
-  );
-}
-
 function Facts({ model: { workload, version } }: { model: Model }) {
   return (
     <section class="panel" aria-label="Overview">
@@ -50,7 +35,7 @@ function Facts({ model: { workload, version } }: { model: Model }) {
         </div>
         <div>
           <dt>Evaluation</dt>
-          <dd>{version && Object.keys(version.metrics).length > 0 ? <MetricWords metrics={version.metrics} most={3} /> : '–'}</dd>
+          <dd>{version && Object.keys(version.metrics).length > 0 ? <MetricWords metrics={version.metrics} most={2} isNoisy={hasNoisyMetrics(version)} isBrief /> : '–'}</dd>
         </div>
         <div>
           <dt>Trained parameters</dt>
@@ -90,38 +75,7 @@ function Facts({ model: { workload, version } }: { model: Model }) {
           </div>
         )}
       </dl>
-      {version && (
-        <div class="prose">
-          <Card version={version} />
-        </div>
-      )}
     </section>
-  );
-}
-
-function Export({ workload, version }: { workload: Workload; version: Version }) {
-  const [format, setFormat] = useState('');
-  return (
-    <Panel id="export" title="Export" note="To save a safetensors file from the browser instead, click “Download” next to a version">
-      <div class="prose">
-        <label class="inline-field">
-          <span class="label">Export format</span>
-          <select value={format} onChange={(event) => setFormat(event.currentTarget.value)}>
-            {Object.entries(EXPORT_FORMATS).map(([name, purpose]) => (
-              <option key={name} value={name}>
-                {purpose}
-              </option>
-            ))}
-          </select>
-        </label>
-        <Command label="Export a version">{exportCommand(workload.name, version.version, format)}</Command>
-        <p>
-          {format === ''
-            ? 'The command resumes interrupted downloads, which helps with large models.'
-            : 'This format is available for transformers and PEFT models. It requires the federated Python package.'}
-        </p>
-      </div>
-    </Panel>
   );
 }
 
@@ -148,10 +102,6 @@ function Access({ workload }: { workload: Workload }) {
 
 export function WorkloadPage({ id, who }: { id: number; who: Account }) {
   const { data: model, error } = usePoll(`model ${id}`, (signal) => loadModel(id, signal), () => SELDOM);
-  const start = () => {
-    beginWith({ base_workload_id: id, config: {} });
-    navigate(startPath);
-  };
   return (
     <>
       <p class="crumb">
@@ -165,11 +115,12 @@ export function WorkloadPage({ id, who }: { id: number; who: Account }) {
               View sessions
             </Link>
           )}
-          {model?.version && mayCreate(who) && (
-            <button type="button" class="button primary" onClick={start}>
-              Start a session
-            </button>
+          {model?.version && (
+            <Link to={versionPath(id, model.version.version)} class="button">
+              {mayDownload(who, model.version, model.workload) ? 'Use this model' : 'Model card'}
+            </Link>
           )}
+          {model?.version && mayCreate(who) && <StartButton workloadId={id} isPrimary />}
         </div>
       </div>
       <Alert error={error} />
@@ -179,7 +130,6 @@ export function WorkloadPage({ id, who }: { id: number; who: Account }) {
           <Facts model={model} />
           <WorkloadIslands workload={model.workload} who={who} />
           <VersionTree title="Model versions" workload={model.workload} mark={String(model.version?.version)} />
-          {model.version && mayDownload(who, model.version, model.workload) && <Export workload={model.workload} version={model.version} />}
           <Access workload={model.workload} />
         </div>
       )}

@@ -1,14 +1,14 @@
 // What can be trained here, each with the version that sessions start from.
 import { mayCreate, type Account } from '../account';
 import { listCurrent, listWorkloads } from '../calls';
-import { createCommand, importCommand } from '../commands';
 import { Alert } from '../components/alert';
-import { Command } from '../components/command';
+import { CreateWorkload } from '../components/create-workload';
 import { MetricWords } from '../components/metric-words';
 import { PageTitle } from '../components/page-title';
 import { Time } from '../components/time';
 import { formatCount } from '../format';
-import { SELDOM, usePoll } from '../poll';
+import { OFTEN, usePoll } from '../poll';
+import { hasNoisyMetrics } from '../record-privacy';
 import { Link, workloadPath } from '../route';
 import type { Version, Workload } from '../types';
 
@@ -32,7 +32,7 @@ function Row({ model: { workload, version } }: { model: Model }) {
       </th>
       <td>{version ? `Version ${version.version}` : 'no version yet'}</td>
       <td class="cell-metrics">
-        {version && Object.keys(version.metrics).length > 0 ? <MetricWords metrics={version.metrics} most={2} /> : '–'}
+        {version && Object.keys(version.metrics).length > 0 ? <MetricWords metrics={version.metrics} most={2} isNoisy={hasNoisyMetrics(version)} /> : '–'}
       </td>
       <td class="optional">{version ? formatCount(version.parameters) : '–'}</td>
       <td class="cell-time optional">
@@ -69,7 +69,7 @@ function Table({ models }: { models: Model[] }) {
 }
 
 export function Workloads({ who }: { who: Account }) {
-  const { data: models, error } = usePoll('models', loadModels, () => SELDOM);
+  const { data: models, error } = usePoll('models', loadModels, () => 3 * OFTEN);
   return (
     <>
       <div class="page-head">
@@ -78,13 +78,12 @@ export function Workloads({ who }: { who: Account }) {
       <Alert error={error} />
       {!models && !error && <p class="loading">Loading …</p>}
       {models && models.length > 0 && <Table models={models} />}
+      {models?.length === 0 && <p class="empty">There are no workloads yet.</p>}
       {models && mayCreate(who) && (
-        <div class="panel prose below">
-          <p>{models.length === 0 && 'There are no workloads yet. '}To fine-tune a language model, or to train on labelled texts or a table, create a workload from a recipe:</p>
-          <Command label="Create a workload">{createCommand()}</Command>
-          <p>If you have your own trainer, import the initial model from a safetensors file:</p>
-          <Command label="Import a model">{importCommand('my-model')}</Command>
-        </div>
+        <details class="panel invite below" open={models.length === 0}>
+          <summary>Create a workload</summary>
+          <CreateWorkload who={who} />
+        </details>
       )}
     </>
   );

@@ -2,6 +2,7 @@
 // whom, and what went back.
 import { ifAllowed } from '../api';
 import { listBudgetWarnings, listEarnings } from '../calls';
+import { Fact } from '../components/fact';
 import { Icon } from '../components/icon';
 import { Panel } from '../components/panel';
 import { priceWords } from '../credit-words';
@@ -20,15 +21,6 @@ async function loadPayments(session: Session, signal: AbortSignal): Promise<Paym
   const warned = isActive(session) ? ifAllowed(listBudgetWarnings(session.id, signal)) : [];
   const [earnings, warnings] = await Promise.all([listEarnings(session.id, signal), warned]);
   return { earnings, warnings };
-}
-
-function Fact({ name, value }: { name: string; value: string }) {
-  return (
-    <div>
-      <dt>{name}</dt>
-      <dd>{value}</dd>
-    </div>
-  );
 }
 
 function Earnings({ earnings }: { earnings: Earning[] }) {

@@ -8,19 +8,20 @@ import { Time } from '../components/time';
 import { VerifyChain } from '../components/verify-chain';
 import { eventText, eventTone } from '../event-words';
 import { OFTEN, SELDOM, usePoll } from '../poll';
+import { isRecordLevel } from '../record-privacy';
 import { isActive, type ChainVerdict, type FedEvent } from '../types';
 import type { SectionProps } from './section';
 
 const STEP = 20;
 const MOST = 1000; // that are looked for between two polls
 
-function Line({ event, broken }: { event: FedEvent; broken: boolean }) {
+function Line({ event, broken, isNoisy }: { event: FedEvent; broken: boolean; isNoisy: boolean }) {
   const tone = broken ? 'bad' : eventTone(event);
   return (
     <li class={`event event-${tone}${broken ? ' event-broken' : ''}`}>
       <Icon name={toneIcon[tone]} />
       <span>
-        {eventText(event)}
+        {eventText(event, isNoisy)}
         {broken && <strong> The hash chain is broken here.</strong>}
       </span>
       <Time at={event.at} />
@@ -79,12 +80,12 @@ function EventList({ session, isBrief, turn }: ListProps) {
     <Panel id="events" title="Events" note="Newest first">
       <VerifyChain sessionId={session.id} verdict={verdict} onVerdict={judge} />
       <label class="turn">
-        <input type="checkbox" checked={isBrief} onChange={turn} />
-        Hide routine events
+        <input type="checkbox" checked={!isBrief} onChange={turn} />
+        Show routine events
       </label>
       <ol class="events">
         {events.map((event) => (
-          <Line key={event.id} event={event} broken={event.id === verdict?.event_id} />
+          <Line key={event.id} event={event} broken={event.id === verdict?.event_id} isNoisy={isRecordLevel(session.privacy)} />
         ))}
       </ol>
       {problem && (
@@ -102,6 +103,6 @@ function EventList({ session, isBrief, turn }: ListProps) {
 }
 
 export function Events({ session }: SectionProps) {
-  const [isBrief, setBrief] = useState(false);
+  const [isBrief, setBrief] = useState(true);
   return <EventList key={String(isBrief)} session={session} isBrief={isBrief} turn={() => setBrief(!isBrief)} />;
 }

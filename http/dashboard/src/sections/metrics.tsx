@@ -1,20 +1,36 @@
-// A chart for each metric that Islands report: the mean, or each Island beside it.
+// The metrics that Islands report: the mean, or each Island beside it.
 import { useState } from 'preact/hooks';
 import { listIslandMetrics } from '../calls';
-import { Chart } from '../components/chart';
-import { MetricWords } from '../components/metric-words';
+import { MetricChart } from '../components/metric-chart';
 import { Panel } from '../components/panel';
+import { formatShare } from '../format';
 import { finalEvaluations, islandCurves, metricCurves, metricNames, tellingIslands, withoutMetrics } from '../metrics';
 import { SELDOM, useKept, usePoll, useRefreshed } from '../poll';
 import { roundsDone } from '../phase';
+import { isRecordLevel } from '../record-privacy';
 import type { SectionProps } from './section';
 
 const MOST = 10; // more curves cannot be told apart
 
-export function MetricCharts({ session }: SectionProps) {
+// The only metric of such a session. One point needs no chart.
+function NoisyAccuracy({ accuracy }: { accuracy: number }) {
+  return (
+    <Panel id="metrics" title="Metrics">
+      <div class="no-chart">
+        <p>
+          <strong>about {formatShare(Number(accuracy.toFixed(2)))}</strong> accuracy on held-out data
+        </p>
+        <p class="muted">
+          With record-level differential privacy there is no curve: the sites report one accuracy at the end, with noise. With a few small sites it can be off by ten percentage points. Each site sees its exact metrics in “fed status”.
+        </p>
+      </div>
+    </Panel>
+  );
+}
+
+function Curves({ session }: SectionProps) {
   const [isSplit, setSplit] = useState(false);
   const names = metricNames(session.rounds);
-  const newest = session.rounds.findLast((round) => Object.keys(round.evaluation).length > 0);
   const hosts = names[0] === undefined ? [] : tellingIslands(session.participants, names[0], MOST);
   const { data, refresh } = usePoll(
     `metrics ${session.id} ${isSplit && hosts.join()}`,
@@ -23,25 +39,26 @@ export function MetricCharts({ session }: SectionProps) {
   );
   const rows = useKept(data, isSplit);
   useRefreshed(String(roundsDone(session)), refresh);
+  const curvesOf = (name: string) => (isSplit && rows ? islandCurves(session.rounds, [...rows, ...finalEvaluations(session)], hosts, name) : metricCurves(session.rounds, name));
   return (
-    <Panel id="metrics" title="Metrics" note="Weighted means across Islands. Evaluation uses held-out data">
-      {newest?.evaluation.num_examples !== undefined && (
-        <p>
-          After round {newest.kind === 'train' ? newest.round - 1 : newest.round}: <MetricWords metrics={newest.evaluation} most={4} />
-        </p>
+    <Panel id="metrics" title="Metrics" note={names.length > 0 && 'Weighted means across Islands. Evaluation uses held-out data'}>
+      {names.length === 0 ? (
+        <p class="empty no-chart">{withoutMetrics(session)}</p>
+      ) : (
+        <MetricChart names={names} curvesOf={curvesOf}>
+          {hosts.length > 1 && (
+            <label class="turn">
+              <input type="checkbox" checked={isSplit} onChange={() => setSplit(!isSplit)} />
+              {session.participants.length > MOST ? `Show curves for the ${MOST} Islands furthest from the median` : 'Show a curve for each Island'}
+            </label>
+          )}
+        </MetricChart>
       )}
-      {names.length === 0 && <p class="empty">{withoutMetrics(session)}</p>}
-      {hosts.length > 1 && (
-        <label class="turn">
-          <input type="checkbox" checked={isSplit} onChange={() => setSplit(!isSplit)} />
-          {session.participants.length > MOST ? `Show curves for the ${MOST} Islands furthest from the median` : 'Show a curve for each Island'}
-        </label>
-      )}
-      <div class="charts">
-        {names.map((name) => (
-          <Chart key={name} name={name} data={isSplit && rows ? islandCurves(session.rounds, [...rows, ...finalEvaluations(session)], hosts, name) : metricCurves(session.rounds, name)} />
-        ))}
-      </div>
     </Panel>
   );
+}
+
+export function MetricCharts({ session }: SectionProps) {
+  const accuracy = isRecordLevel(session.privacy) ? session.rounds.at(-1)?.evaluation.accuracy : undefined;
+  return accuracy === undefined ? <Curves session={session} /> : <NoisyAccuracy accuracy={accuracy} />;
 }

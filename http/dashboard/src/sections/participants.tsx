@@ -1,31 +1,23 @@
-// A card for each Island that takes part.
+// A card for each Island that takes part. Many are summarised by status, with cards on request.
 import { useState } from 'preact/hooks';
 import { MetricWords } from '../components/metric-words';
 import { Panel } from '../components/panel';
 import { Status } from '../components/status';
+import { StatusCounts } from '../components/status-counts';
 import { Ago } from '../components/time';
-import { formatCount, plural } from '../format';
+import { plural } from '../format';
 import { participantStatus } from '../phase';
 import { isRecordLevel } from '../record-privacy';
-import { isActive, type Metrics, type Participant, type Session } from '../types';
+import { isActive, type Participant, type Session } from '../types';
 import type { SectionProps } from './section';
 
-const FEW = 24;
-
-function MetricList({ title, metrics }: { title: string; metrics: Metrics | undefined }) {
-  if (Object.keys(metrics ?? {}).length === 0) return null;
-  return (
-    <div>
-      <dt>{title}</dt>
-      <dd>
-        <MetricWords metrics={metrics} most={4} />
-      </dd>
-    </div>
-  );
-}
+const MANY = 12;
+const MOST_FOUND = 20;
 
 function Card({ who, session }: { who: Participant; session: Session }) {
-  const live = isActive(session);
+  const isNoisy = isRecordLevel(session.privacy);
+  const isEvaluated = Object.keys(who.metrics?.evaluation ?? {}).length > 0;
+  const counts = [who.rounds_completed !== null && plural(who.rounds_completed, 'round'), !isNoisy && who.total_samples && plural(who.total_samples, 'sample')];
   return (
     <li class={`card card-${who.status}`} data-host={who.host_id}>
       <div class="card-head">
@@ -33,49 +25,55 @@ function Card({ who, session }: { who: Participant; session: Session }) {
         <Status status={participantStatus(session, who.status)} />
       </div>
       {who.reason && <p class="reason">{who.reason}</p>}
-      <dl>
-        <div>
-          <dt>Took part in</dt>
-          <dd>{who.rounds_completed === null ? 'hidden' : plural(who.rounds_completed, 'round')}</dd>
-        </div>
-        <div>
-          <dt>Samples</dt>
-          <dd>{isRecordLevel(session.privacy) ? 'hidden' : who.total_samples === null ? 'unknown' : formatCount(who.total_samples)}</dd>
-        </div>
-        <MetricList title="Evaluation" metrics={who.metrics?.evaluation} />
-        <MetricList title="Training" metrics={who.metrics?.training} />
-        {live && (
-          <div>
-            <dt>Last seen</dt>
-            <dd>
-              <Ago at={who.last_seen} />
-            </dd>
-          </div>
+      <p class="muted">
+        {counts.filter(Boolean).join(' · ')}
+        {isActive(session) && who.last_seen !== null && (
+          <>
+            {counts.some(Boolean) && ' · '}seen <Ago at={who.last_seen} />
+          </>
         )}
-      </dl>
+      </p>
+      <p>
+        {!isEvaluated && Object.keys(who.metrics?.training ?? {}).length > 0 && <span class="metric">training:</span>}
+        <MetricWords metrics={isEvaluated ? who.metrics?.evaluation : who.metrics?.training} most={2} isNoisy={isNoisy} isBrief />
+      </p>
     </li>
   );
 }
 
+function Cards({ shown, session }: SectionProps & { shown: Participant[] }) {
+  return (
+    <ul class="cards" tabIndex={shown.length > 4 ? 0 : undefined} aria-label="Islands">
+      {shown.map((who) => (
+        <Card key={who.host_id} who={who} session={session} />
+      ))}
+    </ul>
+  );
+}
+
+function Crowd({ session }: SectionProps) {
+  const [search, setSearch] = useState('');
+  const wanted = search.trim().toLowerCase();
+  const found = session.participants.filter(({ host_id, status }) => (wanted === '' ? status === 'dropped' : host_id.toLowerCase().includes(wanted)));
+  return (
+    <div class="crowd">
+      <StatusCounts statuses={session.participants.map(({ status }) => participantStatus(session, status))} />
+      <input type="search" aria-label="Find an Island" placeholder="Find an Island" value={search} onInput={(event) => setSearch(event.currentTarget.value)} />
+      {found.length > 0 && <Cards shown={found.slice(0, MOST_FOUND)} session={session} />}
+      {found.length > MOST_FOUND && <p class="note">{plural(found.length - MOST_FOUND, 'more Island')} not shown. Type more of a name.</p>}
+      {wanted !== '' && found.length === 0 && <p class="empty">No Islands match your search.</p>}
+    </div>
+  );
+}
+
 export function Participants({ session }: SectionProps) {
-  const [all, setAll] = useState(false);
   const { participants } = session;
   const dropped = participants.filter((p) => p.status === 'dropped').length;
-  const shown = all ? participants : participants.slice(0, FEW);
   const note = participants.length > 0 && `${plural(participants.length, 'Island')}${dropped ? `, ${dropped} dropped out` : ''}`;
   return (
     <Panel id="participants" title="Participants" note={note}>
       {participants.length === 0 && <p class="empty">No Island has been invited yet.</p>}
-      <ul class="cards">
-        {shown.map((who) => (
-          <Card key={who.host_id} who={who} session={session} />
-        ))}
-      </ul>
-      {shown.length < participants.length && (
-        <button type="button" class="button" onClick={() => setAll(true)}>
-          Show all {participants.length}
-        </button>
-      )}
+      {participants.length > MANY ? <Crowd session={session} /> : <Cards shown={participants} session={session} />}
     </Panel>
   );
 }

@@ -1,6 +1,7 @@
 // Differential privacy: epsilon against its budget, round by round, what that means and what it leaves open.
 import { ifAllowed } from '../api';
 import { listCharges, listParticipantPrivacy } from '../calls';
+import { Fact } from '../components/fact';
 import { Icon } from '../components/icon';
 import { Panel } from '../components/panel';
 import { formatCount, formatMetric, formatShare } from '../format';
@@ -23,15 +24,6 @@ async function loadAccounting(session: Session, signal: AbortSignal): Promise<Ac
     ifAllowed(listParticipantPrivacy(session.id, signal)),
   ]);
   return { charges: chargesOf(charges), participants };
-}
-
-function Fact({ name, value }: { name: string; value: string }) {
-  return (
-    <div>
-      <dt>{name}</dt>
-      <dd>{value}</dd>
-    </div>
-  );
 }
 
 function Charges({ charges, most }: { charges: Charge[]; most: number | null }) {

@@ -3,6 +3,7 @@ import { useState } from 'preact/hooks';
 import { ifAllowed } from '../api';
 import { getAttemptHashes, listAttempts } from '../calls';
 import { Countdown } from '../components/countdown';
+import { Fact } from '../components/fact';
 import { Icon, type IconName } from '../components/icon';
 import { More } from '../components/more';
 import { Panel } from '../components/panel';
@@ -30,15 +31,6 @@ import type { SectionProps } from './section';
 const STEP = 10;
 
 const count = (value: number | null | undefined): string => (value == null ? '–' : formatCount(value));
-
-function Fact({ name, value }: { name: string; value: string }) {
-  return (
-    <div>
-      <dt>{name}</dt>
-      <dd>{value}</dd>
-    </div>
-  );
-}
 
 function Meaning({ secagg }: { secagg: Document }) {
   const { mode, coordinator_learns: learns } = secagg;

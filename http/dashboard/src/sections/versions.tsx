@@ -1,4 +1,4 @@
-// Model versions of the session's workload whose weights are there, with download.
+// The model versions that this session made and whose weights are there, with download.
 import { useState } from 'preact/hooks';
 import { account, mayDownload } from '../account';
 import { listVersions, workloadOwner } from '../calls';
@@ -10,6 +10,7 @@ import { Panel } from '../components/panel';
 import { Time } from '../components/time';
 import { roundsDone } from '../phase';
 import { SELDOM, useKept, usePoll, useRefreshed } from '../poll';
+import { isRecordLevel } from '../record-privacy';
 import { useStore } from '../store';
 import { isActive, type Session, type Version } from '../types';
 import type { SectionProps } from './section';
@@ -29,11 +30,11 @@ function Row({ version, session, files }: RowProps) {
         {version.version}
         <Marks version={version} session={session} />
       </th>
-      <td class="optional">
+      <td class="cell-time optional">
         <Time at={version.published_at ?? version.created_at} />
       </td>
       <td class="optional">
-        {Object.keys(version.metrics).length === 0 ? '–' : <MetricWords metrics={version.metrics} most={3} />}
+        {Object.keys(version.metrics).length === 0 ? '–' : <MetricWords metrics={version.metrics} most={2} isNoisy={isRecordLevel(session.privacy)} />}
       </td>
       {files.length > 0 && (
         <td class="end">
@@ -48,9 +49,9 @@ export function Versions({ session }: SectionProps) {
   const who = useStore(account);
   const [limit, setLimit] = useState(STEP);
   const { data: latest, refresh } = usePoll(
-    `versions ${session.workload_id} ${limit}`,
+    `versions ${session.id} ${limit}`,
     async (signal) => {
-      const [versions, owner = ''] = await Promise.all([listVersions(session.workload_id, limit, signal), workloadOwner(session.workload_id, signal)]);
+      const [versions, owner = ''] = await Promise.all([listVersions(session.id, limit, signal), workloadOwner(session.workload_id, signal)]);
       return { versions, owner };
     },
     () => SELDOM,
@@ -62,9 +63,9 @@ export function Versions({ session }: SectionProps) {
   const { versions } = data;
   const files = versions.filter((version) => mayDownload(who, version, data));
   return (
-    <Panel id="versions" title="Model versions" note={`Workload ${session.workload}${isActive(session) ? '. Each round adds a version' : ''}`}>
+    <Panel id="versions" title="Model versions" note={`Made by this session${isActive(session) ? '. Each round adds a version' : ''}`}>
       <table class="list">
-        <caption class="visually-hidden">Versions of {session.workload}, newest first</caption>
+        <caption class="visually-hidden">Versions of this session, the result first</caption>
         <thead>
           <tr>
             <th scope="col">Version</th>

@@ -1,0 +1,36 @@
+// The command that creates a workload, made from a few answers. It runs in a terminal, where the files and the base model are.
+import { useState } from 'preact/hooks';
+import type { Account } from '../account';
+import { createCommand, serverUrl, WORKLOAD_KINDS } from '../commands';
+import { Chips } from './chips';
+import { Command } from './command';
+import { FedSetup } from './fed-setup';
+import { Field } from './field';
+
+export function CreateWorkload({ who }: { who: Account }) {
+  const [id, choose] = useState(WORKLOAD_KINDS[0]!.id);
+  const [typed, setTyped] = useState<Record<string, string>>({});
+  const kind = WORKLOAD_KINDS.find((one) => one.id === id)!;
+  const fields = [['Workload name', 'my-model'] as const, ...kind.fields].map(([label, example], place) => ({ label, example, key: place === 0 ? 'name' : `${id}-${place}` }));
+  const [name, ...values] = fields.map(({ key, example }) => typed[key]?.trim() || example);
+  return (
+    <div class="create">
+      <div>
+        <Chips legend="What the sites train on" choices={WORKLOAD_KINDS.map((one) => [one.id, one.title])} chosen={id} choose={choose} />
+        <p class="muted">{kind.text}</p>
+      </div>
+      <div class="fields">
+        {fields.map(({ label, example, key }) => (
+          <Field key={key} name={`create-${key}`} label={label}>
+            {(control) => <input {...control} type="text" autocomplete="off" autocapitalize="off" placeholder={example} value={typed[key] ?? ''} onInput={(event) => setTyped({ ...typed, [key]: event.currentTarget.value })} />}
+          </Field>
+        ))}
+      </div>
+      <FedSetup who={who} />
+      <div>
+        <p>Run this command in a terminal. The workload then appears here.</p>
+        <Command label="Create a workload">{createCommand(kind, name!, values, serverUrl())}</Command>
+      </div>
+    </div>
+  );
+}

@@ -1,0 +1,25 @@
+// One large chart, and the choice of its metric.
+import type { ComponentChildren } from 'preact';
+import { useState } from 'preact/hooks';
+import { metricLabel, type Curves } from '../metrics';
+import { Chart } from './chart';
+import { Chips } from './chips';
+
+interface Props {
+  names: string[]; // at least one
+  curvesOf: (name: string) => Curves;
+  children?: ComponentChildren; // further options of the chart
+}
+
+export function MetricChart({ names, curvesOf, children }: Props) {
+  const [chosen, choose] = useState('accuracy');
+  const name = names.includes(chosen) ? chosen : names[0]!;
+  return (
+    <>
+      <Chips legend="Metric" choices={names.map((one) => [one, metricLabel(one)])} chosen={name} choose={choose} />
+      <Chart key={name} name={name} data={curvesOf(name)}>
+        {children}
+      </Chart>
+    </>
+  );
+}

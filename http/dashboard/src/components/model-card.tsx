@@ -1,0 +1,146 @@
+// A model card, drawn from the same provenance as the coordinator's card in Markdown.
+import { useState } from 'preact/hooks';
+import { getCard } from '../calls';
+import { intervalWords, countWords, sortMetrics } from '../evaluation';
+import { formatCount, formatMetric, listWords, plural, someNames } from '../format';
+import { metricLabel } from '../metrics';
+import { hasNoisyMetrics } from '../record-privacy';
+import { protectionWords } from '../result';
+import { Link, versionPath } from '../route';
+import { fileName, save } from '../save';
+import type { Metrics, Provenance, Version, Workload } from '../types';
+import { Alert } from './alert';
+import { Fact } from './fact';
+import { Icon } from './icon';
+import { MetricWords } from './metric-words';
+import { Panel } from './panel';
+import { SessionLink } from './session-link';
+import { Time } from './time';
+
+interface Props {
+  workload: Workload;
+  version: Version;
+  facts: Provenance;
+  names: Record<string, string>; // of the sessions in its lineage
+}
+
+function Figures({ metrics, isNoisy }: { metrics: Metrics; isNoisy: boolean }) {
+  return (
+    <dl class="figures">
+      {sortMetrics(Object.keys(metrics)).map((name) => (
+        <Fact key={name} name={metricLabel(name)} value={<><strong>{formatMetric(metrics[name]!)}</strong><small>{!isNoisy && intervalWords(metrics, name)}</small></>} />
+      ))}
+    </dl>
+  );
+}
+
+function Evaluation({ version, facts }: Props) {
+  const isNoisy = hasNoisyMetrics(version);
+  const islands = facts.evaluations.find(({ original }) => original)?.islands;
+  const later = facts.evaluations.filter(({ original }) => !original);
+  return (
+    <section>
+      <h3>Evaluation</h3>
+      <Figures metrics={version.metrics} isNoisy={isNoisy} />
+      <p class="muted">
+        {Object.keys(version.metrics).length === 0 ? 'This version was published without an evaluation.' : `Evaluated${countWords(version.metrics, isNoisy)} by ${islands ? someNames(islands, 8) : 'the Islands'}.`}
+      </p>
+      {facts.held_out && (
+        <p>
+          On the central test set: <MetricWords metrics={facts.held_out} most={4} isNoisy={false} />
+        </p>
+      )}
+      {later.length > 0 && (
+        <details>
+          <summary>{plural(later.length, 'later evaluation')}</summary>
+          <ul>
+            {later.map(({ session_id, session, at, metrics, islands: by }) => (
+              <li key={`${session_id} ${at}`}>
+                <SessionLink id={session_id} names={{ [session_id]: session }} />
+                {by && `, by ${plural(by.length, 'Island')}`}: <MetricWords metrics={metrics} most={2} isNoisy={isNoisy} />
+              </li>
+            ))}
+          </ul>
+        </details>
+      )}
+    </section>
+  );
+}
+
+function Privacy({ facts: { imported, privacy, secure_aggregation } }: Props) {
+  if (imported) return <p>This version was imported, so nothing is known here about its training data.</p>;
+  return (
+    <>
+      <p>
+        Trained {secure_aggregation === null && !privacy ? 'without differential privacy' : protectionWords(privacy, secure_aggregation === true)}.{!privacy && ' The weights can leak information about the training data.'}
+      </p>
+      {privacy && <p class="muted">{privacy.statement}</p>}
+    </>
+  );
+}
+
+function Lineage({ workload, version, facts, names }: Props) {
+  return (
+    <ol class="lineage">
+      {facts.lineage.map((step) => (
+        <li key={step.version} class={step.version === version.version ? 'is-current' : ''}>
+          <div class="lineage-row">
+            <strong>{step.version === version.version ? `Version ${step.version}` : <Link to={versionPath(workload.id, step.version)}>Version {step.version}</Link>}</strong>
+            <span class="muted lineage-origin">{step.rounds === undefined ? 'imported' : `${plural(step.rounds, 'round')} with ${plural(step.participants, 'Island')}`}</span>
+            <SessionLink id={step.session_id} names={names} />
+          </div>
+        </li>
+      ))}
+    </ol>
+  );
+}
+
+function Facts({ version, facts: { recipe, base, training, software, digest, trainable_tensors } }: Props) {
+  const license = base?.license_name ?? base?.license;
+  return (
+    <dl class="config">
+      {recipe && <Fact name="Recipe" value={recipe} />}
+      {base && <Fact name="Base model" value={base.name} />}
+      {license && <Fact name="License of the base model" value={license} />}
+      <Fact name="Trained parameters" value={`${formatCount(version.parameters)} in ${plural(trainable_tensors, 'tensor')}`} />
+      {training?.sites && training.sites.length > 0 && <Fact name="Participants" value={someNames(training.sites, 8)} />}
+      {training?.samples != null && !hasNoisyMetrics(version) && <Fact name="Samples" value={formatCount(training.samples)} />}
+      {software && <Fact name="Software" value={listWords(Object.entries(software).map((entry) => entry.join(' ')))} />}
+      <Fact name="Owner" value={version.owner} />
+      <Fact name="Created" value={<Time at={version.published_at ?? version.created_at} />} />
+      {digest && <Fact name="Digest" value={<code>{digest}</code>} />}
+    </dl>
+  );
+}
+
+export function ModelCard(props: Props) {
+  const { workload, version } = props;
+  const [error, setError] = useState<unknown>();
+  const saveCard = () => getCard(version.version_id).then((text) => save(new Blob([text], { type: 'text/markdown' }), `${fileName(workload.name)}-${version.version}.md`), setError);
+  return (
+    <Panel id="card" title="Model card">
+      <div class="model-card">
+        <Evaluation {...props} />
+        <section>
+          <h3>Privacy</h3>
+          <Privacy {...props} />
+        </section>
+        <section>
+          <h3>Lineage</h3>
+          <Lineage {...props} />
+        </section>
+        <section>
+          <h3>Details</h3>
+          <Facts {...props} />
+        </section>
+        <div>
+          <button type="button" class="button small" onClick={saveCard}>
+            <Icon name="download" />
+            Save as Markdown
+          </button>
+          <Alert error={error} />
+        </div>
+      </div>
+    </Panel>
+  );
+}

@@ -1,0 +1,71 @@
+// An invitation as one message, with everything that a site needs.
+import { caOption, installCommand, quoted, saveCaCommand, type Reach } from './commands';
+import type { Training, Workload } from './types';
+
+type Step = [text: string, lines?: string];
+
+interface Column {
+  name: string;
+  ignore?: string;
+}
+
+// Workloads of earlier releases have an object of columns by name.
+function columnNames({ options }: Training): string[] {
+  const columns = options?.columns ?? [];
+  const list = Array.isArray(columns) ? (columns as Column[]) : Object.entries(columns as Record<string, object>).map(([name, column]): Column => ({ ...column, name }));
+  return list.filter(({ ignore }) => !ignore).map(({ name }) => name);
+}
+
+function dataWords(training: Training): string {
+  const { target, labels, group } = training.options ?? {};
+  const file = 'Save your data as a CSV, Excel or JSON file';
+  const grouped = group ? ` It also needs the column ${String(group)}, which identifies the person.` : '';
+  const labelled = Array.isArray(labels) ? ` The labels are: ${labels.join(', ')}.` : '';
+  const columns = columnNames(training);
+  switch (training.recipe) {
+    case 'table':
+      return `${file}${columns.length > 0 ? ` with these columns: ${columns.join(', ')}` : ''}.${target ? ` The model predicts ${String(target)}.` : ''}${grouped}`;
+    case 'text':
+      return `${file} with the columns text and label.${labelled}${grouped}`;
+    case 'image':
+      return `Put your images (PNG, JPEG, TIFF or DICOM) into a folder that has a subfolder for each label.${labelled}`;
+    case 'chat':
+      return `${file} with the columns prompt and completion, or with conversations in a column messages.${grouped}`;
+    default:
+      return `Install the Python module of the recipe ${training.recipe}, and save your data as it requires.`;
+  }
+}
+
+function installSteps(reach: Reach, needsCa: boolean): Step[] {
+  const ca: Step[] = reach.ca && needsCa ? [['Save the certificate of the coordinator’s CA:', saveCaCommand(reach.ca)]] : [];
+  return [...ca, reach.hasInstaller ? ['Install fed:', installCommand(reach)] : ['If you do not have fed yet, ask me for its package. The one named “federated” on PyPI is another project.']];
+}
+
+// The code of `fed join` proves the CA, so only the installer needs the certificate.
+function joinSteps(reach: Reach, training: Training): Step[] {
+  const recipe = training.recipe.includes(':') ? ` --recipe ${quoted(training.recipe)}` : '';
+  const [what, path] = training.recipe === 'image' ? ['folder', 'images/'] : ['file', 'data.csv'];
+  return [
+    ...installSteps(reach, reach.hasInstaller),
+    [dataWords(training)],
+    [`Join with your ${what} in place of ${path}, and leave the command running. It shows what would be sent, and asks before it sends anything:`, `fed join ${reach.url.replace(/^https:\/\//, '')} ${path}${recipe}`],
+  ];
+}
+
+function enrollSteps(reach: Reach, hostId: string, workload: string): Step[] {
+  const connection = `--url ${reach.url}${caOption(reach)} --token-file ${hostId}.token`;
+  return [
+    ...installSteps(reach, true),
+    ['Enroll your Island:', `fed island enroll ${connection} --invite -`],
+    ['Start it with your trainer in place of ./train.py, and leave it running:', `fed island run ${connection} --host-id ${hostId} --accept ${workload} --train ./train.py`],
+  ];
+}
+
+export function invitationText(reach: Reach, hostId: string, workload: Pick<Workload, 'name' | 'training'> | undefined, code: string): string {
+  const steps = workload?.training ? joinSteps(reach, workload.training) : enrollSteps(reach, hostId, workload ? quoted(workload.name) : 'WORKLOAD');
+  steps.push(['When fed asks, enter this code. It works once and expires in 7 days:', code]);
+  return [
+    `You are invited to train ${workload ? `“${workload.name}”` : 'models'} as ${hostId}. Your data stay on your machine.`,
+    ...steps.map(([text, lines], place) => `${place + 1}. ${text}${lines ? `\n${lines}` : ''}`),
+  ].join('\n\n');
+}

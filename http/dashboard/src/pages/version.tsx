@@ -1,0 +1,71 @@
+// One model version: how to use it, and its model card.
+import { mayDownload, type Account } from '../account';
+import { getProvenance, getVersion, getWorkload, sessionNames } from '../calls';
+import { serverUrl, usesOf } from '../commands';
+import { Alert } from '../components/alert';
+import { Command } from '../components/command';
+import { Download } from '../components/download';
+import { FedSetup } from '../components/fed-setup';
+import { Marks } from '../components/marks';
+import { ModelCard } from '../components/model-card';
+import { PageTitle } from '../components/page-title';
+import { Panel } from '../components/panel';
+import { SELDOM, usePoll } from '../poll';
+import { Link, workloadPath, workloadsPath } from '../route';
+import type { Version, Workload } from '../types';
+
+async function load(workloadId: number, number: number, signal: AbortSignal) {
+  const [workload, version] = await Promise.all([getWorkload(workloadId, signal), getVersion(workloadId, number, signal)]);
+  if (!workload || !version) return null;
+  const facts = await getProvenance(version.version_id, signal);
+  return { workload, version, facts, names: await sessionNames(facts.lineage.map(({ session_id }) => session_id), signal) };
+}
+
+function Uses({ workload, version, recipe, who }: { workload: Workload; version: Version; recipe: string | null; who: Account }) {
+  if (version.status !== 'ready') return <p class="empty">The weights of this version are not available.</p>;
+  if (!mayDownload(who, version, workload)) return <p class="empty">Only {workload.owner}, administrators and the creator who trained this version can download it.</p>;
+  return (
+    <div class="uses">
+      <div class="buttons centred">
+        <Download workloadId={workload.id} workload={workload.name} version={version.version} isPrimary />
+        <span class="muted">The weights, as a safetensors file</span>
+      </div>
+      <FedSetup who={who} />
+      {usesOf(workload.name, recipe, version.version, serverUrl()).map(({ title, command }) => (
+        <div key={title}>
+          <h3>{title}</h3>
+          <Command label={title}>{command}</Command>
+        </div>
+      ))}
+      {recipe && version.current && <p class="note">The sites that trained it receive it automatically. There, “fed status” shows whether joining paid, and the model tuned for that site.</p>}
+    </div>
+  );
+}
+
+export function VersionPage({ workloadId, number, who }: { workloadId: number; number: number; who: Account }) {
+  const { data: model, error } = usePoll(`version ${workloadId} ${number}`, (signal) => load(workloadId, number, signal), () => SELDOM);
+  return (
+    <>
+      <p class="crumb">
+        <Link to={workloadsPath}>Workloads</Link>
+        {model && <Link to={workloadPath(workloadId)}>{model.workload.name}</Link>}
+      </p>
+      <div class="page-head">
+        <div class="title-line">
+          <PageTitle>{model ? `${model.workload.name}, version ${number}` : model === null ? 'Model version not found' : 'Model version'}</PageTitle>
+          {model && <Marks version={model.version} />}
+        </div>
+      </div>
+      <Alert error={error} />
+      {model === undefined && !error && <p class="loading">Loading …</p>}
+      {model && (
+        <div class="columns halves">
+          <Panel id="use" title="Use this model">
+            <Uses workload={model.workload} version={model.version} recipe={model.facts.recipe} who={who} />
+          </Panel>
+          <ModelCard {...model} />
+        </div>
+      )}
+    </>
+  );
+}

@@ -1,0 +1,93 @@
+// What came of a session, in words: better than before, on how many examples, and with which privacy.
+import { countWords, intervalOf, sortMetrics } from './evaluation';
+import { formatCount, formatMetric, formatShare, humanize, listWords, plural, roundedUp } from './format';
+import { isPrivate } from './privacy-words';
+import { isRecordLevel } from './record-privacy';
+import type { Metrics, Round, Session, SessionPrivacy, Version } from './types';
+
+const isEvaluated = (round: Round): boolean => Object.keys(round.evaluation).length > 0;
+
+// A session may publish an earlier version than its last one.
+export const resultRound = ({ rounds }: Session, result: Version | undefined): Round | undefined =>
+  rounds.findLast((round) => isEvaluated(round) && (result === undefined || round.base_version_id === result.version_id));
+
+// "1 of 4 Islands" if some participants are missing from an evaluation, and otherwise nothing.
+export const partialWords = (evaluators: number | null | undefined, participants: number): string =>
+  evaluators != null && evaluators < participants ? `${formatCount(evaluators)} of ${plural(participants, 'Island')}` : '';
+
+export function evaluatorWords(round: Round, { participants }: Session): string {
+  return round.updates === null ? '' : partialWords(round.updates, participants.length) || plural(round.updates, 'Island');
+}
+
+// The coordinator's rule for the best version: see watched_metric().
+function watchedMetric({ config }: Session, metrics: Metrics): { name: string; sign: number } {
+  const target = (config.target ?? {}) as { metric?: string; goal?: string };
+  const name = String(config.best_metric ?? target.metric ?? ('accuracy' in metrics ? 'accuracy' : 'loss'));
+  const goal = config.best_goal ?? (name === target.metric ? target.goal : undefined) ?? (/loss|error|perplexity|^mae$/i.test(name) ? 'min' : 'max');
+  return { name, sign: goal === 'max' ? 1 : -1 };
+}
+
+const valueWords = (name: string, value: number): string => (name === 'accuracy' && value >= 0 && value <= 1 ? formatShare(value) : formatMetric(value));
+
+function changeWords(name: string, before: number | undefined, after: number): string {
+  const [from, to] = [before === undefined ? undefined : valueWords(name, before), valueWords(name, after)];
+  if (from === undefined) return `${name} is ${to}`;
+  return from === to ? `${name} stayed at ${to}` : `${name} ${after > before! ? 'rose' : 'fell'} from ${from} to ${to}`;
+}
+
+export function protectionWords(privacy: SessionPrivacy | null | undefined, isMasked: boolean): string {
+  if (!privacy || !isPrivate(privacy)) return isMasked ? 'with secure aggregation, but without differential privacy' : 'without differential privacy or secure aggregation';
+  const epsilon = (value = 0) => formatMetric(roundedUp(value));
+  const level = isRecordLevel(privacy)
+    ? `record-level differential privacy (epsilon ${epsilon(privacy.workload_epsilon)} per ${privacy.unit})`
+    : `participant-level differential privacy (epsilon ${epsilon(privacy.epsilon)})`;
+  return `with ${level}${isMasked ? ' and secure aggregation' : ''}`;
+}
+
+export interface Result {
+  tone: 'good' | 'warn' | 'plain';
+  headline: string;
+  sentence: string;
+  caveats: string[];
+}
+
+function caveatsOf({ accuracy, majority_accuracy: baseline }: Metrics): string[] {
+  if (accuracy === undefined || baseline === undefined || accuracy > baseline) return [];
+  return [`Always predicting each Island’s most common class has an accuracy of ${formatShare(baseline)}, so the model’s accuracy shows no gain. Check its AUC and recall.`];
+}
+
+function measuredWords(session: Session, before: Metrics, round: Round): string {
+  const after = round.evaluation;
+  const isNoisy = isRecordLevel(session.privacy);
+  const wanted = [...new Set([watchedMetric(session, after).name, 'accuracy'])].filter((name) => name in after);
+  const names = wanted.length > 0 ? wanted : sortMetrics(Object.keys(after)).slice(0, 1);
+  const interval = names.at(-1) === 'accuracy' && !isNoisy ? intervalOf(after) : null;
+  const islands = evaluatorWords(round, session);
+  return [
+    listWords(names.map((name) => changeWords(name, before[name], after[name]!))),
+    interval ? ` (95% CI ${interval.map(formatShare).join(' to ')})` : '',
+    countWords(after, isNoisy),
+    islands && ` at ${islands}`,
+  ].join('');
+}
+
+export function resultOf(session: Session, version: Version): Result {
+  const protection = protectionWords(session.privacy, Boolean(session.secure_aggregation));
+  const ready = { tone: 'plain', headline: `Version ${version.version} is ready` } as const;
+  const round = resultRound(session, version);
+  if (!round) return { ...ready, sentence: `No Island reported an evaluation of it. It was trained ${protection}.`, caveats: [] };
+
+  const base = session.rounds[0] === round ? undefined : session.rounds[0];
+  const before = base?.evaluation ?? {};
+  const measured = measuredWords(session, before, round);
+  const words = { sentence: `${humanize(measured.slice(0, 1))}${measured.slice(1)}, after training ${protection}.`, caveats: caveatsOf(round.evaluation) };
+  const { name, sign } = watchedMetric(session, round.evaluation);
+  const gain = sign * ((round.evaluation[name] ?? NaN) - (before[name] ?? NaN));
+  if (Number.isNaN(gain)) return { ...ready, ...words };
+
+  // If either evaluation lacks some Islands, the two may rest on different data.
+  const isPartial = [base!, round].some(({ updates }) => updates === null || updates < session.participants.length);
+  const verdict = `${isPartial ? 'appears' : 'is'} ${gain > 0 ? 'better' : gain < 0 ? 'worse' : 'no better'}`;
+  const tone = gain <= 0 || words.caveats.length > 0 ? 'warn' : isPartial ? 'plain' : 'good';
+  return { tone, headline: `Version ${version.version} ${verdict} than version ${session.base_version}`, ...words };
+}

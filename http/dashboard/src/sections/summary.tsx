@@ -1,0 +1,115 @@
+// The top of a session's page: its result, or else its progress and what it is waiting for.
+import { account, mayDownload } from '../account';
+import { getVersion, workloadOwner } from '../calls';
+import { useNow } from '../clock';
+import { Countdown } from '../components/countdown';
+import { Icon } from '../components/icon';
+import { MissingIslands } from '../components/missing-islands';
+import { Notice } from '../components/notice';
+import { RoundsBar } from '../components/progress';
+import { formatCount, plural, sentence } from '../format';
+import { phaseOf, roundsDone } from '../phase';
+import { SELDOM, usePoll } from '../poll';
+import { resultOf } from '../result';
+import { Link, versionPath, workloadPath } from '../route';
+import { useStore } from '../store';
+import { isActive, type Session } from '../types';
+import { secondsLeft, timeLeftWords, waitingFor } from '../waiting';
+import type { SectionProps } from './section';
+
+// The coordinator words its messages for SQL users.
+const forPage = (message: string): string => sentence(message.replace(/(SELECT )?federated_rollback\(\d+, \d+\)/, (_call, select) => `${select ? 'A' : 'a'} button in “Lineage” below`));
+
+function Notices({ session }: SectionProps) {
+  return (
+    <>
+      {session.reason && <p class="reason">{session.status === 'completed' ? forPage(session.reason) : session.reason}</p>}
+      {session.last_error && isActive(session) && <p class="alert">The coordinator could not advance the session: {session.last_error}</p>}
+      {session.notices?.map((notice) => <Notice key={notice}>{forPage(notice)}</Notice>)}
+    </>
+  );
+}
+
+function Recruiting({ session: { recruiting, workload, workload_id } }: SectionProps) {
+  if (!recruiting) return null;
+  return (
+    <div class="eligible">
+      {recruiting.missing.length > 0 && <p>{plural(recruiting.missing.length, 'Island')} cannot take part now:</p>}
+      <MissingIslands islands={recruiting.missing} />
+      <p>
+        Training starts when enough Islands are ready. <Link to={workloadPath(workload_id)}>Invite more sites to {workload}</Link>, or start again with a lower minimum number of Islands.
+      </p>
+    </div>
+  );
+}
+
+// These two follow the clock, so that the rest of the page need not.
+function TimeLeft({ session }: SectionProps) {
+  const seconds = secondsLeft(session, useNow());
+  return seconds === null ? null : <span class="muted">, {timeLeftWords(seconds)}</span>;
+}
+
+function WaitingFor({ session }: SectionProps) {
+  const waiting = waitingFor(session, useNow());
+  return waiting?.isStuck ? <Notice>{waiting.text}</Notice> : <p class="reason waiting">{waiting?.text}</p>;
+}
+
+function Progress({ session }: SectionProps) {
+  const done = roundsDone(session);
+  const phase = phaseOf(session);
+  return (
+    <section class="panel summary" aria-label="Progress">
+      <div class="overview-line">
+        <p class="headline" data-testid="phase">
+          {phase.text}
+        </p>
+        {phase.deadline && <Countdown deadline={phase.deadline} />}
+      </div>
+      <div class="overview-line">
+        <RoundsBar done={done} total={session.total_rounds} label="Rounds completed" status={session.status} />
+        <p class="rounds">
+          <strong>{formatCount(done)}</strong> of {plural(session.total_rounds, 'round')}
+          {isActive(session) && <TimeLeft session={session} />}
+        </p>
+      </div>
+      {isActive(session) && !session.recruiting && <WaitingFor session={session} />}
+      <Notices session={session} />
+      <Recruiting session={session} />
+    </section>
+  );
+}
+
+async function loadResult({ workload_id, result_version }: Session, signal: AbortSignal) {
+  if (result_version === null) return null;
+  const [version, owner = ''] = await Promise.all([getVersion(workload_id, result_version, signal), workloadOwner(workload_id, signal)]);
+  return version ? { version, owner } : null;
+}
+
+export function Summary({ session }: SectionProps) {
+  const who = useStore(account);
+  const { data } = usePoll(`result ${session.id} ${session.result_version}`, (signal) => loadResult(session, signal), () => SELDOM);
+  if (!data || !who) return <Progress session={session} />;
+  const { version } = data;
+  const result = resultOf(session, version);
+  const mayUse = version.status === 'ready' && mayDownload(who, version, data);
+  return (
+    <section class={`panel summary result result-${result.tone}`} aria-label="Result">
+      <div class="result-line">
+        <div>
+          <p class="headline" data-testid="phase">
+            <Icon name={result.tone === 'warn' ? 'dropped' : 'completed'} />
+            {result.headline}
+          </p>
+          <p>{result.sentence}</p>
+        </div>
+        <Link to={versionPath(session.workload_id, version.version)} class={`button${mayUse && result.tone !== 'warn' ? ' primary' : ''}`}>
+          {mayUse ? 'Use this model' : 'Model card'}
+        </Link>
+      </div>
+      {result.caveats.map((caveat) => (
+        <Notice key={caveat}>{caveat}</Notice>
+      ))}
+      <Notices session={session} />
+    </section>
+  );
+}

@@ -1,0 +1,141 @@
+// From an empty coordinator to a downloaded model, doing only what the pages say. Every command is run as it is copied.
+import { readFileSync } from 'node:fs';
+import path from 'node:path';
+import type { Locator, Page } from '@playwright/test';
+import { env, sql } from '../support/env';
+import { expect, openAs, test as base } from '../support/fixtures';
+import { expectGoodLooks, PHONE } from '../support/looks';
+import { Machine } from '../support/machine';
+import { cards, charts, downloaded, result } from '../support/page';
+
+const SITES = ['north', 'south'];
+
+const test = base.extend<{ machine: (name: string) => Machine }>({
+  machine: async ({ context }, use, info) => {
+    await context.grantPermissions(['clipboard-read', 'clipboard-write']);
+    const machines: Machine[] = [];
+    await use((name) => machines[machines.push(new Machine(info.outputPath(name))) - 1]!);
+    for (const machine of machines) await machine.stop();
+    if (info.status !== 'passed') for (const { home, output } of machines) console.log(`${home}:\n${output}`);
+    // The next test finds the coordinator empty again.
+    sql(`SELECT federated_cancel_session(id) FROM federated.sessions WHERE finished_at IS NULL;
+      SELECT federated_delete_session(id) FROM federated.sessions;
+      SELECT federated_delete_workload(id, true) FROM federated.workloads;
+      SELECT federated_remove_island(host_id) FROM federated.islands`);
+  },
+});
+
+const step = (page: Page): Locator => page.locator('[aria-current="step"]');
+
+async function copy(page: Page, name: string): Promise<string> {
+  const button = page.getByRole('button', { name: new RegExp(`^Cop(y|ied) ?: ${name}$|^${name}$`) });
+  const pressed = await button.elementHandle();
+  await button.click();
+  await expect.poll(() => pressed!.innerText()).toMatch(/^Copied/);
+  return page.evaluate(() => navigator.clipboard.readText());
+}
+
+async function createWorkload(page: Page, lead: Machine): Promise<void> {
+  await page.getByText('Set up fed on your machine first').click();
+  await lead.run(await copy(page, 'Set up fed'), await copy(page, 'Copy my token'));
+  await lead.run(await copy(page, 'Create a workload'));
+  await expect(step(page)).toContainText('Invite sites');
+}
+
+// Returns the whole message, the commands of its steps, and the code.
+async function invite(page: Page, site: string): Promise<{ message: string; commands: string[]; code: string }> {
+  await page.getByLabel('Island name').fill(site);
+  await page.getByRole('button', { name: 'Create an invitation' }).click();
+  const message = await copy(page, `Invitation for ${site}`);
+  const commands = message.split('\n\n').flatMap((part) => /\n(.*)/s.exec(part)?.[1] ?? []);
+  return { message, code: commands.pop()!, commands };
+}
+
+async function train(page: Page): Promise<void> {
+  await expect(step(page)).toContainText('Start a session');
+  await expect(page.getByText('2 of 2 Islands ready')).toBeVisible();
+  await step(page).getByRole('button').click();
+  await expect(page.getByText('2 Islands can take part now: north and south.')).toBeVisible();
+  await expect(page.getByLabel('Rounds', { exact: true })).toHaveValue('10');
+  await page.getByLabel('Rounds', { exact: true }).fill('2');
+  await page.getByRole('button', { name: 'Start the session' }).click();
+  await expect(result(page)).toContainText('Version 3 is better than version 1');
+}
+
+async function download(page: Page, workload: string): Promise<void> {
+  await page.getByRole('link', { name: 'Use this model' }).click();
+  const file = await downloaded(page, page.getByRole('button', { name: /^Download/ }));
+  expect(file.name).toBe(`${workload}-3.safetensors`);
+  expect(Object.keys(JSON.parse(file.bytes.subarray(8, 8 + Number(file.bytes.readBigUInt64LE(0))).toString()) as object).length).toBeGreaterThan(1);
+}
+
+// Patients from `oldest` - 50 to `oldest`, of whom the older ones return.
+const patients = (oldest: number): string =>
+  ['age,pulse,returned', ...Array.from({ length: 200 }, (_, n) => oldest - ((n * 7) % 50)).map((age, n) => `${age},${60 + ((n * 13) % 40)},${age > 55 ? 'yes' : 'no'}`), ''].join('\n');
+
+test('on a desktop, a creator trains on the tables of two sites', async ({ page, machine }) => {
+  sql('ALTER SYSTEM SET federated.owner_invites = on'); // as federated-setup does
+  sql('SELECT pg_reload_conf()');
+  try {
+    const lead = machine('lead');
+    lead.write('sample.csv', patients(80));
+    await openAs(page, 'creator', '/training/');
+    await expect(step(page)).toContainText('Create a workload');
+    await page.getByLabel('Workload name').fill('returns');
+    await page.getByLabel('Column to predict').fill('returned');
+    await expectGoodLooks(page, 'checklist-empty');
+    await createWorkload(page, lead);
+
+    for (const [place, name] of SITES.entries()) {
+      const { message, commands, code } = await invite(page, name);
+      expect(message).toContain('with these columns: age, pulse, returned. The model predicts returned.');
+      await expect(page.getByRole('row', { name })).toContainText('Invited');
+      const site = machine(name);
+      site.write('data.csv', patients(80 - 10 * place));
+      expect(commands).toHaveLength(1);
+      site.start(`${commands[0]} --yes --compare no`, code); // without a terminal, these options answer its questions
+    }
+    await expect(page.getByRole('row', { name: 'north' })).toContainText(/Ready.*200 examples.*no 100.*yes 100/);
+    await expect(page.getByRole('row', { name: 'south' })).toContainText(/Ready.*200 examples.*no 140.*yes 60/);
+    await expectGoodLooks(page, 'checklist');
+
+    await train(page);
+    await expect(result(page)).toContainText(/Loss fell from [\d.]+ to [\d.]+ and accuracy .* on \d+ examples at 2 Islands, after training without differential privacy/);
+    for (const part of [charts(page), cards(page).last()]) await expect(part).toBeInViewport({ ratio: 1 });
+    await expectGoodLooks(page, 'result');
+    await download(page, 'returns');
+    await expect(page.getByRole('main')).not.toContainText('Ollama');
+    await expectGoodLooks(page, 'version');
+    lead.write('new.csv', 'age,pulse\n75,80\n');
+    await lead.run(await copy(page, 'Predict the rows of a file'));
+    expect(readFileSync(path.join(lead.home, 'new-answers.csv'), 'utf8')).toMatch(/^75,80,yes/m);
+  } finally {
+    sql('ALTER SYSTEM RESET federated.owner_invites');
+    sql('SELECT pg_reload_conf()');
+  }
+});
+
+test.describe('on a phone', () => {
+  test.use({ viewport: PHONE, isMobile: true, hasTouch: true });
+
+  test('an administrator trains a model of their own', async ({ page, machine }) => {
+    const lead = machine('lead');
+    lead.write('model.safetensors', readFileSync(path.join(env.folder, 'base.safetensors')));
+    await openAs(page, 'admin', '/training/');
+    await page.getByRole('radio', { name: 'My own model' }).check();
+    await createWorkload(page, lead);
+
+    for (const [place, name] of SITES.entries()) {
+      const { commands, code } = await invite(page, name);
+      const site = machine(name);
+      site.write('train.py', `#!/bin/sh\nexec /usr/bin/python3 ${env.folder}/examples/digits/train.py --data ${env.folder}/data/island-${'ab'[place]}.npz\n`);
+      const run = commands.pop()!;
+      for (const command of commands) await site.run(command, code);
+      site.start(run);
+    }
+    await train(page);
+    await download(page, 'my-model');
+    await lead.run(await copy(page, 'Export the weights'));
+    expect(readFileSync(path.join(lead.home, 'my-model-3.safetensors')).length).toBeGreaterThan(19_000);
+  });
+});
