@@ -28,7 +28,7 @@ function options({ curves }: Curves, isLogarithmic: boolean, place: HTMLElement,
     ...sizeOf(place),
     legend: { show: false },
     cursor: { drag: { x: true, y: false }, y: false },
-    scales: { x: { time: false, range: (_plot, first, last) => (first === last ? [Math.max(0, first - 1), last + 1] : [first, last]) }, y: { distr: isLogarithmic ? 3 : 1 } },
+    scales: { x: { time: false, range: ({ data: [rounds] }, first, last) => (rounds.length > 1 ? [first, last] : [0, (rounds[0] ?? 0) + 1]) }, y: { distr: isLogarithmic ? 3 : 1 } },
     axes: [
       { ...axis, values: ticks(formatCount), label: 'Round', labelFont: axis.font, labelSize: 18, incrs: [1, 2, 5, 10, 20, 50, 100, 200, 500, 1000, 5000, 10000, 50000, 100000], size: 28 },
       // as wide as its longest label
