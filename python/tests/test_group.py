@@ -126,7 +126,7 @@ def test_members_that_wait_for_their_turn_are_not_dropped(group: Group, monkeypa
 
 def test_secure_aggregation_within_one_process(group: Group) -> None:
     assert not group.serve(1, 2, 3)
-    _, moved = group.run(2, min_participants=3, secure_aggregation=True, secagg_range=4)
+    _, moved = group.run(2, min_participants=3, secure_aggregation=True, secagg_range=4, secagg_sample_cap=1)
     assert moved == pytest.approx(4, abs=1e-3)
     assert sorted(group.trained) == sorted(2 * ["acme.1", "acme.2", "acme.3"])
 
