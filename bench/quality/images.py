@@ -41,9 +41,9 @@ def measure_images(split: Split, seed: int, is_quick: bool, cache_file: Path) ->
     recipe, examples = embedded(tuple(sorted(zip(rows["path"], rows["label"]))), cache_file)
     sites = {name: examples_of(recipe.training, own, name) for name, own in split.sites.items()}
     test = [examples[path] for path in split.test["path"]]
-    scores = {"federated": federated_scores(recipe, sites, test, seed)}
     if is_quick:
-        return scores
+        return {"federated": federated_scores(recipe, sites, test, seed, rounds=2)}
+    scores = {"federated": federated_scores(recipe, sites, test, seed)}
     scores["federated, promised config"] = federated_scores(recipe, sites, test, seed, **PROMISED)
     masked: dict[str, Any] = {"secure_aggregation": True, "secagg_metric_bounds": {"evaluation": {"loss": 10}}}
     scores["federated, secure aggregation"] = federated_scores(recipe, sites, test, seed, **masked)

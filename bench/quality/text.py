@@ -37,18 +37,18 @@ def embeddings(folder: Any, texts: tuple[str, ...]) -> dict[str, Any]:
     return vectors
 
 
-def federated_scores(recipe: Any, sites: dict[str, Examples], test: list[Any], seed: int, **config: Any) -> dict[str, float]:
+def federated_scores(recipe: Any, sites: dict[str, Examples], test: list[Any], seed: int, rounds: int = ROUNDS, **config: Any) -> dict[str, float]:
     """Of the version that a workload publishes: the one with the lowest loss on the sites' held-out examples."""
     net = recipe.build()
     recipe.prepare(net, [example for site in sites.values() for example in (*site.trained, *site.held_out)])
     config = {**recipe.config, "best_metric": "loss", "publish": "best", **config}
     began = time.monotonic()
-    run = federated.simulate("quality", net, recipe.train, sites=sites, evaluate=recipe.evaluate, rounds=ROUNDS, seed=seed, show=False, **config)
+    run = federated.simulate("quality", net, recipe.train, sites=sites, evaluate=recipe.evaluate, rounds=rounds, seed=seed, show=False, **config)
     server: Any = run.server
     try:
         if run.status != "completed":
             raise RuntimeError(f"the session is {run.status}")
-        seconds = (time.monotonic() - began) / ROUNDS
+        seconds = (time.monotonic() - began) / rounds
         metrics = recipe.report(run.best().load(net).eval(), test)["metrics"]
         return {"accuracy": metrics["accuracy"], "AUC": metrics["auc"], "seconds a round": seconds}
     finally:

@@ -181,6 +181,15 @@ def test_duplicates_and_patients_stay_on_one_side(base, tmp_path):
         assert held_out and all((group[0] in held_out) == (group[2] in held_out) for group in groups)
 
 
+def test_doubtful_labels_are_pointed_out(base, scans):
+    shutil.copy(scans / "red/smith-0.png", scans / "blue/copy.png")
+    (scans / "green").rename(scans / "grean")
+    note = dataset.load(recipe_on(base), scans, {})[1].note
+    assert "blue 21, green 0, red 20." in note and "add --map label:grean=green." in note
+    assert "different labels: blue/copy.png, red/smith-0.png." in note
+    assert "green 20" in dataset.load(recipe_on(base), scans, {"map:label:grean": "green"})[1].note
+
+
 def test_dicom_files_name_their_patients(base, tmp_path):
     def write(patients):
         for number in range(24):
@@ -250,7 +259,7 @@ def test_three_commands(clinic, base, scans, tmp_path, monkeypatch):  # noqa: F8
     create = ["workload", "create", name, "--recipe", "image", "--base", base, "--dsn", clinic.cluster.dsn("alice")]
     assert "has no subfolders with images" in clinic.fed(*create, "--like", "scans/red", status=1)
     assert "blue (1), green (1), red (1)" in clinic.fed(*create, "--like", write_images(tmp_path / "samples", 1))
-    (scans / "red/smith.txt").touch()
+    (scans / "red/smith.txt").write_text("text")
     invitation = clinic.invitation()
     said = clinic.fed("join", *invitation, "--dry-run")
     assert "61 examples, 1 left out" in said and "red/smith.txt: not a PNG" in said and "as 16 x 16 pixels" in said

@@ -141,8 +141,9 @@ def test_other_files_are_left_out_by_name(tmp_path):
     (folder / "cut.png").write_bytes(good.read_bytes()[:60])
     saved(folder / "stack.tif", RAMP, save_all=True, append_images=[Image.fromarray(RAMP)])
     saved(folder / "strip.png", np.zeros((5, 200), np.uint8))
-    for name in ("a.txt", "b.txt", ".DS_Store"):
-        (folder / name).touch()
+    saved(folder / "old.bmp", RAMP)
+    for name in ("a.txt", "b.txt", ".DS_Store", "empty.png"):
+        (folder / name).write_text("" if name == "empty.png" else "text")
     (folder / "loop").symlink_to(tmp_path)
     (folder / "link.png").symlink_to("nowhere")
     os.mkfifo(folder / "pipe.png")
@@ -153,8 +154,10 @@ def test_other_files_are_left_out_by_name(tmp_path):
         "cats/a.txt: not a PNG, JPEG, TIFF or DICOM image. Likewise cats/b.txt",
         "cats/.DS_Store: hidden",
         "cats/cut.png: a damaged or unsupported PNG file",
+        "cats/empty.png: it is empty",
         "cats/link.png: it cannot be read (No such file or directory)",
-        "cats/loop: a folder that is not searched",
+        "cats/loop: an unreadable folder, or a link to a folder that contains it",
+        "cats/old.bmp: not a PNG, JPEG, TIFF or DICOM image; convert it to PNG",
         "cats/pipe.png: not a regular file",
         "cats/stack.tif: it has several frames; volumes and videos are not supported",
         "cats/strip.png: a side is shorter than 4 pixels, or than 1/20 of the other side",

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import hashlib
 import json
-import mimetypes
 import os
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
@@ -17,7 +16,7 @@ from ..errors import FederatedError
 from .cache import Cache
 from .classes import LABEL_COLUMNS
 from .folders import files_in
-from .images import Unusable, decode, format_of
+from .images import Unusable, decode, format_of, is_named_image
 from .numbers import is_missing
 from .reader import read
 from .sheet import FileLine, Row, Sheet, text_of_cell
@@ -82,7 +81,7 @@ def is_image(path: Path) -> bool:
     try:
         return bool(format_of(path))
     except Unusable:
-        return path.is_file() and (mimetypes.guess_type(path)[0] or "").startswith("image/")
+        return path.is_file() and is_named_image(path)
 
 
 def of_folder(folder: Path, answers: Mapping[str, str]) -> ImageSheet:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import mimetypes
 import stat
 import warnings
 from pathlib import Path
@@ -39,17 +40,29 @@ def format_of(path: Path) -> str:
     try:
         facts = path.stat()
         if not stat.S_ISREG(facts.st_mode):
-            raise Unusable("a folder that is not searched" if path.is_dir() else "not a regular file")
+            raise Unusable(
+                "an unreadable folder, or a link to a folder that contains it"
+                if path.is_dir()
+                else "not a regular file"
+            )
         with path.open("rb") as file:
             head = file.read(132)
     except (OSError, ValueError) as error:
         raise Unusable(f"it cannot be read ({getattr(error, 'strerror', error)})") from None
     found = "DICOM" if head[128:] == b"DICM" else next((k for k, v in SIGNATURES.items() if head.startswith(v)), None)
+    if not head:
+        raise Unusable("it is empty")
     if found is None and path.suffix.lower() != ".dcm":
-        raise Unusable("not a PNG, JPEG, TIFF or DICOM image")
+        advice = "; convert it to PNG" if is_named_image(path) else ""
+        raise Unusable(f"not a PNG, JPEG, TIFF or DICOM image{advice}")
     if facts.st_size > MAX_BYTES:
         raise Unusable(f"it is larger than {MAX_BYTES // 10**6} MB; scale it down or cut it into tiles")
     return found or "DICOM"
+
+
+def is_named_image(path: Path) -> bool:
+    # Python knows WebP only since 3.13.
+    return path.suffix.lower() == ".webp" or (mimetypes.guess_type(path)[0] or "").startswith("image/")
 
 
 def decode(path: Path) -> Decoded:

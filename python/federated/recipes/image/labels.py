@@ -2,19 +2,23 @@
 
 from __future__ import annotations
 
+import shlex
 from collections import Counter
-from collections.abc import Mapping
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from difflib import get_close_matches
 from pathlib import Path
 from typing import Any
 
 from ...data.classes import LABEL_COLUMNS, class_name, plain_class
-from ...data.image_sheet import PATIENT_COLUMNS, ImageSheet, is_image, list_images
+from ...data.image_sheet import PATIENT_COLUMNS, ImageSheet, Picture, is_image, list_images
 from ...data.numbers import is_missing
-from ...data.sheet import GROUP
+from ...data.sheet import GROUP, text_of_cell
 from ...errors import FederatedError
 
 # Names of folders that divide a data set, and are no classes.
 SPLITS = {"train", "training", "test", "testing", "val", "valid", "validation"}
+# Of one kind.
+MAX_NOTES = 10
 LAYOUT = "Put the images in a subfolder for each class, or give a table with the columns path and label"
 
 
@@ -46,6 +50,34 @@ def sample_labels(path: Path, answers: Mapping[str, str]) -> dict[str, int]:
     return dict(sorted(counts.items()))
 
 
+def label_notes(sheet: ImageSheet, labels: Mapping[int, int], names: Sequence[str]) -> Iterator[str]:
+    """The images of each label, and what to do about unknown labels. `labels` has the known ones by line."""
+    counts = Counter(labels.values())
+    yield f"Images by label: {listed([f'{name} {counts[index]:,}' for index, name in enumerate(names)], 40)}."
+    cells = (text_of_cell(row.get(sheet.found["label"])).strip() for line, row in sheet.rows if line not in labels)
+    for cell, count in Counter(filter(None, cells)).most_common(MAX_NOTES):
+        (meant,) = get_close_matches(cell, names, 1) or ["LABEL"]
+        option = shlex.quote(f"label:{cell}={meant}")
+        yield f'Images with the unknown label "{cell}": {count:,}. To use them, rename it or add --map {option}.'
+
+
+def duplicate_notes(examples: Collection[tuple[Picture, int]]) -> Iterator[str]:
+    copies: dict[Picture, list[tuple[str, int]]] = {}
+    for picture, label in examples:
+        copies.setdefault(picture, []).append((picture.name, label))
+    if len(copies) < len(examples):
+        yield f"Duplicates of another image: {len(examples) - len(copies):,}."
+    conflicts = [files for files in copies.values() if len({label for _, label in files}) > 1]
+    for files in conflicts[:MAX_NOTES]:
+        yield f"Warning: the same image has different labels: {listed([name for name, _ in files], 5)}."
+    if len(conflicts) > MAX_NOTES:
+        yield f"Other images with different labels: {len(conflicts) - MAX_NOTES:,}."
+
+
+def listed(items: Sequence[str], limit: int) -> str:
+    return ", ".join(items[:limit]) + (f" and {len(items) - limit:,} more" if len(items) > limit else "")
+
+
 def add_dicom_patients(sheet: ImageSheet, patients: Mapping[int, str]) -> None:
     """As the column "patient", unless the site has its own."""
     if not patients or any(sheet.matches(name) for name in PATIENT_COLUMNS):
@@ -56,7 +88,7 @@ def add_dicom_patients(sheet: ImageSheet, patients: Mapping[int, str]) -> None:
     sheet.columns.append("patient")
     for line, row in sheet.rows:
         row["patient"] = patients.get(line)
-    sheet.notes.append('The column "patient" is the PatientID of the DICOM files.')
+    sheet.notes.append("Patients are told apart by the PatientID of the DICOM files.")
 
 
 def merge_patients(sheet: ImageSheet, column: str) -> None:

@@ -33,7 +33,7 @@ from ..classifier.labels import row_labels
 from ..recipe import Examples
 from .contact_sheet import as_seen, contact_sheet
 from .encoder import check_encoder, embedding_norm, is_last_layer
-from .labels import add_dicom_patients, check_layout, merge_patients
+from .labels import add_dicom_patients, check_layout, duplicate_notes, label_notes, merge_patients
 
 
 class ImageClassifier(Classifier):
@@ -91,11 +91,12 @@ class ImageClassifier(Classifier):
         # Without a salt, hold_out() would split like version 0.3.0, which ignores split_keys().
         self.split_salt = self.split_salt or ""
         examples = self.hold_out(sheet, found, left_out)
-        pictures = {picture for picture, _ in found.values()}
-        self.restore_embeddings(pictures)
-        copies = len(found) - len(pictures)
-        note = f"Duplicates of another image: {copies:,}." if copies else ""
-        examples.note = "\n".join(filter(None, [note, *self.notes_on_statistics(examples)]))
+        self.restore_embeddings(picture for picture, _ in found.values())
+        notes = [*label_notes(sheet, labels, self.class_names), *duplicate_notes(found.values())]
+        if "subfolder" in sheet.columns and GROUP not in sheet.answers and not self.protects_persons:
+            notes.append("If the folders inside each class are patients, add --group subfolder.")
+        # The creator's labels must not begin a line of their own.
+        examples.note = "\n".join(map(one_line, [*notes, *self.notes_on_statistics(examples)]))
         return examples
 
     def group_column(self, sheet: Sheet) -> str | None:
