@@ -190,11 +190,19 @@ def test_doubtful_labels_are_pointed_out(base, scans):
     assert "green 20" in dataset.load(recipe_on(base), scans, {"map:label:grean": "green"})[1].note
 
 
+def test_a_private_workload_uses_an_image_once(base, scans):
+    (scans / "red/z.png").symlink_to("smith-0.png")
+    data = dataset.load(recipe_of(with_privacy(recipe_on(base).training, 3, {}), "north"), scans, {})[1]
+    assert {line.name: reason for line, reason in data.left_out.items()} == {"red/z.png": "a duplicate"}
+    assert len(data.trained) + len(data.held_out) == 60
+
+
 def test_dicom_files_name_their_patients(base, tmp_path):
     def write(patients):
         for number in range(24):
             (folder := tmp_path / LABELS[number % 2]).mkdir(exist_ok=True)
-            edited(folder / str(number), "MR_small.dcm", PatientID=f"P{number % patients}", WindowWidth=900 + number)
+            patient = f"{'Pp'[number % 2]}{number % patients}"
+            edited(folder / str(number), "MR_small.dcm", PatientID=patient, WindowWidth=900 + number)
         trained, held_out = sides(recipe_on(base), tmp_path)
         return [{int(name.partition("/")[2]) % 3 for name in side} for side in (trained, held_out)]
 
@@ -258,11 +266,16 @@ def test_three_commands(clinic, base, scans, tmp_path, monkeypatch):  # noqa: F8
     clinic.home, clinic.file = type(clinic.home)(name), scans
     create = ["workload", "create", name, "--recipe", "image", "--base", base, "--dsn", clinic.cluster.dsn("alice")]
     assert "has no subfolders with images" in clinic.fed(*create, "--like", "scans/red", status=1)
-    assert "blue (1), green (1), red (1)" in clinic.fed(*create, "--like", write_images(tmp_path / "samples", 1))
+    create += ["--like", write_images(tmp_path / "samples", 1)]
+    with monkeypatch.context() as patch:
+        patch.setattr("sys.stdin.isatty", lambda: True)
+        patch.setattr("builtins.input", lambda _: "n")
+        assert "No workload was created" in clinic.fed(*create)
+        assert "blue (1), green (1), red (1)" in clinic.fed(*create, "--yes")
     (scans / "red/smith.txt").write_text("text")
     invitation = clinic.invitation()
     said = clinic.fed("join", *invitation, "--dry-run")
-    assert "61 examples, 1 left out" in said and "red/smith.txt: not a PNG" in said and "as 16 x 16 pixels" in said
+    assert "61 in all, 1 left out" in said and "red/smith.txt: not a PNG" in said and "as 16 x 16 pixels" in said
     assert (tmp_path / "cells-contact-sheet.png").exists() and not clinic.home.folder.exists()
 
     def stop_when_done(*_):

@@ -20,7 +20,7 @@ from ..data import Question
 from ..data.mapping import parse_maps
 from ..errors import FederatedError
 from .connection import add_answers, add_maps, connection_options, settle
-from .options import given_options, warn_ignored
+from .options import given_options
 
 T = TypeVar("T")
 VISIBLE = (
@@ -50,7 +50,7 @@ def add_options(create: argparse.ArgumentParser) -> None:
     table.add_argument(
         "--draft", type=Path, metavar="FILE", help="write the draft to a file instead of creating the workload"
     )
-    table.add_argument("--yes", action="store_true", help="do not offer to edit the draft")
+    table.add_argument("--yes", action="store_true", help="accept the draft without being asked")
 
 
 def unused_option(given: argparse.Namespace, options: Mapping[str, Any]) -> str | None:
@@ -100,11 +100,16 @@ def drafted(given: argparse.Namespace, options: Mapping[str, Any]) -> dict[str, 
     return {**result.options, **chosen}
 
 
-def with_labels(given: argparse.Namespace, options: Mapping[str, Any]) -> dict[str, Any]:
-    """The options of the recipe `image` with the sample's labels, which are shown."""
+def with_columns(given: argparse.Namespace, options: Mapping[str, Any]) -> dict[str, Any] | None:
+    """The options of the recipe `table`, after any edits. None if the user declines."""
+    draft = drafted(given, options)
+    return reviewed(draft) if sys.stdin.isatty() and not given.yes else draft
+
+
+def with_labels(given: argparse.Namespace, options: Mapping[str, Any]) -> dict[str, Any] | None:
+    """The options of the recipe `image` with the sample's labels, which are shown. None if the user declines."""
     from ..recipes import recipe_class
 
-    warn_ignored(given, 'with the recipe "image"', "--yes")
     # Says what to install if a library is missing.
     recipe_class("image")
     from ..recipes.image.labels import sample_labels
@@ -112,6 +117,9 @@ def with_labels(given: argparse.Namespace, options: Mapping[str, Any]) -> dict[s
     counts = answering(given, partial(sample_labels, given.like))
     print(one_line(f"Labels in {given.like}: {', '.join(f'{label} ({count:,})' for label, count in counts.items())}."))
     print("Invited sites will see the labels, but nothing else of the sample.")
+    # Subfolders may turn out to be named after patients.
+    if sys.stdin.isatty() and not given.yes and input("Create the workload? [y/N] ").strip().lower()[:1] != "y":
+        return None
     return {**options, "labels": list(counts)}
 
 

@@ -82,15 +82,12 @@ def create(options: argparse.Namespace, own: dict[str, Any]) -> dict[str, Any] |
     config = pairs("--config", options.config)
     # Before anybody edits a draft.
     server = server_of(options)
-    if options.like and options.recipe == "image":
-        own = drafting.with_labels(options, own)
-    elif options.like:
-        own = drafting.drafted(options, own)
-        if sys.stdin.isatty() and not options.yes:
-            if (edited := drafting.reviewed(own)) is None:
-                print("No workload was created.")
-                return None
-            own = edited
+    if options.like:
+        draft = drafting.with_labels if options.recipe == "image" else drafting.with_columns
+        if (accepted := draft(options, own)) is None:
+            print("No workload was created.")
+            return None
+        own = accepted
     version = server.create(
         options.name,
         options.recipe,

@@ -5,6 +5,7 @@ from __future__ import annotations
 import hashlib
 import json
 import os
+import re
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from pathlib import Path
@@ -14,7 +15,7 @@ from tqdm.auto import tqdm
 
 from ..errors import FederatedError
 from .cache import Cache
-from .classes import LABEL_COLUMNS
+from .classes import LABEL_COLUMNS, plain_class
 from .folders import files_in
 from .images import Unusable, decode, format_of, is_named_image
 from .numbers import is_missing
@@ -24,6 +25,7 @@ from .sheet import FileLine, Row, Sheet, text_of_cell
 PATH_COLUMNS = ("path", "file", "filename", "file name", "filepath", "file path", "image", "image path")
 PATIENT_COLUMNS = ("patient", "patient id", "patientid", "subject", "subject id")
 COLUMNS = (*PATH_COLUMNS, *LABEL_COLUMNS)
+DRIVE = re.compile(r"[A-Za-z]:[\\/]")
 
 
 @dataclass(frozen=True)
@@ -95,7 +97,8 @@ def of_folder(folder: Path, answers: Mapping[str, str]) -> ImageSheet:
             **dict(zip(("label", "subfolder"), name.split("/")[:-1], strict=False)),
         }
         sheet.columns += [column for column in values if column not in sheet.columns]
-        sheet.add(number, name, values, path, "hidden" if path.name.startswith(".") else "")
+        problem = "an unreadable folder, or a link to a folder that contains it" if os.path.isdir(path) else ""
+        sheet.add(number, name, values, path, "hidden" if path.name.startswith(".") else problem)
     if not sheet.rows:
         raise FederatedError(f'the folder "{folder}" has no images')
     return sheet
@@ -111,13 +114,15 @@ def of_table(table: Sheet, folder: Path) -> ImageSheet:
             sheet.rejected.append((Row(line, row), "no path"))
         else:
             # The table may have been written on Windows.
-            sheet.add(line, f"{name} (line {line})", row, folder / name.replace("\\", "/"))
+            problem = "a path on a Windows drive; make it relative to the table's folder" * bool(DRIVE.match(name))
+            sheet.add(line, f"{name} (line {line})", row, folder / name.replace("\\", "/"), problem)
     return sheet
 
 
 def scan(sheet: ImageSheet, cache: Cache) -> dict[int, str]:
     """Decodes each new file, one at a time. Returns a pseudonym of the patient for each line whose file names one."""
-    known, seen, patients = cache.load(), {}, {}
+    known, patients = cache.load(), {}
+    seen: dict[str, str] = {}
     for row in tqdm(sheet.rows, "reading images", unit=" files", disable=None, leave=False, delay=2):
         path = sheet.paths[row.line]
         try:
@@ -140,6 +145,8 @@ def scan(sheet: ImageSheet, cache: Cache) -> dict[int, str]:
 
 def describe(path: Path) -> str:
     image, patient = decode(path)
+    # As the cells of a group column are compared.
+    patient = plain_class(patient).casefold()
     return f"{pixel_digest(image)} {patient and hashlib.sha256(patient.encode(errors='replace')).hexdigest()[:16]}"
 
 

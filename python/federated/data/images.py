@@ -40,11 +40,7 @@ def format_of(path: Path) -> str:
     try:
         facts = path.stat()
         if not stat.S_ISREG(facts.st_mode):
-            raise Unusable(
-                "an unreadable folder, or a link to a folder that contains it"
-                if path.is_dir()
-                else "not a regular file"
-            )
+            raise Unusable("a folder, not an image" if path.is_dir() else "not a regular file")
         with path.open("rb") as file:
             head = file.read(132)
     except (OSError, ValueError) as error:

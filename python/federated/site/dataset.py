@@ -111,7 +111,8 @@ def summary_of(readings: Iterable[Reading], recipe: Recipe, seconds: float) -> d
 def account(sheet: Sheet, examples: Examples) -> Iterator[str]:
     """The lines that tell a site what became of its file."""
     total = len(examples.trained) + len(examples.held_out) + len(examples.left_out)
-    lines = [f"Your {'files' if sheet.digest else 'file'}: {total:,} examples, {len(examples.left_out):,} left out."]
+    what = f"files: {total:,} in all" if sheet.digest else f"file: {total:,} examples"
+    lines = [f"Your {what}, {len(examples.left_out):,} left out."]
     causes = by_cause(examples.left_out.items())
     lines += [f"    {cause}" for cause in causes[:20]]
     if len(causes) > 20:

@@ -35,6 +35,8 @@ from .contact_sheet import as_seen, contact_sheet
 from .encoder import check_encoder, embedding_norm, is_last_layer
 from .labels import add_dicom_patients, check_layout, duplicate_notes, label_notes, merge_patients
 
+FEW_HELD_OUT = 10
+
 
 class ImageClassifier(Classifier):
     """A head on the embeddings of an image encoder."""
@@ -65,8 +67,8 @@ class ImageClassifier(Classifier):
         config = self.labelled_config()
         if hasattr(config, "drop_path_rate"):
             config.drop_path_rate = 0.0
-        kind, options = AutoModelForImageClassification, {"ignore_mismatched_sizes": True, "may_lack": is_last_layer}
-        options["config"] = config
+        kind = AutoModelForImageClassification
+        options: dict[str, Any] = {"config": config, "ignore_mismatched_sizes": True, "may_lack": is_last_layer}
         classifier = load(kind, self.folder, **options) if for_export else self.load_base(kind, True, **options)
         check_encoder(classifier, self.given["rank"])
         return classifier
@@ -85,6 +87,12 @@ class ImageClassifier(Classifier):
         assert isinstance(sheet, ImageSheet)
         labels, left_out = row_labels(sheet, self.labels, self.class_names)
         found = {line: (sheet.pictures[line], label) for line, label in labels.items()}
+        notes = [*label_notes(sheet, labels, self.class_names), *duplicate_notes(found.values())]
+        if self.privacy and not self.protects_persons:
+            # Each copy would add to the image's epsilon.
+            first = {picture: line for line, (picture, _) in reversed(found.items())}
+            left_out |= {line: "a duplicate" for line, (picture, _) in found.items() if first[picture] != line}
+            found = {line: example for line, example in found.items() if line not in left_out}
         # Under record-level privacy no example may change sides because of another one.
         if not self.privacy and (column := self.group_column(sheet)):
             merge_patients(sheet, column)
@@ -92,12 +100,17 @@ class ImageClassifier(Classifier):
         self.split_salt = self.split_salt or ""
         examples = self.hold_out(sheet, found, left_out)
         self.restore_embeddings(picture for picture, _ in found.values())
-        notes = [*label_notes(sheet, labels, self.class_names), *duplicate_notes(found.values())]
-        if "subfolder" in sheet.columns and GROUP not in sheet.answers and not self.protects_persons:
-            notes.append("If the folders inside each class are patients, add --group subfolder.")
+        notes += self.advice(sheet, examples)
         # The creator's labels must not begin a line of their own.
         examples.note = "\n".join(map(one_line, [*notes, *self.notes_on_statistics(examples)]))
         return examples
+
+    def advice(self, sheet: Sheet, examples: Examples) -> Iterator[str]:
+        if "subfolder" in sheet.columns and GROUP not in sheet.answers and not self.protects_persons:
+            yield "If the folders inside each class are patients, add --group subfolder."
+        if len(examples.held_out) < FEW_HELD_OUT:
+            yield f"Held-out images: only {len(examples.held_out)}, so this site's metrics will say little."
+        yield "Images, file names and metadata are not sent. With --dry-run, a contact sheet shows what the model sees."
 
     def group_column(self, sheet: Sheet) -> str | None:
         if sheet.answers.get(GROUP) == "none" and not self.protects_persons:
