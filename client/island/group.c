@@ -182,7 +182,8 @@ workloads_changed(Group *group)
 	return changed;
 }
 
-static void
+/* Returns whether the trusted keys have changed. */
+static bool
 share_trust(Group *group)
 {
 	FedIsland  *lead = group->lead;
@@ -192,12 +193,13 @@ share_trust(Group *group)
 		fed_log_error("could not add the members' keys to the trust file", &why);
 	group->has_new_keys = false;
 	if (!fed_keys_reload(&lead->keys, &lead->member))
-		return;
+		return false;
 	for (size_t i = 0; i < group->members.n; i++)
 	{
 		group->members.all[i]->island.member.trust = lead->member.trust;
 		group->members.all[i]->island.keys.reported = false;
 	}
+	return true;
 }
 
 static bool
@@ -206,7 +208,7 @@ attend_members(Group *group, FedError *err)
 	bool		has_new_workloads = workloads_changed(group);
 	bool		ok = true;
 
-	share_trust(group);
+	(void) share_trust(group);
 	for (size_t i = 0; ok && i < group->members.n; i++)
 	{
 		FedGroupMember *member = group->members.all[i];
@@ -218,8 +220,8 @@ attend_members(Group *group, FedError *err)
 		ok = attend_member(group, member, has_new_workloads, &why) || set_aside(group, member, &why, err);
 	}
 	act_as(group, NULL);
-	share_trust(group);
-	return ok;
+	/* Members that joined early have yet to report the keys of the later ones. */
+	return ok && (!share_trust(group) || attend_members(group, err));
 }
 
 static void
