@@ -160,7 +160,7 @@ class Trainer:
         self.recipe = recipe_of(training)
         self.model = module_model(self.recipe.build())
         self.first = weights_of(self.model, sorted(self.model.travels()))
-        sheets = (Sheet(list(own.columns), [Row(*row) for row in enumerate(own.to_dict("records"))]) for _, own in rows.groupby("tenant_id"))
+        sheets = (Sheet(list(own.columns), [Row(line, dict(zip(own.columns, cells))) for line, cells in enumerate(own.to_numpy())]) for _, own in rows.groupby("tenant_id"))
         self.tenants = [self.recipe.examples(sheet) for sheet in sheets]
 
     def turn(self, weights: Arrays, data: Examples, number: int) -> Arrays:
@@ -215,13 +215,17 @@ def flower_figures(data: Path, tenants: int) -> Figures:
         clocks.append(np.array([time.monotonic(), cpu_seconds(psutil.Process())]))
         peaks.append(memory(psutil.Process()))
 
+    def count(results: list[Any]) -> dict[str, Any]:
+        counts.append(len(results))
+        return {}
+
     clocks: list[Any] = []
     peaks: list[int] = []
+    counts: list[int] = []
     model = module_model(recipe_of(workload("table", data, tenants)[0]).build())
     first = ndarrays_to_parameters(list(weights_of(model, sorted(model.travels())).values()))
     strategy = FedAvg(fraction_evaluate=0, min_fit_clients=tenants, min_available_clients=tenants, accept_failures=False, initial_parameters=first,
-                      evaluate_fn=measure, on_fit_config_fn=lambda number: {"round": number}, fit_metrics_aggregation_fn=lambda all_: counts.append(len(all_)) or {})
-    counts: list[int] = []
+                      evaluate_fn=measure, on_fit_config_fn=lambda number: {"round": number}, fit_metrics_aggregation_fn=count)
     server = ServerApp(server_fn=lambda _: ServerAppComponents(strategy=strategy, config=ServerConfig(num_rounds=ROUNDS)))
     backend: Any = {"client_resources": {"num_cpus": 1, "num_gpus": 0}, "init_args": {"num_cpus": 1, "include_dashboard": False, "_node_ip_address": "127.0.0.1"}}
     # Ray's API server queries the metadata addresses of cloud providers, even without dashboard and usage statistics.
