@@ -84,7 +84,8 @@ test('a session, a page or a workload’s sessions that do not exist', async ({ 
 });
 
 test('many participants are summarised', async ({ page, finished: { id } }) => {
-  await page.route(`**/api/v1/federated/sessions/${id}`, async (route) => {
+  const isDocument = (url: URL) => url.pathname === `/api/v1/federated/sessions/${id}` || url.pathname === '/rpc/session';
+  await page.route(isDocument, async (route) => {
     const session = (await (await route.fetch()).json()) as { participants: object[] };
     const participants = Array.from({ length: 200 }, (_, n) => ({ ...session.participants[0], host_id: `shop.tenant-${n}`, ...(n < 2 ? { status: 'dropped', reason: 'left' } : {}) }));
     await route.fulfill({ json: { ...session, participants } });
@@ -96,6 +97,7 @@ test('many participants are summarised', async ({ page, finished: { id } }) => {
   await expectGoodLooks(page, 'crowd');
   await page.getByLabel('Find an Island').fill('-177');
   await expect(cards(page).getByRole('heading')).toHaveText(['shop.tenant-177']);
+  await page.unrouteAll({ behavior: 'ignoreErrors' });
 });
 
 test('sessions are found by a part of their name, sorted, and laid over each other', async ({ page, request, finished: { id } }) => {
