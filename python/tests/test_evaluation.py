@@ -19,7 +19,7 @@ from federated._client.display import picture, words
 from federated._client.tables import Table
 from federated._island.worker import with_count
 from federated.data import read
-from federated.recipes import RECIPES, Examples, add_evaluation, recipe_of
+from federated.recipes import Examples, add_evaluation, recipe_of
 from federated.site.running import Site
 
 MODES: dict[str, dict[str, Any]] = {
@@ -151,7 +151,7 @@ def tiny_base(name: str, folder: Path) -> str:
 
 
 @pytest.mark.filterwarnings("ignore::UserWarning")  # of weak noise, and of metrics that a few examples leave undefined
-@pytest.mark.parametrize("name", RECIPES)
+@pytest.mark.parametrize("name", ROWS)
 def test_every_recipe_with_noise_masks_both_and_neither(
     name: str, cluster: Any, server: federated.Server, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
