@@ -62,4 +62,3 @@ CREATE TABLE federated.record_charges (
 );
 CREATE INDEX ON federated.record_charges (workload_id);
 DROP FUNCTION IF EXISTS @extschema@.federated_accept_workload(bigint, bigint), federated.complete_config(jsonb, federated.workloads);
-DROP FUNCTION IF EXISTS federated.island_states(), federated_api.island_states();

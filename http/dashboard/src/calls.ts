@@ -217,7 +217,14 @@ export const hasInstaller = (): Promise<boolean> =>
     () => false,
   );
 
-export const listIslands = (signal: AbortSignal): Promise<IslandRow[]> => get('/rpc/island_states', { signal });
+const listMemberships = (signal: AbortSignal): Promise<Pick<IslandRow, 'host_id' | 'group_name' | 'max_islands' | 'retired_at'>[]> =>
+  getRows('/islands', Infinity, { select: 'host_id,group_name,max_islands,retired_at' }, signal);
+
+export async function listIslands(signal: AbortSignal): Promise<IslandRow[]> {
+  const [states, memberships] = await Promise.all([get<IslandRow[]>('/rpc/island_states', { signal }), listMemberships(signal)]);
+  const byName = new Map(memberships.map((membership) => [membership.host_id, membership]));
+  return states.map((state) => ({ ...byName.get(state.host_id), ...state }));
+}
 
 export const listHealth = (signal: AbortSignal): Promise<Check[]> => get('/rpc/health', { signal });
 

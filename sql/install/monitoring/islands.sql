@@ -44,7 +44,7 @@ COMMENT ON FUNCTION federated.newest_measures() IS
 -- Without the compiler, as metrics().
 CREATE OR REPLACE FUNCTION federated.island_states()
 RETURNS TABLE (host_id text, state text, registered_at timestamptz, last_seen timestamptz, suspend_reason text, client text,
-			   removable boolean, workloads json, measured json, problem json, group_name text, max_islands integer, retired_at timestamptz)
+			   removable boolean, workloads json, measured json, problem json)
 LANGUAGE plpgsql STABLE SECURITY DEFINER
 SET search_path = pg_catalog, pg_temp
 SET jit = off
@@ -71,7 +71,7 @@ BEGIN
 		   NOT EXISTS (SELECT FROM federated.participants took_part WHERE took_part.island_id = i.id)
 			   AND NOT EXISTS (SELECT FROM federated.accounts own JOIN federated.ledger l ON l.from_account = own.id OR l.to_account = own.id
 							   WHERE own.kind = 'island' AND own.holder = i.host_id),
-		   coalesce(a.workloads, '[]'), m.measured, p.problem, i.group_name, i.max_islands, i.retired_at
+		   coalesce(a.workloads, '[]'), m.measured, p.problem
 	FROM federated.islands i LEFT JOIN federated.heartbeats h ON h.island_id = i.id LEFT JOIN federated.last_calls() called ON called.island_id = i.id
 	LEFT JOIN accepted a ON a.island_id = i.id LEFT JOIN federated.newest_measures() m ON m.island_id = i.id
 	LEFT JOIN federated.newest_problems() p ON p.island_id = i.id

@@ -86,7 +86,7 @@ SELECT federated.define_endpoint('health', '', 'TABLE ("check" text, ok boolean,
 	RETURN QUERY SELECT * FROM federated.health();$$);
 
 SELECT federated.define_endpoint('island_states', '',
-	'TABLE (host_id text, state text, registered_at timestamptz, last_seen timestamptz, suspend_reason text, client text, removable boolean, workloads json, measured json, problem json, group_name text, max_islands integer, retired_at timestamptz)',
+	'TABLE (host_id text, state text, registered_at timestamptz, last_seen timestamptz, suspend_reason text, client text, removable boolean, workloads json, measured json, problem json)',
 	'STABLE', '{admin,viewer}', 'Status of each Island: connection state, workloads that it can or cannot train, data'
 		' summary, and last error', $$
 	RETURN QUERY SELECT * FROM federated.island_states();$$);
