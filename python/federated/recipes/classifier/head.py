@@ -64,7 +64,7 @@ class Statistics(nn.Module):
         """False for zeros, and for noise alone."""
         return float(self.shares.sum()) > 10 * self.noise() * math.sqrt(len(self.shares))
 
-    def start(self) -> Start:
+    def start(self, max_shrinkage: float) -> Start:
         total = float(self.shares.sum())
         shares, sums, products = (part.cpu().double() / total for part in (self.shares, self.sums, self.products))
         width, centre = len(products), sums.sum(0)
@@ -72,7 +72,8 @@ class Statistics(nn.Module):
         means = torch.where(is_present[:, None], sums / shares[:, None], centre)
         # The fewer examples there are for each dimension, the less their covariance is trusted.
         scarcity = width * max(0.0, float(self.scarcity) / total)
-        whitening = inverse_root(products - means.T @ sums, max(MIN_SHRINKAGE, scarcity / (1 + scarcity)))
+        shrinkage = min(max_shrinkage, max(MIN_SHRINKAGE, scarcity / (1 + scarcity)))
+        whitening = inverse_root(products - means.T @ sums, shrinkage)
         variance = float((whitening @ (products - torch.outer(centre, centre)) @ whitening).trace().clamp(min=1))
         whitening /= math.sqrt(variance)
         means = (means - centre) @ whitening
@@ -97,8 +98,9 @@ def inverse_root(covariance: Tensor, shrinkage: float) -> Tensor:
 class Head(nn.Module):
     """An affine map from embeddings to logits, or without `has_bias` a linear one."""
 
-    def __init__(self, classes: int, width: int, has_bias: bool = True) -> None:
+    def __init__(self, classes: int, width: int, has_bias: bool = True, max_shrinkage: float = 1.0) -> None:
         super().__init__()
+        self.max_shrinkage = max_shrinkage
         self.statistics = Statistics(classes, width)
         self.weight = nn.Parameter(torch.zeros(classes, width))
         self.bias = nn.Parameter(torch.zeros(classes))
@@ -114,7 +116,7 @@ class Head(nn.Module):
         """Derived again only after the statistics were written to."""
         state = [number for part in self.statistics.buffers() for number in (part.data_ptr(), part._version)]
         if state != self.known[0]:
-            self.known = (state, self.statistics.start() if self.statistics.are_measured() else None)
+            self.known = (state, self.statistics.start(self.max_shrinkage) if self.statistics.are_measured() else None)
         return self.known[1]
 
     def forward(self, embeddings: Tensor) -> Tensor:

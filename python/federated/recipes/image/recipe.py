@@ -8,7 +8,7 @@ import math
 import os
 import sys
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from functools import cached_property
+from functools import cached_property, partial
 from pathlib import Path
 from typing import Any, ClassVar
 
@@ -36,6 +36,8 @@ from .encoder import check_encoder, embedding_norm, is_last_layer
 from .labels import add_dicom_patients, check_layout, duplicate_notes, label_notes, merge_patients
 
 FEW_HELD_OUT = 10
+# Embeddings of similar images vary in few directions, so even a few images say much about their covariance.
+MAX_SHRINKAGE = 0.5
 
 
 class ImageClassifier(Classifier):
@@ -74,7 +76,7 @@ class ImageClassifier(Classifier):
         return classifier
 
     def network(self, for_export: bool) -> Network:
-        head = CentredHead if self.privacy else Head
+        head = CentredHead if self.privacy else partial(Head, max_shrinkage=MAX_SHRINKAGE)
         return Network(self.load_classifier(for_export), 0.0, self.scale, ["classifier"], head, self.given["rank"])
 
     def read_data(self, path: Path, answers: Mapping[str, str]) -> Sheet:
