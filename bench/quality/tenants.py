@@ -275,7 +275,7 @@ def main() -> None:
             print(f"- {what}: {value:.3g}, at most {bound:g}: {'met' if value <= bound else 'MISSED'}", flush=True)
     # In a process of its own, so that the memory is Flower's alone.
     code = f"from quality.tenants import *; print(json.dumps(flower_figures(Path(sys.argv[1]), {count})))"
-    quiet = {**os.environ, "RAY_USAGE_STATS_ENABLED": "0", "FLWR_TELEMETRY_ENABLED": "0"}
+    quiet = {**os.environ, "RAY_USAGE_STATS_ENABLED": "0", "FLWR_TELEMETRY_ENABLED": "0", "FLWR_DISABLE_UPDATE_CHECK": "1", "RAY_ENABLE_WINDOWS_OR_OSX_CLUSTER": "0"}
     done = subprocess.run([sys.executable, "-c", code, given.data], env=quiet, stdout=subprocess.PIPE, text=True, check=True)
     results["table"]["Flower's simulation"] = json.loads(done.stdout.splitlines()[-1])
     show("table, beside Flower", results["table"])

@@ -17,6 +17,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
+from unittest import mock
 
 import psutil
 
@@ -102,7 +103,8 @@ class Scales(threading.Thread):
 
 def run(script: str, rounds: int, **env: str) -> Turn:
     began, times, said = time.monotonic(), [], []
-    command = [sys.executable, "-B", "-u", str(FOLDER / script), str(rounds)]
+    arguments = [__file__, "--flower", "--rounds"] if script == WAYS["Flower"] else [str(FOLDER / script)]
+    command = [sys.executable, "-B", "-u", *arguments, str(rounds)]
     with subprocess.Popen(
         command, env={**os.environ, **OFFLINE, **env}, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True
     ) as process:
@@ -127,6 +129,13 @@ def run(script: str, rounds: int, **env: str) -> Turn:
     )
 
 
+def run_flower(rounds: int) -> None:
+    """Without Ray's API server, which queries the metadata addresses of cloud providers even with OFFLINE."""
+    sys.argv = [str(FOLDER / WAYS["Flower"]), str(rounds)]
+    with mock.patch("ray._private.node.Node.start_api_server"):
+        runpy.run_path(sys.argv[0], run_name="__main__")
+
+
 def flower_bytes(rounds: int) -> None:
     """In a process of its own: the sizes of the messages between Flower's server and its nodes."""
     from flwr.common.serde import recorddict_to_proto
@@ -142,8 +151,7 @@ def flower_bytes(rounds: int) -> None:
     push, pull = InMemoryGrid.push_messages, InMemoryGrid.pull_messages
     InMemoryGrid.push_messages = lambda grid, messages: push(grid, weighed(messages))
     InMemoryGrid.pull_messages = lambda grid, ids: weighed(pull(grid, ids))
-    sys.argv = [WAYS["Flower"], str(rounds)]
-    runpy.run_path(str(FOLDER / WAYS["Flower"]), run_name="__main__")
+    run_flower(rounds)
     print(f"bytes={sum(sizes)}")
 
 
@@ -177,7 +185,10 @@ def main() -> None:
     parser.add_argument("--turns", type=int, default=3, help="number of runs; the medians are shown")
     parser.add_argument("--bytes", action="store_true", help="also count the bytes transferred; needs strace")
     parser.add_argument("--flower-bytes", action="store_true", help=argparse.SUPPRESS)
+    parser.add_argument("--flower", action="store_true", help=argparse.SUPPRESS)
     options = parser.parse_args()
+    if options.flower:
+        return run_flower(options.rounds)
     if options.flower_bytes:
         return flower_bytes(options.rounds)
     turns: dict[str, list[Turn]] = {way: [] for way in WAYS}
