@@ -1,6 +1,7 @@
 """What a benchmark found: figures with their spread, ratios with their aims; as Markdown and as JSON."""
 
 import json
+import sys
 from dataclasses import dataclass, field
 
 from lib.timing import median
@@ -32,6 +33,7 @@ class Report:
         rate = f"{gigabytes / middle:.2f}" if gigabytes else ""
         self.figures.append([label, f"{middle * 1000:.2f}", f"{min(seconds) * 1000:.2f} – {max(seconds) * 1000:.2f}",
                              len(seconds), rate])
+        print(f"{self.name}: {label}: {middle:.3f} s", file=sys.stderr, flush=True)  # a run can take minutes
         return middle
 
     def note(self, text):
