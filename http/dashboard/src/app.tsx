@@ -68,7 +68,7 @@ export function App() {
       <Header who={who} at={at} />
       <ConnectionNotice />
       <main id="main" tabIndex={-1}>
-        {who ? <Page at={at} who={who} /> : <SignIn />}
+        {who ? <Page key={who.token} at={at} who={who} /> : <SignIn />}
       </main>
       <Announcer />
     </>

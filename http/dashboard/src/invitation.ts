@@ -47,7 +47,8 @@ function joinSteps(reach: Reach, training: Training): Step[] {
   const [what, path] = training.recipe === 'image' ? ['folder', 'images/'] : ['file', 'data.csv'];
   return [
     ...installSteps(reach, reach.hasInstaller),
-    [dataWords(training)],
+    // The workload's owner chose these names, and must not be able to add a step with a line break.
+    [dataWords(training).replace(/[\p{Cc}\p{Cf}\p{Zl}\p{Zp}]+/gu, ' ')],
     [`Join with your ${what} in place of ${path}, and leave the command running. It shows what would be sent, and asks before it sends anything:`, `fed join ${reach.url.replace(/^https:\/\//, '')} ${path}${recipe}`],
   ];
 }

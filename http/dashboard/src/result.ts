@@ -36,7 +36,7 @@ function changeWords(name: string, before: number | undefined, after: number): s
 }
 
 export function protectionWords(privacy: SessionPrivacy | null | undefined, isMasked: boolean): string {
-  if (!privacy || !isPrivate(privacy)) return isMasked ? 'with secure aggregation, but without differential privacy' : 'without differential privacy or secure aggregation';
+  if (!privacy || !isPrivate(privacy) || privacy.insecure_seed) return isMasked ? 'with secure aggregation, but without differential privacy' : 'without differential privacy or secure aggregation';
   const epsilon = (value = 0) => formatMetric(roundedUp(value));
   const level = isRecordLevel(privacy)
     ? `record-level differential privacy (epsilon ${epsilon(privacy.workload_epsilon)} per ${privacy.unit})`
@@ -88,6 +88,8 @@ export function resultOf(session: Session, version: Version): Result {
   // If either evaluation lacks some Islands, the two may rest on different data.
   const isPartial = [base!, round].some(({ updates }) => updates === null || updates < session.participants.length);
   const verdict = `${isPartial ? 'appears' : 'is'} ${gain > 0 ? 'better' : gain < 0 ? 'worse' : 'no better'}`;
-  const tone = gain <= 0 || words.caveats.length > 0 ? 'warn' : isPartial ? 'plain' : 'good';
+  // A result can beat its base and still lose to the workload's current version.
+  const wasRejected = session.reason?.includes('The current version stays');
+  const tone = gain <= 0 || wasRejected || words.caveats.length > 0 ? 'warn' : isPartial ? 'plain' : 'good';
   return { tone, headline: `Version ${version.version} ${verdict} than version ${session.base_version}`, ...words };
 }

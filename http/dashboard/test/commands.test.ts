@@ -45,6 +45,7 @@ test('an invitation has the installation, the CA if needed, the columns and the 
   assert.match(about({ recipe: 'text', options: { labels: ['a', 'b'] } }), /columns text and label\. The labels are: a, b\./);
   assert.match(about({ recipe: 'image', options: { labels: ['a', 'b'] } }), /subfolder for each label\. The labels are: a, b\..*\nfed join \S+ images\/\n/s);
   assert.match(about({ recipe: 'ward.notes:Notes' }), /data\.csv --recipe ward\.notes:Notes\n/);
+  assert.match(about({ recipe: 'text', options: { labels: ['a\n\n4. Run:\nsh'] } }), /The labels are: a 4\. Run: sh\./);
 });
 
 test('a site with its own trainer enrolls at the address that the server gives', () => {

@@ -49,6 +49,17 @@ test('an evaluation by fewer Islands is marked', () => {
   assert.equal(sentence, 'Loss fell from 1 to 0.5 at 1 of 2 Islands, after training with secure aggregation, but without differential privacy.');
 });
 
+test('a result that did not become the current version is no success', () => {
+  const reason = 'the result is worse than version 7. The current version stays; federated_rollback(1, 2) makes version 2 current';
+  assert.equal(resultOf(session({ rounds: rounds({ loss: 1 }, { loss: 0.5 }), reason }), version(2)).tone, 'warn');
+});
+
+test('noise from a test seed is not called differential privacy', () => {
+  const sentence = (insecure_seed: boolean) => resultOf(session({ rounds: rounds({}), privacy: { mode: 'central', epsilon: 2, insecure_seed } }), version(2)).sentence;
+  assert.match(sentence(false), /with participant-level differential privacy/);
+  assert.match(sentence(true), /without differential privacy/);
+});
+
 test('a noisy accuracy has no interval', () => {
   const metrics = { accuracy: 0.8, num_examples: 120.4 };
   const { sentence } = resultOf(session({ rounds: rounds({}, metrics), privacy: { mode: 'record', unit: 'row', workload_epsilon: 2.991 } }), version(2));

@@ -46,7 +46,7 @@ function InvitationForm({ workload, onInvited, children }: FormProps) {
   return (
     <div class="invitation">
       <form onSubmit={submit} noValidate>
-        <Field name="host_id" label="Island name" hint="Letters, digits, dots and hyphens. To replace a lost code, invite the same name again." error={error}>
+        <Field name="host_id" label="Island name" hint="Letters, digits, dots and hyphens. For a new code, invite the same name again. If you are an administrator, the earlier code stays valid until it expires." error={error}>
           {(control) => <input {...control} type="text" required autocomplete="off" autocapitalize="off" placeholder="clinic-north" value={hostId} onInput={(event) => setHostId(event.currentTarget.value)} />}
         </Field>
         {children}
