@@ -28,6 +28,9 @@
 #define FIRST_REST 0.25
 #define FAILED_HEARTBEATS 6
 
+/* So many names of 100 bytes fit into the 64 kB that nginx allows for a request. */
+#define HEARTBEAT_BATCH 500
+
 typedef struct Group
 {
 	FedIsland  *lead;
@@ -74,7 +77,8 @@ send_heartbeats(void *arg)
 	t->patience = 0;
 	t->before_call = NULL;
 	/* The call that follows reports what is wrong. */
-	(void) fed_heartbeat_members(t, names, n, &(FedError) {0});
+	for (size_t sent = 0; sent == 0 || sent < n; sent += HEARTBEAT_BATCH)
+		(void) fed_heartbeat_members(t, names + sent, n - sent < HEARTBEAT_BATCH ? n - sent : HEARTBEAT_BATCH, &(FedError) {0});
 	t->before_call = send_heartbeats;
 	t->patience = patience;
 	t->member = member;

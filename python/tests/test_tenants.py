@@ -16,6 +16,7 @@ from collections.abc import Callable, Iterator
 from contextlib import ExitStack
 from pathlib import Path
 from typing import Any
+from unittest import mock
 
 import numpy as np
 import pytest
@@ -397,3 +398,37 @@ def test_each_tenant_has_its_own_privacy_budget() -> None:
     assert "number of tenants" not in " ".join(report.terms("acme", site.settings))
     with pytest.raises(FederatedError, match="--dataset cannot be used with --by"):
         budget.with_budget(site.settings, None, "ward")
+
+
+def test_another_column_gives_no_new_privacy_budget() -> None:
+    before = choices.with_options(choices.invited({"file": "a.sql", "workload": "w"}, 5), {"column": "id"})
+    assert choices.with_options(before, {"column": "name"})["tenants"]["column"] == "name"
+    budget.ledger().parent.mkdir(parents=True, exist_ok=True)
+    budget.ledger().write_text('{"workload": "w", "dataset": "tenant 7"}\n')
+    assert choices.with_options(before, {"column": "id"}) == before
+    with pytest.raises(FederatedError, match='--by cannot change from "id" to "name"'):
+        choices.with_options(before, {"column": "name"})
+
+
+def test_a_listed_tenant_without_rows_loses_its_tuned_model() -> None:
+    Path("list.csv").write_text("tenant\na\nb\n")
+    site = provider(write(table_rows("a", False) + table_rows("b", False), "age dose ill"), list="list.csv")
+    tuned = [tenant.home.folder / "comparison" for tenant in site.readable]
+    for folder in tuned:
+        folder.mkdir(parents=True)
+    site = provider(write(table_rows("a", False), "age dose ill"), list="list.csv")
+    site.record_data()
+    assert [folder.exists() for folder in tuned] == [True, False]
+
+
+def test_the_site_reads_as_a_tenant_that_may() -> None:
+    home = Home("acme")
+    home.create()
+    home.members = {f"acme.{name}": {} for name in ("over-the-cap", "suspended", "active")}
+    known = [
+        {"host_id": f"acme.{name}", "retired": False, "suspended": name == "suspended"}
+        for name in ("suspended", "active")
+    ]
+    way = mock.Mock(**{"tell.return_value": known})
+    home.reading(way)
+    way.acting_as.assert_called_once_with("acme.active")

@@ -71,16 +71,25 @@ def save_limit(home: Home, settings: Mapping[str, Any]) -> None:
         settings.get("budget", {}).pop("max_epsilon", None)
 
 
-def spent(total: str, **same: Any) -> float:
-    """The last value of a running total, among the rounds that have these values."""
+def entries() -> list[dict[str, Any]]:
     try:
         # The part after the last line break is empty, or was cut off by a crash.
-        entries = [json.loads(line) for line in ledger().read_text().split("\n")[:-1]]
+        return [json.loads(line) for line in ledger().read_text().split("\n")[:-1]]
     except FileNotFoundError:
-        return 0.0
+        return []
     except ValueError:
         raise FederatedError(f'the privacy ledger "{ledger()}" is damaged; restore the file from a backup') from None
-    totals = [entry[total] for entry in entries if total in entry and same.items() <= entry.items()]
+
+
+def tenants_have_spent(settings: Mapping[str, Any]) -> bool:
+    return any(
+        entry["workload"] == settings["workload"] and entry["dataset"].startswith("tenant ") for entry in entries()
+    )
+
+
+def spent(total: str, **same: Any) -> float:
+    """The last value of a running total, among the rounds that have these values."""
+    totals = [entry[total] for entry in entries() if total in entry and same.items() <= entry.items()]
     return float(totals[-1]) if totals else 0.0
 
 

@@ -94,8 +94,10 @@ class Home:
         """For sessions and models. A group reads them as one of its Islands, preferably the last that had a task."""
         if not (members := self.members):
             return contextlib.nullcontext()
-        last = self.status.get("last_member")
-        return way.acting_as(last if last in members else next(iter(members)))
+        # A tenant that is suspended or exceeds the cap can read nothing.
+        active = [one["host_id"] for one in way.tell("members") if not (one["retired"] or one["suspended"])]
+        usable, last = [host_id for host_id in active if host_id in members], self.status.get("last_member")
+        return way.acting_as(last if last in usable else next(iter(usable), None))
 
     def refuse_other(self, url: str, workload: str) -> None:
         """An Island that joins again would lose what it does already. Only a trial's workload may move."""

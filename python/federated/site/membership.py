@@ -78,7 +78,8 @@ def enroll(
     agree(home, settings)
     home.invitation.unlink()
     # fed would refuse a new workload that has the name of one that it accepted earlier.
-    (home.folder / "state/accepted.json").unlink(missing_ok=True)
+    for folder in (home.folder, *home.folder.glob("tenants/*")):
+        (folder / "state/accepted.json").unlink(missing_ok=True)
     if home.has_tenants:
         # Its Islands trust each other. fed status says if there are keys of other sites to verify.
         return

@@ -10,6 +10,7 @@ from typing import Any
 from ..._client.display import one_line
 from ...data.tenants import PLACEHOLDER
 from ...errors import FederatedError
+from .. import budget
 from ..consent import differences
 from ..dataset import is_query
 
@@ -40,6 +41,12 @@ def with_options(settings: Mapping[str, Any], given: Mapping[str, str | None]) -
     how = {key: value for key, value in {**settings["tenants"], **changed}.items() if value}
     if "column" not in how:
         raise FederatedError("the invitation is for many Islands; name the column of your tenants with --by COLUMN")
+    before = settings["tenants"].get("column", how["column"])
+    if how["column"] != before and budget.tenants_have_spent(settings):
+        raise FederatedError(
+            f'--by cannot change from "{before}" to "{how["column"]}": the tenants have spent privacy under their IDs,'
+            " and new IDs would give the same rows a new budget"
+        )
     for key in ("role", "setting"):
         if key in how and not is_query(settings["file"]):
             raise FederatedError(f"{OPTIONS[key]} needs a query in a .sql file")

@@ -46,6 +46,8 @@ class Tenant(Site):
         self.provider, self.name = provider, name
         self.error: Exception | None = None
         self.change: str | None = None
+        # --tenant-list names it, but it has no rows.
+        self.is_empty = False
         # Identifies the rows and the answers that the examples were made of.
         self.source: object = None
 
@@ -58,6 +60,7 @@ class Tenant(Site):
         self.settings = tenant_settings(self.provider.settings, {**self.home.own, "tenant": self.name})
         self.has_read, self.change = False, None
         self.error = sheet if isinstance(sheet, Exception) else None
+        self.is_empty = isinstance(sheet, Sheet) and not sheet.rows and not sheet.rejected
         if isinstance(sheet, Sheet):
             try:
                 self.make_examples(sheet)
@@ -99,6 +102,8 @@ class Tenant(Site):
             return
         is_new = self.settings.get("sha256") != self.home.own.get("sha256")
         self.home.settings = self.settings
+        if self.is_empty:
+            self.home.forget_data()
         if self.has_read and (is_new or facts):
             told = {**self.reading.counts, **facts, **({"declined": True} if self.change else {})}
             self.home.record(event="data", file=self.settings["file"], sha256=self.reading.sha256, **told)
