@@ -34,7 +34,7 @@ def measured(name: str, folder: Path, seed: int, is_quick: bool, results: Path) 
         # More answers, or the membership AUC would be mostly chance.
         return {**scores, **private_scores(name, datasets.medquad(folder, random, 30, 300), is_quick)}
     split = getattr(datasets, name)(folder, random)
-    scores = measure_text(split, seed, is_quick) if name == "banking77" else measure(split, seed)
+    scores = measure_text(split, seed, is_quick) if name == "banking77" else measure(split, seed, name == "heart" or not is_quick)
     return {**scores, **private_scores(name, split, is_quick)}
 
 
@@ -47,12 +47,13 @@ def requirements(name: str, means: Scores, is_quick: bool) -> Iterator[tuple[str
         yield "accuracy within 1 point of pooled logistic regression", ours["accuracy"], means["pooled, linear"]["accuracy"] - 0.01
     if name == "adult":
         yield "accuracy", ours["accuracy"], 0.845
-    if name in ("heart", "adult"):
+    if name == "heart" or (name == "adult" and not is_quick):
         yield "the promised config at most 2 points behind", means["federated, promised config"]["accuracy"], ours["accuracy"] - 0.02
     if name == "concrete":
         yield "R²", ours["R²"], 0.75
     if name == "banking77":
         yield "accuracy", ours["accuracy"], 0.9
+    if name == "banking77" and not is_quick:
         yield "accuracy with the promised config", means["federated, promised config"]["accuracy"], 0.9
     if name == "blood-cells":
         # The quick form trains on 5 images of each class instead of 100.

@@ -84,7 +84,7 @@ class Baselines:
         return scores
 
 
-def measure(split: Split, seed: int) -> Scores:
+def measure(split: Split, seed: int, with_promised: bool) -> Scores:
     training = drafted(split)
     sites = {name: examples_of(training, rows, name) for name, rows in split.sites.items()}
     used = sum(len(one.trained) + len(one.held_out) for one in sites.values()) / len(split.pooled)
@@ -94,7 +94,10 @@ def measure(split: Split, seed: int) -> Scores:
     # A row that the model refuses gets the answer that needs no model.
     mean = baselines.truth(split.pooled).mean()
     scores = {}
-    for name, config in (("federated", {}), ("federated, promised config", PROMISED)):
+    ways: dict[str, dict[str, Any]] = {"federated": {}}
+    if with_promised:
+        ways["federated, promised config"] = PROMISED
+    for name, config in ways.items():
         predictor.net = train(training, sites, seed, rounds=10, **config)
         predicted = [row[key] for row in predictor.predict(split.test.to_dict("records"))]
         answered = 1 - predicted.count(None) / len(predicted)

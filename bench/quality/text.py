@@ -59,8 +59,9 @@ def measure_text(split: Split, seed: int, is_quick: bool) -> Scores:
     recipe = recipe_for(tuple(sorted(set(split.test[split.target]))))
     sites = {name: examples_of(recipe.training, rows, name) for name, rows in split.sites.items()}
     test = [(text, recipe.labels.index(label)) for text, label in zip(split.test["text"], split.test[split.target])]
-    ways: dict[str, dict[str, Any]] = {"federated": {}, "federated, promised config": PROMISED}
+    ways: dict[str, dict[str, Any]] = {"federated": {}}
     if not is_quick:
+        ways["federated, promised config"] = PROMISED
         ways["federated, secure aggregation"] = {"secure_aggregation": True, "secagg_metric_bounds": {"evaluation": {"loss": 10}}}
         ways["federated, server momentum (no statistics)"] = {"algorithm": "fed_avgm"}
     scores = {name: federated_scores(recipe, sites, test, seed, **config) for name, config in ways.items()}

@@ -1,4 +1,4 @@
-# shellcheck shell=bash disable=SC2034 # globals shared with the other files here
+# shellcheck shell=bash disable=SC2034,SC2154 # globals shared with the other files here
 # Which parts the tests have. What a part does is the function part_NAME, in a file of parts/.
 #
 # They begin in this order: the longest first, so that none is left alone at the end.
@@ -14,12 +14,10 @@ parts_table() {
 		python     | ci    | installed http torch   | python/tests/test_*.py       | the Python package, installed from the tree: types, style, simulations on real servers
 		quality    | ci    | installed bench torch  |                              | bench/run quality --quick: the recipes' models on the public data sets in FEDERATED_DATA
 		chaos      | ci    | installed http         |                              | 10 runs of sessions while processes die, disks fill and the network fails
-		versions   | ci    | installed              |                              | warnings as errors, pg_regress and isolation specs on the newest PostgreSQL version of conda-forge (FEDERATED_POSTGRES_VERSIONS), where micromamba is installed
 		unit       | quick |                        | test/unit/*_test.c           | C functions of src/core, also with sanitizers
-		bench      | ci    | installed bench        |                              | bench/run --quick: that every benchmark runs, not how fast
 		client     | quick |                        | client/test/*_test.c         | the client library
 		secagg     | quick | installed              | test/secagg/test_*.py        | secure aggregation: the server against scripted Islands
-		demo       | ci    | installed              |                              | scripts/demo, also with psql, with secure aggregation, and with the hospitals
+		demo       | ci    | installed              |                              | scripts/demo, also with psql, with secure aggregation, and with another trainer
 		layers     | ci    |                        |                              | which file includes what (scripts/check-layers)
 		lint       | ci    |                        |                              | shellcheck, ruff, mypy and banned phrases
 		docs       | ci    | installed              |                              | tables of docs/reference, links, and the commands that README.md and docs/ print
@@ -38,12 +36,15 @@ parts_table() {
 		dashboard  | ci    | browser                | http/dashboard/test/*.test.ts | the dashboard: its build and its own tests; eslint and tsc, also of the tests in Chromium
 		setup      | ci    | http                   |                              | federated-setup in a temporary folder, with mocks for systemd, PostgreSQL and nginx
 		citus      | ci    | installed              | test/citus/*.pl              | models on several nodes: the same bytes, crashes; where Citus is installed
+		versions   | slow  | installed              |                              | warnings as errors, pg_regress and isolation specs on the newest PostgreSQL version of conda-forge (FEDERATED_POSTGRES_VERSIONS), where micromamba is installed
+		bench      | slow  | installed bench        |                              | bench/run --quick: that every benchmark runs, not how fast
+		hospitals  | slow  | installed              |                              | scripts/demo with the hospital example
 		kill       | slow  | installed              |                              | scripts/demo --kill
 		fuzz       | slow  | slow                   | test/fuzz/*_fuzz.c           | what reads bytes from outside, under libFuzzer, a minute each
 		torch      | slow  | installed torch        |                              | scripts/demo with the PyTorch trainer, and its drift
 		slow-tap   | slow  | installed http         |                              | the long forms of the TAP tests
 		slow-chaos | slow  | installed http         |                              | 1,000 runs like those of the part chaos
-		examples   | slow  | installed torch        |                              | those of the Python package at full length, servers for users who are not root, the oldest supported Flower
+		examples   | slow  | installed torch        |                              | the Python package's examples, models from the Hub, servers for users who are not root, the oldest supported Flower
 		oldest     | slow  | installed torch        |                              | the recipes with each library at the lower bound that the Python package declares
 		debian     | slow  | slow                   |                              | demo and tests in fresh chroots of Debian's suites (FEDERATED_TEST_SUITES)
 		packages   | slow  | slow browser           |                              | Debian's packages: built, checked, installed, used, upgraded and purged in fresh chroots (FEDERATED_PACKAGE_SUITES); a git clone, installed from source
@@ -59,6 +60,13 @@ parts_table() {
 # real Islands. Without --ci and --all the part tap has only these.
 server_tests=$(printf 'test/t/%s.pl ' 010_worker_lifecycle 013_standby 020_round_close 021_crash 025_dump_restore \
 	029_parallel 041_aggregation_crash 050_islands 073_webhooks 080_privacy 091_secagg_islands)
+
+# TAP tests that repeat a computation across sizes, instruction sets and processes. They take half of the part's time, so
+# --ci leaves them to --all.
+long_tests="014_memory|030_regions|040_reference|042_sizes|043_aggregation_memory|045_contribution|046_algorithms|048_accuracy"
+
+# ci_tests: the other TAP tests.
+ci_tests() { (cd "$top" && printf '%s\n' test/t/*.pl | grep -vE "/($long_tests)\.pl$" | tr '\n' ' '); }
 
 declare -A when_of=() needs_of=() files_of=() what_of=()
 all_parts=()

@@ -47,7 +47,8 @@ part_python() {
 		test_modules "$@"
 		return
 	fi
-	test_package "$dir" --numprocesses 2 --dist loadfile
+	# The part examples has the two files that are left out.
+	test_package "$dir" --numprocesses 2 --dist loadfile --ignore test_examples.py --ignore test_hub_models.py
 	cd "$top/python" || return
 	"$kept/bin/mypy" --cache-dir="$kept/mypy"
 	MYPYPATH=$top/python:$top/bench "$kept/bin/mypy" --cache-dir="$kept/mypy" --follow-imports=silent --ignore-missing-imports \
@@ -65,7 +66,7 @@ part_sites() {
 
 part_examples() {
 	local dir=$work/examples
-	FEDERATED_TEST_SLOW=1 test_package "$dir" -rP test_examples.py test_embedded.py
+	FEDERATED_TEST_SLOW=1 test_package "$dir" -rP test_examples.py test_embedded.py test_hub_models.py
 	# The part "python" has the newest Flower; this is the oldest that the package supports.
 	"$kept/bin/pip" install --quiet --target "$dir/oldest" flwr==1.21.0 2>&1
 	PYTHONPATH=$dir/oldest ../bin/python -m pytest -p no:cacheprovider test_flower.py

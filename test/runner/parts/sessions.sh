@@ -21,9 +21,6 @@ part_demo() {
 	"$top/scripts/demo" --secure | tee "$work/secure.log"
 	awk -v plain="$(accuracy_of "$work/plain.log")" -v secure="$(accuracy_of "$work/secure.log")" \
 		'BEGIN { exit !(secure >= plain - 0.005) }' || die "accuracy differs by secure aggregation"
-	"$top/scripts/demo" --example hospital
-	"$top/scripts/demo" --example hospital --secure
-	"$top/scripts/demo" --example hospital --plain
 	demo_own_trainer
 }
 
@@ -39,6 +36,12 @@ demo_own_trainer() {
 	grep -q '^ *2 .* accuracy 0\.[1-9]' "$dir/log" || die "no metrics of the last model"
 	! "$top/scripts/demo" --model base.safetensors --train 'echo no data here >&2; exit 3' 2>"$dir/errors" || die "a broken trainer passes"
 	grep -q 'no data here' "$dir/errors" || die "what the trainer said is not shown"
+}
+
+part_hospitals() {
+	"$top/scripts/demo" --example hospital
+	"$top/scripts/demo" --example hospital --secure
+	"$top/scripts/demo" --example hospital --plain
 }
 
 part_kill() { "$top/scripts/demo" --kill; }

@@ -78,7 +78,7 @@ check_version() {
 	installcheck versions REGRESS="$(after_setup "${tests[@]}")"
 }
 
-# CI has time only for the newest version. The other parts run on the oldest.
+# Only the newest version. The part postgres has all of them.
 part_versions() { conda_versions=${conda_versions##* } with_versions check_version; }
 
 part_postgres() {
