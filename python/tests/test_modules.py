@@ -230,3 +230,19 @@ def test_hugging_face_trainer(desk: Callable[..., Any], tmp_path: Path) -> None:
         assert trainer.state.global_step == 4, "each round is so many epochs, and begins at the beginning"
     assert set(at.result["evaluation"]) == {"loss"}
     assert at.result["training"]["loss"] > 0
+
+
+def test_another_island_may_begin_during_an_optimizer_step() -> None:
+    """As in another thread, at the worst moment."""
+    from contextlib import ExitStack
+
+    from torch.optim.optimizer import register_optimizer_step_post_hook
+
+    from federated.models import adapt
+
+    net, other = torch.nn.Linear(1, 1), adapt(torch.nn.Linear(1, 1))
+    with ExitStack() as stack:
+        stack.enter_context(register_optimizer_step_post_hook(lambda *_: stack.enter_context(other.counting_steps())))
+        with adapt(net).counting_steps() as steps:
+            torch.optim.SGD(net.parameters(), 0.1).step()
+    assert steps == [1]

@@ -18,6 +18,17 @@ from torch.optim.optimizer import register_optimizer_step_post_hook
 from ..errors import ModelError
 from .model import Arrays, Model, is_a, require, some
 
+step_counters: list[Callable[[torch.optim.Optimizer], None]] = []
+
+
+def count_step(optimizer: torch.optim.Optimizer, *_: Any) -> None:
+    for count in step_counters.copy():
+        count(optimizer)
+
+
+# Only once: PyTorch's hooks are global, and adding or removing one breaks an optimizer step in another thread.
+register_optimizer_step_post_hook(count_step)
+
 
 def bare(module: torch.nn.Module) -> torch.nn.Module:
     """Without what torch.compile() and parallel training wrap around it."""
@@ -203,12 +214,12 @@ class ModuleModel(Model):
         own = {id(parameter) for parameter in self.target.parameters()}
         steps: list[int] = []
 
-        def count(optimizer: torch.optim.Optimizer, *_: Any) -> None:
+        def count(optimizer: torch.optim.Optimizer) -> None:
             if any(id(parameter) in own for group in optimizer.param_groups for parameter in group["params"]):
                 steps.append(1)
 
-        hook = register_optimizer_step_post_hook(count)
+        step_counters.append(count)
         try:
             yield steps
         finally:
-            hook.remove()
+            step_counters.remove(count)
