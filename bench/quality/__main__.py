@@ -21,7 +21,7 @@ from quality.tables import Scores, measure
 from quality.text import measure_text
 
 # The number of seeds, in full and with --quick.
-SEEDS = {"heart": (10, 3), "adult": (3, 1), "concrete": (5, 1), "banking77": (3, 1), "blood-cells": (3, 1), "medquad": (2, 1)}
+SEEDS = {"heart": (10, 3), "adult": (3, 1), "concrete": (5, 1), "banking77": (3, 1), "blood-cells": (3, 1), "medquad": (2, 0)}
 
 
 def measured(name: str, folder: Path, seed: int, is_quick: bool, results: Path) -> Scores:
@@ -30,12 +30,12 @@ def measured(name: str, folder: Path, seed: int, is_quick: bool, results: Path) 
         split = datasets.images(folder, random, (5, 2) if is_quick else (None, None))
         return measure_images(split, seed, is_quick, results / f"{name}{'-quick' * is_quick}.sqlite")
     if name == "medquad":
-        scores = measure_chat(datasets.medquad(folder, random, 12, 250), seed, is_quick)
+        scores = measure_chat(datasets.medquad(folder, random, 12, 250), seed)
         # More answers, or the membership AUC would be mostly chance.
-        return {**scores, **private_scores(name, datasets.medquad(folder, random, 30, 300), is_quick)}
+        return {**scores, **private_scores(name, datasets.medquad(folder, random, 30, 300))}
     split = getattr(datasets, name)(folder, random)
     scores = measure_text(split, seed, is_quick) if name == "banking77" else measure(split, seed, name == "heart" or not is_quick)
-    return {**scores, **private_scores(name, split, is_quick)}
+    return scores if is_quick else {**scores, **private_scores(name, split)}
 
 
 def requirements(name: str, means: Scores, is_quick: bool) -> Iterator[tuple[str, float, float]]:
@@ -61,7 +61,6 @@ def requirements(name: str, means: Scores, is_quick: bool) -> Iterator[tuple[str
         yield "macro AUC", ours["AUC"], 0.8 if is_quick else 0.99
     if name == "medquad":
         yield "the loss falls below the base model's", means["base model"]["loss"] - ours["loss"], 0.01
-    if name == "medquad" and "pooled" in means:
         alone = statistics.fmean(scores["loss"] for way, scores in means.items() if way.endswith(" alone"))
         yield "the share of the gap from alone to pooled that is closed", (alone - ours["loss"]) / (alone - means["pooled"]["loss"]), 0.8
 
@@ -95,6 +94,8 @@ def main() -> int:
     given.results.mkdir(parents=True, exist_ok=True)
     results, met = {}, []
     for name, (files, source) in SOURCES.items():
+        if not SEEDS[name][given.quick]:
+            continue
         if lacking := [file for file in files if not (given.data / name / file).exists()]:
             print(f"1..0 # SKIP {name}: {given.data / name} lacks {', '.join(lacking)}\n")
             continue

@@ -45,13 +45,12 @@ def best_round(training: Mapping[str, Any], sites: Mapping[str, Examples], split
         server.cluster.close()
 
 
-def measure_chat(split: Split, seed: int, is_quick: bool) -> Scores:
+def measure_chat(split: Split, seed: int) -> Scores:
     """scikit-learn has no language model, so the baselines are the base and the same recipe, pooled and alone."""
     training = {**new_training("chat"), "base": describe(LANGUAGE_MODEL)}
     sites = {name: examples_of(training, rows, name) for name, rows in split.sites.items()}
     ways = {"federated": sites}
-    if not is_quick:
-        ways["pooled"] = {"all": Examples([example for one in sites.values() for example in one.trained], [], {})}
-        ways.update({f"{name} alone": {name: one} for name, one in sites.items()})
-    scores = {name: best_round(training, chosen, split, seed, 1 if is_quick else PASSES) for name, chosen in ways.items()}
+    ways["pooled"] = {"all": Examples([example for one in sites.values() for example in one.trained], [], {})}
+    ways.update({f"{name} alone": {name: one} for name, one in sites.items()})
+    scores = {name: best_round(training, chosen, split, seed, PASSES) for name, chosen in ways.items()}
     return {**scores, "base model": loss_on(training, split.test)(recipe_of(training).build())}

@@ -88,11 +88,8 @@ def private_chat(split: Split, epsilon: float) -> Scores:
     return {f"federated, epsilon {epsilon}": {"membership AUC": auc, "fall of the loss": float(np.mean(before) - np.mean(outside))}}
 
 
-def private_scores(name: str, split: Split, is_quick: bool) -> Scores:
-    """The noise cannot be seeded, so a quick run has only Adult, whose margin is many standard deviations."""
-    ways = {"adult": (private_table, [1])}
-    if not is_quick:
-        ways |= {"heart": (private_table, [3]), "banking77": (private_text, [1, 3, 8]), "medquad": (private_chat, [8])}
+def private_scores(name: str, split: Split) -> Scores:
+    ways = {"adult": (private_table, [1]), "heart": (private_table, [3]), "banking77": (private_text, [1, 3, 8]), "medquad": (private_chat, [8])}
     measure, epsilons = ways.get(name, (private_table, []))
     return {way: scores for epsilon in epsilons for way, scores in measure(split, epsilon).items()}
 

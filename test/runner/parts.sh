@@ -13,7 +13,6 @@ parts_table() {
 		tap        | quick | installed http         | test/t/*.pl                  | whole servers: crashes, restores, standbys, real Islands
 		python     | ci    | installed http torch   | python/tests/test_*.py       | the Python package, installed from the tree: types, style, simulations on real servers
 		quality    | ci    | installed bench torch  |                              | bench/run quality --quick: the recipes' models on the public data sets in FEDERATED_DATA
-		chaos      | ci    | installed http         |                              | 10 runs of sessions while processes die, disks fill and the network fails
 		unit       | quick |                        | test/unit/*_test.c           | C functions of src/core, also with sanitizers
 		client     | quick |                        | client/test/*_test.c         | the client library
 		secagg     | quick | installed              | test/secagg/test_*.py        | secure aggregation: the server against scripted Islands
@@ -25,7 +24,6 @@ parts_table() {
 		upgrade    | ci    | installed              | test/upgrade/*.pl            | used databases of each released version: updated, restored from a dump, moved to another PostgreSQL
 		sites      | ci    | installed http torch   | test/upgrade/test_*.py       | workloads of each recipe and a site's folder of 0.3.0, with this server and package
 		algorithms | quick | installed              | test/algorithms/test_*.py    | each rule and server step against plain float64 code
-		http       | ci    | installed http         |                              | scripts/demo --http --kill, and the same model as without
 		compat     | ci    | installed http         | test/compat/*.pl             | what each released version promised; its fed and Python package with this server, and the other way round
 		drift      | ci    | installed              |                              | FedProx against FedAvg on non-IID digits
 		trainer    | quick |                        | examples/*/test_*.py         | the examples by themselves
@@ -39,6 +37,8 @@ parts_table() {
 		versions   | slow  | installed              |                              | warnings as errors, pg_regress and isolation specs on the newest PostgreSQL version of conda-forge (FEDERATED_POSTGRES_VERSIONS), where micromamba is installed
 		bench      | slow  | installed bench        |                              | bench/run --quick: that every benchmark runs, not how fast
 		hospitals  | slow  | installed              |                              | scripts/demo with the hospital example
+		chaos      | slow  | installed http         |                              | 10 runs of sessions while processes die, disks fill and the network fails
+		http       | slow  | installed http         |                              | scripts/demo --http --kill, and the same model as without
 		kill       | slow  | installed              |                              | scripts/demo --kill
 		fuzz       | slow  | slow                   | test/fuzz/*_fuzz.c           | what reads bytes from outside, under libFuzzer, a minute each
 		torch      | slow  | installed torch        |                              | scripts/demo with the PyTorch trainer, and its drift
@@ -61,12 +61,12 @@ parts_table() {
 server_tests=$(printf 'test/t/%s.pl ' 010_worker_lifecycle 013_standby 020_round_close 021_crash 025_dump_restore \
 	029_parallel 041_aggregation_crash 050_islands 073_webhooks 080_privacy 091_secagg_islands)
 
-# TAP tests that repeat a computation across sizes, instruction sets and processes. They take half of the part's time, so
-# --ci leaves them to --all.
-long_tests="014_memory|030_regions|040_reference|042_sizes|043_aggregation_memory|045_contribution|046_algorithms|048_accuracy"
+# TAP tests that repeat a computation across sizes, processes and crashes. They take most of the part's time, so --ci
+# leaves them to --all.
+long_tests="014|015|022|025|029|030|031|040|041|042|043|044|045|046|048|081"
 
 # ci_tests: the other TAP tests.
-ci_tests() { (cd "$top" && printf '%s\n' test/t/*.pl | grep -vE "/($long_tests)\.pl$" | tr '\n' ' '); }
+ci_tests() { (cd "$top" && printf '%s\n' test/t/*.pl | grep -vE "/($long_tests)_" | tr '\n' ' '); }
 
 declare -A when_of=() needs_of=() files_of=() what_of=()
 all_parts=()
