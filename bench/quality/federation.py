@@ -12,7 +12,7 @@ from federated.recipes import Examples, recipe_of
 from federated.site import dataset
 
 # The config that the HTTP API's users were promised.
-PROMISED = {"algorithm": "fed_avg", "local_epochs": 3, "learning_rate": 0.001, "batch_size": 32}
+PROMISED: dict[str, Any] = {"algorithm": "fed_avg", "local_epochs": 3, "learning_rate": 0.001, "batch_size": 32}
 
 
 def examples_of(training: Mapping[str, Any], rows: pd.DataFrame, salt: str) -> Examples:
