@@ -41,7 +41,9 @@ class Federation:
         self.folder.mkdir(mode=0o700, exist_ok=not self.is_temporary)
         self.secure = False
         self.errors: list[BaseException] = []
-        self.serving: tuple[Sites, threading.Thread] | None = None
+        self.serving: list[tuple[Sites, threading.Thread]] = []
+        # Before version 0.4.0 the extension has none, and each site needs a role and a fed of its own.
+        self.has_groups = True
         self.context = multiprocessing.get_context("fork")
         self.apart: list[Any] = []
         self.failed = self.context.SimpleQueue()
@@ -52,15 +54,21 @@ class Federation:
             known = {name for (name,) in admin.execute("SELECT rolname FROM pg_roles")}
             if "creator" not in known:
                 admin.execute("CREATE ROLE creator LOGIN IN ROLE federated_creator")
-            if ROLE not in known:
-                admin.execute(f"CREATE ROLE {ROLE} LOGIN IN ROLE federated_island")
-            admin.execute("SELECT federated_register_group(%s, %s, %s)", (GROUP, len(self.folders), ROLE))
+            self.has_groups = (
+                admin.execute("SELECT FROM pg_proc WHERE proname = 'federated_register_group'").rowcount > 0
+            )
+            for role in ({ROLE} if self.has_groups else {own.name for own in self.folders.values()}) - known:
+                admin.execute(f"CREATE ROLE {role} LOGIN IN ROLE federated_island")
             registered = {host_id for (host_id,) in admin.execute("SELECT host_id FROM federated.islands")}
             for host_id in (host_id for host_id in self.folders if host_id not in registered):
+                own_role = None if self.has_groups else self.folders[host_id].name
                 try:
-                    admin.execute("SELECT federated_register_island(%s)", (host_id,))
+                    admin.execute("SELECT federated_register_island(%s, role_name => %s)", (host_id, own_role))
                 except psycopg.Error as error:
                     raise FederatedError(f"sites[{host_id!r}]: {words_of(error)}") from None
+            if not self.has_groups:
+                return
+            admin.execute("SELECT federated_register_group(%s, %s, %s)", (GROUP, len(self.folders), ROLE))
             # federated_add_member() would put the group's name before each site's.
             admin.execute(
                 "UPDATE federated.islands SET group_name = %s WHERE host_id = ANY (%s)", (GROUP, list(self.folders))
@@ -114,21 +122,35 @@ class Federation:
             site.fetch = partial(group._fetch, workload, member=site.host_id)
         return group
 
+    def command(self, workload: str, sites: list[Site]) -> tuple[list[str], dict[str, str]]:
+        """The arguments and the environment of a fed for these sites. Without groups it serves only one."""
+        if self.has_groups:
+            group = self.group(workload, sites)
+            return group._arguments(workload), group._env
+        (site,) = sites
+        own = self.folders[site.host_id]
+        keys: dict[str, Any] = (
+            {"identity": own.with_suffix(".identity"), "trust": self.folder / "trust"} if self.secure else {}
+        )
+        island = Island(site.host_id, dsn=self.cluster.dsn(own.name), state_dir=own, heartbeat=1, **keys)
+        site.fetch = partial(island._fetch, workload)
+        return island._arguments(workload, site.samples), island._env
+
     def start(self, workload: str, sites: list[Site], apart: bool) -> None:
         """One fed serves all sites, unless each has its own process."""
         if apart:
             for site in sites:
-                group = self.group(workload, [site])
-                arguments = (site, group._arguments(workload), group._env, self.failed)
+                arguments = (site, *self.command(workload, [site]), self.failed)
                 self.apart.append(self.context.Process(target=serve_apart, args=arguments, name=site.host_id))
                 self.apart[-1].start()
             return
         for site in sites:
             site.tell = self.errors.append
-        group = self.group(workload, sites)
-        conversation = Sites(sites, group._arguments(workload), group._env)
-        self.serving = conversation, threading.Thread(target=self.serve, args=(conversation,), daemon=True)
-        self.serving[1].start()
+        for served in [sites] if self.has_groups else [[site] for site in sites]:
+            conversation = Sites(served, *self.command(workload, served))
+            thread = threading.Thread(target=self.serve, args=(conversation,), daemon=True)
+            self.serving.append((conversation, thread))
+            thread.start()
 
     def serve(self, conversation: Sites) -> None:
         try:
@@ -157,12 +179,12 @@ class Federation:
             process.terminate()
         for process in self.apart:
             process.join()
-        if self.serving is not None:
-            conversation, thread = self.serving
+        for conversation, _ in self.serving:
             conversation.close()
+        for _, thread in self.serving:
             thread.join()
         # Each fed ends a moment after its process, and may still write.
-        for _ in range(50 if self.is_temporary else 0):
+        for _attempt in range(50 if self.is_temporary else 0):
             shutil.rmtree(self.folder, ignore_errors=True)
             if not self.folder.exists():
                 break

@@ -67,6 +67,8 @@ class Sites(Conversation):
     def pass_on(self, event: dict[str, Any]) -> None:
         if "host_id" in event:
             self.sites[event["host_id"]].hear(event)
+        elif len(self.sites) == 1:
+            next(iter(self.sites.values())).hear(event)
 
     def serve(self) -> None:
         serve_tasks(self, lambda files: self.sites[files["FED_HOST_ID"]])
