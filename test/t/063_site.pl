@@ -66,6 +66,21 @@ for my $upload ('PUT /api/v1/federated/updates/1/slices/0', 'PUT /api/v1/federat
 	cmp_ok($window, '>=', 4 << 20, "$upload: 4 MiB fit into the flow-control window");
 }
 
+# Headers
+
+my $invitation = $fed->sql(q{SELECT federated_invite_island('newcomer')});
+sub enroll { return $site->curl($invitation, '/rpc/enroll', '-H', "X-Federated-Request-Key: $_[0]", '-d', '{}') }
+is(told(enroll("\xff")), '400 22023 the request is not valid', 'a request key must be ASCII');
+my $enrolled = enroll('mine');
+is($enrolled->{status}, 201, 'an Island enrolls');
+is(enroll('mine')->{json}{token}, $enrolled->{json}{token}, 'and gets the same token again if the response was lost');
+is(enroll('other')->{status}, 401, 'but only with the same key');
+
+my $configuration = slurp_file("$site->{dir}/nginx-site.conf");
+my @read = split ' ', $fed->sql(q{SELECT string_agg(DISTINCT lower(m[1]), ' ') FROM pg_proc, regexp_matches(prosrc, '(X-Federated(?:-\w+)+)', 'gi') m});
+cmp_ok(scalar @read, '>', 10, 'functions read headers');
+is(join(' ', grep { $configuration !~ /^\s+proxy_set_header $_ /mi } @read), '', 'and nginx sends each of them');
+
 # HEAD, OPTIONS
 
 is(ask("/api/v1/federated/sessions/$unknown", '-I')->{status}, 404, 'HEAD has the status of GET');
@@ -119,17 +134,16 @@ is(told(ask('/rpc/export_model')), '400 22023 argument "workload_id" is missing'
 $fed->sql(q{SELECT count(federated_register_island('many-' || n)) FROM generate_series(1, 1100) n});
 my $root = FederatedTest::Http::token({ fed => $fed }, 'root', 'admin');
 sub rows { return scalar @{ $site->curl($root, @_)->{json} } }
-is(rows("/rpc/eligible_islands?workload_id=$workload"), 1103, 'a function answers all rows');
+is(rows("/rpc/eligible_islands?workload_id=$workload"), 1104, 'a function answers all rows');
 is(rows('/islands'), 1000, 'a list has a thousand');
 is(rows('/islands?limit=1050&order=host_id'), 1000, 'whatever is asked for');
 is(rows('/islands?limit=5&limit=1050&order=host_id'), 5, 'or how often');
-is(rows('/islands?offset=1000&order=host_id'), 103, 'and then the rest');
+is(rows('/islands?offset=1000&order=host_id'), 104, 'and then the rest');
 is(rows('/islands?limit=7'), 7, 'or fewer');
 is(rows('/islands', '-H', 'Range: 1000-1049'), 50, 'or those of a range');
 
 # Every list has an order of its own, so that its pages do not overlap
 
-my $configuration = slurp_file("$site->{dir}/nginx-site.conf");
 my ($keys) = $configuration =~ /map \$uri \$federated_key \{(.*?)\n\}/s;
 my %key_of;
 for my $line (split /\n/, $keys)
@@ -142,7 +156,7 @@ is(join(',', sort keys %key_of), $views, 'nginx knows the key of each list');
 is(join(' ', grep { $site->curl($root, "/$_?limit=1")->{status} != 200 } sort keys %key_of), '', 'and each can be sorted by it');
 my @names = map { $_->{host_id} } @{ $site->curl($root, '/islands?limit=20&offset=10')->{json} };
 is_deeply(\@names, [ sort @names ], 'rows come in that order');
-is($site->curl($root, '/islands?limit=1&order=host_id.desc')->{json}[0]{host_id}, 'many-999', 'or in another one');
+is($site->curl($root, '/islands?limit=1&order=host_id.desc')->{json}[0]{host_id}, 'newcomer', 'or in another one');
 
 # What takes too long
 
