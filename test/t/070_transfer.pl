@@ -141,6 +141,10 @@ unlike($real->log_of(1) . $real->log_of(2), qr/trying again/, 'without a lost co
 sub refusal { my $answer = $site->curl($_[0], $_[1] // $data); return "$answer->{status} " . ($answer->{json}{code} // '') }
 my $current = '/api/v1/federated/versions/' . $fed->sql("SELECT base_version_id FROM federated.rounds WHERE session_id = '$session' ORDER BY id DESC LIMIT 1") . '/vector/data';
 is(refusal($island, $current), '200 ', 'an Island of the session may download');
+$fed->sql(q{SELECT federated_register_group('acme', 1); UPDATE federated.islands SET group_name = 'acme' WHERE host_id = 'island-1'});
+my $group = token('acme', 'island');
+is(length $site->curl($group, "$current?encoding=f16", '-H', 'X-Federated-Member: island-1')->{content}, 2 * $values, 'so may its group, in its name');
+is(refusal($group, "$current?encoding=f16"), '403 42501', 'but not in its own');
 $fed->sql(q{SELECT federated_suspend_island('island-1', 'a test')});
 is(refusal($island, $current), '403 42501', 'but not once it is suspended');
 $fed->sql("SELECT federated_cancel_session('$session')");
