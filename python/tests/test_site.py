@@ -19,7 +19,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from test_web import POSTGREST, TREE, token
+from test_web import Api, token
 
 import federated
 from federated import FederatedError, commands
@@ -47,28 +47,6 @@ def patients(path: Path, rows: int, labeled: int = 1000, seed: int = 1) -> Path:
     ]
     path.write_text("age,dose,ill\n" + "".join(lines))
     return path
-
-
-class Api:
-    """The HTTP interface, which can go away and return at the same address."""
-
-    def __init__(self, cluster: Cluster) -> None:
-        with cluster.connect() as admin:
-            admin.execute("ALTER ROLE federated_authenticator LOGIN")
-        self.dsn, self.port = cluster.dsn("federated_authenticator"), "0"
-        self.start()
-
-    def start(self) -> None:
-        own = {"DB_URI": self.dsn, "SERVER_HOST": "127.0.0.1", "SERVER_PORT": self.port, "ADMIN_SERVER_PORT": "0"}
-        env = {**os.environ, **{f"PGRST_{name}": value for name, value in own.items()}}
-        self.process = subprocess.Popen([POSTGREST, TREE / "http/postgrest.conf"], env=env, stdout=subprocess.PIPE)
-        assert self.process.stdout is not None
-        self.port = self.process.stdout.readline().decode().rpartition(":")[2].strip()
-        self.url = f"http://127.0.0.1:{self.port}"
-
-    def stop(self) -> None:
-        self.process.terminate()
-        self.process.communicate()
 
 
 class Clinic:

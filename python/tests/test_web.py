@@ -3,16 +3,18 @@
 from __future__ import annotations
 
 import copy
+import http.client
 import http.server
 import importlib
 import json
 import os
 import re
+import socket
 import subprocess
 import threading
 import time
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import closing, contextmanager, suppress
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
@@ -33,24 +35,44 @@ POSTGREST = os.environ.get("POSTGREST") or str(TREE / "test/http/postgrest-stand
 Weights = dict[str, Any]
 
 
+class Api:
+    """The HTTP interface, which can go away and return at the same address."""
+
+    def __init__(self, cluster: Cluster) -> None:
+        with cluster.connect() as admin:
+            admin.execute("ALTER ROLE federated_authenticator LOGIN")
+        with socket.create_server(("127.0.0.1", 0)) as probe:
+            self.dsn, self.port = cluster.dsn("federated_authenticator"), probe.getsockname()[1]
+        self.url = f"http://127.0.0.1:{self.port}"
+        self.start()
+
+    def start(self) -> None:
+        # PostgREST picks a free port for 0.
+        own = {"DB_URI": self.dsn, "SERVER_PORT": str(self.port), "ADMIN_SERVER_PORT": "0"}
+        env = {**os.environ, **{f"PGRST_{name}": value for name, value in own.items()}}
+        self.process = subprocess.Popen([POSTGREST, TREE / "http/postgrest.conf"], env=env, stdout=subprocess.DEVNULL)
+        deadline = time.monotonic() + 120
+        while not self.is_ready():
+            assert self.process.poll() is None and time.monotonic() < deadline, f"{POSTGREST} did not start"
+            time.sleep(0.05)
+
+    def is_ready(self) -> bool:
+        """PostgREST listens before it has read its keys and the schema, and answers a token with 5xx until then."""
+        with closing(http.client.HTTPConnection("127.0.0.1", self.port)) as connection, suppress(ConnectionError):
+            connection.request("GET", "/sessions", headers={"Authorization": "Bearer e30.e30.e30"})
+            return connection.getresponse().status == 401
+        return False
+
+    def stop(self) -> None:
+        self.process.terminate()
+        self.process.wait()
+
+
 @pytest.fixture(scope="module")
-def url(cluster: Cluster, tmp_path_factory: pytest.TempPathFactory) -> Iterator[str]:
-    with cluster.connect() as admin:
-        admin.execute("ALTER ROLE federated_authenticator LOGIN")
-    config = (TREE / "http/postgrest.conf").read_text().splitlines()
-    own = {
-        "db-uri": f'"{cluster.dsn("federated_authenticator")}"',
-        "server-port": "0",
-        "admin-server-port": "0",
-    }
-    lines = [line for line in config if line.partition("=")[0].strip() not in own]
-    file = tmp_path_factory.mktemp("http") / "postgrest.conf"
-    file.write_text("\n".join([*lines, *(f"{name} = {value}" for name, value in own.items())]))
-    with subprocess.Popen([POSTGREST, str(file)], stdout=subprocess.PIPE, text=True) as server:
-        assert server.stdout is not None
-        said = server.stdout.readline()
-        yield f"http://{said.rsplit(' ', 1)[-1].strip()}"
-        server.terminate()
+def url(cluster: Cluster) -> Iterator[str]:
+    api = Api(cluster)
+    yield api.url
+    api.stop()
 
 
 def token(cluster: Cluster, subject: str, role: str) -> str:

@@ -1,13 +1,15 @@
 #!/usr/bin/python3
 """Test postgrest-standin against what PostgREST documents, on the server that libpq's environment names.
 
-Needs a superuser: it makes a database and a few roles named standin_*, and drops them.
+Needs a superuser: it makes a database and a few roles named standin_*, and drops them. With POSTGREST set, the
+tests run against that program, which shows whether the stand-in behaves like it.
 """
 
 import contextlib
 import hashlib
 import http.client
 import json
+import os
 import pathlib
 import socket
 import subprocess
@@ -20,7 +22,8 @@ import jwt
 import psycopg
 
 HERE = pathlib.Path(__file__).resolve().parent
-ROLES = "standin_login, standin_user, standin_slow, standin_hidden"
+REAL = os.environ.get("POSTGREST")
+ROLES = "standin_login, standin_user, standin_slow, standin_guest, standin_hidden"
 CONFIG = """
     db-uri = "dbname=standin_test user=standin_login"   # the rest is libpq's
     db-schemas = "api"
@@ -32,7 +35,6 @@ CONFIG = """
     db-pool-acquisition-timeout = 1
     jwt-aud = "us"
     server-host = "127.0.0.1"
-    server-port = 0
     log-level = "crit"
 """
 BYTES = {"Content-Type": "application/octet-stream"}
@@ -68,17 +70,25 @@ class StandinTest(unittest.TestCase):
             connection.execute("CREATE DATABASE standin_test")
         cls.database = psycopg.connect(dbname="standin_test", autocommit=True)
         cls.database.execute((HERE / "test_standin.sql").read_text(encoding="utf-8"))
-        config = pathlib.Path(cls.enterClassContext(tempfile.TemporaryDirectory())) / "postgrest.conf"
-        config.write_text(CONFIG, encoding="utf-8")
-        cls.server = subprocess.Popen([HERE / "postgrest-standin", config], stdout=subprocess.PIPE, text=True)
-        cls.port = int(cls.server.stdout.readline().rpartition(":")[2])
-        cls.wait_for(lambda: cls.ask("GET", "/things").status == 200)
+        cls.config = pathlib.Path(cls.enterClassContext(tempfile.TemporaryDirectory())) / "postgrest.conf"
+        cls.start_server()
+
+    @classmethod
+    def start_server(cls):
+        with socket.create_server(("127.0.0.1", 0)) as probe:
+            cls.port = probe.getsockname()[1]
+        cls.config.write_text(f"{CONFIG}server-port = {cls.port}\n", encoding="utf-8")
+        cls.server = subprocess.Popen([REAL or HERE / "postgrest-standin", cls.config], stdout=subprocess.DEVNULL)
+        cls.wait_for(cls.is_well)
+
+    @classmethod
+    def stop_server(cls):
+        cls.server.terminate()
+        cls.server.wait()
 
     @classmethod
     def tearDownClass(cls):
-        cls.server.terminate()
-        cls.server.wait()
-        cls.server.stdout.close()
+        cls.stop_server()
         cls.database.close()
         with psycopg.connect(dbname="postgres", autocommit=True) as connection:
             connection.execute("DROP DATABASE standin_test")
@@ -148,6 +158,7 @@ class StandinTest(unittest.TestCase):
         accept = {"Accept": "application/octet-stream"}
         answer = self.ask("GET", "/rpc/bytes", headers=accept)
         self.assertEqual((answer.content, answer.headers["Content-Type"]), (b"\0\xff\n", "application/octet-stream"))
+        self.assertEqual(answer.headers["Vary"], "Accept, Prefer, Range")
         self.assertEqual(self.ask("GET", "/rpc/bytes").json, "\\x00ff0a")
         self.assertEqual(self.ask("GET", "/rpc/add?a=1", headers=accept).code, "406 PGRST107")
         self.assertEqual(self.ask("HEAD", "/rpc/bytes").content, b"")
@@ -201,6 +212,7 @@ class StandinTest(unittest.TestCase):
         self.assertEqual(answer.code, "404 PGRST202")
         self.assertIn('{"a": 1}', answer.json["message"])
 
+    @unittest.skipIf(REAL, "the time depends on the processor")
     def test_long_select_is_slow(self):
         start = time.monotonic()
         self.ask("GET", "/things?select=" + ",".join(["id"] * 1300))
@@ -256,12 +268,20 @@ class StandinTest(unittest.TestCase):
 
     def test_bad_queries(self):
         for query, code in {"id=1": "400 PGRST100", "id=no.1": "400 PGRST100", "nope=eq.1": "400 42703",
-                            "id=eq.x": "400 22P02", "%22id%22%3B--=eq.1": "400 PGRST100",
+                            "id=eq.x": "400 22P02", "%3B=eq.1": "400 PGRST100",
                             "select=id%3B--": "400 PGRST100", "limit=-1": "416 PGRST103",
-                            "%22a%25s%22=eq.1": "400 42703", "or=(id.eq.1)": "501 PGRST127"}.items():
+                            "%22a%25s%22=eq.1": "400 42703"}.items():
             self.assertEqual(self.ask("GET", "/things?" + query).code, code, query)
         self.assertEqual(self.ask("GET", "/nope").code, "404 PGRST205")
         self.assertEqual(self.ask("GET", "/a/b/c").code, "404 PGRST125")
+
+    def test_text_after_a_filter_s_column_is_ignored(self):
+        self.assertEqual(self.ids("%22id%22%3B--=eq.1"), [1])
+        self.assertEqual(self.ids("id!x=eq.2"), [2])
+
+    @unittest.skipIf(REAL, "PostgREST has them")
+    def test_logic_trees_are_refused(self):
+        self.assertEqual(self.ask("GET", "/things?or=(id.eq.1)").code, "501 PGRST127")
 
     def test_writes_are_the_database_s_to_refuse(self):
         for method in ("POST", "PATCH", "DELETE"):
@@ -283,7 +303,7 @@ class StandinTest(unittest.TestCase):
         mine = self.ask("GET", "/").json
         self.assertEqual(mine["swagger"], "2.0")
         self.assertIn("/things", mine["paths"])
-        self.assertNotIn("/things", self.ask("GET", "/", bearer=token(role="standin_slow")).json["paths"])
+        self.assertNotIn("/things", self.ask("GET", "/", bearer=token(role="standin_guest")).json["paths"])
 
     def test_reload(self):
         self.assertEqual(self.ask("GET", "/rpc/later").status, 404)
@@ -312,16 +332,20 @@ class StandinTest(unittest.TestCase):
 
     @contextlib.contextmanager
     def ended_connections(self):
-        """Leaves when the server listens again, and has loaded what it may have missed."""
+        """Restarts the server after it has recovered: a pending retry could meet another test's full pool and lose the keys."""
+        self.wait_for(self.is_well)  # puts a connection into the pool
         self.database.execute("SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE usename = 'standin_login'")
         yield
-        self.wait_for(lambda: self.database.execute(
-            "SELECT count(*) = 1 FROM pg_stat_activity WHERE usename = 'standin_login' AND query LIKE 'LISTEN%'").fetchone()[0])
-        time.sleep(0.5)
         self.wait_for(self.is_well)
+        self.stop_server()
+        self.start_server()
 
-    def is_well(self):
-        return self.ask("GET", "/things").status == 200
+    @classmethod
+    def is_well(cls):
+        try:
+            return cls.ask("GET", "/things").status == 200
+        except ConnectionRefusedError:
+            return False
 
     def test_pool_is_full(self):
         with self.full_pool(4):
@@ -331,7 +355,6 @@ class StandinTest(unittest.TestCase):
     def test_lost_connections(self):
         with self.ended_connections():
             self.assertEqual(self.ask("GET", "/things").status, 503)
-            self.wait_for(self.is_well)
 
     def test_keys_are_gone_while_the_database_is(self):
         self.database.execute("ALTER ROLE standin_login NOLOGIN")
@@ -358,6 +381,7 @@ class StandinTest(unittest.TestCase):
         self.assertEqual((busy.status, busy.headers.get_all("Retry-After")), (503, ["0", "7"]))
         self.wait_for(lambda: self.ask("GET", "/rpc/unannounced").status == 200)
 
+    @unittest.skipIf(REAL, "only 16.0 and 16.1 refuse it")
     def test_configuration_that_some_versions_refuse(self):
         with tempfile.NamedTemporaryFile("w", suffix=".conf") as config:
             config.write('jwt-role-claim-key = ".role"')

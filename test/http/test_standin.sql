@@ -2,13 +2,14 @@
 CREATE ROLE standin_login LOGIN NOINHERIT;
 CREATE ROLE standin_user;
 CREATE ROLE standin_slow;
+CREATE ROLE standin_guest;
 CREATE ROLE standin_hidden;
-GRANT standin_user, standin_slow TO standin_login;
+GRANT standin_user, standin_slow, standin_guest TO standin_login;
 ALTER ROLE standin_slow SET statement_timeout = '200ms';
 
 CREATE SCHEMA api;
 CREATE SCHEMA behind;
-GRANT USAGE ON SCHEMA api, behind TO standin_user, standin_slow;
+GRANT USAGE ON SCHEMA api, behind TO standin_user, standin_slow, standin_guest;
 GRANT USAGE ON SCHEMA behind TO standin_login;
 
 -- The keys verify tokens that the test makes: 32 times "0" and 32 times "1".

@@ -249,7 +249,7 @@ def finish(request, row, reading, media, void=False):
     """Status and headers, which the database may have set otherwise."""
     total, rows = row[0] and int(row[0]), int(row[1])
     status, content_range = range_answer(reading.offset, rows, total)
-    headers = [("Content-Range", content_range)]
+    headers = [("Content-Range", content_range), ("Vary", "Accept, Prefer, Range")]
     if void:
         status = 204
     else:

@@ -155,6 +155,9 @@ def condition(query, key, text):
     operator, dot, operand = text.removeprefix("not.").partition(".")
     if not dot or operator not in ("is", "in", *OPERATORS):
         raise bad("filter", text, 'expecting "not" or operator (eq, gt, ...)')
+    # PostgREST ignores whatever follows the column.
+    if known := FIELD.match(key):
+        key = known[0]
     return ("NOT " if negated else "") + comparison(query, field(query, key, "tree path"), operator, operand, text)
 
 
