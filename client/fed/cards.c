@@ -14,6 +14,16 @@
 
 #include "common/text.h"
 
+/* Without a terminal, a line counts the participants if there are more. */
+#define MOST_IN_A_LINE 12
+
+/* As the dashboard shows it. */
+static const char *
+status_words(const char *status)
+{
+	return strcmp(status, "gradient_sent") == 0 ? "update sent" : status;
+}
+
 static int
 terminal_width(void)
 {
@@ -93,16 +103,16 @@ put_card(FedCards *cards, int width, const FedParticipant *p)
 	if (strcmp(p->status, FED_MISSING) == 0)
 		snprintf(line, sizeof(line), "  %-20.20s %-13s %s", p->host_id, p->status, p->reason);
 	else
-		snprintf(line, sizeof(line), "  %-20.20s %-13s %4" PRId64 " rounds %8" PRId64 " samples  %s", p->host_id, p->status,
-				 p->rounds_completed, p->total_samples, p->reason[0] != '\0' ? p->reason : p->metrics);
+		snprintf(line, sizeof(line), "  %-20.20s %-13s %4" PRId64 " rounds %8" PRId64 " samples  %s", p->host_id,
+				 status_words(p->status), p->rounds_completed, p->total_samples, p->reason[0] != '\0' ? p->reason : p->metrics);
 	put_line(cards, width, line);
 }
 
 static void
-put_counts(FedCards *cards, int width, const FedSession *session)
+append_counts(char *line, size_t size, const FedSession *session)
 {
 	static const char *const statuses[] = {"training", "gradient_sent", "completed", "invited", "dropped", FED_MISSING};
-	char		line[256] = "";
+	const char *separator = "";
 
 	for (size_t s = 0; s < sizeof(statuses) / sizeof(*statuses); s++)
 	{
@@ -110,9 +120,19 @@ put_counts(FedCards *cards, int width, const FedSession *session)
 
 		for (size_t i = 0; i < session->n_participants; i++)
 			count += strcmp(session->participants[i].status, statuses[s]) == 0;
-		if (count > 0)
-			append(line, sizeof(line), "%s%zu %s", line[0] == '\0' ? "" : ", ", count, statuses[s]);
+		if (count == 0)
+			continue;
+		append(line, size, "%s%zu %s", separator, count, status_words(statuses[s]));
+		separator = ", ";
 	}
+}
+
+static void
+put_counts(FedCards *cards, int width, const FedSession *session)
+{
+	char		line[256] = "";
+
+	append_counts(line, sizeof(line), session);
 	put_labelled(cards, width, "Islands", line);
 	put_line(cards, width, "\"fed session show\" lists them");
 }
@@ -160,6 +180,7 @@ print_change(FedCards *cards, const FedSession *session)
 {
 	char		state[sizeof(cards->last)] = "";
 	char		reasons[1024] = "";
+	bool		are_many = session->n_participants > MOST_IN_A_LINE;
 	bool		has_notice = session->notices[0] != '\0' && strcmp(session->notices, cards->notices) != 0;
 
 	append(state, sizeof(state), "round %" PRId64 "/%" PRId64 " %s %s%s", session->current_round, session->total_rounds,
@@ -168,12 +189,18 @@ print_change(FedCards *cards, const FedSession *session)
 		append(state, sizeof(state), " | %s", session->privacy);
 	if (session->secagg[0] != '\0')
 		append(state, sizeof(state), " | secure aggregation: %s", session->secagg);
-	for (size_t i = 0; i < session->n_participants; i++)
+	if (are_many)
+	{
+		append(state, sizeof(state), " | Islands: ");
+		append_counts(state, sizeof(state), session);
+	}
+	for (size_t i = 0, explained = 0; i < session->n_participants; i++)
 	{
 		const FedParticipant *p = &session->participants[i];
 
-		append(state, sizeof(state), " | %s %s", p->host_id, p->status);
-		if (p->reason[0] != '\0')
+		if (!are_many)
+			append(state, sizeof(state), " | %s %s", p->host_id, status_words(p->status));
+		if (p->reason[0] != '\0' && explained++ < MOST_IN_A_LINE)
 			append(reasons, sizeof(reasons), "\n  %s: %s", p->host_id, p->reason);
 	}
 	if (strcmp(state, cards->last) == 0 && !has_notice)

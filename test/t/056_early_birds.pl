@@ -25,11 +25,14 @@ ok($fed->wait_for("count(*) = 1 FROM federated.consents WHERE workload_id = $wor
 $fed->sql("SELECT federated_suspend_island('island-2', 'a test')");
 my $session = $fed->start_session($workload, 1);
 my ($out, $err) = ('', '');
-my $watch = do
+
+sub watch
 {
 	local @ENV{qw(PGHOST PGPORT PGUSER PGDATABASE)} = ($node->host, $node->port, $fed->sql('SELECT current_user'), 'postgres');
-	IPC::Run::start([ qw(fed session watch), $session ], '>', \$out, '2>', \$err, IPC::Run::timeout($PostgreSQL::Test::Utils::timeout_default));
-};
+	return IPC::Run::start([ qw(fed session watch), @_ ], '>', \$out, '2>', \$err, IPC::Run::timeout($PostgreSQL::Test::Utils::timeout_default));
+}
+
+my $watch = watch($session);
 $watch->pump until $out =~ /1 of 2.*\n  island-2: .*\n/;
 like($out, qr/^round 0\/1 recruiting 1 of 2 Islands ready.*\| island-2 missing$/m, 'fed session watch says who is missing');
 like($out, qr/^  island-2: .*suspended/m, 'and why');
@@ -38,6 +41,16 @@ $real->run(2, @train);
 ok($watch->finish, 'until the session completes') or diag($out, $err);
 like($out, qr/round 1\/1 completed.*island-1 completed \| island-2 completed\n\z/, 'with both');
 $real->end('TERM', 1, 2);
+
+$fed->add_island($_) for 3 .. 13;
+$session = $fed->start_session($fed->new_workload, 1);
+$fed->wait_for_status($session, 'training');
+$fed->sql("UPDATE federated.participants SET status = CASE WHEN island_id % 4 = 0 THEN 'gradient_sent' ELSE 'training' END WHERE session_id = '$session'");
+$out = '';
+$watch = watch($session);
+$watch->pump until $out =~ /\n/;
+like($out, qr/\| Islands: 10 training, 3 update sent$/m, 'more Islands than fit a line are counted');
+$watch->kill_kill;
 $node->stop;
 
 done_testing();
