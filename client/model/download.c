@@ -3,8 +3,8 @@
  *		Models from the server: the part that is trained, or the whole file.
  *
  * Slices are taken one by one and written where they belong, so that memory is
- * a slice whatever the model's size. A file has its name only once it is whole
- * and its digest is the one that the server stated.
+ * a few slices whatever the model's size. A file has its name only once it is
+ * whole and its digest is the one that the server stated.
  */
 #include "model/download.h"
 
@@ -14,9 +14,8 @@
 
 #include "common/log.h"
 #include "common/output.h"
+#include "model/hasher.h"
 #include "model/modelfile.h"
-
-#define HASH_PIECE (64 * 1024)
 
 /* What to do with each slice of a section. */
 typedef bool (*SliceUse) (void *arg, uint64_t first_byte, const uint8_t *data, size_t len, FedError *err);
@@ -43,28 +42,9 @@ widen(FedBytes *bytes, FedEncoding encoding, size_t n, float *values)
 	*bytes = (FedBytes) {(const uint8_t *) values, n * sizeof(float)};
 }
 
-/* Of a slice, in pieces; the next one, which is on its way, would not fit where the system keeps it meanwhile. */
-static bool
-hash_slice(const Fetch *fetch, const FedBytes *bytes, uint8_t *hash, FedError *err)
-{
-	FedSha256  *sha = fed_sha256_new();
-	bool		ok = sha != NULL;
-
-	for (size_t done = 0; ok && done < bytes->len; done += HASH_PIECE)
-	{
-		size_t		left = bytes->len - done;
-
-		ok = fed_sha256_update(sha, bytes->data + done, left < HASH_PIECE ? left : HASH_PIECE);
-		fed_transport_take_in(fetch->t);
-	}
-	ok = ok && fed_sha256_final(sha, hash);
-	fed_sha256_free(sha);
-	return ok || fed_digest_error(err);
-}
-
 /* len: of the slice as it is used; following: as in fed_model_slice. */
 static bool
-take_slice(const Fetch *fetch, uint64_t slice, uint64_t following, size_t len, float *scratch, uint8_t *hash, SliceUse use,
+take_slice(const Fetch *fetch, uint64_t slice, uint64_t following, size_t len, float *scratch, FedHasher *hasher, SliceUse use,
 		   void *arg, FedError *err)
 {
 	FedBytes	bytes = {0};
@@ -80,8 +60,9 @@ take_slice(const Fetch *fetch, uint64_t slice, uint64_t following, size_t len, f
 						   (unsigned long long) slice, bytes.len, expected);
 	if (ok && narrow)
 		widen(&bytes, fetch->encoding, len / 4, scratch);
-	ok = ok && hash_slice(fetch, &bytes, hash, err) &&
-		use(arg, slice * FED_SLICE_BYTES, bytes.data, bytes.len, err);
+	if (ok)
+		fed_hasher_add(hasher, bytes.data, bytes.len);
+	ok = ok && use(arg, slice * FED_SLICE_BYTES, bytes.data, bytes.len, err);
 	fed_bytes_free(&bytes);
 	return ok;
 }
@@ -101,20 +82,20 @@ take_slices(const Fetch *fetch, SliceUse use, void *arg, uint8_t digest[FED_SHA2
 {
 	uint64_t	total = fetch->section == FED_SECTION_FROZEN ? fetch->manifest->frozen_bytes : fetch->manifest->parameters * 4;
 	uint64_t	slices = fed_slice_count(total);
-	uint8_t    *hashes = malloc((size_t) slices * FED_SHA256_BYTES + 1);
 	float	   *scratch = malloc(FED_SLICE_BYTES);
-	bool		ok = (hashes != NULL && scratch != NULL) || fed_error_memory(err);
+	FedHasher  *hasher = NULL;
+	bool		ok = (scratch != NULL || fed_error_memory(err)) && (hasher = fed_hasher_start(slices, err)) != NULL;
 
 	for (uint64_t slice = 0; ok && slice < slices; slice++)
 	{
 		size_t		len = fed_slice_length(total, slice);
 
-		ok = take_slice(fetch, slice, slices - slice - 1, len, scratch, hashes + slice * FED_SHA256_BYTES, use, arg, err) &&
+		ok = take_slice(fetch, slice, slices - slice - 1, len, scratch, hasher, use, arg, err) &&
 			fed_step(fetch->step, fetch->before + slice * FED_SLICE_BYTES + len, fetch->total, err);
 	}
-	ok = ok && fed_vector_digest(hashes, slices, digest, err);
+	if (hasher != NULL)
+		ok = fed_hasher_finish(hasher, digest, ok ? err : NULL) && ok;
 	free(scratch);
-	free(hashes);
 	return ok;
 }
 

@@ -272,15 +272,6 @@ fed_transport_leave_out(FedTransport *t)
 	return true;
 }
 
-void
-fed_transport_take_in(FedTransport *t)
-{
-	if (t->models != NULL)
-		fed_transport_take_in(t->models);
-	if (t->ops->take_in != NULL && t->ops->is_connected(t))
-		t->ops->take_in(t);
-}
-
 /* The document of a function that returns null is NULL, or, over HTTPS, "null". */
 static bool
 call_function(FedTransport *t, const FedNamedCall *call, char **document, FedError *err)

@@ -124,7 +124,6 @@ typedef struct FedTransportOps
 	bool		(*wait) (FedTransport *t, double seconds, bool *announced,
 						 FedError *err);
 	void		(*keep_token) (FedTransport *t);	/* NULL: has none */
-	void		(*take_in) (FedTransport *t);	/* NULL: nothing comes unasked */
 	bool		(*bypass_cache) (FedTransport *t);	/* NULL: has none */
 	bool		(*leave_out) (FedTransport *t);	/* NULL: knows one server alone */
 	bool		(*act_as) (FedTransport *t, FedError *err);	/* NULL: each call names t->member */
@@ -262,13 +261,6 @@ extern bool fed_transport_wait(FedTransport *t, double seconds,
  * its lifetime is over. What fails is logged and tried again later.
  */
 extern void fed_keep_token(FedTransport *t);
-
-/*
- * For whoever works on one slice while the next is on its way: takes in what
- * has arrived, without waiting, so that the sender can go on. What fails shows
- * at the next call.
- */
-extern void fed_transport_take_in(FedTransport *t);
 
 /* After a damaged download: whether it came from a cache, which is then bypassed for a while. */
 extern bool fed_transport_bypass_cache(FedTransport *t);

@@ -447,16 +447,6 @@ pq_model_slice(FedTransport *base, const FedSlicePosition *at, uint64_t followin
 	return true;
 }
 
-/* Only until the next result is complete: libpq moves all that it has buffered whenever it reads. */
-static void
-pq_take_in(FedTransport *base)
-{
-	FedPq	   *t = (FedPq *) base;
-
-	if (t->pipeline.received < t->pipeline.sent && PQisBusy(t->link.conn))
-		(void) PQconsumeInput(t->link.conn);
-}
-
 static bool
 pq_find_workloads(FedTransport *base, const char *given, char **document, FedError *err)
 {
@@ -512,7 +502,6 @@ static const FedTransportOps pq_ops = {
 	.disconnect = pq_disconnect,
 	.destroy = pq_destroy,
 	.wait = pq_wait,
-	.take_in = pq_take_in,
 	.leave_out = pq_leave_out,
 	.act_as = pq_act_as,
 	.named_call = pq_named_call,
