@@ -137,7 +137,9 @@ fed_json_value(const char *text, const char *what, FedErrorKind kind, FedError *
 char *
 fed_json_argument(const char *option, const char *argument, size_t max, FedError *err)
 {
-	char	   *text = fed_text_argument(argument, max, err);
+	/* The options take objects, so anything else can only mean a file. */
+	bool		is_file = strchr("{@-", argument[0]) == NULL && access(argument, F_OK) == 0;
+	char	   *text = is_file ? fed_text_read(argument, max, err) : fed_text_argument(argument, max, err);
 	json_t	   *value = text == NULL ? NULL : load(text, JSON_ALLOW_NUL, option, FED_ERR_LOCAL, err);
 
 	if (value != NULL)

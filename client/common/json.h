@@ -37,6 +37,7 @@ extern json_t *fed_json_parse_loosely(const char *text, const char *what,
  * The JSON text of a command line's option, "@FILE" a file's, "-" what standard
  * input has: to be passed on as it is written. malloc'd; NULL, and err filled
  * (FED_ERR_LOCAL), if it is not valid; what its values mean is the server's to judge.
+ * The "@" is optional for a file that exists.
  */
 extern char *fed_json_argument(const char *option, const char *argument, size_t max, FedError *err);
 

@@ -5,6 +5,7 @@
  */
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "check.h"
 #include "common/json.h"
@@ -103,6 +104,23 @@ complaint(const char *text)
 	return same ? "" : err.message;
 }
 
+static void
+test_file_argument(void)
+{
+	char		argument[] = "@/tmp/fed-json-XXXXXX";
+	int			fd = mkstemp(argument + 1);
+	bool		written = write(fd, "{}", 2) == 2;
+	char	   *with = fed_json_argument("--config", argument, 1000, NULL);
+	char	   *without = fed_json_argument("--config", argument + 1, 1000, NULL);
+
+	check(written && with != NULL && without != NULL && strcmp(with, "{}") == 0 && strcmp(without, "{}") == 0,
+		  "an option names a file with or without @");
+	free(with);
+	free(without);
+	close(fd);
+	unlink(argument + 1);
+}
+
 /* What stands near a mistake in a trainer's file may be a patient's name. */
 static void
 test_mistakes(void)
@@ -119,6 +137,7 @@ int
 main(void)
 {
 	test_mistakes();
+	test_file_argument();
 	char		long_number[400];
 	char		digits[302];
 	json_t	   *object;
