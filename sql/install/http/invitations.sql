@@ -162,7 +162,7 @@ BEGIN
 			ERRCODE = 'no_data_found',
 			MESSAGE = 'there is no such invitation',
 			DETAIL = 'The code is mistyped, has already been used, has expired, or is for a suspended Island.',
-			HINT = 'An administrator can create a new one with federated_invite_site(workload_id, host_id).';
+			HINT = 'Ask for a new invitation. The dashboard, "fed workload invite" and federated_invite_site() create one.';
 	END IF;
 	PERFORM federated.require_new_fed((document -> 'training')::jsonb);
 	RETURN document;
