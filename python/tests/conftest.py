@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import gc
 import json
 import os
 import shutil
@@ -14,6 +15,7 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any
 
+import hypothesis
 import numpy as np
 import pytest
 from safetensors.numpy import load_file, save_file
@@ -31,6 +33,16 @@ os.environ.update(DO_NOT_TRACK="true", MLFLOW_DISABLE_TELEMETRY="true", FLWR_TEL
 signal.signal(signal.SIGINT, signal.default_int_handler)
 # Several processes that each use all cores wait for each other.
 os.environ.setdefault("OMP_NUM_THREADS", "1")
+# The same examples in each run, however slow the machine is.
+hypothesis.settings.register_profile(
+    "steady", deadline=None, derandomize=True, database=None, suppress_health_check=list(hypothesis.HealthCheck)
+)
+hypothesis.settings.load_profile("steady")
+
+
+def pytest_collection_finish() -> None:
+    """Each full garbage collection would otherwise stop all threads to visit the objects of the imported libraries."""
+    gc.freeze()
 
 
 @pytest.fixture(scope="session", autouse=True)

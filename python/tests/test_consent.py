@@ -5,7 +5,6 @@ from __future__ import annotations
 import json
 import signal
 import subprocess
-import time
 from collections.abc import Callable
 from pathlib import Path
 from types import SimpleNamespace
@@ -16,6 +15,7 @@ import pytest
 from safetensors.numpy import save_file
 from test_site import Clinic, clinic, joined  # noqa: F401 - fixtures
 from test_web import token
+from waiting import until
 
 import federated
 from federated import FederatedError, _program
@@ -110,11 +110,8 @@ def test_keys_are_verified_without_a_restart(joined: Clinic, tmp_path: Path) -> 
         joined.fed("join", url, joined.file, "--code-file", tmp_path / "code", "--yes")
     islands = [start_island(Home(name), joined.name, tmp_path / f"{name}.hold") for name in names]
 
-    def until(condition: Callable[[], Any]) -> None:
-        deadline = time.monotonic() + 180
-        while not condition():
-            assert time.monotonic() < deadline and all(island.poll() is None for island in islands)
-            time.sleep(0.2)
+    def wait_for(condition: Callable[[], Any]) -> None:
+        until(condition, lambda: all(island.poll() is None for island in islands))
 
     def verified() -> list[bool | None]:
         states = {row["host_id"]: row["workloads"] for row in admin._way.ask("island_states")}
@@ -124,7 +121,7 @@ def test_keys_are_verified_without_a_restart(joined: Clinic, tmp_path: Path) -> 
     (tmp_path / "token").chmod(0o600)
     lead = federated.connect(url=url, token_file=tmp_path / "token")
     try:
-        until(lambda: verified() == [False] * 3)
+        wait_for(lambda: verified() == [False] * 3)
         assert f"2 of the 2 other sites' keys are not verified. Run fed keys {names[0]}." in joined.fed("status")
         words = joined.fed("keys", names[0]).splitlines()[1]
         assert verified() == [False] * 3
@@ -137,16 +134,16 @@ def test_keys_are_verified_without_a_restart(joined: Clinic, tmp_path: Path) -> 
             assert verified()[0] is True
         finally:
             islands[0].send_signal(signal.SIGCONT)
-        until(lambda: verified() == [True, True, False])
+        wait_for(lambda: verified() == [True, True, False])
 
         # The third site is training when the roster arrives. Its trainer never ends, and must not delay the refusal.
         (tmp_path / "keys-west.hold").touch()
         islands[1].send_signal(signal.SIGSTOP)
         with pytest.warns(UserWarning, match=f"{REMEDY} .* at keys-west$"):
             run = lead.start(joined.name, 1, secure_aggregation=True, heartbeat_timeout=600)
-        until((tmp_path / "keys-west.hold.seen").exists)
+        wait_for((tmp_path / "keys-west.hold.seen").exists)
         islands[1].send_signal(signal.SIGCONT)
-        until(lambda: run.status == "failed")
+        wait_for(lambda: run.status == "failed")
         assert "(keys-west: secure aggregation C9: " in run.document["reason"] and REMEDY in run.document["reason"]
         assert REMEDY in run.notices[0] and "C9: " in joined.fed("status", "keys-west")
         connection = ["--url", url, "--token-file", str(tmp_path / "token")]
@@ -164,10 +161,10 @@ def test_keys_are_verified_without_a_restart(joined: Clinic, tmp_path: Path) -> 
 
         (tmp_path / "keys-west.hold").unlink()
         joined.fed("keys", "keys-west", "--words", words)
-        until(lambda: verified() == [True] * 3)
+        wait_for(lambda: verified() == [True] * 3)
         assert joined.fed("status").count("It is ready for secure aggregation") == 3
         run = lead.start(joined.name, 1, secure_aggregation=True, heartbeat_timeout=600)
-        until(lambda: run.status in ("completed", "failed"))
+        wait_for(lambda: run.status in ("completed", "failed"))
         assert run.status == "completed", run.document["reason"]
     finally:
         for island in islands:
@@ -183,7 +180,7 @@ def fed(*arguments: str) -> str:
 
 def start_island(home: Home, workload: str, hold: Path) -> subprocess.Popen[bytes]:
     membership.introduce(home)
-    options = {"host-id": home.host_id, "accept": f"{workload}:1", "url": home.settings["url"], "poll": 0.2}
+    options = {"host-id": home.host_id, "accept": f"{workload}:1", "url": home.settings["url"], "poll": 0.5}
     options |= {"token-file": home.token, "identity": home.identity, "trust": home.trust, "heartbeat": 0.5}
     options["state-dir"] = home.folder / "state"
     options["train"] = f"while [ -e {hold} ]; do touch {hold}.seen; sleep 0.1; done; {TRAINER}"

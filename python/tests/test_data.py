@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from hypothesis import HealthCheck, given, settings
+from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from federated import FederatedError
@@ -31,7 +31,7 @@ def rows(path: Path, **answers: str) -> list[list[str]]:
     return [list(row.values.values()) for row in read(path, COLUMNS, answers).rows]
 
 
-@settings(suppress_health_check=[HealthCheck.function_scoped_fixture], deadline=None, max_examples=60)
+@settings(max_examples=60)
 @given(
     table=st.lists(st.tuples(CELLS, CELLS), min_size=2, max_size=8),
     separator=st.sampled_from(",;\t|"),

@@ -7,11 +7,11 @@ import os
 import re
 import subprocess
 import sys
-import time
 from pathlib import Path
 from typing import Any
 
 import pytest
+from waiting import until
 
 import federated
 from federated._simulation.cluster import Cluster
@@ -44,10 +44,7 @@ def test_simulation(scripts: Path) -> None:
 def wait_for_island(cluster: Cluster, name: str) -> None:
     """Until the Island has accepted the workload."""
     server = federated.connect(cluster.dsn("alice"))
-    deadline = time.monotonic() + 90
-    while not any(row["ready"] for row in server.islands("points") if row["host_id"] == name):
-        assert time.monotonic() < deadline, f"{name} is not ready"
-        time.sleep(0.2)
+    until(lambda: any(row["ready"] for row in server.islands("points") if row["host_id"] == name))
 
 
 def test_readme(scripts: Path) -> None:

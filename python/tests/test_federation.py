@@ -5,13 +5,14 @@ from __future__ import annotations
 import os
 import subprocess
 import sys
-import time
+import threading
 from pathlib import Path
 from typing import Any
 
 import numpy as np
 import pytest
 from conftest import add_island, in_background
+from waiting import PATIENCE, until
 
 import federated
 from federated import FederatedError, Island, SessionError, Task
@@ -202,7 +203,7 @@ def test_islands_and_their_creator(cluster: Cluster, server: federated.Server, c
     run = server.start("shared", 4, name="mine", min_participants=2, **FAST)
     run.wait()
     for thread in threads:
-        thread.join(30)
+        thread.join(PATIENCE)
         assert not thread.is_alive()
     assert [row.get("updates") for row in run.rounds] == [None, 2, 1, 2, 2]
     said = capfd.readouterr().err
@@ -227,7 +228,7 @@ def test_a_cell_that_runs_twice(cluster: Cluster, server: federated.Server) -> N
         assert version.number == 2 * number - 1
         thread = in_background(island, "cell", {}, train, samples=line(1))
         run = server.start("cell", 1, min_participants=1, **FAST).wait(show=False)
-        thread.join(30)
+        thread.join(PATIENCE)
         assert run.status == "completed"
 
 
@@ -255,7 +256,7 @@ import time
 from federated._simulation.cluster import Cluster
 cluster = Cluster()
 print(cluster.folder, flush=True)
-time.sleep(60)
+time.sleep(3600)
 """
 
 
@@ -267,10 +268,7 @@ def test_nothing_is_left_when_a_simulation_is_killed(tmp_path: Path) -> None:
         folder = Path(process.stdout.readline().strip())
         assert (folder / "data").is_dir()
         process.kill()
-    deadline = time.monotonic() + 10
-    while folder.exists() and time.monotonic() < deadline:
-        time.sleep(0.1)
-    assert not folder.exists()
+    until(lambda: not folder.exists())
 
 
 def test_a_server_that_restarts() -> None:
@@ -280,21 +278,28 @@ def test_a_server_that_restarts() -> None:
     server = federated.connect(cluster.dsn("alice"))
     server.publish("line", start())
     island = add_island(cluster, "steady")
-    thread = in_background(island, "line", {}, train, samples=line(1))
+    crashed = threading.Event()
+
+    def train_until_the_crash(weights: Weights, task: Task) -> dict[str, float]:
+        """The session must not end before the test has seen its fifth round."""
+        if task.round > 20:
+            crashed.wait(PATIENCE)
+        return train(weights, task)
+
+    thread = in_background(island, "line", {}, train_until_the_crash, samples=line(1))
     run = server.start("line", 30, min_participants=1, **FAST)
-    crashed: list[int] = []
 
     def crash(row: dict[str, Any]) -> None:
-        if row["round"] >= 5 and not crashed:
-            crashed.append(row["round"])
+        if row["round"] >= 5 and not crashed.is_set():
             with cluster.connect("postgres") as admin:
                 pid = admin.execute("SELECT pid FROM pg_stat_activity WHERE backend_type = 'checkpointer'").fetchone()
             assert pid is not None
             subprocess.run(["kill", "-9", str(pid[0])], check=True)
+            crashed.set()
 
     run.on_round.append(crash)
     run.wait(show=False)
-    thread.join(60)
-    assert crashed and run.status == "completed"
+    thread.join(PATIENCE)
+    assert crashed.is_set() and run.status == "completed"
     assert [row["updates"] for row in run.rounds[1:]] == [1] * 30
     cluster.close()

@@ -19,6 +19,7 @@ from typing import Any, ClassVar
 
 import pytest
 from conftest import package_programs
+from waiting import PATIENCE
 
 import federated
 from federated import FederatedError, _program
@@ -119,7 +120,7 @@ def program(name: str) -> str:
 
 def ask(url: str, **question: Any) -> Any:
     request = urllib.request.Request(url, json.dumps(question).encode(), {"Content-Type": "application/json"})
-    with urllib.request.urlopen(request, timeout=120) as answer:
+    with urllib.request.urlopen(request, timeout=PATIENCE) as answer:
         return json.load(answer)
 
 
@@ -133,7 +134,7 @@ def serving(folder: Path, start: Callable[[int], list[str]], **env: str) -> Iter
     own = {**os.environ, "HOME": str(folder), "OLLAMA_MODELS": str(folder / "models"), "OLLAMA_HOST": address, **env}
     with (folder / "log").open("w") as log, subprocess.Popen(start(port), env=own, stdout=log, stderr=log) as server:
         try:
-            deadline = time.monotonic() + 120
+            deadline = time.monotonic() + PATIENCE
             while True:
                 try:
                     urllib.request.urlopen(f"http://{address}/", timeout=10).close()

@@ -6,14 +6,16 @@ import json
 import queue
 import threading
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
+from itertools import pairwise
 from pathlib import Path
 from typing import Any
 
 import numpy as np
 import psycopg
 import pytest
+from waiting import PATIENCE, until
 
 import federated
 from federated import Island, Task
@@ -38,7 +40,7 @@ class Group:
     def __init__(self, cluster: Cluster, folder: Path) -> None:
         self.cluster, self.folder = cluster, folder
         self.events: queue.SimpleQueue[dict[str, Any]] = queue.SimpleQueue()
-        self.seconds = 0.0
+        self.while_training: Callable[[], None] = lambda: None
         self.trained: list[str] = []
         register(cluster, "acme", CAP)
         self.server = federated.connect(cluster.dsn("alice"))
@@ -59,7 +61,7 @@ class Group:
 
     def train(self, weights: Arrays, task: Task) -> None:
         self.trained.append(task.host_id)
-        time.sleep(self.seconds)
+        self.while_training()
         number = int(task.host_id.removeprefix("acme."))
         if number == 0:
             raise ValueError("bad data")
@@ -68,7 +70,7 @@ class Group:
     def until_loaded(self) -> dict[str, str]:
         """Returns the message of each member that failed."""
         failed = {}
-        while (event := self.events.get(timeout=60))["event"] != "members":
+        while (event := self.events.get(timeout=PATIENCE))["event"] != "members":
             if event["event"] == "member_failed":
                 failed[event["host_id"]] = event["message"]
         return failed
@@ -116,10 +118,25 @@ def test_one_failing_member_stops_no_other(group: Group) -> None:
 
 
 def test_members_that_wait_for_their_turn_are_not_dropped(group: Group, monkeypatch: pytest.MonkeyPatch) -> None:
-    """The last one waits for longer than heartbeat_timeout. A removed member gets no task."""
+    """While the first one trains, all send heartbeats as often as the session needs. A removed member gets no task."""
+
+    def await_heartbeats() -> None:
+        query = "SELECT min(federated.last_heard(id)) FROM federated.islands WHERE host_id ~ '^acme.[1-4]$'"
+        heard = set()
+
+        def is_often() -> bool:
+            """More often than the default of 10 s."""
+            heard.update(at for (at,) in admin.execute(query) if at > began)
+            return any((later - earlier).total_seconds() < 9.9 for earlier, later in pairwise(sorted(heard)))
+
+        if len(group.trained) == 1:
+            with group.cluster.connect() as admin:
+                ((began,),) = admin.execute("SELECT now()")
+                until(is_often)
+
     assert not group.serve(1, 2, 3, 4)
-    monkeypatch.setattr(group, "seconds", 3)
-    run, moved = group.run(1, min_participants=4, min_updates=4, heartbeat_timeout=7.5)
+    monkeypatch.setattr(group, "while_training", await_heartbeats)
+    run, moved = group.run(1, min_participants=4, min_updates=4, heartbeat_timeout=27)
     assert moved == 2.5
     assert [one["host_id"] for one in run.document["participants"]] == [f"acme.{n}" for n in range(1, 5)]
 

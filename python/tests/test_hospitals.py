@@ -6,11 +6,10 @@ import os
 import re
 import shlex
 import subprocess
-import time
 from pathlib import Path
 
 import pytest
-from test_join import fed, said
+from test_join import fed, said, while_running
 from test_web import token, url  # noqa: F401 - a fixture
 
 import federated
@@ -22,14 +21,6 @@ ROWS = {"cleveland": 303, "hungarian": 294, "switzerland": 123, "va": 200}
 PROMISED = {"algorithm": "fed_avg", "local_epochs": 3, "learning_rate": 0.001, "batch_size": 32, "min_participants": 4}
 
 pytestmark = pytest.mark.skipif(not HEART.is_dir(), reason="FEDERATED_DATA names no folder with the Heart Disease data")
-
-
-def until(condition, sites):
-    deadline = time.monotonic() + 600
-    while not (result := condition()):
-        assert time.monotonic() < deadline and not [said(site) for site in sites if site.poll() is not None]
-        time.sleep(0.5)
-    return result
 
 
 def command_in(page, start):
@@ -49,7 +40,7 @@ def test_four_hospitals(cluster, url, tmp_path):  # noqa: F811
     options = {name: ["--yes"] if name == "switzerland" else ["--yes", "--compare", "no"] for name in ROWS}
     sites = [fed(tmp_path, "join", url, files[name], *options[name], code=admin.invite("heart", name)) for name in ROWS]
     try:
-        until(lambda: sum(row["ready"] for row in admin.islands("heart")) == 4, sites)
+        while_running(sites, lambda: sum(row["ready"] for row in admin.islands("heart")) == 4)
         told = {row["host_id"]: (row["examples"], row["left_out"]) for row in admin.sites("heart")}
         assert told == {name: (count, 0) for name, count in ROWS.items()}
         creator = federated.connect(url=url, token_file=tmp_path / "token")
@@ -59,11 +50,13 @@ def test_four_hospitals(cluster, url, tmp_path):  # noqa: F811
         )
         assert first.status == "completed" and first.last().facts["digest"] == second.last().facts["digest"]
         assert first.rounds[-1].keys() >= {"auc", "recall", "precision", "accuracy", "majority_accuracy"}
-        until(lambda: (tmp_path / "federated/hungarian/models/newest.json").exists(), sites)
+        while_running(sites, lambda: (tmp_path / "federated/hungarian/models/newest.json").exists())
         assert "actual yes" in said(fed(tmp_path, "status", "hungarian"))
         state = tmp_path / "federated/switzerland/comparison/state.json"
-        until(lambda: state.exists() and '"verdict"' in state.read_text(), sites)
-        until(lambda: "Cannot tell whether joining paid: " in said(fed(tmp_path, "status", "switzerland")), sites)
+        while_running(sites, lambda: state.exists() and '"verdict"' in state.read_text())
+        while_running(
+            sites, lambda: "Cannot tell whether joining paid: " in said(fed(tmp_path, "status", "switzerland"))
+        )
     finally:
         for site in sites:
             site.terminate()
@@ -111,7 +104,7 @@ def test_four_hospitals_with_epsilon_3_and_secure_aggregation(cluster, url, tmp_
         for host_id, folder in folders.items()
     ]
     try:
-        until(lambda: sum(row["ready"] for row in admin.islands(name)) == 4, sites)
+        while_running(sites, lambda: sum(row["ready"] for row in admin.islands(name)) == 4)
         for host_id, folder in folders.items():
             monkeypatch.setenv("XDG_DATA_HOME", str(folder))
             here("keys", host_id, "--words", here("keys", host_id).splitlines()[1])

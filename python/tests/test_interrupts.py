@@ -7,44 +7,63 @@ import sys
 import threading
 import time
 from collections.abc import Callable
+from contextlib import suppress
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 
+from federated._island import conversation
 from federated._island.conversation import Cancelled, Interruptible
 
 
-def never_mind() -> None:
+def spin(started: threading.Event) -> None:
+    started.set()
+    while True:
+        time.sleep(0.001)
+
+
+def never_mind(started: threading.Event) -> None:
     """Goes on after whatever is raised, as some loops over data do."""
-    try:
-        while True:
-            time.sleep(0.001)
-    except:  # noqa: E722
-        pass
+    with suppress(BaseException):
+        spin(started)
 
 
 class Finalized:
     """What a finalizer raises is printed and forgotten."""
 
+    def __init__(self, started: threading.Event) -> None:
+        self.started = started
+
     def __del__(self) -> None:
-        while True:
-            time.sleep(0.001)
+        spin(self.started)
 
 
-def finalize() -> None:
-    Finalized()
+def finalize(started: threading.Event) -> None:
+    Finalized(started)
+
+
+def cancel_when(started: threading.Event, work: Interruptible) -> None:
+    threading.Thread(target=lambda: started.wait() and work.cancel(), daemon=True).start()
 
 
 def test_a_module_is_loaded_to_its_end(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    (tmp_path / "slowly.py").write_text("import time\nfor _ in range(100):\n    time.sleep(0.005)\n")
+    work, loading, looks = Interruptible(), threading.Event(), []
+
+    def imports(thread: int, own: Callable[[int], bool] = conversation.imports) -> bool:
+        looks.append(thread)
+        return own(thread)
+
+    # The module loads until cancel() has waited for it once.
+    (tmp_path / "slowly.py").write_text("from gate import *\nloading.set()\nwhile len(looks) < 2:\n    sleep(0.001)\n")
+    monkeypatch.setitem(sys.modules, "gate", SimpleNamespace(loading=loading, looks=looks, sleep=time.sleep))
+    monkeypatch.setattr(conversation, "imports", imports)
     monkeypatch.syspath_prepend(tmp_path)
-    work = Interruptible()
-    timer = threading.Timer(0.1, work.cancel)
-    timer.start()
+    cancel_when(loading, work)
 
     def load() -> None:
         importlib.import_module("slowly")
-        never_mind()
+        never_mind(threading.Event())
 
     with pytest.raises(Cancelled):
         work.run(load)
@@ -54,10 +73,10 @@ def test_a_module_is_loaded_to_its_end(tmp_path: Path, monkeypatch: pytest.Monke
 SCRIPT = """
 import threading
 from federated._island.conversation import Interruptible
-from test_interrupts import never_mind
-work = Interruptible()
-threading.Timer(0.1, work.cancel).start()
-work.run(never_mind)
+from test_interrupts import cancel_when, never_mind
+work, started = Interruptible(), threading.Event()
+cancel_when(started, work)
+work.run(lambda: never_mind(started))
 """
 
 
@@ -70,20 +89,9 @@ def test_a_module_that_trains_while_it_is_loaded(tmp_path: Path, monkeypatch: py
 
 @pytest.mark.filterwarnings("ignore::pytest.PytestUnraisableExceptionWarning")
 @pytest.mark.parametrize("function", [never_mind, finalize])
-def test_an_interrupt_that_is_swallowed(function: Callable[[], None]) -> None:
-    work = Interruptible()
-    ended: list[type[BaseException]] = []
-
-    def run() -> None:
-        try:
-            work.run(function)
-        except Cancelled as error:
-            ended.append(type(error))
-
-    thread = threading.Thread(target=run, daemon=True)
-    thread.start()
-    time.sleep(0.1)
-    work.cancel()
-    thread.join(5)
-    assert ended == [Cancelled]
+def test_an_interrupt_that_is_swallowed(function: Callable[[threading.Event], None]) -> None:
+    work, started = Interruptible(), threading.Event()
+    cancel_when(started, work)
+    with pytest.raises(Cancelled):
+        work.run(lambda: function(started))
     assert work.run(lambda: 3) == 3, "the next task is not harmed"

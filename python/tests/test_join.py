@@ -4,18 +4,20 @@ from __future__ import annotations
 
 import csv
 import errno
+import itertools
 import json
 import os
 import random
 import subprocess
 import sys
-import time
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from decimal import Decimal
 from pathlib import Path
 
 import pytest
+from forked import Forked
 from test_web import token, url  # noqa: F401 - a fixture
+from waiting import until
 
 import federated
 from federated import FederatedError, _program, commands
@@ -32,6 +34,7 @@ from federated.site.service import install, remove
 
 pytest.importorskip("torch")
 pytest.importorskip("charset_normalizer")
+NUMBERS = itertools.count()
 COLUMNS = {"age": {"unit": "years", "range": [0, 100]}, "dose": {"range": [0, 10]}, "ill": {"values": ["yes", "no"]}}
 
 
@@ -47,29 +50,22 @@ def patients(path: Path, seed: int) -> Path:
     return path
 
 
-def fed(
-    home: Path, *arguments: str | Path, code: str = "", inside: Sequence[str] = (), **other: str
-) -> subprocess.Popen[str]:
-    env = {**os.environ, "XDG_DATA_HOME": str(home), "OMP_NUM_THREADS": "1", **other}
-    process = subprocess.Popen(
-        [*inside, sys.executable, "-m", "federated.commands", *map(str, arguments)],
-        env=env,
-        stdin=subprocess.PIPE,
-        stdout=subprocess.PIPE,
-        stderr=subprocess.STDOUT,
-        text=True,
-    )
-    assert process.stdin is not None
-    process.stdin.write(code + "\n")
-    process.stdin.close()
-    return process
+def fed(home: Path, *arguments: str | Path, code: str = "", **other: str) -> Forked:
+    env = {**os.environ, "XDG_DATA_HOME": str(home), **other}
+    log = home.with_name(f"{home.name}-{next(NUMBERS)}.log")
+    return Forked("from federated.commands import main; main()", *arguments, log=log, env=env, typed=f"{code}\n")
 
 
-def said(process: subprocess.Popen[str]) -> str:
-    assert process.stdout is not None
-    text = process.stdout.read()
+def said(process: Forked) -> str:
     process.wait()
-    return text
+    return process.log.read_text()
+
+
+def while_running(sites: Sequence[Forked], condition: Callable[[], object]) -> None:
+    """Waits for the condition, unless a site ends."""
+    until(
+        condition, lambda: all(site.poll() is None for site in sites), lambda: [site.log.read_text() for site in sites]
+    )
 
 
 def test_from_a_file_and_a_code_to_a_model(cluster: Cluster, url: str, tmp_path: Path) -> None:  # noqa: F811
@@ -80,15 +76,16 @@ def test_from_a_file_and_a_code_to_a_model(cluster: Cluster, url: str, tmp_path:
     files = {name: patients(tmp_path / f"{name}.csv", seed) for seed, name in enumerate(codes)}
 
     # Looking uses nothing up, and leaves nothing behind.
-    look = ["join", f"{url}/get/", str(files["clinic-a"]), "--rehearse"]
-    looked = said(fed(tmp_path / "home", *look, code=codes["clinic-a"], PYTHONIOENCODING="latin-1"))
+    look = [sys.executable, "-m", "federated.commands", "join", f"{url}/get/", files["clinic-a"], "--rehearse"]
+    env = {**os.environ, "XDG_DATA_HOME": str(tmp_path / "home"), "PYTHONIOENCODING": "latin-1"}
+    looked = subprocess.check_output(look, input=codes["clinic-a"], env=env, stderr=subprocess.STDOUT, text=True)
     assert "61 examples, 1 left out.\n    line 63: age is 450, outside the range 0 to 100 years" in looked
     assert "The model will see:\n    age " in looked and "linear.weight  2 x 4" in looked
     assert "Sent in each round: 34.6 kB of weights, the number of training examples (" in looked
     assert "Your rows are not sent, but" in looked and "the code is still valid" in looked
     assert not (tmp_path / "home").exists()
     wrong = fed(tmp_path / "home", "join", url, files["clinic-a"], "--yes", code="AAAA-BBBB-CCCC-DDDD")
-    assert "there is no such invitation" in said(wrong) and wrong.returncode == 1
+    assert "there is no such invitation" in said(wrong) and wrong.poll() == 1
     assert "an invitation code is required" in said(fed(tmp_path / "home", "join", url, files["clinic-a"]))
 
     # One that is cut short when the code is used up goes on where it was.
@@ -110,16 +107,15 @@ def test_from_a_file_and_a_code_to_a_model(cluster: Cluster, url: str, tmp_path:
         fed(tmp_path, "join", url, files["clinic-b"], "--yes", code=codes["clinic-b"])
     )
 
+    def status_with(text: str) -> str:
+        while_running(sites, lambda: text in said(fed(tmp_path / "home", "status", "clinic-a")))
+        return said(fed(tmp_path / "home", "status", "clinic-a"))
+
     options = ["--yes", "--compare", "no"]
     sites = [fed(tmp_path / "home", "join", url, files[name], *options, code=code) for name, code in codes.items()]
     sites.append(fed(tmp_path / "home", "join", "--resume", "clinic-c", "--compare", "no"))
     try:
-        deadline = time.monotonic() + 120
-        while sum(row["ready"] for row in creator.islands("risk")) < 3:
-            assert time.monotonic() < deadline and all(site.poll() is None for site in sites), [
-                said(site) for site in sites if site.poll() is not None
-            ]
-            time.sleep(0.3)
+        while_running(sites, lambda: sum(row["ready"] for row in creator.islands("risk")) >= 3)
         # Whoever leads the study sees whether the data fit together.
         told = {row["host_id"]: row for row in creator.sites("risk")}
         assert told.keys() == files.keys()
@@ -135,7 +131,7 @@ def test_from_a_file_and_a_code_to_a_model(cluster: Cluster, url: str, tmp_path:
         (words,) = map(str.split, seen)
         assert len(words) == 8
         others = fed(tmp_path / "home", "keys", "clinic-a", "--words", " ".join(reversed(words)))
-        assert "Do not trust" in said(others) and others.returncode == 1
+        assert "Do not trust" in said(others) and others.poll() == 1
         assert "The other sites' keys are now trusted" in said(
             fed(tmp_path / "home", "keys", "clinic-a", "--words", " ".join(words))
         )
@@ -152,8 +148,8 @@ def test_from_a_file_and_a_code_to_a_model(cluster: Cluster, url: str, tmp_path:
         assert run.rounds[-1]["loss"] < run.rounds[0]["loss"]
         with pytest.raises(FederatedError, match='"risk" already has a trained model'):
             creator.create("risk", "table", columns=COLUMNS, target="ill")
-        while "version 4, the current one: " not in (status := said(fed(tmp_path / "home", "status", "clinic-a"))):
-            assert time.monotonic() < deadline + 60, status
+        while_running(sites, (tmp_path / "home/federated/clinic-a/models/risk-4").exists)
+        status = status_with("version 4, the current one: ")
         assert 'clinic-a takes part in "risk" and is running. The last session, "Risk", completed. ' in status
         assert "Metrics of the model: " in status and "majority_accuracy " in status
         assert "Version 4 on your " in status and "predicted yes  predicted no\n    actual yes " in status
@@ -175,9 +171,7 @@ def test_from_a_file_and_a_code_to_a_model(cluster: Cluster, url: str, tmp_path:
         # Consent can be withdrawn, and given again.
         assert "is running; stop it with Ctrl-C" in said(fed(tmp_path / "home", "leave", "clinic-a"))
         running = creator.run(creator.way.tell("start_session", **{**body, "total_rounds": 1000}))
-        while running.document["status"] != "training":
-            assert time.monotonic() < deadline + 90
-            time.sleep(0.1)
+        while_running(sites, lambda: running.status == "training")
         sites[0].terminate()
         sites[0].wait()
         assert 'clinic-a has left "risk"' in said(fed(tmp_path / "home", "leave", "clinic-a"))
@@ -187,8 +181,7 @@ def test_from_a_file_and_a_code_to_a_model(cluster: Cluster, url: str, tmp_path:
         assert "To rejoin, run fed join --resume clinic-a" in said(fed(tmp_path / "home", "status", "clinic-a"))
         running.cancel()
         sites[0] = fed(tmp_path / "home", "join", "--resume", "clinic-a")
-        while "and is running." not in (status := said(fed(tmp_path / "home", "status", "clinic-a"))):
-            assert time.monotonic() < deadline + 150, status
+        status_with("and is running.")
     finally:
         for site in sites:
             site.terminate()

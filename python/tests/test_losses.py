@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import fcntl
 import math
 import os
 import signal
@@ -12,11 +13,13 @@ import threading
 import time
 from collections.abc import Iterator
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
 
 import numpy as np
 import pytest
 from conftest import add_island, in_background
+from waiting import PATIENCE, until
 
 import federated
 from federated import SessionError, Task
@@ -25,6 +28,7 @@ from federated._simulation.cluster import Cluster
 
 Weights = dict[str, Any]
 SITES = {"north": 1, "south": 1}
+LOST = "(SELECT id FROM federated.islands WHERE host_id = 'lost-one')"
 
 
 def start() -> Weights:
@@ -52,9 +56,17 @@ def test_a_site_that_is_lost_is_named_with_its_reason(
         in_background(add_island(cluster, "left"), "lost", {}, step, samples=1),
     ]
     threads[0].start()
-    run = server.start("lost", 2, min_participants=2, heartbeat_timeout=5).wait(show=False)
-    for thread in threads:
-        thread.join(30)
+    run = server.start("lost", 2, min_participants=2, heartbeat_timeout=3600)
+    threads[0].join(PATIENCE)
+    with cluster.connect() as admin:
+        # A day passes for the Island that has ended.
+        admin.execute(f"""
+            DELETE FROM federated.spare_heartbeats WHERE island_id = {LOST};
+            UPDATE federated.heartbeats SET last_seen = now() - interval '1 day' WHERE island_id = {LOST};
+            UPDATE federated.sessions SET silence_from = now() - interval '1 day' WHERE id = '{run.id}';
+            SELECT federated.wake_worker()""")
+    run.wait(show=False)
+    threads[1].join(PATIENCE)
     assert run.notices[0].startswith("lost-one has dropped out: the trainer failed")
     assert "with 1 of 2 Islands remaining" in repr(run)
     assert "- Participants: 1 of 2\n" in run.last().card
@@ -80,7 +92,7 @@ def test_reading_decides_nothing(cluster: Cluster, server: federated.Server) -> 
     while run.status not in OVER:
         assert len(run.history) > 0
         time.sleep(0.1)
-    thread.join(30)
+    thread.join(PATIENCE)
     assert run.status == "completed" and run.best().facts["round"] is None
     assert server.version("read").facts["version_id"] == run.last().facts["version_id"]
 
@@ -141,6 +153,9 @@ def run_script(*arguments: str) -> subprocess.CompletedProcess[str]:
 
 def test_a_directory_outlives_a_crash(common_path: Path, temporary: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     assert run_script(str(common_path / "runs"), "kill").returncode == -signal.SIGKILL
+    with (common_path / "runs/lock").open() as lock:
+        # Its server holds this until it has shut down.
+        fcntl.flock(lock, fcntl.LOCK_EX)
     with monkeypatch.context() as patch:
         patch.setenv("ROUNDS", "5")
         assert (
@@ -153,10 +168,7 @@ def test_a_directory_outlives_a_crash(common_path: Path, temporary: Path, monkey
 
 def test_the_next_simulation_removes_what_a_killed_one_has_left(temporary: Path) -> None:
     assert run_script("", "kill").returncode == -signal.SIGKILL
-    deadline = time.monotonic() + 10
-    while len(list(temporary.iterdir())) > 1:
-        assert time.monotonic() < deadline, "its server is still there"
-        time.sleep(0.1)
+    until(lambda: len(list(temporary.iterdir())) <= 1, log=lambda: "its server is still there")
     again = run_script("")
     assert again.returncode == 0, again.stderr
     assert list(temporary.iterdir()) == []
@@ -177,11 +189,16 @@ def test_a_directory_whose_first_start_has_failed(common_path: Path, monkeypatch
     Cluster(common_path / "runs").close()
 
 
-def test_a_server_that_does_not_start_is_reported_at_once() -> None:
-    begun = time.monotonic()
+def test_a_server_that_does_not_start_is_reported_at_once(monkeypatch: pytest.MonkeyPatch) -> None:
+    def monotonic() -> float:
+        """The time limit for the start never comes."""
+        assert time.monotonic() < limit
+        return 0
+
+    limit = time.monotonic() + PATIENCE
+    monkeypatch.setattr("federated._simulation.cluster.time", SimpleNamespace(monotonic=monotonic, sleep=time.sleep))
     with pytest.raises(federated.FederatedError, match=r"failed to start: .*no_such_setting"):
         Cluster(no_such_setting="on")
-    assert time.monotonic() - begun < 50
 
 
 @pytest.mark.parametrize("processes", [1, 2])

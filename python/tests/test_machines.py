@@ -6,13 +6,14 @@ import os
 import secrets
 import shutil
 import subprocess
-import time
+import sys
 from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-from test_join import COLUMNS, fed, patients, said
+from test_join import COLUMNS, patients
 from test_web import TREE
+from waiting import until
 
 import federated
 from federated._simulation.cluster import DATABASE, Cluster
@@ -84,13 +85,15 @@ def test_one_line_on_each_host(cluster: Cluster, hosts: list[list[str]], site: P
         for number, inside in enumerate(hosts[1:]):
             code = admin.invite("stays", f"ward-{number}", ca=authority)
             file = patients(tmp_path / f"{number}.csv", number)
-            joined.append(fed(tmp_path / f"home-{number}", "join", address, file, "--yes", code=code, inside=inside))
-        deadline = time.monotonic() + 60
-        while sum(row["ready"] for row in creator.islands("stays")) < 3:
-            assert time.monotonic() < deadline and all(one.poll() is None for one in joined), [
-                said(one) for one in joined if one.poll() is not None
-            ]
-            time.sleep(0.2)
+            command = [*inside, sys.executable, "-m", "federated.commands", "join", address, file, "--yes"]
+            env = {**os.environ, "XDG_DATA_HOME": str(tmp_path / f"home-{number}")}
+            joined.append(subprocess.Popen(command, env=env, stdin=subprocess.PIPE, text=True))
+            with joined[-1].stdin as keyboard:
+                keyboard.write(f"{code}\n")
+        until(
+            lambda: sum(row["ready"] for row in creator.islands("stays")) >= 3,
+            lambda: all(one.poll() is None for one in joined),
+        )
         run = creator.start("stays", 2, min_participants=3).wait(show=False)
     finally:
         for one in joined:

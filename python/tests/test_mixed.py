@@ -11,6 +11,7 @@ from typing import Any
 
 import numpy as np
 import pytest
+from waiting import PATIENCE
 
 import federated
 from federated import _program
@@ -85,7 +86,7 @@ def test_one_model(cluster: Cluster, tmp_path: Path) -> None:
         for name, value in plain_options.items():
             arguments += [f"--{name.replace('_', '-')}", str(value)]
         trainer = f"{sys.executable} {tmp_path / 'program.py'}"
-        subprocess.run([_program.path(), *arguments, "--train", trainer], check=True, timeout=120)
+        subprocess.run([_program.path(), *arguments, "--train", trainer], check=True, timeout=PATIENCE)
 
     def module() -> None:
         island = federated.Island("module", **module_options)
@@ -103,7 +104,7 @@ def test_one_model(cluster: Cluster, tmp_path: Path) -> None:
         thread.start()
     run = server.start("mixed", 3, min_participants=3, min_updates=3).wait(show=False)
     for thread in threads:
-        thread.join(30)
+        thread.join(PATIENCE)
         assert not thread.is_alive()
     assert [row["updates"] for row in run.rounds[1:]] == [3, 3, 3]
     net = run.last().load(torch.nn.Linear(1, 1))

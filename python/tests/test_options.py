@@ -74,7 +74,7 @@ def fed(capfd: pytest.CaptureFixture[str], tmp_path: Path, monkeypatch: pytest.M
         if words[:2] == ("model", "export") and any(word.partition("=")[0] == "--as" for word in words):
             words = words[1:]
         if not commands.find(list(words)):
-            code = subprocess.run([_program.path(), *words], input=stdin.encode(), timeout=60).returncode
+            code = subprocess.run([_program.path(), *words], input=stdin.encode(), timeout=600).returncode
         else:
             try:
                 code = commands.run(list(words))

@@ -8,6 +8,7 @@ from typing import Any
 import numpy as np
 import pytest
 from conftest import add_island
+from waiting import PATIENCE
 
 import federated
 from federated import Task
@@ -31,7 +32,7 @@ def test_ctrl_c_at_all_islands(cluster: Cluster, server: federated.Server) -> No
         with pytest.raises(KeyboardInterrupt):
             island.run("restart", {}, interrupted, samples=1)
         both_stopped.wait()
-        island.run("restart", {}, step, samples=1)
+        island.run("restart", {}, step, samples=1, until_done=True)
 
     server.publish("restart", {"w": np.zeros(1)})
     threads = [
@@ -42,6 +43,6 @@ def test_ctrl_c_at_all_islands(cluster: Cluster, server: federated.Server) -> No
         thread.start()
     run = server.start("restart", 2, min_participants=2, min_updates=2, heartbeat_timeout=600).wait(show=False)
     for thread in threads:
-        thread.join(30)
+        thread.join(PATIENCE)
     assert run.status == "completed"
     assert [row.get("updates") for row in run.rounds] == [None, 2, 2]

@@ -3,8 +3,6 @@
 from __future__ import annotations
 
 import subprocess
-import time
-from collections.abc import Callable
 from contextlib import ExitStack
 from pathlib import Path
 from typing import Any
@@ -13,6 +11,7 @@ import numpy as np
 import pytest
 from conftest import add_island, in_background
 from safetensors.numpy import load_file, save_file
+from waiting import PATIENCE, until
 
 import federated
 from federated import _program
@@ -37,7 +36,7 @@ def test_results_arrive_in_order(cluster: Cluster, server: federated.Server, tmp
     for _ in range(5):
         thread = in_background(island, "ordered", {}, step, samples=1, on_event=events.append)
         runs.append(server.start("ordered", 1, min_participants=1, make_current="always").wait(show=False))
-        thread.join(60)
+        thread.join(PATIENCE)
     assert set((tmp_path / "tried").read_text().split()) == {"2"}
     (tmp_path / "repaired").touch()
     server.call("federated_rollback", server.workload("ordered"), 5)
@@ -74,13 +73,6 @@ def test_results_arrive_after_a_secure_session_was_refused(
         assert "verified" in masked.document["reason"]
         plain = server.start("beside", 1, min_participants=3).wait(show=False)
         until(lambda: [got.read_text().strip() for got in tmp_path.glob("*.got")] == 3 * [str(plain.id)])
-
-
-def until(condition: Callable[[], Any]) -> None:
-    deadline = time.monotonic() + 120
-    while not condition():
-        assert time.monotonic() < deadline
-        time.sleep(0.1)
 
 
 def test_fed_keep_does_not_replace_a_model_by_a_rejected_one(

@@ -13,7 +13,6 @@ import ssl
 import subprocess
 import tempfile
 import threading
-import time
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, suppress
 from pathlib import Path
@@ -23,6 +22,7 @@ import psycopg
 import pytest
 from conftest import package_programs
 from test_web import POSTGREST, TREE
+from waiting import until
 
 import federated
 from federated import FederatedError, commands
@@ -43,13 +43,6 @@ def free_port() -> int:
         with suppress(OSError), socket.create_server(("", port)), socket.create_server(("", port + 1)):
             return port
     raise AssertionError("no port is free")
-
-
-def until(condition: Callable[[], object]) -> None:
-    deadline = time.monotonic() + 300
-    while not condition():
-        assert time.monotonic() < deadline
-        time.sleep(0.2)
 
 
 @pytest.fixture(autouse=True)

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import threading
-import time
 import unicodedata
 from typing import Any
 
@@ -12,6 +11,7 @@ import psycopg
 import pytest
 import torch
 from conftest import add_island, in_background
+from waiting import PATIENCE, until
 
 import federated
 from federated import FederatedError, Task
@@ -88,23 +88,22 @@ def test_the_best_is_published_if_the_session_ends_before_it_is_cancelled(
     def step_and_wait(weights: dict[str, Any], task: Task) -> None:
         step(weights, task)
         if task.round == 4:
-            last_round.wait(30)
+            last_round.wait(PATIENCE)
 
     def error(weights: dict[str, Any]) -> float:
         """Least after the first round. After the third, when that is long enough ago, the last one comes."""
         if weights["w"] == 3:
             last_round.set()
-            while run.status not in OVER:
-                time.sleep(0.05)
+            until(lambda: run.status in OVER)
         return abs(float(weights["w"][0]) - 1)
 
     run = server.start(workload, 4, held_out=error, patience=2, min_participants=1)
     thread = in_background(add_island(cluster, f"judged-{meanwhile}".lower()), workload, {}, step_and_wait, samples=1)
     if not meanwhile:
         last_round.set()
-        thread.join(30)
+        thread.join(PATIENCE)
     run.wait(show=False)
-    thread.join(30)
+    thread.join(PATIENCE)
     assert run.status == "completed"
     assert run.best().facts["round"] == 1
     assert current(server, workload) == [1]
@@ -118,7 +117,7 @@ def test_training_that_only_harms_leaves_the_model_as_it_was(
     run = server.start(workload, 50, held_out=lambda weights: {"loss": weights["w"]}, patience=2, min_participants=1)
     thread = in_background(add_island(cluster, "harmful"), workload, {}, step, samples=1)
     run.wait(show=False)
-    thread.join(30)
+    thread.join(PATIENCE)
     assert run.status == "cancelled"
     assert run.best().publish().number == server.version(workload).number == 1
 
@@ -189,7 +188,7 @@ def test_measures_stay_with_the_versions(cluster: Cluster, server: federated.Ser
     thread = in_background(add_island(cluster, "is-measured"), workload, {}, step, samples=1)
     run = server.start(workload, 3, held_out=lambda weights: {"loss": abs(weights["w"] - 2)}, min_participants=1)
     run.wait(show=False)
-    thread.join(60)
+    thread.join(PATIENCE)
 
     def again(weights: dict[str, Any]) -> float:
         raise AssertionError("it was measured before")

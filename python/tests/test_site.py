@@ -11,7 +11,6 @@ import random
 import signal
 import ssl
 import subprocess
-import sys
 import threading
 import time
 from collections.abc import Callable, Iterator, Sequence
@@ -19,7 +18,9 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from forked import Forked
 from test_web import Api, token
+from waiting import until
 
 import federated
 from federated import FederatedError, commands
@@ -59,7 +60,7 @@ class Clinic:
         self.training = self.creator.create(name, "table", columns=COLUMNS, target="ill").training
         self.file = patients(folder / "patients.csv", 200)
         self.home, self.log = Home(name), folder / "log"
-        self.process: subprocess.Popen[bytes] | None = None
+        self.process: Forked | None = None
 
     def sql(self, query: str, *values: Any) -> Any:
         with self.cluster.connect() as admin:
@@ -79,24 +80,20 @@ class Clinic:
         return said
 
     def start(self, *arguments: str) -> None:
-        with self.log.open("w") as log:
-            command = [sys.executable, "-c", FED, "join", *arguments]
-            self.process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
+        self.process = Forked(FED, "join", *arguments, log=self.log)
         self.until(lambda: "is ready" in self.log.read_text())
 
     def stop(self, how: int = signal.SIGTERM) -> None:
         if self.process is not None:
             self.process.send_signal(how)
-            self.process.wait(60)
+            self.process.wait()
 
     def until(self, condition: Callable[[], Any]) -> None:
-        deadline = time.monotonic() + 120
-        while True:
-            is_running = self.process is not None and self.process.poll() is None
-            if condition():
-                return
-            assert is_running and time.monotonic() < deadline, self.log.read_text() + self.fed("status")
-            time.sleep(0.2)
+        until(
+            condition,
+            lambda: self.process is not None and self.process.poll() is None,
+            lambda: self.log.read_text() + self.fed("status"),
+        )
 
     def session(self, **config: Any) -> federated.Run:
         return self.creator.start(self.name, 2, min_participants=1, seed=1, heartbeat_timeout=600, **config)
@@ -233,7 +230,7 @@ def test_a_year(clinic: Clinic, monkeypatch: pytest.MonkeyPatch) -> None:
     answers = clinic.ask()[1]
     clinic.redefine(ill={"values": ["no", "yes"]})
     clinic.until(lambda: not clinic.home.runs())
-    assert clinic.process is not None and clinic.process.wait(60) == 1
+    assert clinic.process is not None and clinic.process.wait() == 1
     change = f'the workload "{name}" has changed (option columns, ill, values: from ["yes", "no"] to ["no", "yes"])'
     assert change in clinic.log.read_text() and change in clinic.fed("join", "--resume", name, status=1)
     status = clinic.fed("status")

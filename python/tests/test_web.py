@@ -22,6 +22,7 @@ from typing import Any
 import numpy as np
 import pytest
 from conftest import in_background
+from waiting import PATIENCE
 
 import federated
 from federated import FederatedError, Task, _program, commands
@@ -102,7 +103,7 @@ def test_a_session_from_model_to_model(cluster: Cluster, url: str, tmp_path: Pat
     threads = [in_background(one, "web", {}, step, samples=1) for one in islands]
     run = server.start("web", 2, min_participants=2).wait(show=False)
     for thread in threads:
-        thread.join(30)
+        thread.join(PATIENCE)
     result: Weights = {}
     assert list(run.last().load(result)["w"]) == [4, 4]
     assert run.best().facts["version_id"] == run.last().facts["version_id"]
@@ -139,7 +140,7 @@ def test_a_group_until_its_token_is_revoked(cluster: Cluster, url: str, tmp_path
                 ("shop.2", True),
             ]
             admin.tell("revoke_token", jti=issued["jti"])
-            assert "revoked" in fed.communicate(timeout=60)[1] and fed.returncode != 0
+            assert "revoked" in fed.communicate(timeout=PATIENCE)[1] and fed.returncode != 0
         finally:
             fed.kill()
 
@@ -164,7 +165,7 @@ def test_an_adapter_is_averaged(cluster: Cluster, url: str, tmp_path: Path) -> N
         threads.append(in_background(own, "web-adapter", copy.deepcopy(net), train, samples=samples))
     run = server.start("web-adapter", 1, min_participants=2).wait(show=False)
     for thread in threads:
-        thread.join(30)
+        thread.join(PATIENCE)
     averages.compare(run.last().load(net), means, parts["dtype"])
 
 

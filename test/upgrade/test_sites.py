@@ -11,7 +11,6 @@ import socket
 import subprocess
 import sys
 import tempfile
-import time
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, field
@@ -25,9 +24,16 @@ import transformers
 from federated.cluster import Cluster
 
 TREE = Path(__file__).parents[2]
+sys.path.append(str(TREE / "python/tests"))
+from forked import CONTEXT, Forked  # noqa: E402
+from waiting import until  # noqa: E402
+
+# The libraries read these when they are imported.
+os.environ.update(HF_HUB_OFFLINE="1", OMP_NUM_THREADS="1")
+CONTEXT.set_forkserver_preload(["peft", "transformers.models.bert.modeling_bert", "transformers.models.llama.modeling_llama"])
 RELEASE = Path(os.environ.get("FEDERATED_RELEASES", "/nowhere"), "0.3.0")
 OLD = {"PYTHONPATH": str(RELEASE / "python"), "FEDERATED_FED": str(RELEASE / "bin/fed")}
-NEW: dict[str, str] = {}
+NEW = {"PYTHONPATH": str(TREE / "python")}
 RECIPES = ("table", "text", "chat")
 COLUMNS = {
     "age": {"unit": "years", "range": [0, 100]},
@@ -40,11 +46,12 @@ OPTIONS = {
     "text": ["--base", "bases/text", "--option", "labels=red,blue", "--option", "rank=2", "--option", "longest=32"],
     "chat": ["--base", "bases/chat", "--option", "rank=2", "--option", "longest=64"],
 }
-# Several commands in one process, because importing transformers takes longer than any of them. Version 0.3.0 ignores
-# the session's seed, and would train another model in each run.
+# Version 0.3.0 ignores the session's seed, and would train another model in each run.
 COMMANDS = """
 import json, os, sys, torch
+import federated
 from federated.commands import run
+assert federated.__file__.startswith(os.environ["PYTHONPATH"])
 torch.manual_seed(0)
 for recipe, arguments in json.loads(sys.argv[1]):
     os.environ["FEDERATED_BASE"] = os.path.abspath(f"bases/{recipe}")
@@ -94,13 +101,19 @@ def write_bases(folder: Path) -> None:
 
 
 @dataclass
+class Ended:
+    returncode: int
+    output: str
+
+
+@dataclass
 class Consortium:
     """A coordinator, and one machine with an Island for each recipe. The workloads are named after their recipes."""
 
     folder: Path
     port: int
     cluster: Any = None
-    sites: dict[str, subprocess.Popen[bytes]] = field(default_factory=dict)
+    sites: dict[str, Forked] = field(default_factory=dict)
 
     @property
     def url(self) -> str:
@@ -136,21 +149,21 @@ class Consortium:
             return cursor.fetchone()[0] if cursor.description else None
 
     def wait_until(self, condition: Callable[[], Any]) -> None:
-        deadline = time.monotonic() + 600
-        while not condition():
-            ended = any(site.poll() is not None for site in self.sites.values())
-            assert not ended and time.monotonic() < deadline, [log.read_text() for log in self.folder.glob("*.log")]
-            time.sleep(0.2)
+        until(
+            condition,
+            lambda: all(site.poll() is None for site in self.sites.values()),
+            lambda: [log.read_text() for log in self.folder.glob("*.log")],
+        )
 
-    def environment(self, package: dict[str, str]) -> dict[str, str]:
-        # Without the tests' PATH, on which fed keep could find an Ollama to install the models into.
-        own = {"XDG_DATA_HOME": str(self.folder / "home"), "PATH": "/nowhere"}
-        return {**os.environ, "HF_HUB_OFFLINE": "1", "OMP_NUM_THREADS": "1", **own, **package}
-
-    def fed(self, package: dict[str, str], *commands: tuple[str, list[str]]) -> subprocess.CompletedProcess[str]:
+    def start(self, package: dict[str, str], log: str, *commands: tuple[str, list[str]]) -> Forked:
         """Runs commands, each with the base model of a recipe, until one fails."""
-        command = [sys.executable, "-P", "-c", COMMANDS, json.dumps(commands)]
-        return subprocess.run(command, env=self.environment(package), cwd=self.folder, capture_output=True, text=True)
+        # Without the tests' PATH, on which fed keep could find an Ollama to install the models into.
+        env = {**os.environ, "XDG_DATA_HOME": str(self.folder / "home"), "PATH": "/nowhere", **package}
+        return Forked(COMMANDS, json.dumps(commands), log=self.folder / f"{log}.log", env=env, cwd=self.folder)
+
+    def fed(self, package: dict[str, str], *commands: tuple[str, list[str]]) -> Ended:
+        process = self.start(package, "fed", *commands)
+        return Ended(process.wait(), process.log.read_text())
 
     def invite(self, workload: str, host_id: str, file: str) -> list[str]:
         """The command with which a site accepts a new invitation."""
@@ -159,12 +172,7 @@ class Consortium:
         return ["join", self.url, file, "--code-file", f"{host_id}.code"]
 
     def start_site(self, package: dict[str, str], recipe: str, arguments: list[str]) -> None:
-        command = [sys.executable, "-P", "-c", COMMANDS, json.dumps([(recipe, arguments)])]
-        env = self.environment(package)
-        with (self.folder / f"{recipe}.log").open("w") as log:
-            self.sites[recipe] = subprocess.Popen(
-                command, env=env, cwd=self.folder, stdin=subprocess.DEVNULL, stdout=log, stderr=log
-            )
+        self.sites[recipe] = self.start(package, recipe, (recipe, arguments))
 
     def stop_sites(self) -> None:
         while self.sites:
@@ -197,7 +205,7 @@ class Consortium:
             for (recipe, owner), out in asked.items()
         ]
         done = self.fed(package, *commands)
-        assert done.returncode == 0, done.stderr
+        assert done.returncode == 0, done.output
         return {key: self.answer_column(f"{key[0]}-new.csv", out) for key, out in asked.items()}
 
     def answer_column(self, questions: str, answers: str) -> list[str]:
@@ -232,7 +240,7 @@ class Upgrade:
     answers: dict[tuple[str, str], list[str]]
     models: dict[str, bytes]
     # Of this package, at an invitation of the old server.
-    dry_run: subprocess.CompletedProcess[str]
+    dry_run: Ended
 
 
 @pytest.fixture(scope="module")
@@ -254,7 +262,7 @@ def upgrade(folder: Path) -> Iterator[Upgrade]:
         assert old.sql("SELECT extversion FROM pg_extension WHERE extname = 'federated'") == "0.3.0"
         create = ["workload", "create", "--dsn", old.cluster.dsn(), "--recipe"]
         done = old.fed(OLD, *((recipe, [*create, recipe, recipe, *OPTIONS[recipe]]) for recipe in RECIPES))
-        assert done.returncode == 0, done.stderr
+        assert done.returncode == 0, done.output
         for recipe in RECIPES:
             old.start_site(OLD, recipe, [*old.invite(recipe, f"{recipe}-site", f"{recipe}.csv"), "--yes"])
         old.train("before", saved_version=2)
@@ -313,14 +321,14 @@ def test_a_workload_trains_on_with_the_same_tensors(upgrade: Upgrade, resumed: C
 
 @pytest.mark.parametrize("recipe", RECIPES)
 def test_a_site_keeps_its_old_model_as_the_previous_one(resumed: Consortium, recipe: str) -> None:
-    status = resumed.fed(NEW, (recipe, ["status", f"{recipe}-site"])).stdout
+    status = resumed.fed(NEW, (recipe, ["status", f"{recipe}-site"])).output
     previous = resumed.folder / f"home/federated/{recipe}-site/models/{recipe}-2"
     assert "This Island is using version 3, the current one" in status and f"version 2, is in {previous}." in status
     assert (previous / "model.safetensors").exists()
 
 
 def test_this_package_opens_invitations_of_the_old_server(upgrade: Upgrade) -> None:
-    assert upgrade.dry_run.returncode == 0, upgrade.dry_run.stderr
+    assert upgrade.dry_run.returncode == 0, upgrade.dry_run.output
 
 
 def test_a_site_leaves_a_workload_in_the_trash(resumed: Consortium) -> None:
@@ -328,7 +336,7 @@ def test_a_site_leaves_a_workload_in_the_trash(resumed: Consortium) -> None:
     resumed.sql("SELECT count(federated_delete_session(id)) FROM federated.sessions WHERE workload_id = %s", workload)
     resumed.sql("SELECT federated_delete_workload(%s, true)", workload)
     left = resumed.fed(NEW, ("chat", ["leave", "chat-site"]))
-    assert left.returncode == 0, left.stderr
+    assert left.returncode == 0, left.output
     assert resumed.sql("SELECT federated_undelete('chat')") == workload
     assert resumed.sql("SELECT count(*) FROM federated.consents WHERE workload_id = %s", workload) == 0
 
@@ -340,7 +348,7 @@ def test_the_old_package_is_told_to_update(resumed: Consortium) -> None:
     )
     join = resumed.invite("table", "latecomer", "table.csv")
     refused = resumed.fed(OLD, ("table", [*join, "--yes"]))
-    assert refused.returncode == 1 and "update fed" in refused.stderr
+    assert refused.returncode == 1 and "update fed" in refused.output
     # The code is still valid.
     resumed.start_site(NEW, "table", [*join, "--yes"])
     eligible = """SELECT bool_or(e.eligible) FROM federated.workloads w, federated_eligible_islands(w.id) e

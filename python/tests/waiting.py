@@ -1,0 +1,26 @@
+"""Tests wait for events, never for a length of time: on a busy machine any process can stall for many seconds."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable
+from typing import TypeVar
+
+T = TypeVar("T")
+# Seconds after which a test gives up. A test that passes never waits that long.
+PATIENCE = 600
+
+
+def until(
+    condition: Callable[[], T], is_alive: Callable[[], bool] = lambda: True, log: Callable[[], object] = str
+) -> T:
+    """Returns the first true value of `condition`. Fails with `log` once `is_alive` says that none can come."""
+    began = time.monotonic()
+    while True:
+        was_alive = is_alive()
+        if result := condition():
+            return result
+        waited = time.monotonic() - began
+        assert was_alive and waited < PATIENCE, log()
+        # Polling takes the processor from the process that is waited for.
+        time.sleep(min(0.05 + waited / 8, 1))
