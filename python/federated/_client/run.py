@@ -18,6 +18,8 @@ from .versions import Version, find_version
 
 OVER = ("completed", "failed", "cancelled")
 LOOK_SECONDS = 0.3
+# Each look costs the coordinator a query of the whole session, so a long one is polled less often.
+MAX_LOOK_SECONDS = 1.0
 
 
 def only_look(function: Callable[..., None], *arguments: Any) -> None:
@@ -243,7 +245,7 @@ class Run(Aliased):
 
     def _watch(self, show: bool, alarm: Callable[[], None] | None = None) -> None:
         """Until the session has ended, or `alarm` raises something."""
-        screen = Screen(show)
+        screen, pause = Screen(show), LOOK_SECONDS
         self._on_round.append(screen.line)
         try:
             while True:
@@ -256,7 +258,8 @@ class Run(Aliased):
                 only_look(screen.update, document, self._rows_of(document), self._notices_of(document))
                 if document["status"] in OVER:
                     break
-                time.sleep(LOOK_SECONDS)
+                time.sleep(pause)
+                pause = min(1.05 * pause, MAX_LOOK_SECONDS)
         finally:
             self._on_round.remove(screen.line)
         if document["status"] == "failed":

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import gc
 import importlib
 import io
 import sys
@@ -74,4 +75,7 @@ def run(arguments: list[str]) -> int:
 
 def main() -> None:
     """The program `fed-python`, which the command fed looks for."""
-    sys.exit(run(sys.argv[1:]))
+    status = run(sys.argv[1:])
+    # Otherwise the interpreter searches PyTorch's objects for garbage several times before it exits.
+    gc.freeze()
+    sys.exit(status)
