@@ -68,9 +68,13 @@ obj/san/libtest.a: $(SAN_OBJ)
 	rm -f $@
 	$(AR) rcs $@ $^
 
-obj/test/%_test: test/%_test.c obj/san/libtest.a Makefile $(top)/federated.control
+obj/test/%_test.o: test/%_test.c Makefile $(top)/federated.control
 	@mkdir -p $(@D)
-	$(CC) $(FED_CPPFLAGS) -DFED_TEST_FAULTS $(FED_CLIENT_CFLAGS) $(SANITIZE) -o $@ $< obj/san/libtest.a $(LIBS)
+	$(CC) $(FED_CPPFLAGS) -DFED_TEST_FAULTS $(FED_CLIENT_CFLAGS) $(SANITIZE) -c -o $@ $<
+
+# A step of its own, because ccache does not cache a command that links.
+obj/test/%_test: obj/test/%_test.o obj/san/libtest.a
+	$(CC) $(SANITIZE) -o $@ $^ $(LIBS)
 
 check: $(TESTS)
 	@status=0; for t in $(TESTS); do ./$$t || status=1; done; exit $$status

@@ -21,6 +21,13 @@ static struct Common
 	FedError	err;
 }		   *common;
 
+/* Freed memory is kept to detect its use. With the default of 256 MB, each fork takes longer than the work that follows. */
+const char *
+__asan_default_options(void)
+{
+	return "quarantine_size_mb=16";
+}
+
 #define MAX_STINTS 32
 
 static int	deadly;				/* 0: no place is */
