@@ -7,7 +7,7 @@
 # found_browser_coordinator DIR: the HTTP stack before an empty database, with the files that its Islands will need.
 found_browser_coordinator() {
 	local dir=$1
-	poll=0.5 wrapper=$dir/trainer
+	poll=1 wrapper=$dir/trainer
 	found_federation "$dir"
 	cp "$top/test/browser/support/trainer" "$wrapper"
 	mkdir "$dir/data"

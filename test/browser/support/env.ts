@@ -1,6 +1,7 @@
 // What the tests are told about the federation that they look at. All of it comes
 // from the environment; the script that starts the stack sets it.
 import { execFileSync } from 'node:child_process';
+import { rmSync, writeFileSync } from 'node:fs';
 
 function need(name: string): string {
   const value = process.env[name];
@@ -33,6 +34,13 @@ const run = (command: string): void => void execFileSync('/bin/sh', ['-c', comma
 // What no request can do; answers rows, their columns with | between.
 export const sql = (statements: string): string =>
   execFileSync(env.sqlCommand, [statements], { encoding: 'utf8', stdio: ['ignore', 'pipe', 'inherit'] }).trim();
+
+// No trainer finishes a round with this number until the returned function is called: see support/trainer.
+export function holdRound(round: number): () => void {
+  const file = `${env.folder}/hold-${round}`;
+  writeFileSync(file, '');
+  return () => rmSync(file, { force: true });
+}
 
 export const killIsland = (): void => run(env.killCommand);
 export const startIsland = (): void => run(env.startCommand);

@@ -39,7 +39,7 @@ const newest = (id: string, column: string): string =>
   sql(`SELECT ${column} FROM federated.secagg_attempts WHERE session_id = '${id}' ORDER BY id DESC LIMIT 1`);
 
 export async function waitForStage(id: string, state: string): Promise<void> {
-  await expect.poll(() => newest(id, 'state'), { intervals: [100] }).toBe(state);
+  await expect.poll(() => newest(id, 'state')).toBe(state);
 }
 
 // Has the attempt of a round given up while its Islands train, as the coordinator does when it has a reason.

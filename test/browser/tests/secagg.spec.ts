@@ -1,7 +1,7 @@
 // Sessions with secure aggregation: who learns what, how far an attempt has come, those before it, and their hashes.
 import { readFileSync, writeFileSync } from 'node:fs';
-import { cancelSession, lasting, startSession } from '../support/api';
-import { env, sql } from '../support/env';
+import { cancelSession, startSession } from '../support/api';
+import { env, holdRound, sql } from '../support/env';
 import { become, expect, openAs, test } from '../support/fixtures';
 import { expectGoodLooks } from '../support/looks';
 import { card, describeSession, events, openedSession, phase, result, secagg, sessionPath, showRoutineEvents, submitSession, want } from '../support/page';
@@ -55,7 +55,8 @@ test('a session from the form to its end: what the coordinator learns, and every
 });
 
 test('a round that is under way, and an attempt that was given up', async ({ page, request }) => {
-  const { id } = await startSession(request, 'Masking', 50, { ...MASKED, ...lasting(15), keep_versions: 'last' });
+  const [releaseFirst, releaseSecond] = [holdRound(1), holdRound(2)];
+  const { id } = await startSession(request, 'Masking', 50, { ...MASKED, keep_versions: 'last' });
   try {
     await waitForStage(id, 'mask');
     await openAs(page, 'creator', sessionPath(id));
@@ -72,9 +73,12 @@ test('a round that is under way, and an attempt that was given up', async ({ pag
     const given = panel.getByRole('row', { name: /Aborted: the shares of an Island do not open/ });
     await expect(given).toHaveText(/^11Aborted: the shares of an Island do not open33–/);
     await expect(events(page).filter({ hasText: 'Round 1, attempt 1: aborted: the shares of an Island do not open' })).toBeVisible();
+    releaseFirst();
     await expect(panel.getByRole('heading', { name: 'Round 2, attempt 1 of 3' })).toBeVisible();
     await expect(panel.getByRole('status')).toHaveCount(0); // that round was closed in the end
   } finally {
+    releaseFirst();
+    releaseSecond();
     await cancelSession(request, id);
   }
 });
