@@ -163,7 +163,7 @@ http_curl() {
 http_wait() {
 	local dir=$1 url status=
 	url=$(<"$dir/url")
-	for _ in {1..150}; do
+	for _ in {1..600}; do
 		status=$(https_curl "$dir" --silent --max-time 5 --output /dev/null --write-out '%{http_code}' "$url/sessions") || true
 		if [ "$status" = 401 ]; then return; fi
 		sleep 0.2

@@ -5,7 +5,7 @@ Blocks of sh and sql run in their order, as superuser of the server that PG* nam
 what is different about it:
 
     <!-- not run: REASON -->    it cannot run here
-    <!-- runs until stopped --> it is stopped after ten seconds
+    <!-- runs until stopped --> it is stopped after ten seconds, once the server has heard from it
 
 Each block is a test in TAP's form.
 """

@@ -12,22 +12,26 @@ extension() { as_admin -c 'SET client_min_messages = warning' -c 'CREATE EXTENSI
 # settle: until no session has a step that is due. People are slower than that.
 settle() {
 	local due=1
-	for _ in {1..600}; do
+	for _ in {1..900}; do
 		[ "$(as_admin -c "SELECT to_regclass('federated.due') IS NOT NULL")" = t ] || return 0
 		due=$(as_admin -c 'SELECT count(*) FROM federated.due WHERE due_at <= now()')
 		if [ "$due" = 0 ]; then return 0; fi
-		sleep 0.1
+		sleep 0.2
 	done
-	echo "the server still has steps to take after a minute" >&2
+	echo "the server still has steps to take after three minutes" >&2
 	return 1
 }
 
 # run_for_a_while: commands on standard input that run as an Island until they are stopped.
 run_for_a_while() {
-	local status=0
-	timeout --signal=TERM 10 bash -e /dev/stdin || status=$?
-	[ "$status" = 0 ] || [ "$status" = 124 ] || return "$status"
-	[ "$(as_admin -c "SELECT count(*) FROM federated.heartbeats WHERE last_seen > now() - interval '15 seconds'")" != 0 ]
+	local pid heard
+	heard="SELECT count(*) FROM federated.heartbeats WHERE last_seen > '$(as_admin -c 'SELECT now()')'"
+	timeout 300 bash -e /dev/stdin <&0 &
+	pid=$!
+	sleep 10
+	while kill -0 "$pid" 2>/dev/null && [ "$(as_admin -c "$heard")" = 0 ]; do sleep 1; done
+	if kill "$pid" 2>/dev/null; then wait "$pid" || true; else wait "$pid" || return; fi
+	[ "$(as_admin -c "$heard")" != 0 ]
 }
 
 # workload NAME: a model of two numbers.

@@ -44,6 +44,8 @@ build_release() {
 make_package_python() {
 	cp -r "$(printf '%s\n' numpy 'psycopg>=3.1' safetensors | find_environment)" "$1"
 	cp -r "$top/python/federated" "$1"/lib/python3*/site-packages
+	# The tests' user cannot write the bytecode, so each of its processes would compile these libraries again.
+	"$1/bin/python" -I -c 'import federated, numpy, psycopg; federated.simulate'
 }
 
 # use_release DIR: exports FEDERATED_RELEASES, unless there are none, and FEDERATED_PYTHON.

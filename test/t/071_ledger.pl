@@ -225,7 +225,9 @@ sub books_are_right
 $fed->sql("SELECT federated_grant_credits('postgres', 10, 'to begin with', request_key => 'begin')");
 my $until = time() + $seconds;
 my $runs = 0;
-while (time() < $until)
+my $has_paid = "SELECT count(*) > 10 AND EXISTS (SELECT FROM federated.sessions WHERE status = 'completed') FROM federated.ledger";
+# A slow machine gets through few runs in that time.
+while (time() < $until || ($runs < 50 && $fed->sql($has_paid) ne 't'))
 {
 	$runs++;
 	my @sessions = map { start_random() } 1 .. 2;

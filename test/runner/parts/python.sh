@@ -31,7 +31,8 @@ test_package() {
 	install_package "$dir"
 	cp -r "$top/python/tests" "$dir/tests"
 	cd "$dir/tests" || return
-	../bin/python -m pytest -p no:cacheprovider "$@"
+	# Linux shares the processors among sessions (autogroup). In that of the other parts, this longest one would stall.
+	setsid --wait ../bin/python -m pytest -p no:cacheprovider "$@"
 }
 
 # test_modules PATH...: these tests, with the package in the tree.

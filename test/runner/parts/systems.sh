@@ -30,7 +30,8 @@ part_get() {
 	"$top/scripts/get" "$dir/get" manual
 	serve_get "$dir"
 	"$top/test/get/manual" "$url"
-	"$top/test/get/install" "$url"
+	# Otherwise pip compiles every module of the libraries, of which few are imported.
+	PIP_COMPILE=no "$top/test/get/install" "$url"
 }
 
 # What scripts/get builds, on systems with nothing but curl.
