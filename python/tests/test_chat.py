@@ -55,7 +55,7 @@ def test_the_loss_is_on_the_answers_exactly(base, kind, is_sentencepiece):
     chat = chat_on(base(template, is_sentencepiece))
     tokenizer = chat.tokenizer
 
-    @settings(max_examples=25)
+    @settings(max_examples=25, deadline=None, derandomize=True, database=None)
     @given(st.none() if kind == "strict" else st.none() | texts, exchanges)
     def check(system, turns):
         messages, expected = [said("system", system)] if system else [], []

@@ -52,7 +52,7 @@ class Api:
         own = {"DB_URI": self.dsn, "SERVER_PORT": str(self.port), "ADMIN_SERVER_PORT": "0"}
         env = {**os.environ, **{f"PGRST_{name}": value for name, value in own.items()}}
         self.process = subprocess.Popen([POSTGREST, TREE / "http/postgrest.conf"], env=env, stdout=subprocess.DEVNULL)
-        deadline = time.monotonic() + 120
+        deadline = time.monotonic() + PATIENCE
         while not self.is_ready():
             assert self.process.poll() is None and time.monotonic() < deadline, f"{POSTGREST} did not start"
             time.sleep(0.05)
