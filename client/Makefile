@@ -74,7 +74,7 @@ obj/test/%_test.o: test/%_test.c Makefile $(top)/federated.control
 
 # A step of its own, because ccache does not cache a command that links.
 obj/test/%_test: obj/test/%_test.o obj/san/libtest.a
-	$(CC) $(SANITIZE) -o $@ $^ $(LIBS)
+	$(CC) $(SANITIZE) -o $@ $< obj/san/libtest.a $(LIBS)
 
 check: $(TESTS)
 	@status=0; for t in $(TESTS); do ./$$t || status=1; done; exit $$status
