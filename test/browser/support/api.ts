@@ -68,7 +68,7 @@ export async function rollBack(request: APIRequestContext, version: number): Pro
 }
 
 // A round that lasts long enough to be seen: see support/trainer.
-const lasting = (seconds: number): object => ({ hyperparameters: { seconds } });
+export const lasting = (seconds: number): object => ({ hyperparameters: { seconds } });
 
 // Runs until it is cancelled.
 export const LONG = { rounds: 100_000, config: { ...lasting(6), min_participants: 2 } };
