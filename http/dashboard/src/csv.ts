@@ -12,7 +12,7 @@ function cell(value: string | number | null | undefined): string {
 export function evaluationsCsv(sessions: Session[]): string {
   const evaluated = sessions.flatMap((session) => session.rounds.filter(({ evaluation }) => Object.keys(evaluation).length > 0).map((round) => ({ session, round })));
   const names = [...sortMetrics([...new Set(evaluated.flatMap(({ round }) => Object.keys(round.evaluation)))]), 'num_examples'];
-  const header = ['session', 'session_id', 'base_version', 'round', 'evaluated_by', 'participants', ...names];
+  const header = ['session', 'session_id', 'base_version', 'round', 'updates', 'participants', ...names];
   const rows = evaluated.map(({ session, round }) => [
     session.name,
     session.id,

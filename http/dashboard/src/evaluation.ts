@@ -11,6 +11,13 @@ export function sortMetrics(names: string[]): string[] {
   return names.filter((name) => name !== 'num_examples').sort((a, b) => place(a) - place(b) || a.localeCompare(b));
 }
 
+// A regression reports its MAE under the older name "error", too.
+export const distinctMetrics = (metrics: Metrics): string[] => sortMetrics(Object.keys(metrics)).filter((name) => name !== 'error' || metrics.error !== metrics.mae);
+
+const ABBREVIATIONS = new Map([['auc', 'AUC'], ['mae', 'MAE'], ['rmse', 'RMSE'], ['r2', 'R²']]);
+
+export const metricName = (name: string): string => ABBREVIATIONS.get(name) ?? name;
+
 // The 95% Wilson score interval. Other proportions, such as recall, have denominators that are not reported.
 export function intervalOf({ accuracy: share = NaN, num_examples: examples = NaN }: Metrics): number[] | null {
   if (!(share >= 0 && share <= 1 && examples >= 1)) return null;
@@ -31,9 +38,9 @@ export function countWords({ num_examples: examples }: Metrics, isNoisy: boolean
 }
 
 export function evaluationWords(metrics: Metrics, most: number, isNoisy = false): string {
-  const shown = sortMetrics(Object.keys(metrics)).slice(0, most);
+  const shown = distinctMetrics(metrics).slice(0, most);
   if (shown.length === 0) return '';
-  return shown.map((name) => `${name} ${formatMetric(metrics[name]!)}${isNoisy ? '' : intervalWords(metrics, name)}`).join(', ') + countWords(metrics, isNoisy);
+  return shown.map((name) => `${metricName(name)} ${formatMetric(metrics[name]!)}${isNoisy ? '' : intervalWords(metrics, name)}`).join(', ') + countWords(metrics, isNoisy);
 }
 
 // Islands evaluate the model that they receive, which the round before has made.

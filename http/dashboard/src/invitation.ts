@@ -7,13 +7,26 @@ type Step = [text: string, lines?: string];
 interface Column {
   name: string;
   ignore?: string;
+  values?: unknown[];
 }
 
 // Workloads of earlier releases have an object of columns by name.
-function columnNames({ options }: Training): string[] {
+function columnsOf({ options }: Training): Column[] {
   const columns = options?.columns ?? [];
   const list = Array.isArray(columns) ? (columns as Column[]) : Object.entries(columns as Record<string, object>).map(([name, column]): Column => ({ ...column, name }));
-  return list.filter(({ ignore }) => !ignore).map(({ name }) => name);
+  return list.filter(({ ignore }) => !ignore);
+}
+
+function targetWords(training: Training): string {
+  const target = training.options?.target;
+  const classes = columnsOf(training).find(({ name }) => name === target)?.values;
+  return target ? `The model predicts ${String(target)}${Array.isArray(classes) ? ` (${classes.join(', ')})` : ''}.` : '';
+}
+
+// For those who use a table's model.
+export function predictionWords(training: Training): string {
+  const inputs = columnsOf(training).map(({ name }) => name).filter((name) => name !== training.options?.target);
+  return training.recipe === 'table' && inputs.length > 0 ? `${targetWords(training)} It reads these columns: ${inputs.join(', ')}.`.trim() : '';
 }
 
 function dataWords(training: Training): string {
@@ -21,10 +34,10 @@ function dataWords(training: Training): string {
   const file = 'Save your data as a CSV, Excel or JSON file';
   const grouped = group ? ` It also needs the column ${String(group)}, which identifies the person.` : '';
   const labelled = Array.isArray(labels) ? ` The labels are: ${labels.join(', ')}.` : '';
-  const columns = columnNames(training);
+  const columns = columnsOf(training).map(({ name }) => name);
   switch (training.recipe) {
     case 'table':
-      return `${file}${columns.length > 0 ? ` with these columns: ${columns.join(', ')}` : ''}.${target ? ` The model predicts ${String(target)}.` : ''}${grouped}`;
+      return `${file}${columns.length > 0 ? ` with these columns: ${columns.join(', ')}` : ''}.${target ? ` ${targetWords(training)}` : ''}${grouped}`;
     case 'text':
       return `${file} with the columns text and label.${labelled}${grouped}`;
     case 'image':

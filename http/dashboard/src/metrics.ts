@@ -1,7 +1,7 @@
 // The rounds' metrics as series. A task evaluates the model that it receives and
 // then trains it: the evaluation in round r is about the model after r - 1 rounds.
-import { sortMetrics } from './evaluation';
-import { formatMetric, humanize } from './format';
+import { distinctMetrics, metricName, sortMetrics } from './evaluation';
+import { formatCount, formatMetric, humanize, plural } from './format';
 import { roundsDone } from './phase';
 import { isRecordLevel } from './record-privacy';
 import { isActive, type IslandMetrics, type Participant, type Round, type Session } from './types';
@@ -22,11 +22,16 @@ export interface Curves {
 const UNCHARTED = ['local_steps', 'majority_accuracy'];
 
 export const metricNames = (rounds: Round[]): string[] =>
-  sortMetrics([...new Set(rounds.flatMap((round) => [...Object.keys(round.evaluation), ...Object.keys(round.training)]))]).filter((name) => !UNCHARTED.includes(name));
+  sortMetrics([...new Set(rounds.flatMap((round) => [...distinctMetrics(round.evaluation), ...distinctMetrics(round.training)]))]).filter((name) => !UNCHARTED.includes(name));
 
-const LABELS: Record<string, string> = { auc: 'AUC', mae: 'MAE', rmse: 'RMSE', r2: 'R²', majority_accuracy: 'Majority-class baseline' };
+export const metricLabel = (name: string): string => (name === 'majority_accuracy' ? 'Majority-class baseline' : humanize(metricName(name)));
 
-export const metricLabel = (name: string): string => LABELS[name] ?? humanize(name);
+// An Island with examples of one class only has no AUC, for instance. Hidden metrics count for neither number.
+export function fewerReportsWords(participants: Participant[], name: string): string {
+  const evaluations = participants.flatMap(({ metrics }) => (Object.keys(metrics?.evaluation ?? {}).length > 0 ? [metrics!.evaluation!] : []));
+  const reports = evaluations.filter((evaluation) => name in evaluation).length;
+  return reports > 0 && reports < evaluations.length ? `Only ${formatCount(reports)} of ${plural(evaluations.length, 'Island')} reported ${metricName(name)} in their latest evaluation.` : '';
+}
 
 // The rounds of training behind the model that a round evaluates.
 export const roundsTrained = ({ kind, round }: Round): number => (kind === 'train' ? round - 1 : round);

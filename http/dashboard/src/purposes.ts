@@ -44,6 +44,12 @@ interface Filled {
   on: ReadonlySet<string>;
 }
 
+// Settings from a file or an earlier session: "General" would hide that they use secure aggregation or devices.
+export function purposeOf({ texts, on }: Filled): string {
+  if (texts.intermittent === 'true') return 'devices';
+  return on.has('mask') ? 'sensitive' : 'usual';
+}
+
 // What the purpose before has filled in goes, unless somebody has changed it.
 export function fillFor(next: Purpose, before: Purpose | undefined, { texts, on }: Filled): Filled {
   const own = Object.fromEntries(Object.entries(texts).filter(([key, text]) => text.trim() !== '' && text !== before?.texts[key]));

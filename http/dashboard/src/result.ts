@@ -1,6 +1,8 @@
 // What came of a session, in words: better than before, on how many examples, and with which privacy.
-import { countWords, intervalOf, sortMetrics } from './evaluation';
-import { formatCount, formatMetric, formatShare, humanize, listWords, plural, roundedUp } from './format';
+import { countWords, intervalOf, metricName, sortMetrics } from './evaluation';
+import { formatCount, formatMetric, formatShare, humanize, listWords, plural, roundedUp, sentence } from './format';
+import { roundsTrained } from './metrics';
+import { roundsDone } from './phase';
 import { isPrivate } from './privacy-words';
 import { isRecordLevel } from './record-privacy';
 import type { Metrics, Round, Session, SessionPrivacy, Version } from './types';
@@ -15,8 +17,12 @@ export const resultRound = ({ rounds }: Session, result: Version | undefined): R
 export const partialWords = (evaluators: number | null | undefined, participants: number): string =>
   evaluators != null && evaluators < participants ? `${formatCount(evaluators)} of ${plural(participants, 'Island')}` : '';
 
+// Where the provenance does not name them, the number of updates is the best estimate.
+export const evaluatorCount = (round: Round): number | null => round.evaluators ?? round.updates;
+
 export function evaluatorWords(round: Round, { participants }: Session): string {
-  return round.updates === null ? '' : partialWords(round.updates, participants.length) || plural(round.updates, 'Island');
+  const count = evaluatorCount(round);
+  return count === null ? '' : partialWords(count, participants.length) || plural(count, 'Island');
 }
 
 // The coordinator's rule for the best version: see watched_metric().
@@ -31,8 +37,9 @@ const valueWords = (name: string, value: number): string => (name === 'accuracy'
 
 function changeWords(name: string, before: number | undefined, after: number): string {
   const [from, to] = [before === undefined ? undefined : valueWords(name, before), valueWords(name, after)];
-  if (from === undefined) return `${name} is ${to}`;
-  return from === to ? `${name} stayed at ${to}` : `${name} ${after > before! ? 'rose' : 'fell'} from ${from} to ${to}`;
+  const label = name === 'mae' ? 'mean absolute error' : metricName(name);
+  if (from === undefined) return `${label} is ${to}`;
+  return from === to ? `${label} stayed at ${to}` : `${label} ${after > before! ? 'rose' : 'fell'} from ${from} to ${to}`;
 }
 
 export function protectionWords(privacy: SessionPrivacy | null | undefined, isMasked: boolean): string {
@@ -59,7 +66,7 @@ function caveatsOf({ accuracy, majority_accuracy: baseline }: Metrics): string[]
 function measuredWords(session: Session, before: Metrics, round: Round): string {
   const after = round.evaluation;
   const isNoisy = isRecordLevel(session.privacy);
-  const wanted = [...new Set([watchedMetric(session, after).name, 'accuracy'])].filter((name) => name in after);
+  const wanted = [...new Set([watchedMetric(session, after).name, 'mae', 'accuracy'])].filter((name) => name in after);
   const names = wanted.length > 0 ? wanted : sortMetrics(Object.keys(after)).slice(0, 1);
   const interval = names.at(-1) === 'accuracy' && !isNoisy ? intervalOf(after) : null;
   const islands = evaluatorWords(round, session);
@@ -69,6 +76,32 @@ function measuredWords(session: Session, before: Metrics, round: Round): string 
     countWords(after, isNoisy),
     islands && ` at ${islands}`,
   ].join('');
+}
+
+// Explains why the result's numbers differ from the chart's last ones.
+export function earlierRoundWords(session: Session, version: Version): string {
+  const round = resultRound(session, version);
+  if (!round || roundsTrained(round) >= roundsDone(session)) return '';
+  const why = session.config.publish === 'best' ? `, which had the best ${metricName(watchedMetric(session, round.evaluation).name)}` : '';
+  return `Version ${version.version} is the model after round ${roundsTrained(round)}${why}. The chart and the participants also show later rounds.`;
+}
+
+// The coordinator words its messages for SQL users.
+export const forPage = (message: string): string => sentence(message.replace(/(SELECT )?federated_rollback\(\d+, \d+\)/, (_call, select) => `${select ? 'A' : 'a'} button in “Lineage” below`));
+
+function roundedComparison(whole: string, one: string, other: string): string {
+  const rounded = [one, other].map((text) => formatMetric(Number(text)));
+  return rounded[0] === rounded[1] ? whole : rounded.join(' instead of ');
+}
+
+export function reasonWords({ status, reason }: Session): string {
+  if (!reason) return '';
+  if (status === 'completed') return forPage(reason.replace(/(\d[\d.]*\d|\d) instead of (\d[\d.]*\d|\d)/, roundedComparison));
+  // The participants' cards have each Island's own message.
+  if (status === 'failed' && /^secure aggregation .* has not been verified/.test(reason)) {
+    return 'Secure aggregation failed, because some sites had not verified the other Islands’ keys. Ask each site to run “fed keys NAME”, where NAME is the name of its Island. Then start again.';
+  }
+  return reason;
 }
 
 export function resultOf(session: Session, version: Version): Result {
@@ -86,7 +119,7 @@ export function resultOf(session: Session, version: Version): Result {
   if (Number.isNaN(gain)) return { ...ready, ...words };
 
   // If either evaluation lacks some Islands, the two may rest on different data.
-  const isPartial = [base!, round].some(({ updates }) => updates === null || updates < session.participants.length);
+  const isPartial = [base!, round].some((one) => (evaluatorCount(one) ?? 0) < session.participants.length);
   const verdict = `${isPartial ? 'appears' : 'is'} ${gain > 0 ? 'better' : gain < 0 ? 'worse' : 'no better'}`;
   // A result can beat its base and still lose to the workload's current version.
   const wasRejected = session.reason?.includes('The current version stays');

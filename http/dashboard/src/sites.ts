@@ -1,7 +1,7 @@
 // The sites of a workload: whether each is ready, and how its data fit those of the others.
 import { ifAllowed } from './api';
 import { listEligible, listInvited, listSiteData } from './calls';
-import type { EligibleIsland } from './types';
+import type { EligibleIsland, Workload } from './types';
 
 export interface Site extends EligibleIsland {
   status: 'ready' | 'unseen' | 'unready';
@@ -22,6 +22,10 @@ export async function loadSites(workloadId: number, isOwner: boolean, signal: Ab
     .map((island): Site => ({ ...island, status: island.eligible ? 'ready' : waiting.has(island.host_id) ? 'unseen' : 'unready', data: data.get(island.host_id) ?? null }))
     .sort((a, b) => ORDER.indexOf(a.status) - ORDER.indexOf(b.status));
 }
+
+// With a recipe, a site is either invited or has accepted. The other Islands belong to other workloads.
+export const ownSites = (sites: Site[], { training }: Pick<Workload, 'training'>): Site[] =>
+  sites.filter(({ status, reason }) => !training || status !== 'unready' || reason !== 'has not accepted the workload');
 
 // An Island may report anything here.
 export function labelCounts({ data }: Pick<Site, 'data'>): Map<string, number> {

@@ -4,7 +4,7 @@ import { controlId } from './components/field';
 import { boxOf, groupKeys, keysOf, startsOfGroup, type Choice } from './config-groups';
 import { fieldsOf } from './config-parts';
 import { keepDraft, readDraft } from './draft';
-import { fillFor, PURPOSES, type Purpose } from './purposes';
+import { fillFor, purposeOf, PURPOSES, type Purpose } from './purposes';
 import { budgetChoice, schemaFor } from './record-privacy';
 import { fillFrom, type SessionRequest } from './session-request';
 import { isEffective, whatCounts, withoutEffect, type Schema } from './start-config';
@@ -39,7 +39,9 @@ export function useStartForm(complete: Schema) {
   const { workloads, stages } = complete;
   const [draft] = useState(() => {
     const kept = readDraft();
-    return kept?.request ? { ...kept, ...fillFrom(kept.request, complete) } : kept;
+    if (!kept?.request) return kept;
+    const filled = fillFrom(kept.request, complete);
+    return { ...filled, purpose: purposeOf(filled) };
   });
   const [texts, setTexts] = useState<Texts>(() => withDefaults(draft?.texts, workloads));
   const [problems, setProblems] = useState<Texts>({});
@@ -101,7 +103,7 @@ export function useStartForm(complete: Schema) {
     const filled = fillFrom(request, complete);
     setTexts(withDefaults(filled.texts, workloads));
     setOn(filled.on);
-    setPurpose(PURPOSES[0]!.id);
+    setPurpose(purposeOf(filled));
     setProblems({});
     return filled.unknown;
   };

@@ -1,24 +1,34 @@
 // What an active session is waiting for, how long it will take, and what to do about it.
-import { formatDuration, someNames } from './format';
+import { formatDuration, plural, someNames } from './format';
 import { openRound, roundsDone } from './phase';
-import type { Session } from './types';
+import type { Participant, ParticipantStatus, Round, Session } from './types';
 
 const RECENT_ROUNDS = 10;
 const QUIET_SECONDS = 45; // several heartbeats
+const OVERDUE_FACTOR = 5; // times a typical round
 
-// From the median of the recent rounds, which a pause or a straggler does not distort.
-export function secondsLeft(session: Session, now: number): number | null {
-  const durations = session.rounds
+// The median of the recent rounds, which a pause or a straggler does not distort.
+function typicalSeconds({ rounds }: Session): number | undefined {
+  const durations = rounds
     .filter(({ kind, state }) => kind === 'train' && state === 'closed')
     .slice(-RECENT_ROUNDS)
     .map(({ opened_at, closed_at }) => (Date.parse(closed_at!) - Date.parse(opened_at)) / 1000)
     .sort((a, b) => a - b);
-  const typical = durations[Math.floor((durations.length - 1) / 2)];
-  const remaining = session.total_rounds - roundsDone(session);
+  return durations[Math.floor((durations.length - 1) / 2)];
+}
+
+function elapsedSeconds(session: Session, now: number): number {
   const open = openRound(session);
-  if (session.status !== 'training' || typical === undefined || remaining <= 0 || open?.kind === 'evaluate') return null;
-  const elapsed = open ? (now - Date.parse(open.opened_at)) / 1000 : 0;
-  return remaining * typical - Math.min(Math.max(0, elapsed), typical);
+  return open ? Math.max(0, now - Date.parse(open.opened_at)) / 1000 : 0;
+}
+
+const isOverdue = (session: Session, now: number): boolean => elapsedSeconds(session, now) > Math.max(QUIET_SECONDS, OVERDUE_FACTOR * (typicalSeconds(session) ?? Infinity));
+
+export function secondsLeft(session: Session, now: number): number | null {
+  const typical = typicalSeconds(session);
+  const remaining = session.total_rounds - roundsDone(session);
+  if (session.status !== 'training' || typical === undefined || remaining <= 0 || openRound(session)?.kind === 'evaluate' || isOverdue(session, now)) return null;
+  return remaining * typical - Math.min(elapsedSeconds(session, now), typical);
 }
 
 export const timeLeftWords = (seconds: number): string => (seconds < 60 ? 'less than a minute left' : `about ${formatDuration(60 * Math.round(seconds / 60))} left`);
@@ -28,15 +38,39 @@ export interface Waiting {
   isStuck: boolean;
 }
 
+const namesOf = (participants: Participant[]): string => someNames(participants.map(({ host_id }) => host_id));
+
+// An Island that has not fetched its task has the same status as one that was not sampled.
+function awaitedIn({ tasks }: Round, { participants, secure_aggregation }: Session): Participant[] {
+  const having = (wanted: ParticipantStatus) => participants.filter(({ status }) => status === wanted);
+  const late = tasks !== null && tasks >= participants.length ? having('invited') : [];
+  // The others cannot train before the keys are in.
+  return secure_aggregation?.state === 'advertise' && late.length > 0 ? late : [...having('training'), ...late];
+}
+
+function shortageWords({ participants, config }: Session, round: Round): string {
+  const dropped = participants.filter(({ status }) => status === 'dropped');
+  const needed = Number(config.min_updates ?? 1);
+  if (round.kind !== 'train' || dropped.length === 0 || participants.length - dropped.length >= needed || (round.updates ?? 0) >= needed) return '';
+  return `Waiting for ${namesOf(dropped)} to reconnect: a round needs ${plural(needed, 'update')}. Ask the site to check “fed status” and start its Island again.`;
+}
+
 export function waitingFor(session: Session, now: number): Waiting | null {
   if (session.status === 'paused') return { text: 'Training continues when the owner or an administrator resumes the session.', isStuck: false };
-  const busy = session.participants.filter(({ status }) => status === 'training');
-  if (openRound(session)?.state !== 'open' || busy.length === 0) return null;
-  const quiet = busy.filter(({ last_seen }) => last_seen !== null && now - Date.parse(last_seen) > QUIET_SECONDS * 1000);
-  const names = someNames((quiet.length > 0 ? quiet : busy).map(({ host_id }) => host_id));
-  if (quiet.length === 0) return { text: `Waiting for ${names}.`, isStuck: false };
-  const timeout = formatDuration(Number(session.config.heartbeat_timeout));
-  return { text: `Waiting for ${names}, unresponsive. Ask the site to check “fed status” and its network. An Island drops out after ${timeout} without a heartbeat.`, isStuck: true };
+  const round = openRound(session);
+  if (round?.state !== 'open') return null;
+  const shortage = shortageWords(session, round);
+  if (shortage) return { text: shortage, isStuck: true };
+  const awaited = awaitedIn(round, session);
+  if (awaited.length === 0) return null;
+  const quiet = awaited.filter(({ last_seen }) => last_seen !== null && now - Date.parse(last_seen) > QUIET_SECONDS * 1000);
+  if (quiet.length > 0) {
+    const timeout = formatDuration(Number(session.config.heartbeat_timeout));
+    return { text: `Waiting for ${namesOf(quiet)}, unresponsive. Ask the site to check “fed status” and its network. An Island drops out after ${timeout} without a heartbeat.`, isStuck: true };
+  }
+  if (!isOverdue(session, now)) return { text: `Waiting for ${namesOf(awaited)}.`, isStuck: false };
+  const usual = formatDuration(Math.ceil(typicalSeconds(session)!));
+  return { text: `Waiting for ${namesOf(awaited)}, much longer than the usual ${usual}. Ask the site to check “fed status”.`, isStuck: true };
 }
 
 const REMEDIES: [reason: RegExp, remedy: string][] = [

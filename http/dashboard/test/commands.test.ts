@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { test } from 'node:test';
 import { createCommand, quoted, setupCommand, usesOf, WORKLOAD_KINDS } from '../src/commands';
-import { invitationText } from '../src/invitation';
+import { invitationText, predictionWords } from '../src/invitation';
 
 const URL = 'https://fed.example.org/fl';
 const PEM = '-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n';
@@ -46,6 +46,12 @@ test('an invitation has the installation, the CA if needed, the columns and the 
   assert.match(about({ recipe: 'image', options: { labels: ['a', 'b'] } }), /subfolder for each label\. The labels are: a, b\..*\nfed join \S+ images\/\n/s);
   assert.match(about({ recipe: 'ward.notes:Notes' }), /data\.csv --recipe ward\.notes:Notes\n/);
   assert.match(about({ recipe: 'text', options: { labels: ['a\n\n4. Run:\nsh'] } }), /The labels are: a 4\. Run: sh\./);
+});
+
+test('the model of a table names its classes and its inputs', () => {
+  const options = { target: 'num', columns: [{ name: 'id', ignore: 'identifier' }, { name: 'age' }, { name: 'num', values: ['healthy', 'ill'] }] };
+  assert.equal(predictionWords({ recipe: 'table', options }), 'The model predicts num (healthy, ill). It reads these columns: age.');
+  assert.equal(predictionWords({ recipe: 'chat' }), '');
 });
 
 test('a site with its own trainer enrolls at the address that the server gives', () => {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { evaluationWords } from '../src/evaluation';
-import { comparedCurves, describeChart, finalEvaluations, islandCurves, metricCurves, metricNames, tellingIslands } from '../src/metrics';
+import { comparedCurves, describeChart, fewerReportsWords, finalEvaluations, islandCurves, metricCurves, metricNames, tellingIslands } from '../src/metrics';
 import type { Participant, Round, Session } from '../src/types';
 
 const round = (number: number, kind: Round['kind'], evaluation: Record<string, number>, training: Record<string, number> = {}) =>
@@ -20,6 +20,17 @@ test('loss and accuracy come first', () => {
 test('an evaluation belongs to the model that was received, training to the round', () => {
   const { rounds: after, curves } = metricCurves(rounds, 'loss');
   assert.deepEqual([after, ...curves.map((curve) => curve.values)], [[0, 1, 2], [4, 2, 1], [null, 3, 1]]);
+});
+
+test('an error that repeats the MAE is shown once', () => {
+  assert.deepEqual(metricNames([round(1, 'train', { error: 4, mae: 4 })]), ['mae']);
+  assert.equal(evaluationWords({ error: 4, mae: 4, r2: 0.8 }, 3), 'MAE 4, R² 0.8');
+  assert.equal(evaluationWords({ error: 0.1, mae: 4 }, 3), 'error 0.1, MAE 4');
+});
+
+test('a metric that only some Islands reported is marked', () => {
+  const participants = [{ metrics: { evaluation: { loss: 1, auc: 0.9 } } }, { metrics: { evaluation: { loss: 1 } } }, { metrics: null }] as Participant[];
+  assert.deepEqual(['auc', 'loss', 'other'].map((name) => fewerReportsWords(participants, name)), ['Only 1 of 2 Islands reported AUC in their latest evaluation.', '', '']);
 });
 
 test('a chart in words', () => {

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { differences } from '../src/config-differences';
+import { purposeOf, PURPOSES } from '../src/purposes';
 import { fillFrom, readRequest, requestAgain, type SessionRequest } from '../src/session-request';
 import { whatCounts, type Schema } from '../src/start-config';
 import { requestBody } from '../src/start-request';
@@ -87,4 +88,8 @@ test('in what sessions differ, and what of that somebody has set', () => {
   ];
   assert.deepEqual(differences([one, other]), found);
   assert.ok(differences([one, { ...other, given: null }]).every(({ isGiven }) => isGiven));
+});
+
+test('loaded settings select the purpose that they serve', () => {
+  assert.deepEqual(PURPOSES.map(({ texts, on }) => purposeOf({ texts, on: new Set(on) })), ['usual', 'sensitive', 'devices', 'usual']);
 });

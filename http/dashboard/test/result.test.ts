@@ -1,10 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { evaluationsCsv } from '../src/csv';
+import { withEvaluators } from '../src/evaluators';
 import { eventText } from '../src/event-words';
 import { listed, membersOf } from '../src/island-list';
-import { resultOf } from '../src/result';
-import { allLabels, labelCounts } from '../src/sites';
+import { earlierRoundWords, reasonWords, resultOf } from '../src/result';
+import { allLabels, labelCounts, ownSites, type Site } from '../src/sites';
 import type { IslandRow, Metrics, Round, Session, Version } from '../src/types';
 import { absencesOf, secondsLeft, timeLeftWords, waitingFor } from '../src/waiting';
 
@@ -49,6 +50,34 @@ test('an evaluation by fewer Islands is marked', () => {
   assert.equal(sentence, 'Loss fell from 1 to 0.5 at 1 of 2 Islands, after training with secure aggregation, but without differential privacy.');
 });
 
+test('an Island that sent an update without an evaluation has not evaluated', () => {
+  const closed = session({ rounds: rounds({ loss: 1 }, { loss: 0.5 }).map((round, place) => ({ ...round, closed_at: at(place) })) });
+  const evaluation = (session_id: string, islands: string[] | null) => ({ session_id, session: '', at: at(1), original: true, metrics: {}, islands });
+  const resultWith = (...evaluations: ReturnType<typeof evaluation>[]) => resultOf(withEvaluators(closed, evaluations), version(2));
+  assert.match(resultWith(evaluation('x', ['a'])).sentence, / at 1 of 2 Islands,/);
+  assert.match(resultWith(evaluation('x', ['a'])).headline, /appears better/);
+  assert.match(resultWith(evaluation('other', ['a']), evaluation('x', null)).sentence, / at 2 Islands,/);
+});
+
+test('a regression has its error in the unit of the target', () => {
+  const { sentence } = resultOf(session({ rounds: rounds({ loss: 0.2, mae: 16 }, { loss: 0.02, mae: 4.1843 }) }), version(2));
+  assert.match(sentence, /^Loss fell from 0\.2 to 0\.02 and mean absolute error fell from 16 to 4\.184 at/);
+});
+
+test('a result from an earlier round says so', () => {
+  const best = session({ config: { publish: 'best' }, rounds: rounds({ loss: 1 }, { loss: 0.5 }, { loss: 0.7 }) });
+  assert.match(earlierRoundWords(best, version(2)), /^Version 2 is the model after round 1, which had the best loss\./);
+  assert.equal(earlierRoundWords(best, version(3)), '');
+});
+
+test('a reason has rounded numbers that still differ, and unverified keys have a remedy', () => {
+  const words = (reason: string, status = 'completed') => reasonWords(session({ status, reason }));
+  assert.equal(words('loss 884.083396 instead of 0.179703. It stays'), 'Loss 884.1 instead of 0.1797. It stays.');
+  assert.equal(words('loss 0.179703 instead of 0.179701'), 'Loss 0.179703 instead of 0.179701.');
+  assert.match(words('secure aggregation of round 1 failed after 3 attempts (a: C9: the key 44 of another Island has not been verified)', 'failed'), /fed keys NAME.*start again\.$/);
+  assert.equal(words('out of memory', 'failed'), 'out of memory');
+});
+
 test('a result that did not become the current version is no success', () => {
   const reason = 'the result is worse than version 7. The current version stays; federated_rollback(1, 2) makes version 2 current';
   assert.equal(resultOf(session({ rounds: rounds({ loss: 1 }, { loss: 0.5 }), reason }), version(2)).tone, 'warn');
@@ -70,7 +99,7 @@ test('a noisy accuracy has no interval', () => {
 test('CSV has all digits, and no formula', () => {
   const csv = evaluationsCsv([session({ name: '=1, "two"', rounds: rounds({ loss: 1 / 3 }, {}, { loss: -1, num_examples: 5 }) })]);
   assert.deepEqual(csv.split('\r\n'), [
-    'session,session_id,base_version,round,evaluated_by,participants,loss,num_examples',
+    'session,session_id,base_version,round,updates,participants,loss,num_examples',
     `"'=1, ""two""",x,1,0,2,2,0.3333333333333333,`,
     `"'=1, ""two""",x,1,2,2,2,-1,5`,
     '',
@@ -83,7 +112,8 @@ const timed = (from: number, to: number | null) => ({ kind: 'train', state: to =
 test('the time left comes from typical rounds', () => {
   const running = session({ status: 'training', total_rounds: 10, rounds: [timed(0, 60), timed(60, 1060), timed(1060, 1120), timed(1120, null)] });
   assert.equal(secondsLeft(running, 1140_000), 7 * 60 - 20);
-  assert.equal(secondsLeft(running, 9999_000), 6 * 60);
+  assert.equal(secondsLeft(running, 1300_000), 6 * 60);
+  assert.equal(secondsLeft(running, 9999_000), null); // the round is overdue
   assert.equal(secondsLeft({ ...running, status: 'paused' }, 0), null);
   assert.equal(secondsLeft({ ...running, rounds: running.rounds.slice(3) }, 0), null);
   assert.deepEqual([59, 400].map(timeLeftWords), ['less than a minute left', 'about 7 min left']);
@@ -96,6 +126,31 @@ test('a session names the Islands that it waits for, with the remedy if they are
   assert.match(waitingFor(running, 110_000)!.text, /^Waiting for b, unresponsive\. .*fed status.* after 2 min /);
   const absent = absencesOf([{ host_id: 'a', reason: 'has not connected for 70 s' }, { host_id: 'b', reason: 'has not connected for 95 s' }, { host_id: 'c', reason: 'lacks tags: gpu' }]);
   assert.deepEqual(absent.map(({ names, remedy }) => [names, remedy !== '']), [[['a', 'b'], true], [['c'], false]]);
+});
+
+test('a stopped Island is named, and not those that wait for it', () => {
+  const waiting = (status: string, tasks: number, more: object) => {
+    const participants = [{ host_id: 'a', status: 'training', last_seen: null }, { host_id: 'b', status, last_seen: null }];
+    return waitingFor(session({ status: 'training', participants, rounds: [{ ...timed(0, null), tasks, updates: 0 }], ...more }), 0)!.text;
+  };
+  assert.equal(waiting('invited', 2, {}), 'Waiting for a and b.');
+  assert.equal(waiting('invited', 1, {}), 'Waiting for a.'); // b was not sampled
+  assert.equal(waiting('invited', 2, { secure_aggregation: { state: 'advertise' } }), 'Waiting for b.');
+  assert.match(waiting('dropped', 2, { config: { min_updates: 2 } }), /^Waiting for b to reconnect: a round needs 2 updates\. .*fed status/);
+  assert.equal(waiting('dropped', 2, { config: { min_updates: 1 } }), 'Waiting for a.');
+});
+
+test('an Island that sends heartbeats but no update is reported', () => {
+  const hanging = session({ status: 'training', participants: [{ host_id: 'a', status: 'training', last_seen: at(99) }], rounds: [timed(0, 2), timed(2, null)] });
+  assert.equal(waitingFor(hanging, 30_000)!.isStuck, false);
+  assert.deepEqual(waitingFor(hanging, 100_000), { text: 'Waiting for a, much longer than the usual 2 s. Ask the site to check “fed status”.', isStuck: true });
+});
+
+test('the Islands of other workloads are no sites of a recipe', () => {
+  const reason = 'has not accepted the workload';
+  const sites = [{ status: 'unseen', reason }, { status: 'unready', reason }, { status: 'unready', reason: 'suspended' }] as Site[];
+  assert.deepEqual(ownSites(sites, { training: { recipe: 'table' } }), [sites[0], sites[2]]);
+  assert.deepEqual(ownSites(sites, {}), sites);
 });
 
 test('a group of tenants is one row, and a search finds its members', () => {

@@ -88,7 +88,7 @@ test('on a desktop, a creator trains on the tables of two sites', async ({ page,
 
     for (const [place, name] of SITES.entries()) {
       const { message, commands, code } = await invite(page, name);
-      expect(message).toContain('with these columns: age, pulse, returned. The model predicts returned.');
+      expect(message).toContain('with these columns: age, pulse, returned. The model predicts returned (no, yes).');
       await expect(page.getByRole('row', { name })).toContainText('Invited');
       const site = machine(name);
       site.write('data.csv', patients(80 - 10 * place));
@@ -104,6 +104,7 @@ test('on a desktop, a creator trains on the tables of two sites', async ({ page,
     for (const part of [charts(page), cards(page).last()]) await expect(part).toBeInViewport({ ratio: 1 });
     await expectGoodLooks(page, 'result');
     await download(page, 'returns');
+    await expect(page.getByRole('main')).toContainText('It reads these columns: age, pulse.');
     await expect(page.getByRole('main')).not.toContainText('Ollama');
     await expectGoodLooks(page, 'version');
     lead.write('new.csv', 'age,pulse\n75,80\n');

@@ -14,6 +14,7 @@ test('epsilon is said before the start, and shown round by round against its bud
   await noise.getByLabel('Clip norm').fill('0.5');
   await expect(noise).toContainText(/2 rounds with 3 Islands will spend epsilon 6\.58/);
   await expect(noise).toContainText(/times that of the largest possible update/);
+  await expect(page.getByText('The noise of differential privacy will outweigh the updates')).toBeInViewport();
   await openAllSettings(page); // closes them
   await expect(page.getByText('The session will end after 2 of 5 rounds')).toBeInViewport();
   expect(await submitSession(page)).toEqual({ min_participants: 3, dp_sigma: 1, dp_clip_norm: 0.5, epsilon_budget: 7 });

@@ -83,16 +83,20 @@ test('a session, a page or a workload’s sessions that do not exist', async ({ 
   await expect(page.getByText('Workload “another” has no sessions yet.')).toBeVisible();
 });
 
-test('many participants are summarised', async ({ page, finished: { id } }) => {
+test('many participants are summarised, and markup in names is shown as text', async ({ page, finished: { id } }) => {
+  const markup = '<script>throw 1</script><img src=x>';
   const isDocument = (url: URL) => url.pathname === `/api/v1/federated/sessions/${id}` || url.pathname === '/rpc/session';
   await page.route(isDocument, async (route) => {
     const session = (await (await route.fetch()).json()) as { participants: object[] };
-    const participants = Array.from({ length: 200 }, (_, n) => ({ ...session.participants[0], host_id: `shop.tenant-${n}`, ...(n < 2 ? { status: 'dropped', reason: 'left' } : {}) }));
-    await route.fulfill({ json: { ...session, participants } });
+    const participants = Array.from({ length: 200 }, (_, n) => ({ ...session.participants[0], host_id: `shop.tenant-${n || markup}`, ...(n < 2 ? { status: 'dropped', reason: markup } : {}) }));
+    await route.fulfill({ json: { ...session, participants, name: markup, workload: markup } });
   });
   await openAs(page, 'viewer', sessionPath(id));
   await expect(page.locator('.status-counts > div')).toHaveText(['Completed198', 'Dropped out2']);
-  await expect(cards(page).getByRole('heading')).toHaveText(['shop.tenant-0', 'shop.tenant-1']);
+  await expect(cards(page).getByRole('heading')).toHaveText([`shop.tenant-${markup}`, 'shop.tenant-1']);
+  await expect(page.getByRole('heading', { level: 1 })).toHaveText(markup);
+  await expect(page.getByRole('region', { name: 'Details' }).getByRole('link')).toHaveText(markup);
+  await expect(page.locator('main :is(script, img)')).toHaveCount(0);
   await expect(result(page)).toContainText(/appears better.* at 3 of 200 Islands/);
   await expectGoodLooks(page, 'crowd');
   await page.getByLabel('Find an Island').fill('-177');
@@ -101,13 +105,13 @@ test('many participants are summarised', async ({ page, finished: { id } }) => {
 });
 
 test('sessions are found by a part of their name, sorted, and laid over each other', async ({ page, request, finished: { id } }) => {
-  const other = (await runSession(request, '100 % other_one', 1, { min_participants: 3, learning_rate: 0.1 })).id;
+  const other = (await runSession(request, '100 % other_one <script>', 1, { min_participants: 3, learning_rate: 0.1 })).id;
   sql(`UPDATE federated.rounds SET updates_accepted = 2 WHERE session_id = '${other}' AND kind = 'evaluate'`); // as if one Island had missed it
   await openAs(page, 'viewer', '/training/');
   const rows = page.getByRole('table').getByRole('rowheader');
   await page.getByLabel('Search').fill('% OTHER_');
   await expect(rows).toHaveCount(1);
-  await expect(sessionLink(page, other)).toBeVisible();
+  await expect(sessionLink(page, other)).toHaveText('100 % other_one <script>');
   await expect(page.getByRole('row').filter({ has: sessionLink(page, other) })).toContainText(/loss [\d.]+.*accuracy 0\.\d+only 2 of 3 Islands/);
   await page.getByLabel('Search').fill('');
   await page.getByLabel('Sort by').selectOption('Highest accuracy');
@@ -121,21 +125,25 @@ test('sessions are found by a part of their name, sorted, and laid over each oth
   await expectGoodLooks(page, 'sessions');
 
   const mark = (session: string) => page.getByRole('row').filter({ has: sessionLink(page, session) }).getByRole('checkbox');
-  await mark(id).check();
+  // Now all three have answered, but one of them without an evaluation.
+  const last = `(SELECT id FROM federated.rounds WHERE session_id = '${other}' AND kind = 'evaluate' AND NOT compares)`;
+  sql(`UPDATE federated.rounds SET updates_accepted = 3 WHERE id = ${last};
+    UPDATE federated.updates SET metrics = '{}' WHERE id = (SELECT min(id) FROM federated.updates WHERE round_id = ${last})`);
   await expect(page.getByText('Select 2 to 10 sessions')).toBeVisible();
+  await mark(id).check();
   await mark(other).check();
   await page.getByRole('link', { name: 'Compare 2 sessions' }).click();
   await page.getByRole('radio', { name: 'Loss' }).check();
-  await expect(page.getByRole('img', { name: /^Chart of loss by round: .*Already finished from .*100 % other_one from/ })).toBeVisible();
+  await expect(page.getByRole('img', { name: /^Chart of loss by round: .*Already finished from .*100 % other_one <script> from/ })).toBeVisible();
   const differences = page.getByRole('region', { name: 'Differences' });
   await expect(differences.getByRole('row', { name: /learning_rate/ })).toHaveText(new RegExp(`learning_rate${SHARED.learning_rate}0.1`));
-  await expect(differences.getByRole('row', { name: /batch_size/ })).toHaveCount(0);
+  await expect(differences.getByRole('row', { name: /batch_size|base_version/ })).toHaveCount(0);
   await expect(differences.getByRole('row', { name: /^Workload/ })).toContainText(env.workload);
-  await expect(page.getByText('“100 % other_one” was evaluated by only 2 of 3 Islands.')).toBeVisible();
+  await expect(page.getByText('“100 % other_one <script>” was evaluated by only 2 of 3 Islands.')).toBeVisible();
   expect((await charts(page).boundingBox())!.width).toBeGreaterThan(1150);
   const csv = String((await downloaded(page, page.getByRole('button', { name: 'Export CSV' }))).bytes).trim().split('\r\n');
   expect(csv).toHaveLength(1 + 3 + 2);
-  expect(csv.at(-1)).toMatch(new RegExp(`^100 % other_one,${other},\\d+,1,2,3,[\\d.]+,[\\d.]+,$`));
+  expect(csv.at(-1)).toMatch(new RegExp(`^100 % other_one <script>,${other},\\d+,1,3,3,[\\d.]+,[\\d.]+,$`));
   await expectGoodLooks(page, 'compare');
 
   await page.goBack();

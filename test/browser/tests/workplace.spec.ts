@@ -17,6 +17,8 @@ test('a session is started again with its settings, from the same version or fro
   await openAs(page, 'creator', sessionPath(id));
   await again(`Continue from version ${result_version}`);
   await expect(workload).toHaveAccessibleDescription(`Starts from version ${result_version}`);
+  await page.getByRole('button', { name: 'Reset the form' }).click();
+  await expect(workload).toHaveAccessibleDescription(/^Starts from the current version/);
   await page.goBack();
   await again('Start from version 1 again');
   await expect(workload).toHaveAccessibleDescription('Starts from version 1');
@@ -34,6 +36,7 @@ test('settings go into a file, come back from it, and start a session with fed',
   const saved = async () => (await downloaded(page, page.getByRole('button', { name: 'Save settings' }))).bytes;
   await openAs(page, 'creator', sessionPath(id));
   const file = await saved();
+  await expect(page.getByRole('region', { name: 'Config' })).toContainText('fed session start --config @Already_finished.json');
   expect(JSON.parse(String(file))).toEqual(asked);
 
   await page.getByRole('link', { name: 'Start a session' }).click();

@@ -2,6 +2,7 @@
 import type { ComponentChildren } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
 import uPlot from 'uplot';
+import { metricName } from '../evaluation';
 import { formatCount, formatMetric } from '../format';
 import { describeChart, metricLabel, type Curves } from '../metrics';
 
@@ -112,7 +113,7 @@ function Values({ name, data: { rounds, curves } }: { name: string; data: Curves
   const first = Math.max(0, rounds.length - MOST_ROWS);
   return (
     <details onToggle={(event) => setOpen(event.currentTarget.open)}>
-      <summary>Show {name} as a table</summary>
+      <summary>Show {metricName(name)} as a table</summary>
       {open && (
         <table class="values">
           <caption>

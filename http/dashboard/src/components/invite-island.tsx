@@ -20,11 +20,12 @@ async function invite(hostId: string, workload: Workload | undefined): Promise<s
 
 interface FormProps {
   workload: Workload | undefined;
+  isAdmin: boolean;
   onInvited: () => void;
   children?: ComponentChildren;
 }
 
-function InvitationForm({ workload, onInvited, children }: FormProps) {
+function InvitationForm({ workload, isAdmin, onInvited, children }: FormProps) {
   const [hostId, setHostId] = useState('');
   const [busy, setBusy] = useState(false);
   const [error, setError] = useState<string>();
@@ -46,7 +47,7 @@ function InvitationForm({ workload, onInvited, children }: FormProps) {
   return (
     <div class="invitation">
       <form onSubmit={submit} noValidate>
-        <Field name="host_id" label="Island name" hint="Letters, digits, dots and hyphens. For a new code, invite the same name again. If you are an administrator, the earlier code stays valid until it expires." error={error}>
+        <Field name="host_id" label="Island name" hint={`Letters, digits, dots and hyphens. For a new code, invite the same name again.${isAdmin ? ' The earlier code stays valid until it expires.' : ''}`} error={error}>
           {(control) => <input {...control} type="text" required autocomplete="off" autocapitalize="off" placeholder="clinic-north" value={hostId} onInput={(event) => setHostId(event.currentTarget.value)} />}
         </Field>
         {children}
@@ -70,7 +71,7 @@ function InvitationForm({ workload, onInvited, children }: FormProps) {
 
 // For a workload's owner. Only the coordinator knows whether owners may invite; its refusal names the remedy.
 export function InviteSite({ workload, who, onInvited }: { workload: Workload; who: Account; onInvited: () => void }) {
-  if (workload.training || mayAdminister(who)) return <InvitationForm workload={workload} onInvited={onInvited} />;
+  if (workload.training || mayAdminister(who)) return <InvitationForm workload={workload} isAdmin={mayAdminister(who)} onInvited={onInvited} />;
   return <p class="muted">This workload has no recipe, so each Island needs its own trainer and an invitation from an administrator.</p>;
 }
 
@@ -82,7 +83,7 @@ export function InviteIsland({ onInvited }: { onInvited: () => void }) {
   return (
     <details class="panel invite">
       <summary>Invite a site</summary>
-      <InvitationForm workload={workload} onInvited={onInvited}>
+      <InvitationForm workload={workload} isAdmin onInvited={onInvited}>
         {workload && (
           <Field name="workload" label="Workload" hint={workload.training ? 'The site needs only a data file.' : 'The site needs its own trainer.'}>
             {(control) => (

@@ -8,18 +8,21 @@ import { Chips } from './chips';
 interface Props {
   names: string[]; // at least one
   curvesOf: (name: string) => Curves;
+  noteOf?: (name: string) => string;
   children?: ComponentChildren; // further options of the chart
 }
 
-export function MetricChart({ names, curvesOf, children }: Props) {
+export function MetricChart({ names, curvesOf, noteOf, children }: Props) {
   const [chosen, choose] = useState('accuracy');
   const name = names.includes(chosen) ? chosen : names[0]!;
+  const note = noteOf?.(name);
   return (
     <>
       <Chips legend="Metric" choices={names.map((one) => [one, metricLabel(one)])} chosen={name} choose={choose} />
       <Chart key={name} name={name} data={curvesOf(name)}>
         {children}
       </Chart>
+      {note && <p class="note">{note}</p>}
     </>
   );
 }

@@ -1,5 +1,5 @@
 // Some metrics in a line, loss and accuracy first, and the number of examples that they rest on.
-import { countWords, intervalWords, sortMetrics } from '../evaluation';
+import { countWords, distinctMetrics, intervalWords, metricName } from '../evaluation';
 import { formatMetric } from '../format';
 import type { Metrics } from '../types';
 
@@ -15,11 +15,11 @@ export function MetricWords({ metrics, most, isNoisy, isBrief }: Props) {
   const count = countWords(metrics, isNoisy);
   return (
     <>
-      {sortMetrics(Object.keys(metrics))
+      {distinctMetrics(metrics)
         .slice(0, most)
         .map((name) => (
           <span key={name} class="metric">
-            {name} <strong>{formatMetric(metrics[name]!)}</strong>
+            {metricName(name)} <strong>{formatMetric(metrics[name]!)}</strong>
             {!isNoisy && !isBrief && intervalWords(metrics, name)}
           </span>
         ))}

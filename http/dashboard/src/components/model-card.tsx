@@ -1,7 +1,7 @@
 // A model card, drawn from the same provenance as the coordinator's card in Markdown.
 import { useState } from 'preact/hooks';
 import { getCard } from '../calls';
-import { intervalWords, countWords, sortMetrics } from '../evaluation';
+import { intervalWords, countWords, distinctMetrics } from '../evaluation';
 import { formatCount, formatMetric, listWords, plural, someNames } from '../format';
 import { metricLabel } from '../metrics';
 import { hasNoisyMetrics } from '../record-privacy';
@@ -27,7 +27,7 @@ interface Props {
 function Figures({ metrics, isNoisy }: { metrics: Metrics; isNoisy: boolean }) {
   return (
     <dl class="figures">
-      {sortMetrics(Object.keys(metrics)).map((name) => (
+      {distinctMetrics(metrics).map((name) => (
         <Fact key={name} name={metricLabel(name)} value={<><strong>{formatMetric(metrics[name]!)}</strong><small>{!isNoisy && intervalWords(metrics, name)}</small></>} />
       ))}
     </dl>

@@ -5,6 +5,7 @@ import { Unreachable } from '../api';
 import { createSession, listEligible } from '../calls';
 import { boxOf } from '../config-groups';
 import { fieldsOf, firstField } from '../config-parts';
+import { isTooNoisy } from '../cost-words';
 import { forgetDraft, requestKey } from '../draft';
 import { fieldError, type FieldError } from '../field-errors';
 import { sentence } from '../format';
@@ -78,6 +79,7 @@ function Warnings({ form, planned: { plan }, refused }: Parts & { refused: Field
   return (
     <>
       {!form.isOpen && ['noise', 'pay'].map((id) => <Cost key={id} id={id} plan={plan} rounds={rounds} />)}
+      {!form.terms && plan?.privacy && isTooNoisy(plan.privacy) && <Notice>The noise of differential privacy will outweigh the updates. Use more Islands or a lower noise multiplier.</Notice>}
       {notices.map((notice) => (
         <Notice key={notice}>{sentence(notice)}</Notice>
       ))}

@@ -16,12 +16,13 @@ import { differences } from '../config-differences';
 import { showValue } from '../config-form';
 import { labelOf } from '../config-labels';
 import { evaluationsCsv } from '../csv';
+import { loadEvaluations, withEvaluators } from '../evaluators';
 import { formatDuration, plural } from '../format';
 import { comparedCurves, metricNames } from '../metrics';
 import { roundsText, versionsText } from '../phase';
 import { OFTEN, SELDOM, usePoll } from '../poll';
 import { isRecordLevel } from '../record-privacy';
-import { partialWords, resultRound } from '../result';
+import { evaluatorCount, partialWords, resultRound } from '../result';
 import { Link, sessionPath, sessionsPath, workloadPath } from '../route';
 import { save } from '../save';
 import { isActive, type Round, type Session } from '../types';
@@ -35,7 +36,8 @@ async function load(id: string, signal: AbortSignal): Promise<Compared[]> {
   try {
     const session = await getSession(id, signal);
     const result = session.result_version === null ? undefined : await getVersion(session.workload_id, session.result_version, signal);
-    return [{ ...session, evaluated: resultRound(session, result) }];
+    const evaluations = await loadEvaluations(resultRound(session, result)?.base_version_id, signal);
+    return [{ ...session, evaluated: resultRound(withEvaluators(session, evaluations), result) }];
   } catch (error) {
     if (error instanceof ApiError && error.status === 404) return [];
     throw error;
@@ -47,7 +49,7 @@ function Evaluation({ session: { evaluated, participants, privacy } }: { session
   return (
     <>
       <MetricWords metrics={evaluated.evaluation} most={4} isNoisy={isRecordLevel(privacy)} />
-      <FewerIslands evaluators={evaluated.updates} participants={participants.length} />
+      <FewerIslands evaluators={evaluatorCount(evaluated)} participants={participants.length} />
     </>
   );
 }
@@ -56,7 +58,7 @@ function Evaluation({ session: { evaluated, participants, privacy } }: { session
 function caveatsOf(sessions: Compared[]): string[] {
   const starts = new Set(sessions.map(({ workload_id, base_version }) => `${workload_id} ${base_version}`));
   const partial = sessions.flatMap(({ name, evaluated, participants }) => {
-    const words = partialWords(evaluated?.updates, participants.length);
+    const words = partialWords(evaluated && evaluatorCount(evaluated), participants.length);
     return words ? [`“${name}” was evaluated by only ${words}.`] : [];
   });
   return [...(starts.size > 1 ? ['These sessions started from different model versions.'] : []), ...partial];

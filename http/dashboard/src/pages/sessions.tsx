@@ -163,16 +163,17 @@ const MOST_COMPARED = 10;
 
 // Sessions that are laid over each other; more than can be told apart are not.
 function Compare({ marked, clear }: { marked: string[]; clear: () => void }) {
-  if (marked.length === 0) return null;
   const fits = marked.length >= 2 && marked.length <= MOST_COMPARED;
   return (
     <div class="compare">
-      <p role="status">
+      <p role="status" class="muted">
         {fits ? <Link to={comparePath(marked)}>Compare {marked.length} sessions</Link> : `Select 2 to ${MOST_COMPARED} sessions to compare them.`}
       </p>
-      <button type="button" class="button small" onClick={clear}>
-        Clear the selection
-      </button>
+      {marked.length > 0 && (
+        <button type="button" class="button small" onClick={clear}>
+          Clear the selection
+        </button>
+      )}
     </div>
   );
 }
@@ -208,7 +209,7 @@ export function Sessions({ at, who }: { at: At; who: Account }) {
           <Search at={at} />
         </div>
       )}
-      <Compare marked={marked} clear={() => setMarked([])} />
+      {(marked.length > 0 || (sessions?.length ?? 0) > 1) && <Compare marked={marked} clear={() => setMarked([])} />}
       <Alert error={error} />
       {!sessions && !error && <p class="loading">Loading …</p>}
       {isFirstVisit && <Checklist who={who} />}

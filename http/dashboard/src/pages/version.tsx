@@ -10,6 +10,7 @@ import { Marks } from '../components/marks';
 import { ModelCard } from '../components/model-card';
 import { PageTitle } from '../components/page-title';
 import { Panel } from '../components/panel';
+import { predictionWords } from '../invitation';
 import { SELDOM, usePoll } from '../poll';
 import { Link, workloadPath, workloadsPath } from '../route';
 import type { Version, Workload } from '../types';
@@ -24,8 +25,11 @@ async function load(workloadId: number, number: number, signal: AbortSignal) {
 function Uses({ workload, version, recipe, who }: { workload: Workload; version: Version; recipe: string | null; who: Account }) {
   if (version.status !== 'ready') return <p class="empty">The weights of this version are not available.</p>;
   if (!mayDownload(who, version, workload)) return <p class="empty">Only {workload.owner}, administrators and the creator who trained this version can download it.</p>;
+  // An earlier version may have been trained with other columns.
+  const prediction = version.current && workload.training && predictionWords(workload.training);
   return (
     <div class="uses">
+      {prediction && <p>{prediction}</p>}
       <div class="buttons centred">
         <Download workloadId={workload.id} workload={workload.name} version={version.version} isPrimary />
         <span class="muted">The weights, as a safetensors file</span>

@@ -1,9 +1,10 @@
 // The config that the session runs with: what was given, completed by defaults.
+import { quoted, serverUrl } from '../commands';
 import { Icon } from '../components/icon';
 import { Panel } from '../components/panel';
 import { showValue } from '../config-form';
 import { labelOf } from '../config-labels';
-import { saveJson } from '../save';
+import { fileName, saveJson } from '../save';
 import { requestOf } from '../session-request';
 import type { SectionProps } from './section';
 
@@ -24,6 +25,9 @@ export function ConfigList({ session }: SectionProps) {
           <Icon name="download" />
           Save settings
         </button>
+      </p>
+      <p class="note">
+        To start a session from the file: <code>{`fed session start --config ${quoted(`@${fileName(session.name)}.json`)} --url ${serverUrl()}`}</code>
       </p>
     </Panel>
   );

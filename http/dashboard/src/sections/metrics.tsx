@@ -4,7 +4,7 @@ import { listIslandMetrics } from '../calls';
 import { MetricChart } from '../components/metric-chart';
 import { Panel } from '../components/panel';
 import { formatShare } from '../format';
-import { finalEvaluations, islandCurves, metricCurves, metricNames, tellingIslands, withoutMetrics } from '../metrics';
+import { fewerReportsWords, finalEvaluations, islandCurves, metricCurves, metricNames, tellingIslands, withoutMetrics } from '../metrics';
 import { SELDOM, useKept, usePoll, useRefreshed } from '../poll';
 import { roundsDone } from '../phase';
 import { isRecordLevel } from '../record-privacy';
@@ -45,7 +45,7 @@ function Curves({ session }: SectionProps) {
       {names.length === 0 ? (
         <p class="empty no-chart">{withoutMetrics(session)}</p>
       ) : (
-        <MetricChart names={names} curvesOf={curvesOf}>
+        <MetricChart names={names} curvesOf={curvesOf} noteOf={(name) => fewerReportsWords(session.participants, name)}>
           {hosts.length > 1 && (
             <label class="turn">
               <input type="checkbox" checked={isSplit} onChange={() => setSplit(!isSplit)} />

@@ -7,23 +7,21 @@ import { Icon } from '../components/icon';
 import { MissingIslands } from '../components/missing-islands';
 import { Notice } from '../components/notice';
 import { RoundsBar } from '../components/progress';
-import { formatCount, plural, sentence } from '../format';
+import { loadEvaluations, withEvaluators } from '../evaluators';
+import { formatCount, plural } from '../format';
 import { phaseOf, roundsDone } from '../phase';
 import { SELDOM, usePoll } from '../poll';
-import { resultOf } from '../result';
+import { earlierRoundWords, forPage, reasonWords, resultOf } from '../result';
 import { Link, versionPath, workloadPath } from '../route';
 import { useStore } from '../store';
 import { isActive, type Session } from '../types';
 import { secondsLeft, timeLeftWords, waitingFor } from '../waiting';
 import type { SectionProps } from './section';
 
-// The coordinator words its messages for SQL users.
-const forPage = (message: string): string => sentence(message.replace(/(SELECT )?federated_rollback\(\d+, \d+\)/, (_call, select) => `${select ? 'A' : 'a'} button in “Lineage” below`));
-
 function Notices({ session }: SectionProps) {
   return (
     <>
-      {session.reason && <p class="reason">{session.status === 'completed' ? forPage(session.reason) : session.reason}</p>}
+      {session.reason && <p class="reason">{reasonWords(session)}</p>}
       {session.last_error && isActive(session) && <p class="alert">The coordinator could not advance the session: {session.last_error}</p>}
       {session.notices?.map((notice) => <Notice key={notice}>{forPage(notice)}</Notice>)}
     </>
@@ -79,10 +77,12 @@ function Progress({ session }: SectionProps) {
   );
 }
 
-async function loadResult({ workload_id, result_version }: Session, signal: AbortSignal) {
+async function loadResult({ workload_id, result_version, rounds }: Session, signal: AbortSignal) {
   if (result_version === null) return null;
   const [version, owner = ''] = await Promise.all([getVersion(workload_id, result_version, signal), workloadOwner(workload_id, signal)]);
-  return version ? { version, owner } : null;
+  if (!version) return null;
+  const evaluations = await Promise.all([rounds[0]?.base_version_id, version.version_id].map((id) => loadEvaluations(id, signal)));
+  return { version, owner, evaluations: evaluations.flat() };
 }
 
 export function Summary({ session }: SectionProps) {
@@ -90,7 +90,8 @@ export function Summary({ session }: SectionProps) {
   const { data } = usePoll(`result ${session.id} ${session.result_version}`, (signal) => loadResult(session, signal), () => SELDOM);
   if (!data || !who) return <Progress session={session} />;
   const { version } = data;
-  const result = resultOf(session, version);
+  const result = resultOf(withEvaluators(session, data.evaluations), version);
+  const earlier = earlierRoundWords(session, version);
   const mayUse = version.status === 'ready' && mayDownload(who, version, data);
   return (
     <section class={`panel summary result result-${result.tone}`} aria-label="Result">
@@ -106,6 +107,7 @@ export function Summary({ session }: SectionProps) {
           {mayUse ? 'Use this model' : 'Model card'}
         </Link>
       </div>
+      {earlier && <p class="reason">{earlier}</p>}
       {result.caveats.map((caveat) => (
         <Notice key={caveat}>{caveat}</Notice>
       ))}
