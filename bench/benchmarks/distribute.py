@@ -29,7 +29,8 @@ from lib.timing import in_turns
 
 BITS_PER_SECOND, ROUND_TRIP = 200e6, 0.1
 AT_ONCE = 8
-TRAIN_NOTHING = """cp "$FED_MODEL" "$FED_UPDATE" && echo '{"num_samples": 100}' >"$FED_RESULT" """
+# Doubles the weights. An Island would not download an unchanged model again.
+TRAINER = """cp "$FED_MODEL" "$FED_UPDATE" && echo '{"num_samples": 100, "update": "delta"}' >"$FED_RESULT" """
 
 Command = list[object]
 
@@ -139,7 +140,7 @@ def whole_round(report: Report, site: Site, bench: Bench, values: int) -> None:
     fed, rounds = site.fed, bench.size(2, 1)
     workload = fed.workload(values)
     with contextlib.ExitStack() as stack:
-        stack.enter_context(real_islands(site, workload, [stack.enter_context(link_to(site.port)) for _ in range(CLIENTS)], TRAIN_NOTHING))
+        stack.enter_context(real_islands(site, workload, [stack.enter_context(link_to(site.port)) for _ in range(CLIENTS)], TRAINER))
         session = fed.start(workload, CLIENTS, rounds + 1)
         fed.wait_for_round(session, rounds + 1)
     fed.discard(session)
