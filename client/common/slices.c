@@ -7,6 +7,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/hasher.h"
+
 bool
 fed_slice_set_init(FedSliceSet *set, uint64_t n, FedError *err)
 {
@@ -71,13 +73,18 @@ fed_vector_digest(const uint8_t *hashes, uint64_t n_slices,
 uint8_t *
 fed_hash_slices(const uint8_t *data, uint64_t bytes, const FedStep *step, FedError *err)
 {
-	uint64_t	n = fed_slice_count(bytes);
-	uint8_t    *hashes = malloc((size_t) n * FED_SHA256_BYTES + 1);
-	bool		ok = hashes != NULL || fed_error_memory(err);
+	const size_t batch = FED_BATCH_SLICES * FED_SLICE_BYTES;
+	uint8_t    *hashes = malloc((size_t) fed_slice_count(bytes) * FED_SHA256_BYTES + 1);
+	FedHasher  *hasher = fed_hasher_new(bytes, hashes);
+	bool		ok = (hashes != NULL && hasher != NULL) || fed_error_memory(err);
 
-	for (uint64_t slice = 0; ok && slice < n; slice++)
-		ok = (fed_sha256(data + slice * FED_SLICE_BYTES, fed_slice_length(bytes, slice), hashes + slice * FED_SHA256_BYTES) ||
-			  fed_digest_error(err)) && fed_step(step, (slice + 1) * FED_SLICE_BYTES, bytes, err);
+	for (uint64_t at = 0; ok && at < bytes; at += batch)
+	{
+		size_t		len = bytes - at < batch ? (size_t) (bytes - at) : batch;
+
+		ok = fed_hasher_add(hasher, data + at, len, err) && fed_step(step, at + len, bytes, err);
+	}
+	fed_hasher_free(hasher);
 	if (ok)
 		return hashes;
 	free(hashes);

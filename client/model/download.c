@@ -12,9 +12,9 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "common/hasher.h"
 #include "common/log.h"
 #include "common/output.h"
-#include "model/hasher.h"
 #include "model/modelfile.h"
 
 /* What to do with each slice of a section. */
@@ -60,9 +60,7 @@ take_slice(const Fetch *fetch, uint64_t slice, uint64_t following, size_t len, f
 						   (unsigned long long) slice, bytes.len, expected);
 	if (ok && narrow)
 		widen(&bytes, fetch->encoding, len / 4, scratch);
-	if (ok)
-		fed_hasher_add(hasher, bytes.data, bytes.len);
-	ok = ok && use(arg, slice * FED_SLICE_BYTES, bytes.data, bytes.len, err);
+	ok = ok && use(arg, slice * FED_SLICE_BYTES, bytes.data, bytes.len, err) && fed_hasher_add(hasher, bytes.data, bytes.len, err);
 	fed_bytes_free(&bytes);
 	return ok;
 }
@@ -83,8 +81,9 @@ take_slices(const Fetch *fetch, SliceUse use, void *arg, uint8_t digest[FED_SHA2
 	uint64_t	total = fetch->section == FED_SECTION_FROZEN ? fetch->manifest->frozen_bytes : fetch->manifest->parameters * 4;
 	uint64_t	slices = fed_slice_count(total);
 	float	   *scratch = malloc(FED_SLICE_BYTES);
-	FedHasher  *hasher = NULL;
-	bool		ok = (scratch != NULL || fed_error_memory(err)) && (hasher = fed_hasher_start(slices, err)) != NULL;
+	uint8_t    *hashes = malloc((size_t) slices * FED_SHA256_BYTES + 1);
+	FedHasher  *hasher = fed_hasher_new(total, hashes);
+	bool		ok = (scratch != NULL && hashes != NULL && hasher != NULL) || fed_error_memory(err);
 
 	for (uint64_t slice = 0; ok && slice < slices; slice++)
 	{
@@ -93,8 +92,9 @@ take_slices(const Fetch *fetch, SliceUse use, void *arg, uint8_t digest[FED_SHA2
 		ok = take_slice(fetch, slice, slices - slice - 1, len, scratch, hasher, use, arg, err) &&
 			fed_step(fetch->step, fetch->before + slice * FED_SLICE_BYTES + len, fetch->total, err);
 	}
-	if (hasher != NULL)
-		ok = fed_hasher_finish(hasher, digest, ok ? err : NULL) && ok;
+	ok = ok && fed_vector_digest(hashes, slices, digest, err);
+	fed_hasher_free(hasher);
+	free(hashes);
 	free(scratch);
 	return ok;
 }

@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include "common/file.h"
+#include "common/hasher.h"
 #include "common/json.h"
 #include "common/log.h"
 #include "common/text.h"
@@ -333,22 +334,24 @@ write_delta(const Delta *delta, int fd, const char *path, uint64_t total, uint8_
 	float	   *base = malloc(MAX_VALUES * sizeof(float));
 	float	   *values = malloc(MAX_VALUES * sizeof(float));
 	uint8_t    *out = malloc(FED_SLICE_BYTES);
-	bool		ok = (base != NULL && values != NULL && out != NULL) || fed_error_memory(err);
+	FedHasher  *hasher = fed_hasher_new(total, hashes);
+	bool		ok = (base != NULL && values != NULL && out != NULL && hasher != NULL) || fed_error_memory(err);
 
 	for (uint64_t slice = 0; ok && slice < fed_slice_count(total); slice++)
 	{
 		uint64_t	at = slice * FED_SLICE_BYTES;
 		size_t		bytes = fed_slice_length(total, slice);
 
-		ok = encode_slice(delta, slice, base, values, out, err) &&
-			(fed_sha256(out, bytes, hashes + slice * FED_SHA256_BYTES) || fed_digest_error(err)) &&
-			fed_write_at(fd, out, bytes, at, path, err) && fed_step(step, at + bytes, total, err);
+		ok = encode_slice(delta, slice, base, values, out, err) && fed_write_at(fd, out, bytes, at, path, err) &&
+			fed_hasher_add(hasher, out, bytes, err) && fed_step(step, at + bytes, total, err);
+		fed_write_back(fd, at, bytes);
 		if (ok && slice % SLICES_IN_FLIGHT == SLICES_IN_FLIGHT - 1)
 			(void) fdatasync(fd);
 	}
 	free(base);
 	free(values);
 	free(out);
+	fed_hasher_free(hasher);
 	return ok;
 }
 

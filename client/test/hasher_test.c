@@ -1,45 +1,74 @@
 /*
  * hasher_test.c
- *		The thread gives the same digest as hashing a whole vector at once.
+ *		However the bytes of a vector arrive, each slice gets the hash that libcrypto gives it.
  */
 #include <stdlib.h>
 #include <string.h>
 
 #include "check.h"
-#include "model/hasher.h"
+#include "common/hasher.h"
 
-#define LONGEST (7 * FED_SLICE_BYTES + 4)
+#define LONGEST ((FED_BATCH_SLICES + 3) * FED_SLICE_BYTES + 4)
 
-/* As in a download, all slices come in one buffer, which is overwritten as soon as a slice has been added. */
+static uint8_t vector[LONGEST];
+
 static bool
-has_same_digest(const uint8_t *vector, uint64_t bytes)
+are_right(const uint8_t *hashes, uint64_t bytes)
 {
-	static uint8_t buffer[FED_SLICE_BYTES];
 	uint8_t		expected[FED_SHA256_BYTES];
-	uint8_t		digest[FED_SHA256_BYTES];
-	FedHasher  *hasher = fed_hasher_start(fed_slice_count(bytes), NULL);
+	bool		ok = true;
 
-	for (uint64_t slice = 0; slice < fed_slice_count(bytes); slice++)
+	for (uint64_t slice = 0; ok && slice < fed_slice_count(bytes); slice++)
+		ok = fed_sha256(vector + slice * FED_SLICE_BYTES, fed_slice_length(bytes, slice), expected) &&
+			memcmp(hashes + slice * FED_SHA256_BYTES, expected, sizeof(expected)) == 0;
+	return ok;
+}
+
+/* As in a download, each part is overwritten as soon as it has been added. */
+static bool
+hashes_in_parts(FedSha256Lanes lanes, uint64_t bytes, size_t part_bytes)
+{
+	uint8_t    *hashes = calloc(fed_slice_count(bytes) * FED_SHA256_BYTES + 1, 1);
+	uint8_t    *part = malloc(part_bytes);
+	FedHasher  *hasher = fed_hasher_with(lanes, bytes, hashes);
+	bool		ok = true;
+
+	for (uint64_t at = 0; ok && at < bytes; at += part_bytes)
 	{
-		memcpy(buffer, vector + slice * FED_SLICE_BYTES, fed_slice_length(bytes, slice));
-		fed_hasher_add(hasher, buffer, fed_slice_length(bytes, slice));
-		memset(buffer, 0, sizeof(buffer));
+		size_t		len = bytes - at < part_bytes ? bytes - at : part_bytes;
+
+		ok = fed_hasher_add(hasher, memcpy(part, vector + at, len), len, NULL);
+		memset(part, 0, len);
 	}
-	return fed_hasher_finish(hasher, digest, NULL) && fed_hash_vector(vector, bytes, expected, NULL, NULL) &&
-		memcmp(digest, expected, sizeof(digest)) == 0;
+	ok = ok && !fed_hasher_add(hasher, part, 1, NULL) && are_right(hashes, bytes);
+	fed_hasher_free(hasher);
+	free(part);
+	free(hashes);
+	return ok;
+}
+
+/* With lanes even where they are not the fastest, so that every machine with AVX2 tests the batches. */
+static bool
+hashes_both_ways(uint64_t bytes, size_t part_bytes)
+{
+	return hashes_in_parts(NULL, bytes, part_bytes) && hashes_in_parts(fed_sha256_lanes_avx2(), bytes, part_bytes);
 }
 
 int
 main(void)
 {
-	uint8_t    *vector = malloc(LONGEST);
+	uint8_t    *hashes;
 
 	for (size_t i = 0; i < LONGEST; i++)
 		vector[i] = (uint8_t) (i % 251);
-	check(has_same_digest(vector, 0), "no slice");
-	check(has_same_digest(vector, 4), "one value");
-	check(has_same_digest(vector, 2 * FED_SLICE_BYTES), "two whole slices");
-	check(has_same_digest(vector, LONGEST), "more slices than the thread has buffers, and a short one");
-	free(vector);
+	check(hashes_both_ways(0, 4), "no slice");
+	check(hashes_both_ways(4, 4), "one value");
+	check(hashes_both_ways(2 * FED_SLICE_BYTES, FED_SLICE_BYTES), "two whole slices");
+	check(hashes_both_ways(LONGEST, FED_SLICE_BYTES), "more slices than a batch has, and a short one");
+	check(hashes_both_ways(LONGEST, 700001), "parts that end anywhere");
+	check(hashes_both_ways(LONGEST, LONGEST), "all at once");
+	hashes = fed_hash_slices(vector, LONGEST, NULL, NULL);
+	check(are_right(hashes, LONGEST), "a vector in memory");
+	free(hashes);
 	return checks_done();
 }

@@ -31,8 +31,8 @@ secagg_SRC      := $(wildcard $(ROOT)/src/core/*.c $(ROOT)/src/core/secagg/*.c)
 task_text_SRC   := $(secagg_SRC)
 reveal_SRC      := $(secagg_SRC)
 envelope_SRC    := $(secagg_SRC)
-text_SRC        := $(ROOT)/src/core/utf8.c $(ROOT)/src/core/digest.c \
-	$(patsubst %,$(ROOT)/client/%.c,common/text server/token common/json common/file common/error common/slices)
+text_SRC        := $(wildcard $(ROOT)/src/core/*.c) \
+	$(patsubst %,$(ROOT)/client/%.c,common/text server/token common/json common/file common/error common/slices common/hasher)
 CORE_HDR        := $(wildcard $(ROOT)/src/core/*.h $(ROOT)/src/core/*/*.h $(ROOT)/client/*/*.h)
 
 CPPFLAGS += -D_GNU_SOURCE -I$(ROOT)/src -I$(ROOT)/client $(shell $(PKG_CONFIG) --cflags jansson libcrypto)

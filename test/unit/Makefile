@@ -12,7 +12,7 @@ PKG_CONFIG ?= pkg-config
 ROOT       := ../..
 BUILD      := build
 
-TESTS := address_test digest_test halffloat_test kernels_test networks_test pairs_test \
+TESTS := address_test digest_test sha256_batch_test halffloat_test kernels_test networks_test pairs_test \
 	order_test encoding_test packed_test sums_test comparison_test safetensors_test \
 	compose_test layout_test large_model_test \
 	secagg_vectors_test secagg_primitives_test secagg_shamir_test \

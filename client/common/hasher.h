@@ -1,0 +1,31 @@
+/*
+ * hasher.h
+ *		The SHA-256 of each slice of a vector, computed while its bytes go by.
+ *
+ * Where the CPU hashes a batch of slices faster than one after the other, the
+ * hasher collects them. It copies nothing that arrives as a whole batch.
+ */
+#ifndef FED_COMMON_HASHER_H
+#define FED_COMMON_HASHER_H
+
+#include "common/slices.h"
+#include "core/sha256_batch.h"
+
+typedef struct FedHasher FedHasher;
+
+/*
+ * For a vector of so many bytes. hashes has room for all its slices, and is complete
+ * once the last byte has been added. NULL without memory.
+ */
+extern FedHasher *fed_hasher_new(uint64_t bytes, uint8_t *hashes);
+
+/* The same with these lanes, which may be NULL, instead of the best. */
+extern FedHasher *fed_hasher_with(FedSha256Lanes lanes, uint64_t bytes, uint8_t *hashes);
+
+/* The next bytes, cut anywhere. Bytes beyond the vector are an error. */
+extern bool fed_hasher_add(FedHasher *hasher, const uint8_t *data, size_t len, FedError *err);
+
+/* NULL is allowed. */
+extern void fed_hasher_free(FedHasher *hasher);
+
+#endif							/* FED_COMMON_HASHER_H */
