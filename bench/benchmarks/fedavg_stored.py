@@ -1,7 +1,6 @@
 """A round of ten updates from its freeze to a new model version that is durable and visible: against Flower's FedAvg in RAM, which stores nothing.
 
-It ends when another connection, which looks every two milliseconds, sees the closed round. Before PostgreSQL 16 a table
-grows by one block at a time, for which the writing processes wait for each other.
+It ends when another connection, which looks every ten milliseconds, sees the closed round.
 """
 
 from lib import flower, machine

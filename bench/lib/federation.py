@@ -89,13 +89,13 @@ class Federation:
         raise RuntimeError(f"no round of the session becomes {state}")
 
     def wait(self, sql, *parameters):
-        """The first row that a query has, looked for every two milliseconds."""
+        """The first row that a query has, looked for every ten milliseconds. More often would take CPU time from what is measured."""
         deadline = time.monotonic() + 300
         while time.monotonic() < deadline:
             row = self.admin.execute(sql, parameters).fetchone()
             if row:
                 return row
-            time.sleep(0.002)
+            time.sleep(0.01)
         raise RuntimeError(f"waited in vain for {sql}: {parameters}")
 
     def wait_for_round(self, session, number):
@@ -104,7 +104,7 @@ class Federation:
                          session, number)[0]
 
     def wait_until_closed(self, session, number):
-        """Seconds from the round's freeze until we see it closed, too long by the two milliseconds at most; its timings."""
+        """Seconds from the round's freeze until we see it closed, too long by the ten milliseconds at most; its timings."""
         return self.wait("""SELECT extract(epoch FROM clock_timestamp() - frozen_at)::float8, timings::text FROM federated.rounds
                             WHERE session_id = %s AND round_no = %s AND state = 'closed'""", session, number)
 

@@ -3,8 +3,8 @@
  *		Pages of updates in, pages of a new model version out.
  *
  * What happens to a page is the stages' business (stages.h), which pages of
- * which vectors come together the pass's (pass.c); here pages are checked,
- * written and hashed, slice by slice.
+ * which vectors come together the pass's (pass.c); here pages are checked
+ * and written, and their slices hashed.
  */
 #include "postgres.h"
 
@@ -12,13 +12,14 @@
 #include "aggregate/plan.h"
 #include "base/compat.h"
 #include "catalog/pg_type_d.h"
-#include "core/digest.h"
 #include "core/kernels/kernels.h"
+#include "core/sha256_batch.h"
 #include "executor/spi.h"
 #include "fmgr.h"
 #include "funcapi.h"
 #include "miscadmin.h"
 #include "portability/instr_time.h"
+#include "pages/hashes.h"
 #include "pages/layout.h"
 #include "pages/spread.h"
 #include "pages/writer.h"
@@ -40,51 +41,37 @@ typedef struct Output
 	const FedPlan *plan;
 	FedPageWriter *result;
 	FedPageWriter **states;
-	FedSha256  *hash;			/* of the slice of the result at hand */
-	double	   *products;		/* of its updates, summed up page by page */
+	double	   *products;		/* of the updates in the slice at hand, summed up page by page */
 	instr_time	writing;		/* time it took to write that slice */
 } Output;
 
-static void
-free_hash(void *hash)
+/* What is returned for a slice besides its hash. */
+typedef struct SliceRow
 {
-	fed_sha256_free(hash);
-}
-
-/* The context is libcrypto's; it goes with the current memory context. */
-static FedSha256 *
-new_hash(void)
-{
-	FedSha256  *hash = fed_sha256_new();
-	MemoryContextCallback *callback = palloc(sizeof(MemoryContextCallback));
-
-	if (hash == NULL)
-		ereport(ERROR, (errcode(ERRCODE_OUT_OF_MEMORY), errmsg("out of memory")));
-	callback->func = free_hash;
-	callback->arg = hash;
-	MemoryContextRegisterResetCallback(CurrentMemoryContext, callback);
-	return hash;
-}
+	int			slice;
+	double		compute_seconds;
+	double		write_seconds;
+	Datum		products;		/* 0: none */
+} SliceRow;
 
 static FedPageWriter *
-open_writer(const FedVector *vector)
+open_writer(const FedVector *vector, int first, int count)
 {
-	return fed_page_writer_open(NameStr(vector->relation), vector->id);
+	return fed_page_writer_open(NameStr(vector->relation), vector->id, fed_vector_range_length(vector, first, count));
 }
 
 static Output *
-open_output(const FedPlan *plan)
+open_output(const FedPlan *plan, int first, int count)
 {
 	Output	   *output = palloc0(sizeof(Output));
 	int			i;
 
 	output->plan = plan;
-	output->hash = new_hash();
 	output->products = palloc(mul_size(fed_plan_products(plan), sizeof(double)));
-	output->result = open_writer(&plan->result);
+	output->result = open_writer(&plan->result, first, count);
 	output->states = palloc(mul_size(plan->n_states, sizeof(FedPageWriter *)));
 	for (i = 0; i < plan->n_states; i++)
-		output->states[i] = open_writer(&plan->states[i].after);
+		output->states[i] = open_writer(&plan->states[i].after, first, count);
 	return output;
 }
 
@@ -158,71 +145,86 @@ products_array(const Output *output)
 	return PointerGetDatum(array);
 }
 
-/* Compute and write one slice; the SHA-256 of the result's goes to digest. */
-static void
-compute_slice(FedPass *pass, Output *output, int slice, uint8 *digest)
+static double
+seconds_since(instr_time began)
 {
-	int			left = fed_vector_slice_length(&output->plan->result, slice);
+	instr_time	now;
 
+	INSTR_TIME_SET_CURRENT(now);
+	INSTR_TIME_SUBTRACT(now, began);
+	return INSTR_TIME_GET_DOUBLE(now);
+}
+
+/* Compute and write one slice. */
+static SliceRow
+aggregate_slice(FedPass *pass, Output *output, int slice)
+{
+	SliceRow	row = {.slice = slice};
+	instr_time	began;
+
+	INSTR_TIME_SET_ZERO(output->writing);
+	INSTR_TIME_SET_CURRENT(began);
 	memset(output->products, 0, mul_size(fed_plan_products(output->plan), sizeof(double)));
-	for (; left > 0; left -= FED_PAGE_BYTES)
+	for (int left = fed_vector_slice_length(&output->plan->result, slice); left > 0; left -= FED_PAGE_BYTES)
 	{
-		int			bytes = Min(left, FED_PAGE_BYTES);
 		FedPageWork *work = fed_pass_next(pass);
 
 		add_products(output, work);
-		write_page(output, work, bytes);
-		if (!fed_sha256_update(output->hash, work->result, bytes))
-			elog(ERROR, "could not compute SHA-256");
+		write_page(output, work, Min(left, FED_PAGE_BYTES));
 	}
-	if (!fed_sha256_final(output->hash, digest))
-		elog(ERROR, "could not compute SHA-256");
+	row.write_seconds = INSTR_TIME_GET_DOUBLE(output->writing);
+	row.compute_seconds = seconds_since(began) - row.write_seconds;
+	if (output->plan->compare)
+		row.products = products_array(output);
+	return row;
 }
 
-/* Compute and write one slice, and return its row. */
 static void
-aggregate_slice(FedPass *pass, Output *output, int slice, ReturnSetInfo *rsinfo)
+return_row(const SliceRow *row, const uint8 *hash, ReturnSetInfo *rsinfo)
 {
 	bytea	   *sha256 = palloc(VARHDRSZ + FED_SHA256_BYTES);
-	instr_time	took;
-	instr_time	ended;
-	Datum		values[5] = {0};
-	bool		nulls[5] = {false, false, false, false, false};
+	Datum		values[] = {Int32GetDatum(row->slice), PointerGetDatum(sha256), Float8GetDatum(row->compute_seconds),
+	Float8GetDatum(row->write_seconds), row->products};
+	bool		nulls[] = {false, false, false, false, row->products == (Datum) 0};
 
-	INSTR_TIME_SET_ZERO(output->writing);
-	INSTR_TIME_SET_CURRENT(took);
 	SET_VARSIZE(sha256, VARHDRSZ + FED_SHA256_BYTES);
-	compute_slice(pass, output, slice, (uint8 *) VARDATA(sha256));
-	INSTR_TIME_SET_CURRENT(ended);
-	INSTR_TIME_SUBTRACT(ended, took);
-
-	values[0] = Int32GetDatum(slice);
-	values[1] = PointerGetDatum(sha256);
-	values[2] = Float8GetDatum(INSTR_TIME_GET_DOUBLE(ended) - INSTR_TIME_GET_DOUBLE(output->writing));
-	values[3] = Float8GetDatum(INSTR_TIME_GET_DOUBLE(output->writing));
-	nulls[4] = !output->plan->compare;
-	if (output->plan->compare)
-		values[4] = products_array(output);
+	memcpy(VARDATA(sha256), hash, FED_SHA256_BYTES);
 	tuplestore_putvalues(rsinfo->setResult, rsinfo->setDesc, values, nulls);
 	pfree(sha256);
-	if (output->plan->compare)
-		pfree(DatumGetPointer(values[4]));
+	if (row->products != (Datum) 0)
+		pfree(DatumGetPointer(row->products));
+}
+
+/* Compute, write and hash as many slices as can be hashed at once, and return their rows. */
+static void
+aggregate_batch(FedPass *pass, Output *output, int first, int count, ReturnSetInfo *rsinfo)
+{
+	SliceRow	rows[FED_BATCH_SLICES];
+	uint8		hashes[FED_BATCH_SLICES * FED_SHA256_BYTES];
+	instr_time	began;
+
+	for (int i = 0; i < count; i++)
+	{
+		CHECK_FOR_INTERRUPTS();
+		rows[i] = aggregate_slice(pass, output, first + i);
+		fed_page_writer_start_flush();
+	}
+	INSTR_TIME_SET_CURRENT(began);
+	fed_hash_written_slices(&output->plan->result, first, count, hashes);
+	rows[count - 1].compute_seconds += seconds_since(began);
+	for (int i = 0; i < count; i++)
+		return_row(&rows[i], hashes + i * FED_SHA256_BYTES, rsinfo);
 }
 
 /* Compute and write some slices, and return their rows. */
 static void
 aggregate_slices(const FedPlan *plan, int first, int count, ReturnSetInfo *rsinfo)
 {
-	Output	   *output = open_output(plan);
+	Output	   *output = open_output(plan, first, count);
 	FedPass    *pass = fed_pass_open(plan, first * FED_SLICE_PAGES, FED_PASS_STEP);
-	int			slice;
 
-	for (slice = first; slice < first + count; slice++)
-	{
-		CHECK_FOR_INTERRUPTS();
-		aggregate_slice(pass, output, slice, rsinfo);
-		fed_page_writer_start_flush();
-	}
+	for (int done = 0; done < count; done += FED_BATCH_SLICES)
+		aggregate_batch(pass, output, first + done, Min(count - done, FED_BATCH_SLICES), rsinfo);
 	fed_pass_close(pass);
 	close_output(output);
 }

@@ -15,12 +15,16 @@
 #error "federated needs PostgreSQL 15 or newer"
 #endif
 
+#include <fcntl.h>
+
 #include "access/genam.h"
 #include "access/heapam.h"
 #include "catalog/pg_database.h"
 #include "executor/executor.h"
 #include "storage/bufmgr.h"
+#include "storage/fd.h"
 #include "storage/latch.h"
+#include "storage/lmgr.h"
 #include "utils/acl.h"
 #include "utils/memutils.h"
 #include "utils/rel.h"
@@ -66,6 +70,69 @@ fed_read_recent_buffer(Relation table, BlockNumber block, Buffer recent)
 	return ReadRecentBuffer(table->rd_node, MAIN_FORKNUM, block, recent);
 #endif
 }
+
+/*
+ * 16: a table can grow by several blocks at once. This adds from 1 to `wanted` empty
+ * blocks, starting at *first, and returns how many. Their disk space is allocated,
+ * and they are in shared buffers.
+ */
+#if PG_VERSION_NUM >= 160000
+static inline uint32
+fed_extend_table(Relation table, uint32 wanted, BlockNumber *first)
+{
+	Buffer	   *buffers = palloc(wanted * sizeof(Buffer));
+	uint32		added;
+
+	*first = ExtendBufferedRelBy(BMR_REL(table), MAIN_FORKNUM, NULL, 0, wanted, buffers, &added);
+	for (uint32 i = 0; i < added; i++)
+		ReleaseBuffer(buffers[i]);
+	pfree(buffers);
+	return added;
+}
+#else
+/* Within one existing segment file. */
+static inline bool
+fed_allocate_blocks(Relation table, BlockNumber first, uint32 count)
+{
+	bool		allocated = false;
+#ifdef HAVE_POSIX_FALLOCATE
+	char	   *path = relpathbackend(table->rd_node, table->rd_backend, MAIN_FORKNUM);
+	int			file = OpenTransientFile(first < RELSEG_SIZE ? path : psprintf("%s.%u", path, first / RELSEG_SIZE), O_RDWR | PG_BINARY);
+
+	if (file >= 0)
+	{
+		allocated = posix_fallocate(file, (off_t) (first % RELSEG_SIZE) * BLCKSZ, (off_t) count * BLCKSZ) == 0;
+		CloseTransientFile(file);
+	}
+	pfree(path);
+#endif
+	return allocated;
+}
+
+static inline uint32
+fed_extend_table(Relation table, uint32 wanted, BlockNumber *first)
+{
+	uint32		added;
+
+	LockRelationForExtension(table, ExclusiveLock);
+	*first = RelationGetNumberOfBlocks(table);
+	added = Min(wanted, RELSEG_SIZE - *first % RELSEG_SIZE);
+	if (!fed_allocate_blocks(table, *first, added))
+	{
+		/* The storage manager creates the next segment, or reports what is wrong. */
+		Buffer		buffer = ReadBuffer(table, P_NEW);
+
+		*first = BufferGetBlockNumber(buffer);
+		added = 1;
+		ReleaseBuffer(buffer);
+	}
+	UnlockRelationForExtension(table, ExclusiveLock);
+	/* Spares reading zeros. Not the last block, which a plain INSERT may have filled by now. */
+	for (uint32 i = 0; i + 1 < added; i++)
+		UnlockReleaseBuffer(ReadBufferExtended(table, MAIN_FORKNUM, *first + i, RBM_ZERO_AND_LOCK, NULL));
+	return added;
+}
+#endif
 
 /* 17: extensions may name their wait events; before, all are "Extension" */
 static inline uint32

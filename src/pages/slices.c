@@ -70,7 +70,7 @@ federated_write_slice(PG_FUNCTION_ARGS)
 
 	keep_memory();
 	check_slice(slice, left);
-	writer = fed_page_writer_open(NameStr(*relation), vector_id);
+	writer = fed_page_writer_open(NameStr(*relation), vector_id, left);
 	for (; left > 0; left -= FED_PAGE_BYTES, bytes += FED_PAGE_BYTES)
 		fed_page_writer_add(writer, page_no++, bytes, Min(left, FED_PAGE_BYTES));
 	fed_page_writer_close(writer);

@@ -130,11 +130,18 @@ fed_vector_slice_count(const FedVector *vector)
 	return (int) ((vector->bytes + FED_SLICE_BYTES - 1) / FED_SLICE_BYTES);
 }
 
-/* fed_vector_slice_length tells how many bytes one slice has, without filling. */
+/* fed_vector_range_length tells how many bytes some consecutive slices have, without filling. */
+int64
+fed_vector_range_length(const FedVector *vector, int first, int count)
+{
+	int64		left = vector->bytes - (int64) first * FED_SLICE_BYTES;
+
+	return Max(0, Min(left, (int64) count * FED_SLICE_BYTES));
+}
+
+/* fed_vector_slice_length tells the same of one slice. */
 int
 fed_vector_slice_length(const FedVector *vector, int slice)
 {
-	int64		left = vector->bytes - (int64) slice * FED_SLICE_BYTES;
-
-	return (int) Max(0, Min(left, FED_SLICE_BYTES));
+	return (int) fed_vector_range_length(vector, slice, 1);
 }

@@ -36,6 +36,7 @@ extern Relation fed_vector_open_table(const char *relation, LOCKMODE lockmode);
 extern Relation fed_vector_open_key(Relation table, LOCKMODE lockmode);
 extern int64 fed_vector_values(const FedVector *vector);
 extern int	fed_vector_slice_count(const FedVector *vector);
+extern int64 fed_vector_range_length(const FedVector *vector, int first, int count);
 extern int	fed_vector_slice_length(const FedVector *vector, int slice);
 
 #endif							/* FED_PAGES_VECTORS_H */

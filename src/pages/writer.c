@@ -8,8 +8,10 @@
  * but what is written is read next; and from PostgreSQL 16 on it leaves up to 64
  * empty blocks behind each slice, half as much again as is in it.
  *
- * Nobody looks for free space either, but in the tables that small vectors share,
- * in which others were deleted.
+ * A writer extends the table by a slice's blocks at once, and tells each insert
+ * which of them to use. Concurrent writers would otherwise queue for every block,
+ * and interleave their pages, which a reader then has to look up in the index.
+ * Only the tables that small vectors share have free space to look for.
  *
  * Who shares a table, measured in slices (1 MiB) per second, synchronous_commit
  * off, 16 pages an insert, PostgreSQL 15 on two cores, the median of three runs:
@@ -33,13 +35,17 @@
 #include "pages/layout.h"
 #include "pages/vectors.h"
 #include "pages/writer.h"
+#include "storage/smgr.h"
 #include "utils/rel.h"
 
 struct FedPageWriter
 {
 	int64		vector_id;
 	Relation	table;
-	int			options;		/* of table_tuple_insert */
+	bool		reuses_space;
+	int			pages_left;		/* to be added */
+	BlockNumber next_block;		/* first of the empty blocks that it has added */
+	uint32		blocks_left;
 	EState	   *executor;		/* all of this is in its memory */
 	ResultRelInfo *target;		/* the table with its indexes, also those that REINDEX CONCURRENTLY makes */
 	TupleTableSlot *slot;
@@ -47,19 +53,20 @@ struct FedPageWriter
 };
 
 /*
- * fed_page_writer_open prepares appending pages of one vector, in the current
- * memory context. Lock: RowExclusive on the table until the transaction ends.
+ * fed_page_writer_open prepares appending so many bytes of one vector, in the
+ * current memory context. Lock: RowExclusive on the table until the transaction ends.
  */
 FedPageWriter *
-fed_page_writer_open(const char *relation, int64 vector_id)
+fed_page_writer_open(const char *relation, int64 vector_id, int64 bytes)
 {
 	EState	   *executor = CreateExecutorState();
 	MemoryContext caller = MemoryContextSwitchTo(executor->es_query_cxt);
-	FedPageWriter *writer = palloc(sizeof(FedPageWriter));
+	FedPageWriter *writer = palloc0(sizeof(FedPageWriter));
 
 	writer->vector_id = vector_id;
 	writer->table = fed_vector_open_table(relation, RowExclusiveLock);
-	writer->options = strncmp(relation, FED_SMALL_TABLES, strlen(FED_SMALL_TABLES)) == 0 ? 0 : TABLE_INSERT_SKIP_FSM;
+	writer->reuses_space = strncmp(relation, FED_SMALL_TABLES, strlen(FED_SMALL_TABLES)) == 0;
+	writer->pages_left = (int) ((bytes + FED_PAGE_BYTES - 1) / FED_PAGE_BYTES);
 	writer->executor = executor;
 	writer->target = makeNode(ResultRelInfo);
 	InitResultRelInfo(writer->target, writer->table, 0, NULL, 0);
@@ -69,6 +76,19 @@ fed_page_writer_open(const char *relation, int64 vector_id)
 	SET_VARSIZE(writer->page, VARHDRSZ + FED_PAGE_BYTES);
 	MemoryContextSwitchTo(caller);
 	return writer;
+}
+
+/* The target is only a hint: if the block is taken, the insert adds another. */
+static void
+choose_block(FedPageWriter *writer)
+{
+	Assert(writer->pages_left > 0);
+	if (writer->blocks_left == 0)
+		writer->blocks_left = fed_extend_table(writer->table, Min(writer->pages_left, FED_SLICE_PAGES), &writer->next_block);
+	RelationSetTargetBlock(writer->table, writer->next_block);
+	writer->next_block++;
+	writer->blocks_left--;
+	writer->pages_left--;
 }
 
 /*
@@ -91,7 +111,9 @@ fed_page_writer_add(FedPageWriter *writer, int page_no, const void *data, Size b
 	memset(slot->tts_isnull, false, FED_PAGE_ATTRS * sizeof(bool));
 	ExecStoreVirtualTuple(slot);
 
-	table_tuple_insert(writer->table, slot, GetCurrentCommandId(true), writer->options, NULL);
+	if (!writer->reuses_space)
+		choose_block(writer);
+	table_tuple_insert(writer->table, slot, GetCurrentCommandId(true), writer->reuses_space ? 0 : TABLE_INSERT_SKIP_FSM, NULL);
 	fed_insert_into_indexes(writer->target, slot, writer->executor);
 	ResetPerTupleExprContext(writer->executor);
 }
