@@ -72,8 +72,10 @@ fed_http_disconnect(FedHttp *http)
 {
 	curl_easy_cleanup(http->curl);
 	curl_multi_cleanup(http->multi);
+	curl_share_cleanup(http->connections);
 	http->curl = NULL;
 	http->multi = NULL;
+	http->connections = NULL;
 }
 
 void
@@ -206,6 +208,21 @@ set_limits(CURL *curl, FedHttp *http)
 		SET(XFERINFOFUNCTION, look_up) && SET(FOLLOWLOCATION, 0L) && SET_PROTOCOLS();
 }
 
+/*
+ * A stream takes over the idle connection of calls, which spares it three round trips.
+ * A call during a stream opens another one, and so does not queue behind its data.
+ * Bulk downloads keep apart: libcurl stops multiplexing to a host after an HTTP/1.1 response.
+ */
+static bool
+set_connection(CURL *curl, FedHttp *http, bool bulk)
+{
+	if (bulk)
+		return SET(HTTP_VERSION, (long) CURL_HTTP_VERSION_1_1);
+	if (http->connections == NULL && (http->connections = curl_share_init()) != NULL)
+		(void) curl_share_setopt(http->connections, CURLSHOPT_SHARE, CURL_LOCK_DATA_CONNECT);
+	return SET(SHARE, http->connections);
+}
+
 /* A file of certificates replaces the system's directory of them too. */
 static bool
 set_trust(CURL *curl, const FedHttp *http)
@@ -288,7 +305,7 @@ fed_http_prepare(FedHttp *http, const FedHttpRequest *request, FedHttpTransfer *
 		return fed_error_memory(err);
 	transfer->body.data[0] = '\0';
 	return (make_headers(request, &transfer->headers) && set_limits(curl, http) && set_trust(curl, http) &&
-			set_request(curl, http, request, transfer->headers) &&
+			set_connection(curl, http, request->bulk) && set_request(curl, http, request, transfer->headers) &&
 			SET(ERRORBUFFER, transfer->error) && SET(WRITEFUNCTION, collect) && SET(WRITEDATA, &transfer->body)) ||
 		fed_error_set(err, FED_ERR_LOCAL, "libcurl could not set up the request");
 }

@@ -35,8 +35,12 @@
 /* Seconds between two attempts to renew a token. */
 #define RENEWAL_PAUSE 60.0
 
-/* Seconds until the first look for a task after something was sent; each further pause is twice as long. */
+/* Seconds until the first look for a task after something was sent, and the factor by which each further pause is longer. */
 #define FIRST_LOOK 0.1
+#define LOOK_GROWTH 1.4
+
+/* From this length on, a download gains more from HTTP/1.1 than it loses by opening a connection. */
+#define BULK_SLICES 32
 
 /* Seconds for which models are fetched slice by slice after a stream was refused or damaged. */
 #define STREAM_PAUSE 300.0
@@ -253,7 +257,7 @@ http_wait(FedTransport *base, double seconds, bool *announced, FedError *err)
 	double		pause = fmin(t->pause, t->poll);
 
 	*announced = true;
-	t->pause = 2 * pause;
+	t->pause = LOOK_GROWTH * pause;
 	return fed_sleep(fmin(seconds, pause)) || fed_error_stopped(err);
 }
 
@@ -410,11 +414,12 @@ encoded_slice_bytes(FedEncoding encoding)
 }
 
 static bool
-open_download(FedHttpTransport *t, const FedSlicePosition *at, FedError *err)
+open_download(FedHttpTransport *t, const FedSlicePosition *at, uint64_t following, FedError *err)
 {
 	char		path[160];
 	char		range[64];
-	FedHttpRequest request = {.path = path, .headers = {at->slice > 0 ? range : NULL}, .accept = FED_HTTP_BYTES, .max_bytes = MAX_DOCUMENT};
+	FedHttpRequest request = {.path = path, .headers = {at->slice > 0 ? range : NULL}, .accept = FED_HTTP_BYTES, .max_bytes = MAX_DOCUMENT,
+	.bulk = following >= BULK_SLICES};
 
 	snprintf(path, sizeof(path), "/rpc/model_data?version_id=%" PRId64 "&section=%s&encoding=%s", at->version_id,
 			 fed_section_name(at->section), fed_encoding_name(at->encoding));
@@ -456,7 +461,7 @@ http_model_slice(FedTransport *base, const FedSlicePosition *at, uint64_t follow
 		return read_download(t, &answer, out, err);
 	if (following == 0 || fed_now() < t->stream_again)
 		return get_slice(base, at, out, err);
-	if (!open_download(t, at, err))
+	if (!open_download(t, at, following, err))
 		return false;
 	if (!read_download(t, &answer, out, err))
 	{

@@ -14,7 +14,7 @@ use PostgreSQL::Test::Utils;
 use Test::More;
 use Time::HiRes qw(usleep);
 
-my $values = 2_400_000;    # ten slices: more than are in flight, and three parts in the cache
+my $values = 2_400_000;    # ten slices: more than are in flight, and five parts in the cache
 my $fed = FederatedTest->new('main', islands => 2);
 my $node = $fed->node;
 my $site = FederatedTest::Site->new($fed);
@@ -76,6 +76,16 @@ sub downloads
 	return join ', ', map { "$count{$_} $_" } sort keys %count;
 }
 
+sub restart_nginx
+{
+	my ($edit) = @_;
+	local $_ = slurp_file("$dir/nginx-site.conf");
+	$edit->() or die 'nginx-site.conf has changed';
+	write_file("$dir/nginx-site.conf", $_);
+	$site->shell('end_group "$1/nginx.group"; start_nginx "$1"; http_wait "$1"');
+	return;
+}
+
 sub version_of { return $fed->sql("SELECT max(v.id) FROM federated.model_versions v JOIN federated.workloads w ON w.id = v.workload_id WHERE w.name = '$_[0]'") }
 
 # Both protocols
@@ -117,6 +127,38 @@ my ($tag) = $whole->{headers}{etag} =~ /(\w+)/;
 is($site->curl($alice, "/cache/$tag?version_id=$version")->{status}, 404, 'and clients cannot address it');
 $fed->sql("UPDATE federated.model_versions SET created_at = now() WHERE id = $version");
 isnt($site->curl($alice, $data, '-I')->{headers}{etag}, qq("$tag"), 'a version that reuses an id after a restore has other entries');
+
+# Connections
+
+restart_nginx(sub { s/^(?=upstream federated_postgrest )/log_format connections '\$connection \$server_protocol \$request_uri';\n/m
+	&& s/^(?=\tabsolute_redirect)/\taccess_log access.log; access_log connections.log connections;\n/m });
+
+# For each connection that a command has used, its protocol and whether it has carried slices.
+sub connections_of
+{
+	truncate "$dir/connections.log", 0;
+	succeeds('fed', @_, https($port)) or return 'failed';
+	downloads();
+	my (%protocol, %slices);
+	for (grep { !m{/mark-} } split /\n/, slurp_file("$dir/connections.log"))
+	{
+		my ($connection, $protocol, $uri) = split;
+		$protocol{$connection} = $protocol;
+		$slices{$connection} ||= $uri =~ /model_data|put_model_slice/;
+	}
+	return join ', ', sort map { $protocol{$_} . ($slices{$_} ? ' slices' : '') } keys %protocol;
+}
+
+my $large = join '', ($vector) x 4;
+my $large_header = qq({"w":{"dtype":"F32","shape":[@{[ 4 * $values ]}],"data_offsets":[0,@{[ length $large ]}]}});
+$large_header .= ' ' x (-length($large_header) % 8);
+write_file("$dir/large", pack('Q<', length $large_header) . $large_header . $large);
+downloads();
+is(connections_of(qw(model import large), "$dir/large", '--create'), 'HTTP/2.0 slices', 'an upload needs no second connection');
+is(connections_of(qw(model export large), "$dir/large-exported"), 'HTTP/1.1 slices, HTTP/2.0', 'a long download has one of its own');
+ok(slurp_file("$dir/large-exported") eq slurp_file("$dir/large"), 'and arrives whole');
+is(connections_of(qw(model export), 'cut HTTPS', "$dir/exported"), 'HTTP/2.0 slices', 'a short one uses the connection that is there');
+unlink map { "$dir/$_" } qw(large large-exported exported);
 
 # Real Islands, whose heartbeats interrupt every transfer
 
@@ -168,16 +210,6 @@ sub falls_back
 	downloads();
 	ok(export_works('cut HTTPS'), $name);
 	like(downloads(), qr/^1 data \d+, 10 slice 200$/, 'slice by slice, after one attempt');
-	return;
-}
-
-sub restart_nginx
-{
-	my ($edit) = @_;
-	local $_ = slurp_file("$dir/nginx-site.conf");
-	$edit->() or die 'nginx-site.conf has changed';
-	write_file("$dir/nginx-site.conf", $_);
-	$site->shell('end_group "$1/nginx.group"; start_nginx "$1"; http_wait "$1"');
 	return;
 }
 
