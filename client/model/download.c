@@ -11,6 +11,9 @@
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
+#ifdef __linux__
+#include <sys/xattr.h>
+#endif
 
 #include "common/hasher.h"
 #include "common/log.h"
@@ -132,17 +135,48 @@ write_to_file(void *arg, uint64_t first_byte, const uint8_t *data, size_t len, F
 	return true;
 }
 
-/* Whether the file is there and holds the version that is wanted. */
+/*
+ * A downloaded file is labelled with its digest, where the file system allows. The
+ * label only spares hashing the last round's model to learn that it is another one.
+ */
+#define DIGEST_LABEL "user.federated.digest"
+
+static void
+label(int fd, const uint8_t digest[FED_SHA256_BYTES])
+{
+#ifdef __linux__
+	(void) fsetxattr(fd, DIGEST_LABEL, digest, FED_SHA256_BYTES, 0);
+#else
+	(void) fd, (void) digest;
+#endif
+}
+
 static bool
-is_downloaded(const FedManifest *manifest, const char *path, const FedStep *step)
+has_other_label(const char *path, const uint8_t digest[FED_SHA256_BYTES])
+{
+#ifdef __linux__
+	uint8_t		found[FED_SHA256_BYTES];
+
+	if (getxattr(path, DIGEST_LABEL, found, sizeof(found)) == sizeof(found))
+		return memcmp(found, digest, sizeof(found)) != 0;
+#else
+	(void) path, (void) digest;
+#endif
+	return false;
+}
+
+/* Whether the file is there and holds the version that is wanted. The digest does not cover the names and shapes in the header. */
+static bool
+is_downloaded(const FedManifest *manifest, const char *header, size_t header_len, const char *path, const FedStep *step)
 {
 	FedModelFile file;
 	uint8_t		digest[FED_SHA256_BYTES];
 	bool		same;
 
-	if (!manifest->has_digest || access(path, R_OK) != 0 || !fed_model_file_open(path, FED_ERR_LOCAL, &file, NULL))
+	if (!manifest->has_digest || access(path, R_OK) != 0 || has_other_label(path, manifest->digest) ||
+		!fed_model_file_open(path, FED_ERR_LOCAL, &file, NULL))
 		return false;
-	same = file.parts.data_bytes == manifest->parameters * 4 &&
+	same = file.parts.header_len == header_len && memcmp(file.parts.header, header, header_len) == 0 &&
 		fed_hash_vector(file.parts.data, file.parts.data_bytes, digest, step, NULL) &&
 		memcmp(digest, manifest->digest, sizeof(digest)) == 0;
 	fed_model_file_close(&file);
@@ -150,32 +184,38 @@ is_downloaded(const FedManifest *manifest, const char *path, const FedStep *step
 }
 
 static bool
+write_vector_file(const Fetch *fetch, const char *header, size_t header_len, const char *path, uint8_t digest[FED_SHA256_BYTES],
+				  FedError *err)
+{
+	VectorFile	file = {fed_replace_begin(path, err), path, 0};
+
+	if (file.fd < 0)
+		return false;
+	if (!fed_model_file_write_header(file.fd, path, header, header_len, &file.offset, err) ||
+		!take_section(fetch, write_to_file, &file, digest, err))
+	{
+		fed_replace_abandon(file.fd, path);
+		return false;
+	}
+	label(file.fd, digest);
+	return fed_replace_finish_large(file.fd, path, fetch->step, err);
+}
+
+static bool
 download_values(FedTransport *t, const FedManifest *manifest, FedSection section, FedEncoding encoding, const char *path,
 				uint8_t digest[FED_SHA256_BYTES], const FedStep *step, FedError *err)
 {
-	Fetch		fetch = {t, manifest, section, encoding, step, 0, manifest->parameters * 4};
-	VectorFile	file = {-1, path, 0};
+	const Fetch fetch = {t, manifest, section, encoding, step, 0, manifest->parameters * 4};
 	size_t		header_len;
-	char	   *header;
-	bool		ok;
+	char	   *header = fed_manifest_vector_header(manifest, &header_len, err);
+	bool		ok = header != NULL;
 
-	if (encoding == FED_ENCODING_F32 && is_downloaded(manifest, path, step))
-	{
+	if (ok && encoding == FED_ENCODING_F32 && is_downloaded(manifest, header, header_len, path, step))
 		memcpy(digest, manifest->digest, FED_SHA256_BYTES);
-		return true;
-	}
-	header = fed_manifest_vector_header(manifest, &header_len, err);
-	if (header == NULL)
-		return false;
-	file.fd = fed_replace_begin(path, err);
-	ok = file.fd >= 0 && fed_model_file_write_header(file.fd, path, header, header_len, &file.offset, err) &&
-		take_section(&fetch, write_to_file, &file, digest, err);
+	else
+		ok = ok && write_vector_file(&fetch, header, header_len, path, digest, err);
 	free(header);
-	if (ok)
-		return fed_replace_finish_large(file.fd, path, step, err);
-	if (file.fd >= 0)
-		fed_replace_abandon(file.fd, path);
-	return false;
+	return ok;
 }
 
 bool

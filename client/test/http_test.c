@@ -286,6 +286,51 @@ test_narrow_model(void)
 	free(path);
 }
 
+/* Fetches a model with one tensor of that name and these 20 bytes; whether it took so many requests, and the file is right. */
+static bool
+fetches(const char *tensor, const char *bytes, const char *path, int requests)
+{
+	uint8_t		digest[FED_SHA256_BYTES];
+	char		hex[FED_SHA256_HEX + 1];
+	char		text[300];
+	FedManifest *manifest;
+	FedModelFile file;
+	FedTransport *t = begin(PATIENCE, STEPS({"HTTP/1.1 200 OK\r\n", bytes}));
+	bool		ok;
+
+	fed_hash_vector((const uint8_t *) bytes, 20, digest, NULL, NULL);
+	fed_hex_encode(digest, sizeof(digest), hex);
+	snprintf(text, sizeof(text), "{\"version_id\": 7, \"parameters\": 5, \"frozen_bytes\": 0, \"digest\": \"%s\", \"tensors\": ["
+			 "{\"name\": \"%s\", \"dtype\": \"F32\", \"shape\": [5], \"trainable\": true}]}", hex, tensor);
+	manifest = fed_manifest_parse(text, NULL);
+	ok = fed_download_vector(t, manifest, FED_ENCODING_F32, path, digest, NULL, NULL);
+	fed_manifest_free(manifest);
+	if (!end(t, requests) || !ok || !fed_model_file_open(path, FED_ERR_LOCAL, &file, NULL))
+		return false;
+	ok = fed_model_find(file.model, tensor) != NULL && memcmp(file.parts.data, bytes, 20) == 0;
+	fed_model_file_close(&file);
+	return ok;
+}
+
+static void
+test_kept_model(void)
+{
+	static const char one[] = "the first five value";
+	static const char other[] = "five different value";
+	char	   *path = fed_path_join(dir, "kept");
+	FILE	   *file;
+
+	check(fetches("a", one, path, 1) && fetches("a", one, path, 0), "a model that is there is not fetched again");
+	check(fetches("a", other, path, 1), "one with other values is");
+	check(fetches("b", other, path, 1), "and so is one with the same values in other tensors");
+	file = fopen(path, "r+");
+	fseek(file, -1, SEEK_END);
+	fputc('!', file);
+	fclose(file);
+	check(fetches("b", other, path, 1), "and one whose file was changed");
+	free(path);
+}
+
 /* Arguments by name, each as its type travels in JSON. */
 static void
 test_named(void)
@@ -542,6 +587,7 @@ main(void)
 	test_once();
 	test_requests();
 	test_narrow_model();
+	test_kept_model();
 	test_named();
 	test_answers();
 	test_token();
