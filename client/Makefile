@@ -47,7 +47,7 @@ obj/core/%.o: $(top)/src/core/%.c Makefile $(top)/federated.control
 	$(CC) $(FED_CPPFLAGS) $(CPPFLAGS) $(FED_CLIENT_CFLAGS) -c -o $@ $<
 
 # Loops that are to become vectors, as in the extension.
-obj/core/encoding/%.o obj/core/secagg/%.o obj/core/privacy/%.o: FED_CLIENT_CFLAGS += -O3
+obj/core/encoding/%.o obj/core/secagg/%.o obj/core/privacy/%.o obj/round/result.o: FED_CLIENT_CFLAGS += -O3
 
 obj/%.o: %.c Makefile $(top)/federated.control
 	@mkdir -p $(@D)

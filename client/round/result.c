@@ -16,6 +16,7 @@
 #include "common/log.h"
 #include "common/text.h"
 #include "core/encoding/packed.h"
+#include "core/model/floatbits.h"
 #include "server/session.h"
 
 #define MAX_RESULT 1048576
@@ -227,6 +228,24 @@ typedef struct Delta
 	const FedFeedback *feedback;	/* with top_k */
 } Delta;
 
+/* The first pass has no early exit, so that the compiler can vectorise it. */
+static bool
+check_finite(const Delta *delta, uint64_t first, size_t n, const float *values, FedError *err)
+{
+	char		place[FED_PLACE_TEXT];
+	int			nonfinite = 0;
+	size_t		bad = 0;
+
+	for (size_t i = 0; i < n; i++)
+		nonfinite |= (fed_float_bits(values[i]) & 0x7f800000) == 0x7f800000;
+	if (!nonfinite)
+		return true;
+	while (isfinite(values[bad]))
+		bad++;
+	return fed_error_set(err, FED_ERR_TRAINER, "FED_UPDATE has a NaN or infinite value in %s",
+						 fed_place_text(delta->update->model, first + bad, place));
+}
+
 /* n values of the delta; float64 in between, rounded once. */
 static bool
 delta_values(const Delta *delta, uint64_t first, size_t n, float *base, float *out, FedError *err)
@@ -234,16 +253,13 @@ delta_values(const Delta *delta, uint64_t first, size_t n, float *base, float *o
 	fed_model_read_vector(delta->update->model, delta->update->parts.data, first, n, out);
 	if (!delta->is_delta || delta->resting != NULL)
 		fed_model_read_vector(delta->received->model, delta->received->parts.data, first, n, base);
-	for (size_t i = 0; i < n; i++)
+	if (!delta->is_delta)
 	{
-		char		place[FED_PLACE_TEXT];
-
-		if (!delta->is_delta)
+		for (size_t i = 0; i < n; i++)
 			out[i] = (float) ((double) out[i] - (double) base[i]);
-		if (!isfinite(out[i]))
-			return fed_error_set(err, FED_ERR_TRAINER, "FED_UPDATE has a NaN or infinite value in %s",
-								 fed_place_text(delta->update->model, first + i, place));
 	}
+	if (!check_finite(delta, first, n, out, err))
+		return false;
 	if (delta->resting != NULL)
 		fed_resting_clear(delta->resting, first, n, base, out);
 	return true;
