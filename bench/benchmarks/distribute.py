@@ -85,7 +85,7 @@ def on_loopback(report: Report, site: Site, workload: int, size: int, repeats: i
             return at_once(commands)
 
         model = (site.files / "model").read_bytes()
-        report.figure("SHA-256 of the model, on one core", in_turns({"": lambda: hashlib.sha256(model)}, repeats)[""], size / 1e9)
+        report.figure("SHA-256 of the model by libcrypto, on one core", in_turns({"": lambda: hashlib.sha256(model)}, repeats)[""], size / 1e9)
         for n, aim in ((1, 0.6), (AT_ONCE, 0.8)):
             ours = [[*over_https(site, site.port, i), "download", version, folder / str(i)] for i in range(1, n + 1)]
             static = [curl(site, site.port, "model", "--output", folder / str(i)) for i in range(n)]
@@ -137,16 +137,16 @@ def real_islands(site: Site, workload: int, ports: list[int], trainer: str) -> I
 
 
 def whole_round(report: Report, site: Site, bench: Bench, values: int) -> None:
-    fed, rounds = site.fed, bench.size(2, 1)
+    fed, rounds = site.fed, bench.size(4, 1)
     workload = fed.workload(values)
     with contextlib.ExitStack() as stack:
         stack.enter_context(real_islands(site, workload, [stack.enter_context(link_to(site.port)) for _ in range(CLIENTS)], TRAINER))
         session = fed.start(workload, CLIENTS, rounds + 1)
         fed.wait_for_round(session, rounds + 1)
     fed.discard(session)
-    ours = report.figure("link, a round of 3 Islands", fed.value(
-        "SELECT array_agg(extract(epoch FROM closed_at - opened_at)::float8) FROM federated.rounds WHERE session_id = %s AND state = 'closed'",
-        session))
+    # As for Flower: the mean, with the time between rounds.
+    ours = report.figure("link, a round of 3 Islands", [fed.value(
+        "SELECT extract(epoch FROM max(opened_at) - min(opened_at))::float8 FROM federated.rounds WHERE session_id = %s", session) / rounds])
     if not bench.quick:  # starting Flower takes longer than all the rest, and the benchmark `round` does it
         with Deployment(bench.work / "distant-flower", link_to) as flower:
             theirs = report.figure("link, a round of 3 SuperNodes", [flower.seconds(rounds, values) / rounds])
@@ -178,7 +178,7 @@ def run(bench: Bench, report: Report) -> None:
         workload = fed.workload(values)
         with Site(fed) as site:
             random_file(site.files / "model", values)
-            on_loopback(report, site, workload, 4 * values, bench.size(3, 1))
+            on_loopback(report, site, workload, 4 * values, bench.size(9, 1))
             over_the_link(report, site, workload, 4 * values, bench.size(2, 1))
             whole_round(report, site, bench, values)
             adapter(report, site, islands, bench.size(1_250_000, 300_000), bench.size(2, 1))
