@@ -10,7 +10,7 @@
 struct FedHasher
 {
 	FedSha256Lanes lanes;
-	FedSha256  *alone;
+	FedSha256  *context;
 	size_t		batch_bytes;
 	uint64_t	unhashed;		/* bytes, including those in the buffer */
 	uint8_t    *next_hash;
@@ -33,7 +33,7 @@ fed_hasher_with(FedSha256Lanes lanes, uint64_t bytes, uint8_t *hashes)
 	if (hasher == NULL)
 		return NULL;
 	*hasher = (FedHasher) {lanes, fed_sha256_new(), batch_bytes, bytes, hashes, 0};
-	if (hasher->alone != NULL)
+	if (hasher->context != NULL)
 		return hasher;
 	free(hasher);
 	return NULL;
@@ -49,7 +49,7 @@ void
 fed_hasher_free(FedHasher *hasher)
 {
 	if (hasher != NULL)
-		fed_sha256_free(hasher->alone);
+		fed_sha256_free(hasher->context);
 	free(hasher);
 }
 
@@ -64,7 +64,7 @@ hash_batch(FedHasher *hasher, const uint8_t *data, size_t len)
 {
 	const FedBatch batch = {len, FED_SLICE_BYTES, FED_SLICE_BYTES, whole_slice, (void *) data};
 
-	if (!fed_sha256_batch(&batch, hasher->lanes, hasher->alone, hasher->next_hash))
+	if (!fed_sha256_batch(&batch, hasher->lanes, hasher->context, hasher->next_hash))
 		return false;
 	hasher->next_hash += fed_slice_count(len) * FED_SHA256_BYTES;
 	hasher->unhashed -= len;

@@ -136,28 +136,28 @@ write_to_file(void *arg, uint64_t first_byte, const uint8_t *data, size_t len, F
 }
 
 /*
- * A downloaded file is labelled with its digest, where the file system allows. The
- * label only spares hashing the last round's model to learn that it is another one.
+ * A downloaded file has its digest in an extended attribute, where the file system allows.
+ * It is only a hint, which spares hashing the last round's model to learn that it is outdated.
  */
-#define DIGEST_LABEL "user.federated.digest"
+#define DIGEST_XATTR "user.federated.digest"
 
 static void
-label(int fd, const uint8_t digest[FED_SHA256_BYTES])
+set_digest_hint(int fd, const uint8_t digest[FED_SHA256_BYTES])
 {
 #ifdef __linux__
-	(void) fsetxattr(fd, DIGEST_LABEL, digest, FED_SHA256_BYTES, 0);
+	(void) fsetxattr(fd, DIGEST_XATTR, digest, FED_SHA256_BYTES, 0);
 #else
 	(void) fd, (void) digest;
 #endif
 }
 
 static bool
-has_other_label(const char *path, const uint8_t digest[FED_SHA256_BYTES])
+digest_hint_differs(const char *path, const uint8_t digest[FED_SHA256_BYTES])
 {
 #ifdef __linux__
 	uint8_t		found[FED_SHA256_BYTES];
 
-	if (getxattr(path, DIGEST_LABEL, found, sizeof(found)) == sizeof(found))
+	if (getxattr(path, DIGEST_XATTR, found, sizeof(found)) == sizeof(found))
 		return memcmp(found, digest, sizeof(found)) != 0;
 #else
 	(void) path, (void) digest;
@@ -173,7 +173,7 @@ is_downloaded(const FedManifest *manifest, const char *header, size_t header_len
 	uint8_t		digest[FED_SHA256_BYTES];
 	bool		same;
 
-	if (!manifest->has_digest || access(path, R_OK) != 0 || has_other_label(path, manifest->digest) ||
+	if (!manifest->has_digest || access(path, R_OK) != 0 || digest_hint_differs(path, manifest->digest) ||
 		!fed_model_file_open(path, FED_ERR_LOCAL, &file, NULL))
 		return false;
 	same = file.parts.header_len == header_len && memcmp(file.parts.header, header, header_len) == 0 &&
@@ -197,7 +197,7 @@ write_vector_file(const Fetch *fetch, const char *header, size_t header_len, con
 		fed_replace_abandon(file.fd, path);
 		return false;
 	}
-	label(file.fd, digest);
+	set_digest_hint(file.fd, digest);
 	return fed_replace_finish_large(file.fd, path, fetch->step, err);
 }
 

@@ -2,7 +2,7 @@
  * http_call.c
  *		One request over HTTP: sent, waited for, its answer collected.
  *
- * One handle serves all requests of a FedHttp, so that its connection is kept.
+ * The requests of a FedHttp share their connections, which are kept open.
  * Proxies are libcurl's business: HTTPS_PROXY and NO_PROXY. Redirects are not
  * followed: a token goes to the server that it was meant for, or nowhere.
  */

@@ -2,7 +2,7 @@
  * http_stream.h
  *		HTTP requests that stay open between calls: downloads and pipelined uploads.
  *
- * Streams have connections of their own, so a heartbeat never queues behind them.
+ * A call never uses the connection of an open stream, so a heartbeat does not queue behind it.
  * All streams of a FedHttp make progress while any of them is waited for, and
  * none does otherwise.
  */

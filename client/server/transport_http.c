@@ -39,7 +39,7 @@
 #define FIRST_LOOK 0.1
 #define LOOK_GROWTH 1.4
 
-/* From this length on, a download gains more from HTTP/1.1 than it loses by opening a connection. */
+/* A download of more slices than this gains more from HTTP/1.1 than it loses by opening a connection. */
 #define BULK_SLICES 32
 
 /* Seconds for which models are fetched slice by slice after a stream was refused or damaged. */

@@ -45,7 +45,7 @@ typedef struct Output
 	instr_time	writing;		/* time it took to write that slice */
 } Output;
 
-/* What is returned for a slice besides its hash. */
+/* A slice's result row, except for its hash. */
 typedef struct SliceRow
 {
 	int			slice;

@@ -74,7 +74,7 @@ fed_read_recent_buffer(Relation table, BlockNumber block, Buffer recent)
 /*
  * 16: a table can grow by several blocks at once. This adds from 1 to `wanted` empty
  * blocks, starting at *first, and returns how many. Their disk space is allocated,
- * and they are in shared buffers.
+ * and they need not be read before they are filled.
  */
 #if PG_VERSION_NUM >= 160000
 static inline uint32
@@ -90,7 +90,7 @@ fed_extend_table(Relation table, uint32 wanted, BlockNumber *first)
 	return added;
 }
 #else
-/* Within one existing segment file. */
+/* Allocates disk space for blocks that all belong to one existing segment file. */
 static inline bool
 fed_allocate_blocks(Relation table, BlockNumber first, uint32 count)
 {
@@ -112,23 +112,24 @@ fed_allocate_blocks(Relation table, BlockNumber first, uint32 count)
 static inline uint32
 fed_extend_table(Relation table, uint32 wanted, BlockNumber *first)
 {
+	Buffer		buffer;
 	uint32		added;
 
 	LockRelationForExtension(table, ExclusiveLock);
-	*first = RelationGetNumberOfBlocks(table);
+	/* With the first block the storage manager creates the segment, schedules its fsync, or reports a full disk. */
+	buffer = ReadBuffer(table, P_NEW);
+	*first = BufferGetBlockNumber(buffer);
+	ReleaseBuffer(buffer);
 	added = Min(wanted, RELSEG_SIZE - *first % RELSEG_SIZE);
-	if (!fed_allocate_blocks(table, *first, added))
-	{
-		/* The storage manager creates the next segment, or reports what is wrong. */
-		Buffer		buffer = ReadBuffer(table, P_NEW);
-
-		*first = BufferGetBlockNumber(buffer);
+	if (added > 1 && !fed_allocate_blocks(table, *first + 1, added - 1))
 		added = 1;
-		ReleaseBuffer(buffer);
-	}
 	UnlockRelationForExtension(table, ExclusiveLock);
-	/* Spares reading zeros. Not the last block, which a plain INSERT may have filled by now. */
-	for (uint32 i = 0; i + 1 < added; i++)
+
+	/*
+	 * Zeroed buffers spare reading the blocks. A plain INSERT tries the table's last
+	 * block, so that one is left out. It learns of no other, as page tables are not vacuumed.
+	 */
+	for (uint32 i = 1; i + 1 < added; i++)
 		UnlockReleaseBuffer(ReadBufferExtended(table, MAIN_FORKNUM, *first + i, RBM_ZERO_AND_LOCK, NULL));
 	return added;
 }

@@ -3,7 +3,8 @@
  *		SHA-256 and hexadecimal text, over libcrypto.
  *
  * The EVP interface is the one that providers (FIPS) may replace or refuse,
- * and the only one that OpenSSL 3 does not deprecate.
+ * and the only one that OpenSSL 3 does not deprecate. Outside FIPS mode, slices
+ * may be hashed without it: see sha256_batch.h.
  */
 #include "core/digest.h"
 

@@ -36,9 +36,9 @@ extern FedSha256Lanes fed_sha256_lanes_avx512(void);
 extern FedSha256Lanes fed_sha256_lanes_best(void);
 
 /*
- * Writes FED_SHA256_BYTES for each slice. The context `alone` hashes those for which
+ * Writes FED_SHA256_BYTES for each slice. The libcrypto context hashes those for which
  * lanes do not pay, and all of them if lanes is NULL. False if libcrypto refuses.
  */
-extern bool fed_sha256_batch(const FedBatch *batch, FedSha256Lanes lanes, FedSha256 *alone, uint8_t *hashes);
+extern bool fed_sha256_batch(const FedBatch *batch, FedSha256Lanes lanes, FedSha256 *context, uint8_t *hashes);
 
 #endif							/* FED_CORE_SHA256_BATCH_H */

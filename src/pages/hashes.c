@@ -3,7 +3,7 @@
  *		The SHA-256 of slices that this transaction has just written.
  *
  * The pages are read back from shared buffers. So several slices can be hashed
- * side by side, and the process holds no copy of them.
+ * side by side, and the process holds only a page of each.
  */
 #include "postgres.h"
 
@@ -24,16 +24,16 @@ next_page(void *readers, size_t slice)
 static void
 hash_batch(const FedBatch *batch, uint8 *hashes)
 {
-	FedSha256  *alone = fed_sha256_new();
+	FedSha256  *context = fed_sha256_new();
 
 	PG_TRY();
 	{
-		if (alone == NULL || !fed_sha256_batch(batch, fed_sha256_lanes_best(), alone, hashes))
+		if (context == NULL || !fed_sha256_batch(batch, fed_sha256_lanes_best(), context, hashes))
 			elog(ERROR, "could not compute SHA-256");
 	}
 	PG_FINALLY();
 	{
-		fed_sha256_free(alone);
+		fed_sha256_free(context);
 	}
 	PG_END_TRY();
 }
@@ -51,10 +51,13 @@ fed_hash_written_slices(const FedVector *vector, int first, int count, uint8 *ha
 	Assert(count <= FED_BATCH_SLICES);
 	/* The statement's snapshot does not see what the statement has written. */
 	CommandCounterIncrement();
-	PushCopiedSnapshot(GetActiveSnapshot());
-	UpdateActiveSnapshotCommandId();
+	PushActiveSnapshot(GetTransactionSnapshot());
 	for (int i = 0; i < count; i++)
+	{
 		readers[i] = fed_page_reader_open(vector, (first + i) * FED_SLICE_PAGES, NULL);
+		/* The caller's readers may have pinned all the buffers that can be spared. */
+		fed_page_reader_copy(readers[i]);
+	}
 	hash_batch(&batch, hashes);
 	for (int i = 0; i < count; i++)
 		fed_page_reader_close(readers[i]);

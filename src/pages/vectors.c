@@ -139,7 +139,7 @@ fed_vector_range_length(const FedVector *vector, int first, int count)
 	return Max(0, Min(left, (int64) count * FED_SLICE_BYTES));
 }
 
-/* fed_vector_slice_length tells the same of one slice. */
+/* fed_vector_slice_length tells how many bytes one slice has, without filling. */
 int
 fed_vector_slice_length(const FedVector *vector, int slice)
 {

@@ -13,16 +13,9 @@
  * and interleave their pages, which a reader then has to look up in the index.
  * Only the tables that small vectors share have free space to look for.
  *
- * Who shares a table, measured in slices (1 MiB) per second, synchronous_commit
- * off, 16 pages an insert, PostgreSQL 15 on two cores, the median of three runs:
- *
- *		uploaders				  1		  4		 32
- *		one table for all		180		136		102
- *		one table each			193		355		267
- *
- * So an update of more than four slices has a table of its own, and only small
- * ones share the round's, for which creating and dropping a table would cost
- * more than it saves.
+ * An update of more than four slices has a table of its own, so that uploaders do not
+ * compete for its extension lock and its index. Smaller ones share the round's table:
+ * creating and dropping one would cost them more than it saves.
  */
 #include "postgres.h"
 

@@ -1,6 +1,6 @@
 /*
  * sha256_batch_test.c
- *		Slices hashed side by side get the hashes that libcrypto gives each alone.
+ *		Slices hashed side by side get the hashes that libcrypto gives each by itself.
  */
 #include "support.h"
 
@@ -34,10 +34,10 @@ check_batch(FedSha256Lanes lanes, size_t bytes, size_t slice_bytes, size_t part_
 	size_t		slices = (bytes + slice_bytes - 1) / slice_bytes;
 	Source		source = {{bytes, slice_bytes, part_bytes, next_part, &source}, malloc(bytes), {0}, {0}};
 	uint8_t    *hashes = calloc(slices, FED_SHA256_BYTES);
-	FedSha256  *alone = fed_sha256_new();
+	FedSha256  *context = fed_sha256_new();
 
 	fill_random(random, source.data, bytes);
-	assert_true(fed_sha256_batch(&source.batch, lanes, alone, hashes));
+	assert_true(fed_sha256_batch(&source.batch, lanes, context, hashes));
 	for (size_t i = 0; i < slices; i++)
 	{
 		uint8_t		expected[FED_SHA256_BYTES];
@@ -46,7 +46,7 @@ check_batch(FedSha256Lanes lanes, size_t bytes, size_t slice_bytes, size_t part_
 		assert_memory_equal(hashes + i * FED_SHA256_BYTES, expected, FED_SHA256_BYTES);
 		free(source.parts[i]);
 	}
-	fed_sha256_free(alone);
+	fed_sha256_free(context);
 	free(hashes);
 	free(source.data);
 }
