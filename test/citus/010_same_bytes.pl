@@ -62,7 +62,7 @@ my $workload = repeated_workload($fed, PARAMETERS);
 for my $refused ([ secure_aggregation => JSON::PP::true ], [ update_encoding => 'int8' ], [ update_encoding => 'top_k' ])
 {
 	ok(!eval { $fed->start_session($workload, 1, @$refused) }, "@$refused is refused");
-	like($@, qr/config key "$refused->[0]" is not valid.*spread over several machines/s, 'with the reason');
+	like($@, qr/config key "$refused->[0]" is not valid.*distributed over several nodes/s, 'with the reason');
 }
 
 done_testing();
