@@ -89,11 +89,13 @@ parse_numbers(FedManifest *manifest, FedError *err)
 	const json_t *present = json_object_get(object, "present");
 	const char *digest = fed_json_text(object, "digest");
 	int64_t		parameters;
-	int64_t		frozen;
+	int64_t		frozen = 0;
+	/* After an import was deleted. Downloading it then fails with that reason. */
+	bool		no_frozen = json_is_null(json_object_get(object, "frozen_bytes"));
 
 	if (!fed_json_int(object, "version_id", &manifest->version_id) ||
 		!fed_json_int(object, "parameters", &parameters) ||
-		!fed_json_int(object, "frozen_bytes", &frozen) ||
+		!(no_frozen || fed_json_int(object, "frozen_bytes", &frozen)) ||
 		parameters < 0 || parameters > (int64_t) (FED_MODEL_MAX_DATA / 4) ||
 		frozen < 0 || frozen > (int64_t) FED_MODEL_MAX_DATA)
 		return broken(err, "version_id, parameters or frozen_bytes is missing or invalid");
