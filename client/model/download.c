@@ -16,7 +16,6 @@
 #endif
 
 #include "common/hasher.h"
-#include "common/log.h"
 #include "common/output.h"
 #include "model/modelfile.h"
 
@@ -108,12 +107,8 @@ take_section(const Fetch *fetch, SliceUse use, void *arg, uint8_t digest[FED_SHA
 {
 	if (!take_slices(fetch, use, arg, digest, err))
 		return false;
-	if (!is_as_stated(fetch, digest, NULL) && fed_transport_bypass_cache(fetch->t))
-	{
-		fed_log_warning("the model from the coordinator's cache does not match its digest; downloading it again without the cache");
-		if (!take_slices(fetch, use, arg, digest, err))
-			return false;
-	}
+	if (!is_as_stated(fetch, digest, NULL) && fed_transport_bypass_cache(fetch->t) && !take_slices(fetch, use, arg, digest, err))
+		return false;
 	return is_as_stated(fetch, digest, err);
 }
 

@@ -404,13 +404,24 @@ get_slice(FedTransport *base, const FedSlicePosition *at, FedBytes *out, FedErro
 	return get_bytes(base, path, MAX_SLICE, out, err);
 }
 
+/*
+ * The cache may be damaged, and only the float32 weights have a digest that would
+ * show it. Any other stream has the SHA-256 of each slice after it.
+ */
 static size_t
-encoded_slice_bytes(FedEncoding encoding)
+hash_bytes(const FedSlicePosition *at)
+{
+	return at->section == FED_SECTION_VECTOR && at->encoding == FED_ENCODING_F32 ? 0 : FED_SHA256_BYTES;
+}
+
+/* Of a whole slice in a stream. */
+static size_t
+streamed_bytes(const FedSlicePosition *at)
 {
 	size_t		bytes = FED_SLICE_BYTES;
 
-	(void) fed_encoded_length(encoding, FED_SLICE_VALUES, &bytes);
-	return bytes;
+	(void) fed_encoded_length(at->encoding, FED_SLICE_VALUES, &bytes);
+	return bytes + hash_bytes(at);
 }
 
 static bool
@@ -421,9 +432,9 @@ open_download(FedHttpTransport *t, const FedSlicePosition *at, uint64_t followin
 	FedHttpRequest request = {.path = path, .headers = {at->slice > 0 ? range : NULL}, .accept = FED_HTTP_BYTES, .max_bytes = MAX_DOCUMENT,
 	.bulk = following >= BULK_SLICES};
 
-	snprintf(path, sizeof(path), "/rpc/model_data?version_id=%" PRId64 "&section=%s&encoding=%s", at->version_id,
-			 fed_section_name(at->section), fed_encoding_name(at->encoding));
-	snprintf(range, sizeof(range), "Range: bytes=%" PRIu64 "-", at->slice * encoded_slice_bytes(at->encoding));
+	snprintf(path, sizeof(path), "/rpc/model_data?version_id=%" PRId64 "&section=%s&encoding=%s%s", at->version_id,
+			 fed_section_name(at->section), fed_encoding_name(at->encoding), hash_bytes(at) > 0 ? "&hashes=true" : "");
+	snprintf(range, sizeof(range), "Range: bytes=%" PRIu64 "-", at->slice * streamed_bytes(at));
 	fed_http_stream_close(&t->download);
 	t->download = open_stream(t, &request, err);
 	t->position = *at;
@@ -434,7 +445,7 @@ open_download(FedHttpTransport *t, const FedSlicePosition *at, uint64_t followin
 static bool
 read_download(FedHttpTransport *t, FedHttpAnswer *answer, FedBytes *out, FedError *err)
 {
-	if (!fed_http_stream_read(t->download, encoded_slice_bytes(t->position.encoding), answer, err) || !is_good(answer, false, err))
+	if (!fed_http_stream_read(t->download, streamed_bytes(&t->position), answer, err) || !is_good(answer, false, err))
 	{
 		fed_http_stream_close(&t->download);
 		return false;
@@ -451,27 +462,27 @@ slices_may_work(const FedHttpAnswer *answer)
 	return answer->aborted || (answer->status != 0 && answer->status != 429 && (answer->status < 502 || answer->status > 504));
 }
 
+/* The next slice of the stream if it has one, or else a single slice. *streamed tells which. */
 static bool
-http_model_slice(FedTransport *base, const FedSlicePosition *at, uint64_t following, FedBytes *out, FedError *err)
+receive_slice(FedHttpTransport *t, const FedSlicePosition *at, uint64_t following, FedBytes *out, bool *streamed, FedError *err)
 {
-	FedHttpTransport *t = (FedHttpTransport *) base;
 	FedHttpAnswer answer;
 
-	if (t->download != NULL && fed_same_position(&t->position, at))
+	*streamed = t->download != NULL && fed_same_position(&t->position, at);
+	if (*streamed)
 		return read_download(t, &answer, out, err);
 	if (following == 0 || fed_now() < t->stream_again)
-		return get_slice(base, at, out, err);
+		return get_slice(&t->base, at, out, err);
 	if (!open_download(t, at, following, err))
 		return false;
-	if (!read_download(t, &answer, out, err))
-	{
-		if (!slices_may_work(&answer))
-			return false;
-	}
-	else if (at->slice == 0 || answer.status == 206)	/* a proxy may ignore the range */
+	if (read_download(t, &answer, out, err))
+		*streamed = at->slice == 0 || answer.status == 206; /* a proxy may ignore the range */
+	else if (!slices_may_work(&answer))
+		return false;
+	if (*streamed)
 		return true;
 	fed_http_stream_close(&t->download);
-	if (!get_slice(base, at, out, err))
+	if (!get_slice(&t->base, at, out, err))
 		return false;
 	/* After 401 the slice has been fetched with a new token, which will do for a stream too. */
 	if (answer.status != 401)
@@ -486,9 +497,37 @@ http_bypass_cache(FedTransport *base)
 
 	if (t->download == NULL)
 		return false;
+	fed_log_warning("the model in the coordinator's cache is damaged; downloading it without the cache, which is slower."
+					" The coordinator's administrator should delete the files in nginx's directory federated-models");
 	fed_http_stream_close(&t->download);
 	t->stream_again = fed_now() + STREAM_PAUSE;
 	return true;
+}
+
+/* Removes the hash from the end of a slice; false if it does not match. */
+static bool
+strip_hash(FedBytes *slice)
+{
+	uint8_t		hash[FED_SHA256_BYTES];
+
+	if (slice->len < sizeof(hash))
+		return false;
+	slice->len -= sizeof(hash);
+	return fed_sha256(slice->data, slice->len, hash) && memcmp(hash, slice->data + slice->len, sizeof(hash)) == 0;
+}
+
+static bool
+http_model_slice(FedTransport *base, const FedSlicePosition *at, uint64_t following, FedBytes *out, FedError *err)
+{
+	bool		streamed;
+
+	if (!receive_slice((FedHttpTransport *) base, at, following, out, &streamed, err))
+		return false;
+	if (!streamed || hash_bytes(at) == 0 || strip_hash(out))
+		return true;
+	*out = (FedBytes) {0};
+	(void) http_bypass_cache(base);
+	return get_slice(base, at, out, err);
 }
 
 /* views, and a function with another name */

@@ -3,7 +3,7 @@
 use strict;
 use warnings;
 
-use Digest::SHA qw(sha256_hex);
+use Digest::SHA qw(sha256 sha256_hex);
 use FederatedTest;
 use FederatedTest::Connection;
 use FederatedTest::Http;
@@ -201,6 +201,10 @@ my $deleted = '/api/v1/federated/versions/' . version_of('held HTTPS') . '/vecto
 is(refusal($alice, $deleted), '200 ', 'a version is cached');
 $fed->sql(q{SELECT federated_delete_workload(id, true) FROM federated.workloads WHERE name = 'held HTTPS'});
 is(refusal($alice, $deleted), '404 P0002', 'and not served after its deletion');
+succeeds(qw(fed model import), 'held the database protocol', "$dir/trained");
+$fed->sql(q{SELECT federated_delete_version(id, 1) FROM federated.workloads WHERE name = 'held the database protocol'});
+like((run_command([ qw(fed model export), 'held the database protocol', "$dir/exported", '--version', 1 ]))[1], qr/its weights were deleted/,
+	'the export of a deleted import says why it fails');
 
 # Without a working cache, fed downloads slices
 
@@ -213,13 +217,44 @@ sub falls_back
 	return;
 }
 
-for my $entry (glob "$cache/*")
+sub damage_cache
 {
-	open(my $file, '+<:raw', $entry) or die "$entry: $!";
-	seek $file, -8, 2;
-	print {$file} 'spoiled!';
+	for my $entry (glob "$cache/*")
+	{
+		open(my $file, '+<:raw', $entry) or die "$entry: $!";
+		seek $file, -800, 2;
+		print {$file} 'spoiled!';
+	}
+	return;
 }
+damage_cache();
 falls_back('a damaged entry is noticed by the digest');
+
+# Frozen tensors and narrow encodings have no digest.
+my $frozen_header = qq({"n":{"dtype":"U8","shape":[@{[ length $vector ]}],"data_offsets":[4,@{[ 4 + length $vector ]}]},"w":{"dtype":"F32","shape":[1],"data_offsets":[0,4]}});
+write_file("$dir/frozen", pack('Q<', length $frozen_header) . $frozen_header . "\0\0\0\0" . $vector);
+succeeds(qw(fed model import frozen), "$dir/frozen", '--create', https($port));
+my $frozen_export = sub { succeeds(qw(fed model export frozen), "$dir/exported", https($port)) && substr(slurp_file("$dir/exported"), -length $vector) eq $vector && unlink "$dir/exported" };
+downloads();
+ok(faulty('cut', 'HTTPS', qw(model export frozen), "$dir/exported") && unlink("$dir/exported"), 'a download of frozen tensors resumes');
+ok($frozen_export->(), 'they come from the cache');
+is(downloads(), '2 data 200, 1 data 206, 2 slice 200', 'with no request for a single one of their slices');
+damage_cache();
+ok($frozen_export->(), 'and are right although it is damaged');
+
+my $hashed = $site->curl($alice, "/rpc/model_data?version_id=$version&encoding=f16&hashes=true")->{content};
+ok($hashed eq join('', map { $_ . sha256($_) } unpack '(a524160)*', $site->curl($alice, "$data?encoding=f16")->{content}),
+	'with hashes each slice is followed by its own');
+truncate $_, 1_000_000 for grep { -s > 1_000_000 } glob "$cache/*";
+token('island-2', 'island');
+$real->run(2, '--train', qq(cp "\$FED_MODEL" '$dir/copy'; mv '$dir/copy' '$dir/received'; sleep 600), https($port, 'island-2'));
+$session = $fed->start_session($workload, 1, min_participants => 1, download_encoding => 'f16');
+for (my $left = 10 * $PostgreSQL::Test::Utils::timeout_default; $left > 0 && !-e "$dir/received"; $left--) { usleep(100_000) }
+$real->end('KILL', 2);
+$fed->sql("SELECT federated_cancel_session('$session')");
+my @received = unpack 'f<*', substr slurp_file("$dir/received"), -length $vector;
+is(scalar(grep { abs($received[ 1000 * $_ - 1 ] / ($_ / 64) - 1) > 0.001 } 1 .. $values / 1000), 0, 'an Island gets the right f16 weights from a truncated cache');
+like($real->log_of(2), qr/cache is damaged.*administrator should delete/, 'and says what to do');
 
 unlink glob "$cache/*";
 chmod 0500, $cache;
@@ -236,7 +271,7 @@ restart_nginx(sub { s/^(?:proxy_cache_path|\thttp2_body_preread_size) .*//mg && 
 falls_back('an nginx configuration of an earlier release works');
 ok(succeeds(qw(fed model import old), "$dir/model", '--create', https($port)), 'also for uploads');
 
-$fed->sql(q{ALTER FUNCTION federated_api.model_data(text, text, text) RENAME TO gone; ALTER FUNCTION federated_api.model_data(json) RENAME TO gone;
+$fed->sql(q{ALTER FUNCTION federated_api.model_data(text, text, text, text) RENAME TO gone; ALTER FUNCTION federated_api.model_data(json) RENAME TO gone;
 	NOTIFY pgrst, 'reload schema'});
 usleep(50_000) until $site->curl($alice, '/rpc/model_data')->{json}{code} eq 'PGRST202';
 falls_back('and so does a coordinator without the endpoint');

@@ -51,12 +51,13 @@ SELECT federated.define_endpoint('model_slice',
 	RETURN @extschema@.federated_model_slice(version_id, slice, section, encoding);$$);
 
 -- See downloads.sql. Only nginx sends the headers X-Federated-Cache and X-Federated-Range.
-SELECT federated.define_endpoint('model_data', 'version_id bigint, section text DEFAULT ''vector'', encoding text DEFAULT ''f32''',
+SELECT federated.define_endpoint('model_data',
+	'version_id bigint, section text DEFAULT ''vector'', encoding text DEFAULT ''f32'', hashes boolean DEFAULT false',
 	'federated_api."application/octet-stream"', 'STABLE', '{admin,creator,island}',
-	'Download all slices of a section in one response, from nginx''s cache. Supports the Range header', $$
+	'Download all slices of a section in one response, from nginx''s cache. With hashes, each slice is followed by its SHA-256. Supports the Range header', $$
 	DECLARE
 		most CONSTANT bigint := 4 * 1048576; -- at once
-		download CONSTANT record := federated.describe_download(version_id, section, encoding);
+		download CONSTANT record := federated.describe_download(version_id, section, encoding, hashes);
 		cache CONSTANT text := federated.request_header('X-Federated-Cache', '');
 		range CONSTANT text[] := regexp_match(federated.request_header('X-Federated-Range', ''), '^bytes=([0-9]{1,18})-([0-9]{1,18})$');
 		first CONSTANT bigint := coalesce(range[1]::bigint, 0);
@@ -64,7 +65,8 @@ SELECT federated.define_endpoint('model_data', 'version_id bigint, section text 
 	BEGIN
 		IF cache = 'redirect' THEN
 			PERFORM federated.respond(200, json_build_array(json_build_object('X-Accel-Redirect',
-				format('/cache/%s?version_id=%s&section=%s&encoding=%s', download.tag, version_id, section, encoding))));
+				format('/cache/%s?version_id=%s&section=%s&encoding=%s&hashes=%s', download.tag, version_id, section, encoding,
+					   (hashes IS TRUE)::text))));
 			RETURN '';
 		ELSIF cache NOT IN ('', '/cache/' || download.tag) THEN
 			RAISE EXCEPTION USING
@@ -84,9 +86,11 @@ SELECT federated.define_endpoint('model_data', 'version_id bigint, section text 
 				json_build_object('Content-Range', format('bytes %s-%s/%s', first, last, download.bytes)),
 				json_build_object('ETag', format('"%s"', download.tag))));
 		END IF;
-		RETURN (SELECT substr(string_agg(@extschema@.federated_model_slice(version_id, s, section, encoding), ''),
+		RETURN (SELECT substr(string_agg(CASE WHEN hashes THEN data || sha256(data) ELSE data END, ''),
 							  (first % download.slice_bytes)::integer + 1, (last - first)::integer + 1)
-				FROM generate_series((first / download.slice_bytes)::integer, (last / download.slice_bytes)::integer) s);
+				FROM (SELECT @extschema@.federated_model_slice(version_id, s, section, encoding) AS data
+					  FROM generate_series((first / download.slice_bytes)::integer, (last / download.slice_bytes)::integer) s
+					  OFFSET 0) slices); -- OFFSET keeps the planner from reading a slice once for each use
 	END;$$);
 
 -- nginx asks for the file in parts, because PostgREST needs several times the
