@@ -10,11 +10,11 @@ releases="0.1.0 3141d86db631511fe68bc4e24b15df9e76f9754d
 
 extension_sources="Makefile federated.control src client http sql scripts/check-jansson.c"
 
-# install_below DIR: builds the sources on standard input, a tar archive, and installs them into a copy of PG_CONFIG's
-# server.
+release_cache=${XDG_CACHE_HOME:-$HOME/.cache}/federated/releases
+
+# install_below DIR: builds the sources on standard input, a tar archive, for PG_CONFIG's server, and installs them below DIR.
 install_below() {
-	copy_server "$1"
-	mkdir "$1/source"
+	mkdir -p "$1/source"
 	tar -C "$1/source" -xf -
 	# With the flags of the tree ccache has what is the same there. A compiler that warns of old code builds it without them.
 	make -C "$1/source" -j2 PG_CONFIG="$PG_CONFIG" DESTDIR="$1" FED_CFLAGS="$strict_flags" install ||
@@ -23,8 +23,28 @@ install_below() {
 	rm -r "$1/source"
 }
 
+# copy_release COMMIT DIR: copies the installed files of this commit into DIR, and first builds them unless they are cached.
+# Tests get a copy because they change it, and because their user may not be able to read the cache.
+copy_release() (
+	cached=$release_cache/$1-$("$PG_CONFIG" | sha256sum | cut -c 1-16)
+	umask 022
+	mkdir -p "$release_cache"
+	exec 8>"$release_cache.lock"
+	flock 8
+	if [ ! -d "$cached" ]; then
+		# An interrupted build must not look like a complete one.
+		rm -rf "$cached.partial"
+		git -C "$top" archive "$1" | install_below "$cached.partial" 8>&-
+		mv "$cached.partial" "$cached"
+	fi
+	touch "$cached"
+	find "$release_cache" -mindepth 1 -maxdepth 1 -mtime +30 -exec rm -rf {} +
+	copy_server "$2"
+	cp -r "$cached/." "$2"
+)
+
 # build_release DIR: each released version in DIR/VERSION: its programs in bin, its Python package in python. If
-# FEDERATED_RELEASES names a folder, they are there, and are built only once.
+# FEDERATED_RELEASES names a folder, they are there instead, and remain after the run.
 build_release() {
 	local version commit dir PG_CONFIG=$base_pg_config
 	while read -r version commit; do
@@ -32,7 +52,7 @@ build_release() {
 		if [ ! -e "$dir/bin" ]; then
 			git -C "$top" cat-file -e "$commit^{commit}" 2>/dev/null || continue
 			rm -rf "$dir"
-			git -C "$top" archive "$commit" | install_below "$dir"
+			copy_release "$commit" "$dir"
 			ln -s ".$("$PG_CONFIG" --bindir)" "$dir/bin"
 		fi
 		# Its server finds these, as one does that was not restarted after an installation.
@@ -82,6 +102,7 @@ find_newer_server() {
 		printf '# figure: pg_upgrade is skipped: no PostgreSQL newer than %s is installed with server headers\n' "$(major_of "$PG_CONFIG")"
 		return
 	fi
+	PG_CONFIG=$config copy_server "$1"
 	# shellcheck disable=SC2086 # a list of words
 	tar -C "$top" --exclude='*.o' --exclude='*.so' --exclude='*.a' --exclude=node_modules -cf - $extension_sources |
 		PG_CONFIG=$config install_below "$1"
