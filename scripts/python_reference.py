@@ -89,3 +89,9 @@ def entries(name: str) -> list[str]:
         return [block for one in functions for block in function_entry(f"{name}.{one.name}", one)]
     node = next(one for one in parse(module) if isinstance(one, (ast.FunctionDef, ast.ClassDef)) and one.name == name)
     return class_entry(module, node) if isinstance(node, ast.ClassDef) else function_entry(name, node)
+
+
+def recipe_entries(methods: list[str]) -> list[str]:
+    """Return Markdown blocks for these methods of Recipe. Its other methods serve only the built-in recipes."""
+    found = {one.name: one for one in members("recipes.recipe", "Recipe")}
+    return [block for name in methods for block in function_entry(f"Recipe.{name}", found[name])]

@@ -8,6 +8,7 @@ and the exit status is 1 if there are any.
 
 import difflib
 import fnmatch
+import functools
 import json
 import os
 import re
@@ -103,6 +104,8 @@ FROM pg_proc p, regexp_matches(p.prosrc, '\mreason := ([^;]*)|reject\(([^;]*)', 
      regexp_matches(concat(part[1], part[2]), '''([a-z]+_[a-z_]+|incomplete)''', 'g') word
 WHERE p.proargnames @> '{reason,detail}' OR p.prosrc LIKE '%federated.reject(%'"""
 
+OPTION = re.compile(r"^  (--\S+)", re.M)
+
 SHORTER = {
     "double precision": "float8",
     "timestamp with time zone": "timestamptz",
@@ -119,10 +122,19 @@ def query(sql: str) -> list[Row]:
     return rows
 
 
-def help_of(command: list[str]) -> list[str]:
-    """The same lines whether the Python package is installed or not."""
-    env = {**os.environ, "FEDERATED_PYTHON": "/nonexistent"}
-    return subprocess.run([*command, "--help"], check=True, capture_output=True, text=True, env=env).stdout.splitlines()
+@functools.cache
+def help_of(*command: str) -> str:
+    """Return the help of a command."""
+    # The list of commands marks those that need the Python package only if the package is missing.
+    env = {**os.environ, "FEDERATED_PYTHON": "/nonexistent"} if command == ("fed",) else None
+    return subprocess.run([*command, "--help"], check=True, stdout=subprocess.PIPE, text=True, env=env).stdout
+
+
+def commands() -> list[str]:
+    """Return the names of all commands of fed."""
+    names = re.findall(r"^  (\S+(?: \S+)?)  ", help_of("fed"), re.M)
+    assert names, "fed --help lists no commands"
+    return names
 
 
 def table(*rows: list[str]) -> list[str]:
@@ -193,6 +205,7 @@ class Reference:
             "access": self.access_table,
             "usage": self.usage,
             "python": self.python_entries,
+            "recipe": lambda methods: ["\n\n".join(python_reference.recipe_entries(methods))],
         }
 
     def config_table(self, patterns: list[str]) -> list[str]:
@@ -297,10 +310,16 @@ class Reference:
 
     def usage(self, command: list[str]) -> list[str]:
         """The help of a command, without the connection options that the page lists once."""
-        lines, shared = help_of(command), help_of(["fed", "connection"])[2:]
-        if command != ["fed", "connection"] and lines[-len(shared) :] == shared:
-            lines = lines[: -len(shared)]
-        return ["```", *lines, "```"]
+        text = help_of(*command)
+        self.listed.add(text)
+        if command != ["fed", "connection"]:
+            shared = help_of("fed", "connection").split("\n", 2)[2]
+            text = text.removesuffix(shared)
+            # The Python commands have them as a group, which stays if it has any other option.
+            for group in re.findall(r"\n\S.*:\n(?:  .*\n)+", text):
+                if OPTION.findall(group) == OPTION.findall(shared):
+                    text = text.replace(group, "")
+        return ["```", *text.splitlines(), "```"]
 
     def python_entries(self, names: list[str]) -> list[str]:
         self.listed |= {f"federated.{name}" for name in names}
@@ -313,7 +332,9 @@ class Reference:
         there |= {f"endpoint {e['name']}" for e in self.endpoints}
         there |= {f"relation {r['schema']}.{r['name']}" for r in self.relations if r["roles"]}
         there |= {f"federated.{name}" for name in python_reference.public_names()}
-        return sorted(there - self.listed)
+        # Commands are compared by their help, because some share one.
+        unlisted = [f"fed {name}" for name in commands() if help_of("fed", *name.split()) not in self.listed]
+        return sorted(there - self.listed) + unlisted
 
     def wrong_words(self, text: str, sql: str) -> list[str]:
         """Words that tables lack in their first column, or have there without reason."""
