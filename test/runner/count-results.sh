@@ -47,3 +47,20 @@ count_tests() {
 			print passed + 0, failed + 0, skipped + 0
 		}' "$1"
 }
+
+# report_skip_cause LOGS PATTERN CAUSE ADVICE: names the parts with a skip, of TAP or pytest, whose reason matches PATTERN.
+report_skip_cause() {
+	local names
+	names=$({ grep -lE "^((1\.\.0|ok [0-9]+.*) # (SKIP|skip)|SKIPPED \[[0-9]+\]) .*($2)" "$1"/*.log || true; } |
+		sed 's|.*/||; s|\.log$||' | paste -s -d ' ')
+	if [ -n "$names" ]; then printf 'Tests were skipped for lack of %s, in: %s. %s\n' "$3" "${names// /, }" "$4"; fi
+}
+
+# report_skips LOGS: says which tests were skipped for a reason that the user can remove, and how. Otherwise a green run in
+# a fork or a shallow clone would look complete.
+report_skips() {
+	report_skip_cause "$1" 'FEDERATED_DATA|/.* lacks ' data \
+		'Set FEDERATED_DATA to a folder with the public data sets that "bench/run quality" lists.'
+	report_skip_cause "$1" 'git clone' 'git history' 'Run them in a full clone; "git fetch --unshallow" completes a shallow one.'
+	report_skip_cause "$1" micromamba micromamba 'Install it on the PATH.'
+}

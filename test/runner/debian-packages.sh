@@ -50,8 +50,12 @@ test_suite() {
 		failed=1
 	fi
 	setup_step "$machine" "$2" || failed=1
-	git clone --quiet --bare "$top" "$source/srv/federated.git"
-	package_step "$source" "$2" source /srv/federated.git || failed=1
+	if [ -e "$top/.git" ]; then
+		git clone --quiet --bare "$top" "$source/srv/federated.git"
+		package_step "$source" "$2" source /srv/federated.git || failed=1
+	else
+		skip "installing from source needs a git clone"
+	fi
 	rm -rf "$building" "$fresh" "$machine" "$source"
 	return "$failed"
 }

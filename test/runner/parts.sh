@@ -12,19 +12,21 @@ parts_table() {
 		browser    | ci    | installed http browser torch | test/browser/tests/*.spec.ts | the dashboard in Chromium, against a federation that trains
 		tap        | quick | installed http         | test/t/*.pl                  | whole servers: crashes, restores, standbys, real Islands
 		python     | ci    | installed http torch   | python/tests/test_*.py       | the Python package, installed from the tree: types, style, simulations on real servers
-		quality    | ci    | installed bench torch  |                              | bench/run quality --quick: the recipes' models on the public data sets in FEDERATED_DATA
+		versions   | ci    | installed              |                              | warnings as errors, pg_regress and isolation specs on the newest PostgreSQL version of conda-forge (FEDERATED_POSTGRES_VERSIONS), where micromamba is installed
 		unit       | quick |                        | test/unit/*_test.c           | C functions of src/core, also with sanitizers
 		client     | quick |                        | client/test/*_test.c         | the client library
 		secagg     | quick | installed              | test/secagg/test_*.py        | secure aggregation: the server against scripted Islands
 		demo       | ci    | installed              |                              | scripts/demo, also with psql, with secure aggregation, and with another trainer
 		layers     | ci    |                        |                              | which file includes what (scripts/check-layers)
-		lint       | ci    |                        |                              | shellcheck, ruff, mypy and banned phrases
+		lint       | ci    |                        |                              | shellcheck, ruff, mypy, actionlint, banned phrases, and that CI tests every guarantee
 		docs       | ci    | installed              |                              | tables of docs/reference, links, and the commands that README.md and docs/ print
 		regress    | quick | installed              | sql/*.sql                    | pg_regress
 		upgrade    | ci    | installed              | test/upgrade/*.pl            | used databases of each released version: updated, restored from a dump, moved to another PostgreSQL
 		sites      | ci    | installed http torch   | test/upgrade/test_*.py       | workloads of each recipe and a site's folder of 0.3.0, with this server and package
+		chaos      | ci    | installed http         |                              | 3 runs of sessions while processes die, disks fill and the network fails
 		algorithms | quick | installed              | test/algorithms/test_*.py    | each rule and server step against plain float64 code
 		compat     | ci    | installed http         | test/compat/*.pl             | what each released version promised; its fed and Python package with this server, and the other way round
+		http       | ci    | installed http         |                              | scripts/demo --http --kill, and the same model as without
 		drift      | ci    | installed              |                              | FedProx against FedAvg on non-IID digits
 		trainer    | quick |                        | examples/*/test_*.py         | the examples by themselves
 		isolation  | quick | installed              | test/specs/*.spec            | isolation specs
@@ -34,11 +36,9 @@ parts_table() {
 		dashboard  | ci    | browser                | http/dashboard/test/*.test.ts | the dashboard: its build and its own tests; eslint and tsc, also of the tests in Chromium
 		setup      | ci    | http                   |                              | federated-setup in a temporary folder, with mocks for systemd, PostgreSQL and nginx
 		citus      | ci    | installed              | test/citus/*.pl              | models on several nodes: the same bytes, crashes; where Citus is installed
-		versions   | slow  | installed              |                              | warnings as errors, pg_regress and isolation specs on the newest PostgreSQL version of conda-forge (FEDERATED_POSTGRES_VERSIONS), where micromamba is installed
+		quality    | slow  | installed bench torch  |                              | bench/run quality --quick: the recipes' models on the public data sets in FEDERATED_DATA
 		bench      | slow  | installed bench        |                              | bench/run --quick: that every benchmark runs, not how fast
 		hospitals  | slow  | installed              |                              | scripts/demo with the hospital example
-		chaos      | slow  | installed http         |                              | 10 runs of sessions while processes die, disks fill and the network fails
-		http       | slow  | installed http         |                              | scripts/demo --http --kill, and the same model as without
 		kill       | slow  | installed              |                              | scripts/demo --kill
 		fuzz       | slow  | slow                   | test/fuzz/*_fuzz.c           | what reads bytes from outside, under libFuzzer, a minute each
 		torch      | slow  | installed torch        |                              | scripts/demo with the PyTorch trainer, and its drift
@@ -61,12 +61,8 @@ parts_table() {
 server_tests=$(printf 'test/t/%s.pl ' 010_worker_lifecycle 013_standby 020_round_close 021_crash 025_dump_restore \
 	029_parallel 041_aggregation_crash 050_islands 073_webhooks 080_privacy 091_secagg_islands)
 
-# TAP tests that repeat a computation across sizes, processes and crashes. They take most of the part's time, so --ci
-# leaves them to --all.
-long_tests="014|015|022|025|029|030|031|040|041|042|043|044|045|046|048|081"
-
-# ci_tests: the other TAP tests.
-ci_tests() { (cd "$top" && printf '%s\n' test/t/*.pl | grep -vE "/($long_tests)_" | tr '\n' ' '); }
+# Files of python/tests that the part examples runs instead of the part python.
+slow_python_tests=(test_examples.py test_embedded.py test_hub_models.py)
 
 declare -A when_of=() needs_of=() files_of=() what_of=()
 all_parts=()

@@ -34,7 +34,7 @@ copy_release() (
 	if [ ! -d "$cached" ]; then
 		# An interrupted build must not look like a complete one.
 		rm -rf "$cached.partial"
-		git -C "$top" archive "$1" | install_below "$cached.partial" 8>&-
+		git -C "$top" -c safe.directory='*' archive "$1" | install_below "$cached.partial" 8>&-
 		mv "$cached.partial" "$cached"
 	fi
 	touch "$cached"
@@ -50,7 +50,7 @@ build_release() {
 	while read -r version commit; do
 		dir=${FEDERATED_RELEASES:-$1}/$version
 		if [ ! -e "$dir/bin" ]; then
-			git -C "$top" cat-file -e "$commit^{commit}" 2>/dev/null || continue
+			git -C "$top" -c safe.directory='*' cat-file -e "$commit^{commit}" 2>/dev/null || continue
 			rm -rf "$dir"
 			copy_release "$commit" "$dir"
 			ln -s ".$("$PG_CONFIG" --bindir)" "$dir/bin"
@@ -71,12 +71,13 @@ make_package_python() {
 
 # use_release DIR: exports FEDERATED_RELEASES, unless there are none, and FEDERATED_PYTHON.
 use_release() {
+	local dir=${FEDERATED_RELEASES:-$1} version
 	export FEDERATED_PYTHON=$1.python/bin/python
-	if [ -d "${FEDERATED_RELEASES:-$1}" ]; then
-		export FEDERATED_RELEASES=${FEDERATED_RELEASES:-$1}
-	else
-		printf '# figure: tests that need a released version are skipped: it is built from the history of a full git clone\n'
-	fi
+	if [ -d "$dir" ]; then export FEDERATED_RELEASES=$dir; fi
+	# The tests loop over the releases that are present, and would not notice a missing one.
+	while read -r version _; do
+		[ -e "$dir/$version/bin" ] || skip "release $version is not in the history of this git clone"
+	done <<<"$releases"
 }
 
 # major_of PG_CONFIG

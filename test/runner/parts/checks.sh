@@ -8,6 +8,16 @@ scripts_of() {
 	(cd "$top" && grep -rlEI --exclude-dir={.git,build,dist,node_modules,tmp_check} "^#!.*\\<$1\\>" .)
 }
 
+lint_workflows() {
+	local actionlint
+	actionlint=$(find_program actionlint)
+	if [ -z "$actionlint" ]; then
+		skip "actionlint could not be installed with micromamba"
+		return
+	fi
+	"$actionlint" "$top"/.github/workflows/*.yml
+}
+
 # Shell scripts and Python. The package in python/ has its own part, and so have the dashboard and its tests.
 part_lint() {
 	local status=0 kept shell python test
@@ -17,6 +27,8 @@ part_lint() {
 	cd "$top" || return
 	scripts/check-versions || status=$?
 	scripts/check-wording || status=$?
+	scripts/check-ci-coverage || status=$?
+	lint_workflows || status=$?
 	for test in test/scripts/*; do "$test" || status=$?; done
 	shellcheck -x -S warning "${shell[@]}" || status=$?
 	"$kept/bin/ruff" check --no-cache . "${python[@]}" || status=$?

@@ -39,7 +39,11 @@ part_quality() {
 part_bench() {
 	local status=0 names data=()
 	mapfile -t names < <("$top/bench/run" --list)
-	if [ -d "${FEDERATED_DATA:-}/adult" ]; then names+=(devices) data=(--data "$FEDERATED_DATA"); fi
+	if [ -d "${FEDERATED_DATA:-}/adult" ]; then
+		names+=(devices) data=(--data "$FEDERATED_DATA")
+	else
+		skip "the benchmark devices needs the folder adult in FEDERATED_DATA"
+	fi
 	"$top/bench/run" "${names[@]}" "${data[@]}" --quick --results "$work/bench" || status=$?
 	/usr/bin/python3 -B "$top/bench/lib/check.py" "$work/bench" "${names[@]}" || status=$?
 	return "$status"

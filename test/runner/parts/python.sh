@@ -10,7 +10,8 @@ keep_environment() {
 	if [ -z "$OLLAMA" ] || [ -z "$LLAMA_SERVER" ]; then
 		printf '# figure: not all was tried with Ollama and llama.cpp, which come with micromamba\n'
 	fi
-	export OLLAMA LLAMA_SERVER
+	# report_skips reads pytest's reasons for skipping.
+	export OLLAMA LLAMA_SERVER PYTEST_ADDOPTS="-rsfE ${PYTEST_ADDOPTS:-}"
 	unset PYTHONDONTWRITEBYTECODE
 	export PYTHONPYCACHEPREFIX=$kept/bytecode FEDERATED_TREE=$top FLWR_TELEMETRY_ENABLED=0
 }
@@ -48,8 +49,7 @@ part_python() {
 		test_modules "$@"
 		return
 	fi
-	# The part examples has the two files that are left out.
-	test_package "$dir" --numprocesses 2 --dist loadfile --ignore test_examples.py --ignore test_hub_models.py
+	test_package "$dir" --numprocesses 2 --dist loadfile "${slow_python_tests[@]/#/--ignore=}"
 	cd "$top/python" || return
 	"$kept/bin/mypy" --cache-dir="$kept/mypy"
 	MYPYPATH=$top/python:$top/bench "$kept/bin/mypy" --cache-dir="$kept/mypy" --follow-imports=silent --ignore-missing-imports \
@@ -67,7 +67,7 @@ part_sites() {
 
 part_examples() {
 	local dir=$work/examples
-	FEDERATED_TEST_SLOW=1 test_package "$dir" -rP test_examples.py test_embedded.py test_hub_models.py
+	FEDERATED_TEST_SLOW=1 test_package "$dir" -rsP "${slow_python_tests[@]}"
 	# The part "python" has the newest Flower; this is the oldest that the package supports.
 	"$kept/bin/pip" install --quiet --target "$dir/oldest" flwr==1.21.0 2>&1
 	PYTHONPATH=$dir/oldest ../bin/python -m pytest -p no:cacheprovider test_flower.py

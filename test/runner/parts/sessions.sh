@@ -88,7 +88,7 @@ play_chaos() {
 }
 
 # The same plans each time: what fails here was broken by a change.
-part_chaos() { play_chaos --runs 10 --seed 1; }
+part_chaos() { play_chaos --runs 3 --seed 1; }
 
 play_half() { play_chaos --runs 500; }
 

@@ -57,8 +57,12 @@ part_bare() {
 }
 
 part_trial() {
-	if [ "$(id -u)" != 0 ] || [ ! -d "${FEDERATED_DATA:-}/heart" ] || ! command -v micromamba >/dev/null; then
-		skip "a trial in three network namespaces: needs root, micromamba, and the folder heart in FEDERATED_DATA"
+	local missing=
+	[ -d "${FEDERATED_DATA:-}/heart" ] || missing+=", the folder heart in FEDERATED_DATA"
+	command -v micromamba >/dev/null || missing+=", micromamba"
+	is_root || missing+=", root"
+	if [ -n "$missing" ]; then
+		skip "a trial in three network namespaces needs${missing#,}"
 		return
 	fi
 	keep_environment
