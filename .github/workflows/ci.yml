@@ -34,8 +34,8 @@ jobs:
         env:
           SELECTION: ${{ inputs.selection || '--ci' }}
         run: |
-          parts=$(scripts/test "$SELECTION" --dry-run | jq --raw-input . | jq --slurp --compact-output .)
-          echo "parts=$parts" >>"$GITHUB_OUTPUT"
+          parts=$(scripts/test "$SELECTION" --dry-run)
+          jq --null-input --raw-output --arg parts "$parts" '"parts=\($parts | split("\n"))"' >>"$GITHUB_OUTPUT"
 
   test:
     needs: list

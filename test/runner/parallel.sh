@@ -15,7 +15,7 @@ run_part() {
 	set -e
 	count_tests "$log" "$status" >"$logs/$name.counts"
 	read -r passed failed skipped <"$logs/$name.counts"
-	printf '%-10s %4d passed, %d failed, %d skipped  (%d s)\n' "$name" "$passed" "$failed" "$skipped" $((SECONDS - start))
+	printf '%-12s %4d passed, %d failed, %d skipped  (%d s)\n' "$name" "$passed" "$failed" "$skipped" $((SECONDS - start))
 	if [ "$failed" != 0 ]; then
 		tail -n 60 "$log" | sed 's/^/    | /'
 	else

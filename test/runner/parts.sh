@@ -13,6 +13,7 @@ parts_table() {
 		tap        | quick | installed http         | test/t/*.pl                  | whole servers: crashes, restores, standbys, real Islands
 		python     | ci    | installed http torch   | python/tests/test_*.py       | the Python package, installed from the tree: types, style, simulations on real servers
 		versions   | ci    | installed              |                              | warnings as errors, pg_regress and isolation specs on the newest PostgreSQL version of conda-forge (FEDERATED_POSTGRES_VERSIONS), where micromamba is installed
+		quality    | ci    | installed bench torch  |                              | bench/run quality --quick: the recipe table on the public data sets in FEDERATED_DATA
 		unit       | quick |                        | test/unit/*_test.c           | C functions of src/core, also with sanitizers
 		client     | quick |                        | client/test/*_test.c         | the client library
 		secagg     | quick | installed              | test/secagg/test_*.py        | secure aggregation: the server against scripted Islands
@@ -36,7 +37,7 @@ parts_table() {
 		dashboard  | ci    | browser                | http/dashboard/test/*.test.ts | the dashboard: its build and its own tests; eslint and tsc, also of the tests in Chromium
 		setup      | ci    | http                   |                              | federated-setup in a temporary folder, with mocks for systemd, PostgreSQL and nginx
 		citus      | ci    | installed              | test/citus/*.pl              | models on several nodes: the same bytes, crashes; where Citus is installed
-		quality    | slow  | installed bench torch  |                              | bench/run quality --quick: the recipes' models on the public data sets in FEDERATED_DATA
+		slow-quality | slow | installed bench torch |                              | the part quality, also with texts and images
 		bench      | slow  | installed bench        |                              | bench/run --quick: that every benchmark runs, not how fast
 		hospitals  | slow  | installed              |                              | scripts/demo with the hospital example
 		kill       | slow  | installed              |                              | scripts/demo --kill
@@ -96,7 +97,7 @@ list_parts() {
 			slow) printf 'with --all:\n' ;;
 		esac
 		for name in $(parts_of "$when"); do
-			printf '%-10s %s\n' "$name" "${what_of[$name]}"
+			printf '%-12s %s\n' "$name" "${what_of[$name]}"
 		done
 	done
 }

@@ -25,7 +25,8 @@ CORE_SRC := $(wildcard $(ROOT)/src/core/*.c $(ROOT)/src/core/kernels/*.c \
 CORE_OBJ := $(notdir $(CORE_SRC:.c=.o))
 
 CPPFLAGS += -I$(ROOT)/src -I. $(shell $(PKG_CONFIG) --cflags cmocka jansson libcrypto)
-CFLAGS   ?= -O2 -g
+# Line numbers are enough for reports, and full debug information almost doubles the time to compile the kernels.
+CFLAGS   ?= -O2 -g1
 WARNINGS := -std=gnu11 -Wall -Wextra -Werror -Wvla -Wdeclaration-after-statement
 LDLIBS   := $(shell $(PKG_CONFIG) --libs cmocka jansson libcrypto) -lm
 

@@ -27,12 +27,23 @@ part_arm() {
 }
 
 # The short form of the benchmark of model quality, with its required figures as tests.
-part_quality() {
+part_slow-quality() {
 	if [ -z "${FEDERATED_DATA:-}" ]; then
 		skip "model quality: FEDERATED_DATA names no folder with the data sets that bench/run quality lists"
 		return
 	fi
-	"$top/bench/run" quality --quick --data "$FEDERATED_DATA" --results "$work/quality"
+	"$top/bench/run" quality --quick --data "$FEDERATED_DATA" --results "$(mktemp -d)"
+}
+
+# The same for the tables alone, which need no pretrained model. The benchmark runs every data set that it finds, so it
+# gets a folder without the others, and their skips are not reported.
+part_quality() {
+	local name data=${FEDERATED_DATA:+$work/tables}
+	if [ -n "$data" ]; then
+		mkdir "$data"
+		for name in heart adult concrete; do ln -s "$(realpath -m "$FEDERATED_DATA/$name")" "$data/$name"; done
+	fi
+	FEDERATED_DATA=$data part_slow-quality | sed -E '/^1\.\.0 # SKIP (banking77|blood-cells):/d'
 }
 
 # Each benchmark is a test: that it runs and writes ratios with aims.
