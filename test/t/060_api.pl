@@ -171,6 +171,7 @@ my %function = (
 	invite_site => [ 404, { workload_id => 0, host_id => 'x' }, 'admin', 'creator' ],
 	invitation => [ 404, { code => 'x' }, 'nobody' ],
 	invitation_authority => [ 200, { place => $digest }, 'nobody' ],
+	coordinator_proof => [ 200, { jti => $unknown, nonce => $digest }, 'nobody' ],
 	issue_token => [ 400, { subject => 'x', role => 'superuser' }, 'admin' ],
 	revoke_token => [ 404, { jti => $unknown }, 'admin' ],
 	rotate_token_secret => [ 200, {}, 'admin' ],

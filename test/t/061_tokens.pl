@@ -4,7 +4,7 @@
 use strict;
 use warnings;
 
-use Digest::SHA qw(hmac_sha256 hmac_sha512);
+use Digest::SHA qw(hmac_sha256 hmac_sha256_hex hmac_sha512 sha256);
 use FederatedTest;
 use FederatedTest::Http;
 use JSON::PP;
@@ -101,6 +101,28 @@ is($http->bearer($_)->post('heartbeat', {})->{status}, 401, 'neither is accepted
 is($http->client('island-2', 'island')->post('heartbeat', {})->{json}{host_id}, 'island-2', 'others are');
 is($http->bearer($island)->post('renew_token', {})->{status}, 401, 'a revoked one is not renewed');
 
+# The coordinator proves that it issued an Island's token
+
+my $nonce = 'aB' x 32;
+sub proof { return $http->anybody->post('coordinator_proof', { jti => claims($_[0])->{jti}, nonce => $_[1] // $nonce }) }
+sub proves { return is_deeply(proof($_[0])->{json}, { url => undef, ca => undef, mac => hmac_sha256_hex("coordinator\n$nonce\n\n", sha256($_[0])) }, $_[1]) }
+my $own = $http->token('island-2', 'island');
+proves($own, 'the proof is keyed by the token');
+proves($renewed, 'also by a renewed and revoked one');
+is(proof($token)->{content}, 'null', 'but not by the token of a user');
+is(proof($own, $_)->{status}, 400, 'a nonce is 64 hexadecimal digits') for 'ab', "$nonce\n", "$nonce\nhttps://elsewhere";
+my $jti = claims($own)->{jti};
+is_deeply(
+	$json->decode($fed->sql(qq{SET federated.public_url = 'https://new.example'; SET federated.public_ca = E'-----BEGIN CERTIFICATE-----\\nB\\n';
+							   SELECT federated.coordinator_proof('$jti', '$nonce')})),
+	{ url => 'https://new.example', ca => "-----BEGIN CERTIFICATE-----\nB\n", mac => hmac_sha256_hex("coordinator\n$nonce\nhttps://new.example\n-----BEGIN CERTIFICATE-----\nB\n", sha256($own)) },
+	'it covers the address and the CA');
+is($fed->sql(qq{BEGIN; UPDATE federated.token_secrets SET created_at = now() + '1 hour';
+				SELECT federated.coordinator_proof('$jti', '$nonce') IS NULL; ROLLBACK}), 't', 'a newer secret with the same id, as after a restore, gives none');
+my $brief = $admin->post('issue_token', { subject => 'island-2', role => 'island', ttl => '1.6 seconds' })->{json}{token};
+$fed->wait_for(qq{expires_at < now() FROM federated.tokens WHERE jti = '@{[ claims($brief)->{jti} ]}'});
+proves($brief, 'an expired token still has a proof');
+
 # Nobody acts for another host
 
 my $session = $fed->start_session($fed->new_workload, 1);
@@ -169,9 +191,11 @@ sub wait_for_key
 }
 ok(wait_for_key($fresh), 'PostgREST learns of it by itself');
 is(status($token), 200, 'what was signed before still counts');
+proves($own, 'and keeps its proof');
 $fed->sql('SELECT federated_rotate_token_secret(keep_old => false)');
 ok(wait_for_key($http->token('dave', 'creator')), 'it learns of a rotation that keeps nothing');
 is(status($_), 401, 'which ends what was signed before') for $token, $fresh;
+is(proof($own)->{content}, 'null', 'and its proof');
 
 # A token that nobody has is in no list and no log
 

@@ -75,6 +75,8 @@ my $enrolled = enroll('mine');
 is($enrolled->{status}, 201, 'an Island enrolls');
 is(enroll('mine')->{json}{token}, $enrolled->{json}{token}, 'and gets the same token again if the response was lost');
 is(enroll('other')->{status}, 401, 'but only with the same key');
+like($site->curl(undef, '/api/v1/federated/rpc/coordinator_proof', '-d', sprintf('{"jti": "%s", "nonce": "%s"}', $enrolled->{json}{jti}, '0' x 64))->{json}{mac},
+	qr/^[0-9a-f]{64}$/, 'it gets the proof of the coordinator without a token');
 
 my $configuration = slurp_file("$site->{dir}/nginx-site.conf");
 my @read = split ' ', $fed->sql(q{SELECT string_agg(DISTINCT lower(m[1]), ' ') FROM pg_proc, regexp_matches(prosrc, '(X-Federated(?:-\w+)+)', 'gi') m});

@@ -9,6 +9,7 @@ use lib "$FindBin::RealBin/lib";
 
 use Catalogue qw(catalogue differences);
 use Consortium;
+use Digest::SHA qw(hmac_sha256_hex sha256);
 use FederatedTest::Connection;
 use FederatedTest::Http;
 use FederatedTest::Processes;
@@ -164,6 +165,9 @@ sub use_tokens
 	my $http = FederatedTest::Http->new($fed);
 	is($http->bearer($old->{tokens}{alice})->list('sessions')->{status}, 200, "$from: a token counts");
 	is($http->bearer($old->{tokens}{'island-1'})->post('heartbeat', {})->{json}{host_id}, 'island-1', "$from: and so does an Island's");
+	my ($jti, $nonce) = ($fed->sql(q{SELECT jti FROM federated.tokens WHERE host_id = 'island-1'}), '0' x 64);
+	is($http->anybody->post('coordinator_proof', { jti => $jti, nonce => $nonce })->{json}{mac},
+		hmac_sha256_hex("coordinator\n$nonce\n\n", sha256($old->{tokens}{'island-1'})), "$from: the coordinator can prove that it issued it");
 	is($http->bearer($old->{tokens}{invitation})->post('enroll', {})->{status}, 201, "$from: and an invitation");
 	like($old->receive_webhook, qr/"event" : "session_paused"/, "$from: an event that waited is sent, signed with the secret of then");
 	$http->stop;

@@ -212,6 +212,36 @@ COMMENT ON FUNCTION @extschema@.federated_rotate_token_secret(boolean) IS
 	'Sign new tokens with a new secret. Older tokens stay valid until they expire, unless keep_old is false';
 GRANT EXECUTE ON FUNCTION @extschema@.federated_rotate_token_secret(boolean) TO federated_admin;
 
+-- An Island asks this of a new address before it sends its token there. The HMAC covers the coordinator's own address
+-- and CA, so a server that relays the request cannot pass for the coordinator.
+CREATE OR REPLACE FUNCTION federated.coordinator_proof(jti uuid, nonce text) RETURNS json
+LANGUAGE plpgsql STABLE SECURITY DEFINER
+SET search_path = pg_catalog, pg_temp
+AS $$
+DECLARE
+	url CONSTANT text := federated.public_address() ->> 'url';
+	ca CONSTANT text := federated.public_address() ->> 'ca';
+BEGIN
+	PERFORM federated.require_argument('jti', jti);
+	PERFORM federated.require_argument('nonce', nonce);
+	IF nonce !~ '^[0-9A-Fa-f]{64}$' THEN
+		RAISE EXCEPTION USING
+			ERRCODE = 'invalid_parameter_value',
+			MESSAGE = 'argument "nonce" is not valid',
+			DETAIL = 'It must be 64 hexadecimal digits.';
+	END IF;
+	RETURN (
+		SELECT json_build_object('url', url, 'ca', ca, 'mac', encode(federated.sign(
+			format(E'coordinator\n%s\n%s\n%s', nonce, url, ca), sha256(convert_to(federated.token_text(t), 'UTF8'))), 'hex'))
+		FROM federated.tokens t JOIN federated.token_secrets s ON s.id = t.secret_id
+		-- After a restore from a dump, a newer secret has the same id. The minute allows for a concurrent rotation.
+		WHERE t.jti = coordinator_proof.jti AND t.role = 'federated_island' AND s.created_at < t.issued_at + interval '1 minute');
+END
+$$;
+COMMENT ON FUNCTION federated.coordinator_proof(uuid, text) IS
+	'Return the public address and CA, with an HMAC keyed by the digest of an Island''s token; NULL if that token or its secret is unknown';
+GRANT EXECUTE ON FUNCTION federated.coordinator_proof(uuid, text) TO federated_anonymous;
+
 -- The caller's own token
 
 CREATE OR REPLACE FUNCTION federated.caller_jti() RETURNS uuid

@@ -60,6 +60,10 @@ SELECT federated.define_endpoint('invitation_authority', 'place text', 'json', '
 	'Return the private CA certificate of an invitation, with an HMAC keyed by the invitation code', $$
 	RETURN federated.invitation_authority(place);$$);
 
+SELECT federated.define_endpoint('coordinator_proof', 'jti uuid, nonce text', 'json', 'VOLATILE', '{anonymous}',
+	'Prove to an Island that this coordinator issued its token. Returns url, ca and mac, or null for an unknown token', $$
+	RETURN federated.coordinator_proof(jti, nonce);$$);
+
 SELECT federated.define_endpoint('issue_token', 'subject text, role text, ttl interval DEFAULT ''30 days''', 'json', 'VOLATILE', '{admin}',
 	'Issue a token for a user (role admin, creator, viewer or auditor) or an Island (role island). Responds with 201', $$
 	DECLARE
