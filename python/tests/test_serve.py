@@ -145,6 +145,14 @@ def test_a_code_works_once(trial: Trial) -> None:
         home.coordinator()
 
 
+def test_a_new_code_replaces_a_lost_key_once(trial: Trial) -> None:
+    for key in (b"a" * 32, b"b" * 32):
+        site = enroll(trial, invite(trial, "forgetful")).coordinator()
+        site.tell("enroll_identity", host_id="forgetful", identity_pk=key)
+        with pytest.raises(FederatedError, match="already has a different identity key.*new invitation code"):
+            site.tell("enroll_identity", host_id="forgetful", identity_pk=b"c" * 32)
+
+
 def test_a_code_expires(trial: Trial) -> None:
     code = sql(trial, "SELECT federated_trial.invite(1, 'late', '1 second')")
     until(lambda: sql(trial, "SELECT bool_and(rolvaliduntil < now()) FROM pg_roles WHERE rolvaliduntil < now() + '1h'"))

@@ -1,1 +1,2 @@
 -- After 0.4.0: changes of tables, and functions whose name, arguments or result changed.
+ALTER TABLE federated.island_identities ADD COLUMN replaceable boolean NOT NULL DEFAULT false;

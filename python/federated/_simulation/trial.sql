@@ -112,6 +112,7 @@ BEGIN
 	PERFORM federated.note_login(role);
 	UPDATE federated.islands i SET role_name = federated.login_name(role), capabilities = redeem.capabilities, revision = i.revision + 1
 	WHERE i.host_id = used.host_id;
+	PERFORM federated.allow_new_identity(used.host_id);
 	PERFORM federated.log_event(NULL, 'island_enrolled', jsonb_build_object('host_id', used.host_id, 'jti', used.jti));
 	PERFORM federated.make_durable();
 END

@@ -369,6 +369,7 @@ BEGIN
 	FROM federated.invitations i JOIN federated.workloads w ON w.id = i.workload_id WHERE i.jti = invitation.jti;
 	UPDATE federated.islands i SET capabilities = coalesce(enroll.capabilities, federated.full_capabilities(i)), revision = i.revision + 1
 	WHERE i.host_id = invitation.host_id RETURNING * INTO STRICT island;
+	PERFORM federated.allow_new_identity(island.host_id) FROM federated.invitations i WHERE i.jti = invitation.jti;
 	issued := federated.add_token(island.host_id, 'federated_island', island.host_id, interval '90 days', invitation.jti);
 	PERFORM federated.log_event(NULL, 'island_enrolled', jsonb_build_object('host_id', island.host_id, 'jti', issued.jti));
 	RETURN federated.token_document(issued);

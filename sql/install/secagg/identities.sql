@@ -20,6 +20,16 @@ END
 $$;
 COMMENT ON FUNCTION federated.require_bytes(text, bytea, integer) IS 'Refuse (22004, 22023) what is not so many bytes';
 
+-- A site that lost its folder comes back with a new key. The other Islands still verify that key themselves.
+CREATE OR REPLACE FUNCTION federated.allow_new_identity(host_id text) RETURNS void
+LANGUAGE sql VOLATILE
+SET search_path = pg_catalog, pg_temp
+AS $$
+	UPDATE federated.island_identities d SET replaceable = true
+	FROM federated.islands i WHERE i.id = d.island_id AND i.host_id = allow_new_identity.host_id
+$$;
+COMMENT ON FUNCTION federated.allow_new_identity(text) IS 'Let an Island that has redeemed an invitation code replace its identity key once';
+
 CREATE OR REPLACE FUNCTION @extschema@.federated_enroll_identity(host_id text, identity_pk bytea,
 																 replace boolean DEFAULT false) RETURNS void
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
@@ -29,24 +39,27 @@ AS $$
 DECLARE
 	island federated.islands;
 	known bytea;
+	may_replace boolean;
 BEGIN
-	-- An Island brings its first key itself. Another one is for an administrator to admit.
+	-- An Island brings its first key itself. Another one needs an administrator or a new invitation code.
 	IF replace OR (SELECT i.id FROM federated.islands i WHERE i.host_id = federated_enroll_identity.host_id AND i.id = federated.reading_island()) IS NULL THEN
 		PERFORM federated.require_role('federated_admin', 'enroll an identity key');
 	END IF;
 	PERFORM federated.require_bytes('identity_pk', federated_enroll_identity.identity_pk, 32);
 	PERFORM federated.require_argument('replace', replace);
 	island := federated.get_island(federated_enroll_identity.host_id);
-	SELECT i.identity_pk INTO known FROM federated.island_identities i WHERE i.island_id = island.id FOR UPDATE;
+	SELECT i.identity_pk, replace OR (i.replaceable AND i.island_id IS NOT DISTINCT FROM federated.reading_island()) INTO known, may_replace
+	FROM federated.island_identities i WHERE i.island_id = island.id FOR UPDATE;
+	UPDATE federated.island_identities i SET replaceable = false WHERE i.island_id = island.id AND i.replaceable AND may_replace;
 	IF known = federated_enroll_identity.identity_pk THEN
 		RETURN;
-	ELSIF known IS NOT NULL AND NOT replace THEN
+	ELSIF known IS NOT NULL AND NOT may_replace THEN
 		RAISE EXCEPTION USING
 			ERRCODE = 'unique_violation',
 			MESSAGE = format('Island "%s" already has a different identity key', island.host_id),
 			DETAIL = format('Its key is %s.', encode(known, 'hex')),
-			HINT = 'If the Island really has a new key, call again with replace => true. The other Islands must then'
-				' verify the new key.';
+			HINT = 'A site that lost its key joins again with a new invitation code, and then all sites run "fed keys". An'
+				' administrator can also call this function with replace => true.';
 	ELSIF EXISTS (SELECT FROM federated.island_identities i
 				  WHERE i.identity_pk = federated_enroll_identity.identity_pk AND i.island_id <> island.id) THEN
 		RAISE EXCEPTION USING
@@ -64,7 +77,8 @@ BEGIN
 END
 $$;
 COMMENT ON FUNCTION @extschema@.federated_enroll_identity(text, bytea, boolean) IS
-	'Enroll an Island''s public identity key (32 bytes) for secure aggregation. An Island may enroll its own first key. replace allows replacing an existing key';
+	'Enroll an Island''s public identity key (32 bytes) for secure aggregation. An Island may enroll its own first key, and a new one'
+	' after each invitation code that it redeems. replace allows replacing an existing key';
 GRANT EXECUTE ON FUNCTION @extschema@.federated_enroll_identity(text, bytea, boolean) TO federated_admin, federated_island;
 
 -- An Island learns them in each round anyway.

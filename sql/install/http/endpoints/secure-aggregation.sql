@@ -1,7 +1,7 @@
 -- Endpoints: secure aggregation.
 
 SELECT federated.define_endpoint('enroll_identity', 'host_id text, identity_pk bytea, replace boolean DEFAULT false', 'json', 'VOLATILE',
-	'{admin,island}', 'Enroll an Island''s public identity key. An Island may enroll its own first key. replace allows'
+	'{admin,island}', 'Enroll an Island''s public identity key. An Island may enroll its own first key, and a new one after an invitation code. replace allows'
 		' replacing an existing key', $$
 	PERFORM @extschema@.federated_enroll_identity(host_id, identity_pk, replace);
 	RETURN json_build_object('status', 'enrolled');$$);
