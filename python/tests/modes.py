@@ -135,13 +135,18 @@ MODES = [
     Mode(
         "join",
         f"{JOIN} --yes",
-        {**SITE_DATA, "--dry-run": "You have not joined", "--background": "as a service", "--resume site": REFUSED},
+        {
+            **SITE_DATA,
+            **all_of(REFUSED, "--resume site", "--accept-changes"),
+            "--dry-run": "You have not joined",
+            "--background": "as a service",
+        },
         prepare=INVITE,
     ),
     Mode(
         "join",
         f"{JOIN} --dry-run",
-        {**SITE_DATA, **all_of(IGNORED, "--yes", "--background"), "--resume site": REFUSED},
+        {**SITE_DATA, **all_of(IGNORED, "--yes", "--background", "--accept-changes"), "--resume site": REFUSED},
         prepare=INVITE,
     ),
     Mode(
@@ -149,7 +154,9 @@ MODES = [
         "--resume site",
         {
             **all_of("python/tests/test_site.py", "--answer a=b", "--map a:1=2", "--ca-file f", "--policy f"),
-            **all_of("python/tests/test_site.py", "--recipe r", "--code-file f", "--dry-run", "--yes"),
+            **all_of(
+                "python/tests/test_site.py", "--recipe r", "--code-file f", "--dry-run", "--yes", "--accept-changes"
+            ),
             **all_of("python/tests/test_consent.py", "--max-epochs 7", "--require noise"),
             **{option: SITE_DATA[option] for option in ("--group colour", "--use tuned", "--compare no")},
             **all_of("python/tests/test_hospitals.py", "--max-epsilon 5", "--dataset ward"),

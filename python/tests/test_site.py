@@ -321,6 +321,27 @@ def test_resume_applies_or_refuses_each_option(joined: Clinic, tmp_path: Path) -
     assert (home.settings["policy"], home.settings["answers"]) == (str(policy), {"map:ill:y": "yes"})
 
 
+def test_yes_accepts_changes_unless_the_site_joined_with_0_3_0(joined: Clinic) -> None:
+    resume, file = ["join", "--resume", joined.name], joined.home.folder / "settings.json"
+    joined.redefine(dose={"unit": "g"})
+    assert 'dose, unit: from "mg" to "g"' in joined.fed(*resume, "--yes")
+    assert 'dose, unit: from "mg" to "g"' in joined.events("agreed")[-1]["changes"][0]
+
+    kept = ("url", "workload", "training", "file", "answers", "policy")
+    file.write_text(json.dumps({key: json.loads(file.read_text())[key] for key in kept}))
+    assert "started" in joined.fed(*resume, "--yes")
+    # The setting outlasts a consent to a change, and a new invitation.
+    for unit in ("kg", "t", "mg"):
+        joined.redefine(dose={"unit": unit})
+        before = json.loads(file.read_text())["training"]
+        assert "add --accept-changes" in joined.fed(*resume, "--yes", status=1)
+        assert json.loads(file.read_text())["training"] == before
+        assert "started" in joined.fed(*resume, "--accept-changes")
+        assert f'to "{unit}"' in joined.events("agreed")[-1]["changes"][0]
+        if unit == "t":
+            joined.fed("join", *joined.invitation(), "--yes")
+
+
 def test_a_moved_or_new_file(joined: Clinic, tmp_path: Path) -> None:
     resume, home = ["join", "--resume", joined.name], joined.home
     moved = joined.file.rename(tmp_path / "moved.csv")

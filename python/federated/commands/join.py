@@ -40,6 +40,7 @@ def parser() -> Parser:
     add("file", nargs="?", type=Path, help="CSV, Excel, JSON, JSON Lines, an SQL query (.sql), or a folder of images")
     add("--dry-run", "--rehearse", action="store_true", help="show what would be trained and sent, and exit")
     add("--yes", action="store_true", help="consent without being asked, for scripts")
+    add("--accept-changes", action="store_true", help="with --resume: consent to any change without being asked")
     add("--background", action="store_true", help="run as a service that restarts after a reboot")
     add_answers(found)
     add_maps(found, "replace values in your file, such as ill:WAHR=yes")
@@ -93,7 +94,10 @@ def command(arguments: list[str]) -> int:
     asked = parser()
     options = asked.parse_args(arguments)
     if options.dry_run:
-        warn_ignored(options, "in a dry run", "--background", "--yes")
+        warn_ignored(options, "in a dry run", "--background", "--yes", "--accept-changes")
+    elif options.resume is None and options.accept_changes:
+        asked.error("--accept-changes needs --resume; to join without being asked, use --yes")
+    options.yes |= options.accept_changes
     if options.resume is not None:
         if options.file is not None or options.code_file is not None:
             asked.error("--resume cannot be used with ADDRESS or --code-file; to use a new invitation, omit --resume")
@@ -158,6 +162,8 @@ def join(options: argparse.Namespace) -> int:
 
 def resume(home: Home, options: argparse.Namespace) -> int:
     saved = home.settings
+    # In version 0.3.0, which had no salt, --resume ignored --yes.
+    yes_accepts = saved.get("yes_accepts_changes", saved.get("split_salt") is not None)
     ignore_ca_file(options, saved["url"])
     site = site_of(home, comparing.with_choices(with_options(saved, options), home, options.compare, options.use))
     if not options.dry_run and not options.background:
@@ -175,7 +181,8 @@ def resume(home: Home, options: argparse.Namespace) -> int:
     if change is None:
         read(site, options)
         change = site.data_change()
-    if change and not (options.dry_run or options.yes or sys.stdin.isatty()):
+    may_agree = options.accept_changes or (yes_accepts if options.yes else sys.stdin.isatty())
+    if change and not (options.dry_run or may_agree):
         site.stop_for_consent(
             change, is_saved=all(site.settings.get(key) == saved.get(key) for key in ("file", "tenants"))
         )
@@ -194,7 +201,7 @@ def resume(home: Home, options: argparse.Namespace) -> int:
     if change or options.file or site.settings != saved or home.state is State.LEFT:
         if not change:
             site.renew_summary()
-        membership.agree(home, site.settings)
+        membership.agree(home, {**site.settings, "yes_accepts_changes": yes_accepts}, change)
     return service.install(home) if options.background else site.run()
 
 

@@ -103,12 +103,13 @@ def redeem_for_login(home: Home, url: str, invitation: Mapping[str, Any], code: 
     home.write(home.login, json.dumps(login))
 
 
-def agree(home: Home, settings: Mapping[str, Any]) -> None:
+def agree(home: Home, settings: Mapping[str, Any], change: str | None = None) -> None:
     """Saves what the owner has agreed to, and takes the Island to JOINED from any state."""
     budget.save_limit(home, settings)
     home.settings = dict(settings)
     home.enter(State.JOINED, leave_pending=None, problem=None)
-    home.record(event="agreed", workload=settings["workload"], file=settings["file"], told=home.shared_summary)
+    facts = {"told": home.shared_summary, **({"changes": [change]} if change else {})}
+    home.record(event="agreed", workload=settings["workload"], file=settings["file"], **facts)
     service.stop_repeating_leave(home)
 
 

@@ -159,7 +159,7 @@ class Site:
                 self.home.enter(State.NEEDS_CONSENT, change)
         raise NeedsConsent(
             f"{self.home.host_id} needs new consent: {change}."
-            f" Review it in a terminal with fed join --resume {self.home.host_id}, or add --yes to agree"
+            f" Review it in a terminal with fed join --resume {self.home.host_id}, or add --accept-changes to agree"
         )
 
     def record_data(self, **facts: Any) -> None:
