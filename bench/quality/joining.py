@@ -12,7 +12,7 @@ import torch
 from federated._comparison.report import comparison
 from federated._comparison.scores import Scores as ExampleScores
 from federated._comparison.training import Alone, recipe_trainer, weights_of
-from federated.models.adapters import module_model
+from federated._models.adapters import module_model
 from federated.recipes import Examples, recipe_of
 
 from quality import datasets

@@ -9,10 +9,10 @@ from typing import Any
 import numpy as np
 import pandas as pd
 import torch
+from federated._results.predictor import Predictor
 from federated._simulation.federation import Federation
 from federated.recipes import Examples, recipe_of
 from federated.recipes.privacy import PrivateTrainer
-from federated.results.predictor import Predictor
 from sklearn.metrics import roc_auc_score
 
 from quality.datasets import Split

@@ -6,9 +6,9 @@ from typing import Any
 
 import numpy as np
 import pandas as pd
+from federated._results.predictor import Predictor
 from federated.recipes import new_training
 from federated.recipes.table.draft import Wishes, draft
-from federated.results.predictor import Predictor
 from sklearn.compose import make_column_transformer
 from sklearn.ensemble import HistGradientBoostingClassifier, HistGradientBoostingRegressor
 from sklearn.impute import SimpleImputer

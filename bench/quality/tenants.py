@@ -27,10 +27,10 @@ import pandas as pd
 import psutil
 import psycopg
 from federated._comparison.training import LocalTask, weights_of
-from federated._simulation.trial import Trial
-from federated.data import Row, Sheet
-from federated.models.adapters import module_model
-from federated.models.model import Arrays
+from federated._data import Row, Sheet
+from federated._models.adapters import module_model
+from federated._models.model import Arrays
+from federated._serve.trial import TrialCoordinator
 from federated.recipes import Examples, describe, new_training, recipe_of
 from psycopg import sql
 
@@ -87,7 +87,7 @@ class Provider:
         self.folder.chmod(0o755)
         with socket.create_server(("127.0.0.1", 0)) as free:
             port = free.getsockname()[1]
-        self.trial = Trial(self.folder / "trial", "127.0.0.1", port, "127.0.0.1")
+        self.trial = TrialCoordinator(self.folder / "trial", "127.0.0.1", port, "127.0.0.1")
         stack.callback(self.trial.close)
         self.admin: Any = stack.enter_context(self.trial.connect())
         self.postmaster = psutil.Process(psutil.Process(self.admin.info.backend_pid).ppid())
@@ -95,7 +95,7 @@ class Provider:
         self.creator: Any = federated.connect(self.trial.user_dsn())
         self.creator.create("bench", training["recipe"], base=training.get("base", {}).get("name"), **training["options"])
         self.tenants, self.peaks = rows["tenant_id"].nunique(), {"memory": 0, "connections": 0}
-        self.creator._way.tell("register_group", host_id="saas", max_islands=self.tenants)
+        self.creator._way.call("register_group", host_id="saas", max_islands=self.tenants)
         (self.folder / "code").write_text(self.creator.invite("bench", "saas"))
         join = ["join", self.trial.address, "rows.sql", "--by", "tenant_id", "--code-file", "code", "--yes", *options]
         where = {"PGHOST": str(self.trial.socket), "PGPORT": str(port), "PGUSER": self.admin.info.user, "PGDATABASE": "app"}

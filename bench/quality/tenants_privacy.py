@@ -9,7 +9,7 @@ import json
 import statistics
 from typing import Any
 
-from federated.results.predictor import Predictor
+from federated._results.predictor import Predictor
 
 from quality import datasets
 from quality.federation import examples_of

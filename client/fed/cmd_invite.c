@@ -47,7 +47,7 @@ invite(FedTransport *t, bool over_http, const char *workload, const char *island
 	return NULL;
 }
 
-/* The same text as python/federated/commands/invite.py. Scripts read only the code, and logs get only the rest. */
+/* The same text as python/federated/_commands/invite.py. Scripts read only the code, and logs get only the rest. */
 static void
 print_message(const char *workload, const char *island, const char *url, const char *code, int64_t max_islands)
 {

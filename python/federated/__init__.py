@@ -12,13 +12,13 @@ __version__ = _version.VERSION
 _PUBLIC = {
     "simulate": "_simulation.simulate",
     "Island": "_island.island",
-    "Task": "_island.task",
+    "Task": "_models.task",
     "connect": "_client.server",
     "Server": "_client.server",
     "Run": "_client.run",
     "Version": "_client.versions",
-    "load": "results.predictor",
-    "Predictor": "results.predictor",
+    "load": "_results.predictor",
+    "Predictor": "_results.predictor",
     "FederatedError": "errors",
     "ModelError": "errors",
     "SessionError": "errors",
@@ -37,18 +37,18 @@ if _typing.TYPE_CHECKING:
     from ._client.server import connect as connect
     from ._client.versions import Version as Version
     from ._island.island import Island as Island
-    from ._island.task import Task as Task
+    from ._models.task import Task as Task
+    from ._results.predictor import Predictor as Predictor
+    from ._results.predictor import load as load
     from ._simulation.simulate import simulate as simulate
     from .errors import FederatedError as FederatedError
     from .errors import ModelError as ModelError
     from .errors import SessionError as SessionError
-    from .results.predictor import Predictor as Predictor
-    from .results.predictor import load as load
 else:
     __all__ = sorted(_PUBLIC)
 
     def __getattr__(name):
-        if name in _MODULES or name in _moved.MOVED:
+        if name in _MODULES or _moved.new_paths(name) is not None:
             return _importlib.import_module(f".{name}", __name__)
         if name in _PUBLIC:
             return getattr(_importlib.import_module(f".{_PUBLIC[name]}", __name__), name)

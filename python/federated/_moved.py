@@ -3,53 +3,79 @@
 from __future__ import annotations
 
 import importlib
+import importlib.util
 import sys
 from collections.abc import Sequence
 from importlib.abc import Loader, MetaPathFinder
 from importlib.machinery import ModuleSpec
-from types import ModuleType
+from types import CodeType, ModuleType
 from typing import TYPE_CHECKING, ClassVar
 
-# A released path, and the modules that now hold its names.
+# These packages, with all their modules, now begin with an underscore.
+MADE_PRIVATE = ("bases", "commands", "data", "models", "results")
+# Any other released path, and the modules that now hold its names.
 MOVED = {
-    "cluster": ["_simulation.cluster"],
-    "coordinator": ["_connections.coordinator"],
-    "display": ["_client.display"],
-    "federation": ["_simulation.federation"],
-    "island": ["_island.island"],
-    "joining": ["site"],
-    "joining.home": ["site.home"],
-    "joining.invitation": ["site.invitation"],
-    "joining.rehearsal": ["site.rehearsal"],
-    "judge": ["_client.judge"],
-    "modules": ["models.adapters", "models.modules"],
-    "run": ["_client.run"],
-    "server": ["_client.server"],
-    "simulation": ["_simulation.simulate"],
-    "sites": ["_simulation.sites"],
-    "tables": ["_client.tables"],
-    "task": ["_island.task"],
-    "trainers": ["models.trainers"],
-    "values": ["_values"],
-    "versions": ["_client.versions"],
-    "web": ["_connections.web"],
-    "worker": ["_island.worker"],
+    "cluster": "_simulation.cluster",
+    "commands.service": "site.service",
+    "coordinator": "_connections.coordinator",
+    "data.grids": "_data.header _data.separated _data.workbooks",
+    "display": "_client.display",
+    "federation": "_simulation.federation",
+    "island": "_island.island",
+    "joining": "",
+    "joining.home": "site.home",
+    "joining.invitation": "site.invitation",
+    "joining.rehearsal": "site.rehearsal",
+    "judge": "_client.judge",
+    "modules": "_models.adapters _models.modules",
+    "run": "_client.run",
+    "server": "_client.server",
+    "simulation": "_simulation.simulate",
+    "sites": "_simulation.sites",
+    "tables": "_tables",
+    "task": "_models.task",
+    "trainers": "_models.trainers",
+    "values": "_values",
+    "versions": "_client.versions",
+    "web": "_connections.web",
+    "worker": "_island.worker",
 }
+# Released names that are different now, by their new module.
+RENAMED = {
+    "_simulation.simulate": {"Site": "SimulatedSite"},
+    "_simulation.sites": {"Site": "SimulatedSite"},
+}
+
+
+def new_paths(old: str) -> list[str] | None:
+    """Return the modules that replace a released path, or None if there was no such path."""
+    if old in MOVED:
+        return MOVED[old].split()
+    is_private_now = old.partition(".")[0] in MADE_PRIVATE and importlib.util.find_spec(f"._{old}", __package__)
+    return [f"_{old}"] if is_private_now else None
 
 
 class MovedModules(MetaPathFinder, Loader):
     def find_spec(self, name: str, path: Sequence[str] | None, target: ModuleType | None = None) -> ModuleSpec | None:
-        package, _, inner = name.partition(".")
-        return ModuleSpec(name, self) if package == __package__ and inner in MOVED else None
+        package, _, old = name.partition(".")
+        new = new_paths(old) if package == __package__ else None
+        return None if new is None else ModuleSpec(name, self, loader_state=new, is_package=not new)
 
     def exec_module(self, module: ModuleType) -> None:
-        places = [importlib.import_module(f".{new}", __package__) for new in MOVED[module.__name__.partition(".")[2]]]
-        if len(places) == 1:
-            # The same module object, so that patching a constant through the old path still takes effect.
-            sys.modules[module.__name__] = places[0]
-            return
-        for place in places:
-            vars(module).update({name: value for name, value in vars(place).items() if not name.startswith("__")})
+        assert module.__spec__ is not None
+        for path in (paths := module.__spec__.loader_state):
+            new = importlib.import_module(f".{path}", __package__)
+            vars(new).update({old: getattr(new, name) for old, name in RENAMED.get(path, {}).items()})
+            if len(paths) == 1:
+                # The same module object, so that patching a constant through the old path still takes effect.
+                sys.modules[module.__name__] = new
+            else:
+                vars(module).update({name: value for name, value in vars(new).items() if not name.startswith("__")})
+
+    def get_code(self, name: str) -> CodeType:
+        """Serve `python -m`, which the systemd units of released versions use."""
+        new = f"{__package__}.{(new_paths(name.partition('.')[2]) or [])[0]}"
+        return compile(f"import runpy; runpy.run_module({new!r}, run_name='__main__')", name, "exec")
 
 
 def install() -> None:

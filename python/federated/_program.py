@@ -5,13 +5,10 @@ from __future__ import annotations
 import os
 import re
 import subprocess
-import sys
 from pathlib import Path
 
 from psycopg.conninfo import conninfo_to_dict, make_conninfo
 
-from .commands import find
-from .commands import run as run_command
 from .errors import FederatedError, with_exit_code
 
 OWN = Path(__file__).parent / "bin" / "fed"
@@ -58,12 +55,3 @@ def run(*arguments: str, env: dict[str, str] | None = None, given: str = "") -> 
     if done.returncode != 0:
         raise with_exit_code(explain(done.stderr), done.returncode if done.returncode in (2, 3, 4) else 1)
     return done.stdout
-
-
-def main() -> None:
-    """The command line: what is written in Python, and fed itself for all else."""
-    if find(sys.argv[1:]):
-        sys.exit(run_command(sys.argv[1:]))
-    # fed hands some commands back, and this folder need not be on the PATH.
-    os.environ.setdefault("FEDERATED_PYTHON", str(Path(sys.argv[0]).resolve().with_name("fed-python")))
-    os.execv(path(), ["fed", *sys.argv[1:]])

@@ -7,9 +7,9 @@ from typing import Any
 
 from ._client.run import Run
 from ._island.island import Island
+from ._models.clients import FlowerModel
 from ._simulation import simulate as simulation
 from .errors import FederatedError
-from .models.clients import FlowerModel
 
 __all__ = ["FlowerModel", "run", "simulate"]
 

@@ -23,8 +23,8 @@ from safetensors.numpy import load_file, save_file
 import federated
 from federated import Island
 from federated._island.worker import Worker
+from federated._models import Arrays, adapt
 from federated._simulation.cluster import Cluster
-from federated.models import Arrays, adapt
 
 os.environ.setdefault("HF_HUB_OFFLINE", "1")
 # Libraries report their use to their makers unless they are asked not to.
@@ -105,8 +105,8 @@ def common_path(tmp_path: Path) -> Path:
 def package_programs(folder: Path) -> Path:
     """Has the package's two programs in a folder, as pip writes them."""
     folder.mkdir()
-    for name, place in (("fed", "federated._program"), ("fed-python", "federated.commands")):
-        (folder / name).write_text(f"#!{sys.executable}\nfrom {place} import main\nmain()\n")
+    for name, function in (("fed", "fed"), ("fed-python", "main")):
+        (folder / name).write_text(f"#!{sys.executable}\nfrom federated._commands import {function}\n{function}()\n")
         (folder / name).chmod(0o755)
     return folder
 

@@ -14,7 +14,7 @@ import pytest
 import federated
 from federated import ModelError, Task
 from federated._island.worker import Worker
-from federated.models import adapt
+from federated._models import adapt
 
 torch = pytest.importorskip("torch")
 peft = pytest.importorskip("peft")

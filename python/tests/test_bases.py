@@ -12,7 +12,7 @@ from huggingface_hub.utils import filter_repo_objects
 from peft import LoraConfig, get_peft_model
 
 from federated import FederatedError, bases
-from federated.bases import loading
+from federated._bases import loading
 from federated.recipes import Examples, Recipe
 from federated.recipes.memory import activation_bytes, has_checkpointing
 from federated.site.consent import refuse_forbidden

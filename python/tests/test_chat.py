@@ -13,7 +13,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from federated import FederatedError
-from federated.data import Question
+from federated._data import Question
 from federated.recipes import recipe_of, split
 from federated.recipes.chat import IGNORED, Chat
 from federated.site import dataset

@@ -7,7 +7,7 @@ import transformers
 from chat_bases import TEMPLATES, write_base
 from test_forms import ask, create, ollama  # noqa: F401
 
-from federated.commands import run as fed
+from federated._commands import run as fed
 from federated.recipes import Examples, recipe_of
 from federated.site.rehearsal import Trial
 
@@ -19,7 +19,7 @@ ANSWERS = ((FIRST, "Yes it left."), (LATER, "No, no, no"))
 def taught(server, name, folder, **training):
     """A version that has learned both answers. `training` replaces what a new workload stores."""
     stored = {**server.create(name, "chat", base=str(folder)).training, **training}
-    server.way.tell("set_training", workload_id=server.workload(name), training=stored)
+    server.way.call("set_training", workload_id=server.workload(name), training=stored)
     recipe = recipe_of(stored)
     torch.manual_seed(0)
     net = recipe.build()

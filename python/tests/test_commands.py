@@ -12,9 +12,10 @@ from pathlib import Path
 import pytest
 from conftest import package_programs
 
-from federated import _program, commands
+from federated import _commands as commands
+from federated import _program
+from federated._commands import COMMANDS
 from federated._simulation.cluster import Cluster
-from federated.commands import COMMANDS
 
 
 @pytest.fixture
@@ -99,7 +100,7 @@ def test_what_a_command_cannot_do(monkeypatch: pytest.MonkeyPatch, capsys: pytes
     assert commands.run(["workload", "create", "risk", "--recipe", "table", "--option", "base=small"]) == 1
     assert 'fed: "base" is not a recipe option and cannot be set with --option' in capsys.readouterr().err
     monkeypatch.setitem(sys.modules, "psycopg", None)
-    for name in [name for name in sys.modules if name.startswith(("federated.data", "federated.commands."))]:
+    for name in [name for name in sys.modules if name.startswith(("federated._data", "federated._commands."))]:
         monkeypatch.delitem(sys.modules, name)
     assert commands.run(code) == 1
     assert "join needs the module psycopg" in capsys.readouterr().err
@@ -107,7 +108,7 @@ def test_what_a_command_cannot_do(monkeypatch: pytest.MonkeyPatch, capsys: pytes
 
 def test_what_nobody_expected(monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> None:
     """Sites have no programmer, who would read where it was raised."""
-    monkeypatch.setattr("federated.commands.status.command", lambda arguments: 1 / 0)
+    monkeypatch.setattr("federated._commands.status.command", lambda arguments: 1 / 0)
     assert commands.run(["status"]) == 1
     found = re.fullmatch(
         r"fed: status has failed: ZeroDivisionError: division by zero\. Details are in (.*)\n", capsys.readouterr().err

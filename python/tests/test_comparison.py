@@ -21,7 +21,8 @@ import pytest
 from test_site import COLUMNS, Clinic, clinic, joined, patients  # noqa: F401 - fixtures
 
 import federated
-from federated import FederatedError, commands
+from federated import FederatedError
+from federated import _commands as commands
 from federated._comparison.report import advice, comparison, memorisation_note, table, verdict
 from federated._comparison.scores import TEMPERATURES, Scores, recipe_scores
 from federated._comparison.statistics import memorisation
@@ -34,7 +35,7 @@ from federated.site.running import CheckedTasks
 
 torch = pytest.importorskip("torch")
 
-from federated.models.adapters import module_model  # noqa: E402
+from federated._models.adapters import module_model  # noqa: E402
 
 Draw = Callable[[np.random.Generator], dict[str, Any]]
 

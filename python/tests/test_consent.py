@@ -19,8 +19,8 @@ from waiting import until
 
 import federated
 from federated import FederatedError, _program
-from federated.bases import Base, files, loading
-from federated.results import forms
+from federated._bases import Base, files, loading
+from federated._results import forms
 from federated.site import consent, membership, policy
 from federated.site.home import Home
 

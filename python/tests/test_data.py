@@ -15,10 +15,10 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from federated import FederatedError
-from federated.data import Question, read
-from federated.data.dates import day_number, first_part
-from federated.data.numbers import decimal_sign, number
-from federated.data.sheet import Row, Sheet
+from federated._data import Question, read
+from federated._data.dates import day_number, first_part
+from federated._data.numbers import decimal_sign, number
+from federated._data.sheet import Row, Sheet
 
 pytest.importorskip("charset_normalizer")
 COLUMNS = ("question", "answer")

@@ -16,9 +16,9 @@ from test_loop import POINTS, Line
 import federated
 from federated import FederatedError
 from federated._client.display import picture, words
-from federated._client.tables import Table
+from federated._data import read
 from federated._island.worker import with_count
-from federated.data import read
+from federated._tables import Table
 from federated.recipes import Examples, add_evaluation, recipe_of
 from federated.site.running import Site
 

@@ -23,14 +23,14 @@ from waiting import PATIENCE
 
 import federated
 from federated import FederatedError, _program
+from federated._bases import Base, describe
+from federated._commands import run as fed
+from federated._models import adapt
+from federated._results.answers import Answerer
+from federated._results.forms import with_older_names
+from federated._results.ollama import models
+from federated._results.origins import write_origin
 from federated._simulation.cluster import Cluster
-from federated.bases import Base, describe
-from federated.commands import run as fed
-from federated.models import adapt
-from federated.results.answers import Answerer
-from federated.results.forms import with_older_names
-from federated.results.ollama import models
-from federated.results.origins import write_origin
 
 torch = pytest.importorskip("torch")
 peft = pytest.importorskip("peft")
@@ -251,7 +251,7 @@ def test_an_adapter_whose_base_is_a_folder(
     net = adapted(family, tokenizer, tmp_path / "base")
     version, expected = server.publish("forms of a folder", net), logits(net, tokenizer)
     training = {"recipe": "chat", "base": describe(str(tmp_path / "base")), "options": {}}
-    server.way.tell("set_training", workload_id=version.facts["workload_id"], training=training)
+    server.way.call("set_training", workload_id=version.facts["workload_id"], training=training)
     monkeypatch.setenv("FEDERATED_BASE", str(tmp_path / "base"))
     found = peft.AutoPeftModelForCausalLM.from_pretrained(version.save(tmp_path / "peft", "peft"))
     assert torch.allclose(logits(found, tokenizer), expected, atol=1e-4)
@@ -360,7 +360,7 @@ def test_questions(
     table = tmp_path / "questions.csv"
     table.write_bytes('\ufeffquestion;topic\r\nFever;1\r\n\r\n"Cough; dry";2\r\nPain\r\n'.encode())
     monkeypatch.setattr("sys.stderr.isatty", lambda: True)
-    monkeypatch.setattr("federated.commands.ask.Answerer", OneAtATime)
+    monkeypatch.setattr("federated._commands.ask.Answerer", OneAtATime)
     assert fed(["ask", workload, "--file", str(table), "--compare", "1", *where]) == 0
     assert "\rversion 2: 3 of 3\n" in capsys.readouterr().err
     lines = (tmp_path / "questions-answers.csv").read_text("utf-8-sig").splitlines()
@@ -450,7 +450,7 @@ def test_labels(tokenizer: Any, server: federated.Server, cluster: Cluster, tmp_
     net.base_model.model.classifier.modules_to_save["default"].bias.data[1] = 100
     server.publish("triage", net)
     training = {"recipe": "text", "base": {"name": str(tmp_path)}, "options": {"labels": ["urgent", "soon", "later"]}}
-    server.way.tell("set_training", workload_id=server.workload("triage"), training=training)
+    server.way.call("set_training", workload_id=server.workload("triage"), training=training)
     assert fed(["ask", "triage", "Fever", "--dsn", cluster.dsn("alice")]) == 0
     assert capsys.readouterr().out == "soon\n"
     assert "| Base model | " in server.version("triage").card

@@ -22,8 +22,8 @@ from federated import Island, Task
 from federated._island.conversation import Conversation
 from federated._island.group import write_members
 from federated._island.worker import Worker, serve_tasks
+from federated._models import Arrays, adapt
 from federated._simulation.cluster import Cluster
-from federated.models import Arrays, adapt
 
 CAP = 5
 

@@ -13,7 +13,8 @@ from test_join import fed, said, while_running
 from test_web import token, url  # noqa: F401 - a fixture
 
 import federated
-from federated import _program, commands
+from federated import _commands as commands
+from federated import _program
 
 MANUAL = Path(os.environ.get("FEDERATED_TREE", Path(__file__).parents[2]), "docs/tables.md")
 HEART = Path(os.environ.get("FEDERATED_DATA", "/nowhere"), "heart").absolute()

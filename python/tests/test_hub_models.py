@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 
-from federated.models import adapt
+from federated._models import adapt
 
 torch = pytest.importorskip("torch")
 peft = pytest.importorskip("peft")

@@ -18,9 +18,10 @@ from test_site import clinic  # noqa: F401
 from test_text import exported
 
 import federated
-from federated import FederatedError, commands
-from federated.bases import describe, difference
-from federated.data import image_sheet
+from federated import FederatedError
+from federated import _commands as commands
+from federated._bases import describe, difference
+from federated._data import image_sheet
 from federated.recipes import new_training, privacy, recipe_of, with_privacy
 from federated.recipes.classifier.centring import Centre
 from federated.recipes.recipe import Statistic

@@ -20,10 +20,11 @@ from test_web import token, url  # noqa: F401 - a fixture
 from waiting import until
 
 import federated
-from federated import FederatedError, _program, commands
+from federated import FederatedError, _program
+from federated import _commands as commands
+from federated._commands import join
+from federated._data import read
 from federated._simulation.cluster import Cluster
-from federated.commands import join
-from federated.data import read
 from federated.recipes import Examples, recipe_of
 from federated.site.consent import offer, refuse_forbidden
 from federated.site.home import Home
@@ -53,7 +54,7 @@ def patients(path: Path, seed: int) -> Path:
 def fed(home: Path, *arguments: str | Path, code: str = "", **other: str) -> Forked:
     env = {**os.environ, "XDG_DATA_HOME": str(home), **other}
     log = home.with_name(f"{home.name}-{next(NUMBERS)}.log")
-    return Forked("from federated.commands import main; main()", *arguments, log=log, env=env, typed=f"{code}\n")
+    return Forked("from federated._commands import main; main()", *arguments, log=log, env=env, typed=f"{code}\n")
 
 
 def said(process: Forked) -> str:
@@ -143,7 +144,7 @@ def test_from_a_file_and_a_code_to_a_model(cluster: Cluster, url: str, tmp_path:
             "total_rounds": 3,
             "config": {"batch_size": 16},
         }
-        run = creator.run(creator.way.tell("start_session", **body)).wait(show=False)
+        run = creator.run(creator.way.call("start_session", **body)).wait(show=False)
         assert run.status == "completed" and run.document["config"]["local_epochs"] == 5
         assert run.rounds[-1]["loss"] < run.rounds[0]["loss"]
         with pytest.raises(FederatedError, match='"risk" already has a trained model'):
@@ -170,7 +171,7 @@ def test_from_a_file_and_a_code_to_a_model(cluster: Cluster, url: str, tmp_path:
         assert own == [answers[0].replace("version 4", "risk-4"), *answers[1:]]
         # Consent can be withdrawn, and given again.
         assert "is running; stop it with Ctrl-C" in said(fed(tmp_path / "home", "leave", "clinic-a"))
-        running = creator.run(creator.way.tell("start_session", **{**body, "total_rounds": 1000}))
+        running = creator.run(creator.way.call("start_session", **{**body, "total_rounds": 1000}))
         while_running(sites, lambda: running.status == "training")
         sites[0].terminate()
         sites[0].wait()
@@ -371,7 +372,7 @@ def test_a_program_runs_only_if_the_site_names_it(tmp_path: Path, monkeypatch: p
     invitation = {"host_id": "clinic-a", "workload": "stays", "owner": "carol", "training": {"recipe": "ward:Notes"}}
     monkeypatch.setenv("XDG_DATA_HOME", str(tmp_path))
     monkeypatch.setattr("federated.site.membership.invited", lambda *_: invitation)
-    monkeypatch.setattr("federated.commands.join.authority", lambda *_: None)
+    monkeypatch.setattr("federated._commands.join.authority", lambda *_: None)
     for named, message in (
         ([], "trust it, pass --recipe"),
         (["--recipe", "ward:Other"], 'uses the recipe "ward:Notes", not'),

@@ -8,8 +8,8 @@ import re
 import pytest
 
 from federated import FederatedError
-from federated.data import Question, read
-from federated.data.numbers import decimal_sign, number
+from federated._data import Question, read
+from federated._data.numbers import decimal_sign, number
 from federated.recipes.chat import reader
 
 

@@ -15,8 +15,8 @@ from torch import nn
 
 import federated
 from federated import FederatedError, Island, ModelError, Task
+from federated._models import adapt
 from federated._simulation.cluster import Cluster
-from federated.models import adapt
 
 Weights = dict[str, Any]
 SITES = {"north": 10, "south": 20}

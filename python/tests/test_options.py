@@ -29,7 +29,8 @@ from safetensors.numpy import save_file
 from test_web import TREE, token, url  # noqa: F401
 
 import federated
-from federated import _program, commands
+from federated import _commands as commands
+from federated import _program
 from federated._simulation.cluster import Cluster
 
 CONNECTION = {"--dsn", "--url", "--token-file", "--ca-file", "--insecure"}

@@ -15,9 +15,9 @@ from conftest import Desk
 
 import federated
 from federated import FederatedError, bases
+from federated._data import read
 from federated._island.worker import Worker
-from federated.data import read
-from federated.models.adapters import module_model
+from federated._models.adapters import module_model
 from federated.recipes import RECIPES, new_training, recipe_of
 
 pytest.importorskip("charset_normalizer")

@@ -16,7 +16,7 @@ from federated import FederatedError, _program
 
 torch = pytest.importorskip("torch")
 
-from federated.data import read  # noqa: E402
+from federated._data import read  # noqa: E402
 from federated.recipes import Examples, Recipe, new_training, privacy, recipe_of, split, with_privacy  # noqa: E402
 from federated.recipes.clipping import clipped_sum, trainable  # noqa: E402
 from federated.recipes.memory import transformer_of  # noqa: E402

@@ -15,8 +15,8 @@ from waiting import PATIENCE, until
 
 import federated
 from federated import _program
+from federated._commands import run as fed
 from federated._simulation.cluster import Cluster
-from federated.commands import run as fed
 
 
 def step(weights: dict[str, Any], task: federated.Task) -> None:

@@ -25,13 +25,14 @@ from test_web import POSTGREST, TREE
 from waiting import until
 
 import federated
-from federated import FederatedError, commands
+from federated import FederatedError
+from federated import _commands as commands
+from federated._commands import serve
 from federated._connections.trial import SSL_REQUEST, LoginRefused, TrialDatabase, conninfo
+from federated._serve import http
+from federated._serve.trial import TrialCoordinator, make_certificates, user_name
 from federated._simulation import cluster as clusters
-from federated._simulation import trial_http
 from federated._simulation.cluster import Cluster
-from federated._simulation.trial import Trial, make_certificates, user_name
-from federated.commands import serve
 from federated.site import membership
 from federated.site.home import Home
 from federated.site.invitation import as_invited, authority, certificate_file, digest, locate, look
@@ -70,13 +71,13 @@ def common_path(folder: Path) -> Path:
 
 
 @pytest.fixture(scope="module")
-def trial(folder: Path) -> Iterator[Trial]:
+def trial(folder: Path) -> Iterator[TrialCoordinator]:
     """With the stand-in for PostgREST on the PATH."""
     programs = shutil.copytree(TREE / "test/http", folder / "bin")
     (programs / "postgrest").symlink_to(os.environ.get("POSTGREST") or "postgrest-standin")
     with pytest.MonkeyPatch.context() as patch, ExitStack() as stack:
         patch.setenv("PATH", f"{programs}:{os.environ['PATH']}")
-        server = Trial(folder / "trial", "127.0.0.1", free_port(), "127.0.0.1")
+        server = TrialCoordinator(folder / "trial", "127.0.0.1", free_port(), "127.0.0.1")
         stack.callback(server.close)
         server.said = serve.serve_http(server, stack)
         patch.undo()
@@ -91,15 +92,15 @@ def sql(server: Cluster, query: str, *parameters: object) -> Any:
         return cursor.fetchone()[0] if cursor.description else None
 
 
-def url_of(trial: Trial) -> str:
+def url_of(trial: TrialCoordinator) -> str:
     return f"postgresql://{trial.address}"
 
 
-def invite(trial: Trial, name: str) -> str:
+def invite(trial: TrialCoordinator, name: str) -> str:
     return federated.connect(trial.user_dsn()).invite("risk", name)
 
 
-def enroll(trial: Trial, code: str) -> Home:
+def enroll(trial: TrialCoordinator, code: str) -> Home:
     url = url_of(trial)
     invitation = membership.invited(url, code, None)
     home = Home(invitation["host_id"])
@@ -108,7 +109,7 @@ def enroll(trial: Trial, code: str) -> Home:
     return home
 
 
-def test_a_code_works_once(trial: Trial) -> None:
+def test_a_code_works_once(trial: TrialCoordinator) -> None:
     code, url = invite(trial, "once"), url_of(trial)
     assert locate(trial.address) == url
     assert look(url, code.lower().replace("-", " "), None)["host_id"] == "once", "looking does not spend it"
@@ -145,7 +146,7 @@ def test_a_code_works_once(trial: Trial) -> None:
         home.coordinator()
 
 
-def test_a_new_code_replaces_a_lost_key_once(trial: Trial) -> None:
+def test_a_new_code_replaces_a_lost_key_once(trial: TrialCoordinator) -> None:
     for key in (b"a" * 32, b"b" * 32):
         site = enroll(trial, invite(trial, "forgetful")).coordinator()
         site.tell("enroll_identity", host_id="forgetful", identity_pk=key)
@@ -153,14 +154,14 @@ def test_a_new_code_replaces_a_lost_key_once(trial: Trial) -> None:
             site.tell("enroll_identity", host_id="forgetful", identity_pk=b"c" * 32)
 
 
-def test_a_code_expires(trial: Trial) -> None:
+def test_a_code_expires(trial: TrialCoordinator) -> None:
     code = sql(trial, "SELECT federated_trial.invite(1, 'late', '1 second')")
     until(lambda: sql(trial, "SELECT bool_and(rolvaliduntil < now()) FROM pg_roles WHERE rolvaliduntil < now() + '1h'"))
     with pytest.raises(FederatedError, match="no such invitation at"):
         look(url_of(trial), code, None)
 
 
-def test_a_lost_answer_does_not_cost_the_invitation(trial: Trial, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_lost_answer_does_not_cost_the_invitation(trial: TrialCoordinator, monkeypatch: pytest.MonkeyPatch) -> None:
     code, redeem = invite(trial, "lost"), TrialDatabase.redeem
 
     def interrupted(*arguments: Any) -> None:
@@ -173,7 +174,7 @@ def test_a_lost_answer_does_not_cost_the_invitation(trial: Trial, monkeypatch: p
     assert enroll(trial, code).coordinator().rows("islands")[0]["host_id"] == "lost"
 
 
-def test_a_site_has_only_its_own_privileges(trial: Trial, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_site_has_only_its_own_privileges(trial: TrialCoordinator, monkeypatch: pytest.MonkeyPatch) -> None:
     home = enroll(trial, invite(trial, "limited"))
     with monkeypatch.context() as patch:
         # They are for the site's own database.
@@ -181,9 +182,9 @@ def test_a_site_has_only_its_own_privileges(trial: Trial, monkeypatch: pytest.Mo
             patch.setenv(name, value)
         site = home.coordinator()
         assert "risk" in site.fed("workload", "list") and "PGOPTIONS" not in home.island()._env
-    site.tell("accept_workload", workload_id=1)
+    site.call("accept_workload", workload_id=1)
     with pytest.raises(FederatedError, match='not invited to workload "other"'):
-        site.tell("accept_workload", workload_id=2)
+        site.call("accept_workload", workload_id=2)
     for statement in (
         "SELECT federated_trial.invite(1, 'friend')",
         "SELECT federated_create_workload('own')",
@@ -210,7 +211,7 @@ def test_a_site_has_only_its_own_privileges(trial: Trial, monkeypatch: pytest.Mo
     del held
 
 
-def test_only_sites_log_in_over_the_network(trial: Trial) -> None:
+def test_only_sites_log_in_over_the_network(trial: TrialCoordinator) -> None:
     login = json.loads(enroll(trial, invite(trial, "plain")).login.read_text())
     sql(trial, "ALTER ROLE postgres PASSWORD 'known'")
     refused = [{"user": name, "password": "known"} for name in ("postgres", trial.user, "federated_authenticator")]
@@ -231,7 +232,7 @@ def relay(listener: socket.socket, certificates: Path, port: int) -> None:
                 far.sendall(data), near.sendall(far.recv(65536))
 
 
-def test_the_code_proves_the_server(trial: Trial, tmp_path: Path) -> None:
+def test_the_code_proves_the_server(trial: TrialCoordinator, tmp_path: Path) -> None:
     code = invite(trial, "careful")
     make_certificates(tmp_path / "tls", "127.0.0.1", trial.programs)
     with socket.create_server(("127.0.0.1", 0)) as listener:
@@ -252,10 +253,10 @@ def test_the_code_proves_the_server(trial: Trial, tmp_path: Path) -> None:
     assert look(url_of(trial), code, None)["host_id"] == "careful"
 
 
-def test_the_api_and_the_dashboard(trial: Trial) -> None:
-    if not trial_http.find("nginx"):
+def test_the_api_and_the_dashboard(trial: TrialCoordinator) -> None:
+    if not http.find("nginx"):
         pytest.skip("there is no nginx")
-    has_dashboard, link = (trial_http.shared(trial.programs) / "dashboard").is_dir(), trial.directory / "dashboard-link"
+    has_dashboard, link = (http.shared(trial.programs) / "dashboard").is_dir(), trial.directory / "dashboard-link"
     if has_dashboard:
         token = link.read_text().partition("#token=")[2].strip()
         assert link.stat().st_mode & 0o777 == 0o600
@@ -277,7 +278,7 @@ def test_the_api_and_the_dashboard(trial: Trial) -> None:
 
 
 def test_what_fed_serve_refuses(
-    trial: Trial, common_path: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
+    trial: TrialCoordinator, common_path: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     def refusal(*arguments: object) -> str:
         try:
@@ -299,7 +300,7 @@ def test_what_fed_serve_refuses(
     Path("old/data").mkdir(parents=True)
     Path("old/data/PG_VERSION").write_text("14\n")
     assert 'needs PostgreSQL 14 with the "federated" extension, but the server in ' in refusal("old")
-    monkeypatch.setattr(Trial, "version", "9.0.0")
+    monkeypatch.setattr(TrialCoordinator, "version", "9.0.0")
     assert "of the extension, not 9.0.0" in refusal("new")
 
 
@@ -308,10 +309,10 @@ def test_a_folder_of_a_newer_version(common_path: Path) -> None:
     sql(newer, "UPDATE pg_extension SET extversion = '9.0.0' WHERE extname = 'federated'")
     newer.close()
     with pytest.raises(FederatedError, match=r'"9\.0\.0".*If a newer version of federated has used this folder'):
-        Trial(common_path / "trial", "127.0.0.1", free_port(), "127.0.0.1")
+        TrialCoordinator(common_path / "trial", "127.0.0.1", free_port(), "127.0.0.1")
 
 
-def test_another_login_stays(trial: Trial, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_another_login_stays(trial: TrialCoordinator, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     file = tmp_path / "config/federated/login/login.json"
     assert "You are logged in" in serve.log_in(trial) and "You are logged in" in serve.log_in(trial)
     (tmp_path / ".s.PGSQL.1").touch()

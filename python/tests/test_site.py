@@ -23,9 +23,10 @@ from test_web import Api, token
 from waiting import until
 
 import federated
-from federated import FederatedError, commands
+from federated import FederatedError
+from federated import _commands as commands
+from federated._commands.status import progress
 from federated._simulation.cluster import Cluster
-from federated.commands.status import progress
 from federated.site import consent, evaluation, following, membership, service
 from federated.site.home import Home, State
 from federated.site.models import fingerprint
@@ -35,7 +36,7 @@ pytest.importorskip("torch")
 pytest.importorskip("charset_normalizer")
 COLUMNS = {"age": {"range": [0, 100]}, "dose": {"unit": "mg", "range": [0, 10]}, "ill": {"values": ["yes", "no"]}}
 # fed, with an Island that looks at its workload more often.
-FED = "import federated.site.running as r, federated.commands as c; r.LOOK_SECONDS = 0.5; c.main()"
+FED = "import federated.site.running as r, federated._commands as c; r.LOOK_SECONDS = 0.5; c.main()"
 
 
 def patients(path: Path, rows: int, labeled: int = 1000, seed: int = 1) -> Path:
@@ -108,7 +109,7 @@ class Clinic:
         options = self.training["options"]
         changed = [{**column, **columns.get(column["name"], {})} for column in options["columns"]]
         training = {**self.training, "options": {**options, "columns": changed}}
-        self.creator.way.tell("set_training", workload_id=self.creator.workload(self.name), training=training)
+        self.creator.way.call("set_training", workload_id=self.creator.workload(self.name), training=training)
 
     def roll_back(self, version: int) -> None:
         self.sql("SELECT federated_rollback(%s, %s)", self.creator.workload(self.name), version)
@@ -480,7 +481,7 @@ def test_a_failed_installation_is_reported_once(joined: Clinic, monkeypatch: pyt
     """And a version that the site may not read is reported too."""
     creator = federated.connect(url=joined.api.url, token=token(joined.cluster, "root", "admin"))
     with monkeypatch.context() as patch:
-        patch.setattr("federated.commands.status.version_of", lambda *_: {"version": 3, "parent_id": 2})
+        patch.setattr("federated._commands.status.version_of", lambda *_: {"version": 3, "parent_id": 2})
         assert "Its first model, version 3, will be installed when the Island starts." in joined.fed("status")
     joined.home.models.mkdir()
     model = {"version": 7, "training": joined.training, "folder": "model-7", "use": "ask it"}

@@ -7,6 +7,9 @@ import importlib
 import importlib.util
 import inspect
 import re
+import subprocess
+import sys
+from collections import Counter
 from collections.abc import Iterator
 from graphlib import TopologicalSorter
 from pathlib import Path
@@ -16,10 +19,23 @@ from typing import Any
 import pytest
 
 import federated
-from federated._moved import MOVED
+from federated._moved import MOVED, new_paths
 from federated._version import VERSION
 
 ROOT = Path(federated.__file__).parent
+# From the bottom up, as in src/README.md. Parts of one layer do not import each other.
+LAYERS = (
+    "errors _children _moved _tables _text _version",
+    "_program _values",
+    "_bases _connections _data",
+    "_models",
+    "_island recipes",
+    "_comparison _results",
+    "_client",
+    "_simulation site",
+    "_serve flower writers",
+    "_commands",
+)
 
 
 def files() -> dict[str, Path]:
@@ -49,6 +65,38 @@ def test_no_module_needs_itself() -> None:
     assert needs["federated._client.run"] >= {"federated._client.versions", "federated._client.display"}
     # Raises CycleError, which names the circle.
     TopologicalSorter(needs).prepare()
+
+
+def part_of(module: str) -> str:
+    return module.split(".")[1]
+
+
+def test_packages_import_only_from_lower_layers() -> None:
+    modules = {name: path for name, path in files().items() if name != "federated"}
+    layer = {part: number for number, parts in enumerate(LAYERS) for part in parts.split()}
+    assert {*map(part_of, modules)} == layer.keys()
+    upward = [
+        f"{name} imports {other}"
+        for name, path in modules.items()
+        for other in imports(name, path, {**modules, "federated": ROOT})
+        if other == "federated" or (part_of(other) != part_of(name) and layer[part_of(other)] >= layer[part_of(name)])
+    ]
+    assert upward == []
+
+
+def test_only_documented_packages_are_public() -> None:
+    assert {part for parts in LAYERS for part in parts.split() if part[0] != "_"} - {"site"} == {
+        "errors",
+        "flower",
+        "recipes",
+        "writers",
+    }
+
+
+def test_no_two_classes_share_a_name() -> None:
+    nodes = (node for path in files().values() for node in ast.walk(ast.parse(path.read_text())))
+    names = Counter(node.name for node in nodes if isinstance(node, ast.ClassDef))
+    assert [name for name, count in names.items() if count > 1] == []
 
 
 def public(thing: object) -> list[str]:
@@ -148,6 +196,18 @@ def test_names_of_0_3_0(module: str, names: str) -> None:
     assert [name for name in names.split() if not hasattr(found, name)] == []
 
 
-@pytest.mark.parametrize("old", sorted(set(MOVED) - {"modules", "trainers", "joining.rehearsal"}))
+@pytest.mark.parametrize("old", [*(old for old in MOVED if len(new_paths(old)) == 1), "data", "models.files"])
 def test_an_old_path_is_the_module_itself(old: str) -> None:
-    assert importlib.import_module(f"federated.{old}") is importlib.import_module(f"federated.{MOVED[old][0]}")
+    pytest.importorskip("torch")
+    (new,) = new_paths(old)
+    assert importlib.import_module(f"federated.{old}") is importlib.import_module(f"federated.{new}")
+
+
+def test_a_path_that_never_existed_is_not_found() -> None:
+    with pytest.raises(ModuleNotFoundError, match=r"federated\.data\.nothing"):
+        importlib.import_module("federated.data.nothing")
+
+
+def test_the_command_of_released_services_runs() -> None:
+    command = [sys.executable, "-m", "federated.commands", "leave", "--help"]
+    assert subprocess.check_output(command, text=True).startswith("usage: fed leave")

@@ -13,14 +13,15 @@ import torch
 from sklearn import metrics as reference
 
 import federated
-from federated import FederatedError, commands
-from federated.commands.status import held_out
-from federated.data import Question, read
-from federated.data.mapping import as_answers, parse_maps
+from federated import FederatedError
+from federated import _commands as commands
+from federated._commands.status import held_out
+from federated._data import Question, read
+from federated._data.mapping import as_answers, parse_maps
+from federated._results.predictor import Predictor
 from federated.recipes import new_training, recipe_of
 from federated.recipes.metrics import classification_metrics, regression_metrics
 from federated.recipes.table.draft import Wishes, draft
-from federated.results.predictor import Predictor
 from federated.site import dataset
 
 COLUMNS = [
@@ -401,7 +402,7 @@ def fitted(columns, target, rows, **options):
     """A model that is trained on these rows for ten rounds."""
     predictor = Predictor(new_training("table", columns=columns, target=target, **options))
     recipe = predictor._recipe
-    sheet = federated.data.Sheet(list(rows[0]), [federated.data.Row(line, row) for line, row in enumerate(rows)])
+    sheet = federated._data.Sheet(list(rows[0]), [federated._data.Row(line, row) for line, row in enumerate(rows)])
     task = {"data": recipe.examples(sheet), "seed": 1, "total_rounds": 10, "log": dict, "proximal": lambda net: 0}
     for number in range(10):
         recipe.train(predictor.net, SimpleNamespace(round=number, **task, **recipe.config))

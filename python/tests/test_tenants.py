@@ -26,10 +26,11 @@ from test_serve import free_port, sql
 from test_web import TREE
 
 import federated
-from federated import FederatedError, commands
+from federated import FederatedError
+from federated import _commands as commands
+from federated._commands import serve
+from federated._serve.trial import TrialCoordinator
 from federated._simulation.cluster import Cluster
-from federated._simulation.trial import Trial
-from federated.commands import serve
 from federated.site import budget, comparing
 from federated.site.home import Home
 from federated.site.tenants import choices, report
@@ -58,7 +59,7 @@ class Page:
         folder = Path(stack.enter_context(tempfile.TemporaryDirectory()))
         folder.chmod(0o755)
         self.stack, self.capsys = stack, capsys
-        self.trial = Trial(folder / "trial", "127.0.0.1", free_port(), "127.0.0.1")
+        self.trial = TrialCoordinator(folder / "trial", "127.0.0.1", free_port(), "127.0.0.1")
         stack.callback(self.trial.close)
         serve.log_in(self.trial)
         self.creator = federated.connect(self.trial.user_dsn())
@@ -98,7 +99,7 @@ class Page:
         faster = "r.LOOK_SECONDS = p.SEARCH_SECONDS = 2; p.SEARCH_SHARE = 1"
         code = f"from federated.site import running as r; from federated.site.tenants import provider as p; {faster}"
         with Path("log").open("w") as log:
-            command = [sys.executable, "-c", f"{code}; from federated.commands import main; main()", *words[1:]]
+            command = [sys.executable, "-c", f"{code}; from federated._commands import main; main()", *words[1:]]
             self.site = subprocess.Popen(command, env={**os.environ, **env}, stdout=log, stderr=log)
         self.stack.callback(self.stop)
         self.wait_for_islands(8)
@@ -429,6 +430,6 @@ def test_the_site_reads_as_a_tenant_that_may() -> None:
         {"host_id": f"acme.{name}", "retired": False, "suspended": name == "suspended"}
         for name in ("suspended", "active")
     ]
-    way = mock.Mock(**{"tell.return_value": known})
+    way = mock.Mock(**{"call.return_value": known})
     home.reading(way)
     way.acting_as.assert_called_once_with("acme.active")

@@ -13,14 +13,14 @@ from peft import AutoPeftModelForSequenceClassification
 
 import federated
 from federated import FederatedError
-from federated.bases import base_of, describe
-from federated.commands import run
-from federated.commands.status import held_out
-from federated.data import read
-from federated.models import adapt
+from federated._bases import base_of, describe
+from federated._commands import run
+from federated._commands.status import held_out
+from federated._data import read
+from federated._models import adapt
+from federated._results.forms import FORMS
 from federated.recipes import Examples, first_revision, new_training, recipe_of
 from federated.recipes.classifier import Head
-from federated.results.forms import FORMS
 from federated.site.models import keep
 from federated.site.rehearsal import Trial, rehearse
 

@@ -10,8 +10,8 @@ from typing import Any
 import pytest
 from psycopg.types.json import Jsonb
 
+from federated._models import adapt
 from federated._simulation.cluster import Cluster
-from federated.models import adapt
 
 pytest.importorskip("torch")
 pytest.importorskip("transformers")

@@ -10,7 +10,7 @@ import pytest
 
 from federated import FederatedError, Island
 from federated._island.worker import Worker
-from federated.models import adapt
+from federated._models import adapt
 
 X, Y = np.zeros((30, 2)), np.zeros(30)
 

@@ -25,7 +25,8 @@ from conftest import in_background
 from waiting import PATIENCE
 
 import federated
-from federated import FederatedError, Task, _program, commands
+from federated import FederatedError, Task, _program
+from federated import _commands as commands
 from federated._connections.web import Web
 from federated._island.group import write_members
 from federated._simulation.cluster import Cluster
@@ -117,8 +118,8 @@ def test_a_session_from_model_to_model(cluster: Cluster, url: str, tmp_path: Pat
 
 def test_a_group_until_its_token_is_revoked(cluster: Cluster, url: str, tmp_path: Path) -> None:
     admin = Web(url, token(cluster, "operator", "admin"))
-    admin.tell("register_group", host_id="shop", max_islands=2)
-    issued = admin.tell("issue_token", subject="shop", role="island")
+    admin.call("register_group", host_id="shop", max_islands=2)
+    issued = admin.call("issue_token", subject="shop", role="island")
     (tmp_path / "token").touch(0o600)
     (tmp_path / "token").write_text(issued["token"])
     write_members(tmp_path / "members", {"shop.1": {"samples": 1}, "shop.2": {"samples": 3}})
@@ -135,11 +136,11 @@ def test_a_group_until_its_token_is_revoked(cluster: Cluster, url: str, tmp_path
             group = Web(url, issued["token"])
             with group.acting_as("shop.2"):
                 assert [row["host_id"] for row in group.rows("islands")] == ["shop.2"]
-            assert [(row["host_id"], row["updates"] > 0) for row in group.tell("members")] == [
+            assert [(row["host_id"], row["updates"] > 0) for row in group.call("members")] == [
                 ("shop.1", True),
                 ("shop.2", True),
             ]
-            admin.tell("revoke_token", jti=issued["jti"])
+            admin.call("revoke_token", jti=issued["jti"])
             assert "revoked" in fed.communicate(timeout=PATIENCE)[1] and fed.returncode != 0
         finally:
             fed.kill()

@@ -10,18 +10,13 @@ import sys
 from collections.abc import Mapping
 from typing import Any
 
-from .tables import Table, show
+from .._tables import Table, show
+from .._text import one_line
 
 WIDTH, HEIGHT, MARGIN = 560, 180, 36
 COLOURS = ("#2563eb", "#d97706", "#059669", "#db2777", "#7c3aed")
-STEERING = re.compile("[\x00-\x1f\x7f-\x9f\u200e\u200f\u2028-\u202e\u2066-\u2069]+")
 NOT_METRICS = ("round", "version_id", "updates", "samples", "num_examples")
 BORDER = "border:1px solid #8884;border-radius:6px;padding:4px 10px;margin:3px;display:inline-block"
-
-
-def one_line(text: str) -> str:
-    """What others have written, before it is printed: nothing in it ends a line or steers a terminal."""
-    return STEERING.sub(" ", text)
 
 
 def in_notebook() -> bool:

@@ -7,10 +7,10 @@ import warnings
 from collections.abc import Callable, Iterable, Mapping
 from typing import Any
 
-from .._island.task import numbers
+from .._models import Model
+from .._models.task import numbers
 from .._values import need_function
 from ..errors import FederatedError
-from ..models import Model
 from .versions import Version
 
 

@@ -10,10 +10,10 @@ from typing import Any
 
 from .._connections.coordinator import Coordinator
 from .._moved import Aliased
+from .._tables import Table, frame_if_possible
 from ..errors import FederatedError, SessionError
 from .display import NOT_METRICS, Screen, has_noisy_metrics, lost, summary
 from .judge import Judge
-from .tables import Table, frame_if_possible
 from .versions import Version, find_version
 
 OVER = ("completed", "failed", "cancelled")
@@ -211,7 +211,7 @@ class Run(Aliased):
         Args:
             reason: A note that is stored with the session.
         """
-        self._way.tell("cancel_session", id=self.id, reason=reason)
+        self._way.call("cancel_session", id=self.id, reason=reason)
 
     def pause(self, reason: str | None = None) -> None:
         """Pause the session until `resume()` is called.
@@ -219,11 +219,11 @@ class Run(Aliased):
         Args:
             reason: A note that is stored with the session.
         """
-        self._way.tell("pause_session", id=self.id, reason=reason)
+        self._way.call("pause_session", id=self.id, reason=reason)
 
     def resume(self) -> None:
         """Resume a paused session."""
-        self._way.tell("resume_session", id=self.id)
+        self._way.call("resume_session", id=self.id)
 
     def wait(self, show: bool = True) -> Run:
         """Wait until the session ends, and return it. An interrupt stops the waiting, but not the session.

@@ -18,14 +18,14 @@ from safetensors import safe_open
 
 from .._connections.coordinator import Coordinator, Database
 from .._connections.web import Web, token_of
+from .._models import Model, adapt
 from .._moved import Aliased
+from .._results.origins import origin_of
+from .._tables import Table
 from .._values import plain, whole
 from ..errors import FederatedError
-from ..models import Model, adapt
-from ..results.origins import origin_of
 from .judge import Judge
 from .run import Run
-from .tables import Table
 from .versions import Version, find_version
 
 # Linux allows 128 KiB for an argument.
@@ -212,7 +212,7 @@ class Server(Aliased):
             hint = "".join(f'. Did you mean "{key}"?' for key in difflib.get_close_matches(unknown[0], allowed, 1))
             raise FederatedError(f'unknown config key "{unknown[0]}"; valid keys: {", ".join(allowed)}{hint}')
         version = self.publish(workload, ready.build())
-        self._way.tell("set_training", workload_id=self._workload(workload), training=training)
+        self._way.call("set_training", workload_id=self._workload(workload), training=training)
         return version
 
     def _why_revision_1(self, existing: Mapping[str, Any], training: Mapping[str, Any]) -> str | None:
@@ -254,7 +254,7 @@ class Server(Aliased):
             # With fed serve, the code also needs a database login.
             invite = "SELECT federated_trial.invite(%s, %s, ca => %s) AS code"
             return {"url": f"postgresql://{trial}", "code": self._way.query(invite, *arguments.values())[0]["code"]}
-        found = self._way.tell("invite_site", **arguments)
+        found = self._way.call("invite_site", **arguments)
         if isinstance(self._way, Web):
             return {"url": self._way.url, **found}
         # federated.setting() is for the server alone.
@@ -318,7 +318,7 @@ class Server(Aliased):
             config.setdefault("keep_versions", "all")
         elif patience is not None:
             config["patience"] = patience
-        session = self._way.tell(
+        session = self._way.call(
             "start_session",
             name=name or workload,
             base_workload_id=self._workload(workload),

@@ -9,16 +9,16 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any, SupportsIndex, TypeVar
 
+from .._bases import Base, base_of, terms
 from .._connections.coordinator import Coordinator
+from .._models import adapt
 from .._moved import Aliased
+from .._results.cards import card_of, libraries
+from .._results.forms import FORMS, open_model, unpack
+from .._results.origins import FACTS, refuse_strangers, replace_export, write_origin
+from .._results.predictor import RECIPE, write_training
 from .._values import whole
-from ..bases import Base, base_of, terms
 from ..errors import FederatedError
-from ..models import adapt
-from ..results.cards import card_of, libraries
-from ..results.forms import FORMS, open_model, unpack
-from ..results.origins import FACTS, refuse_strangers, replace_export, write_origin
-from ..results.predictor import RECIPE, write_training
 
 M = TypeVar("M")
 
@@ -194,7 +194,7 @@ class Version(Aliased):
         # A server of version 0.2.0 keeps none, and somebody else's version is not ours to describe.
         with suppress(FederatedError):
             if finite:
-                self._way.tell("set_held_out", version_id=self.facts["version_id"], metrics=finite)
+                self._way.call("set_held_out", version_id=self.facts["version_id"], metrics=finite)
 
     def publish(self) -> Version:
         """Make this the workload's current version, from which the next session starts, and return it."""
@@ -202,7 +202,7 @@ class Version(Aliased):
         if now.facts["current"]:
             return now
         if now.facts["published_at"] is not None:
-            self._way.tell("rollback", workload_id=self.facts["workload_id"], version=self.number)
+            self._way.call("rollback", workload_id=self.facts["workload_id"], version=self.number)
         else:
             with tempfile.TemporaryDirectory() as folder:
                 path = Path(folder, "model.safetensors")

@@ -12,8 +12,8 @@ from typing import Any
 
 import numpy as np
 
+from .._models.model import Arrays, Model
 from ..errors import FederatedError
-from ..models.model import Arrays, Model
 from .scores import TEMPERATURES, Array, Scores, recipe_scores
 
 # The share of the training groups on which stopping rounds and the temperature of "alone" are chosen.

@@ -16,7 +16,7 @@ from psycopg.rows import dict_row
 from psycopg.types.json import Jsonb
 
 from .. import _program
-from .._client.display import one_line
+from .._text import one_line
 from .._values import plain
 from ..errors import NO_CONNECTION, FederatedError, with_exit_code
 
@@ -65,8 +65,12 @@ class Coordinator(ABC):
         """The answer of a function that changes nothing: a value, or rows."""
 
     @abstractmethod
+    def call(self, function: str, **arguments: object) -> Any:
+        """Call a function that changes something. The call is never repeated."""
+
     def tell(self, function: str, **arguments: object) -> Any:
-        """Has the server change something, once."""
+        """Forward to `call()`, which had this name up to version 0.4.0."""
+        return self.call(function, **arguments)
 
     @abstractmethod
     def extension_version(self) -> str:
@@ -141,7 +145,7 @@ class Database(Coordinator):
         found = self.query(f"SELECT * FROM federated_{function}({named(arguments)})", *arguments.values())
         return found[0][f"federated_{function}"] if found and len(found[0]) == 1 else found
 
-    def tell(self, function: str, **arguments: object) -> Any:
+    def call(self, function: str, **arguments: object) -> Any:
         values = [Jsonb(value) if isinstance(value, dict) else value for value in arguments.values()]
         return self.query(f"SELECT federated_{function}({named(arguments)}) AS value", *values)[0]["value"]
 

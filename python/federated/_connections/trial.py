@@ -17,7 +17,7 @@ from typing import Any
 
 from psycopg.conninfo import make_conninfo
 
-from .._client.display import one_line
+from .._text import one_line
 from .._version import VERSION
 from ..errors import NO_CONNECTION, FederatedError, with_exit_code
 from .coordinator import Database

@@ -108,7 +108,7 @@ class Web(Coordinator):
     def ask(self, function: str, **arguments: object) -> Any:
         return self.request(f"rpc/{function}?{urllib.parse.urlencode(arguments)}")
 
-    def tell(self, function: str, **arguments: object) -> Any:
+    def call(self, function: str, **arguments: object) -> Any:
         if function == "start_session":
             return self.request("rpc/create_session", arguments)["id"]
         return self.request(f"rpc/{function}", arguments)

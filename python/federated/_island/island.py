@@ -9,10 +9,10 @@ from pathlib import Path
 from typing import Any
 
 from .. import _program
+from .._models import adapt
 from .._moved import Aliased
 from .._values import plain
 from ..errors import FederatedError
-from ..models import adapt
 from .conversation import Conversation
 from .worker import Evaluate, Train, Worker, say
 

@@ -17,11 +17,11 @@ from typing import Any
 import numpy as np
 from safetensors.numpy import load_file, save_file
 
+from .._models.model import Arrays, Model, is_a, some
+from .._models.task import Task, numbers
 from .._values import count, is_number, need_function, whole
 from ..errors import ModelError
-from ..models.model import Arrays, Model, is_a, some
 from .conversation import TAKEN_BACK, Cancelled, Conversation
-from .task import Task, numbers
 
 Train = Callable[[Any, Task], Any]
 Evaluate = Callable[..., Any]

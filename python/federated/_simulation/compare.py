@@ -16,14 +16,14 @@ from .._client.run import Run
 from .._comparison.report import audit, comparison, memorisation_note, table, verdict
 from .._comparison.scores import Scores
 from .._comparison.training import DEFAULTS, Alone, LocalTask, LocalTrainer, recipe_trainer, weights_of
-from .._island.task import numbers
 from .._island.worker import takes_task
+from .._models.files import load_arrays
+from .._models.model import Arrays, is_a
+from .._models.task import numbers
 from .._values import count
 from ..errors import FederatedError
-from ..models.files import load_arrays
-from ..models.model import Arrays, is_a
 from .datasets import Split, has_columns, take
-from .sites import Site
+from .sites import SimulatedSite
 
 Scorer = Callable[[Any, Any], Scores]
 NO_LOSS = (
@@ -52,7 +52,9 @@ def by_logits(net: Any, examples: Any) -> Scores:
     return Scores.of_losses((outputs.reshape(truth.shape) - truth).square().reshape(len(truth), -1).mean(1).float())
 
 
-def by_evaluate(site: Site, data: Split, config: dict[str, Any], folder: Path, net: Any, examples: Any) -> Scores:
+def by_evaluate(
+    site: SimulatedSite, data: Split, config: dict[str, Any], folder: Path, net: Any, examples: Any
+) -> Scores:
     """Calls the user's function on one example at a time."""
     assert site.evaluate is not None
     found = []
@@ -64,14 +66,14 @@ def by_evaluate(site: Site, data: Split, config: dict[str, Any], folder: Path, n
 
 def by_trainer(trainer: Any, examples: Any) -> Scores:
     """The loss of a Hugging Face Trainer on one example at a time."""
-    from ..models.copies import prepared
+    from .._models.copies import prepared
 
     examples, net = prepared(trainer, examples), trainer.model.eval()
     batches = (next(iter(trainer.get_test_dataloader(take(examples, [row])))) for row in range(len(examples)))
     return Scores.of_losses([float(trainer.prediction_step(net, batch, True)[0]) for batch in batches])
 
 
-def scorer(site: Site, data: Split, config: dict[str, Any], folder: Path) -> Scorer:
+def scorer(site: SimulatedSite, data: Split, config: dict[str, Any], folder: Path) -> Scorer:
     """The user's own loss decides. Logits are faster and allow calibration, so they are used if they give the same."""
     if is_a(site.model.target, "transformers", "Trainer"):
         return by_trainer
@@ -92,7 +94,7 @@ def scorer(site: Site, data: Split, config: dict[str, Any], folder: Path) -> Sco
     return by_logits if losses is None or (logits is not None and np.allclose(logits, losses, 1e-3, 1e-5)) else own
 
 
-def trainer_of(site: Site, data: Split, config: Mapping[str, Any], folder: Path) -> LocalTrainer:
+def trainer_of(site: SimulatedSite, data: Split, config: Mapping[str, Any], folder: Path) -> LocalTrainer:
     """Raises if the site's model cannot be compared."""
     recipe: Any = getattr(site.train, "__self__", None)
     if is_a(recipe, "federated.recipes.recipe", "Recipe") and recipe.has_example_losses:
@@ -102,7 +104,7 @@ def trainer_of(site: Site, data: Split, config: Mapping[str, Any], folder: Path)
 
     def train(net: Any, task: Any) -> None:
         if is_a(net, "transformers", "Trainer"):
-            from ..models.copies import prepared
+            from .._models.copies import prepared
 
             net.train_dataset = prepared(net, task.data)
         site.prepare(task)
@@ -124,14 +126,14 @@ def trainer_of(site: Site, data: Split, config: Mapping[str, Any], folder: Path)
     )
 
 
-def check_sites(sites: list[Site], splits: Mapping[str, Split], config: Mapping[str, Any]) -> None:
+def check_sites(sites: list[SimulatedSite], splits: Mapping[str, Split], config: Mapping[str, Any]) -> None:
     """Finds a mistake before the session has taken its time."""
     with tempfile.TemporaryDirectory() as folder:
         for site in sites:
             trainer_of(site, splits[site.host_id], {**DEFAULTS, **config}, Path(folder))
 
 
-def compare_sites(run: Run, sites: list[Site], splits: Mapping[str, Split]) -> dict[str, dict[str, Any]]:
+def compare_sites(run: Run, sites: list[SimulatedSite], splits: Mapping[str, Split]) -> dict[str, dict[str, Any]]:
     """Prints the table of each site, and returns the reports."""
     config, rows, reports = run.document["config"], run.rounds, {}
     rounds = max(1, len(rows) - 1)
@@ -154,7 +156,7 @@ def compare_sites(run: Run, sites: list[Site], splits: Mapping[str, Split]) -> d
     return reports
 
 
-def restored(site: Site, file: Path, names: list[str]) -> Arrays:
+def restored(site: SimulatedSite, file: Path, names: list[str]) -> Arrays:
     site.model.restore(file)
     return weights_of(site.model, names)
 

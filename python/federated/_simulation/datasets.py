@@ -9,9 +9,9 @@ from typing import Any
 
 import numpy as np
 
+from .._models.model import is_a
 from .._values import are_columns, count, is_data
 from ..errors import FederatedError
-from ..models.model import is_a
 
 HELD_OUT = 0.2
 HELD_OUT_KEYS = ("held_out", "test", "validation", "val", "eval")

@@ -20,7 +20,7 @@ from .._island.group import write_members
 from .._island.island import Island
 from ..errors import FederatedError, SessionError
 from .cluster import Cluster
-from .sites import Site, Sites, serve_apart
+from .sites import SimulatedSite, Sites, serve_apart
 
 # Ends the name of a temporary folder whose beginning is that of the server's.
 ISLANDS = "-islands"
@@ -100,7 +100,7 @@ class Federation:
         """One site with a fed of its own."""
         return Island(host_id, dsn=self.cluster.dsn(ROLE), env={"FED_MEMBER": host_id}, **options)
 
-    def group(self, workload: str, sites: list[Site]) -> Island:
+    def group(self, workload: str, sites: list[SimulatedSite]) -> Island:
         """Writes the members file of a fed that serves these sites."""
         members: dict[str, dict[str, Any]] = {}
         for site in sites:
@@ -122,7 +122,7 @@ class Federation:
             site.fetch = partial(group._fetch, workload, member=site.host_id)
         return group
 
-    def command(self, workload: str, sites: list[Site]) -> tuple[list[str], dict[str, str]]:
+    def command(self, workload: str, sites: list[SimulatedSite]) -> tuple[list[str], dict[str, str]]:
         """The arguments and the environment of a fed for these sites. Without groups it serves only one."""
         if self.has_groups:
             group = self.group(workload, sites)
@@ -136,7 +136,7 @@ class Federation:
         site.fetch = partial(island._fetch, workload)
         return island._arguments(workload, site.samples), island._env
 
-    def start(self, workload: str, sites: list[Site], apart: bool) -> None:
+    def start(self, workload: str, sites: list[SimulatedSite], apart: bool) -> None:
         """One fed serves all sites, unless each has its own process."""
         if apart:
             for site in sites:

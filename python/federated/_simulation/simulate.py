@@ -12,13 +12,13 @@ from typing import Any, SupportsIndex
 from .._client.run import OVER, Run
 from .._client.server import Server, checked
 from .._island.worker import Evaluate, Train
+from .._models import Model, adapt
 from .._values import whole
 from ..errors import FederatedError
-from ..models import Model, adapt
 from .compare import check_sites, compare_sites
 from .datasets import Split, split
 from .federation import Federation
-from .sites import Site
+from .sites import SimulatedSite
 
 
 def simulate(
@@ -139,7 +139,7 @@ def has_models(run: Run) -> bool:
         return False
 
 
-def unfinished(server: Server, workload: str, given: Mapping[str, Any], workers: list[Site]) -> Run | None:
+def unfinished(server: Server, workload: str, given: Mapping[str, Any], workers: list[SimulatedSite]) -> Run | None:
     """The newest session of a directory that was used before, if it has not come to its end."""
     found = [row for row in server.runs() if row["workload"] == workload and row["status"] not in OVER]
     if not found:
@@ -188,7 +188,7 @@ def workers_of(
     train: Train | None,
     evaluate: Evaluate | None,
     turn: AbstractContextManager[Any],
-) -> list[Site]:
+) -> list[SimulatedSite]:
     """One for each site, with a model of its own."""
     if not isinstance(sites, Mapping):
         raise FederatedError(
@@ -203,5 +203,5 @@ def workers_of(
         if function is None:
             raise FederatedError("simulate() needs a training function: pass train=")
         name = f"sites[{host_id!r}]"
-        workers.append(Site(turn, str(host_id), own, function, evaluate or own.evaluate, data, name))
+        workers.append(SimulatedSite(turn, str(host_id), own, function, evaluate or own.evaluate, data, name))
     return workers

@@ -17,12 +17,12 @@ from typing import Any
 import numpy as np
 
 from .._island.conversation import Conversation
-from .._island.task import Task
 from .._island.worker import Worker, serve_tasks
+from .._models.task import Task
 from ..errors import FederatedError, SessionError
 
 
-class Site(Worker):
+class SimulatedSite(Worker):
     """An Island's worker, one at a time and with random numbers that each run has again."""
 
     def __init__(self, turn: AbstractContextManager[Any], *arguments: Any) -> None:
@@ -59,7 +59,7 @@ class Site(Worker):
 class Sites(Conversation):
     """One fed for several sites. It keeps their tasks when it is closed, so that a session can be resumed."""
 
-    def __init__(self, sites: list[Site], arguments: list[str], env: dict[str, str]) -> None:
+    def __init__(self, sites: list[SimulatedSite], arguments: list[str], env: dict[str, str]) -> None:
         self.sites = {site.host_id: site for site in sites}
         super().__init__(arguments, env, self.pass_on)
         self.keeps_task = True
@@ -74,7 +74,7 @@ class Sites(Conversation):
         serve_tasks(self, lambda files: self.sites[files["FED_HOST_ID"]])
 
 
-def serve_apart(site: Site, arguments: list[str], env: dict[str, str], errors: Any) -> None:
+def serve_apart(site: SimulatedSite, arguments: list[str], env: dict[str, str], errors: Any) -> None:
     """What a process does that has one site to itself. It ends in good order when it is told to."""
     signal.signal(signal.SIGTERM, lambda *_: sys.exit())
     end_with_parent()

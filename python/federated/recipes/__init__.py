@@ -8,12 +8,26 @@ import warnings
 from collections.abc import Mapping
 from typing import Any
 
-from ..bases import describe
+from .._bases import describe
+from .._data.sheet import FileLine, Row, Sheet
 from ..errors import NEEDED, FederatedError
 from .privacy import new_terms
 from .recipe import Examples, Recipe, renamed, split, steps
 
-__all__ = ["RECIPES", "Examples", "Recipe", "describe", "first_revision", "new_training", "recipe_of", "split", "steps"]
+__all__ = [
+    "RECIPES",
+    "Examples",
+    "FileLine",
+    "Recipe",
+    "Row",
+    "Sheet",
+    "describe",
+    "first_revision",
+    "new_training",
+    "recipe_of",
+    "split",
+    "steps",
+]
 
 # PEFT imports bitsandbytes, which then asks for an optional kernel that training does not use.
 logging.getLogger("bitsandbytes.backends.cpu.ops").setLevel(logging.ERROR)
@@ -21,7 +35,7 @@ logging.getLogger("bitsandbytes.backends.cpu.ops").setLevel(logging.ERROR)
 RECIPES = {
     "chat": ".chat:ChatRevision2",
     "image": ".image:ImageClassifier",
-    "table": ".table:Table",
+    "table": ".table:Tabular",
     "text": ".text:TextClassifier",
 }
 # Earlier revisions, which existing workloads and saved models still use.

@@ -8,7 +8,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from ..data.summary import by_cause
+from .._data.summary import by_cause
 from ..errors import FederatedError
 
 # Of the 256 values of a digest's first byte.

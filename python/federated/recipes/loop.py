@@ -10,7 +10,7 @@ from typing import Any, Protocol
 import torch
 from tqdm.auto import tqdm
 
-from .._island.task import Task
+from .._models.task import Task
 
 # The share of a round's steps in which the learning rate rises. The optimizer starts anew in each round, and its first
 # steps are erratic.

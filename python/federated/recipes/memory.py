@@ -6,8 +6,8 @@ from typing import Any
 
 import torch
 
+from .._models.model import is_a
 from ..errors import FederatedError
-from ..models.model import is_a
 from .loop import Objective
 
 # Of the memory that the weights leave. The rest is for the backward pass, the optimizer and other programs.

@@ -9,7 +9,7 @@ from typing import Any
 import numpy as np
 from numpy.typing import NDArray
 
-from ..data.classes import Lookup, loose_name
+from .._data.classes import Lookup, loose_name
 from ..errors import FederatedError
 
 Array = NDArray[Any]

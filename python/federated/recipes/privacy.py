@@ -16,7 +16,7 @@ import torch
 from torch import Tensor
 from tqdm.auto import tqdm
 
-from .._island.task import Task
+from .._models.task import Task
 from ..errors import FederatedError
 from .clipping import Unit, clip_factors, clipped_sum, trainable
 from .loop import micro_batches

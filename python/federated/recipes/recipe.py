@@ -11,13 +11,13 @@ from typing import Any, ClassVar, NamedTuple
 
 import torch
 
-from .._island.task import Task
-from ..bases import device, fetch, load, precision
-from ..bases.loading import device_memory, has_native_bf16
-from ..data import Sheet, read
-from ..data.classes import plain_class
-from ..data.numbers import is_missing
-from ..data.sheet import GROUP
+from .._bases import device, fetch, load, precision
+from .._bases.loading import device_memory, has_native_bf16
+from .._data import Sheet, read
+from .._data.classes import plain_class
+from .._data.numbers import is_missing
+from .._data.sheet import GROUP
+from .._models.task import Task
 from ..errors import FederatedError
 from .examples import Examples, split
 from .loop import batches, mean_loss, steps, train_round

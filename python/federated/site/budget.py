@@ -7,7 +7,7 @@ from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import Any
 
-from ..data.sheet import GROUP
+from .._data.sheet import GROUP
 from ..errors import FederatedError
 from .home import Home, root
 

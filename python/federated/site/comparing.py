@@ -14,9 +14,9 @@ from pathlib import Path
 from typing import Any
 
 from .._children import ends_with_this
-from .._client.display import one_line
 from .._comparison.report import advice, memorisation_note, table, verdict
 from .._connections.coordinator import Coordinator
+from .._text import one_line
 from .consent import duration
 from .home import Home
 from .models import fingerprint, kept

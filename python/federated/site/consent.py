@@ -8,11 +8,11 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from .._client.display import one_line
-from ..bases import files
-from ..bases.loading import stored_weights
-from ..data.sheet import plain_name
-from ..data.summary import by_cause
+from .._bases import files
+from .._bases.loading import stored_weights
+from .._data.sheet import plain_name
+from .._data.summary import by_cause
+from .._text import one_line
 from ..errors import FederatedError
 from . import budget, policy
 from .dataset import Reading, account, connection, is_query

@@ -12,11 +12,11 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from .._client.display import one_line
-from .._island.task import Task
-from ..data import Row, Sheet
-from ..data.numbers import is_missing
-from ..data.summary import by_cause
+from .._data import Row, Sheet
+from .._data.numbers import is_missing
+from .._data.summary import by_cause
+from .._models.task import Task
+from .._text import one_line
 from ..errors import FederatedError
 
 if TYPE_CHECKING:

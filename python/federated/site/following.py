@@ -13,9 +13,9 @@ from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import Any
 
-from .._client.display import one_line
 from .._client.versions import training_at
 from .._connections.coordinator import Coordinator
+from .._text import one_line
 from ..errors import FederatedError
 from . import comparing, evaluation
 from .consent import definition
@@ -183,7 +183,7 @@ class Follower:
             Path(folder, "settings.json").write_text(json.dumps({**settings, "training": training}))
             keep = ["keep", str(self.home.models), "--settings", str(Path(folder, "settings.json"))]
             done = subprocess.run(
-                [sys.executable, "-m", "federated.commands", *keep],
+                [sys.executable, "-m", "federated._commands", *keep],
                 env={**os.environ, **{f"FED_{name}": value for name, value in told.items()}},
                 stdin=subprocess.DEVNULL,
                 capture_output=True,

@@ -15,10 +15,10 @@ from enum import Enum
 from pathlib import Path
 from typing import IO, TYPE_CHECKING, Any
 
-from .._client.display import one_line
 from .._connections import trial
 from .._connections.coordinator import Coordinator
 from .._connections.web import Web
+from .._text import one_line
 from ..errors import FederatedError
 
 if TYPE_CHECKING:
@@ -95,7 +95,7 @@ class Home:
         if not (members := self.members):
             return contextlib.nullcontext()
         # A tenant that is suspended or exceeds the cap can read nothing.
-        active = [one["host_id"] for one in way.tell("members") if not (one["retired"] or one["suspended"])]
+        active = [one["host_id"] for one in way.call("members") if not (one["retired"] or one["suspended"])]
         usable, last = [host_id for host_id in active if host_id in members], self.status.get("last_member")
         return way.acting_as(last if last in usable else next(iter(usable), None))
 

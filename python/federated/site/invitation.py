@@ -35,7 +35,7 @@ def locate(given: str) -> str:
 
 
 def as_invited(url: str, code: str) -> trial.TrialDatabase:
-    """Logs in to fed serve with the role and password that _simulation/trial.sql derives from the code."""
+    """Logs in to fed serve with the role and password that _serve/trial.sql derives from the code."""
     try:
         return trial.TrialDatabase(url, f"invited:{digest('place', code).hex()[:32]}", digest("password", code).hex())
     except trial.LoginRefused:

@@ -18,16 +18,16 @@ from typing import Any
 
 import torch
 
-from .._client.display import one_line
 from .._comparison.report import audit, comparison, memorisation_note, shortfall, verdict
 from .._comparison.training import Alone, recipe_trainer, weights_of
 from .._connections.coordinator import Coordinator
-from ..data import Sheet
+from .._data import Sheet
+from .._models.adapters import module_model
+from .._models.model import Arrays
+from .._results.origins import write_origin
+from .._text import one_line
 from ..errors import FederatedError
-from ..models.adapters import module_model
-from ..models.model import Arrays
 from ..recipes import Recipe, recipe_of
-from ..results.origins import write_origin
 from . import comparing, consent, dataset
 from .home import Home, State
 from .models import TUNED_FILE, fingerprint, keep, kept

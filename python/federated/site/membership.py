@@ -142,14 +142,14 @@ def introduce(home: Home) -> None:
         return
     try:
         key = home.public.read_text().strip()
-        home.coordinator().tell("enroll_identity", host_id=home.host_id, identity_pk=f"\\x{key}")
+        home.coordinator().call("enroll_identity", host_id=home.host_id, identity_pk=f"\\x{key}")
     except FederatedError as error:
         print(f"{home.host_id} cannot take part in secure aggregation yet: {error}", flush=True)
 
 
 def peer_keys(home: Home, way: Coordinator, workload: Mapping[str, Any]) -> list[str]:
     """The keys of all Islands of the workload, as the coordinator states them. Empty if it lacks this Island's."""
-    keys: list[str] = way.tell("identity_keys", workload_id=workload["id"])
+    keys: list[str] = way.call("identity_keys", workload_id=workload["id"])
     return keys if own_keys(home) & set(keys) else []
 
 
@@ -205,7 +205,7 @@ def send_summary(home: Home, way: Coordinator, summary: Mapping[str, Any]) -> No
         data = dict(capabilities["data"]) if isinstance(capabilities.get("data"), dict) else {}
         if data.pop(workload, {}) != summary:
             data.update({workload: summary} if summary else {})
-            way.tell("heartbeat", capabilities={**capabilities, "data": data})
+            way.call("heartbeat", capabilities={**capabilities, "data": data})
 
 
 def leave(home: Home) -> str | None:
@@ -250,11 +250,11 @@ def withdraw(home: Home, way: Coordinator) -> None:
 def refuse_workload(way: Coordinator, workload: str) -> None:
     try:
         # By name, because a workload in the trash is not listed.
-        way.tell("refuse_workload", workload_id=None, workload=workload)
+        way.call("refuse_workload", workload_id=None, workload=workload)
     except FederatedError:
         # A server of version 0.3.0 takes only the id.
         for found in way.rows("workloads", name=workload):
-            way.tell("refuse_workload", workload_id=found["id"])
+            way.call("refuse_workload", workload_id=found["id"])
     for session in way.rows("sessions"):
         if session["workload"] == workload and session["status"] not in OVER:
-            way.tell("leave", session_id=session["id"], reason="consent withdrawn")
+            way.call("leave", session_id=session["id"], reason="consent withdrawn")

@@ -12,14 +12,14 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
-from ..bases import base_of
-from ..data.folders import files_in
+from .._bases import base_of
+from .._data.folders import files_in
+from .._results.cards import card_of
+from .._results.forms import FORMS, unpack
+from .._results.ollama import into_ollama, model_names
+from .._results.origins import origin_of, refuse_strangers, replace_export, write_origin
+from .._results.predictor import PREDICTING, load, write_training
 from ..errors import FederatedError
-from ..results.cards import card_of
-from ..results.forms import FORMS, unpack
-from ..results.ollama import into_ollama, model_names
-from ..results.origins import origin_of, refuse_strangers, replace_export, write_origin
-from ..results.predictor import PREDICTING, load, write_training
 from . import dataset
 
 # Lies beside the models, for those who ask how to use them.

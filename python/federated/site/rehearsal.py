@@ -12,8 +12,8 @@ from typing import Any
 
 import torch
 
-from ..bases.loading import device_name
-from ..models.adapters import module_model
+from .._bases.loading import device_name
+from .._models.adapters import module_model
 from ..recipes import Examples, Recipe
 from ..recipes.loop import micro_batches
 from ..recipes.memory import has_checkpointing, transformer_of

@@ -17,14 +17,14 @@ from functools import cached_property, partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, NoReturn
 
-from .._client.display import one_line
 from .._connections.coordinator import Coordinator
+from .._data import Question
 from .._island.conversation import TAKEN_BACK, Conversation
 from .._island.island import Island, show_event
 from .._island.worker import Evaluate, Train, Worker
-from ..data import Question
+from .._models import adapt
+from .._text import one_line
 from ..errors import FederatedError
-from ..models import adapt
 from . import budget, consent, dataset, membership, policy, service
 from .following import Follower
 from .home import Home, State
@@ -212,7 +212,7 @@ class Site:
     def declare(self, way: Coordinator, workload: Mapping[str, Any]) -> None:
         """Tells the coordinator what the last reading has changed."""
         if self.declared != (samples := len(self.reading.examples)) and not self.recipe.privacy:
-            way.tell("accept_workload", workload_id=workload["id"], num_samples=samples)
+            way.call("accept_workload", workload_id=workload["id"], num_samples=samples)
             self.declared = samples
 
     def hear(self, event: dict[str, Any]) -> None:

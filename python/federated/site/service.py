@@ -12,7 +12,7 @@ import sys
 import time
 from pathlib import Path
 
-from .._client.display import one_line
+from .._text import one_line
 from ..errors import FederatedError
 from .dataset import CONNECTION
 from .home import Home

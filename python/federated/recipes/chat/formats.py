@@ -9,9 +9,9 @@ from datetime import datetime
 from statistics import fmean
 from typing import Any
 
-from ...data import Question, Row, Sheet
-from ...data.dates import first_part, seconds_of
-from ...data.sheet import plain_name, text_of_cell
+from ..._data import Question, Row, Sheet
+from ..._data.dates import first_part, seconds_of
+from ..._data.sheet import plain_name, text_of_cell
 from .messages import (
     CONTENT_FIELDS,
     ROLE_FIELDS,

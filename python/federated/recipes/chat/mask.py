@@ -14,8 +14,8 @@ from collections.abc import Callable, Iterator
 from itertools import groupby
 from typing import Any, NamedTuple
 
-from ...bases import chat_template
-from ...bases.chat_template import ANSWER, EXCHANGE, OTHER, QUESTION
+from ..._bases import chat_template
+from ..._bases.chat_template import ANSWER, EXCHANGE, OTHER, QUESTION
 from ...errors import FederatedError
 from .messages import Message, learned
 

@@ -9,7 +9,7 @@ from collections.abc import Mapping
 from contextlib import suppress
 from typing import Any
 
-from ...data.sheet import plain_name, text_of_cell
+from ..._data.sheet import plain_name, text_of_cell
 
 Message = dict[str, Any]
 

@@ -13,11 +13,11 @@ import torch
 from peft import LoraConfig, get_peft_model
 from transformers import AutoConfig, AutoModelForCausalLM
 
-from ..._client.display import one_line
-from ...bases import PLAIN, load_tokenizer
-from ...bases.chat_template import workload_template
-from ...bases.loading import from_files
-from ...data import Sheet
+from ..._bases import PLAIN, load_tokenizer
+from ..._bases.chat_template import workload_template
+from ..._bases.loading import from_files
+from ..._data import Sheet
+from ..._text import one_line
 from ...errors import FederatedError
 from ..recipe import Examples, Recipe
 from .formats import ANSWERS, CONVERSATIONS, QUESTIONS, conversations

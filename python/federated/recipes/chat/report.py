@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from itertools import islice
 from typing import Any
 
-from ...data import Sheet
+from ..._data import Sheet
 from .mask import Encoder, Unlearnable
 from .messages import CONTENT_FIELDS, ROLE_FIELDS, WEIGHT_FIELDS, Message, first_field, has_messages, learned, parsed
 

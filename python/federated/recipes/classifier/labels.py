@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any
 
-from ...data import Sheet
-from ...data.classes import LABEL_COLUMNS, Lookup
-from ...data.mapping import site_mapping
-from ...data.sheet import text_of_cell
+from ..._data import Sheet
+from ..._data.classes import LABEL_COLUMNS, Lookup
+from ..._data.mapping import site_mapping
+from ..._data.sheet import text_of_cell
 
 
 def row_labels(sheet: Sheet, labels: Lookup, names: Sequence[Any]) -> tuple[dict[int, int], dict[int, str]]:

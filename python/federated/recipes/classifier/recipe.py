@@ -12,9 +12,9 @@ from torch import Tensor
 from tqdm.auto import tqdm
 from transformers import AutoConfig
 
-from ..._island.task import Task
-from ...bases.loading import from_files
-from ...data.classes import classes
+from ..._bases.loading import from_files
+from ..._data.classes import classes
+from ..._models.task import Task
 from ..loop import micro_batches
 from ..metrics import classification_report, positive_class
 from ..recipe import Examples, Recipe, Statistic

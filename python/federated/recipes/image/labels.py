@@ -9,10 +9,10 @@ from difflib import get_close_matches
 from pathlib import Path
 from typing import Any
 
-from ...data.classes import LABEL_COLUMNS, class_name, plain_class
-from ...data.image_sheet import PATIENT_COLUMNS, ImageSheet, Picture, is_image, list_images
-from ...data.numbers import is_missing
-from ...data.sheet import GROUP, text_of_cell
+from ..._data.classes import LABEL_COLUMNS, class_name, plain_class
+from ..._data.image_sheet import PATIENT_COLUMNS, ImageSheet, Picture, is_image, list_images
+from ..._data.numbers import is_missing
+from ..._data.sheet import GROUP, text_of_cell
 from ...errors import FederatedError
 
 # Names of folders that divide a data set, and are no classes.

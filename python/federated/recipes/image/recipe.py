@@ -17,14 +17,14 @@ from PIL import Image
 from torch import Tensor
 from transformers import AutoModelForImageClassification
 
-from ..._client.display import one_line
-from ...bases.loading import load, load_image_processor
-from ...data import Sheet
-from ...data.cache import Cache
-from ...data.image_sheet import COLUMNS, PATIENT_COLUMNS, ImageSheet, Picture, list_images, scan
-from ...data.images import Unusable
-from ...data.sheet import GROUP, FileLine
-from ...data.summary import NAMED_FILES
+from ..._bases.loading import load, load_image_processor
+from ..._data import Sheet
+from ..._data.cache import Cache
+from ..._data.image_sheet import COLUMNS, PATIENT_COLUMNS, ImageSheet, Picture, list_images, scan
+from ..._data.images import Unusable
+from ..._data.sheet import GROUP, FileLine
+from ..._data.summary import NAMED_FILES
+from ..._text import one_line
 from ...errors import FederatedError
 from ..classifier import Classifier, Network
 from ..classifier.centring import CentredHead

@@ -7,12 +7,12 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Any, NamedTuple
 
-from ..._client.display import one_line
-from ...data import Question, Sheet
-from ...data.dates import day_number, first_part
-from ...data.mapping import site_mapping
-from ...data.numbers import decimal_sign, is_missing, limit_of, number
-from ...data.sheet import PERCENT, Percent, text_of_cell, yes_or_no
+from ..._data import Question, Sheet
+from ..._data.dates import day_number, first_part
+from ..._data.mapping import site_mapping
+from ..._data.numbers import decimal_sign, is_missing, limit_of, number
+from ..._data.sheet import PERCENT, Percent, text_of_cell, yes_or_no
+from ..._text import one_line
 from ...errors import FederatedError
 from .columns import Column
 

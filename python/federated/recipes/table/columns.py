@@ -10,9 +10,9 @@ from datetime import date
 from numbers import Real
 from typing import Any
 
-from ...data.classes import classes
-from ...data.mapping import ValueMap
-from ...data.sheet import text_of_cell
+from ..._data.classes import classes
+from ..._data.mapping import ValueMap
+from ..._data.sheet import text_of_cell
 from ...errors import FederatedError
 
 KEYS = ("name", "range", "values", "ignore", "unit", "mean", "sd", "missing", "map", "description")

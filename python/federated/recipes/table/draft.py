@@ -13,13 +13,13 @@ from itertools import pairwise
 from pathlib import Path
 from typing import Any
 
-from ...data import Sheet, read
-from ...data.classes import loose_name, plain_class
-from ...data.dates import day_number, first_part, reading
-from ...data.mapping import ValueMap
-from ...data.numbers import decimal_sign, is_missing, is_number, limit_of, number
-from ...data.sheet import plain_name, text_of_cell
-from ...data.summary import by_cause
+from ..._data import Sheet, read
+from ..._data.classes import loose_name, plain_class
+from ..._data.dates import day_number, first_part, reading
+from ..._data.mapping import ValueMap
+from ..._data.numbers import decimal_sign, is_missing, is_number, limit_of, number
+from ..._data.sheet import plain_name, text_of_cell
+from ..._data.summary import by_cause
 from ...errors import FederatedError
 from ..metrics import AFFIRMATIVE
 

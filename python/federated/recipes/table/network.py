@@ -21,7 +21,7 @@ LINEAR_SCALE, HIDDEN_SCALE = 16, 2
 LINEAR_DECAY, HIDDEN_DECAY = 10, 300
 
 
-class Network(nn.Module):
+class TabularNetwork(nn.Module):
     """A linear model, plus one hidden layer over a piecewise-linear encoding of the numbers.
 
     The encoding is from Gorishniy et al., "On Embeddings for Numerical Features in Tabular Deep Learning" (2022). Here
@@ -84,3 +84,7 @@ class Network(nn.Module):
             # A step must not take more than the whole weight.
             group["weight_decay"] = min(group["weight_decay"], 0.5 / max(learning_rate, 1e-12))
         return torch.optim.AdamW(groups, learning_rate, eps=0.01 if self.is_classifier else 1e-8)
+
+
+# The name up to version 0.4.0.
+Network = TabularNetwork

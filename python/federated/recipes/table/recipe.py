@@ -10,23 +10,23 @@ from typing import Any, ClassVar
 import torch
 from torch import nn
 
-from ..._island.task import Task
-from ...data import Sheet
-from ...data.sheet import text_of_cell
-from ...data.summary import by_cause
+from ..._data import Sheet
+from ..._data.sheet import text_of_cell
+from ..._data.summary import by_cause
+from ..._models.task import Task
 from ...errors import FederatedError
 from ..loop import batches
 from ..metrics import Array, classification_report, positive_class, regression_metrics
 from ..recipe import Examples, Recipe
 from .cells import Cell, Cells, name_columns, read_cells
 from .columns import Column, as_list, checked
-from .network import LINEAR_SCALE, Network
+from .network import LINEAR_SCALE, TabularNetwork
 
 # The encoded inputs of a row, and its encoded target.
 Example = tuple[list[float], list[float]]
 
 
-class Table(Recipe):
+class Tabular(Recipe):
     """A small network, or with `hidden` 0 a linear model. Ranges scale the columns, so no site tells its own."""
 
     recipe_revision = 2
@@ -80,7 +80,7 @@ class Table(Recipe):
         return checked(as_list(self.given["columns"]))
 
     def build(self) -> nn.Module:
-        return Network(self.input_columns, self.target_column, self.given["hidden"]).to(self.device)
+        return TabularNetwork(self.input_columns, self.target_column, self.given["hidden"]).to(self.device)
 
     def make_optimizer(self, net: Any, learning_rate: float, examples: int) -> torch.optim.Optimizer:
         return net.make_optimizer(learning_rate, examples)
@@ -201,3 +201,7 @@ def notes_on(remarks: Sequence[tuple[int, Cell]]) -> Iterator[str]:
         causes = by_cause((line, c.remark) for line, c in remarks if c.is_outside and c.is_missing == is_missing)
         if causes:
             yield "\n    ".join([title, *causes])
+
+
+# The name up to version 0.4.0.
+Table = Tabular

@@ -10,19 +10,19 @@ from typing import Any, ClassVar
 import torch
 from torch import nn
 
-from ...data import Sheet
+from ..._data import Sheet
 from ...errors import FederatedError
 from ..recipe import Examples
 from .cells import Cell
 from .columns import checked
-from .recipe import Example, Table
+from .recipe import Example, Tabular
 
 
-class Numbers(Table):
+class Numbers(Tabular):
     """A plain network over the scaled columns. It has no input that marks a cell as missing."""
 
     recipe_revision = 1
-    options: ClassVar[Mapping[str, Any]] = {**Table.options, "hidden": 32}
+    options: ClassVar[Mapping[str, Any]] = {**Tabular.options, "hidden": 32}
     config: ClassVar[Mapping[str, Any]] = {"local_epochs": 5, "learning_rate": 0.01, "batch_size": 32}
     max_grad_norm = 1.0
     anneals = False

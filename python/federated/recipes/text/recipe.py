@@ -9,9 +9,9 @@ from typing import Any, ClassVar
 from torch import Tensor
 from transformers import AutoConfig, AutoModelForSequenceClassification
 
-from ...bases import load, load_tokenizer
-from ...bases.loading import from_files
-from ...data import Sheet
+from ..._bases import load, load_tokenizer
+from ..._bases.loading import from_files
+from ..._data import Sheet
 from ...errors import FederatedError
 from ..classifier import Classifier, Network
 from ..classifier.head import Head, PlainHead

@@ -10,10 +10,10 @@ import torch
 from peft import LoraConfig, get_peft_model
 from transformers import AutoModelForSequenceClassification
 
-from ..._island.task import Task
-from ...bases import load, load_tokenizer
-from ...data import Sheet
-from ...data.classes import classes
+from ..._bases import load, load_tokenizer
+from ..._data import Sheet
+from ..._data.classes import classes
+from ..._models.task import Task
 from ..loop import micro_batches
 from ..metrics import positive_class
 from ..recipe import Examples, Recipe

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any
 
-from ...data import Sheet
-from ...data.classes import LABEL_COLUMNS, Lookup
-from ...data.numbers import is_missing
-from ...data.sheet import text_of_cell
+from ..._data import Sheet
+from ..._data.classes import LABEL_COLUMNS, Lookup
+from ..._data.numbers import is_missing
+from ..._data.sheet import text_of_cell
 from ..classifier.labels import row_labels
 
 TEXT_COLUMNS = ("text", "message", "note")

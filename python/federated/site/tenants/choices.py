@@ -7,8 +7,8 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
-from ..._client.display import one_line
-from ...data.tenants import PLACEHOLDER
+from ..._data.tenants import PLACEHOLDER
+from ..._text import one_line
 from ...errors import FederatedError
 from .. import budget
 from ..consent import differences

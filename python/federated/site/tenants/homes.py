@@ -10,9 +10,9 @@ from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
-from ..._client.display import one_line
 from ..._connections.coordinator import Coordinator
-from ...data.tenants import Source
+from ..._data.tenants import Source
+from ..._text import one_line
 from ...errors import FederatedError
 from ..home import Home, State
 
@@ -110,9 +110,9 @@ def find(sites: Sequence[Home], tenant: str) -> TenantHome:
 
 def retire_others(way: Coordinator, members: Mapping[str, Any]) -> None:
     """Takes all other tenants out of their sessions, and withdraws their consent."""
-    for member in way.tell("members"):
+    for member in way.call("members"):
         if not member["retired"] and member["host_id"] not in members:
-            way.tell("retire_member", host_id=member["host_id"])
+            way.call("retire_member", host_id=member["host_id"])
 
 
 def opt_out(home: TenantHome) -> str | None:

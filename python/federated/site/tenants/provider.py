@@ -12,15 +12,15 @@ from functools import cached_property, partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from ..._client.display import one_line
 from ..._connections.coordinator import Coordinator
+from ..._data import Question, Sheet
+from ..._data.sheet import plain_name
 from ..._island.island import show_event
-from ..._island.task import Task
 from ..._island.worker import Worker, say, with_count
-from ...data import Question, Sheet
-from ...data.sheet import plain_name
+from ..._models import adapt
+from ..._models.task import Task
+from ..._text import one_line
 from ...errors import FederatedError
-from ...models import adapt
 from .. import budget, consent, dataset
 from ..home import Home, State
 from ..running import Site

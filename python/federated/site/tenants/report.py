@@ -7,8 +7,8 @@ from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
-from ..._client.display import one_line
-from ..._client.tables import Table
+from ..._tables import Table
+from ..._text import one_line
 from ...errors import FederatedError
 from .. import budget, comparing
 from ..home import Home, State
@@ -65,7 +65,7 @@ def facts_of(site: Home, only: TenantHome | None = None) -> list[dict[str, Any]]
     """For each tenant. Credits are None if the coordinator is unreachable or does not know the tenant."""
     members, model, found = {}, kept(site.models), []
     with contextlib.suppress(FederatedError, OSError):
-        members = {member["host_id"]: member for member in site.coordinator().tell("members")}
+        members = {member["host_id"]: member for member in site.coordinator().call("members")}
     for home in [only] if only else tenant_homes(site):
         (state, reason), member = state_of(home), members.get(home.host_id, {})
         found.append(

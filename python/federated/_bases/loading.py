@@ -1,0 +1,192 @@
+"""Loads a base model onto this machine's device, in a precision that suits it."""
+
+from __future__ import annotations
+
+import json
+import math
+import os
+import re
+from collections.abc import Callable
+from contextlib import suppress
+from importlib.util import find_spec
+from logging import ERROR, getLogger
+from pathlib import Path
+from typing import Any
+
+from safetensors import SafetensorError, safe_open
+
+from .._text import one_line
+from ..errors import FederatedError
+from .files import PREPROCESSING, weights_of
+
+# Attention that needs no code besides PyTorch's. A base's config can also name a kernel on the Hub.
+BUILT_IN_ATTENTION = (None, "eager", "sdpa")
+
+
+def device() -> str:
+    """What is quickest here."""
+    import torch
+
+    return "cuda" if torch.cuda.is_available() else "mps" if torch.backends.mps.is_available() else "cpu"
+
+
+def device_name() -> str:
+    import torch
+
+    return {"cpu": "the CPU", "mps": "the Apple GPU"}.get(device()) or f"the GPU {torch.cuda.get_device_name()}"
+
+
+def device_memory() -> int:
+    """In bytes. A container may have less than its host."""
+    import torch
+
+    if device() == "cuda":
+        return int(torch.cuda.get_device_properties(0).total_memory)
+    memory = os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE")
+    for limit in ("/sys/fs/cgroup/memory.max", "/sys/fs/cgroup/memory/memory.limit_in_bytes"):
+        with suppress(OSError, ValueError):
+            memory = min(memory, int(Path(limit).read_text()))
+    return memory
+
+
+def has_native_bf16() -> bool:
+    """Older devices emulate bfloat16, which is slower than float32."""
+    import torch
+
+    if device() == "cuda":
+        return bool(torch.cuda.is_bf16_supported(including_emulation=False))
+    with suppress(OSError):
+        return re.search(r"\b(avx512_bf16|amx_bf16)\b", Path("/proc/cpuinfo").read_text()) is not None
+    return False
+
+
+def stored_weights(folder: Path) -> dict[str, int]:
+    """The number of weights of each type, such as BF16."""
+    counts: dict[str, int] = {}
+    for path in weights_of(folder):
+        # load() reports a damaged file.
+        with suppress(SafetensorError), safe_open(path, "np") as file:
+            for part in map(file.get_slice, file.keys()):
+                counts[part.get_dtype()] = counts.get(part.get_dtype(), 0) + math.prod(part.get_shape())
+    return counts
+
+
+def precision(folder: Path, prefers_float32: bool = False) -> Any:
+    """bfloat16 if float32 would take half the memory, or if the base is stored in it and the device is fast with it."""
+    import torch
+
+    counts = stored_weights(folder)
+    is_large = 4 * sum(counts.values()) > device_memory() / 2
+    is_lossless = counts.get("BF16", 0) > sum(counts.values()) / 2
+    is_fast = is_lossless and has_native_bf16() and not prefers_float32
+    return torch.bfloat16 if is_large or is_fast else torch.float32
+
+
+def quiet() -> None:
+    """Transformers says much that nobody has to know."""
+    from transformers import logging
+
+    logging.set_verbosity_error()
+    logging.disable_progress_bar()
+    # PEFT imports bitsandbytes where it is installed, which warns about an optional kernel in the midst of an answer.
+    for library in ("bitsandbytes", "kernels"):
+        getLogger(library).setLevel(ERROR)
+
+
+def refuse_other_weights(folder: Path, config: dict[str, Any]) -> None:
+    """A config or an index can point transformers to any file of this machine, which no digest would cover."""
+    index = folder / "model.safetensors.index.json"
+    named = [*json.loads(index.read_text()).get("weight_map", {}).values()] if index.exists() else []
+    named += [config["transformers_weights"]] if "transformers_weights" in config else []
+    own = [index.name, *(path.name for path in weights_of(folder))]
+    for name in named:
+        if name not in own:
+            raise ValueError(f"it refers to the weights file {name!r:.80}, which is not part of the model")
+
+
+def from_files(kind: Any, folder: Path, **options: Any) -> Any:
+    """`kind.from_pretrained()`, which must neither run code of the base nor fetch another model."""
+    quiet()
+    try:
+        config = json.loads((folder / "config.json").read_text())
+        for key in ("attn_implementation", "_attn_implementation", "_attn_implementation_internal"):
+            if config.get(key) not in BUILT_IN_ATTENTION:
+                raise ValueError(f'its config.json has "{key}": {config[key]!r:.80}; remove that key')
+        if (folder / "adapter_config.json").exists():
+            raise ValueError("it is an adapter; merge it into its base model first")
+        refuse_other_weights(folder, config)
+        return kind.from_pretrained(folder, trust_remote_code=False, **options)
+    except (OSError, ValueError, ImportError, SafetensorError) as error:
+        reason = (
+            "it requires custom code (trust_remote_code), which is never run"
+            if "trust_remote_code" in str(error)
+            else str(error)
+        )
+        raise FederatedError(
+            f"the model in {folder} cannot be loaded by {kind.__name__}: {one_line(reason.strip().splitlines()[0])}"
+        ) from None
+
+
+def load_tokenizer(folder: Path) -> Any:
+    from transformers import AutoTokenizer
+
+    return from_files(AutoTokenizer, folder)
+
+
+def load_image_processor(folder: Path) -> Any:
+    """With Pillow, also where torchvision is installed, which would resize slightly differently."""
+    from transformers import AutoImageProcessor
+
+    if not any((folder / name).exists() for name in PREPROCESSING):
+        raise FederatedError(
+            f"the model in {folder} has no {PREPROCESSING[0]}, so it does not take images; choose an image encoder,"
+            " such as facebook/dinov2-small"
+        )
+    return from_files(AutoImageProcessor, folder, backend="pil")
+
+
+def load(
+    kind: Any,
+    folder: Path,
+    *,
+    load_in_4bit: bool = False,
+    may_lack: Callable[[str], bool] | None = None,
+    unquantized: list[str] | None = None,
+    **options: Any,
+) -> Any:
+    """A model of transformers, by default in float32.
+
+    Weights that the files lack are drawn the same way each time. With `may_lack` they are refused, unless it returns
+    true for the weight's name.
+    """
+    import torch
+
+    options.setdefault("dtype", torch.float32)
+    if load_in_4bit:
+        options.update(quantization_config=four_bits(options["dtype"], unquantized), device_map={"": device()})
+    with torch.random.fork_rng([]):
+        torch.default_generator.manual_seed(0)
+        net, report = from_files(kind, folder, output_loading_info=True, **options)
+    drawn = [*report["missing_keys"], *(name for name, *_ in report["mismatched_keys"])]
+    lacking = sorted(name for name in drawn if may_lack and not may_lack(name))
+    if lacking:
+        raise FederatedError(
+            f"the model in {folder} lacks {len(lacking)} of the weights that {type(net).__name__} needs, such as"
+            f" {lacking[0]}. They would be initialized randomly; choose a base model that was trained for this task"
+        )
+    return net
+
+
+def four_bits(dtype: Any, unquantized: list[str] | None) -> Any:
+    """As in QLoRA: NF4, with quantized scales. `unquantized` has patterns of modules, by default the last."""
+    from transformers import BitsAndBytesConfig
+
+    if find_spec("bitsandbytes") is None:
+        raise FederatedError("the option load_in_4bit needs the package bitsandbytes: pip install 'federated[qlora]'")
+    return BitsAndBytesConfig(
+        load_in_4bit=True,
+        bnb_4bit_quant_type="nf4",
+        bnb_4bit_use_double_quant=True,
+        bnb_4bit_compute_dtype=dtype,
+        llm_int8_skip_modules=unquantized,
+    )

@@ -1,0 +1,130 @@
+"""What commands in Python are told alike: where the server is, with the options of all others, and files."""
+
+from __future__ import annotations
+
+import argparse
+import json
+import subprocess
+import sys
+from pathlib import Path
+from typing import Any
+
+from .. import _program
+from .._client.server import Server
+from .._connections.web import Web, token_of
+from .._data import Question
+from .._data.mapping import as_answers, parse_maps
+from .._text import one_line
+from ..errors import FederatedError, with_exit_code
+from .options import Parser, given_options, warn
+
+CONNECTION = ("--dsn", "--url", "--token-file", "--ca-file", "--insecure")
+REFUSED = 4
+
+
+def parser(name: str, purpose: str, *forms: str) -> Parser:
+    """Has the options that every command with a coordinator has."""
+    found = Parser(name, purpose, forms)
+    add_server(found)
+    return found
+
+
+def about_island(name: str, purpose: str) -> Parser:
+    found = Parser(name, purpose)
+    found.add_argument("island", metavar="ISLAND", help="an Island that has joined from this machine")
+    return found
+
+
+def add_server(command: Parser) -> None:
+    add = command.add_argument_group("Connection and output").add_argument
+    add("--dsn", metavar="CONNINFO", help="libpq connection string without a password (default: the PG* variables)")
+    add("--url", help="address of the coordinator, https://HOST[:PORT][/PATH]")
+    add("--token-file", metavar="FILE", help="file with the token for --url, mode 0600 (default: FED_TOKEN_FILE)")
+    add(
+        "--ca-file",
+        metavar="FILE",
+        help="CA bundle for a private CA (default: CURL_CA_BUNDLE, SSL_CERT_FILE or the system's)",
+    )
+    add("--insecure", action="store_true", help="do not verify the identity of a remote coordinator")
+    add("--json", action="store_true", help="print JSON, one document per line")
+
+
+def connection_options(given: argparse.Namespace) -> list[str]:
+    """As the user gave them, for another command."""
+    values = {name: getattr(given, name[2:].replace("-", "_")) for name in given_options(given, *CONNECTION)}
+    return [name if value is True else f"{name}={value}" for name, value in values.items()]
+
+
+def settings_of(options: list[str]) -> dict[str, Any]:
+    """fed alone applies the environment, the saved login and the TLS rule, so that all commands agree."""
+    done = subprocess.run([_program.path(), "connection", "--json", *options], capture_output=True, text=True)
+    if done.returncode != 0:
+        raise with_exit_code(_program.explain(done.stderr), max(done.returncode, 1))
+    sys.stderr.write(done.stderr)
+    return dict(json.loads(done.stdout))
+
+
+def server_of(given: argparse.Namespace, verified: bool = True) -> Server:
+    """Without `verified`, a database that does not prove its identity gets only a warning, as version 0.3.0 used it."""
+    try:
+        settings = settings_of(connection_options(given))
+    except FederatedError as error:
+        if verified or error.exit_code != REFUSED or given.url is not None:
+            raise
+        settings = settings_of([*connection_options(given), "--insecure"])
+        warn(
+            "the database server's identity is not verified; use sslmode=verify-full, or --insecure to accept the risk"
+        )
+    if settings["url"] is not None:
+        token, insecure = token_of(None, settings["token_file"]), settings["insecure"]
+        return Server(way=Web(settings["url"], token, None if insecure else settings["ca_file"], insecure=insecure))
+    server = Server(settings["dsn"] or "")
+    server._way.options += ["--insecure"] * settings["insecure"]
+    return server
+
+
+def print_json(**document: Any) -> None:
+    print(json.dumps(document, default=str), flush=True)
+
+
+def text_of(option: str, path: str | Path) -> str:
+    """What the file has that an option names."""
+    try:
+        return Path(path).read_text("utf-8-sig")
+    except OSError as error:
+        raise FederatedError(f'{option} "{path}" cannot be read: {error.strerror}') from None
+    except UnicodeDecodeError:
+        raise FederatedError(f'{option} "{path}" is not a text file') from None
+
+
+def add_answers(command: argparse._ActionsContainer) -> None:
+    command.add_argument(
+        "--answer",
+        action="append",
+        default=[],
+        metavar="KEY=VALUE",
+        help="answer a question about the file's format or columns in advance",
+    )
+
+
+def add_maps(command: argparse._ActionsContainer, purpose: str) -> None:
+    command.add_argument("--map", action="append", default=[], metavar="COLUMN:VALUES=NEW", help=purpose)
+
+
+def answers_of(given: argparse.Namespace) -> dict[str, str]:
+    """To what a file leaves open, for data.read()."""
+    return {**dict(answer.partition("=")[::2] for answer in given.answer), **as_answers(parse_maps(given.map))}
+
+
+def settle(question: Question, answers: dict[str, str], confirms: bool = False) -> None:
+    """Adds the answer of whoever sits here. With `confirms`, a mere confirmation is given without asking."""
+    if confirms and question.default is not None:
+        answers[question.key] = question.default
+        return
+    if not sys.stdin.isatty() or not question.choices:
+        raise FederatedError(f"{question}, using --answer") from None
+    print(one_line(question.text))
+    known = {choice.casefold(): choice for choice in question.choices}
+    while (answer := input(one_line(f"{' / '.join(question.choices)}: ")).strip().casefold()) not in known:
+        pass
+    answers[question.key] = known[answer]

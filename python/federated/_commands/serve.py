@@ -1,0 +1,148 @@
+"""fed serve: a coordinator for a trial, which needs no root, DNS name or web server."""
+
+from __future__ import annotations
+
+import argparse
+import ipaddress
+import json
+import os
+import re
+import shlex
+import signal
+import time
+from contextlib import ExitStack, suppress
+from pathlib import Path
+
+from psycopg.conninfo import conninfo_to_dict
+
+from .._serve import http
+from .._serve.network import is_address, own_address
+from .._serve.trial import TrialCoordinator, dump
+from ..errors import FederatedError
+from .connection import settings_of
+from .options import Parser, given_options, warn
+
+PORT = 7432
+TIDY_SECONDS = 5.0
+
+
+def parser() -> Parser:
+    found = Parser(
+        "serve", "Runs a coordinator with its data in a folder until Ctrl-C, and logs you in to it. Does not need root."
+    )
+    add = found.add_argument
+    add("directory", metavar="DIR", type=Path, help="folder for the coordinator's data; created if it does not exist")
+    add("--listen", metavar="ADDRESS", help="IP address to listen on; 0.0.0.0 for all (default: 127.0.0.1)")
+    add("--port", help=f"port for the sites; the API and the dashboard use the next one (default: {PORT})")
+    add("--host", help="name or address by which the sites reach this machine (default: its own address)")
+    add("--dump", metavar="FILE", type=Path, help="write the data as an SQL script for another coordinator, and exit")
+    return found
+
+
+def command(arguments: list[str]) -> int:
+    asked = parser()
+    options = asked.parse_args(arguments)
+    if options.dump is not None:
+        if unused := given_options(options, "--listen", "--port", "--host"):
+            asked.error(f"{unused[0]} cannot be used with --dump")
+        dump(options.directory, options.dump)
+        print(f"Wrote {options.dump}. Restore it into an empty database with psql.")
+        return 0
+    listen, port, host = endpoint(asked, options)
+    with ExitStack() as stack, suppress(KeyboardInterrupt):
+        stack.callback(signal.signal, signal.SIGTERM, signal.signal(signal.SIGTERM, signal.default_int_handler))
+        trial = TrialCoordinator(options.directory, listen, port, host)
+        stack.callback(trial.close)
+        lines = [log_in(trial), serve_http(trial, stack), *reach(trial), "Ctrl-C stops it."]
+        print(
+            f"The coordinator is running at {trial.address}, with its data in {options.directory}.",
+            *lines,
+            sep="\n",
+            flush=True,
+        )
+        run(trial)
+    print("\nThe coordinator has stopped. Run the same command to start it again.")
+    return 0
+
+
+def endpoint(asked: Parser, options: argparse.Namespace) -> tuple[str, int, str]:
+    listen = "127.0.0.1" if options.listen is None else options.listen
+    port = str(PORT) if options.port is None else options.port
+    if not is_address(listen):
+        asked.error(f'--listen must be an IP address such as 0.0.0.0, not "{listen}"')
+    if not re.fullmatch("[0-9]{1,5}", port) or not 1 <= int(port) <= 65534:
+        asked.error(f'--port must be an integer between 1 and 65534, not "{port}"')
+    if options.host is None:
+        return listen, int(port), own_address() if ipaddress.ip_address(listen).is_unspecified else listen
+    if not is_address(options.host) and not re.fullmatch(r"[A-Za-z0-9][A-Za-z0-9.-]{0,252}", options.host):
+        asked.error(f'--host must be a host name or an IP address, without a port, not "{options.host}"')
+    return listen, int(port), options.host
+
+
+def run(trial: TrialCoordinator) -> None:
+    while not trial.has_ended():
+        trial.tidy()
+        time.sleep(TIDY_SECONDS)
+    raise FederatedError(f"PostgreSQL has stopped: {trial.last_words()}")
+
+
+def reach(trial: TrialCoordinator) -> list[str]:
+    """Sites have saved the address that they joined with."""
+    file = trial.directory / "address"
+    if file.exists() and (before := file.read_text().strip()) != trial.address:
+        warn(
+            f"the address has changed from {before}."
+            " If sites that joined earlier cannot connect, restart with the previous --listen, --port and --host"
+        )
+    file.write_text(f"{trial.address}\n")
+    is_local = ipaddress.ip_address(trial.listen).is_loopback
+    return ["Only this machine can reach it. For other sites, add --listen 0.0.0.0."] * is_local
+
+
+def log_in(trial: TrialCoordinator) -> str:
+    """Writes the login that client/fed/login.c reads, unless that is one for another coordinator."""
+    config = os.environ.get("XDG_CONFIG_HOME", "")
+    file = Path(config if config.startswith("/") else Path.home() / ".config", "federated/login/login.json")
+    option = f"--dsn {shlex.quote(trial.user_dsn())}"
+    if is_elsewhere(file, trial):
+        return f"You are still logged in to another coordinator. To use this one, add {option} to your commands."
+    file.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
+    new = file.with_suffix(f".{os.getpid()}")
+    new.touch(0o600)
+    new.write_text(json.dumps({"dsn": trial.user_dsn()}) + "\n")
+    new.replace(file)
+    with suppress(FederatedError):
+        if settings_of([])["source"] == "fed serve":
+            return f"You are logged in as {trial.user}. Next, in another terminal: fed workload create --help"
+    return f"The PG* variables take precedence over your login. Unset them, or add {option} to your commands."
+
+
+def is_elsewhere(file: Path, trial: TrialCoordinator) -> bool:
+    """The login of another trial counts only while that one runs."""
+    try:
+        other = conninfo_to_dict(json.loads(file.read_text())["dsn"])
+    except FileNotFoundError:
+        return False
+    except (ValueError, KeyError, TypeError):
+        return True
+    return other["host"] != str(trial.socket) and Path(str(other["host"]), f".s.PGSQL.{other['port']}").exists()
+
+
+def serve_http(trial: TrialCoordinator, stack: ExitStack) -> str:
+    """The trial goes on without the API if that fails."""
+    if not trial.url:
+        return f"The API and the dashboard are not available: {trial.no_http}."
+    try:
+        stack.enter_context(http.serving(trial, trial.tls, trial.listen, trial.port + 1))
+    except FederatedError as error:
+        return f"The API and the dashboard are not available: {error}."
+    api = f"The API is at {trial.url}, and its CA certificate is {trial.tls}/ca.pem."
+    if not (http.shared(trial.programs) / "dashboard").is_dir():
+        return f"{api} This installation was built without the dashboard."
+    with trial.connect() as admin:
+        ((token,),) = admin.execute("SELECT federated_issue_token(%s, 'admin')", [trial.user])
+    # Not on standard output, which may be a log.
+    link = trial.directory / "dashboard-link"
+    link.touch(0o600)
+    link.write_text(f"{trial.url}/training/#token={token}\n")
+    return f"{api} Your link to the dashboard is in {link}."

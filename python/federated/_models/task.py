@@ -1,0 +1,172 @@
+"""What a session asks an Island to do in a round."""
+
+from __future__ import annotations
+
+import contextlib
+import json
+import math
+import shutil
+import warnings
+from collections.abc import Callable, Mapping
+from pathlib import Path
+from typing import Any
+
+from safetensors.numpy import load_file
+
+from .._moved import Aliased
+from ..errors import FederatedError, ModelError
+from .model import Arrays, Model
+
+
+class Task(Aliased):
+    """One round of work for an Island, as passed to `train(net, task)` and `evaluate(net, task)`.
+
+    Every key of the session's config and of its `hyperparameters` is also an attribute, such as `task.learning_rate`.
+
+    Attributes:
+        data: The Island's `samples`, or the site's data in a simulation.
+        config: The session's config.
+        round: The number of this round, starting at 1.
+        total_rounds: The number of rounds in the session.
+        host_id: The name of the Island.
+        session: The id of the session.
+        workload: The name of the workload.
+        trains: False if the task only evaluates the model.
+        active: The names of the tensors that this round trains. The others are frozen.
+        received: The tensors of the global model, as numpy arrays.
+        document: The complete task, as the coordinator sent it.
+    """
+
+    _aliases = ("check_term", "evaluates", "has_term", "heeds_term", "logged")
+
+    def __init__(
+        self, files: Mapping[str, str], model: Model, received: Arrays, data: Any, report: Callable[..., None]
+    ) -> None:
+        self.document: dict[str, Any] = json.loads(Path(files["FED_TASK"]).read_text())
+        self.config: dict[str, Any] = self.document["config"]
+        self.host_id = files["FED_HOST_ID"]
+        self.session = files["FED_SESSION"]
+        self.round = int(files["FED_ROUND"])
+        self.total_rounds = int(self.document.get("total_rounds", self.round))
+        self.workload: str = self.document.get("workload", "")
+        self.trains: bool = self.document["kind"] == "train"
+        self._evaluates: bool = self.document.get("evaluate", True)
+        self.active: list[str] = self.document.get("active") or sorted(received)
+        self.received = received
+        self.data = data
+        self._logged: dict[str, float] = {}
+        self._confirmed: dict[str, Any] = {}
+        self._state = Path(files["FED_STATE"])
+        self._next = Path(files["FED_STATE_NEXT"]) if "FED_STATE_NEXT" in files else None
+        self._model = model
+        self._report = report
+        self._correction: Arrays = load_file(files["FED_CORRECTION"]) if "FED_CORRECTION" in files else {}
+        self._has_term = self.trains and (self.config.get("proximal_mu", 0) > 0 or bool(self._correction))
+        # Whether train() has asked for that term, or for what it is made of.
+        self._heeds_term = False
+        if self._has_term:
+            # Before the first step, whenever the first call comes.
+            with contextlib.suppress(ModelError):
+                model.remember(self._correction)
+
+    def __getattr__(self, name: str) -> Any:
+        if name in self._aliases:
+            return getattr(self, self._unaliased(name))
+        config = self.__dict__.get("config", {})
+        if name == "proximal_mu":
+            self._heeds_term = True
+        if name in config:
+            return config[name]
+        if name in config.get("hyperparameters", {}):
+            return config["hyperparameters"][name]
+        raise AttributeError(f'"{name}" is not a key of the session\'s config or of its hyperparameters')
+
+    def proximal(self, net: object = None) -> Any:
+        """Return the term that FedProx, SCAFFOLD and FedDyn add to the loss.
+
+        It is 0 for other algorithms, so a training loop can always add it.
+
+        Args:
+            net: The model that was passed to `train()`. Optional.
+        """
+        self._heeds_term = True
+        if not self._has_term:
+            return 0.0
+        if net is not None and net is not self._model.target:
+            raise FederatedError("task.proximal() must be called with the model that was passed to train()")
+        return self._model.pull(self.config.get("proximal_mu", 0))
+
+    @property
+    def correction(self) -> Arrays:
+        """The gradient correction of SCAFFOLD or FedDyn, by tensor name. Empty for other algorithms."""
+        self._heeds_term = True
+        return self._correction
+
+    def _check_term(self) -> None:
+        """After the training: without its term the algorithm is another one."""
+        if self._has_term and not self._heeds_term:
+            warnings.warn(
+                "the session's algorithm needs a proximal term, but train() did not use it;"
+                " add task.proximal() to the loss",
+                stacklevel=2,
+            )
+
+    def confirm_record_privacy(self) -> None:
+        """State that this task was done with the mechanism in `task.document["record_privacy"]`.
+
+        In a workload with record-level privacy, nothing is sent without this call. Built-in recipes make it themselves.
+        """
+        self._confirmed = {"record_privacy": self.document["record_privacy"]}
+
+    def log(self, **metrics: float) -> None:
+        """Show training metrics during the round. The last value of each is sent with the update.
+
+        Args:
+            **metrics: Numbers or scalar tensors, such as `loss=0.3`.
+        """
+        metrics = {name: number_of(name, value, "task.log") for name, value in metrics.items()}
+        self._logged.update({name: value for name, value in metrics.items() if math.isfinite(value)})
+        self._report(self, metrics)
+
+    @property
+    def directory(self) -> Path:
+        """A folder that persists across a session's rounds. Changes are kept if the update is accepted."""
+        if self._next is None:
+            return self._state
+        if not any(self._next.iterdir()):
+            shutil.copytree(self._state, self._next, dirs_exist_ok=True)
+        return self._next
+
+
+def number(value: Any) -> float:
+    """Of a tensor too, also one that has gradients."""
+    return float(value.item() if hasattr(value, "item") else value)
+
+
+def number_of(name: object, value: Any, where: str) -> float:
+    """The same of a metric, whose name and place are said if it is none."""
+    try:
+        return number(value)
+    except (TypeError, ValueError, RuntimeError):
+        raise FederatedError(
+            f'the metric "{name}" from {where}() must be a number, but got {value!r:.80}.'
+            " Return only metrics, and train the model in place"
+        ) from None
+
+
+def numbers(metrics: object, function: Callable[..., Any], also_infinite: bool = False) -> dict[str, float]:
+    """What a function of the user has measured, as finite numbers by name. One alone is named like the function."""
+    where = getattr(function, "__name__", type(function).__name__)
+    if metrics is None:
+        return {}
+    if not isinstance(metrics, Mapping):
+        metrics = {where if where.isidentifier() else "score": metrics}
+    found: dict[str, float] = {}
+    for name, value in metrics.items():
+        found[str(name)] = number_of(name, value, where)
+    if also_infinite:
+        return found
+    # Some cannot be worked out on every data, such as an AUC of one class. That is no reason not to train.
+    for name in [name for name, value in found.items() if not math.isfinite(value)]:
+        warnings.warn(f'the metric "{name}" from {where}() is {found.pop(name)}, so it is not reported', stacklevel=2)
+    return found

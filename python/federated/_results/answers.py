@@ -1,0 +1,51 @@
+"""Has a model answer: a language model with text, one that sorts texts with a label."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from typing import Any
+
+from .._bases import device
+from .._bases.chat_template import render, stop_ids
+from .ollama import stop_text
+
+
+class Answerer:
+    """A model of transformers with its tokenizer."""
+
+    def __init__(self, net: Any, tokenizer: Any) -> None:
+        import torch
+
+        self.torch = torch
+        self.device = device()
+        self.net = net.eval().to(self.device)
+        self.tokenizer = tokenizer
+
+    def answers(self, questions: Sequence[str], longest: int) -> Iterator[str]:
+        """One for each, with at most so many tokens."""
+        speak = self.label if not self.net.can_generate() else self.chat if self.tokenizer.chat_template else self.go_on
+        with self.torch.no_grad():
+            for question in questions:
+                yield speak(question, longest)
+
+    def label(self, text: str, longest: int) -> str:
+        tokens = self.tokenizer(text, return_tensors="pt", truncation=True).to(self.device)
+        return str(self.net.config.id2label[int(self.net(**tokens).logits[0].argmax())])
+
+    def chat(self, question: str, longest: int) -> str:
+        text = render(self.tokenizer, [{"role": "user", "content": question}], True)
+        stops = stop_ids(self.tokenizer, self.net.generation_config.eos_token_id)
+        found = self.written(self.tokenizer(text, return_tensors="pt", add_special_tokens=False), longest, stops)
+        end = stop_text(self.tokenizer)
+        return found.partition(end)[0].strip() if end else found
+
+    def go_on(self, text: str, longest: int) -> str:
+        return self.written(self.tokenizer(text, return_tensors="pt"), longest)
+
+    def written(self, tokens: Any, longest: int, stops: Sequence[int] = ()) -> str:
+        """The likeliest words, so that two versions can be compared."""
+        asked = tokens["input_ids"].shape[1] if not self.net.config.is_encoder_decoder else 0
+        tokens.pop("token_type_ids", None)
+        ends = {"eos_token_id": list(stops)} if stops else {}
+        found = self.net.generate(**tokens.to(self.device), max_new_tokens=longest, do_sample=False, **ends)
+        return str(self.tokenizer.decode(found[0, asked:], skip_special_tokens=True)).strip()

@@ -1,0 +1,221 @@
+"""A trained model as other programs take it: as an adapter for its base, merged with it, or for Ollama."""
+
+from __future__ import annotations
+
+import json
+import re
+import shutil
+from collections.abc import Callable
+from contextlib import suppress
+from pathlib import Path
+from typing import Any
+
+from safetensors import safe_open
+
+from .._bases import Base, load, load_tokenizer, quiet
+from .._bases.chat_template import stop_ids, workload_template
+from .._bases.loading import from_files, load_image_processor
+from ..errors import FederatedError
+from .classifiers import open_classifier, write_classifier, write_classifier_adapter
+from .ollama import write_modelfile
+
+ADAPTER, CONFIG = "adapter_config.json", "config.json"
+# What makes text of a model's numbers, how it writes best, and what has to go with a copy.
+COMPANIONS = (
+    "tokenizer*", "special_tokens_map.json", "added_tokens.json", "vocab.*", "merges.txt", "*.model",
+    "chat_template.*", "generation_config.json", "LICENSE*", "NOTICE*",
+)  # fmt: skip
+# The class of transformers for each task of an adapter.
+CLASSES = {
+    "CAUSAL_LM": "AutoModelForCausalLM",
+    "SEQ_2_SEQ_LM": "AutoModelForSeq2SeqLM",
+    "SEQ_CLS": "AutoModelForSequenceClassification",
+    "TOKEN_CLS": "AutoModelForTokenClassification",
+    "QUESTION_ANS": "AutoModelForQuestionAnswering",
+    "FEATURE_EXTRACTION": "AutoModel",
+}
+
+
+def unpack(folder: Path) -> None:
+    """Has a folder with a workload's file, model.safetensors, and makes of it what PEFT or transformers load."""
+    model = folder / "model.safetensors"
+    with safe_open(model, "np") as file:
+        facts = file.metadata() or {}
+    if "adapter_config" in facts:
+        model.rename(folder / "adapter_model.safetensors")
+        (folder / ADAPTER).write_text(facts["adapter_config"])
+    elif "transformers_config" in facts:
+        (folder / CONFIG).write_text(facts["transformers_config"])
+
+
+def write_adapter(source: Path, folder: Path, base: Base) -> None:
+    """From a folder of unpack(). For PEFT, and for whatever loads adapters beside the base."""
+    if base.has_head:
+        return write_classifier_adapter(source, folder, base)
+    if not (source / ADAPTER).exists():
+        raise FederatedError('the workload is a full model, not an adapter; export it in the format "merged"')
+    config = json.loads((source / ADAPTER).read_text())
+    config.update(base_model_name_or_path=base.place, revision=base.revision)
+    folder.mkdir(parents=True, exist_ok=True)
+    (folder / ADAPTER).write_text(json.dumps(config, indent=2))
+    shutil.copy(source / "adapter_model.safetensors", folder)
+    copy_companions(base, folder)
+
+
+def write_merged(source: Path, folder: Path, base: Base) -> None:
+    """One model that needs nothing else, in the type of its base."""
+    place = base.folder
+    folder.mkdir(parents=True, exist_ok=True)
+    if base.has_head:
+        return write_classifier(source, folder, base)
+    if (source / ADAPTER).exists():
+        merge(source, base).save_pretrained(folder)
+    else:
+        for name in (CONFIG, "model.safetensors"):
+            shutil.copy(source / name, folder)
+    copy_companions(base, folder)
+    put_template_inside(folder)
+    config = {**json.loads((place / CONFIG).read_text()), **json.loads((folder / CONFIG).read_text())}
+    (folder / CONFIG).write_text(json.dumps(with_older_names(config), indent=2))
+
+
+def write_ollama(source: Path, folder: Path, base: Base) -> None:
+    """The merged model, and what Ollama has to know of it."""
+    if base.has_head:
+        raise FederatedError('Ollama cannot run a classifier; export it in the format "merged"')
+    write_merged(source, folder, base)
+    write_modelfile(folder)
+
+
+FORMS: dict[str, Callable[[Path, Path, Base], None]] = {
+    "peft": write_adapter,
+    "merged": write_merged,
+    "ollama": write_ollama,
+}
+
+
+def open_model(source: Path, base: Base, trained: bool = True) -> tuple[Any, Any]:
+    """What write_merged() writes, as a model and its tokenizer; or the base alone."""
+    import transformers
+
+    if base.has_head:
+        return open_classifier(source, base, trained)
+    place = base.folder
+    tokenizer = load_tokenizer(place)
+    tokenizer.chat_template = template_of(base, tokenizer)
+    if (source / ADAPTER).exists():
+        return (merge(source, base) if trained else load_base(source, base)), tokenizer
+    (kind, *_) = json.loads((source / CONFIG).read_text())["architectures"]
+    return from_files(getattr(transformers, kind), source if trained else place, dtype="auto"), tokenizer
+
+
+def open_folder(folder: Path) -> tuple[Any, Any]:
+    """One that write_merged() has written."""
+    import transformers
+
+    quiet()
+    if not (folder / CONFIG).exists():
+        raise FederatedError(f'"{folder}" does not contain a full model; export one with fed model export --as merged')
+    (kind, *_) = json.loads((folder / CONFIG).read_text())["architectures"]
+    load_preprocessor = load_image_processor if kind.endswith("ImageClassification") else load_tokenizer
+    return from_files(getattr(transformers, kind), folder, dtype="auto"), load_preprocessor(folder)
+
+
+def load_base(adapter: Path, base: Base) -> Any:
+    """The model below an adapter, with as many classes and tokens as the adapter was trained for."""
+    import transformers
+
+    quiet()
+    config = json.loads((adapter / ADAPTER).read_text())
+    (kind, *_) = json.loads((base.folder / CONFIG).read_text()).get("architectures") or ["AutoModel"]
+    shapes = shapes_of(adapter / "adapter_model.safetensors")
+    heads = [shape[0] for name, shape in shapes.items() if re.search(r"\.(score|classifier|out_proj)\.weight$", name)]
+    classes: dict[str, Any] = {}
+    if config.get("task_type") in ("SEQ_CLS", "TOKEN_CLS") and heads:
+        classes["id2label"] = dict(enumerate(base.labels or (f"LABEL_{number}" for number in range(heads[-1]))))
+        classes["ignore_mismatched_sizes"] = True
+    net = load(getattr(transformers, CLASSES.get(config.get("task_type"), kind)), base.folder, dtype="auto", **classes)
+    words = [shape[0] for name, shape in shapes.items() if name.endswith(("embed_tokens.weight", "wte.weight"))]
+    if words and words[0] != net.get_input_embeddings().weight.shape[0]:
+        net.resize_token_embeddings(words[0])
+    return net
+
+
+def merge(adapter: Path, base: Base) -> Any:
+    """Base and adapter as one. Sums are made in float32, so that small changes are rounded once."""
+    config = json.loads((adapter / ADAPTER).read_text())
+    # The workload's creator wrote this config, and sites merge without being asked.
+    if config.get("megatron_config") or config.get("peft_type") == "XLORA":
+        raise FederatedError(
+            "refusing to load the adapter: its config would make PEFT import a module or load other adapters"
+        )
+
+    import peft
+
+    net = load_base(adapter, base)
+    own = net.dtype
+    net = peft.PeftModel.from_pretrained(net.float(), adapter)
+    if not hasattr(net, "merge_and_unload"):
+        kind = net.peft_config["default"].peft_type
+        raise FederatedError(
+            f'an adapter of type {kind} cannot be merged into its base model; export it in the format "peft"'
+        )
+    return net.merge_and_unload().to(own)
+
+
+def shapes_of(path: Path) -> dict[str, list[int]]:
+    with safe_open(path, "np") as file:
+        return {name: file.get_slice(name).get_shape() for name in file.keys()}  # noqa: SIM118 - it is no dict
+
+
+def copy_companions(base: Base, folder: Path) -> None:
+    for pattern in COMPANIONS:
+        for path in base.folder.glob(pattern):
+            shutil.copy(path, folder)
+    settings = folder / "tokenizer_config.json"
+    has_template = settings.exists() and "chat_template" in json.loads(settings.read_text())
+    if base.template or has_template or (folder / "chat_template.jinja").exists():
+        write_chat_settings(base, folder)
+
+
+def template_of(base: Base, tokenizer: Any) -> Any:
+    """The chat template that the model was trained with."""
+    if base.training.get("recipe") == "chat" and base.training.get("recipe_revision", 1) > 1:
+        return workload_template(tokenizer, base.training.get("options", {}).get("reasoning", False))
+    return tokenizer.chat_template or base.template
+
+
+def write_chat_settings(base: Base, folder: Path) -> None:
+    """The template of the training, and generation settings that stop where it ends an answer."""
+    from jinja2 import TemplateError
+
+    tokenizer = load_tokenizer(base.folder)
+    if (template := template_of(base, tokenizer)) != tokenizer.chat_template:
+        tokenizer.chat_template = template
+        (folder / "chat_template.jinja").write_text(template, "utf-8")
+    path = folder / "generation_config.json"
+    settings = json.loads(path.read_text()) if path.exists() else {}
+    known = settings.get("eos_token_id", json.loads((base.folder / CONFIG).read_text()).get("eos_token_id"))
+    # The template of a base that no recipe has verified may take only images, for example.
+    with suppress(TemplateError, TypeError):
+        path.write_text(json.dumps({**settings, "eos_token_id": stop_ids(tokenizer, known)}, indent=2))
+
+
+def put_template_inside(folder: Path) -> None:
+    """Ollama reads a chat template in tokenizer_config.json alone; without one every answer is empty."""
+    template, settings = folder / "chat_template.jinja", folder / "tokenizer_config.json"
+    if template.exists() and settings.exists():
+        found = {**json.loads(settings.read_text()), "chat_template": template.read_text()}
+        settings.write_text(json.dumps(found, indent=2, ensure_ascii=False))
+
+
+def with_older_names(config: dict[str, Any]) -> dict[str, Any]:
+    """Where transformers 5 writes `rope_parameters`, other programs read what stood there before."""
+    rope = config.get("rope_parameters") or {}
+    # Of models whose layers differ.
+    near = rope.get("sliding_attention") or {}
+    rope = rope.get("full_attention") or rope
+    found = {"rope_theta": rope.get("rope_theta"), "rope_local_base_freq": near.get("rope_theta")}
+    if rope.get("rope_type", "default") != "default":
+        found["rope_scaling"] = {name: value for name, value in rope.items() if name != "rope_theta"}
+    return {**config, **{name: value for name, value in found.items() if value is not None}}

@@ -1,0 +1,54 @@
+"""A trained model of the recipe `image`, ready to predict without a coordinator."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from pathlib import Path
+from typing import Any
+
+from .._data import Sheet
+from .._data.cache import Cache
+from .._data.image_sheet import ImageSheet, images_to_classify, of_table, scan
+from .predictions import ClassifierPredictor, Prediction
+
+BATCH_SIZE = 8
+
+
+class ImagePredictor(ClassifierPredictor):
+    """Classifies images. `net` and `processor` are those of transformers."""
+
+    def __init__(self, training: Mapping[str, Any], net: Any, processor: Any) -> None:
+        super().__init__(training, net)
+        self.processor = processor
+
+    def _read(self, path: Path, answers: Mapping[str, str]) -> Sheet:
+        return images_to_classify(path, answers)
+
+    def _records(self, rows: Any) -> list[Any]:
+        """A list may also have plain paths."""
+        return [row if isinstance(row, Mapping) else {"path": row} for row in super()._records(rows)]
+
+    def _identifiers(self, sheet: Sheet) -> dict[int, dict[str, Any]]:
+        """The caller does not know the order of a folder's files."""
+        column = sheet.found.get("path", "path")
+        return {line: {"path": row.get(column)} for line, row in (*sheet.rows, *(row for row, _ in sheet.rejected))}
+
+    def _logits(self, inputs: Sequence[Any]) -> Any:
+        import torch
+        from tqdm.auto import tqdm
+
+        from ..recipes.image.recipe import pixel_values
+
+        logits = torch.zeros(len(inputs), len(self.class_names))
+        with torch.no_grad(), tqdm(total=len(inputs), unit=" images", disable=None, leave=False, delay=2) as bar:
+            for begin in range(0, len(inputs), BATCH_SIZE):
+                pixels = pixel_values(self.processor, inputs[begin : begin + BATCH_SIZE]).to(self.net.device)
+                logits[begin : begin + BATCH_SIZE] = self.net(pixel_values=pixels).logits.float().cpu()
+                bar.update(len(pixels))
+        return logits
+
+    def _predictions(self, sheet: Sheet, threshold: float | None = None) -> dict[int, Prediction]:
+        images = sheet if isinstance(sheet, ImageSheet) else of_table(sheet, Path())
+        if not images.digest:
+            scan(images, Cache(None, "files"))
+        return self._classify_all(images.pictures, {row.line: why for row, why in images.rejected}, threshold)

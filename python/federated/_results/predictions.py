@@ -1,0 +1,145 @@
+"""What the predictors of all recipes share."""
+
+from __future__ import annotations
+
+import warnings
+from abc import ABC, abstractmethod
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Any
+
+from .._bases import device
+from .._data import Row, Sheet, read
+from .._models.model import is_a
+from .._tables import Table
+from ..errors import FederatedError
+
+
+@dataclass
+class Prediction:
+    """For one row. `value` is a class, a number in the target's unit, or None; then `note` has the reason."""
+
+    value: Any
+    # The value as the file would write it.
+    text: str
+    probabilities: dict[str, float] = field(default_factory=dict)
+    note: str = ""
+
+
+class BasePredictor(ABC):
+    """Predicts for rows. `target` names the prediction; a regression has no `class_names`."""
+
+    target: str
+    class_names: list[str]
+
+    def __init__(self, training: Mapping[str, Any]) -> None:
+        # PyTorch takes seconds to load.
+        from ..recipes import recipe_of
+
+        self._recipe: Any = recipe_of(training)
+
+    @abstractmethod
+    def _predictions(self, sheet: Sheet, threshold: float | None = None) -> dict[int, Prediction]:
+        """By line, in the order of the file, also for the lines that cannot be read."""
+
+    @abstractmethod
+    def _report(self, examples: Sequence[Any]) -> dict[str, Any]:
+        """The metrics on examples of the recipe, and a classifier's confusion matrix."""
+
+    def predict(self, rows: Any, threshold: float | None = None, answers: Mapping[str, str] | None = None) -> Any:
+        """Predict the target for each row.
+
+        Args:
+            rows: The path of a data file, a list of dicts or a pandas DataFrame. A text model also accepts a list of
+                strings. An image model also accepts a folder, an image file or a list of paths, and adds the `path` to
+                each row of the result.
+            threshold: With two classes, predict the positive one if its probability is at least this value.
+            answers: Answers to questions about the file's format, as for `fed ask --answer`.
+
+        Returns:
+            A row for each input row, with the prediction, the probability `p(CLASS)` of each class and a `note`. For
+            a DataFrame the result is a DataFrame with the same index, and otherwise a list of dicts.
+        """
+        is_frame = is_a(rows, "pandas", "DataFrame")
+        if isinstance(rows, (str, Path)):
+            sheet = self._read(Path(rows), answers or {})
+        else:
+            records = self._records(rows)
+            if not all(isinstance(record, Mapping) for record in records):
+                raise FederatedError("rows must be the path of a file, a pandas DataFrame or a list of dicts")
+            columns = list(dict.fromkeys(name for record in records for name in record))
+            sheet = Sheet(columns, [Row(line, dict(record)) for line, record in enumerate(records, 1)], answers or {})
+        predictions = self._predictions(sheet, threshold) if sheet.rows else {}
+        identifiers = self._identifiers(sheet)
+        result = Table(
+            {
+                **identifiers.get(line, {}),
+                self.target: one.value,
+                **{f"p({name})": one.probabilities.get(name) for name in self.class_names},
+                "note": one.note,
+            }
+            for line, one in predictions.items()
+        )
+        for note in sheet.notes:
+            warnings.warn(note, stacklevel=2)
+        return result.frame().set_axis(rows.index) if is_frame else result
+
+    def _read(self, path: Path, answers: Mapping[str, str]) -> Sheet:
+        return read(path, self._recipe.columns, answers)
+
+    def _identifiers(self, sheet: Sheet) -> dict[int, dict[str, Any]]:
+        """By line: the cells with which a row of the result begins."""
+        return {}
+
+    def _records(self, rows: Any) -> list[Any]:
+        return list(rows.to_dict("records") if is_a(rows, "pandas", "DataFrame") else rows)
+
+    def _check_threshold(self, threshold: float | None, found: str) -> None:
+        """`found` describes the target for the error message."""
+        if threshold is not None and self._recipe.positive is None:
+            raise FederatedError(f"a threshold needs a target with two classes, but {found}")
+        if threshold is not None and (isinstance(threshold, str) or not 0 <= threshold <= 1):
+            raise FederatedError(f"the threshold must be a number between 0 and 1, but is {threshold!r}")
+
+    def _classify(self, probabilities: list[float], threshold: float | None, values: Sequence[Any]) -> Prediction:
+        index, positive = probabilities.index(max(probabilities)), self._recipe.positive
+        if threshold is not None:
+            index = positive if probabilities[positive] >= threshold else 1 - positive
+        return Prediction(
+            values[index], self.class_names[index], dict(zip(self.class_names, probabilities, strict=True))
+        )
+
+
+class ClassifierPredictor(BasePredictor):
+    """Predicts labels with a model of transformers."""
+
+    target = "label"
+
+    def __init__(self, training: Mapping[str, Any], net: Any) -> None:
+        super().__init__(training)
+        self.net = net.eval().to(device())
+        self.class_names = [str(net.config.id2label[index]) for index in range(net.config.num_labels)]
+        # Labels that are numbers stay numbers.
+        given = {str(label): label for label in self._recipe.given["labels"]}
+        self._labels = [given.get(name, name) for name in self.class_names]
+
+    @abstractmethod
+    def _logits(self, inputs: Sequence[Any]) -> Any:
+        """A row for each input, on the CPU."""
+
+    def _classify_all(
+        self, inputs: Mapping[int, Any], problems: Mapping[int, str], threshold: float | None
+    ) -> dict[int, Prediction]:
+        """Both mappings and the result are by line."""
+        self._check_threshold(threshold, f"the labels are {', '.join(self.class_names):.200}")
+        result = {line: Prediction(None, problem, note=problem) for line, problem in problems.items()}
+        for line, row in zip(inputs, self._logits(list(inputs.values())).double().softmax(1).tolist(), strict=True):
+            result[line] = self._classify(row, threshold, self._labels)
+        return dict(sorted(result.items()))
+
+    def _report(self, examples: Sequence[Any]) -> dict[str, Any]:
+        from ..recipes.classifier.recipe import report_of
+
+        logits = self._logits([given for given, _ in examples])
+        return report_of(logits, examples, self.class_names, self._recipe.positive)

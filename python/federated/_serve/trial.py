@@ -1,0 +1,148 @@
+"""The coordinator of fed serve: a private server that keeps its data, and that invited sites reach over TLS."""
+
+from __future__ import annotations
+
+import os
+import pwd
+import shutil
+import subprocess
+import tempfile
+from contextlib import suppress
+from pathlib import Path
+
+import psycopg
+from psycopg import sql
+from psycopg.conninfo import make_conninfo
+
+from .._simulation.cluster import DATABASE, Cluster, environment_of, give_to_server, server_user
+from .._version import VERSION
+from ..errors import FederatedError
+from . import http
+from .network import host_and_port, is_address, require_free
+
+# The superuser is no member of federated_remote, and has no password.
+HBA = f"""# fed serve rewrites this file at each start.
+local all all trust
+hostssl {DATABASE} +federated_remote all scram-sha-256
+"""
+# Entries that a first start may have left before it failed.
+OWN = {"lock", "server.log", "socket", "tls", "pg_hba.conf", "data.new"}
+# Linux allows 107 bytes, with the socket's own name.
+LONGEST_SOCKET_FOLDER = 90
+
+
+class TrialCoordinator(Cluster):
+    """Listens on `listen` and `port`. Sites know it as `host`."""
+
+    version = VERSION
+
+    def __init__(self, directory: Path, listen: str, port: int, host: str) -> None:
+        if not (directory / "data/PG_VERSION").exists() and {path.name for path in directory.glob("*")} - OWN:
+            raise FederatedError(f'"{directory}" is not empty and was not created by fed serve. Choose a new folder')
+        self.listen, self.port, self.host = listen, port, host
+        self.address = host_and_port(host, port)
+        self.tls = directory.absolute() / "tls"
+        # Of the API and the dashboard, or the reason why there are none.
+        self.url, self.no_http = "", ""
+        self.user = user_name(os.geteuid())
+        super().__init__(directory)
+        with self.connect() as admin, admin.transaction():
+            admin.execute(Path(__file__).with_suffix(".sql").read_bytes())
+            if not admin.execute("SELECT FROM pg_roles WHERE rolname = %s", [self.user]).rowcount:
+                admin.execute(sql.SQL("CREATE ROLE {} LOGIN IN ROLE federated_admin").format(sql.Identifier(self.user)))
+
+    def configure(self) -> dict[str, str]:
+        require_free(self.listen, self.port)
+        # The saved login then also works after a restart.
+        if len(os.fsencode(self.directory / "socket")) <= LONGEST_SOCKET_FOLDER and "," not in str(self.directory):
+            self.socket = self.directory / "socket"
+        make_certificates(self.tls, self.host, self.programs)
+        hba = self.directory / "pg_hba.conf"
+        hba.write_text(HBA)
+        hba.chmod(0o600)
+        give_to_server(hba, self.tls, self.tls / "cert.pem", self.tls / "key.pem")
+        self.no_http = http.obstacle(self.programs, self.listen, self.port + 1) or ""
+        self.url = "" if self.no_http else f"https://{host_and_port(self.host, self.port + 1)}"
+        return {
+            "listen_addresses": self.listen,
+            "port": str(self.port),
+            "hba_file": str(hba),
+            "authentication_timeout": "15s",
+            # Otherwise the connections of a site that went offline would count against its limit for hours.
+            "tcp_keepalives_idle": "30",
+            "tcp_keepalives_interval": "10",
+            "tcp_keepalives_count": "3",
+            "ssl": "on",
+            "ssl_cert_file": str(self.tls / "cert.pem"),
+            "ssl_key_file": str(self.tls / "key.pem"),
+            "federated.public_url": self.url,
+            "federated.public_ca": (self.tls / "ca.pem").read_text() if self.url else "",
+            # Tells fed workload invite that this is a trial.
+            "federated_trial.address": self.address,
+        }
+
+    def user_dsn(self) -> str:
+        """With requirepeer, no other user can stand in for a stopped server whose socket was in a shared folder."""
+        return make_conninfo(self.dsn(self.user), requirepeer=user_name(server_user().get("user", os.geteuid())))
+
+    def tidy(self) -> None:
+        # The server may be recovering from a crash, or a role may be locked. The next call tries again.
+        with suppress(psycopg.OperationalError), self.connect() as admin:
+            admin.execute("SELECT federated_trial.tidy()")
+
+
+def user_name(uid: int) -> str:
+    try:
+        return pwd.getpwuid(uid).pw_name
+    except KeyError:
+        raise FederatedError(f"PostgreSQL needs a user name, but user {uid} has no entry in /etc/passwd") from None
+
+
+def make_certificates(folder: Path, host: str, programs: Path) -> None:
+    """The CA lasts, because sites that joined over HTTPS trust it. The server's certificate is new at each start."""
+    # The wheel has its own.
+    openssl = shutil.which("openssl", path=f"{programs}:{os.environ.get('PATH', '')}")
+    if openssl is None:
+        raise FederatedError("fed serve needs the openssl command to create its certificate. Install OpenSSL 3")
+    folder.mkdir(mode=0o700, exist_ok=True)
+
+    def request(name: str, key: str, subject: str, extensions: list[str], *more: str) -> None:
+        command = [openssl, "req", "-x509", "-config", os.devnull, "-newkey", "ec", "-nodes", "-subj", subject]
+        command += ["-pkeyopt", "ec_paramgen_curve:P-256", "-keyout", key, "-out", f"{name}.new", *more]
+        command += [word for extension in ["subjectKeyIdentifier=hash", *extensions] for word in ("-addext", extension)]
+        done = subprocess.run(command, cwd=folder, capture_output=True, text=True, umask=0o077)
+        if done.returncode != 0:
+            raise FederatedError(f"openssl could not create a certificate for {host}: {done.stderr.strip()}")
+        (folder / f"{name}.new").replace(folder / name)
+
+    if not (folder / "ca.pem").exists():
+        signs = ["basicConstraints=critical,CA:TRUE,pathlen:0", "keyUsage=critical,keyCertSign"]
+        request("ca.pem", "ca.key", "/CN=fed serve CA", signs, "-days", "3650")
+    serves = [f"subjectAltName={'IP' if is_address(host) else 'DNS'}:{host}", "extendedKeyUsage=serverAuth"]
+    serves += ["basicConstraints=critical,CA:FALSE", "authorityKeyIdentifier=keyid"]
+    request("cert.pem", "key.pem", "/CN=fed serve", serves, "-days", "390", "-CA", "ca.pem", "-CAkey", "ca.key")
+
+
+def dump(directory: Path, file: Path) -> None:
+    """Writes a stopped trial's data as an SQL script for another coordinator, without the sites' logins."""
+    if not (directory / "data/PG_VERSION").exists():
+        raise FederatedError(f'"{directory}" was not created by fed serve')
+    if file.exists():
+        raise FederatedError(f'"{file}" already exists. Choose a new file name')
+    # A worker would go on with sessions whose Islands cannot connect.
+    cluster = Cluster(directory, **{"federated.worker": "off"})
+    command = [str(cluster.programs / "pg_dump"), "--no-owner", "--no-privileges", "--exclude-schema=federated_trial"]
+    env = environment_of(cluster.programs)
+    try:
+        # pg_dump warns of circular foreign keys, which a restore does not mind.
+        with tempfile.TemporaryFile(dir=file.parent) as script:
+            done = subprocess.run([*command, cluster.dsn()], env=env, stdout=script, stderr=subprocess.PIPE, text=True)
+            if done.returncode != 0:
+                raise FederatedError(f"pg_dump failed: {done.stderr.strip()[-1000:]}")
+            script.seek(0)
+            file.touch(0o600)
+            with file.open("wb") as out:
+                # Servers before PostgreSQL 17 do not know this setting, and the wheel's server is newer.
+                out.writelines(line for line in script if line != b"SET transaction_timeout = 0;\n")
+    finally:
+        cluster.close()

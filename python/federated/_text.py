@@ -1,0 +1,12 @@
+"""Helpers for text that is shown to people."""
+
+from __future__ import annotations
+
+import re
+
+CONTROL_CHARACTERS = re.compile("[\x00-\x1f\x7f-\x9f\u200e\u200f\u2028-\u202e\u2066-\u2069]+")
+
+
+def one_line(text: str) -> str:
+    """Replace the characters with which untrusted text could end a line or control a terminal."""
+    return CONTROL_CHARACTERS.sub(" ", text)
