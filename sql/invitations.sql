@@ -35,3 +35,46 @@ SELECT test.enroll_key('regress_a', 'island-a', 'a2') AS same, test.enroll_key('
 SELECT count(federated_invite_island('island-a'));
 CALL test.redeem('island-a');
 SELECT test.enroll_key('regress_a', 'island-a', 'a3') AS different;
+
+-- A code that could not be used is refused
+CREATE FUNCTION test.invite(workload bigint, host_id text) RETURNS text
+LANGUAGE sql
+AS $$ SELECT test.try('regress_admin', format('SELECT length(federated_invite_site(%s, %L))', workload, host_id)) $$;
+\pset format unaligned
+\pset tuples_only on
+SELECT federated_suspend_island('island-b', 'a stolen laptop');
+SELECT test.invite(:first, 'island-b');
+SELECT federated_reinstate_island('island-b');
+SELECT test.invite(:first, 'island-b');
+CREATE FUNCTION test.as_group(name text, query text) RETURNS text
+LANGUAGE plpgsql
+AS $$
+BEGIN
+	UPDATE federated.islands SET role_name = NULL WHERE role_name = 'regress_d';
+	UPDATE federated.islands SET role_name = 'regress_d' WHERE host_id = name;
+	RETURN test.outcome('regress_d', query);
+END
+$$;
+SELECT count(federated_register_group(name, 5)) FROM unnest(ARRAY['acme', repeat('x', 87), repeat('x', 88)]) name;
+SELECT test.as_group('acme', 'SELECT federated_add_member(''acme.1'')');
+SELECT test.invite(:first, 'acme.1');
+SELECT test.workload('scans', 1) AS scans \gset
+SELECT federated_set_training(:scans, '{"recipe": "image"}');
+SELECT test.invite(:scans, 'acme');
+SELECT test.invite(:scans, 'single');
+SELECT length(name), test.as_group(name, format('SELECT federated_add_member(%L)', name || '.0123456789ab')) AS tenant,
+	   replace(test.invite(:first, name), name, 'NAME')
+FROM unnest(ARRAY[repeat('x', 87), repeat('x', 88)]) name;
+
+-- A second workload gets a notice: after an invitation, a consent, or a member's consent
+SET client_min_messages = notice;
+SELECT test.invite(:second, 'island-b');
+SELECT test.accept(:first, 'c');
+SELECT test.invite(:first, 'island-c');
+UPDATE federated.tokens SET revoked_at = now();
+SELECT test.invite(:second, 'island-c');
+INSERT INTO federated.consents (island_id, workload_id) SELECT id, :first FROM federated.islands WHERE host_id = 'acme.1';
+SELECT test.invite(:second, 'acme');
+-- but not after a code that has ended, and creators learn nothing of other workloads
+SELECT test.invite(:second, 'island-b');
+SELECT test.run_as('regress_creator', format('SELECT federated.invitation_notice(%s, ''acme'') IS NULL', :second));

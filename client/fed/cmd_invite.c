@@ -10,6 +10,7 @@
 #include "common/file.h"
 #include "common/json.h"
 #include "common/log.h"
+#include "common/text.h"
 #include "server.h"
 #include "server/group_calls.h"
 #include "server/workload.h"
@@ -23,6 +24,12 @@ static const char usage[] =
 "  --max-islands N       invite a group of up to N Islands, such as one per tenant (administrators only)\n"
 FED_COMMON_USAGE;
 
+static void
+print_notice(const char *text)
+{
+	fputs(text, stderr);
+}
+
 /* The answer of the HTTP API: the code and, if the coordinator knows it, its url. SQL returns only the code. */
 static json_t *
 invite(FedTransport *t, bool over_http, const char *workload, const char *island, const char *ca, int64_t max_islands, FedError *err)
@@ -32,6 +39,7 @@ invite(FedTransport *t, bool over_http, const char *workload, const char *island
 	json_t	   *invitation = NULL;
 	int64_t		id;
 
+	t->heard = print_notice;
 	if (fed_need_workload(t, workload, &id, err) && (over_http || fed_public_url(t, &url, err)) &&
 		(max_islands == 0 || fed_register_group(t, island, max_islands, err)) &&
 		fed_named_call(t, &(FedNamedCall) {"invite_site", 3, {FED_NUMBER("workload_id", id), FED_TEXT("host_id", island),
@@ -101,7 +109,13 @@ fed_cmd_workload_invite(int argc, char **argv)
 	if (invitation != NULL)
 	{
 		const char *url = fed_json_text(invitation, "url") != NULL ? fed_json_text(invitation, "url") : common.url;
+		char		notice[1000];
 
+		/* Over libpq, print_notice() has printed it. */
+		fed_json_copy(invitation, "notice", notice, sizeof(notice));
+		fed_text_clean(notice);
+		if (notice[0] != '\0')
+			fprintf(stderr, "NOTICE:  %s\n", notice);
 		if (common.json)
 			print_json(names[1], url, fed_json_text(invitation, "code"));
 		else

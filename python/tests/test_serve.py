@@ -154,6 +154,24 @@ def test_a_new_code_replaces_a_lost_key_once(trial: TrialCoordinator) -> None:
             site.tell("enroll_identity", host_id="forgetful", identity_pk=b"c" * 32)
 
 
+def test_without_https_a_code_needs_a_login(trial: TrialCoordinator) -> None:
+    assert sql(trial, "SELECT federated_invite_site(1, 'by-https')")
+    with trial.connect() as admin:
+        admin.execute("SET federated.public_url = ''")
+        admin.execute("SELECT federated_trial.invite(1, 'by-login')")
+        with pytest.raises(psycopg.Error, match="cannot invite a site without a database login"):
+            admin.execute("SELECT federated_invite_site(1, 'stranded')")
+
+
+def test_each_workload_adds_connections(trial: TrialCoordinator) -> None:
+    for workload, limit in ((1, 8), (1, 8), (2, 16)):
+        code = sql(trial, "SELECT federated_trial.invite(%s, 'busy')", workload)
+        login = as_invited(url_of(trial), code)
+        role = login.invitation(code)["role"]
+        login.redeem(code, "p" * 64, {})
+        assert sql(trial, "SELECT rolconnlimit FROM pg_roles WHERE rolname = %s", role) == limit
+
+
 def test_a_code_expires(trial: TrialCoordinator) -> None:
     code = sql(trial, "SELECT federated_trial.invite(1, 'late', '1 second')")
     until(lambda: sql(trial, "SELECT bool_and(rolvaliduntil < now()) FROM pg_roles WHERE rolvaliduntil < now() + '1h'"))

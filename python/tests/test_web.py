@@ -330,6 +330,14 @@ def test_inviting_without_the_python_package(
         opened = admin.execute("SELECT federated.open_invitation(%s) ->> 'max_islands'", [done.stdout.strip()])
         assert opened.fetchone() == ("7",)
 
+    with cluster.connect() as admin:
+        create = "SELECT federated_set_training(federated_create_workload(%s), %s)"
+        admin.execute(create, [f"{name}-2", '{"recipe": "image"}'])
+    assert commands.run(["workload", "invite", f"{name}-2", name, *where]) == 0
+    done = in_c(f"{name}-2", name)
+    assert done.stderr == capsys.readouterr().err
+    assert done.stderr.startswith(f'NOTICE:  Island "{name}" also has workload "{name}": redeem this code')
+
     refused = in_c("missing", name)
     assert refused.returncode == 1 and '"missing"' in refused.stderr and not refused.stdout
     assert '"ca"' in in_c(name, name, "--authority", os.devnull).stderr

@@ -230,7 +230,7 @@ export const listHealth = (signal: AbortSignal): Promise<Check[]> => get('/rpc/h
 
 export const inviteIsland = (hostId: string): Promise<{ invite: string }> => post('/rpc/invite_island', JSON.stringify({ host_id: hostId }));
 
-export const inviteSite = (workloadId: number, hostId: string): Promise<{ code: string }> =>
+export const inviteSite = (workloadId: number, hostId: string): Promise<{ code: string; notice?: string }> =>
   post('/rpc/invite_site', JSON.stringify({ workload_id: workloadId, host_id: hostId }));
 
 export type IslandAction = 'suspend' | 'reinstate' | 'remove';

@@ -22,6 +22,7 @@ from .._models import Model, adapt
 from .._moved import Aliased
 from .._results.origins import origin_of
 from .._tables import Table
+from .._text import one_line
 from .._values import plain, whole
 from ..errors import FederatedError
 from .judge import Judge
@@ -256,6 +257,8 @@ class Server(Aliased):
             return {"url": f"postgresql://{trial}", "code": self._way.query(invite, *arguments.values())[0]["code"]}
         found = self._way.call("invite_site", **arguments)
         if isinstance(self._way, Web):
+            if notice := found.pop("notice", None):
+                warnings.warn(one_line(notice), stacklevel=2)
             return {"url": self._way.url, **found}
         # federated.setting() is for the server alone.
         return {"url": self._call("current_setting", "federated.public_url", True) or "", "code": found}

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import sys
+import warnings
 
 from .connection import parser, print_json, server_of, text_of
 
@@ -25,7 +26,11 @@ def command(arguments: list[str]) -> int:
         # An unknown workload leaves no group behind.
         server._workload(given.workload)
         server._way.call("register_group", host_id=given.island, max_islands=given.max_islands)
-    invitation = server.invitation(given.workload, given.island, ca=ca)
+    with warnings.catch_warnings(record=True) as notices:
+        warnings.simplefilter("always", UserWarning)
+        invitation = server.invitation(given.workload, given.island, ca=ca)
+    for notice in notices:
+        print(f"NOTICE:  {notice.message}", file=sys.stderr)
     if given.json:
         print_json(host_id=given.island, code=invitation["code"], url=invitation["url"] or None)
         return 0

@@ -57,6 +57,7 @@ CREATE OR REPLACE FUNCTION federated_trial.invite(workload_id bigint, host_id te
 RETURNS text
 LANGUAGE plpgsql SECURITY DEFINER
 SET search_path = pg_catalog, pg_temp
+SET federated_trial.creates_login = on
 AS $$
 DECLARE
 	code CONSTANT text := public.federated_invite_site(workload_id, host_id, ttl, ca);
@@ -67,6 +68,25 @@ BEGIN
 	RETURN code;
 END
 $$;
+
+-- Without HTTPS, a site can only redeem a code for which invite() has created a login.
+CREATE OR REPLACE FUNCTION federated_trial.require_login() RETURNS trigger
+LANGUAGE plpgsql
+SET search_path = pg_catalog, pg_temp
+AS $$
+BEGIN
+	IF federated.public_address() ->> 'url' IS NULL AND current_setting('federated_trial.creates_login', true) IS DISTINCT FROM 'on' THEN
+		RAISE EXCEPTION USING
+			ERRCODE = 'object_not_in_prerequisite_state',
+			MESSAGE = 'cannot invite a site without a database login',
+			DETAIL = 'This coordinator is run by "fed serve" without HTTPS.',
+			HINT = 'Use "fed workload invite" with the Python package installed, or call federated_trial.invite().';
+	END IF;
+	RETURN NEW;
+END
+$$;
+CREATE OR REPLACE TRIGGER require_login BEFORE INSERT ON federated.invitations
+	FOR EACH ROW EXECUTE FUNCTION federated_trial.require_login();
 
 CREATE OR REPLACE FUNCTION federated_trial.invitation(code text) RETURNS jsonb
 LANGUAGE plpgsql SECURITY DEFINER
@@ -104,11 +124,11 @@ BEGIN
 		RAISE EXCEPTION USING ERRCODE = 'invalid_authorization_specification', MESSAGE = 'the invitation was used before, or has expired';
 	END IF;
 	EXECUTE format('ALTER ROLE %I NOLOGIN PASSWORD NULL', session_user);
-	PERFORM federated_trial.set_login(role, verifier, 8);
+	INSERT INTO federated_trial.admissions VALUES (role, used.workload_id) ON CONFLICT DO NOTHING;
+	PERFORM federated_trial.set_login(role, verifier, 8 * count(*)::integer) FROM federated_trial.admissions a WHERE a.role_name = role;
 	IF NOT pg_has_role(role, 'federated_island', 'USAGE') THEN
 		EXECUTE format('GRANT federated_island TO %I', role);
 	END IF;
-	INSERT INTO federated_trial.admissions VALUES (role, used.workload_id) ON CONFLICT DO NOTHING;
 	PERFORM federated.note_login(role);
 	UPDATE federated.islands i SET role_name = federated.login_name(role), capabilities = redeem.capabilities, revision = i.revision + 1
 	WHERE i.host_id = used.host_id;

@@ -62,6 +62,56 @@ $$;
 COMMENT ON FUNCTION federated.prepare_owner_invitation(federated.workloads, text) IS
 	'Refuse (42501) an invitation by a creator, or else register its Island for this workload alone';
 
+CREATE OR REPLACE FUNCTION federated.require_can_join(island federated.islands, workload federated.workloads) RETURNS void
+LANGUAGE plpgsql IMMUTABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+BEGIN
+	IF island.group_name IS NOT NULL THEN
+		RAISE EXCEPTION USING
+			ERRCODE = 'object_not_in_prerequisite_state',
+			MESSAGE = format('cannot invite Island "%s" because it is a member of a group', island.host_id),
+			HINT = format('Invite the group "%s", or invite the site under another name.', island.group_name);
+	ELSIF island.suspended_at IS NOT NULL THEN
+		RAISE EXCEPTION USING
+			ERRCODE = 'object_not_in_prerequisite_state',
+			MESSAGE = format('cannot invite Island "%s" because it is suspended', island.host_id),
+			HINT = format('An administrator can reinstate it with federated_reinstate_island(%L).', island.host_id);
+	ELSIF island.max_islands IS NOT NULL AND workload.training ->> 'recipe' = 'image' THEN
+		RAISE EXCEPTION USING
+			ERRCODE = 'object_not_in_prerequisite_state',
+			MESSAGE = format('cannot invite group "%s" to workload "%s"', island.host_id, workload.name),
+			DETAIL = 'The recipe "image" reads a folder, which "fed join --by" cannot divide by tenant.',
+			HINT = 'Invite each tenant under a name of its own, without --max-islands.';
+	ELSIF island.max_islands IS NOT NULL AND length(island.host_id) > 87 THEN
+		RAISE EXCEPTION USING
+			ERRCODE = 'object_not_in_prerequisite_state',
+			MESSAGE = format('cannot invite group "%s" because its name is too long', island.host_id),
+			DETAIL = 'The name of an Island has at most 100 characters, and "fed join --by" appends 13 for each tenant.',
+			HINT = 'Choose a name of at most 87 characters.';
+	END IF;
+END
+$$;
+COMMENT ON FUNCTION federated.require_can_join(federated.islands, federated.workloads) IS
+	'Refuse (55000) to invite an Island or group that could not use the code';
+
+-- The advice is part of the message, because the HTTP API and the Python package pass on no hint of a notice.
+CREATE OR REPLACE FUNCTION federated.invitation_notice(workload_id bigint, host_id text) RETURNS text
+LANGUAGE sql STABLE SECURITY DEFINER
+SET search_path = pg_catalog, pg_temp
+AS $$
+	SELECT format('Island "%s" also has workload "%s": redeem this code on the machine and as the user that run this Island,'
+				  ' because elsewhere it replaces the Island''s identity key and, with "fed serve", its login', $2, w.name)
+	FROM federated.workloads w
+	WHERE federated.caller_is('federated_admin') AND w.id <> $1 AND w.id IN (
+		SELECT c.workload_id FROM federated.consents c JOIN federated.islands i ON i.id = c.island_id WHERE $2 IN (i.host_id, i.group_name)
+		UNION SELECT t.workload_id FROM federated.tokens t WHERE t.host_id = $2 AND t.revoked_at IS NULL AND t.expires_at > now())
+	ORDER BY w.id LIMIT 1
+$$;
+COMMENT ON FUNCTION federated.invitation_notice(bigint, text) IS
+	'Return the notice for an administrator who invites an Island that has accepted or was invited to another workload; otherwise NULL';
+GRANT EXECUTE ON FUNCTION federated.invitation_notice(bigint, text) TO federated_admin, federated_creator;
+
 CREATE OR REPLACE FUNCTION @extschema@.federated_invite_site(workload_id bigint, host_id text, ttl interval DEFAULT '7 days',
 															 ca text DEFAULT NULL) RETURNS text
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
@@ -71,6 +121,7 @@ DECLARE
 	workload CONSTANT federated.workloads := federated.get_workload(workload_id);
 	code CONSTANT text := federated.new_code();
 	authority CONSTANT text := coalesce(ca, federated.public_address() ->> 'ca');
+	notice CONSTANT text := federated.invitation_notice(workload.id, host_id);
 	invitation json;
 BEGIN
 	IF NOT federated.caller_is('federated_admin') THEN
@@ -88,11 +139,15 @@ BEGIN
 			MESSAGE = 'argument "ca" is not a certificate',
 			DETAIL = 'It must be in PEM format, which begins with -----BEGIN CERTIFICATE-----.';
 	END IF;
+	PERFORM federated.require_can_join(i, workload) FROM federated.islands i WHERE i.host_id = federated_invite_site.host_id;
 	invitation := federated.add_invitation(host_id, ttl, workload.id);
 	UPDATE federated.tokens t SET workload_id = workload.id WHERE t.jti = (invitation ->> 'jti')::uuid;
 	INSERT INTO federated.invitations (place, jti, workload_id, ca, ca_mac)
 	VALUES (federated.code_digest('place', code), (invitation ->> 'jti')::uuid, workload.id, authority,
 			federated.sign(authority, federated.code_digest('authority', code)));
+	IF notice IS NOT NULL THEN
+		RAISE NOTICE USING MESSAGE = notice;
+	END IF;
 	PERFORM federated.make_durable();
 	RETURN code;
 END

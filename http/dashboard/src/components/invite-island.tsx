@@ -11,11 +11,17 @@ import type { Workload } from '../types';
 import { Command } from './command';
 import { Field } from './field';
 
+interface Invitation {
+  hostId: string;
+  message: string;
+  notice: string | undefined;
+}
+
 // The address is the public one, because this page may have been opened under another name.
-async function invite(hostId: string, workload: Workload | undefined): Promise<string> {
+async function invite(hostId: string, workload: Workload | undefined): Promise<Invitation> {
   const [{ url, ca }, installer] = await Promise.all([getAddress(), hasInstaller()]);
-  const code = workload?.training ? (await inviteSite(workload.id, hostId)).code : (await inviteIsland(hostId)).invite;
-  return invitationText({ url: url ?? serverUrl(), ca, hasInstaller: installer }, hostId, workload, code);
+  const { code, notice } = workload?.training ? await inviteSite(workload.id, hostId) : { code: (await inviteIsland(hostId)).invite, notice: undefined };
+  return { hostId, notice, message: invitationText({ url: url ?? serverUrl(), ca, hasInstaller: installer }, hostId, workload, code) };
 }
 
 interface FormProps {
@@ -29,14 +35,14 @@ function InvitationForm({ workload, isAdmin, onInvited, children }: FormProps) {
   const [hostId, setHostId] = useState('');
   const [busy, setBusy] = useState(false);
   const [error, setError] = useState<string>();
-  const [invited, setInvited] = useState<{ hostId: string; message: string }>();
+  const [invited, setInvited] = useState<Invitation>();
   const submit = async (event: Event) => {
     event.preventDefault();
     if (busy) return;
     setBusy(true);
     setError(undefined);
     try {
-      setInvited({ hostId: hostId.trim(), message: await invite(hostId.trim(), workload) });
+      setInvited(await invite(hostId.trim(), workload));
       setHostId('');
       onInvited();
     } catch (problem) {
@@ -58,7 +64,7 @@ function InvitationForm({ workload, isAdmin, onInvited, children }: FormProps) {
       {invited && (
         <div class="prose">
           <p role="status">
-            Send this to <strong>{invited.hostId}</strong> in an encrypted message. It will not be shown again.
+            Send this to <strong>{invited.hostId}</strong> in an encrypted message. It will not be shown again.{invited.notice && ` ${invited.notice}.`}
           </p>
           <Command label={`Invitation for ${invited.hostId}`} isPrimary>
             {invited.message}

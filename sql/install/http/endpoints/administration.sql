@@ -39,7 +39,8 @@ SELECT federated.define_endpoint('invite_site', 'workload_id bigint, host_id tex
 		code CONSTANT text := @extschema@.federated_invite_site(workload_id, host_id, ttl, ca);
 	BEGIN
 		PERFORM federated.respond(201);
-		RETURN json_strip_nulls(json_build_object('host_id', host_id, 'code', code, 'url', nullif(current_setting('federated.public_url', true), '')));
+		RETURN json_strip_nulls(json_build_object('host_id', host_id, 'code', code, 'url', nullif(current_setting('federated.public_url', true), ''),
+												  'notice', federated.invitation_notice(workload_id, host_id)));
 	END;$$);
 
 SELECT federated.define_endpoint('invited_sites', 'workload_id bigint', 'TABLE (host_id text, expires_at timestamptz)', 'STABLE',
