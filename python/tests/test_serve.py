@@ -150,7 +150,7 @@ def test_a_new_code_replaces_a_lost_key_once(trial: TrialCoordinator) -> None:
     for key in (b"a" * 32, b"b" * 32):
         site = enroll(trial, invite(trial, "forgetful")).coordinator()
         site.tell("enroll_identity", host_id="forgetful", identity_pk=key)
-        with pytest.raises(FederatedError, match="already has a different identity key.*new invitation code"):
+        with pytest.raises(FederatedError, match=r"already has a different identity key.*new invitation code"):
             site.tell("enroll_identity", host_id="forgetful", identity_pk=b"c" * 32)
 
 
