@@ -4,10 +4,12 @@ Run it as root under `unshare --mount --net --pid --fork --mount-proc`, with a P
 The users borrow those, and install only the wheel. Users, namespaces and processes end with this program.
 """
 
+import faulthandler
 import os
 import pty
 import re
 import resource
+import signal
 import site
 import subprocess
 import sys
@@ -66,6 +68,8 @@ class Terminal:
         become = ["ip", "netns", "exec", user, "setpriv", f"--reuid={uid}", f"--regid={uid}", "--clear-groups"]
         self.pid, self.terminal = pty.fork()
         if self.pid == 0:
+            # A test run in the background ignores SIGINT. The command would inherit that, and Ctrl-C would not stop it.
+            signal.signal(signal.SIGINT, signal.SIG_DFL)
             os.chdir(home)
             os.execvpe("ip", [*become, "sh", "-ec", commands], env)
 
@@ -98,6 +102,7 @@ def cpu_seconds() -> float:
 
 
 def main() -> None:
+    faulthandler.dump_traceback_later(1200, exit=True)  # no wait below has a time limit of its own
     serve, create, join, start, dump = map(manual, ("--listen", "workload create", "fed join", "--watch", "--dump"))
     prepare(Path(sys.argv[1]), Path(sys.argv[2]))
     for name in USERS:
