@@ -1,4 +1,4 @@
-"""Data as people save them: tables and conversations from any spreadsheet, database or program."""
+"""Reads tables and conversations as spreadsheets, databases and other programs export them."""
 
 from .reader import read
 from .sheet import Question, Row, Sheet

@@ -1,4 +1,4 @@
-"""Keeps results that were computed from a site's data, for its other processes and for the next start."""
+"""Caches results computed from a site's data, across processes and restarts."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from typing import Any
 
 @dataclass
 class Cache:
-    """A table of values by key. It keeps nothing without a file, or while the file cannot be written."""
+    """A key-value table in SQLite. It stores nothing if `file` is None or cannot be written."""
 
     file: Path | None
     table: str
@@ -24,9 +24,9 @@ class Cache:
         self.execute(f"REPLACE INTO {self.table} VALUES (?, ?)", values.items())
 
     def retain(self, keys: Collection[str]) -> None:
-        """Deletes all other keys."""
-        others = [row for row in self.execute(f"SELECT key FROM {self.table}") if row[0] not in keys]
-        self.execute(f"DELETE FROM {self.table} WHERE key = ?", others)
+        """Delete every entry whose key is not in `keys`."""
+        stale = [row for row in self.execute(f"SELECT key FROM {self.table}") if row[0] not in keys]
+        self.execute(f"DELETE FROM {self.table} WHERE key = ?", stale)
 
     def execute(self, statement: str, rows: Iterable[Any] | None = None) -> list[Any]:
         if self.file is None:

@@ -1,4 +1,4 @@
-"""Classes and labels as different programs write them."""
+"""Matches class labels across the spellings that different programs use."""
 
 from __future__ import annotations
 
@@ -10,23 +10,23 @@ from typing import Any
 from ..errors import FederatedError
 from .sheet import text_of_cell
 
-# pandas writes 1.0 for 1 in a column with a gap. Three zeros may be thousands.
+# pandas writes 1 as 1.0 in a column with missing values. Three zeros may follow a thousands separator.
 WHOLE_NUMBER = re.compile(r"([+-]?\d+)[.,](?!000$)0+")
 SYNONYMS = {"true": "yes", "false": "no"}
 LABEL_COLUMNS = ("label", "category", "class")
 
 
 def class_name(cell: Any) -> str:
-    """However it is written. But A+ is not A-, and -1 is not 1."""
+    """Normalize the case and inner punctuation of a label. Signs are kept: A+ is not A-, and -1 is not 1."""
     text = unicodedata.normalize("NFKC", text_of_cell(cell)).casefold().strip()
     return re.sub(r"(?<=\w)[\W_]+(?=\w)", " ", text)
 
 
 def plain_class(cell: Any) -> str:
-    """The text without a zero fraction or a final full stop: 1 for "1.0", ">50K" for ">50K."."""
+    """Strip a zero fraction or a final full stop: "1.0" becomes "1", and ">50K." becomes ">50K"."""
     text = text_of_cell(cell).strip()
-    whole = WHOLE_NUMBER.fullmatch(text)
-    return whole[1] if whole else text.removesuffix(".") or text
+    match = WHOLE_NUMBER.fullmatch(text)
+    return match[1] if match else text.removesuffix(".") or text
 
 
 def loose_name(cell: Any) -> str:
@@ -35,27 +35,27 @@ def loose_name(cell: Any) -> str:
 
 
 class Lookup:
-    """Finds a cell among names: by class_name(), or else by a looser spelling that only one of them has."""
+    """An index of names. A cell matches by class_name(), or else by a looser spelling if that is unambiguous."""
 
     def __init__(self, names: Sequence[Any]) -> None:
         self.exact = {class_name(name): index for index, name in enumerate(names)}
         loose = [loose_name(name) for name in names]
         if sorted(loose) == ["f", "t"]:
-            # A boolean as psql prints it. A query gives True and False.
+            # psql prints booleans as t and f, whereas a query returns True and False.
             loose = ["yes" if name == "t" else "no" for name in loose]
         self.loose = {name: index for index, name in enumerate(loose) if loose.count(name) == 1}
 
     def index(self, cell: Any) -> int | None:
         if not self.exact:
             return None
-        found = self.exact.get(class_name(cell))
-        return self.loose.get(loose_name(cell)) if found is None else found
+        index = self.exact.get(class_name(cell))
+        return self.loose.get(loose_name(cell)) if index is None else index
 
 
 def classes(what: str, names: Sequence[Any]) -> Lookup:
-    """Refuses a list that does not have two or more different classes."""
+    """Return a lookup for the class names. Raise unless they are a list of two or more distinct names."""
     if isinstance(names, (list, tuple)):
-        found = Lookup(names)
-        if len(found.exact) == len(names) > 1:
-            return found
+        lookup = Lookup(names)
+        if len(lookup.exact) == len(names) > 1:
+            return lookup
     raise FederatedError(f"{what} must be a list of at least two distinct names, not {names!r:.200}")

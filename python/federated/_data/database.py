@@ -1,4 +1,4 @@
-"""A query on the site's own database."""
+"""Runs queries on the site's own database."""
 
 from __future__ import annotations
 
@@ -22,10 +22,10 @@ def query(sql: str, answers: Mapping[str, str]) -> Sheet:
 
 @contextlib.contextmanager
 def connected() -> Iterator[Connection]:
-    """To the database that PGHOST, PGSERVICE, PGPASSFILE and the like name. Its transactions are read-only."""
+    """Connect to the database that libpq's variables (PGHOST, PGSERVICE, ...) name, with read-only transactions."""
     try:
         with psycopg.connect(row_factory=dict_row) as connection:
-            # Not with `options`, which would replace PGOPTIONS and with it a role or a setting for row security.
+            # Passing `options` would override PGOPTIONS, which may set a role or a parameter for row security.
             connection.execute("SET default_transaction_read_only = on")
             connection.commit()
             yield connection
@@ -38,10 +38,10 @@ def failure(error: psycopg.Error) -> FederatedError:
 
 
 def sheet_of(cursor: psycopg.Cursor[dict[str, Any]], answers: Mapping[str, str]) -> Sheet:
-    """A row with a value that Python cannot represent, such as the date infinity, is rejected."""
+    """Fetch all rows into a sheet. Reject rows with a value that Python cannot represent, such as infinite dates."""
     names = [column.name for column in cursor.description or ()]
     sheet = Sheet(list(dict.fromkeys(names)), [], answers)
-    # Without a result set, the first fetch raises the error that says so.
+    # If there is no result set, fetch once anyway so that psycopg raises its error.
     for index in range(cursor.rowcount if names else 1):
         try:
             cursor.scroll(index, "absolute")

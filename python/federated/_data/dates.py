@@ -1,4 +1,4 @@
-"""Dates as they are typed in any country."""
+"""Parses dates in the formats of different locales."""
 
 from __future__ import annotations
 
@@ -20,12 +20,12 @@ CLOCK = re.compile(r"(\d\d?):(\d\d)(?::(\d\d(?:\.\d+)?))?\s*([ap](?=\.?m))?")
 
 
 def is_year(part: str) -> bool:
-    """Not "June", which has four letters."""
+    """Return whether the part has four digits. Its length alone would also match "June"."""
     return len(part) == 4 and part.isdecimal()
 
 
 def reading(text: str, first: str) -> date | None:
-    """The date, if the text is one. `first` is what stands first where the year does not: the day or the month."""
+    """Parse a date, or return None. `first` ("day" or "month") is the leading field unless the year leads."""
     parts = re.findall(r"\d+|[^\W\d_]+", TIME.sub("", text.casefold()))
     if len(parts) == 1 and len(parts[0]) == 8:
         parts = [parts[0][:4], parts[0][4:6], parts[0][6:]]
@@ -45,40 +45,40 @@ def reading(text: str, first: str) -> date | None:
 
 
 def first_part(sheet: Sheet, columns: Iterable[str]) -> str:
-    """Whether the dates of a file begin with the day or the month: what its columns show together."""
-    shown: dict[str, str] = {}
-    doubt = None
+    """Return "day" or "month": the field that the dates begin with, inferred from all these columns together."""
+    evidence: dict[str, str] = {}
+    ambiguous = None
     for column in columns:
         cells = [(line, values.get(column)) for line, values in sheet.rows]
-        converted = any(isinstance(cell, date) for _, cell in cells)
+        has_dates = any(isinstance(cell, date) for _, cell in cells)
         for line, cell in cells:
-            found = {first: reading(cell, first) for first in ("day", "month")} if isinstance(cell, str) else {}
-            if len(set(found.values())) < 2:
+            parsed = {first: reading(cell, first) for first in ("day", "month")} if isinstance(cell, str) else {}
+            if len(set(parsed.values())) < 2:
                 continue
             place = f'{line} has "{cell}" in the column {column}'
-            if converted:
+            if has_dates:
                 raise FederatedError(
                     f"line {place} as text, but other lines have date cells. The spreadsheet program may have swapped"
                     " day and month when it converted them. Import the original data again with this column as text"
                 )
-            known = [first for first, day in found.items() if day]
-            if len(known) == 1:
-                shown.setdefault(known[0], place)
-            doubt = doubt or place
+            valid = [first for first, day in parsed.items() if day]
+            if len(valid) == 1:
+                evidence.setdefault(valid[0], place)
+            ambiguous = ambiguous or place
     answer = sheet.answers.get("date-order")
     if answer not in (None, "day", "month"):
         raise FederatedError(f'the answer to date-order must be day or month, but got "{answer}"')
-    if answer is None and len(shown) == 2:
+    if answer is None and len(evidence) == 2:
         raise FederatedError(
-            f"the dates mix day-first and month-first order: line {shown['day']}, but line {shown['month']}"
+            f"the dates mix day-first and month-first order: line {evidence['day']}, but line {evidence['month']}"
         )
-    if answer is None and doubt and not shown:
-        raise Question("date-order", f"Line {doubt}. Does the day or the month come first?", ["day", "month"])
-    return answer or next(iter(shown), "day")
+    if answer is None and ambiguous and not evidence:
+        raise Question("date-order", f"Line {ambiguous}. Does the day or the month come first?", ["day", "month"])
+    return answer or next(iter(evidence), "day")
 
 
 def seconds_of(text: str, first: str) -> float | None:
-    """A date with or without its time of day, as a number that sorts; None if the text is no date."""
+    """Return a sort key in seconds for a date with an optional time, or None if the text is not a date."""
     day, clock = reading(text, first), CLOCK.search(text.casefold())
     if day is None or clock is None:
         return None if day is None else 86400.0 * day.toordinal()
@@ -87,11 +87,11 @@ def seconds_of(text: str, first: str) -> float | None:
 
 
 def day_number(value: Any, first: str) -> float | None:
-    """Days since one that all sites share; None for an empty cell. ValueError if it is something else."""
+    """Return a date's ordinal, which is the same at all sites, or None if it is missing. Raise ValueError otherwise."""
     text = text_of_cell(value).strip()
     if text.lower() in MISSING:
         return None
-    found = value if isinstance(value, date) else reading(text, first)
-    if found is None:
+    day = value if isinstance(value, date) else reading(text, first)
+    if day is None:
         raise ValueError(f'"{text}" is not a date such as 2025-04-30')
-    return float(found.toordinal())
+    return float(day.toordinal())

@@ -1,4 +1,4 @@
-"""The pixels of a single-frame DICOM file as a viewer shows them (DICOM PS3.3, C.11)."""
+"""Renders the pixels of a single-frame DICOM file as a viewer does (DICOM PS3.3, C.11)."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ class NoDecoder(Exception):
 
 
 def read_header(path: Path) -> Any:
-    """Large pixel data are read only when they are used."""
+    """Read a DICOM file, deferring large pixel data until first use."""
     # Most sites have no DICOM files, and the import takes a while.
     import pydicom
 
@@ -27,7 +27,7 @@ def read_header(path: Path) -> Any:
 
 
 def brightness(dataset: Any) -> Array:
-    """From 0 to 1, for each pixel or for each of its three colours."""
+    """Return the intensity of each pixel, or of each of its three channels, between 0 and 1."""
     from pydicom.pixels.processing import apply_color_lut, apply_modality_lut
 
     try:
@@ -37,19 +37,19 @@ def brightness(dataset: Any) -> Array:
         raise NoDecoder from error
     if dataset.PhotometricInterpretation == "PALETTE COLOR":
         colours = apply_color_lut(pixels, dataset)[..., :3]
-        # Some palettes of 16 bits use only the lower 8.
+        # Some 16-bit palettes use only the lower 8 bits.
         return np.asarray(colours / (255 if colours.max() <= 255 else 65535))
     if pixels.ndim == 3:
         return np.asarray(pixels / (2.0**dataset.BitsStored - 1))
     values = apply_modality_lut(pixels, module_of(dataset, "PixelValueTransformationSequence"))
-    shown = windowed(values, module_of(dataset, "FrameVOILUTSequence"))
-    # A file that has both attributes means one inversion.
+    scaled = windowed(values, module_of(dataset, "FrameVOILUTSequence"))
+    # A file that has both attributes is inverted only once.
     is_inverted = dataset.PhotometricInterpretation == "MONOCHROME1" or dataset.get("PresentationLUTShape") == "INVERSE"
-    return 1 - shown if is_inverted else shown
+    return 1 - scaled if is_inverted else scaled
 
 
 def module_of(dataset: Any, sequence: str) -> Any:
-    """Enhanced CT and MR files keep their rescaling and window in functional groups."""
+    """Return the functional group with an enhanced CT or MR file's rescaling or window, or else the dataset."""
     for name in ("PerFrameFunctionalGroupsSequence", "SharedFunctionalGroupsSequence"):
         if dataset.get(name) and (items := dataset[name][0].get(sequence)):
             return items[0]
@@ -57,7 +57,7 @@ def module_of(dataset: Any, sequence: str) -> Any:
 
 
 def windowed(values: Array, module: Any) -> Array:
-    """By the file's lookup table, or else its first window, or else the range of the values."""
+    """Scale values to [0, 1] with the file's lookup table, or else its first window, or else their own range."""
     if tables := module.get("VOILUTSequence"):
         return looked_up(values, tables[0])
     centre, width = (first_number(module.get(name)) for name in ("WindowCenter", "WindowWidth"))
@@ -72,7 +72,7 @@ def windowed(values: Array, module: Any) -> Array:
 
 
 def looked_up(values: Array, table: Any) -> Array:
-    """pydicom's apply_voi() overflows in a table of 8 bits with more than 256 entries."""
+    """Apply a VOI lookup table. pydicom's apply_voi() overflows on an 8-bit table with more than 256 entries."""
     (count, first, bits), entries = table.LUTDescriptor, table.LUTData
     if isinstance(entries, bytes):
         word = ">u2" if table.original_encoding[1] is False else "<u2"

@@ -1,4 +1,4 @@
-"""Text in whatever encoding it was saved."""
+"""Detects the encoding of text files and decodes them."""
 
 from __future__ import annotations
 
@@ -9,19 +9,19 @@ from pathlib import Path
 from ..errors import FederatedError
 
 UTF16 = ["utf_16", "utf_16_le", "utf_16_be"]
-# What spreadsheets write instead of UTF-8, the most common first.
+# The encodings that spreadsheet programs use instead of UTF-8, most common first.
 ENCODINGS = [
     *UTF16, "cp1252", "cp1250", "cp1251", "cp1253", "cp1254", "mac_roman", "cp932",
     "cp1255", "cp1256", "cp1257", "gb18030", "cp950", "cp949", "cp874",
 ]  # fmt: skip
-# A sign within a word, such as "F\u00b3r" for "F\u00fcr", or accents alone: these alphabets share most of their bytes.
+# These code pages share most bytes. A wrong one gives a symbol inside a word ("F\u00b3r"), or only accented letters.
 GARBLED = re.compile(r"[^\W\d_][\u00a1-\u00bf\u00d7\u00f7\u02c6-\u02dd\u2030-\u25ff][^\W\d_]|[\u00c0-\u017f]{5}")
 # Bytes that are not valid UTF-8, as the error handler "surrogateescape" decodes them.
 INVALID = re.compile("[\udc80-\udcff]")
 
 
 def text_of(path: Path, encoding: str | None = None, guesses: bool = True) -> tuple[str, list[str]]:
-    """The text with Unix line ends, and a note if its encoding had to be guessed. Stray bytes in UTF-8 are INVALID."""
+    """Return the text with Unix newlines, and a note if the encoding was guessed. Bad UTF-8 bytes match INVALID."""
     data = path.read_bytes()
     if encoding:
         text, guess = decoded(data, encoding, path), None
@@ -29,7 +29,7 @@ def text_of(path: Path, encoding: str | None = None, guesses: bool = True) -> tu
         text, guess = detected(data, path)
     else:
         text, guess = data.decode("utf-8", "surrogateescape"), None
-    # Exports of columns with a fixed width fill them with NUL.
+    # Exports pad fixed-width columns with NUL.
     text = text.removeprefix("\ufeff").replace("\0", "").replace("\r\n", "\n").replace("\r", "\n")
     return text, [] if guess is None else guess_note(text, guess)
 
@@ -45,7 +45,7 @@ def decoded(data: bytes, encoding: str, path: Path) -> str:
 
 
 def detected(data: bytes, path: Path) -> tuple[str, str | None]:
-    """The text, and its code page unless it is Unicode."""
+    """Detect the encoding. Return the text and its code page, which is None for Unicode."""
     text = data.decode("utf-8-sig", "surrogateescape")
     invalid = len(INVALID.findall(text))
     if not is_utf16(text) and (not invalid or len(re.findall("[^\0-\x7f]", text)) > 4 * invalid):
@@ -62,7 +62,7 @@ def detected(data: bytes, path: Path) -> tuple[str, str | None]:
             " Save it as UTF-8, or specify the encoding with --answer encoding=NAME"
         )
     best, *others = [match for match in matches if not GARBLED.search(str(match))] or matches
-    # Hebrew is as valid in the Cyrillic code page, but its letters are not those of a language there.
+    # Hebrew text is equally valid in the Cyrillic code page, but matches no language there, so compare coherence.
     clearer = (one for one in others if one.chaos < best.chaos + 0.01 and one.coherence > best.coherence + 0.25)
     best = next(clearer, best)
     return str(best), None if best.encoding in UTF16 else best.encoding
@@ -77,12 +77,12 @@ def refuse_stray_bytes(text: str, path: Path) -> None:
 
 
 def is_utf16(text: str) -> bool:
-    """What was read as UTF-8, which may succeed: then half of it is NUL, or many letters are control characters."""
+    """Detect UTF-16 that was decoded as UTF-8, which can succeed but gives many NULs or control characters."""
     return "\0" in text and (text.count("\0") * 4 > len(text) or re.search("[\x01-\x08\x0e-\x1a]", text) is not None)
 
 
 def guess_note(text: str, encoding: str) -> list[str]:
-    """Code pages cannot be told apart for certain, so the file's owner sees a line that depends on the guess."""
+    """Return a note that quotes an affected line, because a code page cannot be detected with certainty."""
     first = re.search("[^\n]{0,20}[^\0-\x7f][^\n]{0,40}", text)
     if first is None:
         return []

@@ -1,4 +1,4 @@
-"""The files of a folder that is a site's data."""
+"""Lists the files in a site's data folder."""
 
 from __future__ import annotations
 
@@ -7,9 +7,9 @@ from pathlib import Path
 
 
 def files_in(folder: Path, above: tuple[Path, ...] = ()) -> Iterator[Path]:
-    """In the order of their names, also those in subfolders and behind links.
+    """Yield the files in name order, recursing into subfolders and following symbolic links.
 
-    A subfolder that is hidden, unreadable or inside itself is listed like a file, so that it can be reported.
+    A subfolder that is hidden, unreadable or part of a link cycle is yielded like a file, so that it can be reported.
     """
     above = (*above, folder.resolve())
     for path in sorted(folder.iterdir()):

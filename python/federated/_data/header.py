@@ -1,4 +1,4 @@
-"""Turns a grid of cells into a table: finds the header, or that there is none, and checks each row against it."""
+"""Turns a grid of cells into a table: finds the header, if there is one, and checks each row against it."""
 
 from __future__ import annotations
 
@@ -12,10 +12,10 @@ from .numbers import is_missing, is_number
 from .sheet import FILE_ANSWERS, MAP, PERCENT, Row, Sheet, plain_name, text_of_cell, yes_or_no
 from .summary import lines_of
 
-# Lines with their numbers.
+# The line number and the cells of each row.
 Grid = list[tuple[int, list[Any]]]
 
-# How many rows are searched for the header, and compared with it.
+# The number of rows that are searched for the header and compared with it.
 FIRST_ROWS = 50
 
 
@@ -24,19 +24,19 @@ def filled(cells: Sequence[Any]) -> int:
 
 
 def column_names(wanted: Sequence[str], answers: Mapping[str, str]) -> list[str]:
-    """The names by which the header is recognised."""
+    """Return the column names that identify the header row."""
     named = (name for key, name in answers.items() if key not in FILE_ANSWERS and not key.startswith((MAP, PERCENT)))
     return [*wanted, *named]
 
 
 def named(grid: Grid, wanted: Sequence[str]) -> list[int]:
-    """The index of the row with the most wanted names, followed by their positions in it. Empty if no row has any."""
+    """Return the index of the row with the most wanted names, then their positions in it, or [] if none has any."""
     names = {plain_name(name) for name in wanted}
     best: list[int] = []
     widest = 0
     for index, (_, cells) in enumerate(grid[:FIRST_ROWS]):
         matches = [position for position, cell in enumerate(cells) if plain_name(str(cell)) in names]
-        # Below a row that is as full, one name alone is more likely a value, such as the type "Question".
+        # Below a row that is at least as full, a single match is more likely a value, such as the type "Question".
         is_value = len(matches) == 1 and 1 < filled(cells) <= widest
         if len(matches) > len(best[1:]) and not is_value:
             best = [index, *matches]
@@ -45,7 +45,7 @@ def named(grid: Grid, wanted: Sequence[str]) -> list[int]:
 
 
 def is_data(grid: Grid) -> bool:
-    """Whether the first row resembles those below it: numbers above numbers, and values that occur again."""
+    """Return whether the first row resembles the rows below it: numbers above numbers, or values that recur."""
     resembles = False
     for position, cell in enumerate(grid[0][1]):
         below = [cells[position] for _, cells in grid[1:FIRST_ROWS] if position < len(cells)]
@@ -65,17 +65,17 @@ def is_quantity(cell: Any) -> bool:
 
 
 def table_of(grid: Grid, wanted: Sequence[str], answers: Mapping[str, str], is_text: bool = False) -> Sheet:
-    """The header is the row with the wanted names, or else the first one as full as most, unless that is data.
+    """Build a sheet. Its header is the row with the wanted names, or else the first full row unless that is data.
 
-    In separated text (`is_text`) a surplus separator moves cells, so the length of each row is checked.
+    In delimited text (`is_text`), an extra separator shifts cells, so the length of each row is checked.
     """
     if not grid:
         return Sheet([], [], answers)
     has_header = yes_or_no(answers, "header")
-    known = [] if has_header is False else named(grid, column_names(wanted, answers))
-    start = known[0] if known else first_full_row(grid)
+    header = [] if has_header is False else named(grid, column_names(wanted, answers))
+    start = header[0] if header else first_full_row(grid)
     if has_header is None:
-        has_header = bool(known) or not is_data(grid[start:])
+        has_header = bool(header) or not is_data(grid[start:])
     sheet = Sheet([], [], answers, has_header=has_header)
     if start:
         sheet.notes.append(f"Skipped {lines_of([line for line, _ in grid[:start]])} above the table.")
@@ -95,7 +95,7 @@ def table_of(grid: Grid, wanted: Sequence[str], answers: Mapping[str, str], is_t
 
 
 def first_full_row(grid: Grid) -> int:
-    """The first row that is no title. Empty cells in a row of data must not make it one."""
+    """Return the index of the first row that is not a title. A data row with some empty cells is not a title."""
     usual = Counter(filled(cells) for _, cells in grid).most_common(1)[0][0]
     return next(
         index
@@ -105,7 +105,7 @@ def first_full_row(grid: Grid) -> int:
 
 
 def has_row_names(titles: Sequence[str], body: Grid) -> bool:
-    """R's write.table() begins each row with its number, for which the header has no cell."""
+    """Detect the output of R's write.table(), which starts each row with a number that has no header cell."""
     if not body or any(len(cells) != len(titles) + 1 or not cells[0].isdecimal() for _, cells in body):
         return False
     increasing = all(int(one[0]) < int(other[0]) for (_, one), (_, other) in pairwise(body))
@@ -113,7 +113,7 @@ def has_row_names(titles: Sequence[str], body: Grid) -> bool:
 
 
 def add_columns(sheet: Sheet, titles: Sequence[str]) -> dict[int, str]:
-    """The name of each column by its position. A repeated name gets a number, and matters only if it is needed."""
+    """Add the columns and return their names by position. Number duplicates, which matter only if they are used."""
     names: dict[int, str] = {}
     for position, title in enumerate(titles):
         name, count = title, 1

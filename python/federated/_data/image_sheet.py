@@ -1,4 +1,4 @@
-"""A folder of images, or a table of their paths, as a sheet with a row for each file."""
+"""Reads a folder of images, or a table of image paths, as a sheet with one row per file."""
 
 from __future__ import annotations
 
@@ -30,14 +30,14 @@ DRIVE = re.compile(r"[A-Za-z]:[\\/]")
 
 @dataclass(frozen=True)
 class Picture:
-    """An image that stays on the disk. Pictures with the same pixels are equal, whatever their files."""
+    """An image that is loaded from disk on demand. Pictures with the same pixels are equal, regardless of file."""
 
     digest: str
     path: Path = field(compare=False, repr=False)
     name: str = field(compare=False, repr=False)
 
     def open(self) -> Image.Image:
-        """Raises Unusable if the file has changed since it was read."""
+        """Decode the image. Raise Unusable if the file has changed since it was scanned."""
         image = decode(self.path).image
         if pixel_digest(image) != self.digest:
             raise Unusable("it has changed")
@@ -46,7 +46,7 @@ class Picture:
 
 @dataclass
 class ImageSheet(Sheet):
-    """`paths` has the file of each row. After scan(), `pictures` has its image, and other rows are rejected."""
+    """A sheet with each row's file in `paths`. scan() fills `pictures`, and rejects rows without a usable image."""
 
     paths: dict[int, Path] = field(default_factory=dict)
     pictures: dict[int, Picture] = field(default_factory=dict)
@@ -62,7 +62,7 @@ class ImageSheet(Sheet):
 
 
 def list_images(path: Path, answers: Mapping[str, str]) -> ImageSheet:
-    """Of a folder or a table. No image is opened yet."""
+    """List the images of a folder or a table without opening them."""
     if path.is_dir():
         return of_folder(path, answers)
     if is_image(path):
@@ -71,7 +71,7 @@ def list_images(path: Path, answers: Mapping[str, str]) -> ImageSheet:
 
 
 def images_to_classify(path: Path, answers: Mapping[str, str]) -> ImageSheet:
-    """One image is allowed too, and subfolders are no labels."""
+    """List the images for prediction. A single image is allowed, and subfolder names are not labels."""
     if is_image(path):
         return of_table(Sheet(["path"], [Row(1, {"path": str(path)})], answers), Path())
     sheet = list_images(path, answers)
@@ -79,7 +79,7 @@ def images_to_classify(path: Path, answers: Mapping[str, str]) -> ImageSheet:
 
 
 def is_image(path: Path) -> bool:
-    """Also of a type or size that is not supported."""
+    """Return whether the path is an image file, even if its format or size is unsupported."""
     try:
         return bool(format_of(path))
     except Unusable:
@@ -87,7 +87,7 @@ def is_image(path: Path) -> bool:
 
 
 def of_folder(folder: Path, answers: Mapping[str, str]) -> ImageSheet:
-    """The label is the name of the outermost subfolder. The next one may name a patient."""
+    """List a folder's images. The outermost subfolder is the label, and the next one may identify a patient."""
     sheet = ImageSheet(["path"], [], answers, found={"path": "path"})
     for number, path in enumerate(files_in(folder), 1):
         # A file name need not be valid UTF-8.
@@ -105,7 +105,7 @@ def of_folder(folder: Path, answers: Mapping[str, str]) -> ImageSheet:
 
 
 def of_table(table: Sheet, folder: Path) -> ImageSheet:
-    """Relative paths begin at `folder`."""
+    """List the images that a table names, resolving relative paths against `folder`."""
     column = table.need("path", "the paths of the images", *PATH_COLUMNS)
     sheet = ImageSheet(**{**vars(table), "rows": []})
     for line, row in table.rows:
@@ -120,14 +120,14 @@ def of_table(table: Sheet, folder: Path) -> ImageSheet:
 
 
 def scan(sheet: ImageSheet, cache: Cache) -> dict[int, str]:
-    """Decodes each new file, one at a time. Returns a pseudonym of the patient for each line whose file names one."""
-    known, patients = cache.load(), {}
+    """Decode each uncached file, one at a time. Return a patient pseudonym for each line whose file has an ID."""
+    cached, patients = cache.load(), {}
     seen: dict[str, str] = {}
     for row in tqdm(sheet.rows, "reading images", unit=" files", disable=None, leave=False, delay=2):
         path = sheet.paths[row.line]
         try:
             key = file_digest(path)
-            seen[key] = known.get(key) or seen.get(key) or describe(path)
+            seen[key] = cached.get(key) or seen.get(key) or describe(path)
         except Unusable as problem:
             sheet.rejected.append((row, str(problem)))
             continue
@@ -135,7 +135,7 @@ def scan(sheet: ImageSheet, cache: Cache) -> dict[int, str]:
         sheet.pictures[row.line] = Picture(digest, path, getattr(row.line, "name", path.name))
         if patient:
             patients[row.line] = patient
-    cache.add({key: value for key, value in seen.items() if key not in known})
+    cache.add({key: value for key, value in seen.items() if key not in cached})
     cache.retain(seen)
     sheet.rows = [row for row in sheet.rows if row.line in sheet.pictures]
     content = [[values, sheet.pictures[line].digest, patients.get(line)] for line, values in sheet.rows]
@@ -145,7 +145,7 @@ def scan(sheet: ImageSheet, cache: Cache) -> dict[int, str]:
 
 def describe(path: Path) -> str:
     image, patient = decode(path)
-    # As the cells of a group column are compared.
+    # Normalize the ID in the same way as the cells of a group column.
     patient = plain_class(patient).casefold()
     return f"{pixel_digest(image)} {patient and hashlib.sha256(patient.encode(errors='replace')).hexdigest()[:16]}"
 
@@ -155,10 +155,10 @@ def pixel_digest(image: Image.Image) -> str:
 
 
 def file_digest(path: Path) -> str:
-    """Raises Unusable for other and oversized files, without reading them."""
+    """Return the file's SHA-256. Raise Unusable for an unsupported or oversized file without reading all of it."""
     format_of(path)
-    found = hashlib.sha256()
+    hasher = hashlib.sha256()
     with path.open("rb") as file:
-        while part := file.read(1 << 20):
-            found.update(part)
-    return found.hexdigest()
+        while chunk := file.read(1 << 20):
+            hasher.update(chunk)
+    return hasher.hexdigest()

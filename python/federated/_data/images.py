@@ -14,19 +14,19 @@ from PIL import Image, ImageOps
 
 from . import dicom
 
-# How files begin. Names tell little: DICOM files often have no extension.
+# Formats are detected by signature, not by name, because DICOM files often have no extension.
 SIGNATURES = {"PNG": (b"\x89PNG",), "JPEG": (b"\xff\xd8\xff",), "TIFF": (b"II*\0", b"MM\0*", b"II+\0", b"MM\0+")}
 MAX_PIXELS, MAX_BYTES = 64_000_000, 512_000_000
 TOO_LARGE = f"it has more than {MAX_PIXELS // 10**6} megapixels; scale it down or cut it into tiles"
 # Preprocessing enlarges the shorter side, so a thin strip would become huge. It mistakes up to 3 rows for channels.
 MAX_ASPECT_RATIO, MIN_SIDE = 20, 4
-# Encoders see far less, and preprocessing makes several copies.
+# Encoders use a far lower resolution, and preprocessing makes several copies.
 MAX_SIDE = 2048
 SUBFILE_TYPE, PHOTOMETRIC = 254, 262
 
 
 class Unusable(Exception):
-    """Why a file is left out. The message does not name the file."""
+    """The reason why a file is skipped. The message does not include the file name."""
 
 
 class Decoded(NamedTuple):
@@ -36,33 +36,33 @@ class Decoded(NamedTuple):
 
 
 def format_of(path: Path) -> str:
-    """PNG, JPEG, TIFF or DICOM. Reads only the first bytes."""
+    """Return "PNG", "JPEG", "TIFF" or "DICOM", reading only the first bytes of the file."""
     try:
-        facts = path.stat()
-        if not stat.S_ISREG(facts.st_mode):
+        info = path.stat()
+        if not stat.S_ISREG(info.st_mode):
             raise Unusable("a folder, not an image" if path.is_dir() else "not a regular file")
         with path.open("rb") as file:
             head = file.read(132)
     except (OSError, ValueError) as error:
         raise Unusable(f"it cannot be read ({getattr(error, 'strerror', error)})") from None
-    found = "DICOM" if head[128:] == b"DICM" else next((k for k, v in SIGNATURES.items() if head.startswith(v)), None)
+    kind = "DICOM" if head[128:] == b"DICM" else next((k for k, v in SIGNATURES.items() if head.startswith(v)), None)
     if not head:
         raise Unusable("it is empty")
-    if found is None and path.suffix.lower() != ".dcm":
+    if kind is None and path.suffix.lower() != ".dcm":
         advice = "; convert it to PNG" if is_named_image(path) else ""
         raise Unusable(f"not a PNG, JPEG, TIFF or DICOM image{advice}")
-    if facts.st_size > MAX_BYTES:
+    if info.st_size > MAX_BYTES:
         raise Unusable(f"it is larger than {MAX_BYTES // 10**6} MB; scale it down or cut it into tiles")
-    return found or "DICOM"
+    return kind or "DICOM"
 
 
 def is_named_image(path: Path) -> bool:
-    # Python knows WebP only since 3.13.
+    # mimetypes recognizes WebP only from Python 3.13.
     return path.suffix.lower() == ".webp" or (mimetypes.guess_type(path)[0] or "").startswith("image/")
 
 
 def decode(path: Path) -> Decoded:
-    """Raises Unusable. Sizes are checked in the header, before any pixel is decoded."""
+    """Decode an image, or raise Unusable. Check the dimensions in the header before decoding any pixels."""
     kind = format_of(path)
     try:
         with warnings.catch_warnings():
@@ -114,7 +114,7 @@ def from_raster(path: Path, kind: str) -> Decoded:
 
 
 def has_frames(file: Any) -> bool:
-    """Cameras add a preview to a JPEG or TIFF file, which is no frame."""
+    """Return whether the file has several frames. The preview that cameras add to a JPEG or TIFF does not count."""
     if file.format == "MPO" or not getattr(file, "is_animated", False):
         return False
     if file.format != "TIFF":
@@ -126,7 +126,7 @@ def has_frames(file: Any) -> bool:
 
 
 def deep_brightness(pixels: NDArray[Any]) -> NDArray[Any]:
-    """From 0 to 1. Cameras store 10, 12 or 14 bits in 16, which would look black on the full scale."""
+    """Scale pixels to [0, 1]. Cameras store 10, 12 or 14 bits in 16, which would look black at full scale."""
     values = pixels.astype(np.float32)
     values[~np.isfinite(values)] = 0
     whites = [1] * (pixels.dtype.kind == "f") + [2**bits - 1 for bits in (8, 10, 12, 14, 16)]

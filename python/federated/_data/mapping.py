@@ -11,7 +11,7 @@ from .sheet import MAP, Sheet
 
 
 class ValueMap:
-    """Replaces the values that it knows, in any spelling, and leaves others as they are."""
+    """A mapping that replaces known values, in any spelling, and leaves other values unchanged."""
 
     def __init__(self, replacements: Mapping[Any, Any]) -> None:
         self.lookup, self.replacements = Lookup(list(replacements)), list(replacements.values())
@@ -22,11 +22,11 @@ class ValueMap:
 
 
 def parse_maps(arguments: Iterable[str]) -> dict[str, dict[str, str]]:
-    """Arguments such as num:1,2,3,4=yes, as the replacements of each column."""
+    """Parse arguments such as num:1,2,3,4=yes into the replacements for each column."""
     maps: dict[str, dict[str, str]] = {}
     for argument in arguments:
         column, _, rule = argument.partition(":")
-        # The sign in a value such as <=50K does not separate.
+        # The equals sign in a value such as <=50K is not the separator.
         sign = next((at for at, letter in enumerate(rule) if letter == "=" and rule[at - 1 : at] not in ("<", ">")), -1)
         if not column or sign < 0:
             raise FederatedError(f'--map is "{argument}", but must be COLUMN:VALUES=NEW, such as num:1,2,3,4=yes')
@@ -37,12 +37,12 @@ def parse_maps(arguments: Iterable[str]) -> dict[str, dict[str, str]]:
 
 
 def as_answers(maps: Mapping[str, Mapping[str, str]]) -> dict[str, str]:
-    """A site keeps its replacements among its answers."""
+    """Convert replacements to answers, which is how a site stores them."""
     return {f"{MAP}{column}:{old}": new for column, values in maps.items() for old, new in values.items()}
 
 
 def site_mapping(sheet: Sheet, key: str) -> ValueMap:
-    """The site's replacements for the column that was found for `key`, under that name or the file's."""
+    """Return the site's replacements for the column found for `key`, given under the key or the column's name."""
     replacements = {}
     for name in (key, sheet.found[key]):
         prefix = f"{MAP}{name}:"

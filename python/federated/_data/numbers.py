@@ -1,4 +1,4 @@
-"""Numbers as they are typed in any country."""
+"""Parses numbers in the formats of different locales."""
 
 from __future__ import annotations
 
@@ -14,18 +14,18 @@ from typing import Any
 from ..errors import FederatedError
 from .sheet import Percent, Question, Sheet
 
-# As spreadsheets, R, SAS, SPSS, pandas and databases write a missing value.
+# The spellings of a missing value in spreadsheets, R, SAS, SPSS, pandas and databases.
 MISSING = {"", "-", ".", "?", "na", "n/a", "nan", "nat", "null", "none", "#n/a", "#null!", "<na>", "\\n"}
 MISSING |= {"#div/0!", "#num!", "#ref!", "#value!"}
 SPACES = re.compile(r"[\s'\u2019]")
-# One sign and three digits after it: thousands or thousandths.
+# One separator followed by three digits is ambiguous: it marks either thousands or a fraction.
 EITHER = re.compile(r"[+-]?[1-9]\d{0,2}([.,])\d{3}")
 
 
 def reading(text: str, decimal: str) -> float | None:
-    """The number, if the text is one where that sign begins the fraction."""
+    """Parse a number with `decimal` as the decimal separator, or return None."""
     other = "," if decimal == "." else "."
-    # No thousands begin with 0: 0.125 is an eighth in any country.
+    # Grouped thousands never start with 0, so 0.125 is a fraction in every locale.
     whole = rf"\d+|[1-9]\d{{0,2}}(\{other}\d{{3}})+"
     if not re.fullmatch(rf"[+-]?({whole})?(\{decimal}\d*)?(e[+-]?\d+)?", text, re.IGNORECASE):
         return None
@@ -44,18 +44,18 @@ def is_missing(value: Any) -> bool:
 
 
 def is_number(value: Any) -> bool:
-    """With either decimal sign."""
+    """Return whether the value is a number with either decimal separator."""
     return any(reading(bare(value).removesuffix("%"), sign) is not None for sign in ".,")
 
 
 def limit_of(value: Any) -> str | None:
-    """The number in a laboratory result such as "<0.5" or ">= 60"."""
+    """Return the number in a laboratory result such as "<0.5" or ">= 60", or None."""
     limit = re.fullmatch("(?:[<>]=?|[\u2264\u2265])(.+)", bare(value))
     return limit[1] if limit and is_number(limit[1]) else None
 
 
 def texts(sheet: Sheet, column: str) -> Iterator[tuple[int, str]]:
-    """The cells that contain a decimal sign or a thousands separator."""
+    """Yield the line and text of each cell that contains a decimal or thousands separator."""
     for line, values in sheet.rows:
         cell = values.get(column)
         if isinstance(cell, str) and ("." in cell or "," in cell):
@@ -63,31 +63,31 @@ def texts(sheet: Sheet, column: str) -> Iterator[tuple[int, str]]:
 
 
 def decimal_sign(sheet: Sheet, ranges: Mapping[str, tuple[float, float]]) -> str:
-    """The sign that the file's unambiguous numbers use. If it has only numbers like 4,350, its owner is asked.
+    """Infer the decimal separator from the unambiguous numbers. Raise a Question if all are like 4,350.
 
-    A range can confirm the sign that is usual with the file's separator. It never proves the other sign, because a
-    value may well be outside its range.
+    A column's range can confirm the separator that is usual for the file's delimiter. It never proves the other one,
+    because a value may well be out of range.
     """
     if "decimal" in sheet.answers:
         answer = sheet.answers["decimal"]
         if answer not in (".", ","):
             raise FederatedError(f'the decimal separator must be "." or ",", but got "{answer}"')
         return answer
-    # Spreadsheets separate by semicolons where the comma is in the numbers.
+    # Spreadsheet programs delimit with semicolons in locales that use a decimal comma.
     usual = "," if sheet.separator == ";" else "."
-    proofs: Counter[str] = Counter()
-    doubt = None
+    votes: Counter[str] = Counter()
+    ambiguous = None
     for column, (low, high) in ranges.items():
         for line, text in texts(sheet, column):
             values = {sign: value for sign in ".," if (value := reading(text, sign)) is not None}
             if len(values) == 1:
-                proofs.update(values.keys())
+                votes.update(values.keys())
             elif EITHER.fullmatch(text) and [sign for sign in values if low <= values[sign] <= high] != [usual]:
-                doubt = doubt or (line, column, text)
-    if proofs:
-        return max(proofs, key=lambda sign: (proofs[sign], sign == usual))
-    if doubt:
-        line, column, text = doubt
+                ambiguous = ambiguous or (line, column, text)
+    if votes:
+        return max(votes, key=lambda sign: (votes[sign], sign == usual))
+    if ambiguous:
+        line, column, text = ambiguous
         one, other = (f"{reading(text, sign):g}" for sign in ".,")
         raise Question(
             "decimal", f'Line {line} has "{text}" in the column {column}. Does that mean {one} or {other}?', [".", ","]
@@ -96,7 +96,7 @@ def decimal_sign(sheet: Sheet, ranges: Mapping[str, tuple[float, float]]) -> str
 
 
 def number(value: Any, decimal: str, whole: float = 100) -> float | None:
-    """A cell's number; None where it is empty. ValueError if it is something else. `whole` is the value of 100%."""
+    """Return a cell's number, or None if it is missing. Raise ValueError otherwise. `whole` is the value of 100%."""
     if isinstance(value, Percent):
         return round(value * whole, 12)
     if isinstance(value, (Real, Decimal)):
@@ -104,7 +104,7 @@ def number(value: Any, decimal: str, whole: float = 100) -> float | None:
     if is_missing(value):
         return None
     text = bare(value)
-    found = reading(text.removesuffix("%"), decimal)
-    if found is None:
+    parsed = reading(text.removesuffix("%"), decimal)
+    if parsed is None:
         raise ValueError(f'"{value}" is not a number')
-    return found / (100 / whole) if text.endswith("%") else found
+    return parsed / (100 / whole) if text.endswith("%") else parsed

@@ -1,4 +1,4 @@
-"""Finds the column with the texts that a model is asked about."""
+"""Finds the column that holds the input texts for a model."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ import re
 
 from .sheet import Sheet, plain_name, text_of_cell
 
-# By which the header of a table with questions is known.
+# The column names that identify the header of a table of questions.
 TITLES = ("question", "prompt", "text", "message", "note")
 LABELS = ("label", "category", "class", "type")
 # One word with a digit, such as 1007, T-1007 or 2025-04-30.
@@ -14,17 +14,17 @@ IDENTIFIER = re.compile(r"\S*\d\S*|")
 
 
 def question_column(sheet: Sheet, asks: bool = False) -> str:
-    """The one that an answer names, or else one with a usual title, or else the first that has no identifiers.
+    """Return the column that an answer names, or else one with a usual title, or else the first without identifiers.
 
-    With `asks`, several such columns are a question.
+    With `asks`, raise a Question if there are several columns without identifiers.
     """
     key = next((key for key in TITLES if key in sheet.answers), "text")
     column = sheet.find(key, *TITLES)
     if column is None:
-        worded = [name for name in sheet.columns if plain_name(name) not in LABELS and not has_identifiers(sheet, name)]
-        if asks and len(worded) > 1:
+        texts = [name for name in sheet.columns if plain_name(name) not in LABELS and not has_identifiers(sheet, name)]
+        if asks and len(texts) > 1:
             raise sheet.which_column(key, "the texts")
-        column = (worded or sheet.columns)[0]
+        column = (texts or sheet.columns)[0]
         note = f'The texts are read from the column "{column}". To use another column, add --answer text=COLUMN.'
         if len(sheet.columns) == 1:
             note = f'The first line, "{column:.60}", is read as the header. If it is data, add --answer header=no.'

@@ -1,4 +1,4 @@
-"""Finds out what a file is, and reads it."""
+"""Detects the format of a data file and reads it."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from .summary import by_cause
 from .workbooks import workbook
 
 WORKBOOKS = {".xlsx", ".xls", ".xlsm", ".xlsb", ".ods"}
-# How they begin. Names tell little: many programs export text as .xls.
+# Workbooks are detected by signature, not by name, because many programs export text as .xls.
 ZIP, OLE = b"PK\x03\x04", b"\xd0\xcf\x11\xe0"
 MARKUP = re.compile(r"\s*<(!|\?xml|html|head|meta|style|table)", re.IGNORECASE)
 
@@ -29,9 +29,9 @@ def read(
     answers: Mapping[str, str] | None = None,
     guesses_encoding: bool = True,
 ) -> Sheet:
-    """A table or a list of documents. `wanted` are names of columns, by which the header is known below a title.
+    """Read a table or a list of documents. The column names in `wanted` identify a header that follows a title.
 
-    A file that ends with .sql is a query, which runs in the database that psql would take, and changes nothing there.
+    A .sql file is a query. It runs read-only in the database that psql would connect to.
     """
     path, answers = Path(path), answers or {}
     if path.is_dir():
@@ -65,7 +65,7 @@ def sql_of(path: Path, answers: Mapping[str, str]) -> str:
 
 
 def reject_stray_bytes(sheet: Sheet) -> None:
-    """Of a UTF-8 file in which some rows were saved in another encoding."""
+    """Reject the rows of a UTF-8 file that were saved in another encoding."""
 
     def shown(row: Row) -> Row:
         return Row(row.line, json.loads(INVALID.sub("\ufffd", json.dumps(row.values, ensure_ascii=False))))
@@ -78,11 +78,11 @@ def reject_stray_bytes(sheet: Sheet) -> None:
 
 
 def sheet_of(text: str, path: Path, wanted: Sequence[str], answers: Mapping[str, str]) -> Sheet:
-    """By how it begins."""
+    """Parse the text as JSON or as delimited text, depending on its first character and the file's suffix."""
     if MARKUP.match(text):
         raise FederatedError(f'"{path}" is a web page or XML: open it in a spreadsheet program and save it as .xlsx')
-    begin = text.lstrip()[:1]
-    if begin not in ("{", "[") and not (begin and path.suffix.lower() in (".json", ".jsonl", ".ndjson")):
+    first = text.lstrip()[:1]
+    if first not in ("{", "[") and not (first and path.suffix.lower() in (".json", ".jsonl", ".ndjson")):
         return separated(text, wanted, answers)
     return sheet_of_documents(documents_of(text, path), path, answers)
 
@@ -93,9 +93,9 @@ def is_workbook(path: Path) -> bool:
 
 
 def documents_of(text: str, path: Path) -> Iterator[tuple[int, Any]]:
-    """By line or position. JSON: a list of objects, or an object that has one. JSON Lines: an object on each line."""
+    """Return numbered documents: the lines of JSON Lines, or the items of a JSON list, which may be in an object."""
     try:
-        whole = json.loads(text)
+        root = json.loads(text)
     except (ValueError, RecursionError) as error:
         lines = list(lines_of(text))
         is_list = text.lstrip().partition("\n")[0].strip() in ("[", "{")
@@ -104,11 +104,11 @@ def documents_of(text: str, path: Path) -> Iterator[tuple[int, Any]]:
             reason = next(reasons, error) if str(error).startswith("Extra data") else error
             raise FederatedError(f'"{path}" is not valid JSON: {reason}') from None
         return iter(lines)
-    return enumerate(records_of(whole) if isinstance(whole, dict) else whole if isinstance(whole, list) else [whole], 1)
+    return enumerate(records_of(root) if isinstance(root, dict) else root if isinstance(root, list) else [root], 1)
 
 
 def records_of(whole: dict[str, Any]) -> list[Any]:
-    """The rows of a file that is one object: a list in it, or a table by column as pandas' to_json() writes it."""
+    """Return the rows of a top-level object: a list inside it, or a table as pandas' to_json() writes it."""
     columns = list(whole.values())
     if columns and all(isinstance(cells, dict) and cells.keys() == columns[0].keys() for cells in columns):
         if all(key.isdecimal() for key in columns[0]):
@@ -120,7 +120,7 @@ def records_of(whole: dict[str, Any]) -> list[Any]:
 
 
 def lines_of(text: str) -> Iterator[tuple[int, Any]]:
-    """The value of each line, or its error."""
+    """Yield the number of each non-empty line with its JSON value or its parse error."""
     for number, line in enumerate(text.split("\n"), 1):
         if line.strip():
             try:
@@ -130,11 +130,11 @@ def lines_of(text: str) -> Iterator[tuple[int, Any]]:
 
 
 def sheet_of_documents(documents: Iterable[tuple[int, Any]], path: Path, answers: Mapping[str, str]) -> Sheet:
-    """A line that is broken or no object is rejected, and the others are read."""
+    """Build a sheet from JSON documents, rejecting those that are invalid or are not objects."""
     sheet = Sheet([], [], answers)
     for number, value in documents:
         if isinstance(value, list) and value and all(isinstance(part, dict) for part in value):
-            # A conversation without an object around it.
+            # A bare list of messages is a conversation.
             value = {"messages": value}
         if isinstance(value, dict):
             sheet.rows.append(Row(number, value))

@@ -1,4 +1,4 @@
-"""CSV, TSV and other separated text."""
+"""Reads CSV, TSV and other delimited text."""
 
 from __future__ import annotations
 
@@ -18,12 +18,12 @@ SEPARATORS = ",;\t|"
 
 
 def separated(text: str, wanted: Sequence[str], answers: Mapping[str, str]) -> Sheet:
-    """By the separator that gives the wanted columns, or else the most even rows."""
+    """Parse the text with the separator that yields the wanted columns, or else the most uniform rows."""
     csv.field_size_limit(sys.maxsize)
     lines = [line + "\n" for line in text.removesuffix("\n").split("\n")]
     separators = SEPARATORS
     if re.fullmatch("sep=.\n", lines[0], re.IGNORECASE):
-        # What Excel writes for itself.
+        # Excel uses this line to declare the separator.
         separators, lines[0] = lines[0][4], "\n"
     if "separator" in answers:
         separators = {"tab": "\t", "space": " "}.get(answers["separator"], answers["separator"])
@@ -32,14 +32,14 @@ def separated(text: str, wanted: Sequence[str], answers: Mapping[str, str]) -> S
     names = column_names(wanted, answers)
     best = max((Splitter(lines, separator) for separator in separators), key=lambda one: evenness(one.grid, names))
     sheet = table_of(best.grid, wanted, answers, is_text=True)
-    # One column has none.
+    # A file with a single column has no separator, so use the default.
     sheet.separator = best.separator if len(sheet.columns) > 1 else ","
     sheet.notes += best.notes()
     return sheet
 
 
 class Splitter:
-    """Splits lines into cells. A quote that is never properly closed is text, and does not swallow the next rows."""
+    """Splits lines into cells. An unclosed quote is read as text, so it does not swallow the following rows."""
 
     def __init__(self, lines: Sequence[str], separator: str) -> None:
         self.lines, self.separator = lines, separator
@@ -55,23 +55,23 @@ class Splitter:
             start = end
 
     def parse(self, lines: Iterator[str], strict: bool = False) -> tuple[list[str], int]:
-        """The cells of the first record, and how many lines it takes."""
+        """Return the cells of the first record and the number of lines that it spans."""
         reader = csv.reader(lines, delimiter=self.separator, skipinitialspace=True, strict=strict)
         return next(reader), reader.line_num
 
     def record(self, start: int) -> tuple[list[str], int]:
-        """The cells of the record that begins at this line, and the index of the line after it."""
+        """Return the cells of the record at line index `start`, and the index of the line after it."""
         cells, count = self.parse(self.lines[index] for index in range(start, len(self.lines)))
-        own = self.lines[start : start + count]
+        span = self.lines[start : start + count]
         if not any("\n" in cell for cell in cells):
             return cells, start + 1
         try:
             # Spaces after a closing quote are harmless, but strict parsing refuses them.
-            self.parse((re.sub(f'" +(?=[{re.escape(self.separator)}\n])', '"', line) for line in own), strict=True)
+            self.parse((re.sub(f'" +(?=[{re.escape(self.separator)}\n])', '"', line) for line in span), strict=True)
         except csv.Error:
             self.stray_quotes.append(start + 1)
-            return own[0].split(self.separator), start + 1
-        if len(cells) > 1 and all(line.count(self.separator) == len(cells) - 1 for line in own):
+            return span[0].split(self.separator), start + 1
+        if len(cells) > 1 and all(line.count(self.separator) == len(cells) - 1 for line in span):
             self.joined.append(start + 1)
         return cells, start + count
 
@@ -86,11 +86,11 @@ class Splitter:
 
 
 def evenness(grid: Grid, wanted: Sequence[str]) -> tuple[int, bool, float, int]:
-    """How many wanted columns there are, whether there are several at all, how many rows have as many, and how many."""
+    """Return a separator's rank: wanted columns, whether it splits rows, share of rows of usual width, that width."""
     widths = [len(cells) for _, cells in grid]
     width, rows = Counter(widths).most_common(1)[0] if grid else (0, 0)
     header = named(grid, wanted)
-    # Below a title of one cell, rows that differ are sentences with commas.
+    # Below a one-cell title, rows of varying width are sentences that contain commas.
     below = list(dropwhile(lambda width: width == 1, widths))
     is_table = widths[header[0]] > 1 if header else below == widths or len(set(below)) == 1
     return len(header), is_table and width > 1, rows / max(len(grid), 1), width

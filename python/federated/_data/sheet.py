@@ -1,4 +1,4 @@
-"""Rows with the lines that they came from, and questions about what has two meanings."""
+"""Tables whose rows keep their line numbers, and questions to the user about ambiguous data."""
 
 from __future__ import annotations
 
@@ -12,23 +12,23 @@ from typing import Any, NamedTuple
 
 from ..errors import FederatedError
 
-# Answers that describe the file as a whole. All others name a column, or begin with one of the prefixes.
+# Answers that describe the whole file. Every other answer names a column, or starts with MAP or PERCENT.
 FILE_ANSWERS = ("column-order", "date-order", "decimal", "encoding", "header", "separator", "sheet")
 MAP, PERCENT = "map:", "percent:"
-# The answer that names the column of persons or customers.
+# The answer that names the column that identifies persons or customers.
 GROUP = "group-column"
 
 
 class Question(FederatedError):
-    """What the data leave open. The next reading finds its answer under `key`.
+    """An ambiguity in the data that the user must resolve. The next read looks up the answer under `key`.
 
     A question that only asks for confirmation has a `default`, which --yes accepts.
     """
 
     def __init__(self, key: str, text: str, choices: Iterable[str], default: str | None = None) -> None:
         self.key, self.text, self.choices, self.default = key, text, list(choices), default
-        known = " or ".join(f"{key}={choice}" for choice in self.choices)
-        super().__init__(f"{text} Answer with {known}")
+        options = " or ".join(f"{key}={choice}" for choice in self.choices)
+        super().__init__(f"{text} Answer with {options}")
 
 
 class Row(NamedTuple):
@@ -37,7 +37,7 @@ class Row(NamedTuple):
 
 
 class FileLine(int):
-    """The line of a row that stands for a file. Reports name that file instead of the line."""
+    """The line number of a row that represents a file. Reports show the file name instead of the number."""
 
     name: str
 
@@ -47,17 +47,17 @@ class Percent(float):
 
 
 def plain_name(name: str) -> str:
-    """Of a column, however it is written."""
+    """Normalize the case and punctuation of a column name."""
     return re.sub(r"[\W_]+", " ", unicodedata.normalize("NFKC", name).casefold()).strip()
 
 
 def signs_of(name: str) -> list[str]:
-    """The signs that tell columns apart, as in NEUT# and NEUT%, or CD4+ and CD4-."""
+    """Return the symbols that distinguish column names, as in NEUT# and NEUT%, or CD4+ and CD4-."""
     return re.findall(r"[#%+<>]|-(?!\s*\w)", unicodedata.normalize("NFKC", name).replace("\u2212", "-"))
 
 
 def text_of_cell(cell: Any) -> str:
-    """As people see it: a workbook has 1.0 where it shows 1."""
+    """Return a cell's text as a spreadsheet displays it, such as "1" for a stored 1.0."""
     if isinstance(cell, Percent):
         return f"{100 * cell:.12g}%"
     if isinstance(cell, (float, Decimal)) and math.isfinite(cell) and cell == int(cell):
@@ -66,7 +66,7 @@ def text_of_cell(cell: Any) -> str:
 
 
 def yes_or_no(answers: Mapping[str, str], key: str) -> bool | None:
-    """The answer to a yes/no question; None if there is none."""
+    """Return the answer to a yes/no question, or None if it is unanswered."""
     answer = answers.get(key)
     if answer not in (None, "yes", "no"):
         raise FederatedError(f'the answer to {key} must be yes or no, but got "{answer}"')
@@ -75,7 +75,7 @@ def yes_or_no(answers: Mapping[str, str], key: str) -> bool | None:
 
 @dataclass
 class Sheet:
-    """A table. `answers` are those that people gave to questions, `separator` is that of the file."""
+    """A table, with the user's `answers` to questions about it and the `separator` of its file."""
 
     columns: list[str]
     rows: list[Row]
@@ -85,17 +85,17 @@ class Sheet:
     has_header: bool = True
     # Rows that do not fit the header, with the reason. They are not in `rows`.
     rejected: list[tuple[Row, str]] = field(default_factory=list)
-    # How the file was read, where its owner might expect something else.
+    # Notes on how the file was read, where the user might expect something else.
     notes: list[str] = field(default_factory=list)
-    # The name in the header of each column that was renamed because an earlier one has that name.
+    # The original header name of each column that was renamed because it is a duplicate.
     renamed: dict[str, str] = field(default_factory=dict)
     # The column that find() has returned for each key, so that unused columns and answers can be reported.
     found: dict[str, str] = field(default_factory=dict)
-    # Of the rows and of the files that they stand for. Empty if one file has all the data.
+    # The digest of the rows and their image files. Empty if a single file holds all the data.
     digest: str = ""
 
     def find(self, key: str, *names: str) -> str | None:
-        """The column for `key`: the answer to that question, or else the one that has one of these names."""
+        """Return the column for `key`: the one that its answer names, or else one named `key` or one of `names`."""
         column = self.answered(key) if key in self.answers else self.named(key, [key, *names])
         if column is not None:
             self.found[key] = column
@@ -108,7 +108,7 @@ class Sheet:
         return column
 
     def refuse_unused_answers(self) -> None:
-        """An answer to a question that nobody has asked is most likely mistyped."""
+        """Raise if an answer belongs to no question, because it is most likely mistyped."""
         for key in self.answers:
             if key.startswith(MAP) and key not in self.found:
                 raise FederatedError(
@@ -119,7 +119,7 @@ class Sheet:
                 raise FederatedError(f'--answer "{key}" does not apply to this file; valid keys: {", ".join(keys)}')
 
     def name_columns(self, names: Sequence[str]) -> None:
-        """Gives the columns of a file without a header their names."""
+        """Name the columns of a file that has no header."""
         self.columns, self.has_header = list(names), True
         self.rows = [Row(line, dict(zip(names, values.values(), strict=True))) for line, values in self.rows]
         self.rejected = [
@@ -129,9 +129,9 @@ class Sheet:
 
     def which_column(self, key: str, what: str) -> Question:
         first = self.rows[0].values if self.rows else {}
-        seen = "; ".join(f"{column}: {text_of_cell(first.get(column))[:40]}" for column in self.columns)
-        begin = "" if self.has_header else "The file has no header. "
-        return Question(key, f"{begin}Which column has {what}? The first row is: {seen}.", self.columns)
+        sample = "; ".join(f"{column}: {text_of_cell(first.get(column))[:40]}" for column in self.columns)
+        prefix = "" if self.has_header else "The file has no header. "
+        return Question(key, f"{prefix}Which column has {what}? The first row is: {sample}.", self.columns)
 
     def answered(self, key: str) -> str:
         answer = self.answers[key]
@@ -141,7 +141,7 @@ class Sheet:
         return column
 
     def named(self, key: str, names: Iterable[str]) -> str | None:
-        """The column with the first of these names that the file has."""
+        """Return the column that matches the earliest of these names, or None."""
         for name in names:
             matches = self.matches(name)
             if len(matches) > 1:
@@ -151,7 +151,7 @@ class Sheet:
         return None
 
     def matches(self, name: str) -> list[str]:
-        """The closest matches: the same name, then another spelling, then with or without a sign such as %."""
+        """Return the closest columns: by exact name, or else by another spelling, or else ignoring a symbol like %."""
         titles = {column: self.renamed.get(column, column) for column in self.columns}
         similar = {column: title for column, title in titles.items() if plain_name(title) == plain_name(name)}
         return (

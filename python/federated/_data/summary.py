@@ -1,4 +1,4 @@
-"""Short summaries of what happened to many lines of a file."""
+"""Summarizes messages about many lines of a file."""
 
 from __future__ import annotations
 
@@ -9,18 +9,18 @@ from .sheet import FileLine
 
 # The parts of a message that differ from row to row: quoted cells and numbers, but not those in a column's name.
 VALUES = re.compile(r'".*"|(?<= is )[-+\d][^\s,]*|^\d+')
-# Of the files with one cause.
+# The maximum number of files that are named for one cause.
 NAMED_FILES = 10
 
 
 def lines_of(lines: Sequence[int]) -> str:
-    """Such as "line 5", "lines 5, 8" or "lines 5, 8, 9 and 12 more"."""
+    """Format line numbers as "line 5", "lines 5, 8" or "lines 5, 8, 9 and 12 more"."""
     more = f" and {len(lines) - 3:,} more" if len(lines) > 3 else ""
     return f"line{'s' if len(lines) > 1 else ''} {', '.join(map(str, lines[:3]))}{more}"
 
 
 def by_cause(messages: Iterable[tuple[int, str]]) -> list[str]:
-    """One line for each column and cause, the most frequent first, with its first instance as the example."""
+    """Return one line per column and cause, most frequent first, with the first occurrence as its example."""
     causes: dict[str, list[tuple[int, str]]] = {}
     for line, message in sorted(messages):
         causes.setdefault(VALUES.sub("", message), []).append((line, message))

@@ -1,7 +1,7 @@
-"""Divides a file or the result of a query by tenant.
+"""Splits a file or a query result by tenant.
 
-Each tenant gets a sheet of its own, without the tenant column. Guesses that a recipe makes about a sheet, such as its
-decimal sign, then depend on no other tenant's rows.
+Each tenant gets its own sheet, without the tenant column. A recipe's guesses about a sheet, such as its decimal
+separator, then do not depend on another tenant's rows.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ from . import database
 from .reader import read, sql_of
 from .sheet import Row, Sheet, text_of_cell
 
-# In the name of a role, it stands for the tenant's ID.
+# Replaced by the tenant's ID in a role name.
 PLACEHOLDER = "{}"
 
 
@@ -26,13 +26,13 @@ class Division:
     """The sheet of each tenant, or the reason why it could not be read."""
 
     sheets: dict[str, Sheet | FederatedError] = field(default_factory=dict)
-    # About rows that belong to none of them.
+    # Notes for the whole site, such as the number of rows that belong to no tenant.
     notes: list[str] = field(default_factory=list)
 
 
 @dataclass
 class Source:
-    """Where the tenants' rows come from. The last four fields are the options of fed join."""
+    """The source of the tenants' rows. The last four fields are options of fed join."""
 
     file: Path
     wanted: Sequence[str]
@@ -43,18 +43,18 @@ class Source:
     setting: str | None = None
 
     def divide(self, is_excluded: Callable[[str], bool]) -> Division:
-        """The query of an excluded tenant is not run. Its sheet is empty."""
+        """Read each tenant's sheet. With a role or setting, an excluded tenant is not queried: its sheet is empty."""
         names = None if self.listed_in is None else self.listed(Path(self.listed_in))
         if self.role is None and self.setting is None:
             return self.split(self.read(self.file), names)
-        sql, found = sql_of(self.file, self.answers), Division()
+        sql, division = sql_of(self.file, self.answers), Division()
         with database.connected() as connection:
             for name in self.visible(connection, sql) if names is None else names:
-                found.sheets[name] = Sheet([], []) if is_excluded(name) else self.query(connection, sql, name)
-        return found
+                division.sheets[name] = Sheet([], []) if is_excluded(name) else self.query(connection, sql, name)
+        return division
 
     def read(self, file: Path) -> Sheet:
-        # One tenant's stray bytes could change the guessed encoding for all.
+        # One tenant's invalid bytes could change the guessed encoding for all tenants.
         return read(file, [self.column, *self.wanted], self.answers, guesses_encoding=False)
 
     def column_of(self, sheet: Sheet) -> str:
@@ -74,7 +74,7 @@ class Source:
             raise FederatedError(f'--tenant-list "{file}": {error}') from None
 
     def visible(self, connection: database.Connection, sql: str) -> list[str]:
-        """The tenants whose rows the query returns without a role or setting."""
+        """Return the tenants whose rows the query returns without a role or setting."""
         advice = "If row security hides the tenants from this connection, name them with --tenant-list"
         try:
             with connection.transaction(force_rollback=True):
@@ -86,7 +86,7 @@ class Source:
         return names_in(sheet.rows, self.column_of(sheet))
 
     def query(self, connection: database.Connection, sql: str, name: str) -> Sheet | FederatedError:
-        """In a transaction that is rolled back, which also undoes the role and the setting."""
+        """Run the query for one tenant, in a transaction whose rollback also resets the role and the setting."""
         settings = {self.setting: name, "role": self.role and self.role.replace(PLACEHOLDER, name)}
         try:
             with connection.transaction(force_rollback=True):
@@ -107,30 +107,30 @@ class Source:
 
     def split(self, sheet: Sheet, names: Sequence[str] | None) -> Division:
         column = self.column_of(sheet)
-        # Only the rows that fit the header name tenants. In the others, cells may have moved.
-        own = {
+        # Take tenant names only from rows that match the header. In rejected rows, cells may have shifted.
+        out = {
             name: replace(sheet, rows=[], rejected=[], notes=[], found={})
             for name in (names_in(sheet.rows, column) if names is None else names)
         }
         for row in sheet.rows:
-            if (name := text_of_cell(row.values.get(column))) in own:
-                own[name].rows.append(without(row, column))
+            if (name := text_of_cell(row.values.get(column))) in out:
+                out[name].rows.append(without(row, column))
         for row, reason in sheet.rejected:
-            if (name := text_of_cell(row.values.get(column))) in own:
-                own[name].rejected.append((without(row, column), reason))
-        for part in own.values():
-            # In JSON, only some tenants may have a field.
+            if (name := text_of_cell(row.values.get(column))) in out:
+                out[name].rejected.append((without(row, column), reason))
+        for part in out.values():
+            # In JSON, a field may be present for only some tenants.
             present = {key for row in part.rows for key in row.values}
             part.columns = [key for key in sheet.columns if key in present]
-        unused = len(sheet.rows) + len(sheet.rejected) - sum(len(one.rows) + len(one.rejected) for one in own.values())
-        whose = "no tenant" if names is None else "no tenant of --tenant-list"
+        unused = len(sheet.rows) + len(sheet.rejected) - sum(len(one.rows) + len(one.rejected) for one in out.values())
+        owner = "no tenant" if names is None else "no tenant of --tenant-list"
         return Division(
-            dict(own), sheet.notes + [f"Rows that are left out because they have {whose}: {unused:,}."] * (unused > 0)
+            dict(out), sheet.notes + [f"Rows that are left out because they have {owner}: {unused:,}."] * (unused > 0)
         )
 
 
 def names_in(rows: Iterable[Row], column: str) -> list[str]:
-    """In the order of their first rows."""
+    """Return the distinct non-empty values of a column, in order of first appearance."""
     return list(dict.fromkeys(filter(None, (text_of_cell(row.values.get(column)) for row in rows))))
 
 

@@ -1,4 +1,4 @@
-"""Workbooks of Excel and OpenDocument."""
+"""Reads Excel and OpenDocument workbooks."""
 
 from __future__ import annotations
 
@@ -13,12 +13,12 @@ from .sheet import Percent, Question
 
 
 def workbook(path: Path, wanted: Sequence[str], answers: Mapping[str, str]) -> Grid:
-    """The sheet that was chosen, or the one that has wanted columns, or else the one that has something."""
+    """Return the cells of the chosen sheet, or else of the one with wanted columns, or else of the non-empty one."""
     from python_calamine import CalamineError, CalamineWorkbook
 
     content = path.read_bytes()
     try:
-        # By the path it would go by the name's end.
+        # Given a path, calamine would choose the format by the file extension.
         book = CalamineWorkbook.from_filelike(io.BytesIO(content))
     except (CalamineError, OSError) as error:
         raise FederatedError(f'"{path}" cannot be read as a workbook: {error}') from None
@@ -30,8 +30,8 @@ def workbook(path: Path, wanted: Sequence[str], answers: Mapping[str, str]) -> G
             sheets[name] = rows
     if not sheets:
         return []
-    fitting = [name for name in sheets if named(sheets[name], wanted)] or list(sheets)
-    chosen = answers.get("sheet", fitting[0] if len(fitting) == 1 else "")
+    candidates = [name for name in sheets if named(sheets[name], wanted)] or list(sheets)
+    chosen = answers.get("sheet", candidates[0] if len(candidates) == 1 else "")
     if chosen not in sheets:
         raise Question("sheet", f"Which sheet of {path.name} has the data?", sheets)
     if is_xlsx(content):
@@ -45,12 +45,12 @@ def is_xlsx(content: bytes) -> bool:
 
 
 def mark_percentages(grid: Grid, content: bytes, name: str) -> None:
-    """A cell that shows 60% holds 0.6. Only its number format says so, which calamine does not read."""
+    """Wrap percentages in Percent. 60% is stored as 0.6 with a number format, which calamine does not read."""
     import openpyxl
 
     rows = dict(grid)
     sheet = openpyxl.load_workbook(io.BytesIO(content), read_only=True, data_only=True)[name]
-    # Some programs record a wrong size.
+    # Some programs record the wrong dimensions.
     sheet.reset_dimensions()
     for cells in sheet.iter_rows():
         for cell in cells:
@@ -59,5 +59,5 @@ def mark_percentages(grid: Grid, content: bytes, name: str) -> None:
 
 
 def scales_by_100(number_format: str) -> bool:
-    """A quoted or escaped percent sign is only text."""
+    """Return whether a number format is a percentage. A quoted or escaped percent sign is only text."""
     return "%" in "".join(number_format.replace("\\%", "").split('"')[::2])
