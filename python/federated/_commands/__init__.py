@@ -1,4 +1,4 @@
-"""Commands of fed that are written in Python: a file each, with a function `command(arguments)`."""
+"""The fed commands that are written in Python. Each has a module with a function `command(arguments)`."""
 
 from __future__ import annotations
 
@@ -35,18 +35,18 @@ COMMANDS = {
 
 
 def find(arguments: list[str]) -> str | None:
-    """The command that the arguments begin with, if it is one of this package."""
+    """Return the command that the arguments begin with, or None if this package does not implement it."""
     return next((name for name in COMMANDS if arguments[: len(name.split())] == name.split()), None)
 
 
 def run(arguments: list[str]) -> int:
-    """The exit status, which is as fed's. The command fed hands on what it does not have itself."""
+    """Run a command that the fed executable has delegated, and return an exit status as fed defines them."""
     if isinstance(sys.stdout, io.TextIOWrapper):
-        # Data have more letters than some terminals.
+        # The data may contain characters that the terminal cannot encode.
         sys.stdout.reconfigure(errors="replace")
     name = find(arguments)
     if arguments in ([], ["--help"], ["-h"]):
-        # A fed of version 0.3.0 adds this to its own help.
+        # The fed executable of version 0.3.0 appends this line to its own help.
         print(f"Commands of the Python package: {', '.join(COMMANDS)}")
         return 0
     if name is None:
@@ -61,11 +61,11 @@ def run(arguments: list[str]) -> int:
         print(f"fed: {name} needs the module {error.name}. {NEEDED}", file=sys.stderr)
         return 1
     except OSError as error:
-        # Of a file or a folder that was named, mostly.
+        # This is usually about a file or folder that the user named.
         print(f"fed: {error}", file=sys.stderr)
         return 1
     except Exception as error:
-        # Too little memory, or a mistake in a recipe.
+        # Typical causes are a lack of memory or a bug in a recipe.
         with tempfile.NamedTemporaryFile("w", prefix="fed-", suffix=".log", delete=False) as file:
             traceback.print_exc(file=file)
         reason = one_line(f"{type(error).__name__}: {error}")[:300]
@@ -76,7 +76,7 @@ def run(arguments: list[str]) -> int:
 
 
 def main() -> None:
-    """The program `fed-python`, which the command fed looks for."""
+    """Run the program `fed-python`, which the fed executable looks for."""
     status = run(sys.argv[1:])
     # Otherwise the interpreter searches PyTorch's objects for garbage several times before it exits.
     gc.freeze()

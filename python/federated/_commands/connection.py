@@ -1,4 +1,4 @@
-"""What commands in Python are told alike: where the server is, with the options of all others, and files."""
+"""Arguments that the Python commands share: the connection options of every fed command, and input files."""
 
 from __future__ import annotations
 
@@ -23,16 +23,16 @@ REFUSED = 4
 
 
 def parser(name: str, purpose: str, *forms: str) -> Parser:
-    """Has the options that every command with a coordinator has."""
-    found = Parser(name, purpose, forms)
-    add_server(found)
-    return found
+    """Return a parser with the options of every command that connects to a coordinator."""
+    command = Parser(name, purpose, forms)
+    add_server(command)
+    return command
 
 
 def about_island(name: str, purpose: str) -> Parser:
-    found = Parser(name, purpose)
-    found.add_argument("island", metavar="ISLAND", help="an Island that has joined from this machine")
-    return found
+    command = Parser(name, purpose)
+    command.add_argument("island", metavar="ISLAND", help="an Island that has joined from this machine")
+    return command
 
 
 def add_server(command: Parser) -> None:
@@ -49,29 +49,29 @@ def add_server(command: Parser) -> None:
     add("--json", action="store_true", help="print JSON, one document per line")
 
 
-def connection_options(given: argparse.Namespace) -> list[str]:
-    """As the user gave them, for another command."""
-    values = {name: getattr(given, name[2:].replace("-", "_")) for name in given_options(given, *CONNECTION)}
+def connection_options(args: argparse.Namespace) -> list[str]:
+    """Return the connection options that the user passed, as arguments for another command."""
+    values = {name: getattr(args, name[2:].replace("-", "_")) for name in given_options(args, *CONNECTION)}
     return [name if value is True else f"{name}={value}" for name, value in values.items()]
 
 
 def settings_of(options: list[str]) -> dict[str, Any]:
-    """fed alone applies the environment, the saved login and the TLS rule, so that all commands agree."""
-    done = subprocess.run([_program.path(), "connection", "--json", *options], capture_output=True, text=True)
-    if done.returncode != 0:
-        raise with_exit_code(_program.explain(done.stderr), max(done.returncode, 1))
-    sys.stderr.write(done.stderr)
-    return dict(json.loads(done.stdout))
+    """Resolve the options with `fed connection`, so all commands use the same environment, login and TLS rule."""
+    process = subprocess.run([_program.path(), "connection", "--json", *options], capture_output=True, text=True)
+    if process.returncode != 0:
+        raise with_exit_code(_program.explain(process.stderr), max(process.returncode, 1))
+    sys.stderr.write(process.stderr)
+    return dict(json.loads(process.stdout))
 
 
-def server_of(given: argparse.Namespace, verified: bool = True) -> Server:
-    """Without `verified`, a database that does not prove its identity gets only a warning, as version 0.3.0 used it."""
+def server_of(args: argparse.Namespace, verified: bool = True) -> Server:
+    """Return the coordinator's client. If not `verified`, only warn about an unverified database, as 0.3.0 used it."""
     try:
-        settings = settings_of(connection_options(given))
+        settings = settings_of(connection_options(args))
     except FederatedError as error:
-        if verified or error.exit_code != REFUSED or given.url is not None:
+        if verified or error.exit_code != REFUSED or args.url is not None:
             raise
-        settings = settings_of([*connection_options(given), "--insecure"])
+        settings = settings_of([*connection_options(args), "--insecure"])
         warn(
             "the database server's identity is not verified; use sslmode=verify-full, or --insecure to accept the risk"
         )
@@ -88,7 +88,7 @@ def print_json(**document: Any) -> None:
 
 
 def text_of(option: str, path: str | Path) -> str:
-    """What the file has that an option names."""
+    """Read the text file that an option names."""
     try:
         return Path(path).read_text("utf-8-sig")
     except OSError as error:
@@ -111,20 +111,20 @@ def add_maps(command: argparse._ActionsContainer, purpose: str) -> None:
     command.add_argument("--map", action="append", default=[], metavar="COLUMN:VALUES=NEW", help=purpose)
 
 
-def answers_of(given: argparse.Namespace) -> dict[str, str]:
-    """To what a file leaves open, for data.read()."""
-    return {**dict(answer.partition("=")[::2] for answer in given.answer), **as_answers(parse_maps(given.map))}
+def answers_of(args: argparse.Namespace) -> dict[str, str]:
+    """Return the answers that --answer and --map give to questions about a file, for _data.read()."""
+    return {**dict(answer.partition("=")[::2] for answer in args.answer), **as_answers(parse_maps(args.map))}
 
 
 def settle(question: Question, answers: dict[str, str], confirms: bool = False) -> None:
-    """Adds the answer of whoever sits here. With `confirms`, a mere confirmation is given without asking."""
+    """Ask the user and add the answer to `answers`. With `confirms`, accept a question's default without asking."""
     if confirms and question.default is not None:
         answers[question.key] = question.default
         return
     if not sys.stdin.isatty() or not question.choices:
         raise FederatedError(f"{question}, using --answer") from None
     print(one_line(question.text))
-    known = {choice.casefold(): choice for choice in question.choices}
-    while (answer := input(one_line(f"{' / '.join(question.choices)}: ")).strip().casefold()) not in known:
+    choices = {choice.casefold(): choice for choice in question.choices}
+    while (answer := input(one_line(f"{' / '.join(question.choices)}: ")).strip().casefold()) not in choices:
         pass
-    answers[question.key] = known[answer]
+    answers[question.key] = choices[answer]

@@ -53,79 +53,79 @@ def add_options(create: argparse.ArgumentParser) -> None:
     table.add_argument("--yes", action="store_true", help="accept the draft without being asked")
 
 
-def unused_option(given: argparse.Namespace, options: Mapping[str, Any]) -> str | None:
-    """The message for an option that would have no effect."""
-    if given.like is None:
-        unused = given_options(given, "--columns", "--map", "--missing", "--answer", "--draft", "--yes")
+def unused_option(args: argparse.Namespace, options: Mapping[str, Any]) -> str | None:
+    """Return an error message for an option that would have no effect, or None."""
+    if args.like is None:
+        unused = given_options(args, "--columns", "--map", "--missing", "--answer", "--draft", "--yes")
         return f"{unused[0]} needs a sample file: add --like FILE" if unused else None
-    if given.recipe == "image":
-        if unused := given_options(given, "--target", "--columns", "--map", "--missing", "--draft"):
+    if args.recipe == "image":
+        if unused := given_options(args, "--target", "--columns", "--map", "--missing", "--draft"):
             return f'{unused[0]} works only with the recipe "table"'
         return (
             "--like cannot be used with --option labels, because both define the labels"
             if "labels" in options
             else None
         )
-    if given.recipe != "table":
-        return f'--like works only with the recipes "table" and "image", but the recipe is "{given.recipe}"'
+    if args.recipe != "table":
+        return f'--like works only with the recipes "table" and "image", but the recipe is "{args.recipe}"'
     if "columns" in options:
         return "--like cannot be used with --option columns, because both define the columns"
     if "target" not in options:
         return "--like needs the column to predict: add --target COLUMN"
-    if unused := given_options(given, "--base", "--revision"):
+    if unused := given_options(args, "--base", "--revision"):
         return f'{unused[0]} cannot be used with --like: the recipe "table" has no base model'
-    if given.draft and given.yes:
+    if args.draft and args.yes:
         return "--yes cannot be used with --draft, which creates no workload"
     return None
 
 
-def drafted(given: argparse.Namespace, options: Mapping[str, Any]) -> dict[str, Any]:
-    """The recipe's options with the drafted columns, which are shown."""
+def drafted(args: argparse.Namespace, options: Mapping[str, Any]) -> dict[str, Any]:
+    """Draft and print the columns, and return the recipe's options with them."""
     from ..recipes import new_training, recipe_of
     from ..recipes.table.draft import Wishes, draft
 
-    names = [name.strip() for name in given.columns.split(",")] if given.columns else []
+    names = [name.strip() for name in args.columns.split(",")] if args.columns else []
     missing: dict[str, list[str]] = {}
-    for argument in given.missing:
+    for argument in args.missing:
         column, _, codes = argument.rpartition("=")
         if not column or not codes:
             raise FederatedError(f'--missing is "{argument}", but must be COLUMN=CODES, such as chol=0 or age=-1,999')
         missing.setdefault(column, []).extend(code.strip() for code in codes.split(","))
-    wishes = Wishes(str(options["target"]), names, str(options.get("group", "")), parse_maps(given.map), missing)
-    result = answering(given, partial(draft, given.like, wishes))
-    print(f"Columns, drafted from {given.like}:\n{as_json(result.options['columns'])}", end="")
+    wishes = Wishes(str(options["target"]), names, str(options.get("group", "")), parse_maps(args.map), missing)
+    result = answering(args, partial(draft, args.like, wishes))
+    print(f"Columns, drafted from {args.like}:\n{as_json(result.options['columns'])}", end="")
     print(*map(one_line, result.notes), VISIBLE, sep="\n")
     chosen = {name: value for name, value in options.items() if name not in ("target", "group")}
     recipe_of(new_training("table", **{**result.options, **chosen}))
     return {**result.options, **chosen}
 
 
-def with_columns(given: argparse.Namespace, options: Mapping[str, Any]) -> dict[str, Any] | None:
-    """The options of the recipe `table`, after any edits. None if the user declines."""
-    draft = drafted(given, options)
-    return reviewed(draft) if sys.stdin.isatty() and not given.yes else draft
+def with_columns(args: argparse.Namespace, options: Mapping[str, Any]) -> dict[str, Any] | None:
+    """Return the options of the recipe `table` after the user's edits, or None if the user declines."""
+    draft = drafted(args, options)
+    return reviewed(draft) if sys.stdin.isatty() and not args.yes else draft
 
 
-def with_labels(given: argparse.Namespace, options: Mapping[str, Any]) -> dict[str, Any] | None:
-    """The options of the recipe `image` with the sample's labels, which are shown. None if the user declines."""
+def with_labels(args: argparse.Namespace, options: Mapping[str, Any]) -> dict[str, Any] | None:
+    """Print the sample's labels and return the `image` recipe's options with them, or None if the user declines."""
     from ..recipes import recipe_class
 
-    # Says what to install if a library is missing.
+    # This raises an error that says what to install if a library is missing.
     recipe_class("image")
     from ..recipes.image.labels import sample_labels
 
-    counts = answering(given, partial(sample_labels, given.like))
-    print(one_line(f"Labels in {given.like}: {', '.join(f'{label} ({count:,})' for label, count in counts.items())}."))
+    counts = answering(args, partial(sample_labels, args.like))
+    print(one_line(f"Labels in {args.like}: {', '.join(f'{label} ({count:,})' for label, count in counts.items())}."))
     print("Invited sites will see the labels, but nothing else of the sample.")
-    # Subfolders may turn out to be named after patients.
-    if sys.stdin.isatty() and not given.yes and input("Create the workload? [y/N] ").strip().lower()[:1] != "y":
+    # Ask for confirmation, because the subfolders may be named after patients.
+    if sys.stdin.isatty() and not args.yes and input("Create the workload? [y/N] ").strip().lower()[:1] != "y":
         return None
     return {**options, "labels": list(counts)}
 
 
-def answering(given: argparse.Namespace, read_sample: Callable[[dict[str, str]], T]) -> T:
-    """Asks what the sample leaves open, until it can be read."""
-    answers = dict(answer.partition("=")[::2] for answer in given.answer)
+def answering(args: argparse.Namespace, read_sample: Callable[[dict[str, str]], T]) -> T:
+    """Read the sample, asking the user about each ambiguity until it can be read."""
+    answers = dict(answer.partition("=")[::2] for answer in args.answer)
     while True:
         try:
             return read_sample(answers)
@@ -134,31 +134,31 @@ def answering(given: argparse.Namespace, read_sample: Callable[[dict[str, str]],
 
 
 def as_json(columns: Sequence[Any]) -> str:
-    """One line for each column, which is easy to read and to edit."""
-    return "[\n" + ",\n".join(f"  {json.dumps(about, ensure_ascii=False)}" for about in columns) + "\n]\n"
+    """Format the columns as JSON with one line each, which is easy to read and edit."""
+    return "[\n" + ",\n".join(f"  {json.dumps(column, ensure_ascii=False)}" for column in columns) + "\n]\n"
 
 
-def write_draft(given: argparse.Namespace, own: Mapping[str, Any]) -> dict[str, str]:
-    options = drafted(given, own)
-    if given.draft.exists():
+def write_draft(args: argparse.Namespace, recipe_options: Mapping[str, Any]) -> dict[str, str]:
+    options = drafted(args, recipe_options)
+    if args.draft.exists():
         raise FederatedError(
-            f'--draft "{given.draft}" already exists and may contain your edits; choose a new file name'
+            f'--draft "{args.draft}" already exists and may contain your edits; choose a new file name'
         )
-    given.draft.write_text(as_json(options["columns"]), "utf-8")
-    settings = {**options, "columns": f"@{given.draft}"}
+    args.draft.write_text(as_json(options["columns"]), "utf-8")
+    settings = {**options, "columns": f"@{args.draft}"}
     words = [word for name, value in settings.items() for word in ("--option", f"{name}={value}")]
-    words += [word for setting in given.config for word in ("--config", setting)]
-    words += [] if given.epsilon is None else ["--epsilon", f"{given.epsilon:g}"]
-    words += ["--option", f"privacy={json.dumps(given.privacy)}"] if given.privacy else []
+    words += [word for setting in args.config for word in ("--config", setting)]
+    words += [] if args.epsilon is None else ["--epsilon", f"{args.epsilon:g}"]
+    words += ["--option", f"privacy={json.dumps(args.privacy)}"] if args.privacy else []
     command = shlex.join(
-        ["fed", "workload", "create", given.name, "--recipe", "table", *words, *connection_options(given)]
+        ["fed", "workload", "create", args.name, "--recipe", "table", *words, *connection_options(args)]
     )
-    print(f"Edit {given.draft}, then run:\n    {command}")
-    return {"draft": str(given.draft), "command": command}
+    print(f"Edit {args.draft}, then run:\n    {command}")
+    return {"draft": str(args.draft), "command": command}
 
 
 def reviewed(options: dict[str, Any]) -> dict[str, Any] | None:
-    """The options after the user's edits; None if the user declines."""
+    """Let the user review and edit the columns. Return the options, or None if the user declines."""
     with tempfile.TemporaryDirectory() as folder:
         path = Path(folder, "columns.json")
         path.write_text(as_json(options["columns"]), "utf-8")

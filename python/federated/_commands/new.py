@@ -1,4 +1,4 @@
-"""fed new DIR: a project to begin with."""
+"""fed new DIR: creates a starter project."""
 
 from __future__ import annotations
 
@@ -13,10 +13,10 @@ TEMPLATE = Path(__file__).parents[1] / "template"
 
 
 def command(arguments: list[str]) -> int:
-    """The exit status is fed's."""
-    asked = Parser("new", "Creates a project with a model, a simulation and an Island, ready to run.")
-    asked.add_argument("folder", metavar="DIR", type=Path, help="a new or empty folder")
-    folder = asked.parse_args(arguments).folder
+    """Run the command and return its exit status."""
+    parser = Parser("new", "Creates a project with a model, a simulation and an Island, ready to run.")
+    parser.add_argument("folder", metavar="DIR", type=Path, help="a new or empty folder")
+    folder = parser.parse_args(arguments).folder
     if folder.exists() and (not folder.is_dir() or any(folder.iterdir())):
         print(f'fed: "{folder}" already exists and is not an empty folder', file=sys.stderr)
         return 1

@@ -1,4 +1,4 @@
-"""The option parser of the Python commands. It has the manners of client/fed/options.c."""
+"""The option parser of the Python commands. It follows the conventions of client/fed/options.c."""
 
 from __future__ import annotations
 
@@ -14,25 +14,25 @@ INDENT, WIDTH = 24, 118
 
 
 class Parser(argparse.ArgumentParser):
-    """`Parser("workload invite", "Prints …")`. `forms` replaces the usage lines that are made from the arguments."""
+    """The parser of a command, as in `Parser("trace", "Shows …")`. `forms` replaces the generated usage lines."""
 
     def __init__(self, name: str, purpose: str, forms: Sequence[str] = ()) -> None:
         super().__init__(f"fed {name}", description=purpose)
         self.forms = forms
 
     def parse_args(self, args: Any = None, namespace: Any = None) -> Any:
-        given, extra = self.parse_known_args(self.options_first(iter(args)), namespace)
+        parsed, extra = self.parse_known_args(self.options_first(iter(args)), namespace)
         if extra := [word for word in extra if word != "--"]:
             self.error(f'unexpected argument "{extra[0]}"')
-        return given
+        return parsed
 
     def options_first(self, words: Iterator[str]) -> list[str]:
-        """argparse loses an optional argument that follows an option, and a value that begins with a hyphen."""
+        """Put options first. argparse loses an optional argument after an option, and a value with a leading hyphen."""
         rest, options, arguments = list(words), [], []
         values: dict[str, str] = {}
         while rest and (word := rest.pop(0)) != "--":
             name, equals, value = word.partition("=")
-            # Releases have taken "-5" and "- why?" for arguments.
+            # Released versions treat "-5" and "- why?" as positional arguments.
             if not word.startswith("-") or " " in name or re.fullmatch(r"-[\d.]*", word):
                 arguments.append(word)
                 continue
@@ -53,31 +53,31 @@ class Parser(argparse.ArgumentParser):
         return [*options, "--", *arguments, *rest] if arguments or rest else options
 
     def option(self, name: str) -> argparse.Action:
-        """Releases have also accepted an unambiguous prefix of its name."""
+        """Return the action of an option. Accept an unambiguous prefix of its name, as released versions do."""
         known = self._option_string_actions
-        found = {known[name]} if name in known else {known[one] for one in known if one.startswith(name)}
-        if len(found) != 1:
+        actions = {known[name]} if name in known else {known[one] for one in known if one.startswith(name)}
+        if len(actions) != 1:
             close = difflib.get_close_matches(name, known, 1, 0.75)
             self.error(f"unknown option {name}" + (f"; did you mean {close[0]}?" if close else ""))
-        return found.pop()
+        return actions.pop()
 
     def error(self, message: str) -> NoReturn:
         message = message.replace("the following arguments are required:", "an argument is missing:")
         self.exit(2, f"fed: {message}\n{self.format_usage()}{self.prog} --help shows all options.\n")
 
     def format_usage(self) -> str:
-        needed = [one for one in self._actions if one.required or not one.option_strings]
-        words = [f"[{label(one)}]" if one.nargs == "?" else label(one) for one in needed]
+        needed = [item for item in self._actions if item.required or not item.option_strings]
+        words = [f"[{label(item)}]" if item.nargs == "?" else label(item) for item in needed]
         form = " ".join(words + ["[OPTION]..."] * (len(self._actions) > len(needed) + 1))
-        return "usage: " + "\n       ".join(f"{self.prog} {one}".rstrip() for one in self.forms or [form]) + "\n"
+        return "usage: " + "\n       ".join(f"{self.prog} {item}".rstrip() for item in self.forms or [form]) + "\n"
 
     def format_help(self) -> str:
         lines = textwrap.wrap(self.description or "", WIDTH, initial_indent="  ", subsequent_indent="  ")
         for group in self._action_groups:
-            shown = [one for one in group._group_actions if one.help not in (None, argparse.SUPPRESS)]
+            shown = [action for action in group._group_actions if action.help not in (None, argparse.SUPPRESS)]
             if shown and group not in (self._positionals, self._optionals):
                 lines += ["", f"{group.title}:"]
-            lines += [line for one in shown if one.dest != "help" for line in describe(one)]
+            lines += [line for action in shown if action.dest != "help" for line in describe(action)]
         return self.format_usage() + "".join(f"{line}\n" for line in lines)
 
 
@@ -98,13 +98,13 @@ def warn(message: str) -> None:
     print(f"fed: warning: {message}", file=sys.stderr)
 
 
-def given_options(given: argparse.Namespace, *names: str) -> list[str]:
-    """Those of the options, such as "--out", that the user has given. Their default must be None, False or []."""
-    values = {name: getattr(given, name.removeprefix("--").replace("-", "_")) for name in names}
+def given_options(args: argparse.Namespace, *names: str) -> list[str]:
+    """Return those of the options, such as "--out", that the user passed. Their defaults must be None, False or []."""
+    values = {name: getattr(args, name.removeprefix("--").replace("-", "_")) for name in names}
     return [name for name, value in values.items() if value is not None and value is not False and value != []]
 
 
-def warn_ignored(given: argparse.Namespace, reason: str, *names: str) -> None:
-    """For options that are harmless here and that a release accepted. `reason`: "without --file"."""
-    for name in given_options(given, *names):
+def warn_ignored(args: argparse.Namespace, reason: str, *names: str) -> None:
+    """Warn about harmless options that a release accepted. `reason` ends the warning, as in "without --file"."""
+    for name in given_options(args, *names):
         warn(f"{name} has no effect {reason}")

@@ -1,4 +1,4 @@
-"""fed trace PATH: which version a file or a folder was made from."""
+"""fed trace PATH: shows the model version that a file or folder was exported from."""
 
 from __future__ import annotations
 
@@ -6,12 +6,12 @@ from .connection import parser, print_json, server_of
 
 
 def command(arguments: list[str]) -> int:
-    """The exit status is fed's."""
-    asked = parser("trace", "Shows which model version a file or folder was exported from.")
-    asked.add_argument("path", metavar="PATH", help="a safetensors file, or a folder from fed model export --as")
-    given = asked.parse_args(arguments)
-    version = server_of(given, verified=False).version_of(given.path)
-    if given.json:
+    """Run the command and return its exit status."""
+    cli = parser("trace", "Shows which model version a file or folder was exported from.")
+    cli.add_argument("path", metavar="PATH", help="a safetensors file, or a folder from fed model export --as")
+    args = cli.parse_args(arguments)
+    version = server_of(args, verified=False).version_of(args.path)
+    if args.json:
         print_json(**{key: version.facts[key] for key in ("workload", "version", "current", "digest")})
         return 0
     current = ", the current one" if version.facts["current"] else ""

@@ -1,4 +1,4 @@
-"""fed workload create: a workload that sites train with a recipe."""
+"""fed workload create: creates a workload that sites train with a recipe."""
 
 from __future__ import annotations
 
@@ -17,8 +17,8 @@ from .options import Parser, warn, warn_ignored
 
 
 def parser() -> Parser:
-    found = Parser("workload create", "Creates a workload and its first model version. Sites then need only data.")
-    add = found.add_argument
+    cli = Parser("workload create", "Creates a workload and its first model version. Sites then need only data.")
+    add = cli.add_argument
     add("name", metavar="NAME")
     add("--recipe", required=True, help="chat, text, image, table, or MODULE:CLASS")
     add("--base", metavar="MODEL", help="base model: a name on the Hugging Face Hub, or a folder")
@@ -31,9 +31,9 @@ def parser() -> Parser:
         help="column that identifies the patient or customer, so that their rows are not split up",
     )
     add("--epsilon", type=epsilon, metavar="E", help="total differential privacy budget for each row or group")
-    drafting.add_options(found)
-    add_server(found)
-    return found
+    drafting.add_options(cli)
+    add_server(cli)
+    return cli
 
 
 def epsilon(text: str) -> float:
@@ -44,82 +44,82 @@ def epsilon(text: str) -> float:
 
 
 def command(arguments: list[str]) -> int:
-    asked = parser()
-    options = asked.parse_args(arguments)
-    own = recipe_options(options)
-    options.privacy = own.pop("privacy", None)
-    if options.privacy is not None and not (options.epsilon and isinstance(options.privacy, dict)):
-        asked.error('--option privacy needs --epsilon and a JSON object, such as {"delta": 1e-7}')
-    if problem := drafting.unused_option(options, own):
-        asked.error(problem)
-    if options.recipe == "table":
-        warn_ignored(options, 'with the recipe "table", which has no base model', "--base", "--revision")
-        options.base = None
-    elif options.base is None or Path(options.base).is_dir():
-        warn_ignored(options, "unless --base names a model on the Hugging Face Hub", "--revision")
-    # With --json, standard output has only the result.
-    with redirect_stdout(sys.stderr if options.json else sys.stdout):
-        result = drafting.write_draft(options, own) if options.draft else create(options, own)
-    if options.json and result:
+    cli = parser()
+    args = cli.parse_args(arguments)
+    recipe_args = recipe_options(args)
+    args.privacy = recipe_args.pop("privacy", None)
+    if args.privacy is not None and not (args.epsilon and isinstance(args.privacy, dict)):
+        cli.error('--option privacy needs --epsilon and a JSON object, such as {"delta": 1e-7}')
+    if problem := drafting.unused_option(args, recipe_args):
+        cli.error(problem)
+    if args.recipe == "table":
+        warn_ignored(args, 'with the recipe "table", which has no base model', "--base", "--revision")
+        args.base = None
+    elif args.base is None or Path(args.base).is_dir():
+        warn_ignored(args, "unless --base names a model on the Hugging Face Hub", "--revision")
+    # With --json, standard output must contain only the result.
+    with redirect_stdout(sys.stderr if args.json else sys.stdout):
+        result = drafting.write_draft(args, recipe_args) if args.draft else create(args, recipe_args)
+    if args.json and result:
         print_json(**result)
     return 0
 
 
-def recipe_options(options: argparse.Namespace) -> dict[str, Any]:
-    own = pairs("--option", options.option)
+def recipe_options(args: argparse.Namespace) -> dict[str, Any]:
+    values = pairs("--option", args.option)
     for name in ("target", "group"):
-        if (value := getattr(options, name)) is not None and own.setdefault(name, value) != value:
-            raise FederatedError(f'--{name} "{value}" conflicts with --option {name}="{own[name]}"')
+        if (value := getattr(args, name)) is not None and values.setdefault(name, value) != value:
+            raise FederatedError(f'--{name} "{value}" conflicts with --option {name}="{values[name]}"')
     for name in ("workload", "recipe", "base", "revision", "config", "epsilon"):
-        if name in own:
+        if name in values:
             raise FederatedError(
                 f'"{name}" is not a recipe option and cannot be set with --option; see fed workload create --help'
             )
-    return own
+    return values
 
 
-def create(options: argparse.Namespace, own: dict[str, Any]) -> dict[str, Any] | None:
-    config = pairs("--config", options.config)
-    # Before anybody edits a draft.
-    server = server_of(options)
-    if options.like:
-        draft = drafting.with_labels if options.recipe == "image" else drafting.with_columns
-        if (accepted := draft(options, own)) is None:
+def create(args: argparse.Namespace, recipe_args: dict[str, Any]) -> dict[str, Any] | None:
+    config = pairs("--config", args.config)
+    # Connect first, so that a connection error does not discard the user's edits to a draft.
+    server = server_of(args)
+    if args.like:
+        draft = drafting.with_labels if args.recipe == "image" else drafting.with_columns
+        if (accepted := draft(args, recipe_args)) is None:
             print("No workload was created.")
             return None
-        own = accepted
+        recipe_args = accepted
     version = server.create(
-        options.name,
-        options.recipe,
-        base=options.base,
-        revision=options.revision,
+        args.name,
+        args.recipe,
+        base=args.base,
+        revision=args.revision,
         config=config,
-        epsilon=options.epsilon,
-        privacy=options.privacy,
-        **own,
+        epsilon=args.epsilon,
+        privacy=args.privacy,
+        **recipe_args,
     )
-    number = server._workload(options.name)
+    number = server._workload(args.name)
     print(
-        f'Workload "{options.name}" (ID {number}) now has version {version.number}.'
-        f" To invite a site: fed workload invite {shlex.quote(options.name)} SITE"
+        f'Workload "{args.name}" (ID {number}) now has version {version.number}.'
+        f" To invite a site: fed workload invite {shlex.quote(args.name)} SITE"
     )
-    return {"workload_id": number, "workload": options.name, "version": version.number}
+    return {"workload_id": number, "workload": args.name, "version": version.number}
 
 
 def pairs(option: str, arguments: list[str]) -> dict[str, Any]:
-    found: dict[str, Any] = {}
+    values: dict[str, Any] = {}
     for key, value in map(pair, arguments):
-        if found.get(key, value) != value:
+        if values.get(key, value) != value:
             warn(f"{option} {key} is given more than once; the last value is used")
-        found[key] = value
-    return found
+        values[key] = value
+    return values
 
 
-def pair(given: str) -> tuple[str, Any]:
-    """KEY=VALUE, where the value is JSON, a file with JSON, names with commas, or text."""
-    key, equals, value = given.partition("=")
+def pair(argument: str) -> tuple[str, Any]:
+    """Parse KEY=VALUE, where the value is JSON, @FILE with JSON, a comma-separated list or text."""
+    key, equals, value = argument.partition("=")
     if not equals:
-        raise FederatedError(f'"{given}" must be KEY=VALUE')
+        raise FederatedError(f'"{argument}" must be KEY=VALUE')
     if value.startswith("@"):
         try:
             return key, json.loads(text_of(key, value[1:]))
