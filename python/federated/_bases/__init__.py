@@ -1,4 +1,4 @@
-"""Base models: from the Hugging Face Hub by name, or from a folder, and the same files at every site."""
+"""Loads base models from the Hugging Face Hub or a folder, and verifies that every site has the same files."""
 
 from .base import PLAIN, Base, base_of
 from .files import (

@@ -1,4 +1,4 @@
-"""The base of a trained model, as its export needs it."""
+"""Describes the base of a trained model for export."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from typing import Any
 
 from .files import fetch, is_of_hub
 
-# The chat template of a base that was never taught to talk.
+# The chat template for a base model that has none.
 PLAIN = (
     "{% for message in messages %}{{ message.role }}: {{ message.content }}\n{% endfor %}"
     "{% if add_generation_prompt %}assistant: {% endif %}"
@@ -19,23 +19,23 @@ PLAIN = (
 
 
 def has_head(training: Mapping[str, Any]) -> bool:
-    """Whether the workload's file has the head of a classifier recipe, which only that recipe can open."""
+    """Return whether the workload's file includes the head of a classifier recipe, which only that recipe can load."""
     recipe = training.get("recipe")
     return bool(recipe == "image" or (recipe == "text" and training.get("recipe_revision", 1) > 1))
 
 
 @dataclass(frozen=True)
 class Base:
-    """What a trained model was made from."""
+    """The base model from which a model was fine-tuned."""
 
     name: str
     revision: str | None = None
     files: Mapping[str, str] = field(default_factory=dict)
-    # Of a model that sorts texts.
+    # The labels of a text classifier.
     labels: Sequence[str] = ()
-    # For one that was taught to talk, and has none of its own.
+    # The fallback chat template, for a chat workload whose base model has none.
     template: str | None = None
-    # Of the workload, if a recipe has trained it.
+    # The workload's training settings, if a recipe trained it.
     training: Mapping[str, Any] = field(default_factory=dict)
 
     @property
@@ -44,25 +44,25 @@ class Base:
 
     @cached_property
     def folder(self) -> Path:
-        known = {"name": self.name, "revision": self.revision, "files": self.files}
-        return fetch({name: value for name, value in known.items() if value})
+        fields = {"name": self.name, "revision": self.revision, "files": self.files}
+        return fetch({name: value for name, value in fields.items() if value})
 
     @property
     def place(self) -> str:
-        """By which libraries find it again: only the Hub's models have a name."""
+        """The name that libraries can load the base by: its Hub name, or else its absolute path."""
         return self.name if self.revision or is_of_hub(self.folder) else str(self.folder.resolve())
 
 
-def base_of(given: str | None, training: Mapping[str, Any] | None, adapter: Path) -> Base | None:
-    """As its user says, otherwise the workload, otherwise an adapter's own config."""
-    known = (training or {}).get("base") or {}
+def base_of(base_name: str | None, training: Mapping[str, Any] | None, adapter: Path) -> Base | None:
+    """Return the base that the user names, or else the workload's, or else the one in the adapter's config."""
+    spec = (training or {}).get("base") or {}
     labels = (training or {}).get("options", {}).get("labels", ())
     template = PLAIN if (training or {}).get("recipe") == "chat" else None
-    if given is not None:
-        name, _, revision = (given, "", "") if Path(given).is_dir() else given.partition("@")
-        return Base(name, revision or None, known.get("files", {}), labels, template, training or {})
-    if known:
-        return Base(known["name"], known.get("revision"), known.get("files", {}), labels, template, training or {})
+    if base_name is not None:
+        name, _, revision = (base_name, "", "") if Path(base_name).is_dir() else base_name.partition("@")
+        return Base(name, revision or None, spec.get("files", {}), labels, template, training or {})
+    if spec:
+        return Base(spec["name"], spec.get("revision"), spec.get("files", {}), labels, template, training or {})
     if adapter.exists():
         config = json.loads(adapter.read_text())
         if config.get("base_model_name_or_path"):

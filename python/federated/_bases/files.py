@@ -1,4 +1,4 @@
-"""The files of a base model: where they are, and whether they are those of the workload."""
+"""Locates the files of a base model, and checks that they match the workload's."""
 
 from __future__ import annotations
 
@@ -16,14 +16,14 @@ from typing import Any
 from .._text import one_line
 from ..errors import FederatedError
 
-# The weights that transformers loads. Repositories often have them again in other formats.
+# The weights that transformers loads. Repositories often hold copies in other formats.
 WEIGHTS = ("model.safetensors", "model*-of-*.safetensors", "pytorch_model*-of-*.safetensors")
-# How sentence-transformers says which tokens make an embedding.
+# The file in which sentence-transformers specifies how tokens are pooled into an embedding.
 POOLING = "1_Pooling/config.json"
-# How images are resized and normalised. The second file overrides the first.
+# These files specify how images are resized and normalised. The second overrides the first.
 PREPROCESSING = ("preprocessor_config.json", "processor_config.json")
 TOKENIZER = ("tokenizer*.json", "vocab*.json", "vocab*.txt", "merges.txt", "*.model", "*.jinja")
-# Decide what a model computes. Others, such as its card, may differ.
+# The files that determine a model's output. Others, such as the model card, may differ between sites.
 COMPARED = (*WEIGHTS, "config.json", *TOKENIZER, *PREPROCESSING)
 FILES: dict[str, Any] = {
     "allow_patterns": [*WEIGHTS, "*.json", "*.txt", "*.model", "*.jinja", "README.md", "LICENSE*", "NOTICE*"],
@@ -31,7 +31,7 @@ FILES: dict[str, Any] = {
     "ignore_patterns": ["[!1]*/*"],
 }
 
-# What the card of a model begins with, as hubs read it.
+# The YAML front matter of a model card.
 HEADER = re.compile(r"\s*---\n(.*?)\n---(\n|$)", re.DOTALL)
 
 
@@ -44,33 +44,33 @@ def weights_of(folder: Path) -> list[Path]:
 
 
 def digests(folder: Path) -> dict[str, str]:
-    """The SHA-256 of each file that counts."""
-    found = {path.name: path for pattern in COMPARED for path in folder.glob(pattern)}
-    return {name: digest(found[name]) for name in sorted(found)}
+    """Return the SHA-256 of each file that matches COMPARED."""
+    paths = {path.name: path for pattern in COMPARED for path in folder.glob(pattern)}
+    return {name: digest(paths[name]) for name in sorted(paths)}
 
 
 def digest(path: Path) -> str:
-    facts = path.stat()
-    return digest_of(path, facts.st_size, facts.st_mtime_ns)
+    info = path.stat()
+    return digest_of(path, info.st_size, info.st_mtime_ns)
 
 
 @cache
-def digest_of(path: Path, size: int, changed: int) -> str:
-    """Once for each state of a file: some have many gigabytes."""
-    found = hashlib.sha256()
+def digest_of(path: Path, size: int, mtime_ns: int) -> str:
+    """Return a file's SHA-256, cached by size and modification time because some files have many gigabytes."""
+    hasher = hashlib.sha256()
     with open(path, "rb") as file:
-        while part := file.read(1 << 20):
-            found.update(part)
-    return found.hexdigest()
+        while chunk := file.read(1 << 20):
+            hasher.update(chunk)
+    return hasher.hexdigest()
 
 
 def place(name: str, revision: str | None) -> Path:
-    """A folder with the model. FEDERATED_BASE names one that is used in place of the Hub."""
-    own = os.environ.get("FEDERATED_BASE")
-    if own and not Path(own).is_dir():
-        raise FederatedError(f'FEDERATED_BASE is "{own}", which is not a folder')
-    if Path(own or name).is_dir():
-        return Path(own or name)
+    """Return the model's folder, downloading it if necessary. FEDERATED_BASE names a folder to use instead."""
+    override = os.environ.get("FEDERATED_BASE")
+    if override and not Path(override).is_dir():
+        raise FederatedError(f'FEDERATED_BASE is "{override}", which is not a folder')
+    if Path(override or name).is_dir():
+        return Path(override or name)
     if name.startswith(("/", ".", "~")):
         raise FederatedError(f'the base model path "{one_line(name)}" does not exist or is not a folder')
     return download(name, revision)
@@ -97,12 +97,12 @@ def download(name: str, revision: str | None) -> Path:
 
 
 def is_of_hub(folder: Path) -> bool:
-    """Folders of the Hub's cache are named after the commit, others are not."""
+    """Return whether the folder is in the Hub's cache, where folders are named after a commit."""
     return re.fullmatch(r"[0-9a-f]{40}", folder.name) is not None
 
 
 def describe(name: str, revision: str | None = None) -> dict[str, Any]:
-    """A base as a workload keeps it."""
+    """Return the description of a base model that a workload stores."""
     folder = place(name, revision)
     if not weights_of(folder):
         raise FederatedError(
@@ -113,19 +113,19 @@ def describe(name: str, revision: str | None = None) -> dict[str, Any]:
     if Path(name).is_dir():
         remember(files, folder)
         return {"name": Path(name).resolve().name, "files": files, **terms(folder)}
-    known = folder.name if is_of_hub(folder) else revision
-    return {"name": name, **({"revision": known} if known else {}), "files": files, **terms(folder)}
+    commit = folder.name if is_of_hub(folder) else revision
+    return {"name": name, **({"revision": commit} if commit else {}), "files": files, **terms(folder)}
 
 
 def link_to(files: Mapping[str, str]) -> Path:
-    """Where this machine notes the folder with these files. The workload has no path, as every site reads it."""
+    """Return the path of the local link to these files' folder. The workload omits the folder, as all sites read it."""
     state = Path(os.environ.get("XDG_STATE_HOME") or Path.home() / ".local/state")
     return state / "federated/bases" / hashlib.sha256(json.dumps(files, sort_keys=True).encode()).hexdigest()
 
 
 def remember(files: Mapping[str, str], folder: Path) -> None:
     link = link_to(files)
-    # Without the link, the error of place() asks for FEDERATED_BASE.
+    # If the link is missing, place() raises an error that suggests FEDERATED_BASE.
     with suppress(OSError):
         link.parent.mkdir(parents=True, exist_ok=True)
         link.unlink(missing_ok=True)
@@ -133,42 +133,42 @@ def remember(files: Mapping[str, str], folder: Path) -> None:
 
 
 def terms(folder: Path) -> dict[str, Any]:
-    """The license and the languages of a model, as far as its card has them."""
+    """Return the license and languages that the model card states, if any."""
     import yaml
 
     card = folder / "README.md"
-    begin = HEADER.match(card.read_text("utf-8-sig", errors="replace")) if card.exists() else None
+    match = HEADER.match(card.read_text("utf-8-sig", errors="replace")) if card.exists() else None
     try:
-        # All values as text: "no" is a language.
-        header = yaml.load(begin[1], yaml.BaseLoader) if begin else None
+        # Load all values as strings, because "no" is a language code.
+        header = yaml.load(match[1], yaml.BaseLoader) if match else None
     except yaml.YAMLError:
         header = None
     if not isinstance(header, dict):
         return {}
-    found = {name: header.get(name) for name in ("license", "license_name", "license_link")}
-    known: dict[str, Any] = {name: value for name, value in found.items() if value and isinstance(value, str)}
-    spoken = header.get("language") or []
-    languages = [one for one in ([spoken] if isinstance(spoken, str) else spoken) if isinstance(one, str)]
-    return {**known, "language": languages} if languages else known
+    fields = {name: header.get(name) for name in ("license", "license_name", "license_link")}
+    licensing: dict[str, Any] = {name: value for name, value in fields.items() if value and isinstance(value, str)}
+    stated = header.get("language") or []
+    languages = [code for code in ([stated] if isinstance(stated, str) else stated) if isinstance(code, str)]
+    return {**licensing, "language": languages} if languages else licensing
 
 
 def fetch(base: Mapping[str, Any]) -> Path:
-    """The folder with a workload's base. One with other files would make the model of all worse."""
+    """Return the folder of a workload's base. Refuse different files, which would degrade the global model."""
     folder = cached(base)
     if folder is not None and difference(base, folder) is None:
         return folder
     folder = place(base["name"], base.get("revision"))
     problem = difference(base, folder)
     if problem is not None:
-        wanted = f'"{base["name"]}" {base.get("revision", "")}'.rstrip()
+        expected = f'"{base["name"]}" {base.get("revision", "")}'.rstrip()
         raise FederatedError(
-            one_line(f"the base model in {folder} does not match the workload's base model {wanted}: {problem}")
+            one_line(f"the base model in {folder} does not match the workload's base model {expected}: {problem}")
         )
     return folder
 
 
 def cached(base: Mapping[str, Any]) -> Path | None:
-    """Where it was found before, so that an Island starts again without the Hub."""
+    """Return the folder where the base was found before, if any, so that an Island can restart without the Hub."""
     if "FEDERATED_BASE" in os.environ:
         return None
     if "revision" not in base:
@@ -185,18 +185,18 @@ def cached(base: Mapping[str, Any]) -> Path | None:
 
 
 def difference(base: Mapping[str, Any], folder: Path) -> str | None:
-    known = base.get("files")
-    if not known:
+    expected = base.get("files")
+    if not expected:
         return None
     if not weights_of(folder):
         # transformers would load a pytorch_model.bin, which no digest covers.
         return "it has no file model.safetensors"
-    own = digests(folder)
-    for file in known:
+    actual = digests(folder)
+    for file in expected:
         # Version 0.3.0 also recorded files that nothing loads.
-        if matches(file, COMPARED) and own.get(file) != known[file]:
-            return f"{file} {'differs' if file in own else 'is missing'}"
-    strangers = [path.name for path in weights_of(folder) if path.name not in known]
-    if known.keys() & PREPROCESSING:
-        strangers += [name for name in PREPROCESSING if name in own and name not in known]
-    return f"it has the unexpected file {strangers[0]}" if strangers else None
+        if matches(file, COMPARED) and actual.get(file) != expected[file]:
+            return f"{file} {'differs' if file in actual else 'is missing'}"
+    unexpected = [path.name for path in weights_of(folder) if path.name not in expected]
+    if expected.keys() & PREPROCESSING:
+        unexpected += [name for name in PREPROCESSING if name in actual and name not in expected]
+    return f"it has the unexpected file {unexpected[0]}" if unexpected else None

@@ -1,4 +1,4 @@
-"""Loads a base model onto this machine's device, in a precision that suits it."""
+"""Loads a base model onto the local device, in a precision that suits the device."""
 
 from __future__ import annotations
 
@@ -19,12 +19,12 @@ from .._text import one_line
 from ..errors import FederatedError
 from .files import PREPROCESSING, weights_of
 
-# Attention that needs no code besides PyTorch's. A base's config can also name a kernel on the Hub.
+# Attention implementations that need only PyTorch. A base's config could otherwise name a kernel on the Hub.
 BUILT_IN_ATTENTION = (None, "eager", "sdpa")
 
 
 def device() -> str:
-    """What is quickest here."""
+    """Return the fastest available device."""
     import torch
 
     return "cuda" if torch.cuda.is_available() else "mps" if torch.backends.mps.is_available() else "cpu"
@@ -37,7 +37,7 @@ def device_name() -> str:
 
 
 def device_memory() -> int:
-    """In bytes. A container may have less than its host."""
+    """Return the device's memory in bytes, respecting a container's memory limit."""
     import torch
 
     if device() == "cuda":
@@ -50,7 +50,7 @@ def device_memory() -> int:
 
 
 def has_native_bf16() -> bool:
-    """Older devices emulate bfloat16, which is slower than float32."""
+    """Return whether the device has native bfloat16. Older devices emulate it, which is slower than float32."""
     import torch
 
     if device() == "cuda":
@@ -61,18 +61,18 @@ def has_native_bf16() -> bool:
 
 
 def stored_weights(folder: Path) -> dict[str, int]:
-    """The number of weights of each type, such as BF16."""
+    """Return the number of weights of each dtype, such as BF16."""
     counts: dict[str, int] = {}
     for path in weights_of(folder):
         # load() reports a damaged file.
         with suppress(SafetensorError), safe_open(path, "np") as file:
-            for part in map(file.get_slice, file.keys()):
-                counts[part.get_dtype()] = counts.get(part.get_dtype(), 0) + math.prod(part.get_shape())
+            for tensor in map(file.get_slice, file.keys()):
+                counts[tensor.get_dtype()] = counts.get(tensor.get_dtype(), 0) + math.prod(tensor.get_shape())
     return counts
 
 
 def precision(folder: Path, prefers_float32: bool = False) -> Any:
-    """bfloat16 if float32 would take half the memory, or if the base is stored in it and the device is fast with it."""
+    """Choose bfloat16 if float32 needs over half the memory, or if the base is stored in it and runs fast with it."""
     import torch
 
     counts = stored_weights(folder)
@@ -83,29 +83,29 @@ def precision(folder: Path, prefers_float32: bool = False) -> Any:
 
 
 def quiet() -> None:
-    """Transformers says much that nobody has to know."""
+    """Silence the warnings and progress bars of transformers, which users do not need."""
     from transformers import logging
 
     logging.set_verbosity_error()
     logging.disable_progress_bar()
-    # PEFT imports bitsandbytes where it is installed, which warns about an optional kernel in the midst of an answer.
+    # PEFT imports bitsandbytes if it is installed, which warns about an optional kernel in the middle of an answer.
     for library in ("bitsandbytes", "kernels"):
         getLogger(library).setLevel(ERROR)
 
 
 def refuse_other_weights(folder: Path, config: dict[str, Any]) -> None:
-    """A config or an index can point transformers to any file of this machine, which no digest would cover."""
+    """Raise if the config or index points transformers to a file outside the model, which no digest would cover."""
     index = folder / "model.safetensors.index.json"
-    named = [*json.loads(index.read_text()).get("weight_map", {}).values()] if index.exists() else []
-    named += [config["transformers_weights"]] if "transformers_weights" in config else []
-    own = [index.name, *(path.name for path in weights_of(folder))]
-    for name in named:
-        if name not in own:
+    referenced = [*json.loads(index.read_text()).get("weight_map", {}).values()] if index.exists() else []
+    referenced += [config["transformers_weights"]] if "transformers_weights" in config else []
+    allowed = [index.name, *(path.name for path in weights_of(folder))]
+    for name in referenced:
+        if name not in allowed:
             raise ValueError(f"it refers to the weights file {name!r:.80}, which is not part of the model")
 
 
 def from_files(kind: Any, folder: Path, **options: Any) -> Any:
-    """`kind.from_pretrained()`, which must neither run code of the base nor fetch another model."""
+    """Call `kind.from_pretrained()` without running the base's code or fetching another model."""
     quiet()
     try:
         config = json.loads((folder / "config.json").read_text())
@@ -134,7 +134,7 @@ def load_tokenizer(folder: Path) -> Any:
 
 
 def load_image_processor(folder: Path) -> Any:
-    """With Pillow, also where torchvision is installed, which would resize slightly differently."""
+    """Load the image processor. Always use Pillow, because torchvision resizes slightly differently."""
     from transformers import AutoImageProcessor
 
     if not any((folder / name).exists() for name in PREPROCESSING):
@@ -154,10 +154,10 @@ def load(
     unquantized: list[str] | None = None,
     **options: Any,
 ) -> Any:
-    """A model of transformers, by default in float32.
+    """Load a transformers model, in float32 by default.
 
-    Weights that the files lack are drawn the same way each time. With `may_lack` they are refused, unless it returns
-    true for the weight's name.
+    Weights that the files lack are initialized with a fixed seed. If `may_lack` is given, a missing weight is an error
+    unless `may_lack` returns true for its name.
     """
     import torch
 
@@ -167,18 +167,18 @@ def load(
     with torch.random.fork_rng([]):
         torch.default_generator.manual_seed(0)
         net, report = from_files(kind, folder, output_loading_info=True, **options)
-    drawn = [*report["missing_keys"], *(name for name, *_ in report["mismatched_keys"])]
-    lacking = sorted(name for name in drawn if may_lack and not may_lack(name))
-    if lacking:
+    initialized = [*report["missing_keys"], *(name for name, *_ in report["mismatched_keys"])]
+    missing = sorted(name for name in initialized if may_lack and not may_lack(name))
+    if missing:
         raise FederatedError(
-            f"the model in {folder} lacks {len(lacking)} of the weights that {type(net).__name__} needs, such as"
-            f" {lacking[0]}. They would be initialized randomly; choose a base model that was trained for this task"
+            f"the model in {folder} lacks {len(missing)} of the weights that {type(net).__name__} needs, such as"
+            f" {missing[0]}. They would be initialized randomly; choose a base model that was trained for this task"
         )
     return net
 
 
 def four_bits(dtype: Any, unquantized: list[str] | None) -> Any:
-    """As in QLoRA: NF4, with quantized scales. `unquantized` has patterns of modules, by default the last."""
+    """Return QLoRA's config: NF4 with quantized scales. `unquantized` matches modules to skip (default: the last)."""
     from transformers import BitsAndBytesConfig
 
     if find_spec("bitsandbytes") is None:
