@@ -1,4 +1,4 @@
-"""Models of each library, and what travels of them."""
+"""Wrappers that give the models of each library one interface for sending and receiving tensors."""
 
 from .adapt import adapt
 from .arrays import ArrayModel

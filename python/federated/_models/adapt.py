@@ -1,6 +1,6 @@
-"""Finds what goes with somebody's model.
+"""Selects the wrapper for a user's model.
 
-None of the libraries is imported here: whoever has such a model has imported its library already.
+No library is imported here: a user who has such a model has already imported its library.
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ from .model import Model, is_a
 
 
 def adapt(net: object) -> Model:
-    """The adapter for a model."""
+    """Wrap a user's model in the matching Model subclass."""
     if isinstance(net, Model):
         return net
     if isinstance(net, MutableMapping):

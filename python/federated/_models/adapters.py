@@ -1,4 +1,4 @@
-"""Adapters that PEFT puts into a module, by get_peft_model() or by add_adapter() of transformers."""
+"""Wraps modules with a PEFT adapter, added by get_peft_model() or by add_adapter() of transformers."""
 
 from __future__ import annotations
 
@@ -19,56 +19,56 @@ from ..errors import ModelError
 from .model import Arrays, Model, is_a, some
 from .modules import ModuleModel, bare, is_statistic, plain_name
 
-# What PEFT's files put before the names of the model below an adapter.
+# The prefix that PEFT's files add to the tensor names of the base model.
 ROOT = "base_model.model."
 
 
 def corner(shape: tuple[int, ...]) -> tuple[slice, ...]:
-    """The first values along each dimension."""
+    """Return the slices that select a leading block of this shape."""
     return tuple(slice(length) for length in shape)
 
 
-def is_wider(name: str, shape: tuple[int, ...], own: tuple[int, ...] | None) -> bool:
-    """Whether a factor of LoRA came with more components than the model has: rows of A, columns of B."""
-    found = re.search(r"lora_(?:embedding_)?([AB])(\.weight)?$", name)
-    if found is None or own is None or len(shape) != len(own):
+def is_wider(name: str, shape: tuple[int, ...], local: tuple[int, ...] | None) -> bool:
+    """Return whether a received LoRA factor has a higher rank than the model's: more rows in A, or columns in B."""
+    match = re.search(r"lora_(?:embedding_)?([AB])(\.weight)?$", name)
+    if match is None or local is None or len(shape) != len(local):
         return False
-    axis = "AB".index(found[1])
-    return shape[axis] > own[axis] and shape[:axis] + shape[axis + 1 :] == own[:axis] + own[axis + 1 :]
+    axis = "AB".index(match[1])
+    return shape[axis] > local[axis] and shape[:axis] + shape[axis + 1 :] == local[:axis] + local[axis + 1 :]
 
 
 def folder_here(base: str, revision: str | None) -> Path | None:
-    """Where the model below an adapter was loaded from. The Hub is not asked."""
+    """Return the local folder from which a base model was loaded, without contacting the Hub."""
     from huggingface_hub import try_to_load_from_cache
     from huggingface_hub.errors import HFValidationError
 
     if Path(base, "config.json").exists():
         return Path(base)
     try:
-        place = try_to_load_from_cache(base, "config.json", revision=revision)
+        config = try_to_load_from_cache(base, "config.json", revision=revision)
     except HFValidationError:
         return None
-    return Path(place).parent if isinstance(place, (str, Path)) else None
+    return Path(config).parent if isinstance(config, (str, Path)) else None
 
 
 class AdapterModel(ModuleModel):
-    """The active adapter, with all else that is trained. The model below it stays where it is.
+    """The active adapter and all other trainable tensors. The base model is not sent.
 
-    It may be of a lower rank than the workload's: it then has the first components of each factor.
+    The adapter may have a lower rank than the workload's. It then holds the leading components of each factor.
     """
 
     def __init__(self, module: torch.nn.Module) -> None:
         super().__init__(module)
         self.whole: Arrays = {}
-        # Whether the model below it has been compared with the workload's.
+        # Whether the base model has been compared with the workload's.
         self.knows_base = False
         self.refuse_computed()
 
     @property
     def adapter(self) -> str:
-        """Its name, which is of this place alone: files do not have it."""
-        found = self.module.active_adapters
-        names = list(found() if callable(found) else found)
+        """The name of the active adapter. It is local to this process, and is not stored in files."""
+        active = self.module.active_adapters
+        names = list(active() if callable(active) else active)
         if len(names) != 1:
             raise ModelError(
                 f"the model has {len(names)} active adapters, but exactly one is required; select it with set_adapter()"
@@ -81,37 +81,37 @@ class AdapterModel(ModuleModel):
 
     @property
     def base(self) -> Path | None:
-        """The folder of the model below it, if it was loaded from files."""
+        """The folder of the base model, if it was loaded from files."""
         name = self.module.peft_config[self.adapter].base_model_name_or_path
         revision = getattr(getattr(self.module, "config", None), "_commit_hash", None)
         return folder_here(name, revision) if name else None
 
     def base_weights(self) -> list[str]:
-        """Digests of its files, which should be the same everywhere."""
+        """Return the digests of the base model's weight files, which should be the same on every Island."""
         return [] if self.base is None else sorted(map(digest, weights_of(self.base)))
 
     def adapter_tensors(self) -> dict[str, torch.Tensor]:
-        """What PEFT saves of the adapter, by the names in its files."""
+        """Return the adapter's tensors that PEFT saves, under their names in PEFT's files."""
         from peft import get_peft_model_state_dict
 
-        # Left to itself it asks the Hugging Face Hub each time whether the vocabulary is the base model's.
-        found = get_peft_model_state_dict(self.module, adapter_name=self.adapter, save_embedding_layers=False)
-        if "prompt_embeddings" in found:
+        # By default, PEFT asks the Hugging Face Hub on every call whether the vocabulary is the base model's.
+        tensors = get_peft_model_state_dict(self.module, adapter_name=self.adapter, save_embedding_layers=False)
+        if "prompt_embeddings" in tensors:
             encoder = self.module.prompt_encoder[self.adapter]
             if {name for name, _ in encoder.named_parameters()} == {"embedding.weight"}:
-                # PEFT makes a copy.
-                found["prompt_embeddings"] = encoder.embedding.weight.detach()
-        return {self.root + plain_name(name): tensor for name, tensor in found.items()}
+                # PEFT returns a copy, which could not be updated in place.
+                tensors["prompt_embeddings"] = encoder.embedding.weight.detach()
+        return {self.root + plain_name(name): tensor for name, tensor in tensors.items()}
 
     def refuse_computed(self) -> None:
-        """What PEFT saves in another form than it trains cannot be averaged and trained on."""
+        """Raise if PEFT saves the adapter in another form than it trains, which cannot be averaged and retrained."""
         config = self.module.peft_config[self.adapter]
         kind = str(getattr(config.peft_type, "value", config.peft_type))
-        places = {tensor.data_ptr() for tensor in self.module.state_dict().values() if isinstance(tensor, torch.Tensor)}
+        ptrs = {tensor.data_ptr() for tensor in self.module.state_dict().values() if isinstance(tensor, torch.Tensor)}
         computed = [
             name
             for name, tensor in self.adapter_tensors().items()
-            if tensor.is_floating_point() and tensor.numel() and tensor.data_ptr() not in places
+            if tensor.is_floating_point() and tensor.numel() and tensor.data_ptr() not in ptrs
         ]
         if kind == "ADALORA" or computed:
             reason = (
@@ -122,12 +122,12 @@ class AdapterModel(ModuleModel):
             raise ModelError(f"an adapter of type {kind} cannot be trained in a federation: it {reason}")
 
     def below(self) -> dict[str, torch.Tensor]:
-        """All tensors but those of the adapter."""
-        taken = {tensor.data_ptr() for tensor in self.adapter_tensors().values()}
+        """Return all tensors except the adapter's."""
+        adapter_pointers = {tensor.data_ptr() for tensor in self.adapter_tensors().values()}
         return {
             self.root + plain_name(name): tensor
             for name, tensor in self.module.state_dict().items()
-            if isinstance(tensor, torch.Tensor) and tensor.data_ptr() not in taken
+            if isinstance(tensor, torch.Tensor) and tensor.data_ptr() not in adapter_pointers
         }
 
     def tensors(self) -> dict[str, torch.Tensor]:
@@ -137,28 +137,28 @@ class AdapterModel(ModuleModel):
         name = plain_name(name)
         if not self.root or name.startswith(self.root):
             return name
-        # As version 0.2.0 named what add_adapter() has made.
+        # Convert the names that version 0.2.0 gave to tensors created by add_adapter().
         return self.root + re.sub(rf"\.{re.escape(self.adapter)}(?=\.|$)", "", name)
 
     def trained(self) -> set[int]:
-        """Places of what has gradients. All of an adapter that was loaded for use alone has none."""
-        found = {p.data_ptr() for p in self.module.parameters() if p.requires_grad}
-        return found or {tensor.data_ptr() for tensor in self.adapter_tensors().values()}
+        """Return the trainable tensors' data pointers, or the adapter's if it was loaded for inference only."""
+        pointers = {p.data_ptr() for p in self.module.parameters() if p.requires_grad}
+        return pointers or {tensor.data_ptr() for tensor in self.adapter_tensors().values()}
 
     def kept(self) -> dict[str, torch.Tensor]:
         trained = self.trained() | self.new_vocabulary()
-        more = {
+        extra = {
             name: tensor for name, tensor in self.below().items() if tensor.data_ptr() in trained or is_statistic(name)
         }
-        return {**self.adapter_tensors(), **more}
+        return {**self.adapter_tensors(), **extra}
 
     def new_vocabulary(self) -> set[int]:
-        """Places of the embeddings if they are not those of the base model, as after resize_token_embeddings()."""
+        """Return the embeddings' data pointers if the vocabulary was resized, as by resize_token_embeddings()."""
         config: Any = getattr(self.module, "config", None)
         if self.base is None or not hasattr(config, "vocab_size"):
             return set()
-        known = json.loads((self.base / "config.json").read_text())
-        if type(config).from_dict(known).vocab_size == config.vocab_size:
+        base_config = json.loads((self.base / "config.json").read_text())
+        if type(config).from_dict(base_config).vocab_size == config.vocab_size:
             return set()
         layers = [self.module.get_input_embeddings(), self.module.get_output_embeddings()]
         return {p.data_ptr() for layer in layers if layer is not None for p in layer.parameters()}
@@ -181,8 +181,8 @@ class AdapterModel(ModuleModel):
     def restore(self, path: Path, received: Collection[str] = ()) -> None:
         super().restore(path, received)
         with safe_open(path, "np") as file:
-            known = json.loads((file.metadata() or {}).get("base_weights", "[]"))
-        if not self.knows_base and known and (own := self.base_weights()) and not set(own) <= set(known):
+            expected = json.loads((file.metadata() or {}).get("base_weights", "[]"))
+        if not self.knows_base and expected and (actual := self.base_weights()) and not set(actual) <= set(expected):
             warnings.warn(
                 f"the base model in {self.base} has different weights from the one that the workload was created with."
                 " Training on a different base model degrades the result for all Islands",
@@ -191,14 +191,14 @@ class AdapterModel(ModuleModel):
         self.knows_base = True
 
     def for_site(self, data: Any) -> Model:
-        found = super().for_site(data)
-        assert isinstance(found, AdapterModel)
-        found.knows_base = True
-        return found
+        model = super().for_site(data)
+        assert isinstance(model, AdapterModel)
+        model.knows_base = True
+        return model
 
     def shared(self) -> list[torch.nn.Parameter]:
-        own = {tensor.data_ptr() for tensor in self.kept().values()}
-        return [p for p in self.target.parameters() if not p.requires_grad and p.data_ptr() not in own]
+        kept = {tensor.data_ptr() for tensor in self.kept().values()}
+        return [p for p in self.target.parameters() if not p.requires_grad and p.data_ptr() not in kept]
 
     def take(self, values: Mapping[str, torch.Tensor]) -> None:
         tensors = self.tensors()
@@ -208,19 +208,19 @@ class AdapterModel(ModuleModel):
 
     def load(self, values: Mapping[str, NDArray[Any]]) -> None:
         values = {self.own_name(name): value for name, value in values.items()}
-        own = {name: tuple(tensor.shape) for name, tensor in self.tensors().items()}
-        self.whole = {name: value for name, value in values.items() if is_wider(name, value.shape, own.get(name))}
-        self.rank = min((min(own[name][:2]) for name in self.whole), default=None)
-        super().load({**values, **{name: value[corner(own[name])] for name, value in self.whole.items()}})
+        shapes = {name: tuple(tensor.shape) for name, tensor in self.tensors().items()}
+        self.whole = {name: value for name, value in values.items() if is_wider(name, value.shape, shapes.get(name))}
+        self.rank = min((min(shapes[name][:2]) for name in self.whole), default=None)
+        super().load({**values, **{name: value[corner(shapes[name])] for name, value in self.whole.items()}})
 
     def read(self, names: Iterable[str]) -> Arrays:
-        found = super().read(names)
-        for name in found:
+        arrays = super().read(names)
+        for name in arrays:
             if self.own_name(name) in self.whole:
                 whole = self.whole[self.own_name(name)].copy()
-                whole[corner(found[name].shape)] = found[name]
-                found[name] = whole
-        return found
+                whole[corner(arrays[name].shape)] = arrays[name]
+                arrays[name] = whole
+        return arrays
 
     def metadata(self) -> dict[str, str]:
         with tempfile.TemporaryDirectory() as folder:
@@ -230,7 +230,7 @@ class AdapterModel(ModuleModel):
 
 
 def module_model(module: Any) -> ModuleModel:
-    """What goes with a module: its adapter, if it has one."""
+    """Wrap a module in an AdapterModel if it has an adapter, and otherwise in a ModuleModel."""
     inner = bare(module)
     has_adapter = is_a(inner, "peft", "PeftModel") or getattr(inner, "_hf_peft_config_loaded", False)
     return AdapterModel(module) if has_adapter else ModuleModel(module)

@@ -1,4 +1,4 @@
-"""Models that are arrays by name."""
+"""Wraps models that are dicts of named arrays."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ from .model import Arrays, Model, is_a, require
 
 
 class ArrayModel(Model):
-    """A dict of numpy arrays. One that is empty takes whatever comes."""
+    """A dict of numpy arrays. An empty dict accepts any tensors."""
 
     def __init__(self, arrays: MutableMapping[str, Any]) -> None:
         for name, value in arrays.items():
@@ -34,12 +34,12 @@ class ArrayModel(Model):
         if not self.takes_all:
             require(values, {name: np.shape(value) for name, value in self.target.items()})
         for name, value in values.items():
-            before = self.target.get(name)
-            if is_a(before, "torch", "Tensor"):
-                # In place: those of a state_dict() are the module's own.
-                before.detach().copy_(sys.modules["torch"].from_numpy(value))
+            current = self.target.get(name)
+            if is_a(current, "torch", "Tensor"):
+                # Copy in place, because the tensors of a state_dict() share memory with the module.
+                current.detach().copy_(sys.modules["torch"].from_numpy(value))
             else:
-                self.target[name] = value.copy() if before is None else value.astype(np.asarray(before).dtype)
+                self.target[name] = value.copy() if current is None else value.astype(np.asarray(current).dtype)
 
     def read(self, names: Iterable[str]) -> Arrays:
         return {name: array_of(self.target[name]) for name in names if name in self.target}
@@ -57,16 +57,16 @@ class ArrayModel(Model):
 
 
 def has_numbers(value: Any) -> bool:
-    """Whether it is an array of numbers, or can be one."""
+    """Return whether the value is a numeric array or can be converted to one."""
     try:
         return is_a(value, "torch", "Tensor") or np.asarray(value).dtype.kind not in "OSUMm"
     except ValueError:
-        # Rows of different lengths.
+        # The rows have different lengths.
         return False
 
 
 def array_of(value: Any) -> NDArray[Any]:
-    """Of a tensor of PyTorch, too, which may have gradients or a type that numpy lacks."""
+    """Convert a value to a numpy array, even a PyTorch tensor that requires gradients or has a dtype numpy lacks."""
     if is_a(value, "torch", "Tensor"):
         value = value.detach().cpu()
         narrow = value.is_floating_point() and str(value.dtype) not in (

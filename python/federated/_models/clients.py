@@ -1,4 +1,4 @@
-"""Flower clients, as they are: a NumPyClient, a Client or a ClientApp."""
+"""Wraps unmodified Flower clients: a NumPyClient, a Client or a ClientApp."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ from .task import Task
 if TYPE_CHECKING:
     from .modules import ModuleModel
 
-# Clients of the older interface have a list of arrays without names; Flower wraps it in records of these names.
+# Clients of the older interface exchange a list of unnamed arrays, which Flower wraps in records with these names.
 INSTRUCTIONS = {"train": "fitins", "evaluate": "evaluateins"}
 COUNTS = ("num-examples", "num_examples")
 STATE = "flower-state"
@@ -37,26 +37,26 @@ def as_app(client: Any) -> ClientApp:
     if isinstance(client, ClientApp):
         return client
     if isinstance(client, (NumPyClient, Client)):
-        ready = client.to_client()
-        return ClientApp(client_fn=lambda context: ready)
+        converted = client.to_client()
+        return ClientApp(client_fn=lambda context: converted)
     raise ModelError(f"a Flower client must be a NumPyClient, a Client or a ClientApp, not {type(client)}")
 
 
 def module_model_of(net: Any) -> ModuleModel:
-    """What goes with a client's module. Clients without one need no PyTorch."""
+    """Wrap a client's module. The import is deferred so that clients without a module do not need PyTorch."""
     from .adapters import module_model
 
     return module_model(net)
 
 
 def module_of(client: Any) -> Any:
-    """The PyTorch module that a client trains, if it keeps one."""
+    """Return the PyTorch module among a client's attributes, or None."""
     client = getattr(client, "numpy_client", client)
     return next((value for value in vars(client).values() if is_a(value, "torch.nn", "Module")), None)
 
 
 class FlowerModel(Model):
-    """Weights go to the client and come back with each task, so they are kept here between."""
+    """A Flower client. Weights are passed to it and returned with each task, so this class holds them in between."""
 
     def __init__(
         self,
@@ -93,7 +93,7 @@ class FlowerModel(Model):
                 " implement get_parameters(), or pass its PyTorch module as net="
             )
         digits = len(str(len(own) - 1))
-        save_file({f"{place:0{digits}}": np.ascontiguousarray(array) for place, array in enumerate(own)}, path)
+        save_file({f"{index:0{digits}}": np.ascontiguousarray(array) for index, array in enumerate(own)}, path)
         return None
 
     def restore(self, path: Path, received: Collection[str] = ()) -> None:
@@ -112,8 +112,8 @@ class FlowerModel(Model):
         return FlowerModel(data, None if self.net is module_of(self.target) else self.net)
 
     def fit(self, client: Any, task: Task) -> dict[str, float]:
-        """One task of training."""
-        task._heeds_term = True  # the client has proximal_mu, and nobody sees what it does with it
+        """Run one training task on the client."""
+        task._heeds_term = True  # the client receives proximal_mu, and its use of it cannot be observed
         content, names = self.ask("train", task)
         arrays = next(iter(content.array_records.values()), None)
         if arrays is None:
@@ -128,7 +128,7 @@ class FlowerModel(Model):
         return self.metrics(content)
 
     def score(self, client: Any, task: Task) -> dict[str, float]:
-        """Metrics of the model as it came; none of a client that does not evaluate."""
+        """Return the metrics of the received model, or {} if the client does not evaluate."""
         if not self.is_unnamed and "evaluate.default" not in self.app._registered_funcs:
             return {}
         content, _ = self.ask("evaluate", task)
@@ -139,9 +139,9 @@ class FlowerModel(Model):
         return {**self.metrics(content), **({"num_examples": counts[-1]} if counts else {})}
 
     def metrics(self, content: Any) -> dict[str, float]:
-        """Numbers of a reply, without how many samples there were."""
+        """Return the numeric values of a reply, except the sample count."""
         records = {**content.config_records, **content.metric_records}
-        found = {
+        metrics = {
             name: value
             for record, values in records.items()
             if not record.endswith(".status")
@@ -149,11 +149,11 @@ class FlowerModel(Model):
             if isinstance(value, (int, float))
         }
         for name in COUNTS:
-            self.used = int(found.pop(name, 0)) or self.used
-        return found
+            self.used = int(metrics.pop(name, 0)) or self.used
+        return metrics
 
     def ask(self, kind: str, task: Task) -> tuple[Any, list[str]]:
-        """The reply's content, and the names of the arrays that were sent."""
+        """Send a task to the client. Return the reply's content and the names of the arrays that were sent."""
         context = self.context(task)
         arrays = self.named_arrays(context)
         config = ConfigRecord({**scalars(task), **self.run_config})
@@ -171,7 +171,7 @@ class FlowerModel(Model):
         return reply.content, list(arrays)
 
     def context(self, task: Task) -> Any:
-        """With the state that the round before has left."""
+        """Build the client's Context with the state that the previous round saved."""
         path = task.directory / STATE
         state = recorddict_from_proto(StoredRecords.FromString(path.read_bytes())) if path.exists() else RecordDict()
         dashed = {name.replace("_", "-"): value for name, value in scalars(task).items()}
@@ -184,59 +184,59 @@ class FlowerModel(Model):
         )
 
     def named_arrays(self, context: Any) -> Arrays:
-        """What the client gets: what the server has sent, and from the client itself what never travels."""
+        """Return the client's input: the coordinator's tensors, plus the client's own that are never sent."""
         tensors = {} if self.net is None else arrays_of(self.net)
         if self.is_unnamed:
-            own = self.own_arrays(context) or list(tensors.values())
-            names = self.names_of(own, list(tensors))
-            found = dict(zip(names, own or [self.received[name] for name in names], strict=True))
+            local = self.own_arrays(context) or list(tensors.values())
+            names = self.names_of(local, list(tensors))
+            arrays = dict(zip(names, local or [self.received[name] for name in names], strict=True))
         else:
-            found = tensors or self.received
-        require(self.received, {name: value.shape for name, value in found.items()})
-        return {name: self.received.get(name, value).astype(value.dtype) for name, value in found.items()}
+            arrays = tensors or self.received
+        require(self.received, {name: value.shape for name, value in arrays.items()})
+        return {name: self.received.get(name, value).astype(value.dtype) for name, value in arrays.items()}
 
     def own_arrays(self, context: Any) -> list[NDArray[Any]]:
-        """Of a client that has get_parameters()."""
+        """Return the arrays from the client's get_parameters(), or [] if it has none."""
         content = RecordDict({"getparametersins.config": ConfigRecord({})})
         reply = self.app(message("get_parameters", content), context).content
         return [array.numpy() for array in reply.array_records["getparametersres.parameters"].values() if array.data]
 
-    def names_of(self, own: list[NDArray[Any]], tensors: list[str]) -> list[str]:
-        """Names for the client's arrays, in its order."""
+    def names_of(self, arrays: list[NDArray[Any]], tensors: list[str]) -> list[str]:
+        """Return the names of the client's arrays, in the client's order."""
         sent = sorted(self.received)
-        if all(name.isdigit() for name in sent) and len(own) in (0, len(sent)):
+        if all(name.isdigit() for name in sent) and len(arrays) in (0, len(sent)):
             return sent
-        if tensors and len(own) == len(tensors):
+        if tensors and len(arrays) == len(tensors):
             return tensors
         by_shape = {value.shape: name for name, value in self.received.items()}
-        if len(own) == len(by_shape) == len(sent) and all(value.shape in by_shape for value in own):
-            return [by_shape[value.shape] for value in own]
+        if len(arrays) == len(by_shape) == len(sent) and all(value.shape in by_shape for value in arrays):
+            return [by_shape[value.shape] for value in arrays]
         raise ModelError(
-            f"cannot match the client's {len(own)} arrays to the workload's {len(sent)} tensors;"
+            f"cannot match the client's {len(arrays)} arrays to the workload's {len(sent)} tensors;"
             " pass the client's PyTorch module as net="
         )
 
 
 def arrays_of(net: Any) -> Arrays:
-    """Everything that Flower's own examples send of a PyTorch module, integers too."""
+    """Return all tensors of a PyTorch module, including integer ones, as Flower's own examples send them."""
     return {name: tensor.detach().cpu().numpy() for name, tensor in module_model_of(net).tensors().items()}
 
 
 def scalars(task: Task) -> dict[str, Any]:
-    """The session's config, as far as Flower can send it."""
-    known = {**task.config, **task.config.get("hyperparameters", {}), "server_round": task.round}
-    known["server-round"] = task.round
-    return {name: value for name, value in known.items() if isinstance(value, (bool, int, float, str))}
+    """Return the scalar values of the session's config, which are all that Flower can send."""
+    config = {**task.config, **task.config.get("hyperparameters", {}), "server_round": task.round}
+    config["server-round"] = task.round
+    return {name: value for name, value in config.items() if isinstance(value, (bool, int, float, str))}
 
 
 def number(text: str) -> int:
-    """An id as Flower has them, always the same."""
+    """Return a stable numeric ID for the text, as Flower requires."""
     return zlib.crc32(text.encode())
 
 
 def message(kind: str, content: Any, task: Task | None = None) -> Any:
-    """As if a Flower server had sent it. What its metadata has differs between versions."""
-    facts = {
+    """Build a message as a Flower server would send it. The metadata fields differ between Flower versions."""
+    fields = {
         "run_id": number(task.session) if task else 0,
         "message_id": "1",
         "src_node_id": 1,
@@ -247,5 +247,5 @@ def message(kind: str, content: Any, task: Task | None = None) -> Any:
         "ttl": 7 * 86400.0,
         "message_type": kind,
     }
-    known = inspect.signature(Metadata).parameters
-    return Message(content=content, metadata=Metadata(**{name: fact for name, fact in facts.items() if name in known}))
+    keys = inspect.signature(Metadata).parameters
+    return Message(content=content, metadata=Metadata(**{key: value for key, value in fields.items() if key in keys}))

@@ -1,4 +1,4 @@
-"""Model files as numpy arrays."""
+"""Reads model files as numpy arrays."""
 
 from __future__ import annotations
 
@@ -14,17 +14,17 @@ from .model import Arrays
 
 
 def from_bfloat16(data: NDArray[np.uint8]) -> NDArray[np.float32]:
-    """It is the upper half of a float32."""
+    """Decode bfloat16, which is the upper half of a float32."""
     return np.asarray((data.view("<u2").astype("<u4") << 16).view("<f4"), np.float32)
 
 
 def from_e5m2(data: NDArray[np.uint8]) -> NDArray[np.float32]:
-    """It is the upper half of a float16."""
+    """Decode float8 E5M2, which is the upper half of a float16."""
     return np.asarray((data.astype("<u2") << 8).view("<f2"), np.float32)
 
 
 def from_e4m3(data: NDArray[np.uint8]) -> NDArray[np.float32]:
-    """Four bits of exponent, three of mantissa, no infinity."""
+    """Decode float8 E4M3, which has four exponent bits, three mantissa bits and no infinity."""
     codes = np.arange(128)
     exponent, mantissa = codes >> 3, codes & 7
     values = np.where(exponent > 0, (8 + mantissa) * 2.0 ** (exponent - 10), mantissa * 2.0**-9)
@@ -32,15 +32,15 @@ def from_e4m3(data: NDArray[np.uint8]) -> NDArray[np.float32]:
     return np.concatenate([values, -values]).astype(np.float32)[data]
 
 
-# Types that numpy lacks. float32 has all of their values.
+# Decoders for the dtypes that numpy lacks. float32 represents all of their values exactly.
 NARROW = {"BF16": from_bfloat16, "F8_E5M2": from_e5m2, "F8_E4M3": from_e4m3}
 
 
 def load_arrays(path: Path) -> Arrays:
-    """All tensors of a safetensors file by name."""
+    """Return all tensors of a safetensors file by name."""
     with safe_open(path, "np") as file:
-        types = {name: file.get_slice(name).get_dtype() for name in file.keys()}  # noqa: SIM118 - it is no dict
-        found: dict[str, Any] = {
+        types = {name: file.get_slice(name).get_dtype() for name in file.keys()}  # noqa: SIM118 - not a dict
+        arrays: dict[str, Any] = {
             name: None if kind in NARROW else file.get_tensor(name) for name, kind in types.items()
         }
     narrow = [name for name, kind in types.items() if kind in NARROW]
@@ -51,5 +51,5 @@ def load_arrays(path: Path) -> Arrays:
         for name in narrow:
             first, last = header[name]["data_offsets"]
             values = NARROW[types[name]](np.array(data[begin + first : begin + last]))
-            found[name] = values.reshape(header[name]["shape"])
-    return found
+            arrays[name] = values.reshape(header[name]["shape"])
+    return arrays

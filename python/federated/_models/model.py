@@ -1,4 +1,4 @@
-"""What travels of somebody's model, whatever library it is of."""
+"""The interface for exchanging the tensors of a user's model, independent of its library."""
 
 from __future__ import annotations
 
@@ -17,71 +17,71 @@ Arrays = dict[str, NDArray[Any]]
 
 
 class Model(ABC):
-    """A model between the user's functions, which get `target`, and the files of a task."""
+    """A wrapper that connects a user's model with the files of a task. The user's functions receive `target`."""
 
     target: Any
 
     @abstractmethod
     def load(self, values: Mapping[str, NDArray[Any]]) -> None:
-        """Takes what the server has sent."""
+        """Load the tensors that the coordinator has sent."""
 
     @abstractmethod
     def read(self, names: Iterable[str]) -> Arrays:
-        """These tensors as they are now; those that are missing are left out."""
+        """Return the current values of these tensors, omitting any that the model lacks."""
 
     @abstractmethod
     def save(self, path: Path) -> list[str] | None:
-        """Writes a safetensors file for a new workload. Names of what is trained; None: all floats."""
+        """Write a new workload's safetensors file. Return the trainable tensors' names, or None for all floats."""
 
     @abstractmethod
     def restore(self, path: Path, received: Collection[str] = ()) -> None:
-        """Takes everything from a safetensors file, each tensor in its own type, but not what was received already."""
+        """Load all tensors of a safetensors file except those already `received`, each in its own dtype."""
 
     @abstractmethod
     def for_site(self, data: Any) -> Model:
-        """Another one of the same, for a site of a simulation."""
+        """Return a copy of the model for a simulated site."""
 
     def lacks(self, names: Iterable[str]) -> bool:
-        """Whether it needs more of the workload's file than what travels."""
+        """Return whether the model needs more of the workload's file than these tensors, which are sent each round."""
         return False
 
     def measure(self, function: Callable[..., Any], *arguments: Any) -> Any:
-        """Has a function look at the model that must not change it."""
+        """Call an evaluation function on the model. The function must not change the model."""
         return function(self.target, *arguments)
 
     def begin_training(self) -> None:  # noqa: B027 - most models have no modes
-        """Before a function trains it."""
+        """Switch the model to training mode."""
 
-    def rest(self, names: Iterable[str]) -> None:  # noqa: B027 - most models cannot
-        """These tensors are not trained in this round, and all others are."""
+    def rest(self, names: Iterable[str]) -> None:  # noqa: B027 - most models cannot freeze tensors
+        """Freeze these tensors for this round, and unfreeze those of the previous round."""
 
     def remember(self, corrections: Arrays) -> None:
-        """Notes what `pull` is measured from, and what is to be added to the gradients of each tensor."""
+        """Save the weights that `pull` measures from, and the correction to add to each tensor's gradient."""
         raise ModelError(
             "task.proximal() needs a PyTorch model;"
             " for other models, compute the term from task.received and task.correction"
         )
 
     def pull(self, mu: float) -> Any:
-        """A term for the loss: mu / 2 times the squared distance from what was received, and the corrections."""
+        """Return the proximal term: mu / 2 times the squared distance from the received weights, plus corrections."""
         return 0.0
 
     def counting_steps(self) -> AbstractContextManager[list[int]]:
-        """While it is trained: a list that gets an item for each step, where the model can tell."""
+        """Return a context whose list gains an item per optimizer step, if the model can observe its steps."""
         return nullcontext([])
 
-    # What a model brings along that is more than a model.
+    # Set by wrappers of objects that bring their own training loop and data, such as a Trainer.
     train: Callable[[Any, Any], Any] | None = None
     evaluate: Callable[..., Any] | None = None
     samples: int | None = None
-    # Of the last task, where only the model knows.
+    # The number of samples used in the last task, if only the model knows it.
     used: int | None = None
-    # Of an adapter that has fewer components than the workload's.
+    # The rank of an adapter, if it is lower than the workload's.
     rank: int | None = None
 
 
 def require(values: Mapping[str, Any], shapes: Mapping[str, tuple[int, ...]]) -> None:
-    """Whether a model has a place for everything that came."""
+    """Raise ModelError unless the model has a tensor of the same name and shape for each received value."""
     unknown = sorted(set(values) - set(shapes))
     if unknown:
         raise ModelError(
@@ -96,11 +96,11 @@ def require(values: Mapping[str, Any], shapes: Mapping[str, tuple[int, ...]]) ->
 
 
 def some(names: list[str]) -> str:
-    """The first few, for a message."""
+    """Format the first few names for a message."""
     return ", ".join(names[:5]) + (f" and {len(names) - 5} more" if len(names) > 5 else "")
 
 
-def is_a(thing: object, module: str, name: str) -> bool:
-    """isinstance() for a class of a library that may not be installed."""
-    found = getattr(sys.modules.get(module), name, None)
-    return found is not None and isinstance(thing, found)
+def is_a(value: object, module: str, name: str) -> bool:
+    """Call isinstance() for a class of a library that may not be installed."""
+    cls = getattr(sys.modules.get(module), name, None)
+    return cls is not None and isinstance(value, cls)

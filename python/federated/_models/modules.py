@@ -1,4 +1,4 @@
-"""PyTorch modules."""
+"""Wraps PyTorch modules."""
 
 from __future__ import annotations
 
@@ -26,12 +26,12 @@ def count_step(optimizer: torch.optim.Optimizer, *_: Any) -> None:
         count(optimizer)
 
 
-# Only once: PyTorch's hooks are global, and adding or removing one breaks an optimizer step in another thread.
+# Register once: PyTorch's hooks are global, and adding or removing one breaks an optimizer step in another thread.
 register_optimizer_step_post_hook(count_step)
 
 
 def bare(module: torch.nn.Module) -> torch.nn.Module:
-    """Without what torch.compile() and parallel training wrap around it."""
+    """Unwrap a module from torch.compile() and the data-parallel wrappers."""
     while True:
         inner = getattr(module, "_orig_mod", None)
         if inner is None and isinstance(module, (torch.nn.DataParallel, torch.nn.parallel.DistributedDataParallel)):
@@ -42,29 +42,29 @@ def bare(module: torch.nn.Module) -> torch.nn.Module:
 
 
 def plain_name(name: str) -> str:
-    """Without what torch.compile() puts into the names of a part that is compiled by itself."""
+    """Remove the prefix that torch.compile() inserts into the tensor names of a separately compiled submodule."""
     return name.replace("_orig_mod.", "")
 
 
 def without_twins(tensors: Mapping[str, torch.Tensor]) -> dict[str, torch.Tensor]:
-    """Of tied weights, which are one tensor with several names, the first."""
+    """Keep only the first name of tied weights, which are one tensor with several names."""
     seen = set()
     kept = {}
     for name, tensor in tensors.items():
-        place = (tensor.data_ptr(), tensor.shape, tensor.stride(), tensor.device)
-        if tensor.numel() == 0 or place not in seen:
+        key = (tensor.data_ptr(), tensor.shape, tensor.stride(), tensor.device)
+        if tensor.numel() == 0 or key not in seen:
             kept[name] = tensor
-        seen.add(place)
+        seen.add(key)
     return kept
 
 
 def is_statistic(name: str) -> bool:
-    """Whether it is measured in training, as batch normalisation does. The server tells it the same way."""
+    """Return whether the tensor is a running statistic, as in batch normalisation. The coordinator uses this rule."""
     return name.endswith(("running_mean", "running_var"))
 
 
 class ModuleModel(Model):
-    """A module. What is frozen stays where it is, and so does all that the workload does not know."""
+    """A PyTorch module. Frozen tensors, and tensors that the workload does not have, are not sent."""
 
     target: torch.nn.Module
 
@@ -79,16 +79,16 @@ class ModuleModel(Model):
         return bare(self.target)
 
     def tensors(self) -> dict[str, torch.Tensor]:
-        """All that a workload can have of it, by the names there."""
+        """Return all tensors that a workload can contain, under the workload's names."""
         state = self.module.state_dict()
         return {plain_name(name): value for name, value in state.items() if isinstance(value, torch.Tensor)}
 
     def own_name(self, name: str) -> str:
-        """Of a tensor of a workload that was made by version 0.2.0."""
+        """Convert a tensor name from a workload that version 0.2.0 created."""
         return plain_name(name)
 
     def take(self, values: Mapping[str, torch.Tensor]) -> None:
-        """New values, by names of `tensors`."""
+        """Assign new values to tensors, keyed as in `tensors()`."""
         names = {plain_name(name): name for name in self.module.state_dict()}
         self.module.load_state_dict({names[name]: value for name, value in values.items()}, strict=False)
 
@@ -100,7 +100,7 @@ class ModuleModel(Model):
         self.take({name: torch.from_numpy(value) for name, value in values.items()})
         with torch.no_grad():
             for name, buffer in self.module.named_buffers():
-                # Server steps with momentum or noise can take a variance below zero.
+                # A server optimizer with momentum, or noise, can make a variance negative.
                 if name.endswith("running_var"):
                     buffer.clamp_(min=0)
 
@@ -111,45 +111,45 @@ class ModuleModel(Model):
         self.take(values)
         covered = {tensors[name].data_ptr() for name in {*values, *map(self.own_name, received)} & tensors.keys()}
         kept = self.kept()
-        left = [name for name in kept if tensors[name].numel() and tensors[name].data_ptr() not in covered]
-        if left:
+        missing = [name for name in kept if tensors[name].numel() and tensors[name].data_ptr() not in covered]
+        if missing:
             warnings.warn(
-                f"these tensors are not in the workload and keep their current values: {some(left)}", stacklevel=2
+                f"these tensors are not in the workload and keep their current values: {some(missing)}", stacklevel=2
             )
 
     def for_site(self, data: Any) -> Model:
         return type(self)(copy.deepcopy(self.target, {id(part): part for part in self.shared()}))
 
     def shared(self) -> list[torch.nn.Parameter]:
-        """What the sites of a simulation can have together, because none of them changes it."""
+        """Return the parameters that simulated sites can share, because no site changes them."""
         return []
 
     def warn_of_strangers(self, values: Mapping[str, Any], tensors: Mapping[str, torch.Tensor]) -> None:
-        """Weights that are trained here and that the workload does not know never leave."""
+        """Warn once about trainable parameters that the workload does not have, because they are never sent."""
         shared = {tensors[name].data_ptr() for name in values}
-        strangers = [
+        local_only = [
             plain_name(name)
             for name, parameter in self.module.named_parameters()
             if parameter.requires_grad and parameter.data_ptr() not in shared
         ]
-        if strangers and not self.warned:
+        if local_only and not self.warned:
             warnings.warn(
-                f"these parameters are not in the workload, so they are trained only locally: {some(strangers)}",
+                f"these parameters are not in the workload, so they are trained only locally: {some(local_only)}",
                 stacklevel=2,
             )
         self.warned = True
 
     def read(self, names: Iterable[str]) -> Arrays:
         tensors = self.tensors()
-        known = {name: tensors[self.own_name(name)] for name in names if self.own_name(name) in tensors}
-        return {name: tensor.detach().to("cpu", torch.float32).numpy() for name, tensor in known.items()}
+        selected = {name: tensors[self.own_name(name)] for name in names if self.own_name(name) in tensors}
+        return {name: tensor.detach().to("cpu", torch.float32).numpy() for name, tensor in selected.items()}
 
     def kept(self) -> dict[str, torch.Tensor]:
-        """What the file of a workload has."""
+        """Return the tensors that belong in a workload's file."""
         return self.tensors()
 
     def travels(self) -> set[str]:
-        """What changes in training: parameters with gradients, and statistics."""
+        """Return the names of the tensors that training changes: trainable parameters and running statistics."""
         parameters = self.module.named_parameters(remove_duplicate=False)
         frozen = {plain_name(name) for name, parameter in parameters if not parameter.requires_grad}
         return {
@@ -159,7 +159,7 @@ class ModuleModel(Model):
         }
 
     def metadata(self) -> dict[str, str]:
-        """What a folder with the model needs besides, so that its library can load it."""
+        """Return the metadata that the model's library needs to load it from an exported folder."""
         if not is_a(self.module, "transformers", "PreTrainedModel"):
             return {"format": "pt"}
         config = {**json.loads(self.module.config.to_json_string()), "architectures": [type(self.module).__name__]}
@@ -167,13 +167,13 @@ class ModuleModel(Model):
 
     def save(self, path: Path) -> list[str] | None:
         tensors = without_twins(self.kept())
-        travels = self.travels() & set(tensors)
-        if not travels:
+        trainable = self.travels() & set(tensors)
+        if not trainable:
             raise ModelError("the model has nothing to train: none of its parameters has requires_grad=True")
         metadata = {**self.metadata(), "order": json.dumps(list(tensors))}
         save_file({name: tensor.detach().cpu().contiguous() for name, tensor in tensors.items()}, path, metadata)
         floats = {name for name, tensor in tensors.items() if tensor.is_floating_point()}
-        return None if travels == floats else sorted(travels)
+        return None if trainable == floats else sorted(trainable)
 
     def measure(self, function: Callable[..., Any], *arguments: Any) -> Any:
         self.target.eval()
@@ -187,35 +187,35 @@ class ModuleModel(Model):
         for parameter in self.resting:
             parameter.requires_grad_(True)
         tensors = self.tensors()
-        places = {tensors[self.own_name(name)].data_ptr() for name in names}
-        self.resting = [p for p in self.target.parameters() if p.requires_grad and p.data_ptr() in places]
+        pointers = {tensors[self.own_name(name)].data_ptr() for name in names}
+        self.resting = [p for p in self.target.parameters() if p.requires_grad and p.data_ptr() in pointers]
         for parameter in self.resting:
             parameter.requires_grad_(False)
             parameter.grad = None
 
     def remember(self, corrections: Arrays) -> None:
         tensors = self.tensors()
-        added = {
+        by_pointer = {
             tensors[self.own_name(name)].data_ptr(): torch.from_numpy(value) for name, value in corrections.items()
         }
         self.received = [
-            (p, p.detach().clone(), added[p.data_ptr()].to(p) if p.data_ptr() in added else None)
+            (p, p.detach().clone(), by_pointer[p.data_ptr()].to(p) if p.data_ptr() in by_pointer else None)
             for p in self.target.parameters()
             if p.requires_grad
         ]
 
     def pull(self, mu: float) -> Any:
-        distance = 0.5 * mu * sum(((parameter - before) ** 2).sum() for parameter, before, _ in self.received)
+        distance = 0.5 * mu * sum(((parameter - start) ** 2).sum() for parameter, start, _ in self.received)
         return distance + sum((parameter * added).sum() for parameter, _, added in self.received if added is not None)
 
     @contextmanager
     def counting_steps(self) -> Iterator[list[int]]:
-        """Of any optimizer that has one of its parameters."""
-        own = {id(parameter) for parameter in self.target.parameters()}
+        """Count the steps of every optimizer that updates one of the module's parameters."""
+        ids = {id(parameter) for parameter in self.target.parameters()}
         steps: list[int] = []
 
         def count(optimizer: torch.optim.Optimizer) -> None:
-            if any(id(parameter) in own for group in optimizer.param_groups for parameter in group["params"]):
+            if any(id(parameter) in ids for group in optimizer.param_groups for parameter in group["params"]):
                 steps.append(1)
 
         step_counters.append(count)

@@ -1,4 +1,4 @@
-"""What a session asks an Island to do in a round."""
+"""The task that a session gives an Island in each round."""
 
 from __future__ import annotations
 
@@ -62,10 +62,10 @@ class Task(Aliased):
         self._report = report
         self._correction: Arrays = load_file(files["FED_CORRECTION"]) if "FED_CORRECTION" in files else {}
         self._has_term = self.trains and (self.config.get("proximal_mu", 0) > 0 or bool(self._correction))
-        # Whether train() has asked for that term, or for what it is made of.
+        # Whether train() has requested the proximal term or one of its inputs.
         self._heeds_term = False
         if self._has_term:
-            # Before the first step, whenever the first call comes.
+            # Save the weights before the first step, because train() may call proximal() only later.
             with contextlib.suppress(ModelError):
                 model.remember(self._correction)
 
@@ -103,7 +103,7 @@ class Task(Aliased):
         return self._correction
 
     def _check_term(self) -> None:
-        """After the training: without its term the algorithm is another one."""
+        """Warn if train() ignored the proximal term, because the session then runs a different algorithm."""
         if self._has_term and not self._heeds_term:
             warnings.warn(
                 "the session's algorithm needs a proximal term, but train() did not use it;"
@@ -139,12 +139,12 @@ class Task(Aliased):
 
 
 def number(value: Any) -> float:
-    """Of a tensor too, also one that has gradients."""
+    """Convert a number or a scalar tensor, even one that requires gradients, to a float."""
     return float(value.item() if hasattr(value, "item") else value)
 
 
 def number_of(name: object, value: Any, where: str) -> float:
-    """The same of a metric, whose name and place are said if it is none."""
+    """Convert a metric to a float, or raise an error that names the metric and the function that returned it."""
     try:
         return number(value)
     except (TypeError, ValueError, RuntimeError):
@@ -155,18 +155,18 @@ def number_of(name: object, value: Any, where: str) -> float:
 
 
 def numbers(metrics: object, function: Callable[..., Any], also_infinite: bool = False) -> dict[str, float]:
-    """What a function of the user has measured, as finite numbers by name. One alone is named like the function."""
+    """Convert a user function's result to finite metrics by name. A single number is named after the function."""
     where = getattr(function, "__name__", type(function).__name__)
     if metrics is None:
         return {}
     if not isinstance(metrics, Mapping):
         metrics = {where if where.isidentifier() else "score": metrics}
-    found: dict[str, float] = {}
+    values: dict[str, float] = {}
     for name, value in metrics.items():
-        found[str(name)] = number_of(name, value, where)
+        values[str(name)] = number_of(name, value, where)
     if also_infinite:
-        return found
-    # Some cannot be worked out on every data, such as an AUC of one class. That is no reason not to train.
-    for name in [name for name, value in found.items() if not math.isfinite(value)]:
-        warnings.warn(f'the metric "{name}" from {where}() is {found.pop(name)}, so it is not reported', stacklevel=2)
-    return found
+        return values
+    # Some metrics are undefined on some data, such as the AUC of a single class. That must not stop training.
+    for name in [name for name, value in values.items() if not math.isfinite(value)]:
+        warnings.warn(f'the metric "{name}" from {where}() is {values.pop(name)}, so it is not reported', stacklevel=2)
+    return values

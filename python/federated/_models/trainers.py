@@ -1,4 +1,4 @@
-"""A Hugging Face Trainer: model, data and metrics in one."""
+"""Wraps a Hugging Face Trainer, which combines a model, its data and its metrics."""
 
 from __future__ import annotations
 
@@ -18,14 +18,14 @@ from .copies import copied
 from .model import Arrays, Model
 from .task import Task
 
-# What Trainer.evaluate() says of itself rather than of the model.
+# The metrics of Trainer.evaluate() that describe its own speed rather than the model.
 CLOCKS = {"runtime", "samples_per_second", "steps_per_second", "model_preparation_time"}
-# What a session's config says where nobody has said anything.
+# The learning rate in a session's config if the user has not set one.
 DEFAULT_RATE = 0.01
 
 
 class Pull(TrainerCallback):
-    """The term of the task, as gradients: how losses add up over small steps is the business of the Trainer."""
+    """A callback that adds the proximal term's gradients, because the Trainer controls how losses are accumulated."""
 
     def __init__(self, task: Task) -> None:
         self.task = task
@@ -35,7 +35,7 @@ class Pull(TrainerCallback):
 
 
 class TrainerModel(Model):
-    """Its model travels. It trains as it does alone, for as many epochs as the session asks for."""
+    """A Trainer whose model is federated. It runs its usual loop for the session's number of local epochs."""
 
     def __init__(self, trainer: Any) -> None:
         self.target = trainer
@@ -80,10 +80,10 @@ class TrainerModel(Model):
 
     def train_epochs(self, trainer: Any, task: Task) -> dict[str, float]:
         if not self.has_own_optimizer:
-            # Those of the round before would go on with its moments and an ended schedule.
+            # The previous round's optimizer and scheduler would continue with old moments and a finished schedule.
             trainer.optimizer = trainer.lr_scheduler = None
             is_default = math.isclose(task.learning_rate, scheduled_default(task))
-            # It follows the session's schedule, too.
+            # Scale instead of replacing, so that the Trainer's own rate also follows the session's schedule.
             scale = self.own_rate / DEFAULT_RATE if is_default else 1
             trainer.args.learning_rate = task.learning_rate * scale
         trainer.args.num_train_epochs = task.local_epochs
@@ -102,7 +102,7 @@ class TrainerModel(Model):
         return {"loss": loss, "learning_rate": self.rate_used()}
 
     def rate_used(self) -> float:
-        """The greatest before any schedule: what the session's rate is compared with."""
+        """Return the largest learning rate before scheduling, which is compared with the session's rate."""
         groups = self.target.optimizer.param_groups
         return max(float(group.get("initial_lr", group["lr"])) for group in groups)
 
@@ -112,18 +112,18 @@ class TrainerModel(Model):
 
 
 def scheduled_default(task: Task) -> float:
-    """The rate of this round if the session has the default. The server's federated.scheduled_rate() sets it."""
+    """Return this round's learning rate if the session uses the default, as federated.scheduled_rate() computes it."""
     warmup: int = task.config.get("warmup_rounds", 0)
     if task.round <= warmup:
         return DEFAULT_RATE * task.round / (warmup + 1)
     progress = (task.round - warmup - 1) / max(1, task.total_rounds - warmup)
-    left = {"linear": 1 - progress, "cosine": (1 + math.cos(math.pi * progress)) / 2}
-    least = task.config.get("min_learning_rate", 0)
-    return float(least + (DEFAULT_RATE - least) * left.get(task.config.get("learning_rate_schedule", ""), 1))
+    factors = {"linear": 1 - progress, "cosine": (1 + math.cos(math.pi * progress)) / 2}
+    minimum = task.config.get("min_learning_rate", 0)
+    return float(minimum + (DEFAULT_RATE - minimum) * factors.get(task.config.get("learning_rate_schedule", ""), 1))
 
 
 def samples_of(trainer: Any) -> int | None:
-    """How many it trains on in a round. Streamed data have no length, and end with max_steps."""
+    """Return the number of samples trained on per round. A streaming dataset has no length, and ends at max_steps."""
     if trainer.train_dataset is None:
         return None
     if isinstance(trainer.train_dataset, Sized):
