@@ -1,1 +1,1 @@
-"""A finished model elsewhere: in the forms of other programs, with a card, and answering."""
+"""Uses of a trained model outside the federation: export formats, model cards and prediction."""

@@ -1,4 +1,4 @@
-"""Has a model answer: a language model with text, one that sorts texts with a label."""
+"""Runs a model on texts: a language model generates text, and a classifier returns a label."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from .ollama import stop_text
 
 
 class Answerer:
-    """A model of transformers with its tokenizer."""
+    """A transformers model with its tokenizer."""
 
     def __init__(self, net: Any, tokenizer: Any) -> None:
         import torch
@@ -22,11 +22,11 @@ class Answerer:
         self.tokenizer = tokenizer
 
     def answers(self, questions: Sequence[str], longest: int) -> Iterator[str]:
-        """One for each, with at most so many tokens."""
-        speak = self.label if not self.net.can_generate() else self.chat if self.tokenizer.chat_template else self.go_on
+        """Yield an answer to each question, with at most `longest` new tokens."""
+        run = self.label if not self.net.can_generate() else self.chat if self.tokenizer.chat_template else self.go_on
         with self.torch.no_grad():
             for question in questions:
-                yield speak(question, longest)
+                yield run(question, longest)
 
     def label(self, text: str, longest: int) -> str:
         tokens = self.tokenizer(text, return_tensors="pt", truncation=True).to(self.device)
@@ -35,17 +35,17 @@ class Answerer:
     def chat(self, question: str, longest: int) -> str:
         text = render(self.tokenizer, [{"role": "user", "content": question}], True)
         stops = stop_ids(self.tokenizer, self.net.generation_config.eos_token_id)
-        found = self.written(self.tokenizer(text, return_tensors="pt", add_special_tokens=False), longest, stops)
+        answer = self.written(self.tokenizer(text, return_tensors="pt", add_special_tokens=False), longest, stops)
         end = stop_text(self.tokenizer)
-        return found.partition(end)[0].strip() if end else found
+        return answer.partition(end)[0].strip() if end else answer
 
     def go_on(self, text: str, longest: int) -> str:
         return self.written(self.tokenizer(text, return_tensors="pt"), longest)
 
     def written(self, tokens: Any, longest: int, stops: Sequence[int] = ()) -> str:
-        """The likeliest words, so that two versions can be compared."""
-        asked = tokens["input_ids"].shape[1] if not self.net.config.is_encoder_decoder else 0
+        """Generate text greedily, so that the output of two model versions can be compared."""
+        prompt_length = tokens["input_ids"].shape[1] if not self.net.config.is_encoder_decoder else 0
         tokens.pop("token_type_ids", None)
-        ends = {"eos_token_id": list(stops)} if stops else {}
-        found = self.net.generate(**tokens.to(self.device), max_new_tokens=longest, do_sample=False, **ends)
-        return str(self.tokenizer.decode(found[0, asked:], skip_special_tokens=True)).strip()
+        stop_options = {"eos_token_id": list(stops)} if stops else {}
+        output = self.net.generate(**tokens.to(self.device), max_new_tokens=longest, do_sample=False, **stop_options)
+        return str(self.tokenizer.decode(output[0, prompt_length:], skip_special_tokens=True)).strip()

@@ -1,4 +1,4 @@
-"""The card of a model in a folder: what hubs of models read, the server's text, and how to load the folder."""
+"""Writes the model card of an export: metadata for model hubs, the coordinator's text, and loading instructions."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from typing import Any
 from .forms import CLASSES
 from .predictor import RECIPE
 
-# What a model is for, by the end of its class's name or the task of an adapter.
+# The pipeline tag for each suffix of a model's class name, and for each task type of an adapter.
 PIPELINES = {
     "CausalLM": "text-generation",
     "CAUSAL_LM": "text-generation",
@@ -24,33 +24,33 @@ PIPELINES = {
 }
 
 
-# What trains, by the names of its modules.
+# The module names of the training libraries whose versions are recorded.
 LIBRARIES = ("torch", "transformers", "peft", "trl", "flwr", "numpy")
 
 
 def libraries() -> dict[str, str]:
-    """The versions of those that this program uses."""
-    found = {name: getattr(sys.modules.get(name), "__version__", None) for name in LIBRARIES}
-    return {name: str(version) for name, version in found.items() if version is not None}
+    """Return the versions of the training libraries that this process has imported."""
+    versions = {name: getattr(sys.modules.get(name), "__version__", None) for name in LIBRARIES}
+    return {name: str(version) for name, version in versions.items() if version is not None}
 
 
 def about_base(folder: Path, base: Mapping[str, Any]) -> dict[str, Any]:
-    """What the header says of the model that was tuned."""
+    """Return the card's metadata about the base model."""
     name, revision, link = base.get("name") or "", base.get("revision"), base.get("license_link") or ""
-    found = {key: base[key] for key in ("license", "license_name", "language") if base.get(key)}
-    # A folder of this machine is nobody else's business.
-    is_known = re.fullmatch(r"[\w.-]+(/[\w.-]+)?", name) and ("/" in name or revision) and not Path(name).exists()
-    if is_known:
-        found["base_model"] = name
+    metadata = {key: base[key] for key in ("license", "license_name", "language") if base.get(key)}
+    # Name only a base from the Hub, because a local path is private.
+    is_on_hub = re.fullmatch(r"[\w.-]+(/[\w.-]+)?", name) and ("/" in name or revision) and not Path(name).exists()
+    if is_on_hub:
+        metadata["base_model"] = name
     if link and ("://" in link or (folder / link).is_file()):
-        found["license_link"] = link
-    elif link and is_known:
-        found["license_link"] = f"https://huggingface.co/{name}/blob/{revision or 'main'}/{link}"
-    return found
+        metadata["license_link"] = link
+    elif link and is_on_hub:
+        metadata["license_link"] = f"https://huggingface.co/{name}/blob/{revision or 'main'}/{link}"
+    return metadata
 
 
 def about_folder(folder: Path) -> tuple[str, str, str]:
-    """The library that loads it, what the model is for, and the class. Nothing for other files."""
+    """Return the library, task and class name for loading the folder, or empty strings for other files."""
     if (folder / "adapter_config.json").exists():
         kind = json.loads((folder / "adapter_config.json").read_text()).get("task_type") or ""
         return "peft", kind, CLASSES.get(kind, "AutoModel").replace("AutoModel", "AutoPeftModel")
@@ -61,7 +61,7 @@ def about_folder(folder: Path) -> tuple[str, str, str]:
 
 
 def card_of(folder: Path, text: str, statement: Mapping[str, Any]) -> str:
-    """`text` and `statement` are the server's. The statement may also have `libraries`, which trained the model."""
+    """Build a card from the coordinator's `text` and provenance (`statement`), which may list training `libraries`."""
     library, kind, name = about_folder(folder)
     header = {"tags": ["federated-learning"], **about_base(folder, statement.get("base") or {})}
     if library:

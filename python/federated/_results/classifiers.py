@@ -1,4 +1,4 @@
-"""A trained classifier of the recipe `text` or `image` as a model of transformers, or as an adapter of PEFT."""
+"""Exports a trained classifier of the recipe `text` or `image` as a transformers model or a PEFT adapter."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from ..errors import FederatedError
 
 
 def open_network(source: Path, base: Base, trained: bool = True) -> tuple[Any, Any]:
-    """The recipe, and its network with the weights of a workload's file in the folder `source`."""
+    """Return the recipe and its network, with the weights of the workload's file in the folder `source`."""
     from ..recipes import recipe_of
 
     recipe: Any = recipe_of(base.training)
@@ -24,7 +24,7 @@ def open_network(source: Path, base: Base, trained: bool = True) -> tuple[Any, A
 
 
 def open_classifier(source: Path, base: Base, trained: bool = True) -> tuple[Any, Any]:
-    """The model and its tokenizer or image processor."""
+    """Return the model and its tokenizer or image processor."""
     recipe, net = open_network(source, base, trained)
     return net.as_classifier(), recipe.preprocessor
 
@@ -36,34 +36,34 @@ def write_classifier(source: Path, folder: Path, base: Base) -> None:
 
 
 def write_companions(preprocessor: Any, folder: Path, base: Base) -> None:
-    """Not the base's own tokenizer files, which know neither the padding nor the length that were trained."""
+    """Save the preprocessor and licenses. The base's tokenizer files lack the padding and length used in training."""
     preprocessor.save_pretrained(folder)
     for path in (*base.folder.glob("LICENSE*"), *base.folder.glob("NOTICE*")):
         shutil.copy(path, folder)
 
 
 def write_classifier_adapter(source: Path, folder: Path, base: Base) -> None:
-    """LoRA, which is zero for a frozen encoder, and every layer that differs from the base's."""
+    """Write the LoRA weights, which are zero for a frozen encoder, and every layer that differs from the base's."""
     from peft import get_peft_model
 
     recipe, net = open_network(source, base)
-    own, is_text = net.encoder.config, base.training["recipe"] == "text"
+    cfg, is_text = net.encoder.config, base.training["recipe"] == "text"
     if not net.base_layers:
-        raise FederatedError(f'a {own.model_type} model has no layers for an adapter; export it in the format "merged"')
+        raise FederatedError(f'a {cfg.model_type} model has no layers for an adapter; export it in the format "merged"')
     count = recipe.base_config.num_hidden_layers if is_text else 0
-    adds_layer = is_text and own.num_hidden_layers > count
-    # PEFT can add a layer to BERT alone, and cannot change a config.
-    if (adds_layer and own.model_type != "bert") or hasattr(own, "classifier_pooling"):
+    adds_layer = is_text and cfg.num_hidden_layers > count
+    # PEFT can add a layer only to BERT, and cannot change a config.
+    if (adds_layer and cfg.model_type != "bert") or hasattr(cfg, "classifier_pooling"):
         raise FederatedError(
-            f'an adapter cannot change the pooling of a {own.model_type} model; export it in the format "merged"'
+            f'an adapter cannot change the pooling of a {cfg.model_type} model; export it in the format "merged"'
         )
-    factors = {name.removeprefix("encoder."): value for name, value in net.state_dict().items() if ".lora_" in name}
+    factors = {key.removeprefix("encoder."): value for key, value in net.state_dict().items() if ".lora_" in key}
     classifier = net.as_classifier(with_adapter=False)
     # PEFT has no task type for image classification.
     task = "SEQ_CLS" if is_text else None
     config = net.lora_config(recipe.given["rank"] or 1, modules_to_save=net.added_modules, task_type=task)
     adapter = get_peft_model(classifier, config)
-    adapter.load_state_dict({name.replace(".weight", ".default.weight"): one for name, one in factors.items()}, False)
+    adapter.load_state_dict({key.replace(".weight", ".default.weight"): value for key, value in factors.items()}, False)
     config = adapter.peft_config["default"]
     config.layer_replication = [(0, count), (count - 1, count)] if adds_layer else None
     config.base_model_name_or_path, config.revision = base.place, base.revision

@@ -1,4 +1,4 @@
-"""A trained model as other programs take it: as an adapter for its base, merged with it, or for Ollama."""
+"""The export formats of a trained model: an adapter for its base, a merged model, or a model for Ollama."""
 
 from __future__ import annotations
 
@@ -20,12 +20,12 @@ from .classifiers import open_classifier, write_classifier, write_classifier_ada
 from .ollama import write_modelfile
 
 ADAPTER, CONFIG = "adapter_config.json", "config.json"
-# What makes text of a model's numbers, how it writes best, and what has to go with a copy.
+# The base's files that an export includes: the tokenizer, the generation settings and the license.
 COMPANIONS = (
     "tokenizer*", "special_tokens_map.json", "added_tokens.json", "vocab.*", "merges.txt", "*.model",
     "chat_template.*", "generation_config.json", "LICENSE*", "NOTICE*",
 )  # fmt: skip
-# The class of transformers for each task of an adapter.
+# The transformers class for each task type of an adapter.
 CLASSES = {
     "CAUSAL_LM": "AutoModelForCausalLM",
     "SEQ_2_SEQ_LM": "AutoModelForSeq2SeqLM",
@@ -37,19 +37,19 @@ CLASSES = {
 
 
 def unpack(folder: Path) -> None:
-    """Has a folder with a workload's file, model.safetensors, and makes of it what PEFT or transformers load."""
+    """Convert a folder with a workload's model.safetensors, in place, to one that PEFT or transformers can load."""
     model = folder / "model.safetensors"
     with safe_open(model, "np") as file:
-        facts = file.metadata() or {}
-    if "adapter_config" in facts:
+        metadata = file.metadata() or {}
+    if "adapter_config" in metadata:
         model.rename(folder / "adapter_model.safetensors")
-        (folder / ADAPTER).write_text(facts["adapter_config"])
-    elif "transformers_config" in facts:
-        (folder / CONFIG).write_text(facts["transformers_config"])
+        (folder / ADAPTER).write_text(metadata["adapter_config"])
+    elif "transformers_config" in metadata:
+        (folder / CONFIG).write_text(metadata["transformers_config"])
 
 
 def write_adapter(source: Path, folder: Path, base: Base) -> None:
-    """From a folder of unpack(). For PEFT, and for whatever loads adapters beside the base."""
+    """Export a folder from unpack() as an adapter, for PEFT and other programs that load one with its base."""
     if base.has_head:
         return write_classifier_adapter(source, folder, base)
     if not (source / ADAPTER).exists():
@@ -63,8 +63,8 @@ def write_adapter(source: Path, folder: Path, base: Base) -> None:
 
 
 def write_merged(source: Path, folder: Path, base: Base) -> None:
-    """One model that needs nothing else, in the type of its base."""
-    place = base.folder
+    """Export a self-contained model in the dtype of its base."""
+    base_folder = base.folder
     folder.mkdir(parents=True, exist_ok=True)
     if base.has_head:
         return write_classifier(source, folder, base)
@@ -75,12 +75,12 @@ def write_merged(source: Path, folder: Path, base: Base) -> None:
             shutil.copy(source / name, folder)
     copy_companions(base, folder)
     put_template_inside(folder)
-    config = {**json.loads((place / CONFIG).read_text()), **json.loads((folder / CONFIG).read_text())}
+    config = {**json.loads((base_folder / CONFIG).read_text()), **json.loads((folder / CONFIG).read_text())}
     (folder / CONFIG).write_text(json.dumps(with_older_names(config), indent=2))
 
 
 def write_ollama(source: Path, folder: Path, base: Base) -> None:
-    """The merged model, and what Ollama has to know of it."""
+    """Export the merged model with a Modelfile for Ollama."""
     if base.has_head:
         raise FederatedError('Ollama cannot run a classifier; export it in the format "merged"')
     write_merged(source, folder, base)
@@ -95,22 +95,22 @@ FORMS: dict[str, Callable[[Path, Path, Base], None]] = {
 
 
 def open_model(source: Path, base: Base, trained: bool = True) -> tuple[Any, Any]:
-    """What write_merged() writes, as a model and its tokenizer; or the base alone."""
+    """Return the model that write_merged() would write, or only the base if not `trained`, and its tokenizer."""
     import transformers
 
     if base.has_head:
         return open_classifier(source, base, trained)
-    place = base.folder
-    tokenizer = load_tokenizer(place)
+    base_folder = base.folder
+    tokenizer = load_tokenizer(base_folder)
     tokenizer.chat_template = template_of(base, tokenizer)
     if (source / ADAPTER).exists():
         return (merge(source, base) if trained else load_base(source, base)), tokenizer
     (kind, *_) = json.loads((source / CONFIG).read_text())["architectures"]
-    return from_files(getattr(transformers, kind), source if trained else place, dtype="auto"), tokenizer
+    return from_files(getattr(transformers, kind), source if trained else base_folder, dtype="auto"), tokenizer
 
 
 def open_folder(folder: Path) -> tuple[Any, Any]:
-    """One that write_merged() has written."""
+    """Load the model and preprocessor from a folder that write_merged() wrote."""
     import transformers
 
     quiet()
@@ -122,7 +122,7 @@ def open_folder(folder: Path) -> tuple[Any, Any]:
 
 
 def load_base(adapter: Path, base: Base) -> Any:
-    """The model below an adapter, with as many classes and tokens as the adapter was trained for."""
+    """Load an adapter's base model, with the number of classes and tokens that the adapter was trained for."""
     import transformers
 
     quiet()
@@ -135,16 +135,16 @@ def load_base(adapter: Path, base: Base) -> Any:
         classes["id2label"] = dict(enumerate(base.labels or (f"LABEL_{number}" for number in range(heads[-1]))))
         classes["ignore_mismatched_sizes"] = True
     net = load(getattr(transformers, CLASSES.get(config.get("task_type"), kind)), base.folder, dtype="auto", **classes)
-    words = [shape[0] for name, shape in shapes.items() if name.endswith(("embed_tokens.weight", "wte.weight"))]
-    if words and words[0] != net.get_input_embeddings().weight.shape[0]:
-        net.resize_token_embeddings(words[0])
+    vocab_sizes = [shape[0] for name, shape in shapes.items() if name.endswith(("embed_tokens.weight", "wte.weight"))]
+    if vocab_sizes and vocab_sizes[0] != net.get_input_embeddings().weight.shape[0]:
+        net.resize_token_embeddings(vocab_sizes[0])
     return net
 
 
 def merge(adapter: Path, base: Base) -> Any:
-    """Base and adapter as one. Sums are made in float32, so that small changes are rounded once."""
+    """Merge the adapter into its base. Add in float32, so that small changes are rounded only once."""
     config = json.loads((adapter / ADAPTER).read_text())
-    # The workload's creator wrote this config, and sites merge without being asked.
+    # This config is untrusted: the workload's creator wrote it, and sites merge without being asked.
     if config.get("megatron_config") or config.get("peft_type") == "XLORA":
         raise FederatedError(
             "refusing to load the adapter: its config would make PEFT import a module or load other adapters"
@@ -153,19 +153,19 @@ def merge(adapter: Path, base: Base) -> Any:
     import peft
 
     net = load_base(adapter, base)
-    own = net.dtype
+    dtype = net.dtype
     net = peft.PeftModel.from_pretrained(net.float(), adapter)
     if not hasattr(net, "merge_and_unload"):
         kind = net.peft_config["default"].peft_type
         raise FederatedError(
             f'an adapter of type {kind} cannot be merged into its base model; export it in the format "peft"'
         )
-    return net.merge_and_unload().to(own)
+    return net.merge_and_unload().to(dtype)
 
 
 def shapes_of(path: Path) -> dict[str, list[int]]:
     with safe_open(path, "np") as file:
-        return {name: file.get_slice(name).get_shape() for name in file.keys()}  # noqa: SIM118 - it is no dict
+        return {name: file.get_slice(name).get_shape() for name in file.keys()}  # noqa: SIM118 - not a dict
 
 
 def copy_companions(base: Base, folder: Path) -> None:
@@ -179,14 +179,14 @@ def copy_companions(base: Base, folder: Path) -> None:
 
 
 def template_of(base: Base, tokenizer: Any) -> Any:
-    """The chat template that the model was trained with."""
+    """Return the chat template that the model was trained with."""
     if base.training.get("recipe") == "chat" and base.training.get("recipe_revision", 1) > 1:
         return workload_template(tokenizer, base.training.get("options", {}).get("reasoning", False))
     return tokenizer.chat_template or base.template
 
 
 def write_chat_settings(base: Base, folder: Path) -> None:
-    """The template of the training, and generation settings that stop where it ends an answer."""
+    """Write the chat template used in training, and generation settings that stop where it ends an answer."""
     from jinja2 import TemplateError
 
     tokenizer = load_tokenizer(base.folder)
@@ -195,27 +195,27 @@ def write_chat_settings(base: Base, folder: Path) -> None:
         (folder / "chat_template.jinja").write_text(template, "utf-8")
     path = folder / "generation_config.json"
     settings = json.loads(path.read_text()) if path.exists() else {}
-    known = settings.get("eos_token_id", json.loads((base.folder / CONFIG).read_text()).get("eos_token_id"))
-    # The template of a base that no recipe has verified may take only images, for example.
+    eos_ids = settings.get("eos_token_id", json.loads((base.folder / CONFIG).read_text()).get("eos_token_id"))
+    # If no recipe has verified the base, its template may fail, for example because it accepts only images.
     with suppress(TemplateError, TypeError):
-        path.write_text(json.dumps({**settings, "eos_token_id": stop_ids(tokenizer, known)}, indent=2))
+        path.write_text(json.dumps({**settings, "eos_token_id": stop_ids(tokenizer, eos_ids)}, indent=2))
 
 
 def put_template_inside(folder: Path) -> None:
-    """Ollama reads a chat template in tokenizer_config.json alone; without one every answer is empty."""
+    """Copy the chat template into tokenizer_config.json. Ollama reads it only there, or else answers are empty."""
     template, settings = folder / "chat_template.jinja", folder / "tokenizer_config.json"
     if template.exists() and settings.exists():
-        found = {**json.loads(settings.read_text()), "chat_template": template.read_text()}
-        settings.write_text(json.dumps(found, indent=2, ensure_ascii=False))
+        config = {**json.loads(settings.read_text()), "chat_template": template.read_text()}
+        settings.write_text(json.dumps(config, indent=2, ensure_ascii=False))
 
 
 def with_older_names(config: dict[str, Any]) -> dict[str, Any]:
-    """Where transformers 5 writes `rope_parameters`, other programs read what stood there before."""
+    """Add the older RoPE keys that other programs read, which transformers 5 replaces with `rope_parameters`."""
     rope = config.get("rope_parameters") or {}
-    # Of models whose layers differ.
-    near = rope.get("sliding_attention") or {}
+    # Some models have separate parameters for sliding-window and full attention layers.
+    sliding = rope.get("sliding_attention") or {}
     rope = rope.get("full_attention") or rope
-    found = {"rope_theta": rope.get("rope_theta"), "rope_local_base_freq": near.get("rope_theta")}
+    legacy = {"rope_theta": rope.get("rope_theta"), "rope_local_base_freq": sliding.get("rope_theta")}
     if rope.get("rope_type", "default") != "default":
-        found["rope_scaling"] = {name: value for name, value in rope.items() if name != "rope_theta"}
-    return {**config, **{name: value for name, value in found.items() if value is not None}}
+        legacy["rope_scaling"] = {name: value for name, value in rope.items() if name != "rope_theta"}
+    return {**config, **{name: value for name, value in legacy.items() if value is not None}}

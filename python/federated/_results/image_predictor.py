@@ -1,4 +1,4 @@
-"""A trained model of the recipe `image`, ready to predict without a coordinator."""
+"""Predicts with a trained model of the recipe `image`, without a coordinator."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ BATCH_SIZE = 8
 
 
 class ImagePredictor(ClassifierPredictor):
-    """Classifies images. `net` and `processor` are those of transformers."""
+    """Classifies images. `net` is a transformers model, and `processor` is its image processor."""
 
     def __init__(self, training: Mapping[str, Any], net: Any, processor: Any) -> None:
         super().__init__(training, net)
@@ -25,11 +25,11 @@ class ImagePredictor(ClassifierPredictor):
         return images_to_classify(path, answers)
 
     def _records(self, rows: Any) -> list[Any]:
-        """A list may also have plain paths."""
+        """Convert the rows to records, also accepting plain paths."""
         return [row if isinstance(row, Mapping) else {"path": row} for row in super()._records(rows)]
 
     def _identifiers(self, sheet: Sheet) -> dict[int, dict[str, Any]]:
-        """The caller does not know the order of a folder's files."""
+        """Return each row's path, because the caller does not know the order of a folder's files."""
         column = sheet.found.get("path", "path")
         return {line: {"path": row.get(column)} for line, row in (*sheet.rows, *(row for row, _ in sheet.rejected))}
 
@@ -51,4 +51,4 @@ class ImagePredictor(ClassifierPredictor):
         images = sheet if isinstance(sheet, ImageSheet) else of_table(sheet, Path())
         if not images.digest:
             scan(images, Cache(None, "files"))
-        return self._classify_all(images.pictures, {row.line: why for row, why in images.rejected}, threshold)
+        return self._classify_all(images.pictures, {row.line: reason for row, reason in images.rejected}, threshold)

@@ -1,4 +1,4 @@
-"""Puts models into this machine's Ollama, and tells it their chat template: it does not read those in Jinja."""
+"""Installs models in the local Ollama, and translates their chat templates because it does not read Jinja."""
 
 from __future__ import annotations
 
@@ -16,54 +16,54 @@ from .._bases import load_tokenizer
 from .._bases.chat_template import ANSWER, EXCHANGE, OTHER, QUESTION, end_token, render, takes_system
 from ..errors import FederatedError
 
-# Stands for the text of a later question.
+# A placeholder for the text of a follow-up question.
 FOLLOW_UP = "\ue003"
 SYSTEM = {"role": "system", "content": OTHER}
 TWO_QUESTIONS = (*EXCHANGE, {"role": "user", "content": FOLLOW_UP})
-# The weights as llama.cpp and Ollama have them.
+# The weights file in the format of llama.cpp and Ollama.
 GGUF = "model.gguf"
 
 
 def model_name(workload: str) -> str:
-    """As Ollama takes it, for a command line too. A name has at most 80 characters, with what model_names() adds."""
+    """Return a name that is valid in Ollama and in a shell. With model_names()' suffix, it fits in 80 characters."""
     return re.sub(r"[^a-z0-9._-]+", "-", workload.lower())[:70].strip("-._") or "model"
 
 
 def model_names(workload: str) -> Iterator[str]:
-    """Those that its model may have, the best first."""
+    """Yield the candidate names for a workload's model, in order of preference."""
     yield model_name(workload)
     yield from (f"{model_name(workload)}-{number}" for number in count(2))
 
 
 def into_ollama(folder: Path, workload: str, made: Sequence[str] | None) -> list[str]:
-    """Name and id of the new model. `made` is what this has returned before: a model that is another's stays."""
+    """Create the model and return its name and ID. Replace only the model in `made`, this function's last result."""
     write_modelfile(folder)
-    there = models()
-    if made is not None and there.get(made[0], made[1]) == made[1]:
+    installed = models()
+    if made is not None and installed.get(made[0], made[1]) == made[1]:
         name = made[0]
     else:
-        name = next(name for name in model_names(workload) if name not in there)
+        name = next(name for name in model_names(workload) if name not in installed)
     said("ollama", "create", name, "-f", folder / "Modelfile")
     return [name, models()[name]]
 
 
 def models() -> dict[str, str]:
-    """An id for each model's content, by its name, in which case does not count."""
+    """Return the content ID of each installed model by its lowercase name, because Ollama ignores case."""
     lines = [line.split() for line in said("ollama", "list").splitlines()[1:]]
     return {line[0].lower().removesuffix(":latest"): line[1] for line in lines}
 
 
 def said(*command: str | Path) -> str:
-    """By a program that succeeded."""
-    done = subprocess.run(command, capture_output=True, text=True)
-    if done.returncode != 0:
-        reason = (done.stderr.strip().splitlines() or [f"exit status {done.returncode}"])[-1]
+    """Run a program and return its standard output. Raise FederatedError if it fails."""
+    process = subprocess.run(command, capture_output=True, text=True)
+    if process.returncode != 0:
+        reason = (process.stderr.strip().splitlines() or [f"exit status {process.returncode}"])[-1]
         raise FederatedError(reason.removeprefix("Error: "))
-    return done.stdout
+    return process.stdout
 
 
 def write_modelfile(folder: Path) -> None:
-    """For a folder with the merged model."""
+    """Write the Modelfile into a folder that contains a merged model."""
     tokenizer = load_tokenizer(folder)
     lines = []
     if tokenizer.chat_template:
@@ -76,18 +76,18 @@ def write_modelfile(folder: Path) -> None:
 
 
 def sampling(folder: Path) -> list[str]:
-    """The settings of transformers for this model. Ollama's own would sample, and penalise repeated words."""
+    """Return the model's generation settings as PARAMETER lines. Ollama's defaults sample and penalise repetition."""
     path = folder / "generation_config.json"
-    known = json.loads(path.read_text()) if path.exists() else {}
-    settings = {"repeat_penalty": known.get("repetition_penalty") or 1, "temperature": 0}
-    if known.get("do_sample"):
+    config = json.loads(path.read_text()) if path.exists() else {}
+    settings = {"repeat_penalty": config.get("repetition_penalty") or 1, "temperature": 0}
+    if config.get("do_sample"):
         defaults = {"temperature": 1, "top_k": 50, "top_p": 1}
-        settings |= {name: value if known.get(name) is None else known[name] for name, value in defaults.items()}
+        settings |= {name: value if config.get(name) is None else config[name] for name, value in defaults.items()}
     return [f"PARAMETER {name} {value}" for name, value in settings.items()]
 
 
 def declare_bos(folder: Path, tokenizer: Any) -> None:
-    """Has Ollama add a BOS token exactly if the template begins with one, whatever the tokenizer does with texts."""
+    """Make Ollama add a BOS token only if the template begins with one, regardless of the tokenizer's default."""
     path = folder / "tokenizer_config.json"
     has_bos = bool(tokenizer.bos_token) and render(tokenizer, EXCHANGE[:1], True).startswith(tokenizer.bos_token)
     settings = {**json.loads(path.read_text()), "add_bos_token": has_bos}
@@ -95,28 +95,28 @@ def declare_bos(folder: Path, tokenizer: Any) -> None:
 
 
 def weights(folder: Path) -> str:
-    """Older versions convert a folder by themselves, newer ones on some machines alone. llama.cpp does it for all."""
-    place = os.environ.get("FEDERATED_LLAMA_CPP")
-    if not place:
+    """Return the FROM path, after converting with llama.cpp if set up. Newer Ollamas convert only on some machines."""
+    llama_cpp = os.environ.get("FEDERATED_LLAMA_CPP")
+    if not llama_cpp:
         return "."
-    said(sys.executable, Path(place, "convert_hf_to_gguf.py"), folder, "--outfile", folder / GGUF)
+    said(sys.executable, Path(llama_cpp, "convert_hf_to_gguf.py"), folder, "--outfile", folder / GGUF)
     return f"./{GGUF}"
 
 
 def between(tokenizer: Any, *messages: dict[str, str]) -> list[str]:
-    """What the model sees before, between and after messages, when it is to answer. Ollama adds the BOS token."""
+    """Return the prompt's text before, between and after the messages, without the BOS token, which Ollama adds."""
     text = render(tokenizer, messages, True).removeprefix(tokenizer.bos_token or "")
     return re.split(f"[{QUESTION}{ANSWER}{OTHER}{FOLLOW_UP}]", text)
 
 
 def stop_text(tokenizer: Any) -> str:
-    """The template's end token. Without one, the text with which the next turn begins."""
+    """Return the template's end token, or else the text that begins the next turn."""
     after = render(tokenizer, TWO_QUESTIONS, True).partition(ANSWER)[2].partition(FOLLOW_UP)[0]
     return end_token(tokenizer) or after.strip().partition("\n")[0]
 
 
 def own_instructions(tokenizer: Any) -> str:
-    """What a chat template says to the model where the user gives no system message."""
+    """Return the default system message that the chat template inserts if the user gives none."""
     if not takes_system(tokenizer):
         return ""
     before, after, *_ = between(tokenizer, SYSTEM, EXCHANGE[0])
@@ -125,7 +125,7 @@ def own_instructions(tokenizer: Any) -> str:
 
 
 def template(tokenizer: Any) -> str:
-    """The chat template in Go's language. Earlier answers may begin differently from the one that is asked for."""
+    """Translate the chat template to a Go template. Earlier answers may begin differently from the requested one."""
     begin, *_, prompt = between(tokenizer, EXCHANGE[0])
     parts = between(tokenizer, *TWO_QUESTIONS)
     # A template may drop earlier turns.

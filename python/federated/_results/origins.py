@@ -1,4 +1,4 @@
-"""Which version a file was made from: its metadata say so, whatever form the model has."""
+"""Reads and writes the metadata that identify the model version of an export, in any export format."""
 
 from __future__ import annotations
 
@@ -11,10 +11,10 @@ from safetensors import SafetensorError, safe_open
 
 from ..errors import FederatedError
 
-# The server writes these and more into each file that it exports.
+# The coordinator writes these keys, among others, into each file that it exports.
 FACTS = ("workload", "version", "digest")
 PREFIX = "federated."
-# Of a folder with a model. Libraries load those that are there, also of an earlier export in another form.
+# The files of an exported model. Libraries load any that exist, even from an earlier export in another format.
 MODEL_FILES = (
     "*.safetensors",
     "*.safetensors.index.json",
@@ -27,40 +27,40 @@ MODEL_FILES = (
 
 
 def files_of(path: Path) -> Iterator[Path]:
-    """A file, or those with the weights of a folder."""
+    """Return the file itself, or the weight files of a folder."""
     if not path.exists():
         raise FederatedError(f'there is no file or folder "{path}"')
     return path.glob("*.safetensors") if path.is_dir() else iter([path])
 
 
 def origin_of(path: Path) -> dict[str, str]:
-    """As a file or a folder has it; nothing if it does not say."""
+    """Return the workload, version and digest that a file or folder records, or {} if it records none."""
     for file in files_of(path):
         try:
             with safe_open(file, "np") as weights:
-                found = weights.metadata() or {}
+                metadata = weights.metadata() or {}
         except SafetensorError as error:
             raise FederatedError(f'"{file}" is not a safetensors file: {error}') from None
-        if PREFIX + "digest" in found:
-            return {name: found.get(PREFIX + name, "") for name in FACTS}
+        if PREFIX + "digest" in metadata:
+            return {name: metadata.get(PREFIX + name, "") for name in FACTS}
     return {}
 
 
 def write_origin(folder: Path, origin: Mapping[str, str]) -> None:
-    """Into all files with weights that lack it."""
+    """Record the origin in every weight file that lacks it."""
     for path in files_of(folder):
         if origin_of(path) != origin:
             add_metadata(path, {PREFIX + name: value for name, value in origin.items()})
 
 
-def add_metadata(path: Path, facts: Mapping[str, str]) -> None:
-    """In place, as a large model would not fit on the disk twice."""
+def add_metadata(path: Path, metadata: Mapping[str, str]) -> None:
+    """Add metadata to a safetensors file in place, because a large model may not fit on the disk twice."""
     with path.open("r+b") as file:
         begin = 8 + int.from_bytes(file.read(8), "little")
         header = json.loads(file.read(begin - 8))
-        header["__metadata__"] = {**header.get("__metadata__", {}), **facts}
+        header["__metadata__"] = {**header.get("__metadata__", {}), **metadata}
         text = json.dumps(header, ensure_ascii=False, separators=(",", ":")).encode()
-        # Tensors begin at a multiple of 8.
+        # The tensor data must be aligned to 8 bytes.
         text += b" " * (-len(text) % 8)
         size = file.seek(0, 2)
         file.truncate(max(size, size + 8 + len(text) - begin))
@@ -71,13 +71,13 @@ def add_metadata(path: Path, facts: Mapping[str, str]) -> None:
 
 
 def refuse_strangers(folder: Path) -> None:
-    """A folder that has files gets a model only if these are of an earlier one."""
+    """Raise if the folder is neither empty nor an earlier export."""
     if folder.exists() and any(folder.iterdir()) and not origin_of(folder):
         raise FederatedError(f'"{folder}" contains other files; choose a new folder, an empty one or an earlier export')
 
 
 def replace_export(folder: Path, new: Path) -> None:
-    """Has the new files in place of the earlier model. What somebody has added stays."""
+    """Replace the earlier export with the files in `new`, keeping other files that the user has added."""
     for pattern in MODEL_FILES:
         for path in folder.glob(pattern):
             path.unlink()

@@ -1,4 +1,4 @@
-"""What the predictors of all recipes share."""
+"""Base classes for the predictors of all recipes."""
 
 from __future__ import annotations
 
@@ -18,17 +18,17 @@ from ..errors import FederatedError
 
 @dataclass
 class Prediction:
-    """For one row. `value` is a class, a number in the target's unit, or None; then `note` has the reason."""
+    """The prediction for one row. `value` is a class, a number in the target's unit, or None with a `note` on why."""
 
     value: Any
-    # The value as the file would write it.
+    # The value, formatted as in the input file.
     text: str
     probabilities: dict[str, float] = field(default_factory=dict)
     note: str = ""
 
 
 class BasePredictor(ABC):
-    """Predicts for rows. `target` names the prediction; a regression has no `class_names`."""
+    """Predicts a target for rows. `target` names the prediction, and `class_names` is empty for a regression."""
 
     target: str
     class_names: list[str]
@@ -41,11 +41,11 @@ class BasePredictor(ABC):
 
     @abstractmethod
     def _predictions(self, sheet: Sheet, threshold: float | None = None) -> dict[int, Prediction]:
-        """By line, in the order of the file, also for the lines that cannot be read."""
+        """Return the predictions by line, in file order, including lines that cannot be read."""
 
     @abstractmethod
     def _report(self, examples: Sequence[Any]) -> dict[str, Any]:
-        """The metrics on examples of the recipe, and a classifier's confusion matrix."""
+        """Return the metrics on the recipe's examples, and a classifier's confusion matrix."""
 
     def predict(self, rows: Any, threshold: float | None = None, answers: Mapping[str, str] | None = None) -> Any:
         """Predict the target for each row.
@@ -89,16 +89,16 @@ class BasePredictor(ABC):
         return read(path, self._recipe.columns, answers)
 
     def _identifiers(self, sheet: Sheet) -> dict[int, dict[str, Any]]:
-        """By line: the cells with which a row of the result begins."""
+        """Return, by line, the cells with which each row of the result begins."""
         return {}
 
     def _records(self, rows: Any) -> list[Any]:
         return list(rows.to_dict("records") if is_a(rows, "pandas", "DataFrame") else rows)
 
-    def _check_threshold(self, threshold: float | None, found: str) -> None:
-        """`found` describes the target for the error message."""
+    def _check_threshold(self, threshold: float | None, description: str) -> None:
+        """Raise if the threshold is invalid. `description` describes the target for the error message."""
         if threshold is not None and self._recipe.positive is None:
-            raise FederatedError(f"a threshold needs a target with two classes, but {found}")
+            raise FederatedError(f"a threshold needs a target with two classes, but {description}")
         if threshold is not None and (isinstance(threshold, str) or not 0 <= threshold <= 1):
             raise FederatedError(f"the threshold must be a number between 0 and 1, but is {threshold!r}")
 
@@ -112,7 +112,7 @@ class BasePredictor(ABC):
 
 
 class ClassifierPredictor(BasePredictor):
-    """Predicts labels with a model of transformers."""
+    """Predicts labels with a transformers model."""
 
     target = "label"
 
@@ -121,17 +121,17 @@ class ClassifierPredictor(BasePredictor):
         self.net = net.eval().to(device())
         self.class_names = [str(net.config.id2label[index]) for index in range(net.config.num_labels)]
         # Labels that are numbers stay numbers.
-        given = {str(label): label for label in self._recipe.given["labels"]}
-        self._labels = [given.get(name, name) for name in self.class_names]
+        labels = {str(label): label for label in self._recipe.given["labels"]}
+        self._labels = [labels.get(name, name) for name in self.class_names]
 
     @abstractmethod
     def _logits(self, inputs: Sequence[Any]) -> Any:
-        """A row for each input, on the CPU."""
+        """Return a row of logits for each input, on the CPU."""
 
     def _classify_all(
         self, inputs: Mapping[int, Any], problems: Mapping[int, str], threshold: float | None
     ) -> dict[int, Prediction]:
-        """Both mappings and the result are by line."""
+        """Classify the inputs. `inputs`, `problems` and the result are keyed by line."""
         self._check_threshold(threshold, f"the labels are {', '.join(self.class_names):.200}")
         result = {line: Prediction(None, problem, note=problem) for line, problem in problems.items()}
         for line, row in zip(inputs, self._logits(list(inputs.values())).double().softmax(1).tolist(), strict=True):
@@ -141,5 +141,5 @@ class ClassifierPredictor(BasePredictor):
     def _report(self, examples: Sequence[Any]) -> dict[str, Any]:
         from ..recipes.classifier.recipe import report_of
 
-        logits = self._logits([given for given, _ in examples])
+        logits = self._logits([value for value, _ in examples])
         return report_of(logits, examples, self.class_names, self._recipe.positive)

@@ -1,4 +1,4 @@
-"""Opens the saved model of a recipe, to predict without a coordinator; and the predictor of the recipe `table`."""
+"""Loads a recipe's saved model for prediction without a coordinator, and defines the predictor for `table`."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from .forms import open_folder
 from .predictions import BasePredictor, ClassifierPredictor, Prediction
 from .text_predictor import TextPredictor
 
-# In the folder of a saved model: the workload's `training`, which says how rows are encoded.
+# The file in a saved model's folder that holds the workload's `training`, which specifies how rows are encoded.
 RECIPE = "recipe.json"
 # The recipes that have a predictor.
 PREDICTING = ("image", "table", "text")
@@ -49,7 +49,7 @@ def load(folder: str | Path) -> Any:
 
 
 def classifier_of(training: Mapping[str, Any], net: Any, preprocessor: Any) -> ClassifierPredictor:
-    """The predictor of the recipe `text` or `image`, for a model of transformers."""
+    """Return the predictor of the recipe `text` or `image` for a transformers model."""
     if training["recipe"] == "text":
         return TextPredictor(training, net, preprocessor)
     # Pillow is optional.
@@ -59,18 +59,18 @@ def classifier_of(training: Mapping[str, Any], net: Any, preprocessor: Any) -> C
 
 
 def training_of(folder: Path) -> dict[str, Any]:
-    """How the model in a folder was trained; empty if it does not say. Version 0.3.0 noted it beside the folder."""
-    own, beside = folder / RECIPE, folder.parent / "newest.json"
+    """Return a saved model's training settings, or {} if it has none. Version 0.3.0 stored them beside the folder."""
+    path, legacy_path = folder / RECIPE, folder.parent / "newest.json"
     try:
-        if own.exists():
-            return dict(json.loads(own.read_text()))
-        return json.loads(beside.read_text()).get("training") or {} if beside.exists() else {}
+        if path.exists():
+            return dict(json.loads(path.read_text()))
+        return json.loads(legacy_path.read_text()).get("training") or {} if legacy_path.exists() else {}
     except ValueError as error:
-        raise FederatedError(f'"{own if own.exists() else beside}" is not valid JSON: {error}') from None
+        raise FederatedError(f'"{path if path.exists() else legacy_path}" is not valid JSON: {error}') from None
 
 
 def write_training(folder: Path, training: Mapping[str, Any] | None) -> None:
-    """Makes the folder of a model that predicts self-contained."""
+    """Store the training settings with a model that has a predictor, so that its folder is self-contained."""
     if training and training["recipe"] in PREDICTING:
         (folder / RECIPE).write_text(json.dumps(training, indent=2) + "\n")
 
@@ -157,7 +157,7 @@ class Predictor(BasePredictor):
         return rows
 
     def _probes(self) -> Iterable[tuple[tuple[str, float], list[float]]]:
-        """Encoded rows that differ from a reference row in one term, by that term and the size of the difference."""
+        """Yield each term, its step size, and an encoded row that differs from a reference row by that step."""
         columns = self._recipe.input_columns
         origins = [column.low if column.is_date else 0 for column in columns]
         reference = [c.one_hot(0) if c.classes else [c.scaled(o)] for c, o in zip(columns, origins, strict=True)]

@@ -1,4 +1,4 @@
-"""A trained model of the recipe `text`, ready to predict without a coordinator."""
+"""Predicts with a trained model of the recipe `text`, without a coordinator."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ BATCH_SIZE = 32
 
 
 class TextPredictor(ClassifierPredictor):
-    """Classifies texts. `net` and `tokenizer` are those of transformers."""
+    """Classifies texts. `net` is a transformers model, and `tokenizer` is its tokenizer."""
 
     def __init__(self, training: Mapping[str, Any], net: Any, tokenizer: Any) -> None:
         super().__init__(training, net)
@@ -23,28 +23,28 @@ class TextPredictor(ClassifierPredictor):
         self._max_length = min(tokenizer.model_max_length, options.get("max_length") or options["longest"])
 
     def _records(self, rows: Any) -> list[Any]:
-        """A list may also have plain texts."""
+        """Convert the rows to records, also accepting plain strings."""
         return [row if isinstance(row, Mapping) else {"text": row} for row in super()._records(rows)]
 
     def _logits(self, texts: Sequence[str]) -> Any:
         import torch
         from tqdm.auto import tqdm
 
-        # Texts of similar length need little padding. A base of revision 1 may be unable to pad.
+        # Sort by length to minimize padding. A base of recipe revision 1 may have no padding token.
         order = sorted(range(len(texts)), key=lambda index: len(texts[index]))
         size = BATCH_SIZE if self.net.config.pad_token_id is not None and self.tokenizer.pad_token else 1
         logits = torch.zeros(len(texts), len(self.class_names))
         for begin in tqdm(range(0, len(order), size), disable=None, leave=False, delay=2):
-            part = order[begin : begin + size]
+            batch = order[begin : begin + size]
             tokens = self.tokenizer(
-                [texts[index] for index in part],
+                [texts[index] for index in batch],
                 truncation=True,
                 max_length=self._max_length,
                 padding=size > 1,
                 return_tensors="pt",
             )
             with torch.no_grad():
-                logits[part] = self.net(**tokens.to(self.net.device)).logits.float().cpu()
+                logits[batch] = self.net(**tokens.to(self.net.device)).logits.float().cpu()
         return logits
 
     def _predictions(self, sheet: Sheet, threshold: float | None = None) -> dict[int, Prediction]:
