@@ -1,4 +1,4 @@
-"""Rows that people look at: a DataFrame where pandas is installed, text and HTML anywhere."""
+"""Tables for display: a DataFrame if pandas is installed, and text or HTML otherwise."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from typing import Any
 
 
 class Table(list[dict[str, Any]]):
-    """A list of rows that shows itself."""
+    """A list of rows that renders as a text or HTML table."""
 
     def __init__(self, rows: Iterable[dict[str, Any]] = ()) -> None:
         super().__init__(rows)
@@ -18,7 +18,7 @@ class Table(list[dict[str, Any]]):
         return list(dict.fromkeys(name for row in self for name in row))
 
     def frame(self) -> Any:
-        """As a pandas DataFrame."""
+        """Return the rows as a pandas DataFrame."""
         import pandas
 
         return pandas.DataFrame(self, columns=self.columns)
@@ -50,7 +50,7 @@ def show(value: object) -> str:
 
 
 def frame_if_possible(table: Table) -> Any:
-    """A DataFrame, or without pandas the table itself."""
+    """Return a DataFrame, or the table itself if pandas is not installed."""
     try:
         return table.frame()
     except ModuleNotFoundError:

@@ -1,4 +1,4 @@
-"""The API and the dashboard of fed serve: nginx and PostgREST, with a lasting coordinator's configuration files."""
+"""Runs nginx and PostgREST for the API and dashboard of fed serve, with a production coordinator's configuration."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from .._simulation.cluster import Cluster, ask, end, give_to_server, server_user
 from ..errors import FederatedError
 from .network import host_and_port, require_free
 
-# Ends the program at the end of standard input, and ends with it.
+# A shell script that kills the program when standard input closes, and exits when the program does.
 KEEPER = """
 exec 3<&0
 "$@" 3<&- &
@@ -27,18 +27,18 @@ wait $program
 
 
 def find(name: str) -> str | None:
-    """Debian keeps nginx where the PATH of ordinary users does not look."""
-    found = shutil.which(name, path=f"{os.environ.get('PATH', '')}:/usr/sbin")
-    return found and os.path.abspath(found)
+    """Return a program's absolute path. Also search /usr/sbin, where Debian keeps nginx outside a user's PATH."""
+    path = shutil.which(name, path=f"{os.environ.get('PATH', '')}:/usr/sbin")
+    return path and os.path.abspath(path)
 
 
 def shared(programs: Path) -> Path:
-    """Where make install has put the configuration files and the dashboard."""
+    """Return the folder where make install puts the configuration files and the dashboard."""
     return ask(str(programs / "pg_config"), "--sharedir") / "federated"
 
 
 def obstacle(programs: Path, listen: str, port: int) -> str | None:
-    """Why the API cannot be served; None if it can."""
+    """Return the reason why the API cannot be served, or None if it can."""
     if missing := [name for name in ("nginx", "postgrest") if not find(name)]:
         return f"{' and '.join(missing)} {'are' if missing[1:] else 'is'} not installed"
     if not (shared(programs) / "http").is_dir():
@@ -51,7 +51,7 @@ def obstacle(programs: Path, listen: str, port: int) -> str | None:
 
 
 def render(template: Path, folder: Path, replacements: dict[str, str]) -> None:
-    """Copies a configuration file, and replaces each pattern, which must be there."""
+    """Copy a configuration file and replace each pattern in it. Raise if a pattern does not occur."""
     text = template.read_text()
     for pattern, new in replacements.items():
         text, count = re.subn(pattern, new.replace("\\", r"\\"), text)
@@ -61,19 +61,19 @@ def render(template: Path, folder: Path, replacements: dict[str, str]) -> None:
 
 
 def configure(cluster: Cluster, folder: Path, listen: str) -> None:
-    """Only ports and paths change. PostgREST listens on a socket that no other user can reach."""
+    """Write the configuration with the trial's ports and paths. No other user can reach PostgREST's socket."""
     share = shared(cluster.programs)
     database = f'db-uri = "{cluster.dsn("federated_authenticator")}"\nserver-unix-socket = "{folder}/api"'
     render(share / "http/postgrest.conf", folder, {r"(?m)^db-uri = .*": database, r"(?m)^admin-server-.*": ""})
-    own = {r"access_log syslog:.*": "access_log off;", r"worker_processes auto": "worker_processes 1"}
-    render(share / "http/nginx.conf", folder, {**own, r"worker_rlimit_nofile .*": ""})
+    main = {r"access_log syslog:.*": "access_log off;", r"worker_processes auto": "worker_processes 1"}
+    render(share / "http/nginx.conf", folder, {**main, r"worker_rlimit_nofile .*": ""})
     site = {
         r"server 127\.0\.0\.1:3000;": f"server unix:{folder}/api;",
         r"/run/federated-postgrest/": f"{folder}/",
         r"listen 80;": f"listen unix:{folder}/redirect;",
         r"listen \[::\]:.*": "",
         r"listen 443 ": f"listen {listen} ",
-        # Browsers would insist on HTTPS for all ports of this machine, long after the trial.
+        # With HSTS, browsers would require HTTPS on all ports of this machine, long after the trial.
         r"add_header Strict-Transport-Security .*": "",
         r"/etc/federated/tls/": f"{folder}/",
         r"root /var/lib/federated;": f"root {folder};",
@@ -84,7 +84,7 @@ def configure(cluster: Cluster, folder: Path, listen: str) -> None:
 
 @contextmanager
 def serving(cluster: Cluster, tls: Path, listen: str, port: int) -> Iterator[None]:
-    """Runs both programs, once they listen."""
+    """Run PostgREST and nginx for the duration of the context, which is entered once both listen."""
     folder, log = cluster.folder / "http", cluster.directory / "http.log"
     folder.mkdir(mode=0o700)
     configure(cluster, folder, host_and_port(listen, port))
@@ -102,7 +102,7 @@ def serving(cluster: Cluster, tls: Path, listen: str, port: int) -> Iterator[Non
     log.touch(0o600)
     with ExitStack() as stack:
         output = stack.enter_context(log.open("ab"))
-        for sign, command in commands.items():
+        for ready_file, command in commands.items():
             keeper = subprocess.Popen(
                 ["sh", "-c", KEEPER, "sh", *command],
                 stdin=subprocess.PIPE,
@@ -116,7 +116,7 @@ def serving(cluster: Cluster, tls: Path, listen: str, port: int) -> Iterator[Non
             ends_with_this(keeper)
             stack.callback(end, keeper)
             deadline = time.monotonic() + 60
-            while not (folder / sign).exists():
+            while not (folder / ready_file).exists():
                 if keeper.poll() is not None or time.monotonic() > deadline:
                     raise FederatedError(f"{command[0]} did not start; see {log}")
                 time.sleep(0.05)

@@ -1,4 +1,4 @@
-"""The addresses and ports of this machine."""
+"""Helpers for the addresses and ports of this machine."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ def host_and_port(host: str, port: int) -> str:
 
 
 def own_address() -> str:
-    """The IPv4 address of the interface with the default route, or of the first one. The host name if there is none."""
+    """Return the IPv4 address of the default route's interface, or else of the first one, or else the host name."""
     routes: list[list[str]] = []
     with suppress(OSError):
         routes = [line.split() for line in Path("/proc/net/route").read_text().splitlines()[1:]]

@@ -1,4 +1,4 @@
-"""The coordinator of fed serve: a private server that keeps its data, and that invited sites reach over TLS."""
+"""The coordinator of fed serve: a private PostgreSQL server that keeps its data and accepts invited sites over TLS."""
 
 from __future__ import annotations
 
@@ -20,19 +20,19 @@ from ..errors import FederatedError
 from . import http
 from .network import host_and_port, is_address, require_free
 
-# The superuser is no member of federated_remote, and has no password.
+# The superuser cannot log in remotely: it is not a member of federated_remote, and has no password.
 HBA = f"""# fed serve rewrites this file at each start.
 local all all trust
 hostssl {DATABASE} +federated_remote all scram-sha-256
 """
-# Entries that a first start may have left before it failed.
+# The directory entries that a failed first start may have left behind.
 OWN = {"lock", "server.log", "socket", "tls", "pg_hba.conf", "data.new"}
-# Linux allows 107 bytes, with the socket's own name.
+# Linux limits a socket's path to 107 bytes, including its file name.
 LONGEST_SOCKET_FOLDER = 90
 
 
 class TrialCoordinator(Cluster):
-    """Listens on `listen` and `port`. Sites know it as `host`."""
+    """A coordinator that listens on `listen` and `port`, and that sites reach under the name `host`."""
 
     version = VERSION
 
@@ -42,7 +42,7 @@ class TrialCoordinator(Cluster):
         self.listen, self.port, self.host = listen, port, host
         self.address = host_and_port(host, port)
         self.tls = directory.absolute() / "tls"
-        # Of the API and the dashboard, or the reason why there are none.
+        # The URL of the API and the dashboard, and the reason if they are not served.
         self.url, self.no_http = "", ""
         self.user = user_name(os.geteuid())
         super().__init__(directory)
@@ -53,7 +53,7 @@ class TrialCoordinator(Cluster):
 
     def configure(self) -> dict[str, str]:
         require_free(self.listen, self.port)
-        # The saved login then also works after a restart.
+        # With a fixed socket folder, the saved login still works after a restart.
         if len(os.fsencode(self.directory / "socket")) <= LONGEST_SOCKET_FOLDER and "," not in str(self.directory):
             self.socket = self.directory / "socket"
         make_certificates(self.tls, self.host, self.programs)
@@ -82,7 +82,7 @@ class TrialCoordinator(Cluster):
         }
 
     def user_dsn(self) -> str:
-        """With requirepeer, no other user can stand in for a stopped server whose socket was in a shared folder."""
+        """Return the user's DSN. requirepeer keeps other users from posing as a stopped server in a shared folder."""
         return make_conninfo(self.dsn(self.user), requirepeer=user_name(server_user().get("user", os.geteuid())))
 
     def tidy(self) -> None:
@@ -99,8 +99,8 @@ def user_name(uid: int) -> str:
 
 
 def make_certificates(folder: Path, host: str, programs: Path) -> None:
-    """The CA lasts, because sites that joined over HTTPS trust it. The server's certificate is new at each start."""
-    # The wheel has its own.
+    """Create a new server certificate. Create the CA only once, because sites that joined over HTTPS trust it."""
+    # The PostgreSQL wheel includes its own openssl.
     openssl = shutil.which("openssl", path=f"{programs}:{os.environ.get('PATH', '')}")
     if openssl is None:
         raise FederatedError("fed serve needs the openssl command to create its certificate. Install OpenSSL 3")
@@ -110,35 +110,35 @@ def make_certificates(folder: Path, host: str, programs: Path) -> None:
         command = [openssl, "req", "-x509", "-config", os.devnull, "-newkey", "ec", "-nodes", "-subj", subject]
         command += ["-pkeyopt", "ec_paramgen_curve:P-256", "-keyout", key, "-out", f"{name}.new", *more]
         command += [word for extension in ["subjectKeyIdentifier=hash", *extensions] for word in ("-addext", extension)]
-        done = subprocess.run(command, cwd=folder, capture_output=True, text=True, umask=0o077)
-        if done.returncode != 0:
-            raise FederatedError(f"openssl could not create a certificate for {host}: {done.stderr.strip()}")
+        process = subprocess.run(command, cwd=folder, capture_output=True, text=True, umask=0o077)
+        if process.returncode != 0:
+            raise FederatedError(f"openssl could not create a certificate for {host}: {process.stderr.strip()}")
         (folder / f"{name}.new").replace(folder / name)
 
     if not (folder / "ca.pem").exists():
-        signs = ["basicConstraints=critical,CA:TRUE,pathlen:0", "keyUsage=critical,keyCertSign"]
-        request("ca.pem", "ca.key", "/CN=fed serve CA", signs, "-days", "3650")
-    serves = [f"subjectAltName={'IP' if is_address(host) else 'DNS'}:{host}", "extendedKeyUsage=serverAuth"]
-    serves += ["basicConstraints=critical,CA:FALSE", "authorityKeyIdentifier=keyid"]
-    request("cert.pem", "key.pem", "/CN=fed serve", serves, "-days", "390", "-CA", "ca.pem", "-CAkey", "ca.key")
+        ca_extensions = ["basicConstraints=critical,CA:TRUE,pathlen:0", "keyUsage=critical,keyCertSign"]
+        request("ca.pem", "ca.key", "/CN=fed serve CA", ca_extensions, "-days", "3650")
+    tls_extensions = [f"subjectAltName={'IP' if is_address(host) else 'DNS'}:{host}", "extendedKeyUsage=serverAuth"]
+    tls_extensions += ["basicConstraints=critical,CA:FALSE", "authorityKeyIdentifier=keyid"]
+    request("cert.pem", "key.pem", "/CN=fed serve", tls_extensions, "-days", "390", "-CA", "ca.pem", "-CAkey", "ca.key")
 
 
 def dump(directory: Path, file: Path) -> None:
-    """Writes a stopped trial's data as an SQL script for another coordinator, without the sites' logins."""
+    """Dump a stopped trial's data as an SQL script for another coordinator, without the sites' logins."""
     if not (directory / "data/PG_VERSION").exists():
         raise FederatedError(f'"{directory}" was not created by fed serve')
     if file.exists():
         raise FederatedError(f'"{file}" already exists. Choose a new file name')
-    # A worker would go on with sessions whose Islands cannot connect.
+    # The background worker would continue sessions whose Islands cannot connect.
     cluster = Cluster(directory, **{"federated.worker": "off"})
     command = [str(cluster.programs / "pg_dump"), "--no-owner", "--no-privileges", "--exclude-schema=federated_trial"]
     env = environment_of(cluster.programs)
     try:
-        # pg_dump warns of circular foreign keys, which a restore does not mind.
+        # pg_dump warns about circular foreign keys, which do not affect a restore.
         with tempfile.TemporaryFile(dir=file.parent) as script:
-            done = subprocess.run([*command, cluster.dsn()], env=env, stdout=script, stderr=subprocess.PIPE, text=True)
-            if done.returncode != 0:
-                raise FederatedError(f"pg_dump failed: {done.stderr.strip()[-1000:]}")
+            proc = subprocess.run([*command, cluster.dsn()], env=env, stdout=script, stderr=subprocess.PIPE, text=True)
+            if proc.returncode != 0:
+                raise FederatedError(f"pg_dump failed: {proc.stderr.strip()[-1000:]}")
             script.seek(0)
             file.touch(0o600)
             with file.open("wb") as out:
