@@ -102,7 +102,9 @@ for my $case (map { my ($version) = /([^\/]+)$/; [ "fed-$version", $bindir, "$_/
 	exchange_identities();
 	my $masked = train('masked', secure_aggregation => JSON::PP::true, secagg_mode => 'active');
 	like($fed->sql("SELECT federated_session('$masked') -> 'notices'"), qr/running statistics.*update fed/, "$name: the creator is told what it lacks")
-	  if $name =~ /^fed/;
+	  if $name =~ /^fed-0\.[123]\./;
+	unlike($fed->sql("SELECT federated_session('$masked') -> 'notices'"), qr/update fed/, "$name: nobody is told to update")
+	  if $name =~ /^fed-(?!0\.[123]\.)/;
 
 	# Each of the four rounds has added 0.25.
 	fed(qw(model export digits), "$base/export");

@@ -1,4 +1,5 @@
-# The command line of fed: its commands, and their options, each with or without a value.
+# The command line of fed: its commands, and their options, each with or without a value. package.py lists the options of
+# the commands that are written in Python.
 
 package Commands;
 
@@ -9,8 +10,9 @@ use PostgreSQL::Test::Utils;
 
 sub all
 {
+	local $ENV{FEDERATED_PYTHON} = '/nonexistent';    # fed then uses its own "workload invite"
 	my ($help) = run_command([qw(fed --help)]);
-	my %commands = map { ("@$_" => options(@$_)) } map { /^  ([a-z]+) ([a-z]+)  / ? [ $1, $2 ] : () } split /\n/, $help;
+	my %commands = map { ($_ => options(split / /)) } $help =~ /^  ([a-z-]+(?: [a-z]+)?)  /mg;
 
 	return \%commands;
 }
@@ -29,7 +31,8 @@ sub what_takes
 {
 	my (@command) = @_;
 	local $ENV{PGHOST} = '/nonexistent';
-	return 'flag' if IPC::Run::run([ @command, '--help' ], '<', \undef, '>', \my $out, '2>', \my $err);
+	my ($out, $err);
+	return 'flag' if IPC::Run::run([ @command, '--help' ], '<', \undef, '>', \$out, '2>', \$err) && $out =~ /^usage:/;
 	return $err =~ /unknown option/ ? undef : 'value';
 }
 

@@ -21,7 +21,11 @@ sub play
 	IPC::Run::run([ $ENV{FEDERATED_PYTHON}, dirname(__FILE__) . '/package.py' ], '<', \undef, '>', \$out, '2>', \$err) or die "package.py: $err";
 	my $found = JSON::PP->new->utf8->decode($out);
 	my $results = $found->{results};
-	return { python => $found->{names}, 'python-results' => { map { $_ => shape($results->{$_}) } keys %$results } };
+	return {
+		python => $found->{names},
+		'python-commands' => $found->{commands},
+		'python-results' => { map { $_ => shape($results->{$_}) } keys %$results }
+	};
 }
 
 1;

@@ -25,10 +25,12 @@ my @requests = (
 	(map { "POST $api/sessions/$session/$_" } qw(pause resume cancel)),
 	(map { "GET $api/workloads/7/$_" } qw(versions tensors)),
 	(map { "GET $api/versions/7/$_" } qw(header lineage card vector/slices/3 frozen/slices/3 vector/slices/3?encoding=f16)),
+	(map { "GET $api/versions/7/$_" } qw(vector/data frozen/data control/data vector/data?encoding=f16)),
+	"GET $api/openapi.json",
 	(map { "PUT $api/versions/7/$_/slices/3" } qw(vector frozen)),
 	"PUT $api/updates/7/slices/3",
 	(map { ("POST $api/rpc/$_", "POST /rpc/$_") } qw(next_task enroll put_slice import_model)),
-	'GET /rpc/model_slice?version_id=7&slice=3');
+	(map { "GET /rpc/$_" } qw(model_slice?version_id=7&slice=3 model_data?version_id=7 members member_tasks)));
 
 my @running;
 
@@ -123,6 +125,7 @@ sub ask
 	my $body = $method eq 'POST' && $request =~ /pause/ ? '{"reason":"x"}' : '';
 
 	print {$connection} "$request HTTP/1.1\r\nHost: x\r\nConnection: close\r\nAuthorization: Bearer a.b.c\r\n"
+	  . ($request =~ /data|member/ ? "X-Federated-Member: acme.1\r\n" : '')
 	  . ($method eq 'PUT' ? "X-Federated-Digest: 00\r\n" : '')
 	  . "Content-Type: application/json\r\nContent-Length: " . length($body) . "\r\n\r\n$body";
 	my $answer = do { local $/; <$connection> };

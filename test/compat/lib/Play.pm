@@ -9,6 +9,7 @@ use warnings;
 use FederatedTest;
 use FederatedTest::Host;
 use FederatedTest::Http;
+use FederatedTest::Processes;
 use JSON::PP;
 use PostgreSQL::Test::Utils;
 use Shape qw(shape);
@@ -28,6 +29,8 @@ sub play
 
 	my %trainer = train();
 	my %documents = answers();
+	$trainer{member} = train_group(\%documents);
+	manage();
 	my %exits = exits();
 	$http->stop;
 	return {
@@ -102,6 +105,51 @@ sub run_session
 	my ($name, %config) = @_;
 	my $id = $json->decode(fed(qw(session start), $name, qw(--workload digits --rounds 2 --config), $json->encode(\%config)))->{id};
 	fed(qw(session watch), $id);
+	return;
+}
+
+# One process serves two members of a group, under record-level privacy. Returns what its trainer finds.
+sub train_group
+{
+	my ($documents) = @_;
+	my %privacy = (epsilon => 3, delta => 1e-5, unit => 'row', sampling_rate => 0.2, steps => 10, learning_rate => 0.002, clip_norm => 1);
+	my %members = map { ("island-4.$_" => { samples => 100, record_privacy => { %privacy, ledger => "$base/ledger-$_" } }) } 1, 2;
+	my $training = $json->encode({ privacy => \%privacy, recipe => 'table' });
+	my $host = FederatedTest::Host->new($fed, 4);
+	my $process = FederatedTest::Processes->new($fed);
+
+	fed(qw(model import tickets), "$base/model", '--create');
+	$fed->sql("SELECT federated_set_training(federated_find_workload('tickets'), '$training');
+		CREATE ROLE island_4 LOGIN IN ROLE federated_island; SELECT federated_register_group('island-4', 2, 'island_4')");
+	append_to_file("$base/members", $json->encode(\%members));
+	# The trainer must repeat the task's mechanism in its result.
+	append_to_file($host->dir . '/trainer.pl', <<'PERL');
+my ($mechanism) = bytes($ENV{FED_TASK}) =~ /("record_privacy"\s*:\s*\{.*?\})/s;
+note('>', $ENV{FED_RESULT}, qq({"num_samples": 1, "update": "delta", "evaluation": {"accuracy": 0.5, "num_examples": 10}, $mechanism}));
+PERL
+	$host->hold;
+	# Host::start() would add --journal, which a group refuses.
+	$process->run(4, '--train', "$^X $base/host-4/trainer.pl $base/host-4", '--members', "$base/members", '--accept', 'tickets', '--json');
+	fed(qw(session start tickets --workload tickets --rounds 1 --config), '{"min_participants": 2, "heartbeat_timeout": 600}');
+	$fed->wait_for_round($fed->sql("SELECT id FROM federated.sessions WHERE name = 'tickets'"), 1) or die $process->log_of(4);
+	my $group = FederatedTest::Island->new($fed->node, 4);
+	$documents->{member_tasks} = shape($group->call('federated_member_tasks()'));
+	$host->release;
+	fed(qw(session watch tickets));
+	$documents->{members} = shape($group->call('federated_members()'));
+	$group->close;
+	$process->end('TERM', 4);
+	keep('island run --members', $process->log_of(4));
+	keep('privacy ledger', slurp_file("$base/ledger-1"));
+	return found_by($host);
+}
+
+# The commands with which a creator lists and controls workloads and sessions.
+sub manage
+{
+	fed(qw(session start waiting --workload digits --rounds 1 --config), '{"min_participants": 50, "intermittent": true}');
+	fed('session', $_, 'waiting') for qw(pause resume show cancel delete);
+	fed(@$_) for [qw(workload list)], [qw(island list --workload digits)], [qw(model list digits)], [qw(model rollback digits 1)];
 	return;
 }
 

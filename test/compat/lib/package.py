@@ -6,8 +6,10 @@ Public are the names that the package exports and all of their members, unless t
 that completion no longer offers are listed in `_aliases`.
 """
 
+import argparse
 import contextlib
 import importlib.machinery
+import importlib.util
 import inspect
 import json
 import sys
@@ -15,7 +17,7 @@ import types
 import typing
 from collections.abc import Callable
 from importlib.abc import Loader, MetaPathFinder
-from unittest.mock import MagicMock
+from unittest.mock import MagicMock, patch
 
 import federated
 import numpy as np
@@ -75,6 +77,26 @@ def members(kind: str, found: object) -> Face:
     }
 
 
+def options(command: str) -> Face:
+    """Return the options of a command of fed, including the older names that its help omits."""
+    parsers: list[argparse.ArgumentParser] = []
+    with patch.object(argparse.ArgumentParser, "print_help", lambda parser: parsers.append(parser)), contextlib.suppress(SystemExit):
+        importlib.import_module("federated.commands").run([*command.split(), "--help"])
+    (parser,) = parsers
+    kinds = {0: ["flag"], "?": ["flag", "value"]}
+    return {name: kinds.get(action.nargs, ["value"]) for action in parser._actions for name in action.option_strings}
+
+
+def commands() -> Face:
+    """Return the commands that are written in Python. Version 0.2.0 had none, and 0.3.0 listed only their first words."""
+    if not importlib.util.find_spec("federated.commands"):
+        return {}
+    names = list(getattr(importlib.import_module("federated.commands"), "COMMANDS", ()))
+    if "workload" in names:
+        names = [*set(names) - {"workload"}, "workload create", "workload invite"]
+    return {name: options(name) for name in names}
+
+
 def train(weights: dict[str, typing.Any], task: federated.Task) -> dict[str, float]:
     """One number, which moves to that of the site."""
     face.update(members("Task", task))
@@ -121,4 +143,4 @@ results |= {
     "Server.runs": server.runs(),
     "Version.facts": best.facts,
 }
-print(json.dumps({"names": face, "results": results}, default=str))
+print(json.dumps({"names": face, "commands": commands(), "results": results}, default=str))
