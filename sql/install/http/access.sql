@@ -13,8 +13,8 @@ SELECT s.id, s.name, s.status, s.current_round, s.total_rounds, s.workload_id, w
 				 ORDER BY r.round_no DESC LIMIT 1), 0) AS rounds_done,
 	   federated.last_evaluation(s.id) AS evaluation,
 	   -- The remaining columns of federated.session_list, so that "fed session list" has the same keys on both.
-	   s.owner_role, s.upper_session, s.upper_island, coalesce(d.stop_reason, s.stop_reason) AS stop_reason, d.best_value,
-	   coalesce(d.last_error, s.last_error) AS last_error,
+	   s.owner_role, s.upper_session, s.upper_island, coalesce(d.stop_reason, s.stop_reason) AS stop_reason,
+	   coalesce(d.best_value, s.best_value) AS best_value, coalesce(d.last_error, s.last_error) AS last_error,
 	   -- With the mode record the evaluation has noise.
 	   s.config ->> 'dp_mode' AS dp_mode,
 	   -- The round is that of last_evaluation(). Its count is NULL where Islands are sampled in secret.

@@ -21,7 +21,7 @@ COMMENT ON COLUMN federated.islands.role_name IS 'Login name of the Island''s da
 COMMENT ON COLUMN federated.islands.account_id IS 'Account that receives the Island''s earnings: its own, or its'
 	' owner''s, which other Islands may share';
 COMMENT ON COLUMN federated.islands.capabilities IS 'Capabilities that the Island reports: tags, numbers and any other'
-	' values that requirements can test';
+	' values that requirements can test. Always omits label counts (data.WORKLOAD.labels). Read federated_api.islands.capabilities instead';
 COMMENT ON COLUMN federated.islands.invited_to IS 'Workload whose owner registered the Island by an invitation; NULL if an administrator did. No foreign key: the limit outlasts the workload';
 COMMENT ON COLUMN federated.islands.max_islands IS 'Cap on the members of a group; NULL if the row is not a group. A group does not train';
 COMMENT ON COLUMN federated.islands.group_name IS 'host_id of the group that may act as this Island. No foreign key, which pg_dump would report as circular';

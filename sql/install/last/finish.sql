@@ -29,6 +29,7 @@ UPDATE federated.model_versions v SET metrics = v.metrics;
 UPDATE federated.sessions s SET reason = s.reason;
 UPDATE federated.rounds r SET few_reports = r.few_reports;
 SELECT federated.count_earlier_rounds();
+SELECT federated.screen_earlier_sessions();
 
 -- It only writes functions of the HTTP interface.
 DROP FUNCTION federated.define_endpoint(text, text, text, text, text[], text, text);

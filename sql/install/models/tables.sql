@@ -78,16 +78,19 @@ COMMENT ON COLUMN federated.model_versions.data_digest IS 'Digest of the data as
 	' distinguishes files with the same header';
 COMMENT ON COLUMN federated.model_versions.parameters IS 'Length of the trainable vector in float32 values';
 COMMENT ON COLUMN federated.model_versions.digest IS 'SHA-256 over the SHA-256 of every slice of the vector';
-COMMENT ON COLUMN federated.model_versions.metrics IS 'Evaluation by the session that made it, fixed at publication: weighted means over at least three Islands. federated.versions has all that the caller may see';
+COMMENT ON COLUMN federated.model_versions.metrics IS 'Evaluation by the session that made it, fixed at publication: weighted means.'
+	' Omits metrics that fewer than three Islands reported. Read federated.versions.metrics instead';
 COMMENT ON COLUMN federated.model_versions.metrics_screened IS 'Whether metrics was checked against the round that measured it; until then it is empty';
 COMMENT ON COLUMN federated.model_versions.held_out IS 'Metrics on a central test set, stored with'
 	' federated_set_held_out(); NULL if there are none';
 COMMENT ON COLUMN federated.model_versions.published_at IS 'When it was published (a Cargo); NULL for a version between rounds';
 COMMENT ON COLUMN federated.model_versions.session_id IS
-	'Session that made it; NULL for an import, and for the versions of a differentially private session (see federated.versions). No foreign key: a session points to versions';
+	'Session that made it; NULL for an import, and for the versions of a differentially private session. No foreign key: a session points to versions.'
+	' Read federated.versions.session_id instead';
 COMMENT ON COLUMN federated.model_versions.round_no IS 'Round of that session whose result it is';
 COMMENT ON COLUMN federated.model_versions.provenance IS
-	'How the version was trained, fixed when it became ready: base_version, algorithm, participants, updates, samples and, if applicable, privacy. Empty for an import';
+	'How the version was trained, fixed when it became ready: base_version, algorithm, participants, updates, samples and, if applicable, privacy. Empty for an import.'
+	' Omits samples if fewer than three Islands trained it. Read federated.versions.provenance instead';
 
 CREATE TABLE federated.version_details (
 	version_id	bigint PRIMARY KEY REFERENCES federated.model_versions ON DELETE CASCADE DEFERRABLE INITIALLY DEFERRED,

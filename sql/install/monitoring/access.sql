@@ -6,10 +6,18 @@ CREATE OR REPLACE VIEW federated.session_list WITH (security_invoker = true) AS
 SELECT s.id, s.name, s.status, s.current_round, s.total_rounds, w.name AS workload, s.owner_role,
 	   federated.read_reason(s.id) AS reason,
 	   s.created_at, s.started_at, s.finished_at, s.upper_session, s.upper_island,
-	   coalesce(d.stop_reason, s.stop_reason) AS stop_reason, d.best_value, coalesce(d.last_error, s.last_error) AS last_error
+	   coalesce(d.stop_reason, s.stop_reason) AS stop_reason, coalesce(d.best_value, s.best_value) AS best_value,
+	   coalesce(d.last_error, s.last_error) AS last_error
 FROM federated.sessions s JOIN federated.workloads w ON w.id = s.workload_id
 LEFT JOIN federated.session_details d ON d.session_id = s.id;
 COMMENT ON VIEW federated.session_list IS 'Sessions with their status and progress';
+
+CREATE OR REPLACE VIEW federated.round_list WITH (security_invoker = true) AS
+SELECT r.id, r.session_id, r.round_no, r.kind, r.state, r.compares, r.base_version_id, r.result_version_id, r.opened_at, r.closed_at,
+	   coalesce(d.total_samples, r.total_samples) AS total_samples, coalesce(d.evaluation, r.evaluation) AS evaluation,
+	   coalesce(d.training, r.training) AS training, coalesce(d.few_reports, r.few_reports) AS few_reports
+FROM federated.rounds r LEFT JOIN federated.round_details d ON d.round_id = r.id;
+COMMENT ON VIEW federated.round_list IS 'All rounds, including comparisons, with the sums and mean metrics that the caller may see';
 
 CREATE OR REPLACE VIEW federated.round_progress WITH (security_invoker = true) AS
 SELECT s.id AS session_id, s.name, s.status, r.round_no, s.total_rounds, r.kind, r.state,
@@ -67,5 +75,5 @@ LEFT JOIN federated.version_details d ON d.version_id = v.id
 LEFT JOIN federated.workload_heads h ON h.version_id = v.id;
 COMMENT ON VIEW federated.versions IS 'Model versions. New sessions start from the current one';
 
-GRANT SELECT ON federated.session_list, federated.round_progress, federated.versions
+GRANT SELECT ON federated.session_list, federated.round_list, federated.round_progress, federated.versions
 	TO federated_admin, federated_creator, federated_viewer, federated_auditor, federated_island;

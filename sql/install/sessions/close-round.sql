@@ -185,6 +185,7 @@ BEGIN
 						   'evaluation', closed.evaluation, 'evaluated_round', closed.round_no - 1, 'training', closed.training));
 	next_step := federated.open_round(session);
 	PERFORM federated.count_round(closed.id);
+	PERFORM federated.screen_best_value(session.id) WHERE NOT session.best_value_screened;
 	-- Whoever is to hand the result on waits for it.
 	PERFORM federated.announce_task(session.id) WHERE next_step = 'base_awaited';
 	RETURN CASE WHEN next_step IN ('round_opened', 'base_awaited', 'islands_awaited') THEN 'round_closed' ELSE next_step END;
@@ -205,6 +206,7 @@ BEGIN
 	PERFORM federated.at_close(session, closed);
 	IF NOT closed.compares THEN
 		session := federated.apply_evaluation(session, closed);
+		PERFORM federated.screen_best_value(session.id) WHERE NOT session.best_value_screened;
 		PERFORM federated.retire_versions(session);
 	END IF;
 	-- The current version must not change between this check and the publication.

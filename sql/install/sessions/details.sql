@@ -5,6 +5,9 @@
 -- and triggers move the rest to session_details, round_details and version_details. The same triggers handle dumps and the
 -- trash of earlier releases, and leave rows that are already screened as they are. Code that needs the full values calls
 -- full_session(), full_round() or full_version().
+--
+-- Views under the tables' names could show each reader its own values. But a dump would no longer restore if an application
+-- has a foreign key to one of these tables, or a view that groups by its primary key.
 
 CREATE OR REPLACE FUNCTION federated.full_session(session federated.sessions) RETURNS federated.sessions
 LANGUAGE plpgsql STABLE
@@ -48,11 +51,13 @@ BEGIN
 	whole.reason := CASE WHEN NEW.reason IS DISTINCT FROM OLD.reason THEN NEW.reason ELSE whole.reason END;
 	whole.stop_reason := CASE WHEN NEW.stop_reason IS DISTINCT FROM OLD.stop_reason THEN NEW.stop_reason ELSE whole.stop_reason END;
 	whole.last_error := CASE WHEN NEW.last_error IS DISTINCT FROM OLD.last_error THEN NEW.last_error ELSE whole.last_error END;
-	whole.best_value := coalesce(NEW.best_value, whole.best_value);
+	IF NOT NEW.best_value_screened THEN
+		whole.best_value := coalesce(NEW.best_value, whole.best_value);
+		NEW.best_value := NULL;
+	END IF;
 
 	NEW.reason := federated.public_reason(whole.reason);
 	NEW.stop_reason := federated.public_reason(whole.stop_reason);
-	NEW.best_value := NULL;
 	NEW.last_error := CASE WHEN whole.last_error IS NOT NULL THEN 'a step failed; see federated.session_list' END;
 	details := ROW(NEW.id, nullif(whole.reason, NEW.reason), nullif(whole.stop_reason, NEW.stop_reason), whole.best_value,
 				   nullif(whole.last_error, NEW.last_error));
@@ -63,6 +68,52 @@ BEGIN
 END
 $$;
 COMMENT ON FUNCTION federated.screen_session() IS 'Trigger: move what Islands may not read of a session to session_details';
+
+-- A session and its rounds have the same readers, so a value that the round shows reveals nothing new. The round must have
+-- been counted. Of several rounds with the best value, the first one has set it.
+CREATE OR REPLACE FUNCTION federated.screen_best_value(session_id uuid) RETURNS void
+LANGUAGE plpgsql VOLATILE
+SET search_path = pg_catalog, pg_temp
+AS $$
+BEGIN
+	UPDATE federated.sessions s
+	SET best_value_screened = true,
+		best_value = (SELECT (r.evaluation ->> watched.metric)::float8
+					  FROM federated.rounds r CROSS JOIN LATERAL federated.watched_metric(s, federated.full_round(r)) watched
+					  WHERE r.session_id = s.id AND r.base_version_id = s.best_version_id AND NOT r.compares
+						AND watched.value = (federated.full_session(s)).best_value
+					  ORDER BY r.id LIMIT 1)
+	WHERE s.id = screen_best_value.session_id AND NOT s.best_value_screened;
+END
+$$;
+COMMENT ON FUNCTION federated.screen_best_value(uuid) IS 'Show best_value in federated.sessions if federated.rounds shows the same metric';
+
+-- A parallel restore loads the tables in any order, so the triggers cannot rely on rows of other tables.
+CREATE OR REPLACE FUNCTION federated.screen_earlier_sessions(until timestamptz DEFAULT 'infinity') RETURNS bigint
+LANGUAGE plpgsql VOLATILE
+SET search_path = pg_catalog, pg_temp
+AS $$
+DECLARE
+	session uuid;
+BEGIN
+	FOR session IN
+		SELECT s.id FROM federated.sessions s
+		WHERE NOT s.best_value_screened
+		  AND NOT EXISTS (SELECT FROM federated.rounds r WHERE r.session_id = s.id AND r.few_reports IS NULL AND r.state IN ('closed', 'abandoned'))
+		ORDER BY s.id FOR NO KEY UPDATE OF s SKIP LOCKED
+	LOOP
+		-- This fires screen_round() again, for versions that arrived after their rounds.
+		UPDATE federated.rounds r SET few_reports = r.few_reports
+		FROM federated.model_versions v JOIN federated.version_details d ON d.version_id = v.id
+		WHERE r.session_id = session AND r.state = 'closed' AND v.id = r.base_version_id AND NOT v.metrics_screened AND d.metrics IS NOT NULL;
+		PERFORM federated.screen_best_value(session);
+		EXIT WHEN clock_timestamp() > until;
+	END LOOP;
+	RETURN (SELECT count(*) FROM federated.sessions s WHERE NOT s.best_value_screened);
+END
+$$;
+COMMENT ON FUNCTION federated.screen_earlier_sessions(timestamptz) IS
+	'Show the best values and version metrics that every reader may see, for sessions of releases before 0.5.0; returns how many sessions are left';
 
 CREATE OR REPLACE FUNCTION federated.full_round(round federated.rounds) RETURNS federated.rounds
 LANGUAGE plpgsql STABLE

@@ -19,6 +19,7 @@ BEGIN
 		WHEN 'erase small updates' THEN RETURN federated.turn_small_updates();
 		-- Sessions do not wait until all rounds of a large dump are counted.
 		WHEN 'count earlier rounds' THEN RETURN federated.count_earlier_rounds(until => clock_timestamp() + interval '200 milliseconds');
+		WHEN 'screen earlier sessions' THEN RETURN federated.screen_earlier_sessions(clock_timestamp() + interval '200 milliseconds');
 		WHEN 'delete session' THEN
 			PERFORM federated.delete_session(s) FROM (SELECT * FROM federated.sessions s WHERE s.id = target::uuid FOR UPDATE SKIP LOCKED) s;
 		WHEN 'purge events of session' THEN PERFORM federated.purge_session(target::uuid);
@@ -128,7 +129,7 @@ BEGIN
 	END IF;
 	RETURN (SELECT sum(federated.try_chore(chore))
 			FROM unnest(ARRAY['delete expired tokens', 'delete old heartbeats', 'delete old deliveries', 'empty the trash', 'follow renamed roles',
-							  'apply retention', 'drop retired tables', 'erase small updates', 'count earlier rounds']) chore);
+							  'apply retention', 'drop retired tables', 'erase small updates', 'count earlier rounds', 'screen earlier sessions']) chore);
 END
 $$;
 COMMENT ON FUNCTION federated.maintain() IS 'Housekeeping of a database; returns how much is still to be done: page tables that wait to be dropped, and what was due by age';

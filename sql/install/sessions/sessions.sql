@@ -153,11 +153,11 @@ BEGIN
 
 	INSERT INTO federated.sessions (name, workload_id, total_rounds, config, owner_role, base_version_id,
 									current_version_id, seed, recruit_deadline,
-									system_identifier, database_oid, timeline, given)
+									system_identifier, database_oid, timeline, given, best_value_screened)
 	VALUES (federated.one_line(name, 200), workload.id, total_rounds, resolved, federated.caller_name(), base_id,
 			base_id, (resolved ->> 'seed')::bigint,
 			statement_timestamp() + make_interval(secs => nullif((resolved -> 'recruit_timeout')::float8, 0)),
-			world.system_identifier, world.database_oid, world.timeline, config)
+			world.system_identifier, world.database_oid, world.timeline, config, true)
 	RETURNING * INTO new_session;
 
 	PERFORM federated.log_event(new_session.id, 'session_created',

@@ -109,18 +109,25 @@ CREATE TABLE federated.sessions (
 	restores		integer NOT NULL DEFAULT 0,
 	given			jsonb,
 	outage_time		interval NOT NULL DEFAULT '0',
+	best_value_screened boolean NOT NULL DEFAULT false,
 	CHECK ((status = 'paused') = (paused_from IS NOT NULL))
 );
 CREATE INDEX ON federated.sessions (status) WHERE status IN ('recruiting', 'training');
+CREATE INDEX ON federated.sessions (id) WHERE NOT best_value_screened;
 COMMENT ON TABLE federated.sessions IS 'Sessions. status: recruiting, training, paused, completed, failed, cancelled';
 COMMENT ON COLUMN federated.sessions.config IS 'Complete config: defaults, the algorithm''s preset and the keys that were specified';
 COMMENT ON COLUMN federated.sessions.given IS 'Config keys that were specified; NULL if the session was started before version 0.3.0';
 COMMENT ON COLUMN federated.sessions.current_version_id IS 'Version that the next round starts from';
 COMMENT ON COLUMN federated.sessions.best_version_id IS 'Version with the best evaluation so far';
-COMMENT ON COLUMN federated.sessions.best_value IS 'Always NULL: see federated.session_list';
-COMMENT ON COLUMN federated.sessions.last_error IS 'Set while its steps fail. federated.session_list has the message';
-COMMENT ON COLUMN federated.sessions.stop_reason IS 'Why training stops before total_rounds';
-COMMENT ON COLUMN federated.sessions.reason IS 'Why it failed, was cancelled or is paused, or why it completed early. federated.session_list adds metric values and the reasons of drop-outs';
+COMMENT ON COLUMN federated.sessions.best_value IS 'Best value of best_metric so far; NULL if fewer than three Islands reported it.'
+	' Read federated.session_list.best_value instead';
+COMMENT ON COLUMN federated.sessions.best_value_screened IS 'Whether best_value was checked against the round that measured it; until then it is NULL';
+COMMENT ON COLUMN federated.sessions.last_error IS 'A fixed text while its steps fail, never the error message.'
+	' Read federated.session_list.last_error instead';
+COMMENT ON COLUMN federated.sessions.stop_reason IS 'Why training stops before total_rounds, always without metric values.'
+	' Read federated.session_list.stop_reason instead';
+COMMENT ON COLUMN federated.sessions.reason IS 'Why it failed, was cancelled or is paused, or why it completed early,'
+	' always without metric values and the reasons of drop-outs. Read federated.session_list.reason instead';
 COMMENT ON COLUMN federated.sessions.silence_from IS
 	'Earliest time from which missing heartbeats count: the start, a resume, or the end of a downtime';
 COMMENT ON COLUMN federated.sessions.outage_time IS
@@ -142,7 +149,7 @@ CREATE TABLE federated.session_details (
 	best_value	double precision,
 	last_error	text
 );
-COMMENT ON TABLE federated.session_details IS 'Full values of the columns of federated.sessions that Islands may not read in full; NULL where that table has the full value';
+COMMENT ON TABLE federated.session_details IS 'Full values of the columns of federated.sessions that Islands may not read in full. The texts are NULL where that table has the full text';
 
 CREATE TABLE federated.session_requests (
 	caller		text,
@@ -218,11 +225,14 @@ CREATE INDEX ON federated.rounds (session_id) WHERE few_reports IS NULL;
 CREATE INDEX ON federated.rounds (base_version_id);
 CREATE INDEX ON federated.rounds (result_version_id) WHERE result_version_id IS NOT NULL;
 COMMENT ON TABLE federated.rounds IS 'Rounds of sessions, with timings, and with sums and mean metrics if they cover at'
-	' least three Islands. federated_api.rounds has everything that the caller may see';
+	' least three Islands. federated.round_list has everything that the caller may see';
 COMMENT ON COLUMN federated.rounds.base_version_id IS 'Version that the Islands receive and evaluate';
 COMMENT ON COLUMN federated.rounds.result_version_id IS 'Version that aggregation makes';
 COMMENT ON COLUMN federated.rounds.relation IS 'Table in schema federated that holds the pages of its small updates; large ones have their own';
-COMMENT ON COLUMN federated.rounds.evaluation IS 'Metrics of the received version on the Islands'' validation data: means weighted by the evaluated examples, whose sum is num_examples, or else by samples';
+COMMENT ON COLUMN federated.rounds.evaluation IS 'Metrics of the received version on the Islands'' validation data: means weighted by the evaluated examples, whose sum is num_examples, or else by samples.'
+	' Omits metrics that fewer than three Islands reported. Read federated.round_list.evaluation instead';
+COMMENT ON COLUMN federated.rounds.total_samples IS 'Sum of the sample counts of the accepted updates; NULL if there are fewer than three.'
+	' Read federated.round_list.total_samples instead';
 COMMENT ON COLUMN federated.rounds.chunk_slices IS 'Slices of the result that one transaction makes, fixed when the round is frozen';
 COMMENT ON COLUMN federated.rounds.timings IS 'Seconds from opening to the first update (waiting), to the freeze (collecting), from there to the close (closing), and, summed over processes, of aggregating and writing';
 COMMENT ON COLUMN federated.rounds.sampling_rate IS 'Probability that a participant is sampled, if sampling is secret; otherwise 1';
@@ -231,8 +241,10 @@ COMMENT ON COLUMN federated.rounds.compares IS 'Whether it evaluates the workloa
 COMMENT ON COLUMN federated.rounds.tasks_given IS 'Number of Islands that were given a task; NULL until the round ends,'
 	' and if sampling is secret';
 COMMENT ON COLUMN federated.rounds.updates_accepted IS 'Updates that it accepted; NULL like tasks_given';
-COMMENT ON COLUMN federated.rounds.few_reports IS 'NULL until it has ended, then empty: federated.round_details lists the metrics of fewer than three Islands';
-COMMENT ON COLUMN federated.rounds.training IS 'Metrics of the local training: means weighted by samples';
+COMMENT ON COLUMN federated.rounds.few_reports IS 'NULL until the round has ended, then always empty.'
+	' Read federated.round_list.few_reports instead';
+COMMENT ON COLUMN federated.rounds.training IS 'Metrics of the local training: means weighted by samples.'
+	' Omits metrics that fewer than three Islands reported. Read federated.round_list.training instead';
 
 CREATE TABLE federated.round_details (
 	round_id	bigint PRIMARY KEY REFERENCES federated.rounds ON DELETE CASCADE DEFERRABLE INITIALLY DEFERRED,
