@@ -80,3 +80,11 @@ SELECT test.best('trio'), test.best('rival'), test.column_values('regress_admin'
 SELECT federated.maintain() >= 0 AS maintained;
 SELECT test.best('trio'), test.best('rival'), test.column_values('regress_admin', 'federated.model_versions', 'metrics');
 SELECT federated.screen_earlier_sessions() AS sessions_left, (SELECT count(*) FROM federated.failed_chores) AS failed_chores;
+
+-- A restore with --disable-triggers must not turn the screening off, neither during the restore nor after it
+CREATE VIEW test.triggers AS SELECT tgname, tgenabled FROM pg_trigger WHERE tgrelid = 'federated.sessions'::regclass AND NOT tgisinternal ORDER BY tgname;
+ALTER TABLE federated.sessions DISABLE TRIGGER ALL;
+TABLE test.triggers;
+SELECT test.restore('rival', '{"best_value": 0.875, "best_value_screened": false}'), test.best('rival');
+ALTER TABLE federated.sessions ENABLE TRIGGER ALL;
+TABLE test.triggers;

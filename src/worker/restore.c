@@ -16,11 +16,15 @@
 #include "catalog/namespace.h"
 #include "catalog/pg_class.h"
 #include "commands/extension.h"
+#include "commands/trigger.h"
+#include "executor/spi.h"
 #include "fmgr.h"
 #include "miscadmin.h"
 #include "nodes/parsenodes.h"
 #include "storage/lock.h"
+#include "utils/builtins.h"
 #include "utils/guc.h"
+#include "utils/lsyscache.h"
 #include "worker/extension.h"
 #include "worker/restore.h"
 #include "worker/wake.h"
@@ -44,6 +48,19 @@ hold_until_disconnect(void)
 	(void) LockAcquire(&tag, RESTORE_LOCK, true, false);
 }
 
+/* Returns the table's OID if it is a member of the extension, else InvalidOid. */
+static Oid
+member_table(RangeVar *name)
+{
+	Oid			extension = get_extension_oid(FED_EXTENSION_NAME, true);
+	Oid			table = RangeVarGetRelid(name, NoLock, true);
+
+	if (!OidIsValid(extension) || !OidIsValid(table) ||
+		getExtensionOfObject(RelationRelationId, table) != extension)
+		return InvalidOid;
+	return table;
+}
+
 /*
  * fed_restore_begin prepares a COPY into a table of the extension.
  *
@@ -53,17 +70,12 @@ hold_until_disconnect(void)
 int
 fed_restore_begin(Node *statement)
 {
-	Oid			extension;
-	Oid			table;
 	int			nest_level;
 
 	if (!IsA(statement, CopyStmt) || !castNode(CopyStmt, statement)->is_from || !superuser())
 		return 0;
 
-	extension = get_extension_oid(FED_EXTENSION_NAME, true);
-	table = RangeVarGetRelid(castNode(CopyStmt, statement)->relation, NoLock, true);
-	if (!OidIsValid(extension) || !OidIsValid(table) ||
-		getExtensionOfObject(RelationRelationId, table) != extension)
+	if (!OidIsValid(member_table(castNode(CopyStmt, statement)->relation)))
 		return 0;
 
 	hold_until_disconnect();
@@ -80,6 +92,43 @@ fed_restore_end(int nest_level)
 {
 	if (nest_level != 0)
 		AtEOXact_GUC(true, nest_level);
+}
+
+/*
+ * fed_restore_keep_screen enables the trigger "screen" again after a statement
+ * that has disabled or enabled all triggers of one of the extension's tables.
+ *
+ * A restore with --disable-triggers does so around the rows of each table. Dumps
+ * of 0.3.0 and earlier have values that Islands must not read, and only this
+ * trigger moves them out of the table.
+ */
+void
+fed_restore_keep_screen(Node *statement)
+{
+	bool		all_triggers = false;
+	ListCell   *cell;
+	Oid			table;
+	char	   *name;
+
+	if (!IsA(statement, AlterTableStmt))
+		return;
+	foreach(cell, castNode(AlterTableStmt, statement)->cmds)
+	{
+		AlterTableType type = lfirst_node(AlterTableCmd, cell)->subtype;
+
+		all_triggers |= type == AT_DisableTrigAll || type == AT_EnableTrigAll;
+	}
+	if (!all_triggers)
+		return;
+	table = member_table(castNode(AlterTableStmt, statement)->relation);
+	if (!OidIsValid(table) || !OidIsValid(get_trigger_oid(table, "screen", true)))
+		return;
+
+	name = quote_qualified_identifier(get_namespace_name(get_rel_namespace(table)), get_rel_name(table));
+	SPI_connect();
+	if (SPI_execute(psprintf("ALTER TABLE %s ENABLE ALWAYS TRIGGER screen", name), false, 0) != SPI_OK_UTILITY)
+		elog(ERROR, "could not enable trigger \"screen\" of table %s", name);
+	SPI_finish();
 }
 
 /* restore_runs() returns boolean: whether another connection has copied rows of a dump, and is open. */

@@ -9,5 +9,6 @@
 
 extern int	fed_restore_begin(Node *statement);
 extern void fed_restore_end(int nest_level);
+extern void fed_restore_keep_screen(Node *statement);
 
 #endif							/* FED_WORKER_RESTORE_H */

@@ -204,6 +204,7 @@ process_utility(PlannedStmt *pstmt, const char *queryString, bool readOnlyTree,
 								queryEnv, dest, qc);
 
 	fed_restore_end(restore);
+	fed_restore_keep_screen(pstmt->utilityStmt);
 	if (wishes != 0)
 		fed_wake_at_commit(wishes);
 }
