@@ -78,3 +78,7 @@ SELECT test.invite(:second, 'acme');
 -- but not after a code that has ended, and creators learn nothing of other workloads
 SELECT test.invite(:second, 'island-b');
 SELECT test.run_as('regress_creator', format('SELECT federated.invitation_notice(%s, ''acme'') IS NULL', :second));
+
+-- The certificate is printed and sent, so it must not come with its key
+SELECT test.try('regress_admin', format('SELECT federated_invite_site(%s, ''new'', ca => %L)', :first,
+										E'-----BEGIN CERTIFICATE-----\n-----BEGIN EC PRIVATE KEY-----'));

@@ -2,9 +2,7 @@
  * cmd_invite.c
  *		fed workload invite without the Python package, which a coordinator from Debian's packages does not have.
  */
-#include <inttypes.h>
 #include <stdlib.h>
-#include <string.h>
 
 #include "commands.h"
 #include "common/file.h"
@@ -13,13 +11,14 @@
 #include "common/text.h"
 #include "server.h"
 #include "server/group_calls.h"
+#include "server/invitation.h"
 #include "server/workload.h"
 
 #define MAX_CA_BYTES 65536
 
 static const char usage[] =
 "usage: fed workload invite WORKLOAD ISLAND\n"
-"  Prints an invitation for one site: how to run fed join, and its code. ISLAND is a name such as clinic-north.\n"
+"  Prints an invitation for one site: how to install fed and join, and its code. ISLAND is a name such as clinic-north.\n"
 "  --authority FILE      certificate of your private CA, which the site then trusts\n"
 "  --max-islands N       invite a group of up to N Islands, such as one per tenant (administrators only)\n"
 FED_COMMON_USAGE;
@@ -30,24 +29,44 @@ print_notice(const char *text)
 	fputs(text, stderr);
 }
 
-/* The answer of the HTTP API: the code and, if the coordinator knows it, its url. SQL returns only the code. */
+/* Copies the name of the workload's recipe, or "" if it has none. */
+static bool
+find_recipe(FedTransport *t, int64_t id, char *recipe, size_t size, FedError *err)
+{
+	json_t	   *rows;
+
+	recipe[0] = '\0';
+	if (!fed_list_rows(t, &(FedListing) {"workloads", "id,training", "id"}, &rows, err))
+		return false;
+	for (size_t i = 0; i < json_array_size(rows); i++)
+	{
+		const json_t *row = json_array_get(rows, i);
+
+		if (json_integer_value(json_object_get(row, "id")) == id)
+			fed_json_copy(json_object_get(row, "training"), "recipe", recipe, size);
+	}
+	json_decref(rows);
+	return true;
+}
+
+/* The answer of the HTTP API: the code and, if the coordinator has them, its url and ca. SQL returns only the code. */
 static json_t *
-invite(FedTransport *t, bool over_http, const char *workload, const char *island, const char *ca, int64_t max_islands, FedError *err)
+invite(FedTransport *t, bool over_http, int64_t id, const char *island, const char *ca, int64_t max_islands, FedError *err)
 {
 	char	   *answer = NULL;
-	char	   *url = NULL;
+	char	   *address = NULL;
 	json_t	   *invitation = NULL;
-	int64_t		id;
 
 	t->heard = print_notice;
-	if (fed_need_workload(t, workload, &id, err) && (over_http || fed_public_url(t, &url, err)) &&
+	if ((over_http || fed_public_address(t, &address, err)) &&
 		(max_islands == 0 || fed_register_group(t, island, max_islands, err)) &&
 		fed_named_call(t, &(FedNamedCall) {"invite_site", 3, {FED_NUMBER("workload_id", id), FED_TEXT("host_id", island),
 					   FED_TEXT("ca", ca)}, .once = true}, &answer, err))
-		invitation = over_http ? fed_json_parse(answer, "the invitation", FED_ERR_PROTOCOL, err) :
-			json_pack("{s:s, s:s*}", "code", answer, "url", url != NULL && *url != '\0' ? url : NULL);
+		invitation = fed_json_parse(over_http ? answer : address, "the invitation", FED_ERR_PROTOCOL, err);
+	if (invitation != NULL && !over_http)
+		json_object_set_new(invitation, "code", json_string(answer));
 	free(answer);
-	free(url);
+	free(address);
 	if (invitation == NULL || fed_json_text(invitation, "code") != NULL)
 		return invitation;
 	json_decref(invitation);
@@ -55,20 +74,12 @@ invite(FedTransport *t, bool over_http, const char *workload, const char *island
 	return NULL;
 }
 
-/* The same text as python/federated/_commands/invite.py. Scripts read only the code, and logs get only the rest. */
+/* Scripts read only the code, and logs get only the rest. A terminal shows both as one message. */
 static void
-print_message(const char *workload, const char *island, const char *url, const char *code, int64_t max_islands)
+print_message(FedInvitation invitation, const char *code)
 {
-	const char *scheme_end = url == NULL ? NULL : strstr(url, "://");
-
-	fprintf(stderr, "Send this to %s, by telephone or in an encrypted message:\n\n"
-			"You are invited to train \"%s\" as %s. Your data stay on your machine. Run\n"
-			"    fed join %s FILE%s\n"
-			"with your data file. It shows what would be sent, and asks before it sends anything.\n",
-			island, workload, island, scheme_end == NULL ? "ADDRESS" : scheme_end + 3, max_islands > 0 ? " --by COLUMN" : "");
-	if (max_islands > 0)
-		fprintf(stderr, "The invitation is for up to %" PRId64 " Islands, one for each value of COLUMN.\n", max_islands);
-	fputs("It needs this code, which works once and expires in 7 days:\n", stderr);
+	invitation.has_installer = fed_has_installer(invitation.url);
+	fed_print_invitation(stderr, &invitation);
 	puts(code);
 }
 
@@ -94,6 +105,8 @@ fed_cmd_workload_invite(int argc, char **argv)
 	char	   *ca = NULL;
 	size_t		ca_length;
 	int64_t		max_islands;
+	int64_t		id;
+	char		recipe[1000];
 	FedTransport *t;
 	json_t	   *invitation = NULL;
 	int			code = FED_EXIT_OK;
@@ -104,7 +117,8 @@ fed_cmd_workload_invite(int argc, char **argv)
 	if (ca_path != NULL && (ca = fed_read_file(ca_path, MAX_CA_BYTES, &ca_length, &err)) == NULL)
 		return fed_fail("--authority", &err);
 	t = fed_open_coordinator(&common, &code);
-	if (t != NULL && (invitation = invite(t, common.url != NULL, names[0], names[1], ca, max_islands, &err)) == NULL)
+	if (t != NULL && (!fed_need_workload(t, names[0], &id, &err) || !find_recipe(t, id, recipe, sizeof(recipe), &err) ||
+					  (invitation = invite(t, common.url != NULL, id, names[1], ca, max_islands, &err)) == NULL))
 		code = fed_fail("could not invite the site", &err);
 	if (invitation != NULL)
 	{
@@ -119,7 +133,8 @@ fed_cmd_workload_invite(int argc, char **argv)
 		if (common.json)
 			print_json(names[1], url, fed_json_text(invitation, "code"));
 		else
-			print_message(names[0], names[1], url, fed_json_text(invitation, "code"), max_islands);
+			print_message((FedInvitation) {names[0], names[1], recipe, url, ca != NULL ? ca : fed_json_text(invitation, "ca"),
+						  .max_islands = max_islands}, fed_json_text(invitation, "code"));
 	}
 	json_decref(invitation);
 	if (t != NULL)

@@ -710,9 +710,9 @@ fed_list_sessions(FedTransport *t, char **document, FedError *err)
 }
 
 bool
-fed_public_url(FedTransport *t, char **url, FedError *err)
+fed_public_address(FedTransport *t, char **document, FedError *err)
 {
-	CALL(t->ops->public_url(t, url, why));
+	CALL(t->ops->public_address(t, document, why));
 }
 
 bool

@@ -156,7 +156,7 @@ typedef struct FedTransportOps
 								   char **document, FedError *err);	/* {id, name} of those with this name or id */
 	bool		(*list_sessions) (FedTransport *t, char **document,
 								  FedError *err);
-	bool		(*public_url) (FedTransport *t, char **url, FedError *err);	/* only over libpq */
+	bool		(*public_address) (FedTransport *t, char **document, FedError *err);	/* only over libpq */
 	bool		(*list_rows) (FedTransport *t, const FedListing *listing,
 							  json_t **rows, FedError *err);
 	bool		(*start_session) (FedTransport *t, const FedNamedCall *call,
@@ -376,8 +376,8 @@ extern bool fed_session(FedTransport *t, const char *id, char **document,
 /* *document: a JSON array of objects, newest first, malloc'd. */
 extern bool fed_list_sessions(FedTransport *t, char **document, FedError *err);
 
-/* The setting federated.public_url, malloc'd; empty if it is not set. Only over libpq. */
-extern bool fed_public_url(FedTransport *t, char **url, FedError *err);
+/* *document: the settings federated.public_url and public_ca as {url, ca}, null if not set; malloc'd. Only over libpq. */
+extern bool fed_public_address(FedTransport *t, char **document, FedError *err);
 
 /* *rows: a new array of all rows, also if the server sends them in pages. */
 extern bool fed_list_rows(FedTransport *t, const FedListing *listing, json_t **rows, FedError *err);

@@ -457,9 +457,10 @@ pq_find_workloads(FedTransport *base, const char *given, char **document, FedErr
 }
 
 static bool
-pq_public_url(FedTransport *base, char **url, FedError *err)
+pq_public_address(FedTransport *base, char **document, FedError *err)
 {
-	return take_text(call(base, "SELECT coalesce(current_setting('federated.public_url', true), '')", false, 0, NULL, err), url, err);
+	return take_text(call(base, "SELECT json_build_object('url', nullif(current_setting('federated.public_url', true), ''),"
+						  " 'ca', nullif(current_setting('federated.public_ca', true), ''))", false, 0, NULL, err), document, err);
 }
 
 static bool
@@ -514,7 +515,7 @@ static const FedTransportOps pq_ops = {
 	.model_slice = pq_model_slice,
 	.find_workloads = pq_find_workloads,
 	.list_sessions = pq_list_sessions,
-	.public_url = pq_public_url,
+	.public_address = pq_public_address,
 	.list_rows = pq_list_rows,
 	.start_session = pq_named_call,
 };

@@ -7,6 +7,7 @@ import json
 import os
 import shutil
 import signal
+import socket
 import subprocess
 import sys
 import tempfile
@@ -168,3 +169,11 @@ def desk(tmp_path: Path) -> Callable[..., Desk]:
         return Desk(tmp_path, sent, **config)
 
     return make
+
+
+@pytest.fixture
+def closed_port() -> Iterator[int]:
+    """Reserve a port that refuses connections."""
+    with socket.socket() as reserved:
+        reserved.bind(("127.0.0.1", 0))
+        yield reserved.getsockname()[1]

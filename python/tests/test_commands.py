@@ -117,19 +117,23 @@ def test_what_nobody_expected(monkeypatch: pytest.MonkeyPatch, capsys: pytest.Ca
     Path(found[1]).unlink()
 
 
-def test_an_invitation_names_the_address(cluster: Cluster, capsys: pytest.CaptureFixture[str]) -> None:
+def test_an_invitation_names_the_address(
+    cluster: Cluster, closed_port: int, capsys: pytest.CaptureFixture[str]
+) -> None:
     """Also to an administrator who is no superuser."""
     with cluster.connect() as database:
         training = '{"recipe": "table"}'
         database.execute("SELECT federated_set_training(federated_create_workload('invited'), %s)", [training])
         database.execute("CREATE ROLE inviter LOGIN IN ROLE federated_admin")
-    for setting, place in (("https://fed.example.org/fl", "fed.example.org/fl"), ("", "ADDRESS")):
+    unreachable = f"127.0.0.1:{closed_port}/fl"
+    for setting, place in ((f"https://{unreachable}", unreachable), ("", "ADDRESS")):
         with cluster.connect() as database:
             database.execute(f"ALTER ROLE inviter SET federated.public_url = '{setting}'")
         assert commands.run(["workload", "invite", "invited", "clinic", "--dsn", cluster.dsn("inviter")]) == 0
         said = capsys.readouterr()
         assert re.fullmatch("([0-9A-Z]{4}-){3}[0-9A-Z]{4}\n", said.out)
-        assert f"\n    fed join {place} FILE\n" in said.err and said.out.strip() not in said.err
+        assert f"\nfed join {place} data.csv\n" in said.err and said.out.strip() not in said.err
+        assert f"\ncurl -fsS https://{place}/get/install | sh\n" in said.err
 
 
 def test_without_the_package() -> None:

@@ -28,6 +28,7 @@ import federated
 from federated import FederatedError
 from federated import _commands as commands
 from federated._commands import serve
+from federated._commands.invite import has_installer
 from federated._connections.trial import SSL_REQUEST, LoginRefused, TrialDatabase, conninfo
 from federated._serve import http
 from federated._serve.trial import TrialCoordinator, make_certificates, user_name
@@ -152,6 +153,13 @@ def test_a_new_code_replaces_a_lost_key_once(trial: TrialCoordinator) -> None:
         site.tell("enroll_identity", host_id="forgetful", identity_pk=key)
         with pytest.raises(FederatedError, match=r"already has a different identity key.*new invitation code"):
             site.tell("enroll_identity", host_id="forgetful", identity_pk=b"c" * 32)
+
+
+def test_an_invitation_installs_the_wheel(trial: TrialCoordinator, capsys: pytest.CaptureFixture[str]) -> None:
+    assert commands.run(["workload", "invite", "risk", "newcomer", "--dsn", trial.user_dsn()]) == 0
+    message = capsys.readouterr().err
+    assert f"\n{manual('pip install').strip()}\n" in message and f"\nfed join {trial.address} data.csv\n" in message
+    assert not has_installer(trial.url), "nor has its web server an installer"
 
 
 def test_without_https_a_code_needs_a_login(trial: TrialCoordinator) -> None:

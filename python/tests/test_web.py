@@ -22,6 +22,7 @@ from typing import Any
 import numpy as np
 import pytest
 from conftest import in_background
+from psycopg.conninfo import make_conninfo
 from waiting import PATIENCE
 
 import federated
@@ -296,7 +297,7 @@ def test_mistakes(cluster: Cluster, url: str, monkeypatch: pytest.MonkeyPatch) -
 
 @pytest.mark.parametrize("over_http", [False, True])
 def test_inviting_without_the_python_package(
-    cluster: Cluster, url: str, tmp_path: Path, capsys: pytest.CaptureFixture[str], over_http: bool
+    cluster: Cluster, url: str, closed_port: int, tmp_path: Path, capsys: pytest.CaptureFixture[str], over_http: bool
 ) -> None:
     """A coordinator from Debian's packages has only the C program, which must print the same invitation."""
     name = f"invited-{over_http}".lower()
@@ -304,7 +305,9 @@ def test_inviting_without_the_python_package(
         admin.execute("SELECT federated_set_training(federated_create_workload(%s), %s)", [name, '{"recipe": "table"}'])
     (tmp_path / "token").touch(0o600)
     (tmp_path / "token").write_text(token(cluster, "operator", "admin"))
-    dsn = f"{cluster.dsn()} options='-c federated.public_url=https://fed.example.org/fl'"
+    settings = f"-c federated.public_url=https://127.0.0.1:{closed_port}/fl"
+    settings += r" -c federated.public_ca=-----BEGIN\ CERTIFICATE-----"
+    dsn = make_conninfo(cluster.dsn(), options=settings)
     where = ["--url", url, "--token-file", str(tmp_path / "token")] if over_http else ["--dsn", dsn]
 
     def in_c(*arguments: str) -> subprocess.CompletedProcess[str]:
@@ -315,6 +318,8 @@ def test_inviting_without_the_python_package(
     assert commands.run(["workload", "invite", name, name, *where]) == 0
     done = in_c(name, name)
     assert done.stderr == capsys.readouterr().err and "ADDRESS" not in done.stderr
+    # PostgREST answers that it has no installer. An address that does not answer may have one.
+    assert ("pip install" if over_http else "'EOF'\n-----BEGIN CERTIFICATE-----\nEOF") in done.stderr
     assert re.fullmatch("([0-9A-Z]{4}-){3}[0-9A-Z]{4}\n", done.stdout)
     with cluster.connect() as admin:
         opened = admin.execute("SELECT federated.open_invitation(%s) ->> 'workload'", [done.stdout.strip()])
@@ -336,6 +341,7 @@ def test_inviting_without_the_python_package(
     assert commands.run(["workload", "invite", f"{name}-2", name, *where]) == 0
     done = in_c(f"{name}-2", name)
     assert done.stderr == capsys.readouterr().err
+    assert " images/\n" in done.stderr
     assert done.stderr.startswith(f'NOTICE:  Island "{name}" also has workload "{name}": redeem this code')
 
     refused = in_c("missing", name)

@@ -26,6 +26,9 @@ export function installCommand(reach: Reach): string {
   return `${install}\nexport PATH="$HOME/.local/bin:$PATH"`;
 }
 
+// For a coordinator that has no installer.
+export const INSTALL_WHEEL = 'python3 -m venv ~/fed && . ~/fed/bin/activate\npip install "$(ls federated-*.whl)[recipes]"';
+
 // The login keeps the token and the CA for all commands with this --url.
 export const setupCommand = (reach: Reach): string =>
   [reach.ca && saveCaCommand(reach.ca), reach.hasInstaller && installCommand(reach), `fed login ${reach.url}${caOption(reach)}`].filter(Boolean).join('\n');

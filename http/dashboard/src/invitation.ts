@@ -1,5 +1,5 @@
 // An invitation as one message, with everything that a site needs.
-import { caOption, installCommand, quoted, saveCaCommand, type Reach } from './commands';
+import { caOption, INSTALL_WHEEL, installCommand, quoted, saveCaCommand, type Reach } from './commands';
 import type { Training, Workload } from './types';
 
 type Step = [text: string, lines?: string];
@@ -51,7 +51,7 @@ function dataWords(training: Training): string {
 
 function installSteps(reach: Reach, needsCa: boolean): Step[] {
   const ca: Step[] = reach.ca && needsCa ? [['Save the certificate of the coordinator’s CA:', saveCaCommand(reach.ca)]] : [];
-  return [...ca, reach.hasInstaller ? ['Install fed:', installCommand(reach)] : ['If you do not have fed yet, ask me for its package. The one named “federated” on PyPI is another project.']];
+  return [...ca, reach.hasInstaller ? ['Install fed:', installCommand(reach)] : ['If you do not have fed yet, ask me for its wheel; “federated” on PyPI is another project. In the wheel’s folder, run:', INSTALL_WHEEL]];
 }
 
 // The code of `fed join` proves the CA, so only the installer needs the certificate.

@@ -239,9 +239,9 @@ class Server(Aliased):
         return self.invitation(workload, island, ca=ca)["code"]
 
     def invitation(self, workload: str, island: str, *, ca: str | None = None) -> dict[str, str]:
-        """Invite a site like `invite()`, and return a dict with the `code` and the coordinator's `url`.
+        """Invite a site like `invite()`, and return a dict with the `code` and the coordinator's `url` and `ca`.
 
-        The `url` is empty if the coordinator does not know its public address.
+        The `url` is empty if the coordinator does not know its public address, and `ca` if no private CA is needed.
 
         Args:
             workload: The name of the workload.
@@ -254,14 +254,16 @@ class Server(Aliased):
         ):
             # With fed serve, the code also needs a database login.
             invite = "SELECT federated_trial.invite(%s, %s, ca => %s) AS code"
-            return {"url": f"postgresql://{trial}", "code": self._way.query(invite, *arguments.values())[0]["code"]}
+            code = self._way.query(invite, *arguments.values())[0]["code"]
+            return {"url": f"postgresql://{trial}", "ca": "", "code": code}
         found = self._way.call("invite_site", **arguments)
         if isinstance(self._way, Web):
             if notice := found.pop("notice", None):
                 warnings.warn(one_line(notice), stacklevel=2)
-            return {"url": self._way.url, **found}
+            return {"url": self._way.url, "ca": ca or "", **found}
         # federated.setting() is for the server alone.
-        return {"url": self._call("current_setting", "federated.public_url", True) or "", "code": found}
+        url, public_ca = (self._call("current_setting", f"federated.public_{name}", True) for name in ("url", "ca"))
+        return {"url": url or "", "ca": ca or public_ca or "", "code": found}
 
     def version(self, workload: str, number: SupportsIndex | None = None) -> Version:
         """Return a model version of a workload.

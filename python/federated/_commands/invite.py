@@ -2,14 +2,28 @@
 
 from __future__ import annotations
 
+import re
 import sys
 import warnings
+from dataclasses import dataclass
+from http.client import HTTPException
+from urllib.error import HTTPError
 
+from .._connections.trial import is_trial
+from .._connections.web import Web
 from .connection import parser, print_json, server_of, text_of
+
+CA_FILE = "federated-ca.pem"
+PROBE_SECONDS = 3
+NO_ADDRESS = "The setting federated.public_url is empty. Replace ADDRESS with the coordinator's address.\n"
+INSTALL_WHEEL = """\
+If you do not have fed yet, ask me for its wheel; "federated" on PyPI is another project. In the wheel's folder, run:
+python3 -m venv ~/fed && . ~/fed/bin/activate
+pip install "$(ls federated-*.whl)[recipes]\""""
 
 
 def command(arguments: list[str]) -> int:
-    asked = parser("workload invite", "Prints an invitation for one site: how to run fed join, and its code.")
+    asked = parser("workload invite", "Prints an invitation for one site: how to install fed and join, and its code.")
     asked.add_argument("workload", metavar="WORKLOAD")
     asked.add_argument("island", metavar="ISLAND", help="name for the site's Island, such as clinic-north")
     asked.add_argument("--authority", metavar="FILE", help="certificate of your private CA, which the site then trusts")
@@ -22,9 +36,9 @@ def command(arguments: list[str]) -> int:
     given = asked.parse_args(arguments)
     ca = None if given.authority is None else text_of("--authority", given.authority)
     server = server_of(given, verified=False)
+    # This comes first, so that an unknown workload leaves no group behind.
+    training = server._way.rows("workloads", id=server._workload(given.workload))[0]["training"]
     if given.max_islands is not None:
-        # An unknown workload leaves no group behind.
-        server._workload(given.workload)
         server._way.call("register_group", host_id=given.island, max_islands=given.max_islands)
     with warnings.catch_warnings(record=True) as notices:
         warnings.simplefilter("always", UserWarning)
@@ -34,20 +48,76 @@ def command(arguments: list[str]) -> int:
     if given.json:
         print_json(host_id=given.island, code=invitation["code"], url=invitation["url"] or None)
         return 0
+    url = invitation["url"] or None
+    text = Invitation(
+        given.workload, given.island, training["recipe"], url, invitation["ca"], has_installer(url), given.max_islands
+    ).message()
     # Scripts read only the code, and logs get only the rest. A terminal shows both as one message.
-    print(message(given.workload, given.island, invitation["url"], given.max_islands), file=sys.stderr, flush=True)
+    print(text, file=sys.stderr, flush=True)
     print(invitation["code"])
     return 0
 
 
-def message(workload: str, island: str, url: str, max_islands: int | None = None) -> str:
-    """For the site. The code follows it."""
-    place = url.partition("://")[2] or "ADDRESS"
-    group = f"The invitation is for up to {max_islands} Islands, one for each value of COLUMN.\n" if max_islands else ""
-    return (
-        f"Send this to {island}, by telephone or in an encrypted message:\n\n"
-        f'You are invited to train "{workload}" as {island}. Your data stay on your machine. Run\n'
-        f"    fed join {place} FILE{' --by COLUMN' * bool(group)}\n"
-        "with your data file. It shows what would be sent, and asks before it sends anything.\n"
-        f"{group}It needs this code, which works once and expires in 7 days:"
-    )
+def has_installer(url: str | None) -> bool:
+    """Return False only if the coordinator has none: sites may reach an address that this machine cannot."""
+    if url is None or is_trial(url):
+        return url is None
+    try:
+        # The request has no credentials and only its status is used, so the certificate need not be verified.
+        Web(url, "", insecure=True).opener.open(f"{url}/get/install", timeout=PROBE_SECONDS).close()
+    except (OSError, HTTPException) as error:
+        return not (isinstance(error, HTTPError) and error.code == 404)
+    return True
+
+
+@dataclass(frozen=True)
+class Invitation:
+    """The message for a site. test/vectors/invitations.json keeps it equal to that of the C program."""
+
+    workload: str
+    island: str
+    recipe: str
+    url: str | None
+    ca: str | None
+    has_installer: bool
+    max_islands: int | None
+
+    def message(self) -> str:
+        """Return everything but the code, which follows it."""
+        url = self.url or "https://ADDRESS"
+        steps = [*self.install_steps(url), self.join_step(url)]
+        steps.append("When fed asks, enter this code. It works once and expires in 7 days:")
+        return "\n\n".join(
+            [
+                f"{'' if self.url else NO_ADDRESS}Send this to {self.island} in an encrypted message,"
+                " or give the code by telephone:",
+                f'You are invited to train "{self.workload}" as {self.island}. Your data stay on your machine.',
+                *(f"{number}. {step}" for number, step in enumerate(steps, 1)),
+            ]
+        )
+
+    def install_steps(self, url: str) -> list[str]:
+        """Return the steps that install fed. Only they need the CA, because the code proves it to fed join."""
+        if not self.has_installer:
+            return [INSTALL_WHEEL]
+        path = 'export PATH="$HOME/.local/bin:$PATH"'
+        if not self.ca:
+            return [f"Install fed:\ncurl -fsS {url}/get/install | sh\n{path}"]
+        # The certificate is part of the command, because a download of it could not be verified.
+        return [
+            f"Save the certificate of the coordinator's CA:\ncat > {CA_FILE} <<'EOF'\n{self.ca.strip()}\nEOF",
+            f"Install fed:\ncurl -fsS --cacert {CA_FILE} {url}/get/install | sh -s -- --ca-file {CA_FILE}\n{path}",
+        ]
+
+    def join_step(self, url: str) -> str:
+        kind, path = ("folder", "images/") if self.recipe == "image" else ("file", "data.csv")
+        step = (
+            f"Join with your {kind} in place of {path}, and leave the command running. It shows what would be sent, and"
+            f" asks before it sends anything:\nfed join {re.sub('^(https|postgresql)://', '', url)} {path}"
+        )
+        if ":" in self.recipe:
+            step += f" --recipe {self.recipe}"
+        if self.max_islands:
+            step += " --by COLUMN\n"
+            step += f"The invitation is for up to {self.max_islands} Islands, one for each value of COLUMN."
+        return step

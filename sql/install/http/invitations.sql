@@ -138,6 +138,11 @@ BEGIN
 			ERRCODE = 'invalid_parameter_value',
 			MESSAGE = 'argument "ca" is not a certificate',
 			DETAIL = 'It must be in PEM format, which begins with -----BEGIN CERTIFICATE-----.';
+	ELSIF ca ~ 'PRIVATE KEY-----' THEN
+		RAISE EXCEPTION USING
+			ERRCODE = 'invalid_parameter_value',
+			MESSAGE = 'argument "ca" contains a private key',
+			HINT = 'Pass only the certificate, because the invitation includes it.';
 	END IF;
 	PERFORM federated.require_can_join(i, workload) FROM federated.islands i WHERE i.host_id = federated_invite_site.host_id;
 	invitation := federated.add_invitation(host_id, ttl, workload.id);

@@ -48,7 +48,8 @@ async function invite(page: Page, site: string): Promise<{ message: string; comm
   await page.getByRole('button', { name: 'Create an invitation' }).click();
   const message = await copy(page, `Invitation for ${site}`);
   const commands = message.split('\n\n').flatMap((part) => /\n(.*)/s.exec(part)?.[1] ?? []);
-  return { message, code: commands.pop()!, commands };
+  // The machines of these tests already have fed.
+  return { message, code: commands.pop()!, commands: commands.filter((command) => !command.includes('pip install')) };
 }
 
 async function train(page: Page): Promise<void> {

@@ -40,6 +40,7 @@ SELECT federated.define_endpoint('invite_site', 'workload_id bigint, host_id tex
 	BEGIN
 		PERFORM federated.respond(201);
 		RETURN json_strip_nulls(json_build_object('host_id', host_id, 'code', code, 'url', nullif(current_setting('federated.public_url', true), ''),
+												  'ca', coalesce(ca, nullif(current_setting('federated.public_ca', true), '')),
 												  'notice', federated.invitation_notice(workload_id, host_id)));
 	END;$$);
 
