@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "check.h"
+#include "common/json.h"
 #include "server/session.h"
 
 static FedSession *
@@ -98,9 +99,31 @@ test_metrics(void)
 				"[after round 3: about 44 rows or persons, accuracy 0.5 (both noisy)]"), "nor has a noisy accuracy");
 }
 
+/* SQL, the Python package and the dashboard are tested against the same vectors. */
+static void
+test_wilson_intervals(void)
+{
+	json_t	   *file = json_load_file("../test/vectors/wilson.json", 0, NULL);
+	json_t	   *vectors = json_object_get(file, "vectors");
+
+	check(json_array_size(vectors) > 0, "the Wilson intervals are read");
+	for (size_t i = 0; i < json_array_size(vectors); i++)
+	{
+		const json_t *vector = json_array_get(vectors, i);
+		char		line[240];
+		const char *interval;
+
+		fed_describe_metrics(json_object_get(vector, "metrics"), false, line, sizeof(line));
+		interval = strstr(line, " (95%");
+		check(strcmp(interval == NULL ? "" : interval, fed_json_text(vector, "text")) == 0, line);
+	}
+	json_decref(file);
+}
+
 int
 main(void)
 {
+	test_wilson_intervals();
 	test_metrics();
 	test_missing();
 	check(says("", "", ""), "a server that says nothing of privacy");

@@ -9,6 +9,7 @@ from typing import Any
 
 import pytest
 
+from federated._client.display import confidence
 from federated._commands.invite import Invitation
 
 VECTORS = Path(os.environ.get("FEDERATED_TREE", Path(__file__).parents[2]), "test/vectors")
@@ -24,3 +25,8 @@ def test_invitation(vector: dict[str, Any]) -> None:
     message = Invitation("heart", "north", **inputs).message()
     assert f"{message}\n" == vector["message"]
     assert all(f"\n{command}\n" in message for command in (*vector["install"], vector["join"]))
+
+
+@pytest.mark.parametrize("vector", vectors("wilson"), ids=lambda vector: str(vector["metrics"]))
+def test_wilson_interval(vector: dict[str, Any]) -> None:
+    assert "".join(confidence(vector["metrics"], name) for name in vector["metrics"]) == vector["text"]

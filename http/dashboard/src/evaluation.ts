@@ -20,7 +20,7 @@ export const metricName = (name: string): string => ABBREVIATIONS.get(name) ?? n
 
 // The 95% Wilson score interval. Other proportions, such as recall, have denominators that are not reported.
 export function intervalOf({ accuracy: share = NaN, num_examples: examples = NaN }: Metrics): number[] | null {
-  if (!(share >= 0 && share <= 1 && examples >= 1)) return null;
+  if (!(Number.isFinite(share) && share >= 0 && share <= 1 && examples >= 1)) return null;
   const centre = examples * share + (Z * Z) / 2;
   const radius = Z * Math.sqrt(examples * share * (1 - share) + (Z * Z) / 4);
   return [Math.max(0, centre - radius), centre + radius].map((end) => end / (examples + Z * Z));

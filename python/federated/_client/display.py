@@ -27,8 +27,8 @@ def in_notebook() -> bool:
 
 def confidence(metrics: Mapping[str, Any], name: str) -> str:
     """The 95% Wilson score interval of an accuracy. The denominators of other proportions are not reported."""
-    share, examples, z = metrics[name], metrics.get("num_examples", 0), 1.96
-    if name != "accuracy" or examples < 1 or not 0 <= share <= 1:
+    share, examples, z = metrics[name], metrics.get("num_examples") or 0, 1.96
+    if name != "accuracy" or share is None or examples < 1 or not 0 <= share <= 1:
         return ""
     centre, radius = examples * share + z * z / 2, z * math.sqrt(examples * share * (1 - share) + z * z / 4)
     low, high = (end / (examples + z * z) for end in (max(0, centre - radius), centre + radius))

@@ -102,8 +102,8 @@ SET search_path = pg_catalog, pg_temp
 AS $$
 DECLARE
 	z CONSTANT numeric := 1.96;
-	p CONSTANT numeric := metrics -> 'accuracy';
-	n CONSTANT numeric := metrics -> 'num_examples';
+	p CONSTANT numeric := metrics ->> 'accuracy';
+	n CONSTANT numeric := metrics ->> 'num_examples';
 	radius numeric;
 BEGIN
 	IF (p BETWEEN 0 AND 1 AND n >= 1) IS NOT TRUE THEN
