@@ -1,4 +1,4 @@
-"""fed workload invite: a code with which a site joins."""
+"""fed workload invite: prints an invitation, with the code that a site needs to join."""
 
 from __future__ import annotations
 
@@ -23,34 +23,34 @@ pip install "$(ls federated-*.whl)[recipes]\""""
 
 
 def command(arguments: list[str]) -> int:
-    asked = parser("workload invite", "Prints an invitation for one site: how to install fed and join, and its code.")
-    asked.add_argument("workload", metavar="WORKLOAD")
-    asked.add_argument("island", metavar="ISLAND", help="name for the site's Island, such as clinic-north")
-    asked.add_argument("--authority", metavar="FILE", help="certificate of your private CA, which the site then trusts")
-    asked.add_argument(
+    cli = parser("workload invite", "Prints an invitation for one site: how to install fed and join, and its code.")
+    cli.add_argument("workload", metavar="WORKLOAD")
+    cli.add_argument("island", metavar="ISLAND", help="name for the site's Island, such as clinic-north")
+    cli.add_argument("--authority", metavar="FILE", help="certificate of your private CA, which the site then trusts")
+    cli.add_argument(
         "--max-islands",
         type=int,
         metavar="N",
         help="invite a group of up to N Islands, such as one per tenant (administrators only)",
     )
-    given = asked.parse_args(arguments)
-    ca = None if given.authority is None else text_of("--authority", given.authority)
-    server = server_of(given, verified=False)
+    args = cli.parse_args(arguments)
+    ca = None if args.authority is None else text_of("--authority", args.authority)
+    server = server_of(args, verified=False)
     # This comes first, so that an unknown workload leaves no group behind.
-    training = server._way.rows("workloads", id=server._workload(given.workload))[0]["training"]
-    if given.max_islands is not None:
-        server._way.call("register_group", host_id=given.island, max_islands=given.max_islands)
+    training = server._way.rows("workloads", id=server._workload(args.workload))[0]["training"]
+    if args.max_islands is not None:
+        server._way.call("register_group", host_id=args.island, max_islands=args.max_islands)
     with warnings.catch_warnings(record=True) as notices:
         warnings.simplefilter("always", UserWarning)
-        invitation = server.invitation(given.workload, given.island, ca=ca)
+        invitation = server.invitation(args.workload, args.island, ca=ca)
     for notice in notices:
         print(f"NOTICE:  {notice.message}", file=sys.stderr)
-    if given.json:
-        print_json(host_id=given.island, code=invitation["code"], url=invitation["url"] or None)
+    if args.json:
+        print_json(host_id=args.island, code=invitation["code"], url=invitation["url"] or None)
         return 0
     url = invitation["url"] or None
     text = Invitation(
-        given.workload, given.island, training["recipe"], url, invitation["ca"], has_installer(url), given.max_islands
+        args.workload, args.island, training["recipe"], url, invitation["ca"], has_installer(url), args.max_islands
     ).message()
     # Scripts read only the code, and logs get only the rest. A terminal shows both as one message.
     print(text, file=sys.stderr, flush=True)
