@@ -92,9 +92,10 @@ sub update
 	my ($new) = @_;
 	$fed->sql('BEGIN');
 	$old->remember_rows;
-	# As a later session did. The update restores the published evaluation, or this row counts as lost.
+	# As a later session did before 0.4.0. The update restores the published evaluation, or this row counts as lost.
 	$fed->sql(q{UPDATE federated.model_versions SET metrics = '{"accuracy": 0.001}'
-		WHERE id = (SELECT result_version_id FROM federated.sessions WHERE id = '} . $old->session('finished') . q{')});
+		WHERE id = (SELECT result_version_id FROM federated.sessions WHERE id = '} . $old->session('finished') . q{')})
+	  unless $old->has('0.4.0');
 	$fed->sql($update);
 	is_deeply([ $old->lost_rows ], [], "$from: every stored row is still there");
 	$fed->sql('COMMIT');

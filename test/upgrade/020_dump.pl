@@ -59,7 +59,7 @@ sub go_on
 	my @running = grep { !/masked|hidden/ } $old->running;
 
 	ok($fed->wait_for_status($old->session($_), 'paused'), "$from: the session '$_' waits") for $old->running;
-	$fed->sql("SELECT federated_charge_lost_rounds('" . $old->session('private') . "', 0, 'the old server stands still')");
+	$fed->sql("SELECT federated_charge_lost_rounds('" . $old->session($_) . "', 0, 'the old server stands still')") for grep { !/hidden/ } $old->private;
 	$fed->sql("SELECT federated_resume_session('" . $old->session($_) . "')") for @running;
 	$old->completes($from, @running);
 	$old->completes_import($from);

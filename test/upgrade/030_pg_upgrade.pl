@@ -41,7 +41,7 @@ sub upgrade
 	# It is another cluster, where sessions wait for an administrator.
 	my @running = $old->running;
 	ok($fed->wait_for_status($old->session($_), 'paused'), "$name: the session '$_' waits") for @running;
-	$fed->sql("SELECT federated_charge_lost_rounds('" . $old->session($_) . "', 0, 'the old server stands still')") for qw(private hidden);
+	$fed->sql("SELECT federated_charge_lost_rounds('" . $old->session($_) . "', 0, 'the old server stands still')") for $old->private;
 	$fed->sql("SELECT federated_resume_session('" . $old->session($_) . "')") for @running;
 	$old->completes($name, @running);
 	$old->end;

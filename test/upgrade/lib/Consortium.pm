@@ -26,6 +26,7 @@ use constant {
 	PARAMETERS => 262_080 + 5_000,    # two slices
 	SMALL => 1000,
 	PLAYERS => 3,                     # Islands 1 to 3 are played by the test; the others are hosts
+	GROUP => 11,                      # the number in the role of a group of Islands
 };
 
 my $path = $ENV{PATH};
@@ -45,12 +46,14 @@ sub new
 	install($fed->node, 'elsewhere', 'learning');
 	$self->$_ for qw(write_reports open_books finish_one finish_pair start_private start_trained start_open start_masked begin_import hand_out);
 	if ($self->has('0.2.0')) { $self->$_ for qw(start_corrected start_buffered start_region) }
+	if ($self->has('0.4.0')) { $self->$_ for qw(start_group start_record start_intermittent change_recipe invite_as_owner) }
 	$self->start_aggregating;
 	# what has to be there afterwards
 	$self->{models} = [ $self->models ];
 	$self->{anchors} = $fed->sql('SELECT federated_event_anchors()');
 	$self->{trained} = $self->trained;
 	$self->{reports} = $self->reports;
+	$self->{additions} = $self->additions if $self->has('0.4.0');
 	return $self;
 }
 
@@ -77,7 +80,10 @@ sub fed { return $_[0]->{fed} }
 sub session { return $_[0]->{sessions}{ $_[1] } }
 
 # Those that hosts and Islands can bring to their end, in order.
-sub running { return grep { $_[0]->session($_) } qw(aggregating trained private open masked hidden corrected buffered) }
+sub running { return grep { $_[0]->session($_) } qw(aggregating trained private open masked hidden corrected buffered group record intermittent) }
+
+# Those that cannot resume on another cluster until an administrator has charged their lost rounds.
+sub private { return grep { $_[0]->session($_) } qw(private hidden record) }
 
 sub host { return $_[0]->{hosts}{ $_[1] } }
 sub players { return map { $_[0]->fed->island($_) } 1 .. PLAYERS }
@@ -224,6 +230,88 @@ sub start_buffered
 	$self->{late} = $fed->island(3)->prepare($fed->island(3)->task($session));
 	$fed->island($_)->work($session) for 1, 2;
 	$fed->wait_for_round($session, 2);
+	return;
+}
+
+# Opens a connection of the group "acme" that acts as one of its members.
+sub member
+{
+	my ($self, $name) = @_;
+	my $member = FederatedTest::Island->new($self->fed->node, GROUP);
+	$member->sql("SELECT federated_act_as('acme.$name')");
+	return $member;
+}
+
+# Two members of a group are between two rounds, and a third one has retired.
+sub start_group
+{
+	my ($self) = @_;
+	my ($fed, $role) = ($self->fed, 'island_' . GROUP);
+
+	$fed->sql("CREATE ROLE $role LOGIN IN ROLE federated_island; SELECT federated_register_group('acme', 5, '$role')");
+	FederatedTest::Island->new($fed->node, GROUP)
+	  ->sql("SELECT federated_add_member('acme.' || n) FROM generate_series(1, 3) n; SELECT federated_retire_member('acme.3')");
+	my @members = map { $self->member($_) } 1, 2;
+	local $fed->{parameters} = SMALL;
+	my $session = $self->{sessions}{group} = $fed->start_session($fed->new_workload(@members), 2, min_participants => 2, max_participants => 2, price => { per_round => 1 });
+	$fed->wait_for_round($session, 1);
+	$_->work($session) for @members;
+	$fed->wait_for_round($session, 2);
+	return;
+}
+
+# Under record-level privacy, a deleted session has spent part of the workload's budget, and another one is between two rounds.
+sub start_record
+{
+	my ($self) = @_;
+	my $fed = $self->fed;
+	local $fed->{parameters} = SMALL;
+	my $workload = $fed->new_workload($self->players);
+	my %config = (min_participants => PLAYERS, epsilon_budget => 1);
+
+	$fed->sql(qq{SELECT federated_set_training($workload, '{"recipe": "table", "privacy": {"epsilon": 3, "delta": 1e-5, "unit": "row",
+		"sampling_rate": 0.2, "steps": 10, "learning_rate": 0.002, "clip_norm": 1}}')});
+	$_->sql("SELECT federated_accept_workload($workload, NULL, 'row')") for $self->players;
+	my $deleted = $fed->start_session($workload, 1, %config);
+	$fed->play($deleted, $self->players);
+	$fed->sql("SELECT federated_delete_session('$deleted')");
+	$self->{sessions}{record} = $fed->start_session($workload, 2, %config);
+	$self->play_round($self->session('record'), 1);
+	$fed->wait_for_round($self->session('record'), 2);
+	return;
+}
+
+# Islands that may go offline are between two rounds.
+sub start_intermittent
+{
+	my ($self) = @_;
+	local $self->fed->{parameters} = SMALL;
+	my $session = $self->start('intermittent', 2, [ 1 .. PLAYERS ], intermittent => \1, min_updates => PLAYERS);
+
+	$self->play_round($session, 1);
+	$self->fed->wait_for_round($session, 2);
+	return;
+}
+
+# The trained versions of a workload keep the recipe that it had before.
+sub change_recipe
+{
+	my ($self) = @_;
+	$self->fed->sql(sprintf q{SELECT federated_set_training(workload_id, '{"recipe": "table", "options": {"target": "%s"}}') FROM federated.sessions WHERE id = '%s'},
+		$_, $self->session('pair')) for qw(earlier later);
+	return;
+}
+
+# The owner of a workload invites a site, which can then join only that workload.
+sub invite_as_owner
+{
+	my ($self) = @_;
+	my $fed = $self->fed;
+
+	$fed->sql('CREATE ROLE bob LOGIN IN ROLE federated_creator');
+	$fed->configure('federated.owner_invites' => 'on');
+	FederatedTest::Connection->new($fed->node, 'bob')->sql(q{SELECT federated_set_training(federated_create_workload('of bob'), '{"recipe": "table"}');
+		SELECT federated_invite_site(federated_find_workload('of bob'), 'guest')});
 	return;
 }
 
@@ -446,7 +534,7 @@ sub completes
 		$island->commit($self->{half});
 	}
 	$fed->island(3)->send_update($self->{late}) if $self->{late};
-	$fed->play($self->session($_), $self->players) for grep { !/masked|hidden/ } @names;
+	$fed->play($self->session($_), /group/ ? (map { $self->member($_) } 1, 2) : $self->players) for grep { !/masked|hidden/ } @names;
 	$fed->wait_for_status($self->session($_), 'completed') for grep { /masked|hidden/ } @names;
 	is($fed->status($self->session($_)), 'completed', "$name: the session '$_' completes") or diag($fed->reason($self->session($_))) for @names;
 	is($fed->sql('SELECT count(*) FROM federated_audit_ledger()'), 0, "$name: the ledger is right afterwards");
@@ -562,6 +650,26 @@ sub public_values
 		  . " FROM federated.rounds r JOIN federated.model_versions v ON v.id = r.base_version_id WHERE r.session_id = '$session'");
 }
 
+# Returns by subject what version 0.4.0 began to store. A subject without rows would prove nothing, so that is an error.
+sub additions
+{
+	my ($self) = @_;
+	my $record = $self->session('record');
+	my %query = (
+		groups => 'SELECT host_id, max_islands, group_name, retired_at FROM federated.islands WHERE max_islands > 0 OR group_name IS NOT NULL',
+		'record-level charges' => 'SELECT session_id, workload_id, plan, rounds FROM federated.record_charges',
+		'record-level budget' => "SELECT federated_session('$record') -> 'privacy' ->> 'workload_epsilon_left'",
+		'intermittent sessions' => "SELECT id, config FROM federated.sessions WHERE config ? 'intermittent'",
+		'earlier trainings' => "SELECT id, training, earlier_trainings FROM federated_api.workloads WHERE earlier_trainings <> '[]'",
+		'invitations by owners' => 'SELECT host_id, invited_to FROM federated.islands WHERE invited_to IN (SELECT workload_id FROM federated.tokens)',
+		'verified keys' => 'SELECT island_id, trusted_keys FROM federated.island_identities WHERE trusted_keys IS NOT NULL',
+		'details of sessions' => "SELECT s.id, f.best_value FROM federated.sessions s, federated.full_session(s) f WHERE s.status = 'completed' AND f.best_value IS NOT NULL");
+	my %found = map { $_ => $self->fed->sql("SELECT * FROM ($query{$_}) q ORDER BY q::text") } keys %query;
+
+	$found{$_} ne '' or die "the database has no $_" for keys %found;
+	return \%found;
+}
+
 sub keeps_data
 {
 	my ($self, $name) = @_;
@@ -581,21 +689,32 @@ sub keeps_data
 		"$name: nor is a mean in the reason");
 	is($fed->sql("SELECT i.capabilities #> '{data,risk}', a.capabilities #> '{data,risk,labels}' FROM federated.islands i"
 		  . " JOIN federated_api.islands a USING (host_id) WHERE host_id = 'clinic'"), '{"examples": 40}|{"ill": 3}', "$name: label counts have left the table");
+	is_deeply($self->additions, $self->{additions}, "$name: groups, record-level budgets and earlier recipes are kept") if $self->{additions};
 	return;
 }
 
+# The tables that have had details since 0.4.0, and for each the expression that joins a row t with them.
+my $whole_rows = <<'SQL';
+(VALUES ('federated.sessions', 'to_jsonb(federated.full_session(t))'), ('federated.rounds', 'to_jsonb(federated.full_round(t))'),
+		('federated.model_versions', 'to_jsonb(federated.full_version(t))'),
+		('federated.islands', 'to_jsonb(t) || jsonb_build_object(''capabilities'', federated.full_capabilities(t))')) f (source, whole)
+SQL
+
 # Keeps a copy of every row for as long as the connection lasts. The tables left out are filled by the
-# extension's script, not by users.
+# extension's script, not by users, or hold details, which count as part of the row that they belong to.
 sub remember_rows
 {
 	my ($self) = @_;
-	$self->fed->sql(<<'SQL');
+	my $has_details = $self->has('0.4.0') ? 'true' : 'false';
+	$self->fed->sql(<<"SQL");
 CREATE TEMP TABLE remembered (source text, stored jsonb);
-SELECT format('INSERT INTO remembered SELECT %L, to_jsonb(t) FROM %s t', c.oid::regclass, c.oid::regclass)
+SELECT format('INSERT INTO remembered SELECT %L, %s FROM %s t', c.oid::regclass, coalesce(whole, 'to_jsonb(t)'), c.oid::regclass)
 FROM pg_depend d JOIN pg_class c ON d.classid = 'pg_class'::regclass AND c.oid = d.objid AND c.relkind = 'r'
+LEFT JOIN $whole_rows ON $has_details AND source = c.oid::regclass::text
 WHERE d.refclassid = 'pg_extension'::regclass AND d.deptype = 'e' AND c.relnamespace = 'federated'::regnamespace
   AND c.relname NOT IN ('config_keys', 'config_conflicts', 'algorithms', 'server_optimizers', 'aggregation_rules')
-\gexec
+  AND c.relname NOT IN ('session_details', 'round_details', 'version_details', 'island_details')
+\\gexec
 SQL
 	return;
 }
@@ -604,13 +723,11 @@ SQL
 sub lost_rows
 {
 	my ($self) = @_;
-	return split /\n/, $self->fed->sql(<<'SQL');
-SELECT format('SELECT source, stored FROM remembered r WHERE source = %L AND NOT EXISTS (SELECT FROM %s t WHERE %s @> r.stored)', source, source, coalesce(whole, 'to_jsonb(t)'))
+	return split /\n/, $self->fed->sql(<<"SQL");
+SELECT format('SELECT source, stored FROM remembered r WHERE source = %L AND NOT EXISTS (SELECT FROM %s t WHERE %s \@> r.stored)', source, source, coalesce(whole, 'to_jsonb(t)'))
 FROM (SELECT DISTINCT source FROM remembered) s
-LEFT JOIN (VALUES ('federated.sessions', 'to_jsonb(federated.full_session(t))'), ('federated.rounds', 'to_jsonb(federated.full_round(t))'),
-				  ('federated.model_versions', 'to_jsonb(federated.full_version(t))'),
-				  ('federated.islands', 'to_jsonb(t) || jsonb_build_object(''capabilities'', federated.full_capabilities(t))')) f (source, whole) USING (source)
-\gexec
+LEFT JOIN $whole_rows USING (source)
+\\gexec
 SQL
 }
 
