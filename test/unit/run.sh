@@ -17,12 +17,14 @@ for program in "$@"
 do
 	echo "# $(basename "$program"), $label"
 	$EMULATOR "$program" >"$log.one" 2>&1 || status=1
+	# cmocka 1.1.5 reports a skipped test as "not ok".
+	sed -i 's/^not \(ok [0-9]* # SKIP\)/\1/' "$log.one"
 	grep -v -e '^1\.\.' -e '^# ok' -e '^# not ok' "$log.one"
 	cat "$log.one" >>"$log"
 	rm -f "$log.one"
 done
 
-passed=$(grep -c '^ok' "$log")
+passed=$(grep '^ok' "$log" | grep -vc '# SKIP')
 failed=$(grep -c '^not ok' "$log")
 [ "$passed" -gt 0 ] && [ "$failed" -eq 0 ] || status=1
 
