@@ -24,7 +24,8 @@ LIB     = $(wildcard $(ROOMS:%=%/*.c))
 LIB_OBJ = $(patsubst $(top)/src/%.c,obj/%.o,$(CORE)) $(patsubst %.c,obj/%.o,$(LIB))
 FED_OBJ = $(patsubst %.c,obj/%.o,$(wildcard fed/*.c))
 TESTS   = $(patsubst test/%.c,obj/test/%,$(wildcard test/*_test.c))
-SANITIZE = -fsanitize=address,undefined -fno-sanitize-recover=all
+# The sanitizers' reports need only line numbers, and full debug information is slow to compile.
+SANITIZE = -g1 -fsanitize=address,undefined -fno-sanitize-recover=all
 
 all: fed/fed
 
@@ -68,9 +69,10 @@ obj/san/libtest.a: $(SAN_OBJ)
 	rm -f $@
 	$(AR) rcs $@ $^
 
+# A test spends its time in the library, so optimising the test itself would only slow down the build.
 obj/test/%_test.o: test/%_test.c Makefile $(top)/federated.control
 	@mkdir -p $(@D)
-	$(CC) $(FED_CPPFLAGS) -DFED_TEST_FAULTS $(FED_CLIENT_CFLAGS) $(SANITIZE) -c -o $@ $<
+	$(CC) $(FED_CPPFLAGS) -DFED_TEST_FAULTS $(FED_CLIENT_CFLAGS) $(SANITIZE) -O0 -c -o $@ $<
 
 # A step of its own, because ccache does not cache a command that links.
 obj/test/%_test: obj/test/%_test.o obj/san/libtest.a
