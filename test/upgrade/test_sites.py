@@ -5,115 +5,35 @@ from __future__ import annotations
 import csv
 import json
 import os
-import random
-import shutil
 import socket
 import subprocess
-import sys
-import tempfile
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
 import pytest
-import tokenizers
-import torch
-import transformers
 from federated.cluster import Cluster
+from machine import COLUMNS, NEW, RELEASES, TREE, Ended, Machine, free_port, prepared_folder
 
-TREE = Path(__file__).parents[2]
-sys.path.append(str(TREE / "python/tests"))
-from forked import CONTEXT, Forked  # noqa: E402
-from waiting import until  # noqa: E402
-
-# The libraries read these when they are imported.
-os.environ.update(HF_HUB_OFFLINE="1", OMP_NUM_THREADS="1")
-CONTEXT.set_forkserver_preload(["peft", "transformers.models.bert.modeling_bert", "transformers.models.llama.modeling_llama"])
-RELEASE = Path(os.environ.get("FEDERATED_RELEASES", "/nowhere"), "0.3.0")
+RELEASE = RELEASES / "0.3.0"
 OLD = {"PYTHONPATH": str(RELEASE / "python"), "FEDERATED_FED": str(RELEASE / "bin/fed")}
-NEW = {"PYTHONPATH": str(TREE / "python")}
 RECIPES = ("table", "text", "chat")
-COLUMNS = {
-    "age": {"unit": "years", "range": [0, 100]},
-    "dose": {"range": [0, 10]},
-    "ward": {"values": ["north", "south", "east"]},
-    "ill": {"values": ["yes", "no"]},
-}
 OPTIONS = {
     "table": ["--option", f"columns={json.dumps(COLUMNS)}", "--option", "target=ill"],
     "text": ["--base", "bases/text", "--option", "labels=red,blue", "--option", "rank=2", "--option", "longest=32"],
     "chat": ["--base", "bases/chat", "--option", "rank=2", "--option", "longest=64"],
 }
-# Version 0.3.0 ignores the session's seed, and would train another model in each run.
-COMMANDS = """
-import json, os, sys, torch
-import federated
-from federated.commands import run
-assert federated.__file__.startswith(os.environ["PYTHONPATH"])
-torch.manual_seed(0)
-for recipe, arguments in json.loads(sys.argv[1]):
-    os.environ["FEDERATED_BASE"] = os.path.abspath(f"bases/{recipe}")
-    if status := run(arguments):
-        sys.exit(status)
-"""
 
 pytestmark = pytest.mark.skipif(not RELEASE.exists(), reason="the released versions are not here")
 
 
-def write_data(folder: Path) -> None:
-    """For each recipe, RECIPE.csv to train on, and RECIPE-new.csv without the answers."""
-    draw = random.Random(0)
-    people = [(draw.randrange(100), draw.randrange(11), draw.choice(COLUMNS["ward"]["values"])) for _ in range(80)]
-    tables = {
-        "table": [["age", "dose", "ward", "ill"], *([*one, "yes" if one[0] > 10 * one[1] else "no"] for one in people)],
-        "text": [["text", "label"], *([f"{word} parcel {n}", word] for n in range(25) for word in ("red", "blue"))],
-        "chat": [["question", "answer"], *([f"Where is parcel {n}?", f"At desk {n}."] for n in range(40))],
-    }
-    for recipe, rows in tables.items():
-        for name, lines in ((recipe, rows), (f"{recipe}-new", [row[:-1] for row in rows[:9]])):
-            with (folder / f"{name}.csv").open("w", newline="") as file:
-                csv.writer(file).writerows(lines)
-
-
-def write_bases(folder: Path) -> None:
-    """Tiny random models, in a folder for each recipe."""
-    torch.manual_seed(0)
-    bpe = tokenizers.ByteLevelBPETokenizer()
-    bpe.train_from_iterator(["Where is the red or blue parcel? At desk 1."] * 9, 300, special_tokens=["<pad>", "<end>"])
-    template = (
-        "{% for message in messages %}{{ message.role }}\n{{ message.content }}<end>{% endfor %}"
-        "{% if add_generation_prompt %}assistant\n{% endif %}"
-    )
-    tokenizer = transformers.PreTrainedTokenizerFast(
-        tokenizer_object=bpe._tokenizer, pad_token="<pad>", eos_token="<end>", chat_template=template
-    )
-    shape = {"hidden_size": 32, "intermediate_size": 32, "num_hidden_layers": 1, "num_attention_heads": 2}
-    shape |= {"vocab_size": len(tokenizer), "initializer_range": 0.2, "pad_token_id": 0}
-    (folder / "table").mkdir(parents=True)
-    for recipe, net in (
-        ("text", transformers.BertModel(transformers.BertConfig(**shape))),
-        ("chat", transformers.LlamaForCausalLM(transformers.LlamaConfig(bos_token_id=None, eos_token_id=1, **shape))),
-    ):
-        net.save_pretrained(folder / recipe)
-        tokenizer.save_pretrained(folder / recipe)
-
-
 @dataclass
-class Ended:
-    returncode: int
-    output: str
-
-
-@dataclass
-class Consortium:
+class Consortium(Machine):
     """A coordinator, and one machine with an Island for each recipe. The workloads are named after their recipes."""
 
-    folder: Path
-    port: int
     cluster: Any = None
-    sites: dict[str, Forked] = field(default_factory=dict)
 
     @property
     def url(self) -> str:
@@ -125,6 +45,7 @@ class Consortium:
         with pytest.MonkeyPatch.context() as patch:
             patch.setenv("PG_CONFIG", str(pg_config))
             self.cluster = Cluster(self.folder / "server", fsync="off")
+            self.dsn = self.cluster.dsn()
         with ExitStack() as stack:
             stack.callback(self.cluster.close)
             self.sql("ALTER ROLE federated_authenticator LOGIN")
@@ -142,43 +63,11 @@ class Consortium:
         with socket.socket() as probe:
             return probe.connect_ex(("127.0.0.1", self.port)) == 0
 
-    def sql(self, query: str, *values: Any) -> Any:
-        """The first value of the result."""
-        with self.cluster.connect() as connection:
-            cursor = connection.execute(query, values)
-            return cursor.fetchone()[0] if cursor.description else None
-
-    def wait_until(self, condition: Callable[[], Any]) -> None:
-        until(
-            condition,
-            lambda: all(site.poll() is None for site in self.sites.values()),
-            lambda: [log.read_text() for log in self.folder.glob("*.log")],
-        )
-
-    def start(self, package: dict[str, str], log: str, *commands: tuple[str, list[str]]) -> Forked:
-        """Runs commands, each with the base model of a recipe, until one fails."""
-        # Without the tests' PATH, on which fed keep could find an Ollama to install the models into.
-        env = {**os.environ, "XDG_DATA_HOME": str(self.folder / "home"), "PATH": "/nowhere", **package}
-        return Forked(COMMANDS, json.dumps(commands), log=self.folder / f"{log}.log", env=env, cwd=self.folder)
-
-    def fed(self, package: dict[str, str], *commands: tuple[str, list[str]]) -> Ended:
-        process = self.start(package, "fed", *commands)
-        return Ended(process.wait(), process.log.read_text())
-
     def invite(self, workload: str, host_id: str, file: str) -> list[str]:
         """The command with which a site accepts a new invitation."""
         code = self.sql("SELECT federated_invite_site(id, %s) FROM federated.workloads WHERE name = %s", host_id, workload)
         (self.folder / f"{host_id}.code").write_text(code)
         return ["join", self.url, file, "--code-file", f"{host_id}.code"]
-
-    def start_site(self, package: dict[str, str], recipe: str, arguments: list[str]) -> None:
-        self.sites[recipe] = self.start(package, recipe, (recipe, arguments))
-
-    def stop_sites(self) -> None:
-        while self.sites:
-            _, site = self.sites.popitem()
-            site.terminate()
-            site.wait()
 
     def train(self, name: str, saved_version: int) -> None:
         """A session of one round on each workload, until the site has saved the result."""
@@ -213,24 +102,6 @@ class Consortium:
         with (self.folder / answers).open(encoding="utf-8-sig", newline="") as file:
             return [row[place] for row in csv.reader(file)][1:]
 
-    def update(self, recipe: str, session: str, kind: str) -> dict[str, Any]:
-        """What the site sent in a round."""
-        return self.sql(
-            """SELECT to_jsonb(u) FROM federated.updates u JOIN federated.rounds r ON r.id = u.round_id
-               JOIN federated.sessions s ON s.id = r.session_id JOIN federated.workloads w ON w.id = s.workload_id
-               WHERE w.name = %s AND s.name = %s AND r.kind = %s AND NOT r.compares AND u.state = 'accepted'""",
-            *(recipe, session, kind),
-        )
-
-    def export(self, recipe: str, version: int) -> bytes:
-        return self.sql("SELECT federated_export_model(id, %s) FROM federated.workloads WHERE name = %s", version, recipe)
-
-
-def free_port() -> int:
-    with socket.socket() as probe:
-        probe.bind(("127.0.0.1", 0))
-        return probe.getsockname()[1]
-
 
 @dataclass
 class Upgrade:
@@ -245,14 +116,9 @@ class Upgrade:
 
 @pytest.fixture(scope="module")
 def folder() -> Iterator[Path]:
-    """Not pytest's, which the server's user cannot enter."""
-    found = Path(tempfile.mkdtemp(prefix="federated-sites-"))
-    found.chmod(0o755)
-    (found / "server").mkdir()
-    write_data(found)
-    write_bases(found / "bases")
-    yield found
-    shutil.rmtree(found)
+    with prepared_folder() as found:
+        (found / "server").mkdir()
+        yield found
 
 
 @pytest.fixture(scope="module")
@@ -355,3 +221,19 @@ def test_the_old_package_is_told_to_update(resumed: Consortium) -> None:
                   WHERE w.name = 'table' AND e.host_id = 'latecomer'"""
     resumed.wait_until(lambda: resumed.sql(eligible))
     resumed.stop_sites()
+
+
+def test_only_accept_changes_agrees_to_a_changed_workload(resumed: Consortium) -> None:
+    """Scripts of 0.3.0 may restart a site with --yes, which could not agree to a change then."""
+    resumed.set_option("text", "longest", 16)
+    resume = ["join", "--resume", "text-site"]
+    resumed.start_site(NEW, "text", [*resume, "--yes"])
+    site = resumed.sites["text"]
+    resumed.wait_until(lambda: site.poll() is not None or resumed.is_ready("text"))
+    resumed.stop_sites()
+    assert site.wait() == 1 and "--accept-changes" in site.log.read_text()
+    # The second start shows that the consent was saved.
+    for options in (["--accept-changes"], []):
+        resumed.start_site(NEW, "text", [*resume, *options])
+        resumed.wait_until(lambda: resumed.is_ready("text"))
+        resumed.stop_sites()
