@@ -9,7 +9,6 @@ that completion no longer offers are listed in `_aliases`.
 import argparse
 import contextlib
 import importlib.machinery
-import importlib.util
 import inspect
 import json
 import sys
@@ -88,12 +87,8 @@ def options(command: str) -> Face:
 
 
 def commands() -> Face:
-    """Return the commands that are written in Python. Version 0.2.0 had none, and 0.3.0 listed only their first words."""
-    if not importlib.util.find_spec("federated.commands"):
-        return {}
-    names = list(getattr(importlib.import_module("federated.commands"), "COMMANDS", ()))
-    if "workload" in names:
-        names = [*set(names) - {"workload"}, "workload create", "workload invite"]
+    """Return the commands that are written in Python. Their lists begin with 0.4.0, the first package with __version__."""
+    names = importlib.import_module("federated.commands").COMMANDS if hasattr(federated, "__version__") else ()
     return {name: options(name) for name in names}
 
 
