@@ -8,8 +8,8 @@ from typing import Any
 import federated
 import pandas as pd
 import torch
+from federated._site import dataset
 from federated.recipes import Examples, recipe_of
-from federated.site import dataset
 
 # The config that the HTTP API's users were promised.
 PROMISED: dict[str, Any] = {"algorithm": "fed_avg", "local_epochs": 3, "learning_rate": 0.001, "batch_size": 32}

@@ -11,8 +11,8 @@ from pathlib import Path
 from typing import Any
 
 import pandas as pd
+from federated._site.consent.dry_run import DryRunTask
 from federated.recipes import Examples, describe, new_training, recipe_of
-from federated.site.rehearsal import Trial
 
 from lib.report import table
 from quality.datasets import read
@@ -32,7 +32,7 @@ PEERS: dict[str, dict[str, Any]] = {
 def our_epoch(training: dict[str, Any], conversations: list[Any]) -> Callable[[], Any]:
     recipe = recipe_of(training)
     net = recipe.build().train()
-    trial: Any = Trial(Examples(conversations, [], {}), {**recipe.config, "local_epochs": 1, "batch_size": BATCH_SIZE, "seed": 0})
+    trial: Any = DryRunTask(Examples(conversations, [], {}), {**recipe.config, "local_epochs": 1, "batch_size": BATCH_SIZE, "seed": 0})
     return lambda: recipe.train(net, trial)
 
 

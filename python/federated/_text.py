@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+import sys
 
 CONTROL_CHARACTERS = re.compile("[\x00-\x1f\x7f-\x9f\u200e\u200f\u2028-\u202e\u2066-\u2069]+")
 
@@ -10,3 +11,13 @@ CONTROL_CHARACTERS = re.compile("[\x00-\x1f\x7f-\x9f\u200e\u200f\u2028-\u202e\u2
 def one_line(text: str) -> str:
     """Replace the characters with which untrusted text could end a line or control a terminal."""
     return CONTROL_CHARACTERS.sub(" ", text)
+
+
+def say(*lines: str) -> None:
+    """Print lines that may quote untrusted text."""
+    for line in lines:
+        print(one_line(line), flush=True)
+
+
+def warn(message: str) -> None:
+    print(one_line(f"fed: warning: {message}"), file=sys.stderr)

@@ -13,10 +13,10 @@ from peft import LoraConfig, get_peft_model
 
 from federated import FederatedError, bases
 from federated._bases import loading
+from federated._site.consent.dry_run import DryRunTask, dry_run
+from federated._site.consent.policy import refuse_forbidden
 from federated.recipes import Examples, Recipe
 from federated.recipes.memory import activation_bytes, has_checkpointing
-from federated.site.consent import refuse_forbidden
-from federated.site.rehearsal import Trial, rehearse
 
 CAUSAL = transformers.AutoModelForCausalLM
 
@@ -147,11 +147,11 @@ def test_a_base_in_4_bits_trains_the_same_adapter(base):
     assert [name for name, part in net.named_parameters() if part.requires_grad] == [
         name for name, part in plain.named_parameters() if part.requires_grad
     ]
-    trial = Trial(Examples([16] * 40, [16], {}), dict(recipe.config))
+    trial = DryRunTask(Examples([16] * 40, [16], {}), dict(recipe.config))
     before = recipe.evaluate(net, trial)["loss"]
     recipe.train(net, trial)
     assert recipe.evaluate(net, trial)["loss"] < 0.9 * before
-    assert "with the base model in 4 bits" in rehearse(recipe, trial.data).notes[0]
+    assert "with the base model in 4 bits" in dry_run(recipe, trial.data).notes[0]
 
 
 def test_micro_batches_and_checkpointing_follow_the_memory(base):
@@ -161,7 +161,7 @@ def test_micro_batches_and_checkpointing_follow_the_memory(base):
         net = recipe.build().train()
         weights = sum(parameter.nbytes for parameter in net.parameters())
         recipe.memory = weights + 2 * longest_examples * activation_bytes(recipe, net, 100)
-        recipe.train(net, Trial(Examples([20, 100, 30, 40], [], {}), dict(recipe.config)))
+        recipe.train(net, DryRunTask(Examples([20, 100, 30, 40], [], {}), dict(recipe.config)))
         return recipe.micro_batch_tokens, has_checkpointing(net), net.state_dict()
 
     ample, tight, short = map(after_a_round, (50, 2, 0.5))
@@ -173,5 +173,5 @@ def test_micro_batches_and_checkpointing_follow_the_memory(base):
 
 def test_the_dry_run_names_the_device_and_warns_of_a_late_round(base):
     data = Examples([8] * 8, [8], {})
-    assert rehearse(counting(base), data).notes == ["Training runs on the CPU, with the base model in float32."]
-    assert "but round_timeout is 1e-06" in rehearse(counting(base, {"round_timeout": 1e-6}), data).notes[-1]
+    assert dry_run(counting(base), data).notes == ["Training runs on the CPU, with the base model in float32."]
+    assert "but round_timeout is 1e-06" in dry_run(counting(base, {"round_timeout": 1e-6}), data).notes[-1]

@@ -14,9 +14,9 @@ from hypothesis import strategies as st
 
 from federated import FederatedError
 from federated._data import Question
+from federated._site import dataset
 from federated.recipes import recipe_of, split
 from federated.recipes.chat import IGNORED, Chat
-from federated.site import dataset
 
 
 @pytest.fixture(scope="module")

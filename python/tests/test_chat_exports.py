@@ -8,8 +8,8 @@ from chat_bases import TEMPLATES, write_base
 from test_forms import ask, create, ollama  # noqa: F401
 
 from federated._commands import run as fed
+from federated._site.consent.dry_run import DryRunTask
 from federated.recipes import Examples, recipe_of
-from federated.site.rehearsal import Trial
 
 FIRST = [{"role": "user", "content": "Where is my parcel?"}]
 LATER = [*FIRST, {"role": "assistant", "content": "Yes it left."}, {"role": "user", "content": "today?"}]
@@ -24,7 +24,7 @@ def taught(server, name, folder, **training):
     torch.manual_seed(0)
     net = recipe.build()
     data = Examples([[*LATER, {"role": "assistant", "content": ANSWERS[1][1]}]], [], {})
-    trial = Trial(data, {"local_epochs": 80, "batch_size": 1, "learning_rate": 0.005, "seed": 0})
+    trial = DryRunTask(data, {"local_epochs": 80, "batch_size": 1, "learning_rate": 0.005, "seed": 0})
     recipe.train(net, trial)
     assert recipe.loss(net, data.trained) < 0.1
     return server.publish(name, net), recipe

@@ -18,6 +18,7 @@ from typing import Any
 
 import numpy as np
 import pytest
+from sites import SETTINGS_OF_0_3_0, keep_only, saved_site
 from test_site import COLUMNS, Clinic, clinic, joined, patients  # noqa: F401 - fixtures
 
 import federated
@@ -28,10 +29,11 @@ from federated._comparison.scores import TEMPERATURES, Scores, recipe_scores
 from federated._comparison.statistics import memorisation
 from federated._comparison.training import Alone, recipe_trainer, weights_of
 from federated._simulation.datasets import split, take
-from federated.site import comparing, dataset
-from federated.site.home import Home
-from federated.site.models import keep, kept
-from federated.site.running import CheckedTasks
+from federated._site import dataset
+from federated._site.model import compare
+from federated._site.model.install import ModelFile, install, installed
+from federated._site.runner import CheckedTasks
+from federated._site.site import Site
 
 torch = pytest.importorskip("torch")
 
@@ -247,7 +249,7 @@ def test_a_site_compares_and_uses_its_tuned_model(
     )
     # A site that trains with nobody else gains nothing.
     assert "Joining paid" not in status and "Memorisation: none detected" in status
-    assert [line["event"] for line in home.events()][-1] == "installed", "nothing is sent afterwards"
+    assert [line["event"] for line in clinic.site.journal.events()][-1] == "installed", "nothing is sent afterwards"
     report = json.loads(clinic.fed("status", "--json"))[0]["comparison"]
     assert (report["version"], report["in_use"], report["models"]["alone"]["rounds"]) == (version, "tuned", 2)
     assert str(tmp_path) not in json.dumps(report)
@@ -266,7 +268,7 @@ def test_a_site_compares_and_uses_its_tuned_model(
     assert "tuned at one site" not in (tmp_path / "joint/README.md").read_text()
     for folder in (tmp_path / "out", home.models / f"{name}-{version}-tuned"):
         assert "It has no privacy guarantee" in (folder / "README.md").read_text()
-        accuracy = federated.load(folder)._report(examples_of(home).held_out)["metrics"]["accuracy"]
+        accuracy = federated.load(folder)._report(examples_of(clinic.site).held_out)["metrics"]["accuracy"]
         assert accuracy == report["models"]["tuned"]["accuracy"]
     assert "digest tuned" in clinic.fed("trace", tmp_path / "out", "--dsn", clinic.cluster.dsn("alice"), status=1)
 
@@ -279,24 +281,26 @@ def test_a_site_compares_and_uses_its_tuned_model(
     assert "made before your data changed" in clinic.fed("status")
 
 
-def examples_of(home: Home) -> Any:
+def examples_of(site: Site) -> Any:
     from federated.recipes import recipe_of
 
-    recipe = recipe_of(home.settings["training"], home.settings["split_salt"])
-    return dataset.load(recipe, Path(home.settings["file"]), {})[1]
+    recipe = recipe_of(site.settings.training, site.settings.split_salt)
+    return dataset.load(recipe, Path(site.settings.file), {})[1]
 
 
 def test_a_site_that_joined_earlier_stays_as_it_is(joined: Clinic) -> None:  # noqa: F811
     home, resume = joined.home, ["join", "--resume", joined.name]
     assert "trains a model on your data alone" not in joined.fed(*resume, "--dry-run")
-    home.settings = {key: value for key, value in home.settings.items() if key not in comparing.NEW_SITE}
+    keep_only(home, *SETTINGS_OF_0_3_0)
     home.models.mkdir()
     (home.models / "newest.json").write_text(json.dumps({"version": 7, "folder": "model-7", "use": "ask it"}))
     for command in (resume, ["join", *joined.invitation([]), "--yes"]):
-        assert "trains a model on your data alone" not in joined.fed(*command) and not comparing.is_pending(home)
-    assert "also trains a model on your data alone" in joined.fed(*resume, "--compare", "yes") and comparing.is_pending(
-        home
-    )
+        assert "trains a model on your data alone" not in joined.fed(*command) and not compare.pending_comparisons(
+            joined.site
+        )
+    assert "also trains a model on your data alone" in joined.fed(
+        *resume, "--compare", "yes"
+    ) and compare.pending_comparisons(joined.site)
     assert "Version 7 is compared with training alone when the Island runs." in joined.fed("status")
 
 
@@ -305,8 +309,9 @@ def test_a_session_comes_first(joined: Clinic, tmp_path: Path, monkeypatch: pyte
     program.write_text("#!/bin/sh\nexec sleep 600\n")
     program.chmod(0o755)
     monkeypatch.setattr(sys, "executable", str(program))
-    monkeypatch.setattr(comparing, "is_pending", lambda home: True)
-    background = comparing.Background(joined.home)
+    monkeypatch.setattr(compare, "pending_comparisons", lambda site: True)
+    monkeypatch.setattr("federated._site.report.pending_comparisons", lambda site: True)
+    background = compare.BackgroundTraining(joined.site)
     way: Any = SimpleNamespace(rows=lambda view, status: sessions)
     background.resume(way)
     assert background.process is None, "a session is training"
@@ -314,9 +319,8 @@ def test_a_session_comes_first(joined: Clinic, tmp_path: Path, monkeypatch: pyte
     background.resume(way)
     process: Any = background.process
     tasks: Any = CheckedTasks.__new__(CheckedTasks)
-    site = SimpleNamespace(island_for=lambda host_id: site, begin_turn=lambda worker, task: None)
-    vars(tasks).update(home=joined.home, site=site, worker=None, look_at=float("inf"), checked_sessions={"s"})
-    tasks.follower = SimpleNamespace(comparison=background)
+    vars(tasks).update(site=joined.site, poll_at=float("inf"), begin_task=lambda task: True)
+    tasks.follower = SimpleNamespace(background=background)
     tasks.waiting = SimpleNamespace(get=lambda timeout: {"FED_SESSION": "s", "FED_HOST_ID": joined.name})
     assert process.poll() is None and tasks.next_task() and process.poll() == -9
 
@@ -329,7 +333,7 @@ def test_a_session_comes_first(joined: Clinic, tmp_path: Path, monkeypatch: pyte
 
 
 def test_the_process_ends_with_its_island() -> None:
-    code = "import federated.site.local_training as l, time; l.LocalTraining = lambda _: time.sleep(600); l.main('a')"
+    code = "import federated._site.model.tune as l, time; l.open_site = lambda _: time.sleep(600); l.main('a')"
     assert subprocess.run([sys.executable, "-c", code], input=b"", start_new_session=True).returncode == -9
 
 
@@ -340,7 +344,7 @@ def test_an_overtrained_chat_model(
     pytest.importorskip("peft")
     from chat_bases import TEMPLATES, chat_on, write_base
 
-    from federated.site.local_training import LocalTraining
+    from federated._site.model.tune import LocalTraining
 
     draw, file = random.Random(0), tmp_path / "chats.csv"
     file.write_text(
@@ -365,11 +369,12 @@ def test_an_overtrained_chat_model(
     (tmp_path / "ollama").chmod(0o755)
     monkeypatch.setenv("PATH", f"{tmp_path}:{os.environ['PATH']}")
     monkeypatch.setenv("XDG_DATA_HOME", str(tmp_path))
-    home = Home("north")
-    comparing.folder_of(home).mkdir(parents=True)
-    (comparing.folder_of(home) / "joint.safetensors").symlink_to(tmp_path / "joint.safetensors")
-    settings = {"workload": "desk", "file": str(file), "answers": {}, "split_salt": "salt", "summary": {}}
-    home.settings = {**settings, "training": recipe.training, "compare": True, "use": "tuned"}
+    site = saved_site(
+        "north", workload="desk", file=str(file), split_salt="salt", training=recipe.training, use="tuned"
+    )
+    home = site.folder
+    home.comparison.mkdir()
+    (home.comparison / "joint.safetensors").symlink_to(tmp_path / "joint.safetensors")
     monkeypatch.setattr(LocalTraining, "download", lambda self: ({"batch_size": 64}, 2, 0))
     rounds: list[int] = []
 
@@ -379,31 +384,34 @@ def test_an_overtrained_chat_model(
             raise MemoryError
         save(alone, path, key)
 
-    def install(version: int) -> Any:
-        told = {"FED_MODEL": str(tmp_path / "joint.safetensors"), "FED_WORKLOAD": "desk", "FED_VERSION": str(version)}
-        return keep(home.models, None, recipe.training, told, home.settings)
+    def install_version(number: int) -> Any:
+        weights = ModelFile(tmp_path / "joint.safetensors", "desk", number, None)
+        return install(home.models, weights, None, recipe.training, site.settings)
+
+    def progress() -> compare.Comparison:
+        return compare.Comparison(site, site.members.known()[0], installed(home.models))
 
     monkeypatch.setattr(Alone, "save", save)
-    joint = install(2)
+    joint = install_version(2)
     with pytest.raises(MemoryError):
-        LocalTraining(home).run()
+        LocalTraining(site).run()
     assert "north: Warning: the joint model has memorised" in capsys.readouterr().out
-    assert "(1 of 2 rounds done)" in " ".join(comparing.describe(home))
-    LocalTraining(home).run()
-    report, tuned = comparing.shareable(home) or {}, kept(home.models) or {}
-    assert report["memorisation"]["auc"] >= 0.99 and "fewer rounds" in list(comparing.describe(home))[-1]
+    assert "(1 of 2 rounds done)" in " ".join(progress().describe())
+    LocalTraining(site).run()
+    report, tuned = progress().shareable() or {}, installed(home.models) or {}
+    assert report["memorisation"]["auc"] >= 0.99 and "fewer rounds" in list(progress().describe())[-1]
     assert tuned["use"] == "ollama run desk" and tuned["ollama"] != joint["ollama"]
     assert commands.run(["export", "desk", str(tmp_path / "adapter"), "--as", "peft"]) == 0
     assert "It has no privacy guarantee" in (tmp_path / "adapter/README.md").read_text()
     assert (tmp_path / "adapter/adapter_model.safetensors").exists()
 
-    install(3)
-    LocalTraining(home).run()
+    install_version(3)
+    LocalTraining(site).run()
     assert rounds == [1, 2, 2], "only the lost round was repeated"
     assert sorted(path.name for path in home.models.glob("desk-*")) == ["desk-2-tuned", "desk-3", "desk-3-tuned"]
     file.write_text(file.read_text() + "Where?,today\n")
-    install(4)
-    LocalTraining(home).run()
+    install_version(4)
+    LocalTraining(site).run()
     assert rounds == [1, 2, 2, 1, 2]
 
 

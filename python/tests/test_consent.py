@@ -6,6 +6,7 @@ import json
 import signal
 import subprocess
 from collections.abc import Callable
+from dataclasses import replace
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
@@ -13,6 +14,7 @@ from typing import Any
 import numpy as np
 import pytest
 from safetensors.numpy import save_file
+from sites import SETTINGS_OF_0_3_0, keep_only, settings_with
 from test_site import Clinic, clinic, joined  # noqa: F401 - fixtures
 from test_web import token
 from waiting import until
@@ -21,8 +23,10 @@ import federated
 from federated import FederatedError, _program
 from federated._bases import Base, files, loading
 from federated._results import forms
-from federated.site import consent, membership, policy
-from federated.site.home import Home
+from federated._site import keys, report
+from federated._site.consent import policy, screen
+from federated._site.settings import Bounds
+from federated._site.site import Site, open_site
 
 # ruff: noqa: F811
 # Fits the workload of Clinic without PyTorch: it changes the last weight.
@@ -57,12 +61,12 @@ def test_the_screen(joined: Clinic, tmp_path: Path) -> None:
 
 
 def test_bounds_are_saved(joined: Clinic) -> None:
-    resume, home = ["join", "--resume", joined.name], joined.home
-    assert home.settings["bounds"] == {"max_local_epochs": 10}
+    resume = ["join", "--resume", joined.name]
+    assert joined.site.settings.bounds == Bounds(10)
     joined.fed(*resume, "--require", "noise", "--require", "secure-aggregation")
     joined.fed(*resume, "--max-epochs", "20")
     assert f"run fed keys {joined.name} in another terminal" in joined.fed("join", *joined.invitation(), "--yes")
-    assert policy.in_force(home.settings) == {
+    assert policy.in_force(joined.site.settings) == {
         "max_local_epochs": 20,
         "require": ["differential_privacy", "secure_aggregation"],
     }
@@ -70,20 +74,20 @@ def test_bounds_are_saved(joined: Clinic) -> None:
     with pytest.raises(SystemExit, match="2"):
         joined.fed(*resume, "--max-epochs", "0")
     joined.fed(*resume, "--require", "none")
-    assert policy.in_force(home.settings) == {"max_local_epochs": 20}
+    assert policy.in_force(joined.site.settings) == {"max_local_epochs": 20}
 
     # A folder of version 0.3.0 gets no bounds, not even when it consents to a change.
-    home.settings = {key: value for key, value in home.settings.items() if key != "bounds"}
+    keep_only(joined.home, *SETTINGS_OF_0_3_0)
     joined.redefine(dose={"unit": "g"})
-    assert "Local epochs: no limit" in joined.fed(*resume, "--yes")
-    assert policy.file_for(home, home.settings) is None
+    assert "Local epochs: no limit" in joined.fed(*resume, "--accept-changes")
+    assert policy.file_for(joined.home, joined.site.settings) is None
 
 
 def test_record_level_privacy_is_noise_but_satisfies_no_policy(tmp_path: Path) -> None:
-    settings = {"training": {"privacy": {"epsilon": 3}}, "bounds": {"require": ["noise"], "max_local_epochs": 5}}
+    settings = settings_with(training={"privacy": {"epsilon": 3}}, bounds=Bounds(5, ["noise"]))
     assert policy.in_force(settings) == {}
     (tmp_path / "policy").write_text('{"require": ["differential_privacy"]}')
-    assert policy.in_force({**settings, "policy": tmp_path / "policy"}) == {"require": ["differential_privacy"]}
+    assert policy.in_force(replace(settings, policy=tmp_path / "policy")) == {"require": ["differential_privacy"]}
 
 
 @pytest.mark.filterwarnings("ignore::UserWarning")
@@ -108,7 +112,7 @@ def test_keys_are_verified_without_a_restart(joined: Clinic, tmp_path: Path) -> 
     for name in names[1:]:
         (tmp_path / "code").write_text(admin.invite(joined.name, name))
         joined.fed("join", url, joined.file, "--code-file", tmp_path / "code", "--yes")
-    islands = [start_island(Home(name), joined.name, tmp_path / f"{name}.hold") for name in names]
+    islands = [start_island(open_site(name), joined.name, tmp_path / f"{name}.hold") for name in names]
 
     def wait_for(condition: Callable[[], Any]) -> None:
         until(condition, lambda: all(island.poll() is None for island in islands))
@@ -178,11 +182,12 @@ def fed(*arguments: str) -> str:
     return done.stdout + done.stderr
 
 
-def start_island(home: Home, workload: str, hold: Path) -> subprocess.Popen[bytes]:
-    membership.introduce(home)
-    options = {"host-id": home.host_id, "accept": f"{workload}:1", "url": home.settings["url"], "poll": 0.5}
+def start_island(site: Site, workload: str, hold: Path) -> subprocess.Popen[bytes]:
+    keys.enroll_key(site)
+    home = site.folder
+    options = {"host-id": site.host_id, "accept": f"{workload}:1", "url": site.settings.url, "poll": 0.5}
     options |= {"token-file": home.token, "identity": home.identity, "trust": home.trust, "heartbeat": 0.5}
-    options["state-dir"] = home.folder / "state"
+    options["state-dir"] = home.fed_state
     options["train"] = f"while [ -e {hold} ]; do touch {hold}.seen; sleep 0.1; done; {TRAINER}"
     return subprocess.Popen([_program.path(), "island", "run", *(f"--{key}={value}" for key, value in options.items())])
 
@@ -191,7 +196,7 @@ def test_status_says_why_the_site_is_out_of_a_running_session() -> None:
     way: Any = SimpleNamespace(ask=lambda *_, **__: {"participants": [{"status": "dropped", "reason": "the policy"}]})
     session = {"id": "s", "name": "Night", "status": "training", "reason": None}
     sessions = [{**session, "created_at": 2}, {**session, "status": "completed", "created_at": 1}]
-    assert membership.exclusion(way, sessions) == ['It is out of session "Night": the policy.']
+    assert list(report.exclusions(way, sessions)) == ['It is out of session "Night": the policy.']
 
 
 @pytest.fixture
@@ -207,11 +212,11 @@ def base(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
 
 def test_the_base_is_described_by_its_files(base: Path) -> None:
     claimed = {"name": "acme/small", "license": "apache-2.0", "files": files.digests(base)}
-    assert consent.base_line(claimed, base) == (
+    assert screen.base_line(claimed, base) == (
         'Base model: "acme/small" from the Hugging Face Hub, publisher acme, revision 012345678901; license mit [8m;'
         " 300,000 parameters, 1.2 MB."
     )
-    said = consent.base_line({"name": "acme/small"}, own := base.rename(base.with_name("own")))
+    said = screen.base_line({"name": "acme/small"}, own := base.rename(base.with_name("own")))
     assert f"from your folder {own}, publisher and revision unknown" in said and "not verified" in said
 
 

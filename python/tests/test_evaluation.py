@@ -18,9 +18,10 @@ from federated import FederatedError
 from federated._client.display import picture, words
 from federated._data import read
 from federated._island.worker import with_count
+from federated._site.data import consented_evaluation
+from federated._site.migrate import migrate_settings
 from federated._tables import Table
 from federated.recipes import Examples, add_evaluation, recipe_of
-from federated.site.running import Site
 
 MODES: dict[str, dict[str, Any]] = {
     "plain": {},
@@ -84,10 +85,13 @@ def test_a_recipe_of_ones_own_reports_loss_and_count() -> None:
 @pytest.mark.parametrize("name", ["table", "ward:Line"])
 def test_a_site_of_0_3_0_sends_no_count(name: str) -> None:
     def sent(**settings: Any) -> Any:
-        site = Site(None, {"training": {"recipe": name}, **settings})
-        site.recipe = Line()
+        recipe = Line()
+        recipe.training = {"recipe": name}
+        evaluate = consented_evaluation(
+            recipe, migrate_settings({"summary": {}, **settings}, None)["sends_all_metrics"]
+        )
         task = SimpleNamespace(data=Examples([], POINTS[:1], {}))
-        return with_count(site.evaluate)(site.recipe.build(), task)
+        return with_count(evaluate)(recipe.build(), task)
 
     assert sent() == {"loss": 1}
     assert sent(split_salt=None) == {"loss": 1, "num_examples": 1}, "unless it has consented again"

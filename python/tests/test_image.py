@@ -5,6 +5,7 @@ import json
 import random
 import shutil
 from contextlib import suppress
+from dataclasses import replace
 
 import numpy as np
 import peft
@@ -22,14 +23,15 @@ from federated import FederatedError
 from federated import _commands as commands
 from federated._bases import describe, difference
 from federated._data import image_sheet
+from federated._site import dataset
+from federated._site.consent.dry_run import DryRunTask
+from federated._site.model.follow import Follower
+from federated._site.model.install import ModelFile, install
+from federated._site.model.tune import LocalTraining
+from federated._site.site import Site
 from federated.recipes import new_training, privacy, recipe_of, with_privacy
 from federated.recipes.classifier.centring import Centre
 from federated.recipes.recipe import Statistic
-from federated.site import dataset
-from federated.site.following import Follower
-from federated.site.local_training import LocalTraining
-from federated.site.models import keep
-from federated.site.rehearsal import Trial
 
 COLOURS = {"blue": (60, 60, 200), "green": (60, 200, 60), "red": (200, 60, 60)}
 LABELS = list(COLOURS)
@@ -81,7 +83,7 @@ def recipe_on(base, salt="north", **options):
 def trained(recipe, data):
     net = recipe.build().train()
     for _ in range(2):
-        recipe.train(net, Trial(data, {**recipe.config, "seed": 0}))
+        recipe.train(net, DryRunTask(data, {**recipe.config, "seed": 0}))
     return net.eval()
 
 
@@ -277,7 +279,7 @@ def test_three_commands(clinic, base, scans, tmp_path, monkeypatch):  # noqa: F8
     invitation = clinic.invitation()
     said = clinic.fed("join", *invitation, "--dry-run")
     assert "61 in all, 1 left out" in said and "red/smith.txt: not a PNG" in said and "as 16 x 16 pixels" in said
-    assert (tmp_path / "cells-contact-sheet.png").exists() and not clinic.home.folder.exists()
+    assert (tmp_path / "cells-contact-sheet.png").exists() and not clinic.home.path.exists()
 
     def stop_when_done(*_):
         if run.status in ("completed", "failed"):
@@ -290,18 +292,14 @@ def test_three_commands(clinic, base, scans, tmp_path, monkeypatch):  # noqa: F8
         commands.run(["join", *invitation, "--yes"])
     assert run.status == "completed"
     result = clinic.creator.version(name)
-    told = {
-        "FED_WORKLOAD": name,
-        "FED_VERSION": str(result.number),
-        "FED_MODEL": str(result.save("result.safetensors")),
-    }
-    keep(clinic.home.models, None, result.training, told, clinic.home.settings)
-    clinic.home.settings = {**clinic.home.settings, "compare": True}
-    (clinic.home.folder / "comparison").mkdir()
+    file = ModelFile(result.save("result.safetensors"), name, result.number, None)
+    install(clinic.home.models, file, None, result.training, clinic.site.settings)
+    Site(clinic.home, replace(clinic.site.settings, compare=True)).save()
+    (clinic.home.path / "comparison").mkdir()
     with monkeypatch.context() as patch:
         # The comparison finds the Island's embeddings.
         patch.delattr("federated.recipes.classifier.Network.embed")
-        LocalTraining(clinic.home).run()
+        LocalTraining(clinic.site).run()
     status = clinic.fed("status")
     assert "fed ask cells FOLDER" in status and "accuracy 1" in status and "alone" in status and "changed" not in status
     everything = "SELECT schema_to_xml('federated', true, false, '')::text"

@@ -16,6 +16,7 @@ from pathlib import Path
 
 import pytest
 from forked import Forked
+from sites import saved_site
 from test_web import token, url  # noqa: F401 - a fixture
 from waiting import until
 
@@ -25,13 +26,16 @@ from federated import _commands as commands
 from federated._commands import join
 from federated._data import read
 from federated._simulation.cluster import Cluster
+from federated._site.consent.dry_run import dry_run
+from federated._site.consent.policy import refuse_forbidden
+from federated._site.consent.screen import offer
+from federated._site.enrollment import invited_site
+from federated._site.folder import write_file
+from federated._site.invitation import normalize_address
+from federated._site.keys import enroll_key
+from federated._site.service import install, remove
+from federated._site.site import folder_of, open_site
 from federated.recipes import Examples, recipe_of
-from federated.site.consent import offer, refuse_forbidden
-from federated.site.home import Home
-from federated.site.invitation import address
-from federated.site.membership import introduce
-from federated.site.rehearsal import rehearse
-from federated.site.service import install, remove
 
 pytest.importorskip("torch")
 pytest.importorskip("charset_normalizer")
@@ -245,11 +249,9 @@ def test_a_service_of_the_user(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     monkeypatch.setenv("XDG_DATA_HOME", str(tmp_path / "home"))
-    home = Home("clinic-a")
     with pytest.raises(FederatedError, match='no Island "clinic-a" has joined from this machine'):
-        install(home)
-    home.create()
-    home.settings = {"workload": "risk"}
+        open_site("clinic-a")
+    home = saved_site("clinic-a")
     monkeypatch.setenv("PATH", str(tmp_path))
     with pytest.raises(FederatedError, match="start it manually with fed join --resume clinic-a"):
         install(home)
@@ -262,7 +264,7 @@ def test_a_service_of_the_user(
     monkeypatch.setenv("PYTHONPATH", "recipes")
     monkeypatch.setenv("OLLAMA_HOST", "127.0.0.1:9")
     monkeypatch.chdir(tmp_path)
-    assert install(home) == 0
+    install(home)
     unit = tmp_path / "systemd/user/federated-clinic-a.service"
     assert f'ExecStart="{sys.executable}" -m federated.commands join --resume clinic-a\n' in unit.read_text()
     assert '"https_proxy=http://me:a%%40\\"b@proxy"' in unit.read_text() and unit.stat().st_mode & 0o777 == 0o600
@@ -273,7 +275,7 @@ def test_a_service_of_the_user(
     assert "log out" not in capsys.readouterr().out
     for answer, warned in (("Linger=no", True), ("Linger=yes", False)):
         (tmp_path / "loginctl").write_text(f'#!/bin/sh\n[ "$1" = show-user ] && echo {answer}\n')
-        assert install(home) == 0
+        install(home)
         assert ("an administrator runs: loginctl enable-linger" in capsys.readouterr().out) == warned
     remove(home)
     assert not unit.exists()
@@ -288,21 +290,20 @@ def test_a_home(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("XDG_DATA_HOME", str(tmp_path))
     for name in ("../other", "/etc", "a\nb", "clinic-a\n", ""):
         with pytest.raises(FederatedError, match="is not a valid Island name"):
-            Home(name)
-    home = Home("clinic-a")
+            folder_of(name)
+    home = folder_of("clinic-a")
     home.create()
-    assert not home.runs()
+    assert not home.is_running()
     with home.lock():
-        assert home.runs()
+        assert home.is_running()
         with pytest.raises(FederatedError, match="clinic-a is already running"):
             home.lock()
-    assert not home.runs()
+    assert not home.is_running()
 
 
 def test_a_full_disk_leaves_no_half_files(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("XDG_DATA_HOME", str(tmp_path))
-    home = Home("clinic-a")
-    home.create()
+    home = (site := saved_site("clinic-a")).folder
 
     def fill(path: Path, text: str) -> None:
         path.touch()
@@ -311,9 +312,9 @@ def test_a_full_disk_leaves_no_half_files(tmp_path: Path, monkeypatch: pytest.Mo
     with monkeypatch.context() as full:
         full.setattr(Path, "write_text", fill)
         with pytest.raises(OSError, match="No space"):
-            introduce(home)
+            enroll_key(site)
         with pytest.raises(OSError, match="No space"):
-            home.write(home.trust, "{}\n")
+            write_file(home.trust, "{}\n")
     assert not home.trust.exists() and not home.identity.exists()
 
 
@@ -324,25 +325,23 @@ def test_the_first_step_does_not_count(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("time.monotonic", lambda: now[0])
     monkeypatch.setattr(type(recipe), "train", lambda self, net, task: now.append(now.pop() + steps.pop()))
     rows = [([0.0, 0.0], [0.0, 1.0])] * 64
-    assert rehearse(recipe, Examples(rows, rows, {})).seconds == 2 / 32 * 64 * 5
+    assert dry_run(recipe, Examples(rows, rows, {})).seconds == 2 / 32 * 64 * 5
 
 
 def test_addresses_as_people_copy_them() -> None:
     for given in ("fed.example.org", "https://fed.example.org/", "fed.example.org/get", "fed.example.org/training/s/1"):
-        assert address(given) == "https://fed.example.org"
-    assert address("fed.example.org/fl/get/") == "https://fed.example.org/fl"
+        assert normalize_address(given) == "https://fed.example.org"
+    assert normalize_address("fed.example.org/fl/get/") == "https://fed.example.org/fl"
 
 
 def test_one_workload_for_each_name(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("XDG_DATA_HOME", str(tmp_path))
-    home = Home("clinic-a")
-    home.refuse_other("https://a", "risk")
-    home.create()
-    home.settings = {"url": "https://a", "workload": "risk"}
-    home.refuse_other("https://a", "risk")
-    for other in (("https://a", "triage"), ("https://b", "risk")):
+    invitation = {"host_id": "clinic-a", "workload": "risk", "training": {}}
+    saved_site("clinic-a", url="https://a", split_salt="mine")
+    assert invited_site("https://a", invitation, "f").settings.split_salt == "mine"
+    for address, workload in (("https://a", "triage"), ("https://b", "risk")):
         with pytest.raises(FederatedError, match='has already joined "risk" at https://a from this machine'):
-            home.refuse_other(*other)
+            invited_site(address, {**invitation, "workload": workload}, "f")
 
 
 def test_recipes_and_bases_that_the_owner_allows(tmp_path: Path) -> None:
@@ -371,8 +370,8 @@ def test_a_program_runs_only_if_the_site_names_it(tmp_path: Path, monkeypatch: p
     monkeypatch.syspath_prepend(tmp_path)
     invitation = {"host_id": "clinic-a", "workload": "stays", "owner": "carol", "training": {"recipe": "ward:Notes"}}
     monkeypatch.setenv("XDG_DATA_HOME", str(tmp_path))
-    monkeypatch.setattr("federated.site.membership.invited", lambda *_: invitation)
-    monkeypatch.setattr("federated._commands.join.authority", lambda *_: None)
+    monkeypatch.setattr("federated._site.enrollment.find_invitation", lambda *_: invitation)
+    monkeypatch.setattr("federated._site.lifecycle.fetch_ca", lambda *_: None)
     for named, message in (
         ([], "trust it, pass --recipe"),
         (["--recipe", "ward:Other"], 'uses the recipe "ward:Notes", not'),

@@ -242,9 +242,9 @@ def test_no_option_is_ignored(
 
     use_database(monkeypatch, cluster)
     # fed join returns where its Island would start.
-    monkeypatch.setattr("federated.site.running.Site.run", lambda site: 0)
-    monkeypatch.setattr("federated.site.service.systemctl", lambda *words: False)
-    monkeypatch.setattr("federated.site.service.install", lambda home: print("as a service") or 0)
+    monkeypatch.setattr("federated._site.runner.run", lambda data: None)
+    monkeypatch.setattr("federated._site.service.systemctl", lambda *words: False)
+    monkeypatch.setattr("federated._site.service.install", lambda home: print("as a service") or 0)
     if mode.command == "install-model":
         for name, value in {"MODEL": "table/model.safetensors", "WORKLOAD": "risk", "VERSION": "2"}.items():
             monkeypatch.setenv(f"FED_{name}", value)

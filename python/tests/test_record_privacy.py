@@ -11,18 +11,19 @@ from types import SimpleNamespace
 
 import pytest
 from conftest import add_island
+from sites import saved_site, settings_with
 
 from federated import FederatedError, _program
 
 torch = pytest.importorskip("torch")
 
 from federated._data import read  # noqa: E402
+from federated._site.consent import budget, policy  # noqa: E402
+from federated._site.settings import Bounds, Budget  # noqa: E402
 from federated.recipes import Examples, Recipe, new_training, privacy, recipe_of, split, with_privacy  # noqa: E402
 from federated.recipes.clipping import clipped_sum, trainable  # noqa: E402
 from federated.recipes.memory import transformer_of  # noqa: E402
 from federated.recipes.privacy import PrivateTrainer, new_terms  # noqa: E402
-from federated.site import budget, policy  # noqa: E402
-from federated.site.home import Home  # noqa: E402
 
 pytestmark = pytest.mark.filterwarnings("ignore::UserWarning")
 COLUMNS = {"age": {"range": [0, 100]}, "dose": {"range": [0, 10]}, "ill": {"values": ["yes", "no"]}}
@@ -210,17 +211,16 @@ def test_a_conversation_has_the_messages_of_one_person(tmp_path):
 
 
 def test_only_the_site_raises_its_budget(tmp_path, monkeypatch):
-    def consent(epsilon, *options):
-        settings = {"workload": "w", "training": {"privacy": {"epsilon": epsilon, "unit": "row"}}}
-        settings = budget.with_budget(settings, *options)
-        budget.save_limit(Home("north"), settings)
-        return budget.terms(settings)["site_epsilon"]
+    def consent(epsilon, max_epsilon, dataset):
+        training = {"privacy": {"epsilon": epsilon, "unit": "row"}}
+        settings = budget.save_limit(settings_with(training=training, budget=Budget(dataset or "", max_epsilon)))
+        return budget.terms(settings, "")["site_epsilon"]
 
     monkeypatch.setenv("XDG_DATA_HOME", str(tmp_path))
-    Home("north").create()
+    saved_site("north")
     assert [consent(3, None, None), consent(10, None, None), consent(10, None, "ward")] == [3, 3, 10]
     assert [consent(10, 5, None), consent(10, None, None)] == [5, 5]
-    settings = {"training": {"privacy": None}, "bounds": {"require": ["noise"]}}
+    settings = settings_with(training={"privacy": None}, bounds=Bounds(require=["noise"]))
     assert policy.in_force(settings) == {"require": ["differential_privacy"]}
 
 

@@ -15,6 +15,7 @@ import tempfile
 import threading
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, suppress
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -34,9 +35,9 @@ from federated._serve import http
 from federated._serve.trial import TrialCoordinator, make_certificates, user_name
 from federated._simulation import cluster as clusters
 from federated._simulation.cluster import Cluster
-from federated.site import membership
-from federated.site.home import Home
-from federated.site.invitation import as_invited, authority, certificate_file, digest, locate, look
+from federated._site import enrollment, lifecycle
+from federated._site.invitation import code_digest, connect_as_invited, fetch_ca, fetch_invitation, locate
+from federated._site.site import Site, folder_of
 
 
 def free_port() -> int:
@@ -101,20 +102,22 @@ def invite(trial: TrialCoordinator, name: str) -> str:
     return federated.connect(trial.user_dsn()).invite("risk", name)
 
 
-def enroll(trial: TrialCoordinator, code: str) -> Home:
+def enroll(trial: TrialCoordinator, code: str) -> Site:
     url = url_of(trial)
-    invitation = membership.invited(url, code, None)
-    home = Home(invitation["host_id"])
-    settings = {"url": url, "workload": "risk", "file": "f", "summary": {"examples": 7}}
-    membership.enroll(home, settings, None, invitation, code)
-    return home
+    invitation = enrollment.find_invitation(url, code, None)
+    site = enrollment.invited_site(url, invitation, "f")
+    site.settings = replace(site.settings, summary={"examples": 7})
+    enrollment.redeem(site, invitation, code, None)
+    lifecycle.save_consent(site)
+    site.folder.invitation.unlink()
+    return site
 
 
 def test_a_code_works_once(trial: TrialCoordinator) -> None:
     code, url = invite(trial, "once"), url_of(trial)
     assert locate(trial.address) == url
-    assert look(url, code.lower().replace("-", " "), None)["host_id"] == "once", "looking does not spend it"
-    early = as_invited(url, code)
+    assert fetch_invitation(url, code.lower().replace("-", " "), None)["host_id"] == "once", "looking does not spend it"
+    early = connect_as_invited(url, code)
     with pytest.raises(FederatedError, match="does not belong to this login"):
         early.invitation(invite(trial, "another"))
     with pytest.raises(FederatedError, match="permission denied"):
@@ -122,34 +125,36 @@ def test_a_code_works_once(trial: TrialCoordinator) -> None:
     with pytest.raises(FederatedError, match="not a SCRAM-SHA-256 verifier"):
         early.query("SELECT federated_trial.redeem(%s, 'short', '{}')", code)
     home = enroll(trial, code)
-    assert home.coordinator().rows("islands")[0]["capabilities"] == {"data": {"risk": {"examples": 7}}}
+    assert home.connection.open().rows("islands")[0]["capabilities"] == {"data": {"risk": {"examples": 7}}}
     with pytest.raises(FederatedError, match="no such invitation"):
         early.redeem(code, "p" * 64, {})
     for spent in (code, "AAAA-BBBB-CCCC-DDDD"):
         with pytest.raises(FederatedError, match=f"no such invitation at {trial.address}"):
-            look(url, spent, None)
+            fetch_invitation(url, spent, None)
     trial.tidy()
-    assert sql(trial, "SELECT to_regrole(quote_ident(%s))", f"invited:{digest('place', code).hex()[:32]}") is None
+    assert sql(trial, "SELECT to_regrole(quote_ident(%s))", f"invited:{code_digest('place', code).hex()[:32]}") is None
 
-    password = json.loads(home.login.read_text())["password"]
-    assert home.login.stat().st_mode & 0o777 == trial.log.stat().st_mode & 0o777 == 0o600
-    shown = trial.log.read_text() + json.dumps([home.settings, home.events(), home.island()._arguments("risk", 1)])
-    assert not [secret for secret in (code, digest("password", code).hex(), password) if secret in shown]
+    password = json.loads(home.folder.login.read_text())["password"]
+    assert home.folder.login.stat().st_mode & 0o777 == trial.log.stat().st_mode & 0o777 == 0o600
+    shown = trial.log.read_text() + json.dumps(
+        [home.folder.settings.read_text(), home.journal.events(), home.connection.island("once")._arguments("risk", 1)]
+    )
+    assert not [secret for secret in (code, code_digest("password", code).hex(), password) if secret in shown]
 
     # A new invitation replaces the password, and a removed Island loses its login.
-    before = json.loads(home.login.read_text())
-    enroll(trial, invite(trial, "once")).coordinator()
+    before = json.loads(home.folder.login.read_text())
+    enroll(trial, invite(trial, "once")).connection.open()
     with pytest.raises(LoginRefused):
         TrialDatabase(url, **before)
     sql(trial, "SELECT federated_remove_island('once')")
     trial.tidy()
     with pytest.raises(LoginRefused, match="Ask for a new invitation"):
-        home.coordinator()
+        home.connection.open()
 
 
 def test_a_new_code_replaces_a_lost_key_once(trial: TrialCoordinator) -> None:
     for key in (b"a" * 32, b"b" * 32):
-        site = enroll(trial, invite(trial, "forgetful")).coordinator()
+        site = enroll(trial, invite(trial, "forgetful")).connection.open()
         site.tell("enroll_identity", host_id="forgetful", identity_pk=key)
         with pytest.raises(FederatedError, match=r"already has a different identity key.*new invitation code"):
             site.tell("enroll_identity", host_id="forgetful", identity_pk=b"c" * 32)
@@ -174,7 +179,7 @@ def test_without_https_a_code_needs_a_login(trial: TrialCoordinator) -> None:
 def test_each_workload_adds_connections(trial: TrialCoordinator) -> None:
     for workload, limit in ((1, 8), (1, 8), (2, 16)):
         code = sql(trial, "SELECT federated_trial.invite(%s, 'busy')", workload)
-        login = as_invited(url_of(trial), code)
+        login = connect_as_invited(url_of(trial), code)
         role = login.invitation(code)["role"]
         login.redeem(code, "p" * 64, {})
         assert sql(trial, "SELECT rolconnlimit FROM pg_roles WHERE rolname = %s", role) == limit
@@ -184,7 +189,7 @@ def test_a_code_expires(trial: TrialCoordinator) -> None:
     code = sql(trial, "SELECT federated_trial.invite(1, 'late', '1 second')")
     until(lambda: sql(trial, "SELECT bool_and(rolvaliduntil < now()) FROM pg_roles WHERE rolvaliduntil < now() + '1h'"))
     with pytest.raises(FederatedError, match="no such invitation at"):
-        look(url_of(trial), code, None)
+        fetch_invitation(url_of(trial), code, None)
 
 
 def test_a_lost_answer_does_not_cost_the_invitation(trial: TrialCoordinator, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -197,7 +202,7 @@ def test_a_lost_answer_does_not_cost_the_invitation(trial: TrialCoordinator, mon
     with monkeypatch.context() as patch, pytest.raises(KeyboardInterrupt):
         patch.setattr(TrialDatabase, "redeem", interrupted)
         enroll(trial, code)
-    assert enroll(trial, code).coordinator().rows("islands")[0]["host_id"] == "lost"
+    assert enroll(trial, code).connection.open().rows("islands")[0]["host_id"] == "lost"
 
 
 def test_a_site_has_only_its_own_privileges(trial: TrialCoordinator, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -206,8 +211,8 @@ def test_a_site_has_only_its_own_privileges(trial: TrialCoordinator, monkeypatch
         # They are for the site's own database.
         for name, value in {"PGPASSWORD": "own", "PGOPTIONS": "-c role=own", "PGSSLMODE": "verify-full"}.items():
             patch.setenv(name, value)
-        site = home.coordinator()
-        assert "risk" in site.fed("workload", "list") and "PGOPTIONS" not in home.island()._env
+        site = home.connection.open()
+        assert "risk" in site.fed("workload", "list") and "PGOPTIONS" not in home.connection.island("limited")._env
     site.call("accept_workload", workload_id=1)
     with pytest.raises(FederatedError, match='not invited to workload "other"'):
         site.call("accept_workload", workload_id=2)
@@ -231,14 +236,14 @@ def test_a_site_has_only_its_own_privileges(trial: TrialCoordinator, monkeypatch
     sql(trial, "SELECT federated_trial.tidy('0 seconds')")
     until(lambda: sql(trial, "SELECT count(*) = 0 FROM pg_stat_activity WHERE pid = %s", backend))
     home = enroll(trial, invite(trial, "many"))
-    held = [home.coordinator() for _ in range(8)]
+    held = [home.connection.open() for _ in range(8)]
     with pytest.raises(FederatedError, match="too many connections"):
-        home.coordinator()
+        home.connection.open()
     del held
 
 
 def test_only_sites_log_in_over_the_network(trial: TrialCoordinator) -> None:
-    login = json.loads(enroll(trial, invite(trial, "plain")).login.read_text())
+    login = json.loads(enroll(trial, invite(trial, "plain")).folder.login.read_text())
     sql(trial, "ALTER ROLE postgres PASSWORD 'known'")
     refused = [{"user": name, "password": "known"} for name in ("postgres", trial.user, "federated_authenticator")]
     for change in (*refused, {"dbname": "postgres"}, {"sslmode": "disable", "channel_binding": "disable"}):
@@ -264,7 +269,7 @@ def test_the_code_proves_the_server(trial: TrialCoordinator, tmp_path: Path) -> 
     with socket.create_server(("127.0.0.1", 0)) as listener:
         threading.Thread(target=relay, args=(listener, tmp_path / "tls", trial.port), daemon=True).start()
         with pytest.raises(FederatedError, match="channel binding"):
-            look(f"postgresql://127.0.0.1:{listener.getsockname()[1]}", code, None)
+            fetch_invitation(f"postgresql://127.0.0.1:{listener.getsockname()[1]}", code, None)
     # A server that does not know the code cannot skip the proof, or ask for the password itself.
     hba = trial.directory / "pg_hba.conf"
     before = hba.read_text()
@@ -275,8 +280,8 @@ def test_the_code_proves_the_server(trial: TrialCoordinator, tmp_path: Path) -> 
         until(lambda: sql(trial, "SELECT pg_conf_load_time()") > loaded)  # noqa: B023
         if method != "scram-sha-256":
             with pytest.raises(FederatedError, match="channel binding required"):
-                look(url_of(trial), code, None)
-    assert look(url_of(trial), code, None)["host_id"] == "careful"
+                fetch_invitation(url_of(trial), code, None)
+    assert fetch_invitation(url_of(trial), code, None)["host_id"] == "careful"
 
 
 def test_the_api_and_the_dashboard(trial: TrialCoordinator) -> None:
@@ -295,8 +300,7 @@ def test_the_api_and_the_dashboard(trial: TrialCoordinator) -> None:
     assert api.runs() == []
     # The same code works over HTTPS, where it brings the CA.
     code = invite(trial, "web")
-    with certificate_file(authority(trial.url, code)) as ca_file:
-        assert look(trial.url, code, ca_file)["host_id"] == "web"
+    assert fetch_invitation(trial.url, code, fetch_ca(trial.url, code))["host_id"] == "web"
     page = ["curl", "-si", "--noproxy", "*", "--cacert", trial.tls / "ca.pem", f"{trial.url}/training/"]
     answer = subprocess.run(page, capture_output=True, text=True).stdout.lower()
     assert "content-security-policy" in answer and "strict-transport-security" not in answer
@@ -404,7 +408,7 @@ def test_the_manual(common_path: Path, capsys: pytest.CaptureFixture[str], monke
         codes = terminals.run(manual("fed workload create")).split()[-2:]
         Path("code").write_text(codes[0])
         looked = fed("join", f"localhost:{port}", "north/patients.csv", "--dry-run", "--code-file", "code")
-        assert "the code is still valid" in looked and not Home("north").folder.exists()
+        assert "the code is still valid" in looked and not folder_of("north").path.exists()
         assert manual("fed join").replace("HOST:PORT", "fed.example.org") in (TREE / "README.md").read_text()
         join = manual("fed join").replace("HOST:PORT", f"localhost:{port}") + " --yes"
         north, _ = (
@@ -434,7 +438,7 @@ def test_the_manual(common_path: Path, capsys: pytest.CaptureFixture[str], monke
         versions = terminals.run("fed model list heart")
     Terminals().run(manual("--dump"))
     assert Path("trial.sql").stat().st_mode & 0o777 == 0o600
-    monkeypatch.setattr("federated.site.running.Site.run", lambda site: 0)
+    monkeypatch.setattr("federated._site.runner.run", lambda data: None)
     moves_to_a_lasting_coordinator(fed, versions)
 
 
@@ -453,8 +457,8 @@ def moves_to_a_lasting_coordinator(fed: Callable[..., str], versions: str) -> No
         own = f"PGRST_DB_URI='{lasting.dsn('federated_authenticator')}' PGRST_SERVER_PORT={port}"
         own += f" PGRST_ADMIN_SERVER_PORT={port + 1}"
         terminals.start(f"env {own} {POSTGREST} {TREE}/http/postgrest.conf", ".", "istening on")
-        url, key = f"http://127.0.0.1:{port}", Home("north").public.read_text()
+        url, key = f"http://127.0.0.1:{port}", folder_of("north").public_key.read_text()
         Path("code").write_text(federated.connect(url=url, token=token).invite("heart", "north"))
         assert "will move from the trial" in fed("join", url, "north/patients.csv", "--yes", "--code-file", "code")
         assert "This Island is using version 11, the current one" in fed("status", "north")
-        assert Home("north").public.read_text() == key and not Home("north").login.exists()
+        assert folder_of("north").public_key.read_text() == key and not folder_of("north").login.exists()

@@ -14,29 +14,32 @@ import subprocess
 import threading
 import time
 from collections.abc import Callable, Iterator, Sequence
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
 import pytest
 from forked import Forked
+from sites import SETTINGS_OF_0_3_0, keep_only, saved_site, snapshot
 from test_web import Api, token
 from waiting import until
 
 import federated
 from federated import FederatedError
 from federated import _commands as commands
-from federated._commands.status import progress
 from federated._simulation.cluster import Cluster
-from federated.site import consent, evaluation, following, membership, service
-from federated.site.home import Home, State
-from federated.site.models import fingerprint
-from federated.site.running import Site
+from federated._site import runner, service
+from federated._site.consent.changes import differences
+from federated._site.model import evaluate, follow, lookup
+from federated._site.report import progress
+from federated._site.site import Site, folder_of
+from federated._site.status import State
 
 pytest.importorskip("torch")
 pytest.importorskip("charset_normalizer")
 COLUMNS = {"age": {"range": [0, 100]}, "dose": {"unit": "mg", "range": [0, 10]}, "ill": {"values": ["yes", "no"]}}
 # fed, with an Island that looks at its workload more often.
-FED = "import federated.site.running as r, federated._commands as c; r.LOOK_SECONDS = 0.5; c.main()"
+FED = "import federated._site.runner as r, federated._commands as c; r.POLL_SECONDS = 0.5; c.main()"
 
 
 def patients(path: Path, rows: int, labeled: int = 1000, seed: int = 1) -> Path:
@@ -60,8 +63,12 @@ class Clinic:
         self.creator = federated.connect(cluster.dsn("alice"))
         self.training = self.creator.create(name, "table", columns=COLUMNS, target="ill").training
         self.file = patients(folder / "patients.csv", 200)
-        self.home, self.log = Home(name), folder / "log"
+        self.home, self.log = folder_of(name), folder / "log"
         self.process: Forked | None = None
+
+    @property
+    def site(self) -> Site:
+        return Site(self.home)
 
     def sql(self, query: str, *values: Any) -> Any:
         with self.cluster.connect() as admin:
@@ -115,7 +122,7 @@ class Clinic:
         self.sql("SELECT federated_rollback(%s, %s)", self.creator.workload(self.name), version)
 
     def events(self, kind: str) -> list[dict[str, Any]]:
-        return [line for line in self.home.events() if line["event"] == kind]
+        return [line for line in self.site.journal.events() if line["event"] == kind]
 
     def ask(self, *where: str) -> tuple[str, list[list[str]]]:
         """What fed ask prints, and the rows of its answers."""
@@ -138,10 +145,10 @@ class Clinic:
 
     def make_folder_old(self) -> None:
         """As version 0.3.0 would have left it. test/upgrade has folders that the release itself made."""
-        new = {"summary", "columns", "missing", "connection", "workload_id", "digest", "previous"}
-        for file in (self.home.folder / "settings.json", self.home.models / "newest.json"):
-            file.write_text(json.dumps({k: v for k, v in json.loads(file.read_text()).items() if k not in new}))
-        for file in (self.home.folder / "status.json", *self.home.models.glob("*/recipe.json")):
+        keep_only(self.home, *SETTINGS_OF_0_3_0)
+        model = json.loads((file := self.home.models / "newest.json").read_text())
+        file.write_text(json.dumps({key: value for key, value in model.items() if key not in ("digest", "previous")}))
+        for file in (self.home.status, *self.home.models.glob("*/recipe.json")):
             file.unlink()
 
 
@@ -166,7 +173,7 @@ def clinic(
 @pytest.fixture
 def joined(clinic: Clinic, monkeypatch: pytest.MonkeyPatch) -> Clinic:
     """A clinic that has joined. Its commands return where the Island would start."""
-    monkeypatch.setattr(Site, "run", lambda self: print("started") or 0)  # type: ignore[func-returns-value]
+    monkeypatch.setattr(runner, "run", lambda data: print("started"))
     clinic.fed("join", *clinic.invitation(), "--yes")
     return clinic
 
@@ -230,7 +237,7 @@ def test_a_year(clinic: Clinic, monkeypatch: pytest.MonkeyPatch) -> None:
     # The workload changes. The model keeps the meaning that it was trained with.
     answers = clinic.ask()[1]
     clinic.redefine(ill={"values": ["no", "yes"]})
-    clinic.until(lambda: not clinic.home.runs())
+    clinic.until(lambda: not clinic.home.is_running())
     assert clinic.process is not None and clinic.process.wait() == 1
     change = f'the workload "{name}" has changed (option columns, ill, values: from ["yes", "no"] to ["no", "yes"])'
     assert change in clinic.log.read_text() and change in clinic.fed("join", "--resume", name, status=1)
@@ -283,12 +290,10 @@ def test_a_year(clinic: Clinic, monkeypatch: pytest.MonkeyPatch) -> None:
 
 def test_a_change_just_before_a_session(clinic: Clinic, monkeypatch: pytest.MonkeyPatch) -> None:
     """The Island depends neither on having looked in time, nor on being able to write its status."""
-    monkeypatch.setattr(
-        f"{__name__}.FED", FED.replace("r.LOOK_SECONDS = 0.5", "r.CheckedTasks.check_in = lambda _: None")
-    )
+    monkeypatch.setattr(f"{__name__}.FED", FED.replace("r.POLL_SECONDS = 0.5", "r.CheckedTasks.poll = lambda _: None"))
     clinic.start(*clinic.invitation(), "--yes")
     assert clinic.process is not None
-    (clinic.home.folder / f"status.json.{clinic.process.pid}.new").mkdir()
+    (clinic.home.path / f"status.json.{clinic.process.pid}.new").mkdir()
     clinic.train()
     sent = clinic.events("sending")
     clinic.redefine(dose={"range": [0, 20]})
@@ -298,38 +303,37 @@ def test_a_change_just_before_a_session(clinic: Clinic, monkeypatch: pytest.Monk
 
 
 def test_resume_applies_or_refuses_each_option(joined: Clinic, tmp_path: Path) -> None:
-    resume, home = ["join", "--resume", joined.name], joined.home
-    before, policy = home.settings, tmp_path / "policy.json"
+    resume = ["join", "--resume", joined.name]
+    before, policy = joined.site.settings, tmp_path / "policy.json"
     policy.write_text('{"min_cohort": 5}')
     for option in ("--dry-run", "--rehearse"):
         said = joined.fed(*resume, option, "--policy", policy, "--background")
         assert "--background has no effect in a dry run" in said
-        assert "The model will see:" in said and "started" not in said and home.settings == before
+        assert "The model will see:" in said and "started" not in said and joined.site.settings == before
     for arguments in (["--code-file", policy], ["address", joined.file]):
         with pytest.raises(SystemExit, match="2"):
             joined.fed(*resume, *arguments)
     assert ', not "ward:Notes"' in joined.fed(*resume, "--recipe", "ward:Notes", status=1)
     assert "has no certificates" in joined.fed(*resume, "--ca-file", policy, status=1)
     assert '"colour" does not apply' in joined.fed(*resume, "--answer", "colour=red", status=1)
-    with home.lock():
+    with joined.home.lock():
         assert "is already running" in joined.fed(*resume, "--policy", policy, status=1)
-    assert home.settings == before
+    assert joined.site.settings == before
     assert "started" in joined.fed(*resume, "--policy", policy, "--answer", "decimal=.", "--map", "ill:y=yes")
-    assert home.settings == {**before, "policy": str(policy), "answers": {"decimal": ".", "map:ill:y": "yes"}}
+    assert joined.site.settings == replace(before, policy=str(policy), answers={"decimal": ".", "map:ill:y": "yes"})
     joined.fed(*resume, "--answer", "decimal=")
     # A new invitation, as after an expired token.
     joined.fed("join", *joined.invitation(), "--yes")
-    assert (home.settings["policy"], home.settings["answers"]) == (str(policy), {"map:ill:y": "yes"})
+    assert (joined.site.settings.policy, joined.site.settings.answers) == (str(policy), {"map:ill:y": "yes"})
 
 
 def test_yes_accepts_changes_unless_the_site_joined_with_0_3_0(joined: Clinic) -> None:
-    resume, file = ["join", "--resume", joined.name], joined.home.folder / "settings.json"
+    resume, file = ["join", "--resume", joined.name], joined.home.settings
     joined.redefine(dose={"unit": "g"})
     assert 'dose, unit: from "mg" to "g"' in joined.fed(*resume, "--yes")
     assert 'dose, unit: from "mg" to "g"' in joined.events("agreed")[-1]["changes"][0]
 
-    kept = ("url", "workload", "training", "file", "answers", "policy")
-    file.write_text(json.dumps({key: json.loads(file.read_text())[key] for key in kept}))
+    keep_only(joined.home, *SETTINGS_OF_0_3_0)
     assert "started" in joined.fed(*resume, "--yes")
     # The setting outlasts a consent to a change, and a new invitation.
     for unit in ("kg", "t", "mg"):
@@ -343,14 +347,54 @@ def test_yes_accepts_changes_unless_the_site_joined_with_0_3_0(joined: Clinic) -
             joined.fed("join", *joined.invitation(), "--yes")
 
 
+def test_an_old_folder_is_migrated_once_and_only_by_a_start(joined: Clinic) -> None:
+    resume, summary = ["join", "--resume", joined.name], joined.site.settings.summary
+    keep_only(joined.home, *SETTINGS_OF_0_3_0)
+    joined.home.status.unlink()
+    joined.redefine(dose={"unit": "g"})
+    before = snapshot(joined.home.path.parent)
+    for command in (
+        ["status"],
+        ["status", "--json"],
+        [*resume, "--dry-run"],
+        ["join", *joined.invitation(), "--dry-run"],
+    ):
+        joined.fed(*command)
+    assert snapshot(joined.home.path.parent) == before
+    joined.redefine()
+    joined.fed(*resume)
+    explicit = {"format": 2, "split_salt": None, "compare": False, "use": "joint", "summary": summary}
+    explicit |= {"sends_all_metrics": False, "yes_accepts_changes": False}
+    assert json.loads(joined.home.settings.read_text()).items() >= explicit.items()
+    before = snapshot(joined.home.path)
+    joined.fed(*resume)
+    assert snapshot(joined.home.path)[joined.home.settings] == before[joined.home.settings]
+
+
+@pytest.mark.parametrize(
+    ("change", "message"),
+    [
+        ({"yes_accepts_changes": "no"}, 'is damaged: "yes_accepts_changes" has the wrong type: "no"'),
+        ({"bounds": {"require": "noise"}}, 'is damaged: "require" has the wrong type'),
+        ({"format": 3}, "was written by a newer version of fed"),
+    ],
+)
+def test_settings_are_checked(change: Any, message: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("XDG_DATA_HOME", str(tmp_path))
+    folder = saved_site("north").folder
+    folder.settings.write_text(json.dumps({**json.loads(folder.settings.read_text()), **change}))
+    with pytest.raises(FederatedError, match=message):
+        Site(folder)
+
+
 def test_a_moved_or_new_file(joined: Clinic, tmp_path: Path) -> None:
-    resume, home = ["join", "--resume", joined.name], joined.home
+    resume = ["join", "--resume", joined.name]
     moved = joined.file.rename(tmp_path / "moved.csv")
     assert f"give its new path: fed join --resume {joined.name} FILE" in joined.fed(*resume, status=1)
-    assert "started" in joined.fed(*resume, moved) and home.settings["file"] == str(moved)
+    assert "started" in joined.fed(*resume, moved) and joined.site.settings.file == str(moved)
     other = patients(tmp_path / "other.csv", 100, labeled=20)
     assert "needs new consent: 80 of 100 rows are left out" in joined.fed(*resume, other, status=1)
-    assert home.settings["file"] == str(moved) and home.state is State.JOINED
+    assert joined.site.settings.file == str(moved) and joined.site.status.state is State.JOINED
     assert "Your file: 100 examples, 80 left out." in joined.fed(*resume, other, "--yes")
     assert "consent" not in joined.fed(*resume)
     other.write_text("".join(f"{line},{number or 'ward'}\n" for number, line in enumerate(moved.read_text().split())))
@@ -375,16 +419,16 @@ def test_a_new_file_has_a_new_summary(joined: Clinic, tmp_path: Path) -> None:
     assert "consent" not in joined.fed("join", "--resume", joined.name, patients(tmp_path / "new.csv", 300, 290))
     told = joined.events("agreed")[-1]["told"]
     assert (told["examples"], told["left_out"], sum(told["labels"].values())) == (300, 10, 290)
-    assert told == joined.home.summary
+    assert told == joined.site.settings.summary
 
 
 def test_a_policy_is_checked_and_shown(joined: Clinic, tmp_path: Path) -> None:
     resume, join = ["join", "--resume", joined.name], ["join", *joined.invitation()]
-    before, policy = joined.home.settings, tmp_path / "policy.json"
+    before, policy = joined.site.settings, tmp_path / "policy.json"
     policy.write_text('{"foo": 1}')
     for command in (resume, [*resume, "--dry-run"], [*join, "--yes"], [*join, "--dry-run"]):
         assert 'unknown key "foo" in the policy' in joined.fed(*command, "--policy", policy, status=1)
-    assert joined.home.settings == before
+    assert joined.site.settings == before
     policy.write_text('{"metrics": ["loss"]}')
     joined.fed(*resume, "--policy", policy)
     said = joined.fed(*join, "--yes")
@@ -398,12 +442,12 @@ def test_consent_covers_the_connection(joined: Clinic, tmp_path: Path, monkeypat
     for variable, value in {**given, "PGOPTIONS": "-c app.tenant=7"}.items():
         monkeypatch.setenv(variable, str(value))
     joined.fed(*resume, query, "--yes")
-    assert "secret" not in json.dumps(joined.home.settings) and "consent" not in joined.fed(*resume)
+    assert "secret" not in joined.home.settings.read_text() and "consent" not in joined.fed(*resume)
     monkeypatch.delenv("PGOPTIONS")
     for option in ([], ["--background"]):
         assert '(PGOPTIONS: from "-c app.tenant=7" to unset)' in joined.fed(*resume, *option, status=1)
     monkeypatch.setattr(service, "systemctl", lambda *_: True)
-    service.start(joined.home, tmp_path / "unit", "status", "no", "1s")
+    service.start(joined.site, tmp_path / "unit", "status", "no", "1s")
     (unset,) = [line for line in (tmp_path / "unit").read_text().splitlines() if line.startswith("Unset")]
     assert "PGOPTIONS" in unset and "PGUSER" not in unset
 
@@ -414,9 +458,9 @@ def test_a_change_that_is_undone(joined: Clinic) -> None:
     joined.redefine()
     status = joined.fed("status")
     assert "is stopped" in status and "changed" not in status and "automatically" not in status
-    joined.home.note(outdated="the workload has changed")
+    joined.site.update_status(outdated="the workload has changed")
     joined.fed("leave", joined.name)
-    assert "outdated" not in joined.home.status
+    assert joined.site.status.outdated is None
 
 
 def test_metrics_of_a_model_that_is_not_in_use() -> None:
@@ -430,17 +474,17 @@ def test_a_pending_installation_is_no_warning(joined: Clinic, monkeypatch: pytes
     joined.home.models.mkdir()
     model = {"version": 7, "training": joined.training, "folder": "model-7", "use": "ask it"}
     (joined.home.models / "newest.json").write_text(json.dumps(model))
-    workload_of = membership.workload_of
-    monkeypatch.setattr(membership, "workload_of", lambda *given: {**workload_of(*given), "current_version": 8})
+    fetch_workload = Site.fetch_workload
+    monkeypatch.setattr(Site, "fetch_workload", lambda *given: {**fetch_workload(*given), "current_version": 8})
     with joined.home.lock():
         assert "8, is about to be installed" in (status := joined.fed("status")) and "out of date" not in status
-        joined.home.note(install_problem="the disk is full")
+        joined.site.update_status(install_problem="the disk is full")
         assert "out of date: the current version is 8" in joined.fed("status")
 
 
 def test_reordered_columns_are_a_change() -> None:
     a, b = {"name": "a"}, {"name": "b"}
-    assert list(consent.differences({"x": [a, b]}, {"x": [b, a]})) == ['x: from ["a", "b"] to ["b", "a"]']
+    assert list(differences({"x": [a, b]}, {"x": [b, a]})) == ['x: from ["a", "b"] to ["b", "a"]']
 
 
 @pytest.mark.parametrize(
@@ -449,25 +493,25 @@ def test_reordered_columns_are_a_change() -> None:
 )
 def test_a_weak_model(rows: int, accuracy: float, words: str) -> None:
     report = {"examples": rows, "metrics": {"accuracy": accuracy, "majority_accuracy": 0.6}}
-    said = evaluation.weakness(report, {"version": 3, "accuracy": 0.8}) or ""
+    said = evaluate.weakness(report, {"version": 3, "accuracy": 0.8}) or ""
     assert words in said and bool(said) == bool(words)
 
 
 def test_users_are_warned_of_a_weak_model(joined: Clinic) -> None:
     metrics = {"accuracy": 0.4, "majority_accuracy": 0.6}
-    report = {"examples": 100, "metrics": metrics, "data": fingerprint(joined.home.settings)}
+    report = {"examples": 100, "metrics": metrics, "data": evaluate.fingerprint(joined.site.settings)}
     model = {"version": 7, "training": {"recipe": "text"}, "folder": "model-7", "use": "ask it", "held_out": report}
     joined.home.models.mkdir()
     (joined.home.models / "newest.json").write_text(json.dumps(model))
     weak = "arning: the model's accuracy on your 100 held-out rows is 0.4"
-    following.model_in_use(joined.name)
+    lookup.model_in_use(joined.name)
     assert weak in joined.capsys.readouterr().err and weak in joined.fed("status")
     patients(joined.file, 150)
     assert "Your data have changed since version 7" in (status := joined.fed("status")) and "0.4" not in status
 
 
 def test_a_new_workload_of_the_same_name(joined: Clinic) -> None:
-    joined.home.settings = {**joined.home.settings, "workload_id": 0}
+    Site(joined.home, replace(joined.site.settings, workload_id=0)).save()
     assert "Ask for a new invitation" in joined.fed("join", "--resume", joined.name, "--yes", status=1)
 
 
@@ -481,15 +525,15 @@ def test_a_failed_installation_is_reported_once(joined: Clinic, monkeypatch: pyt
     """And a version that the site may not read is reported too."""
     creator = federated.connect(url=joined.api.url, token=token(joined.cluster, "root", "admin"))
     with monkeypatch.context() as patch:
-        patch.setattr("federated._commands.status.version_of", lambda *_: {"version": 3, "parent_id": 2})
+        patch.setattr("federated._site.report.fetch_version", lambda *_: {"version": 3, "parent_id": 2})
         assert "Its first model, version 3, will be installed when the Island starts." in joined.fed("status")
     joined.home.models.mkdir()
     model = {"version": 7, "training": joined.training, "folder": "model-7", "use": "ask it"}
     (joined.home.models / "newest.json").write_text(json.dumps(model))
     assert "out of date: this site may read the current version only after" in joined.fed("status")
     (joined.home.models / ".new").touch()
-    follower, now = following.Follower(joined.home), [0.0]
-    monkeypatch.setattr(following, "time", type("Clock", (), {"monotonic": lambda: now[0]}))
+    follower, now = follow.Follower(joined.site), [0.0]
+    monkeypatch.setattr(follow, "time", type("Clock", (), {"monotonic": lambda: now[0]}))
     attempts, install = [], follower.install
     monkeypatch.setattr(follower, "install", lambda *given: attempts.append(now[0]) or install(*given))  # type: ignore[func-returns-value]
     for now[0] in (0, 29, 30, 89, 90):
@@ -510,7 +554,7 @@ def test_a_service_backs_off(joined: Clinic, monkeypatch: pytest.MonkeyPatch) ->
     assert "Problem: there is no file" in joined.fed("status")
     # Only the owner brings back an Island that has left.
     joined.fed("leave", joined.name)
-    assert "started" not in joined.fed("join", "--resume", joined.name) and joined.home.state is State.LEFT
+    assert "started" not in joined.fed("join", "--resume", joined.name) and joined.site.status.state is State.LEFT
 
 
 def test_leaving_stops_the_service_first(joined: Clinic, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -521,7 +565,7 @@ def test_leaving_stops_the_service_first(joined: Clinic, tmp_path: Path, monkeyp
     units = tmp_path / "systemd/user"
     for is_back in (False, True):
         joined.fed("join", "--resume", joined.name, "--background")
-        assert list(units.iterdir()) == [service.unit_of(joined.home)]
+        assert list(units.iterdir()) == [service.unit_of(joined.site)]
         joined.api.stop()
         joined.fed("leave", joined.name)
         assert f"disable --now federated-{joined.name}.service" in (tmp_path / "calls").read_text()
@@ -534,12 +578,12 @@ def test_leaving_stops_the_service_first(joined: Clinic, tmp_path: Path, monkeyp
 
 
 def test_a_truncated_journal(joined: Clinic) -> None:
-    before = joined.home.events()
+    before = joined.site.journal.events()
     with joined.home.journal.open("ab") as journal:
         journal.write(b'{"event":"sending","name":"\xc3"}\n{"event":"sending","metrics":{"loss":0.5}')
     assert "takes part" in joined.fed("status")
     joined.fed("leave", joined.name)
-    assert [line["event"] for line in joined.home.events()[len(before) :]] == ["left"]
+    assert [line["event"] for line in joined.site.journal.events()[len(before) :]] == ["left"]
 
 
 class NoRows(http.server.BaseHTTPRequestHandler):
@@ -564,18 +608,19 @@ def test_certificates(issuer: str, is_trusted: bool, tmp_path: Path, monkeypatch
     monkeypatch.setenv("CURL_CA_BUNDLE", str(tmp_path / "proxy.pem"))
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     context.load_cert_chain(tmp_path / f"{issuer}.pem", tmp_path / f"{issuer}.key")
-    home = Home("north")
-    home.create()
-    home.token.write_text("token")
-    home.ca.write_text((tmp_path / "private.pem").read_text())
     with http.server.HTTPServer(("127.0.0.1", 0), NoRows) as server:
         server.socket = context.wrap_socket(server.socket, server_side=True)
         threading.Thread(target=server.serve_forever, args=(0.05,), daemon=True).start()
-        home.settings = {"url": f"https://127.0.0.1:{server.server_port}", "workload": "risk", "policy": None}
+        site = saved_site("north", url=f"https://127.0.0.1:{server.server_port}")
+        site.folder.token.write_text("token")
+        site.folder.ca.write_text((tmp_path / "private.pem").read_text())
+        before = snapshot(site.folder.path)
         if is_trusted:
-            assert membership.workload_of(home, home.coordinator()) is None
+            assert site.fetch_workload(site.connection.open()) is None
         else:
             with pytest.raises(FederatedError, match="verify failed"):
-                home.coordinator()
+                site.connection.open()
         server.shutdown()
-    assert Site(home, home.settings).island().options["ca_file"] == home.ca_file()
+    assert snapshot(site.folder.path) == before
+    bundle = site.connection.island("north").options["ca_file"].read_text()
+    assert [(tmp_path / f"{name}.pem").read_text() in bundle for name in ("private", "public", "proxy")] == [True] * 3

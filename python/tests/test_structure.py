@@ -32,7 +32,7 @@ LAYERS = (
     "_island recipes",
     "_comparison _results",
     "_client",
-    "_simulation site",
+    "_simulation _site",
     "_serve flower writers",
     "_commands",
 )
@@ -85,7 +85,7 @@ def test_packages_import_only_from_lower_layers() -> None:
 
 
 def test_only_documented_packages_are_public() -> None:
-    assert {part for parts in LAYERS for part in parts.split() if part[0] != "_"} - {"site"} == {
+    assert {part for parts in LAYERS for part in parts.split() if part[0] != "_"} == {
         "errors",
         "flower",
         "recipes",

@@ -15,14 +15,15 @@ from sklearn import metrics as reference
 import federated
 from federated import FederatedError
 from federated import _commands as commands
-from federated._commands.status import held_out
 from federated._data import Question, read
 from federated._data.mapping import as_answers, parse_maps
 from federated._results.predictor import Predictor
+from federated._site import dataset
+from federated._site.data import consented_evaluation
+from federated._site.model.report import held_out
 from federated.recipes import new_training, recipe_of
 from federated.recipes.metrics import classification_metrics, regression_metrics
 from federated.recipes.table.draft import Wishes, draft
-from federated.site import dataset
 
 COLUMNS = [
     {"name": "id", "ignore": "identifier"},
@@ -227,8 +228,9 @@ def test_revisions(loaded):
 
 def test_a_site_of_0_3_0_sends_only_the_metrics_that_it_was_shown():
     recipe = SimpleNamespace(session_metrics=lambda net, task: {"loss": 1, "auc": math.nan, "recall": 0.5})
-    assert dataset.consented_metrics(recipe, None)(None, None) == {"loss": 1, "recall": 0.5}
-    assert dataset.consented_metrics(recipe, dataset.METRICS_OF_0_3_0)(None, None) == {"loss": 1}
+    recipe.training = {"recipe": "table"}
+    assert consented_evaluation(recipe, True)(None, None) == {"loss": 1, "recall": 0.5}
+    assert consented_evaluation(recipe, False)(None, None) == {"loss": 1}
 
 
 @pytest.mark.parametrize("classes", [2, 4])

@@ -22,6 +22,7 @@ import numpy as np
 import pytest
 from conftest import Desk, package_programs
 from safetensors.numpy import load_file
+from sites import saved_site, settings_with
 from test_serve import free_port, sql
 from test_web import TREE
 
@@ -31,10 +32,14 @@ from federated import _commands as commands
 from federated._commands import serve
 from federated._serve.trial import TrialCoordinator
 from federated._simulation.cluster import Cluster
-from federated.site import budget, comparing
-from federated.site.home import Home
-from federated.site.tenants import choices, report
-from federated.site.tenants.provider import Provider
+from federated._site.consent import budget
+from federated._site.consent.changes import source_changes
+from federated._site.enrollment import invited_site
+from federated._site.model.compare import pending_comparisons
+from federated._site.options import apply_options
+from federated._site.settings import Settings, Tenancy
+from federated._site.site import open_site
+from federated._site.tenants.data import TenantData
 
 torch = pytest.importorskip("torch")
 from federated.recipes import Recipe, new_training  # noqa: E402
@@ -96,8 +101,8 @@ class Page:
 
     def start(self, words: list[str], env: dict[str, str]) -> str:
         # It looks at its workload and for new tenants more often.
-        faster = "r.LOOK_SECONDS = p.SEARCH_SECONDS = 2; p.SEARCH_SHARE = 1"
-        code = f"from federated.site import running as r; from federated.site.tenants import provider as p; {faster}"
+        faster = "r.POLL_SECONDS = p.SEARCH_SECONDS = 2; p.SEARCH_SHARE = 1"
+        code = f"from federated._site import runner as r; from federated._site.tenants import data as p; {faster}"
         with Path("log").open("w") as log:
             command = [sys.executable, "-c", f"{code}; from federated._commands import main; main()", *words[1:]]
             self.site = subprocess.Popen(command, env={**os.environ, **env}, stdout=log, stderr=log)
@@ -146,8 +151,8 @@ def test_the_manual(page: Page) -> None:
     assert "Tenants by tenant_id: 8 with 480 examples, 1 skipped." in screen and 'Tenant "tiny": found only 1' in screen
     assert "Columns used: replies, hours, escalated.\nColumns not used: none." in screen
     assert "completed" in page.run_next_block()
-    home = Home("acme")
-    page.until(lambda: (home.models / "newest.json").exists() and not comparing.is_pending(home))
+    site = open_site("acme")
+    page.until(lambda: (site.folder.models / "newest.json").exists() and not pending_comparisons(site))
 
     said = page.run_next_block()
     assert re.search(r"shop-7 +acme\.[0-9a-f]{12} +takes part +60 +3 +0 +tuned", said), said
@@ -203,10 +208,11 @@ EXPECTED = {
 }
 
 
-def provider(file: str, training: dict[str, Any] = TABLE, **how: str) -> Provider:
-    settings = {"workload": "w", "training": training, "file": file, "answers": {}, "split_salt": "w/acme"}
-    tenants = {"column": "tenant", "key": "00", "max_islands": 9, **how}
-    site = Provider(Home("acme"), {**settings, "policy": None, "tenants": tenants})
+def provider(file: str, training: dict[str, Any] = TABLE, name: str = "acme", **how: str) -> TenantData:
+    tenancy = Tenancy(name.encode().hex(), 9, **{"column": "tenant", **how})
+    site = TenantData(
+        saved_site(name, workload="w", training=training, file=file, split_salt="w/acme", tenants=tenancy)
+    )
     site.read()
     return site
 
@@ -277,18 +283,17 @@ def case(name: str, folder: Path) -> tuple[dict[str, Any], Callable[[str, bool],
     return {**training, "base": {"name": str(test_text.write_base(folder, "bert"))}}, text_rows, "text label"
 
 
-def two_rounds(site: Provider, folder: Path) -> dict[str, bytes]:
+def two_rounds(site: TenantData, folder: Path) -> dict[str, bytes]:
     """Each tenant's updates and metrics. The second round starts from the first tenant's update."""
-    worker, found = site.worker(), {tenant.name: b"" for tenant in site.readable}
+    worker, found = site.make_worker(), {data.member.tenant: b"" for data in site.members.values()}
     sent = {name: value.copy() for name, value in worker.model.read(worker.model.travels()).items()}  # type: ignore[attr-defined]
     for _ in range(2):
         desk, updates = Desk(folder, sent, batch_size=8, learning_rate=0.01, seed=1), []
-        for tenant in site.readable:
-            files = {**desk.files, "FED_HOST_ID": tenant.home.host_id}
-            tenant.begin_turn(worker, files)
-            worker.fetch = None
+        for host_id, data in site.members.items():
+            files = {**desk.files, "FED_HOST_ID": host_id}
+            assert site.begin_turn(worker, files)
             worker.do(files)
-            found[tenant.name] += Path(files["FED_UPDATE"]).read_bytes() + Path(files["FED_RESULT"]).read_bytes()
+            found[data.member.tenant] += Path(files["FED_UPDATE"]).read_bytes() + Path(files["FED_RESULT"]).read_bytes()
             updates.append(load_file(files["FED_UPDATE"]))
         sent = updates[0]
     return found
@@ -308,8 +313,8 @@ def test_one_tenant_changes_no_other_update(name: str, tmp_path: Path) -> None:
     assert before["a"] != before["c"]
 
 
-def problems(site: Provider) -> dict[str, str | None]:
-    return {tenant.name: tenant.error and str(tenant.error) for tenant in site.tenants.values()}  # type: ignore[misc]
+def problems(site: TenantData) -> dict[str, str | None]:
+    return {tenant: str(site.errors[tenant]) if tenant in site.errors else None for tenant in site.found}
 
 
 def test_bad_rows_stop_only_their_tenant() -> None:
@@ -323,8 +328,11 @@ def test_bad_rows_stop_only_their_tenant() -> None:
     assert [name for name, problem in found.items() if problem is None] == ["good", "caf\u00e9"]
     assert "found only 3 examples" in str(found["few"]) and "Is the unit wrong?" in str(found["months"])
     assert "Does that mean" in str(found["unsure"])
-    assert "because they have no tenant: 22." in "\n".join(site.overview())
-    assert site.reading.sheet.columns == ["age", "dose", "ill"] and "tenant" not in site.reading.sheet.rows[0].values
+    assert "because they have no tenant: 22." in "\n".join(site.screen_header())
+    assert (
+        site.largest.reading.sheet.columns == ["age", "dose", "ill"]
+        and "tenant" not in site.largest.reading.sheet.rows[0].values
+    )
 
 
 def test_what_stops_all_tenants() -> None:
@@ -357,7 +365,9 @@ def test_row_security(cluster: Cluster, monkeypatch: pytest.MonkeyPatch) -> None
         provider("rows.sql", role="shop_{}")
     site = provider("rows.sql", role="shop_{}", list="list.sql")
     assert problems(site) == {"0": None, "1": None, "2": 'the query failed: role "shop_2" does not exist'}
-    assert [tenant.reading.counts["left_out"] for tenant in site.readable] == [0, 1], "Python has no date infinity"
+    assert [tenant.reading.counts["left_out"] for tenant in site.members.values()] == [0, 1], (
+        "Python has no date infinity"
+    )
     found = problems(provider("rows.sql", setting="app.shop", list="list.sql"))
     assert found["0"] is found["1"] is None and "returned rows of other tenants" in str(found["2"])
     monkeypatch.setenv("PGUSER", sql(cluster, "SELECT current_user"))
@@ -366,26 +376,30 @@ def test_row_security(cluster: Cluster, monkeypatch: pytest.MonkeyPatch) -> None
     assert problems(provider("rows.sql", list="list.csv")) == {"1": None, "7": "it has no rows"}
 
 
+def divided(options: dict[str, str], **values: Any) -> Settings:
+    return apply_options(settings_with(tenants=Tenancy("00", 5), **values), options, {})
+
+
 @pytest.mark.parametrize(
     ("file", "given", "message"),
     [
         ("a.sql", {}, "name the column of your tenants with --by"),
-        ("a.csv", {"column": "t", "setting": "app.t"}, "--tenant-setting needs a query"),
-        ("a.sql", {"column": "t", "role": "app"}, '--tenant-role is "app", but needs {}'),
+        ("a.csv", {"--by": "t", "--tenant-setting": "app.t"}, "--tenant-setting needs a query"),
+        ("a.sql", {"--by": "t", "--tenant-role": "app"}, '--tenant-role is "app", but needs {}'),
     ],
 )
 def test_options_that_do_not_fit(file: str, given: dict[str, str], message: str) -> None:
     with pytest.raises(FederatedError, match=re.escape(message)):
-        choices.with_options(choices.invited({"file": file}, 5), given)
+        divided(given, file=file)
 
 
 def test_another_division_needs_consent() -> None:
-    before = choices.with_options(choices.invited({"file": "a.sql"}, 5), {"column": "t", "role": "t_{}"})
-    again = choices.invited(before, 9)
-    assert again["tenants"]["key"] == before["tenants"]["key"] and choices.change(before, again) is None
-    assert '--tenant-role: from "t_{}" to unset' in str(
-        choices.change(before, choices.with_options(before, {"role": ""}))
-    )
+    before = saved_site("acme", file="a.sql", tenants=Tenancy("00", 5, "t", role="t_{}")).settings
+    invitation = {"host_id": "acme", "workload": before.workload, "training": {}, "max_islands": 9}
+    again = invited_site(before.url, invitation, "a.sql").settings
+    assert again.tenants == Tenancy("00", 9, "t", role="t_{}") and source_changes(before, again) == []
+    (change,) = source_changes(before, apply_options(before, {"--tenant-role": ""}, {}))
+    assert '--tenant-role: from "t_{}" to unset' in change
 
 
 def test_each_tenant_has_its_own_privacy_budget() -> None:
@@ -393,43 +407,42 @@ def test_each_tenant_has_its_own_privacy_budget() -> None:
 
     rows = [(tenant, age, 1, "no") for tenant in "ab" for age in range(100)]
     site = provider(write(rows, "age dose ill"), with_privacy(TABLE, 3, {}))
-    first, second = (tenant.member() for tenant in site.readable)
+    first, second = map(site.entry, site.members.values())
     assert "samples" not in first and first["record_privacy"]["site_epsilon"] == 3
     assert (first["record_privacy"]["dataset"], second["record_privacy"]["dataset"]) == ("tenant a", "tenant b")
-    assert "number of tenants" not in " ".join(report.terms("acme", site.settings))
+    assert "number of tenants" not in " ".join(site.screen_footer())
     with pytest.raises(FederatedError, match="--dataset cannot be used with --by"):
-        budget.with_budget(site.settings, None, "ward")
+        apply_options(site.site.settings, {"--dataset": "ward"}, {})
 
 
 def test_another_column_gives_no_new_privacy_budget() -> None:
-    before = choices.with_options(choices.invited({"file": "a.sql", "workload": "w"}, 5), {"column": "id"})
-    assert choices.with_options(before, {"column": "name"})["tenants"]["column"] == "name"
+    before = divided({"--by": "id"}, file="a.sql", workload="w")
+    assert apply_options(before, {"--by": "name"}, {}).tenants.column == "name"
     budget.ledger().parent.mkdir(parents=True, exist_ok=True)
     budget.ledger().write_text('{"workload": "w", "dataset": "tenant 7"}\n')
-    assert choices.with_options(before, {"column": "id"}) == before
+    assert apply_options(before, {"--by": "id"}, {}) == before
     with pytest.raises(FederatedError, match='--by cannot change from "id" to "name"'):
-        choices.with_options(before, {"column": "name"})
+        apply_options(before, {"--by": "name"}, {})
 
 
 def test_a_listed_tenant_without_rows_loses_its_tuned_model() -> None:
     Path("list.csv").write_text("tenant\na\nb\n")
     site = provider(write(table_rows("a", False) + table_rows("b", False), "age dose ill"), list="list.csv")
-    tuned = [tenant.home.folder / "comparison" for tenant in site.readable]
+    tuned = [data.member.folder.comparison for data in site.members.values()]
     for folder in tuned:
         folder.mkdir(parents=True)
     site = provider(write(table_rows("a", False), "age dose ill"), list="list.csv")
-    site.record_data()
+    site.record()
     assert [folder.exists() for folder in tuned] == [True, False]
 
 
 def test_the_site_reads_as_a_tenant_that_may() -> None:
-    home = Home("acme")
-    home.create()
-    home.members = {f"acme.{name}": {} for name in ("over-the-cap", "suspended", "active")}
+    tenants = saved_site("acme", tenants=Tenancy("00", 5)).members
+    tenants.serve({f"acme.{name}": {} for name in ("over-the-cap", "suspended", "active")})
     known = [
         {"host_id": f"acme.{name}", "retired": False, "suspended": name == "suspended"}
         for name in ("suspended", "active")
     ]
     way = mock.Mock(**{"call.return_value": known})
-    home.reading(way)
+    tenants.acting(way)
     way.acting_as.assert_called_once_with("acme.active")

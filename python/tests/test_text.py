@@ -10,19 +10,20 @@ import tokenizers
 import torch
 import transformers
 from peft import AutoPeftModelForSequenceClassification
+from sites import settings_with
 
 import federated
 from federated import FederatedError
 from federated._bases import base_of, describe
 from federated._commands import run
-from federated._commands.status import held_out
 from federated._data import read
 from federated._models import adapt
 from federated._results.forms import FORMS
+from federated._site.consent.dry_run import DryRunTask, dry_run
+from federated._site.model.install import ModelFile, install
+from federated._site.model.report import held_out
 from federated.recipes import Examples, first_revision, new_training, recipe_of
 from federated.recipes.classifier import Head
-from federated.site.models import keep
-from federated.site.rehearsal import Trial, rehearse
 
 TOPICS = {"heart": "pulse valve chest", "lung": "cough breath wheeze", "skin": "rash itch mole"}
 FILLER = ["the", "a", "patient", "has", "today", "again"]
@@ -87,7 +88,7 @@ def trained(recipe, rounds=2, **config):
     torch.manual_seed(0)
     net = recipe.build().train()
     for _ in range(rounds):
-        recipe.train(net, Trial(Examples(examples(0, 90), [], {}), {**recipe.config, "seed": 0, **config}))
+        recipe.train(net, DryRunTask(Examples(examples(0, 90), [], {}), {**recipe.config, "seed": 0, **config}))
     return net.eval()
 
 
@@ -157,7 +158,7 @@ def test_the_frozen_encoder_reads_each_text_once(bert):
     net.encoder.register_forward_hook(lambda _, __, output: seen.append(len(output.logits)))
     data = Examples(examples(0, 90), examples(1, 9), {})
     for _ in range(3):
-        recipe.train(net, Trial(data, dict(recipe.config)))
+        recipe.train(net, DryRunTask(data, dict(recipe.config)))
         recipe.evaluate(net, SimpleNamespace(data=data))
     assert sum(seen) == len({text for text, _ in [*data.trained, *data.held_out]})
     assert all(name.startswith("head.") for name in net.state_dict())
@@ -286,7 +287,7 @@ def test_the_dry_run_says_what_the_first_round_reveals(bert, tmp_path):
     recipe = recipe_on(bert)
     data = recipe.examples(read(tmp_path / "notes.csv", recipe.columns))
     assert data.left_out == {43: "no text"} and "1 of your labels has fewer than 5" in data.note
-    assert {"accuracy", "auc", "recall", "precision"} <= set(rehearse(recipe, data).metrics)
+    assert {"accuracy", "auc", "recall", "precision"} <= set(dry_run(recipe, data).metrics)
 
 
 def test_revision_1_draws_a_missing_pooler_the_same_way_each_time(tmp_path):
@@ -309,9 +310,9 @@ def test_a_site_evaluates_the_model_that_it_keeps(bert, tmp_path):
     (tmp_path / "notes.csv").write_text("body,label\n" + "".join(f"{text},{label}\n" for text, label in notes(3, 200)))
     recipe = recipe_on(bert)
     adapt(trained(recipe)).save(tmp_path / "result")
-    told = {"FED_WORKLOAD": "notes", "FED_VERSION": "2", "FED_MODEL": str(tmp_path / "result")}
-    settings = {"file": str(tmp_path / "notes.csv"), "answers": {"text": "body"}, "split_salt": "north"}
-    report = keep(tmp_path / "models", None, recipe.training, told, settings)["held_out"]
+    file = ModelFile(tmp_path / "result", "notes", 2, None)
+    settings = settings_with(file=str(tmp_path / "notes.csv"), answers={"text": "body"}, split_salt="north")
+    report = install(tmp_path / "models", file, None, recipe.training, settings)["held_out"]
     assert report["metrics"]["accuracy"] > 0.9 and sum(map(sum, report["confusion"])) == report["examples"] > 9
 
 

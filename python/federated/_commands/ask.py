@@ -24,11 +24,11 @@ from .._results.answers import Answerer
 from .._results.forms import open_folder
 from .._results.predictions import ClassifierPredictor, Prediction
 from .._results.predictor import PREDICTING, RECIPE, Predictor, classifier_of, load, training_of
+from .._site.model.install import installed
+from .._site.model.lookup import model_in_use, tenant_model
+from .._site.site import all_sites
 from .._text import one_line
 from ..errors import FederatedError, with_exit_code
-from ..site.following import model_in_use, tenant_model
-from ..site.home import homes
-from ..site.models import kept
 from .connection import CONNECTION, add_answers, add_maps, answers_of, parser, print_json, server_of, settle
 from .options import given_options, warn_ignored
 
@@ -42,17 +42,16 @@ Columns = dict[str, dict[int, str]]
 
 
 def command(arguments: list[str]) -> int:
-    """The exit status is fed's."""
     forms = (
         "WORKLOAD QUESTION [OPTION]...",
         "WORKLOAD IMAGE|FOLDER [OPTION]...",
         "WORKLOAD --file FILE [OPTION]...",
         "WORKLOAD --coefficients [OPTION]...",
     )
-    asked = parser(
+    cli = parser(
         "ask", "Gets answers or predictions from a trained model, optionally compared with another model.", *forms
     )
-    add = asked.add_argument
+    add = cli.add_argument
     add("workload", metavar="WORKLOAD", help="a workload, or a folder from fed model export --as or fed install-model")
     add("question", metavar="QUESTION", nargs="?")
     add("--file", type=Path, help="CSV or Excel file with the questions, texts, rows or paths of images")
@@ -73,8 +72,8 @@ def command(arguments: list[str]) -> int:
         help=f"maximum length of an answer, in tokens (default {MAX_NEW_TOKENS})",
     )
     add("--tenant", metavar="ID", help="use the model that is tuned on this tenant's data")
-    add_answers(asked)
-    table = asked.add_argument_group("For the recipes table, text and image")
+    add_answers(cli)
+    table = cli.add_argument_group("For the recipes table, text and image")
     table.add_argument(
         "--threshold",
         type=float,
@@ -83,52 +82,52 @@ def command(arguments: list[str]) -> int:
     )
     table.add_argument("--coefficients", action="store_true", help="print the coefficients of a linear model")
     add_maps(table, "replace values in the file, such as smoker:WAHR=yes")
-    given = asked.parse_args(arguments)
-    if (given.question is not None) + (given.file is not None) + given.coefficients != 1:
-        asked.error("exactly one of QUESTION, --file and --coefficients is required")
-    if given.coefficients and (unused := given_options(given, "--out", "--threshold", "--map", "--answer")):
-        asked.error(f"{unused[0]} needs --file, and cannot be used with --coefficients")
-    if given.tenant is None:
-        ask_model(given, place_of(given))
+    args = cli.parse_args(arguments)
+    if (args.question is not None) + (args.file is not None) + args.coefficients != 1:
+        cli.error("exactly one of QUESTION, --file and --coefficients is required")
+    if args.coefficients and (unused := given_options(args, "--out", "--threshold", "--map", "--answer")):
+        cli.error(f"{unused[0]} needs --file, and cannot be used with --coefficients")
+    if args.tenant is None:
+        ask_model(args, place_of(args))
         return 0
-    if remote := given_options(given, "--dsn", "--url", "--compare", "--version"):
-        asked.error(f"--tenant cannot be used with {remote[0]}, because a tuned model exists only at its site")
-    with tenant_model(given.workload, given.tenant) as folder:
-        ask_model(given, folder)
+    if remote := given_options(args, "--dsn", "--url", "--compare", "--version"):
+        cli.error(f"--tenant cannot be used with {remote[0]}, because a tuned model exists only at its site")
+    with tenant_model(args.workload, args.tenant) as folder:
+        ask_model(args, folder)
     return 0
 
 
-def ask_model(given: argparse.Namespace, folder: Path | None) -> None:
+def ask_model(args: argparse.Namespace, folder: Path | None) -> None:
     if folder is not None:
-        if given_options(given, "--compare", "--version"):
+        if given_options(args, "--compare", "--version"):
             raise FederatedError(
                 f"{folder} has only one model version. To get another version from the coordinator, add --url or --dsn"
             )
-        warn_ignored(given, f"on the model in {folder}", "--base", *CONNECTION)
-    version = None if folder else version_of(given)
-    Asked(given, version, folder, answers_of(given)).answer()
+        warn_ignored(args, f"on the model in {folder}", "--base", *CONNECTION)
+    version = None if folder else version_of(args)
+    Asked(args, version, folder, answers_of(args)).answer()
 
 
 @dataclass
 class Asked:
-    """What is wanted of which model: a version of a server, or one in a folder."""
+    """A request, and the model that answers it: a version at the coordinator, or one in a folder."""
 
-    given: argparse.Namespace
+    args: argparse.Namespace
     version: Version | None
     folder: Path | None
-    # To questions about the file.
+    # The user's answers to questions about the file.
     answers: dict[str, str]
 
     @property
     def training(self) -> dict[str, Any]:
-        """How the workload is trained, as the server or the model's folder says."""
+        """The workload's definition, from the coordinator or from the model's folder."""
         if self.version is not None:
             return self.version.training
         return training_of(self.folder) if self.folder else {}
 
     def versions(self) -> list[Version]:
-        """The one that is asked, and the one beside it."""
-        compare = self.given.compare
+        """Return the requested version, and the one to compare it with."""
+        compare = self.args.compare
         if self.version is None or compare in (None, BASE):
             return [self.version] if self.version else []
         if not compare.isdecimal():
@@ -136,26 +135,26 @@ class Asked:
         return [self.version, find_version(self.version.server, self.version.facts["workload_id"], int(compare))]
 
     def models(self) -> Iterator[tuple[str, tuple[Any, Any]]]:
-        """By name, with their tokenizers. They are opened one by one: two may need too much memory."""
+        """Yield the named models with their tokenizers, one at a time, because two may need too much memory."""
         if self.folder is not None:
             yield self.folder.resolve().name, open_folder(self.folder)
         for version in self.versions():
-            yield named(version), version.open(self.given.base)
-        if self.version is not None and self.given.compare == BASE:
-            yield BASE, self.version.open(self.given.base, trained=False)
+            yield named(version), version.open(self.args.base)
+        if self.version is not None and self.args.compare == BASE:
+            yield BASE, self.version.open(self.args.base, trained=False)
 
     def answers_to(self, questions: Sequence[str]) -> Iterator[tuple[str, Iterator[str]]]:
         for name, opened in self.models():
             if not opened[0].can_generate():
-                warn_ignored(self.given, "on a classifier", "--max-new-tokens")
-            limit = self.given.max_new_tokens
+                warn_ignored(self.args, "on a classifier", "--max-new-tokens")
+            limit = self.args.max_new_tokens
             answers = Answerer(*opened).answers(questions, MAX_NEW_TOKENS if limit is None else limit)
-            # So that the model is freed with its last answer.
+            # The model is then freed with its last answer.
             del opened
             yield name, answers
 
     def classifiers(self) -> Iterator[tuple[str, ClassifierPredictor]]:
-        if self.given.compare == BASE and has_head(self.training):
+        if self.args.compare == BASE and has_head(self.training):
             raise FederatedError("the base model is not a classifier, so --compare needs a version number")
         return ((name, classifier_of(self.training, *opened)) for name, opened in self.models())
 
@@ -164,69 +163,69 @@ class Asked:
         is_table = recipe == "table"
         if recipe == "image":
             self.take_images()
-        if self.given.file is None:
-            warn_ignored(self.given, "without --file", "--out", "--answer")
+        if self.args.file is None:
+            warn_ignored(self.args, "without --file", "--out", "--answer")
         if self.folder is not None and (self.folder / RECIPE).exists() and recipe not in PREDICTING:
             raise FederatedError(
                 f'"{self.folder / RECIPE}" does not describe a table, text or image model; copy the folder again'
             )
-        if not is_table and (self.given.coefficients or self.given.map):
+        if not is_table and (self.args.coefficients or self.args.map):
             raise FederatedError('--coefficients and --map need a workload that uses the "table" recipe')
-        if recipe not in PREDICTING and self.given.threshold is not None:
+        if recipe not in PREDICTING and self.args.threshold is not None:
             raise FederatedError('--threshold needs a workload that uses the "table", "text" or "image" recipe')
         if recipe in PREDICTING:
             unused = ["--max-new-tokens", *(["--base"] if is_table and not self.folder else [])]
-            warn_ignored(self.given, f'on a model of the recipe "{recipe}"', *unused)
-        if self.given.coefficients:
+            warn_ignored(self.args, f'on a model of the recipe "{recipe}"', *unused)
+        if self.args.coefficients:
             for name, predictor in self.predictors().items():
                 coefficients = predictor.coefficients()
-                if self.given.json:
+                if self.args.json:
                     print_json(model=name, meaning=predictor.meaning, coefficients=list(coefficients))
                 else:
                     print(f"{name}: {predictor.meaning}", *map(one_line, str(coefficients).splitlines()), sep="\n")
-        elif self.given.file is not None:
+        elif self.args.file is not None:
             ways = {"table": self.predict, "text": self.classify_texts, "image": self.classify_images}
             self.answer_file(ways.get(recipe or "", self.answer_questions))
         elif is_table:
             raise FederatedError(
-                f'"{self.given.workload}" is a table model and cannot answer a question; pass rows with --file'
+                f'"{self.args.workload}" is a table model and cannot answer a question; pass rows with --file'
             )
         elif recipe in PREDICTING:
             for name, classifier in self.classifiers():
-                (row,) = classifier.predict([self.given.question], self.given.threshold)
+                (row,) = classifier.predict([self.args.question], self.args.threshold)
                 if row["label"] is None:
                     raise FederatedError("the text is empty" if recipe == "text" else f"{row['path']}: {row['note']}")
                 self.print_answer(
                     name, row["label"], probabilities={one: row[f"p({one})"] for one in classifier.class_names}
                 )
         else:
-            for name, (answer,) in self.answers_to([self.given.question]):
+            for name, (answer,) in self.answers_to([self.args.question]):
                 self.print_answer(name, answer)
 
     def take_images(self) -> None:
-        """The question is a path. A folder or a table is answered like a --file, and so is any path with --out."""
+        """Take the question as a path. A folder, a table and any path with --out are answered like a --file."""
         from .._data.image_sheet import is_image
 
-        given = self.given
-        if given.question is not None:
-            if not (path := Path(given.question)).exists():
-                raise FederatedError(f'"{given.workload}" classifies images, but there is no file or folder "{path}"')
-            if given.out or not is_image(path):
-                given.file = path
-        if given.file is not None and given.file.is_dir() and given.out is None:
-            given.out = Path(os.path.relpath(f"{os.path.abspath(given.file)}-answers.csv"))
+        args = self.args
+        if args.question is not None:
+            if not (path := Path(args.question)).exists():
+                raise FederatedError(f'"{args.workload}" classifies images, but there is no file or folder "{path}"')
+            if args.out or not is_image(path):
+                args.file = path
+        if args.file is not None and args.file.is_dir() and args.out is None:
+            args.out = Path(os.path.relpath(f"{os.path.abspath(args.file)}-answers.csv"))
 
     def print_answer(self, model: str, answer: str, **more: Any) -> None:
-        if self.given.json:
+        if self.args.json:
             print_json(model=model, answer=answer, **more)
         else:
-            print(f"{model}: {answer}" if self.given.compare else answer)
+            print(f"{model}: {answer}" if self.args.compare else answer)
 
     def answer_file(self, ask: Callable[[], tuple[Sheet, Columns]]) -> None:
-        """The same table with a column for each model."""
-        out = self.given.out or self.given.file.with_name(f"{self.given.file.stem}-answers.csv")
+        """Write the input table with an added column for each model."""
+        out = self.args.out or self.args.file.with_name(f"{self.args.file.stem}-answers.csv")
         refuse_unwritable(out)
-        if out.exists() and self.given.file.exists() and out.samefile(self.given.file):
+        if out.exists() and self.args.file.exists() and out.samefile(self.args.file):
             raise FederatedError(f'--out "{out}" would overwrite the input file; choose another name')
         while True:
             try:
@@ -241,7 +240,7 @@ class Asked:
             for line, row in rows:
                 own = [cell_for(sheet, row.get(column)) for column in sheet.columns]
                 lines.writerow(map(as_text, [*own, *(cells.get(line, "") for cells in answers.values())]))
-        if self.given.json:
+        if self.args.json:
             print_json(out=str(out), rows=len(rows), notes=sheet.notes)
             return
         for note in sheet.notes:
@@ -249,8 +248,8 @@ class Asked:
         print(f"the answers are in {out}")
 
     def read_questions(self) -> tuple[Sheet, str]:
-        """The file and its column with the questions: at a site, the one that the model was trained on."""
-        sheet = with_header(read(self.given.file, TITLES, self.answers))
+        """Return the file and its column with the questions: at a site, the one that the model was trained on."""
+        sheet = with_header(read(self.args.file, TITLES, self.answers))
         own = {key: value for key, value in site_answers(self.folder, sheet).items() if key in TITLES}
         if not self.answers.keys() & set(TITLES):
             sheet.answers = {**own, **self.answers}
@@ -264,13 +263,13 @@ class Asked:
     def classify_images(self) -> tuple[Sheet, Columns]:
         from .._data.image_sheet import images_to_classify
 
-        sheet = images_to_classify(self.given.file, self.answers)
+        sheet = images_to_classify(self.args.file, self.answers)
         sheet.refuse_unused_answers()
         return self.classify(sheet)
 
     def classify(self, sheet: Sheet) -> tuple[Sheet, Columns]:
-        """The probabilities of each model, then their labels. Revision 1 of `text` has the labels alone."""
-        results = {name: one._predictions(sheet, self.given.threshold) for name, one in self.classifiers()}
+        """Return the probabilities of each model, then their labels. Revision 1 of `text` has the labels alone."""
+        results = {name: one._predictions(sheet, self.args.threshold) for name, one in self.classifiers()}
         sheet.notes += failures(next(iter(results.values())))
         labels = {name: {line: one.text for line, one in result.items()} for name, result in results.items()}
         return sheet, {**(probability_columns(sheet, results) if has_head(self.training) else {}), **labels}
@@ -290,9 +289,9 @@ class Asked:
         return sheet, answers
 
     def predictors(self) -> dict[str, Predictor]:
-        """The table models that are asked, by name."""
-        if self.given.compare == BASE:
-            raise FederatedError(f'"{self.given.workload}" has no base model, so --compare needs a version number')
+        """Return the requested table models by name."""
+        if self.args.compare == BASE:
+            raise FederatedError(f'"{self.args.workload}" has no base model, so --compare needs a version number')
         if self.folder is not None:
             return {self.folder.resolve().name: load(self.folder)}
         predictors = {}
@@ -302,12 +301,12 @@ class Asked:
         return predictors
 
     def predict(self) -> tuple[Sheet, Columns]:
-        """For the recipe "table", whose questions are whole rows."""
+        """Predict each row with the recipe "table"."""
         predictors = self.predictors()
         recipe = next(iter(predictors.values()))._recipe
-        sheet = read(self.given.file, recipe.columns, self.answers)
+        sheet = read(self.args.file, recipe.columns, self.answers)
         sheet.answers = {**site_answers(self.folder, sheet), **self.answers}
-        results = {name: one._predictions(sheet, self.given.threshold) for name, one in predictors.items()}
+        results = {name: one._predictions(sheet, self.args.threshold) for name, one in predictors.items()}
         replace(sheet, answers=self.answers).refuse_unused_answers()
         first = next(iter(results.values()))
         sheet.notes += failures(first)
@@ -319,7 +318,7 @@ class Asked:
 
 
 def prediction_columns(sheet: Sheet, recipe: Any, results: dict[str, dict[int, Prediction]]) -> Columns:
-    """The answers of all models, then their probabilities, then the notes if there are any."""
+    """Return the answers of all models, then their probabilities, then the notes if there are any."""
     columns = {
         f"{recipe.target} ({name})": {line: one.text for line, one in result.items()}
         for name, result in results.items()
@@ -344,55 +343,55 @@ def failures(predictions: dict[int, Prediction]) -> list[str]:
 
 
 def as_text(cell: str) -> str:
-    """With an apostrophe before what a spreadsheet would run as a formula. Numbers stay as they are."""
+    """Put an apostrophe before what a spreadsheet would run as a formula. Numbers stay as they are."""
     return f"'{cell}" if FORMULA.match(cell) and not is_number(cell) else cell
 
 
 def cell_for(sheet: Sheet, value: Any) -> str:
-    """Spreadsheets that separate by semicolons expect a decimal comma."""
+    """Format a cell. Spreadsheets that separate by semicolons expect a decimal comma."""
     text = text_of_cell(value)
     return text.replace(".", ",") if isinstance(value, float) and sheet.separator == ";" else text
 
 
 def site_answers(folder: Path | None, sheet: Sheet) -> dict[str, str]:
-    """The replacements and column names that a site gave when it joined, for the model that it keeps."""
-    for home in homes():
-        if folder is not None and home.models.resolve() in folder.resolve().parents:
-            answers = home.settings["answers"].items()
+    """Return the replacements and column names that a site gave when it joined, for the model that it keeps."""
+    for site in all_sites():
+        if folder is not None and site.folder.models.resolve() in folder.resolve().parents:
+            answers = site.settings.answers.items()
             return {key: value for key, value in answers if key.startswith(MAP) or value in sheet.columns}
     return {}
 
 
-def version_of(given: argparse.Namespace) -> Version:
+def version_of(args: argparse.Namespace) -> Version:
     try:
-        server = server_of(given)
+        server = server_of(args)
     except FederatedError as error:
-        if given.dsn or given.url:
+        if args.dsn or args.url:
             raise
-        message = f'"{given.workload}" is not a model folder, and looking it up on the coordinator failed: {error}'
-        if joined := sorted({home.settings["workload"] for home in homes()}):
-            message = f'there is no model "{given.workload}" here; this machine has joined {", ".join(joined)}'
+        message = f'"{args.workload}" is not a model folder, and looking it up on the coordinator failed: {error}'
+        if joined := sorted({site.settings.workload for site in all_sites()}):
+            message = f'there is no model "{args.workload}" here; this machine has joined {", ".join(joined)}'
         raise with_exit_code(message, error.exit_code) from None
-    return server.version(given.workload, given.version)
+    return server.version(args.workload, args.version)
 
 
-def place_of(given: argparse.Namespace) -> Path | None:
-    """A folder with a model: as named, or where an Island that has joined from here keeps its results."""
-    if given.dsn or given.url:
+def place_of(args: argparse.Namespace) -> Path | None:
+    """Return the model folder that the argument names, or the one that a site on this machine uses."""
+    if args.dsn or args.url:
         return None
-    place = Path(given.workload)
-    if found := kept(place):
+    place = Path(args.workload)
+    if found := installed(place):
         return Path(found["folder"])
     if (place / "config.json").exists() or (place / RECIPE).exists():
         return place
-    # As version 0.3.0 kept a table model.
+    # A table model that version 0.3.0 installed has neither file.
     if (place / "model.safetensors").exists() and training_of(place):
         return place
-    return model_in_use(given.workload)
+    return model_in_use(args.workload)
 
 
 def refuse_unwritable(out: Path) -> None:
-    """Before the answers take hours."""
+    """Check the output file in advance, because the answers may take hours."""
     if out.suffix.lower() in WORKBOOKS:
         raise FederatedError(f'the answers are written as CSV, but "{out}" has an Excel file extension')
     if not os.access(out if out.exists() else out.parent, os.W_OK):
@@ -400,7 +399,7 @@ def refuse_unwritable(out: Path) -> None:
 
 
 def with_header(sheet: Sheet) -> Sheet:
-    """A list of questions may begin with the first one."""
+    """Add a header to a list of questions that begins with the first question."""
     first = sheet.columns[0]
     if len(sheet.columns) > 1 or not first.endswith(("?", "\uff1f", "\u061f")):
         return sheet

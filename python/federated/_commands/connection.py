@@ -14,9 +14,9 @@ from .._client.server import Server
 from .._connections.web import Web, token_of
 from .._data import Question
 from .._data.mapping import as_answers, parse_maps
-from .._text import one_line
+from .._text import one_line, warn
 from ..errors import FederatedError, with_exit_code
-from .options import Parser, given_options, warn
+from .options import Parser, given_options
 
 CONNECTION = ("--dsn", "--url", "--token-file", "--ca-file", "--insecure")
 REFUSED = 4

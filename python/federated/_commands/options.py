@@ -5,10 +5,11 @@ from __future__ import annotations
 import argparse
 import difflib
 import re
-import sys
 import textwrap
 from collections.abc import Iterator, Sequence
 from typing import Any, NoReturn
+
+from .._text import warn
 
 INDENT, WIDTH = 24, 118
 
@@ -94,8 +95,8 @@ def describe(action: argparse.Action) -> list[str]:
     return [head.rstrip(), *lines] if len(head) > INDENT else [head + lines[0][len(head) :], *lines[1:]]
 
 
-def warn(message: str) -> None:
-    print(f"fed: warning: {message}", file=sys.stderr)
+def ask_yes_or_no(question: str) -> bool:
+    return input(f"{question} [y/N] ").strip().lower() in ("y", "yes")
 
 
 def given_options(args: argparse.Namespace, *names: str) -> list[str]:

@@ -18,9 +18,10 @@ from psycopg.conninfo import conninfo_to_dict
 from .._serve import http
 from .._serve.network import is_address, own_address
 from .._serve.trial import TrialCoordinator, dump
+from .._text import warn
 from ..errors import FederatedError
 from .connection import settings_of
-from .options import Parser, given_options, warn
+from .options import Parser, given_options
 
 PORT = 7432
 TIDY_SECONDS = 5.0
@@ -40,15 +41,15 @@ def parser() -> Parser:
 
 
 def command(arguments: list[str]) -> int:
-    asked = parser()
-    options = asked.parse_args(arguments)
+    cli = parser()
+    options = cli.parse_args(arguments)
     if options.dump is not None:
         if unused := given_options(options, "--listen", "--port", "--host"):
-            asked.error(f"{unused[0]} cannot be used with --dump")
+            cli.error(f"{unused[0]} cannot be used with --dump")
         dump(options.directory, options.dump)
         print(f"Wrote {options.dump}. Restore it into an empty database with psql.")
         return 0
-    listen, port, host = endpoint(asked, options)
+    listen, port, host = endpoint(cli, options)
     with ExitStack() as stack, suppress(KeyboardInterrupt):
         stack.callback(signal.signal, signal.SIGTERM, signal.signal(signal.SIGTERM, signal.default_int_handler))
         trial = TrialCoordinator(options.directory, listen, port, host)
@@ -65,17 +66,17 @@ def command(arguments: list[str]) -> int:
     return 0
 
 
-def endpoint(asked: Parser, options: argparse.Namespace) -> tuple[str, int, str]:
+def endpoint(cli: Parser, options: argparse.Namespace) -> tuple[str, int, str]:
     listen = "127.0.0.1" if options.listen is None else options.listen
     port = str(PORT) if options.port is None else options.port
     if not is_address(listen):
-        asked.error(f'--listen must be an IP address such as 0.0.0.0, not "{listen}"')
+        cli.error(f'--listen must be an IP address such as 0.0.0.0, not "{listen}"')
     if not re.fullmatch("[0-9]{1,5}", port) or not 1 <= int(port) <= 65534:
-        asked.error(f'--port must be an integer between 1 and 65534, not "{port}"')
+        cli.error(f'--port must be an integer between 1 and 65534, not "{port}"')
     if options.host is None:
         return listen, int(port), own_address() if ipaddress.ip_address(listen).is_unspecified else listen
     if not is_address(options.host) and not re.fullmatch(r"[A-Za-z0-9][A-Za-z0-9.-]{0,252}", options.host):
-        asked.error(f'--host must be a host name or an IP address, without a port, not "{options.host}"')
+        cli.error(f'--host must be a host name or an IP address, without a port, not "{options.host}"')
     return listen, int(port), options.host
 
 
@@ -87,7 +88,7 @@ def run(trial: TrialCoordinator) -> None:
 
 
 def reach(trial: TrialCoordinator) -> list[str]:
-    """Sites have saved the address that they joined with."""
+    """Warn if sites cannot reach this address: they have saved the one that they joined with."""
     file = trial.directory / "address"
     if file.exists() and (before := file.read_text().strip()) != trial.address:
         warn(
@@ -100,7 +101,7 @@ def reach(trial: TrialCoordinator) -> list[str]:
 
 
 def log_in(trial: TrialCoordinator) -> str:
-    """Writes the login that client/fed/login.c reads, unless that is one for another coordinator."""
+    """Write the login that client/fed/login.c reads, unless that is one for another coordinator."""
     config = os.environ.get("XDG_CONFIG_HOME", "")
     file = Path(config if config.startswith("/") else Path.home() / ".config", "federated/login/login.json")
     option = f"--dsn {shlex.quote(trial.user_dsn())}"
@@ -118,7 +119,7 @@ def log_in(trial: TrialCoordinator) -> str:
 
 
 def is_elsewhere(file: Path, trial: TrialCoordinator) -> bool:
-    """The login of another trial counts only while that one runs."""
+    """Return whether the user is logged in elsewhere. The login of another trial counts only while it runs."""
     try:
         other = conninfo_to_dict(json.loads(file.read_text())["dsn"])
     except FileNotFoundError:
@@ -129,7 +130,7 @@ def is_elsewhere(file: Path, trial: TrialCoordinator) -> bool:
 
 
 def serve_http(trial: TrialCoordinator, stack: ExitStack) -> str:
-    """The trial goes on without the API if that fails."""
+    """Start the API and the dashboard, and say where they are. The trial goes on without them if that fails."""
     if not trial.url:
         return f"The API and the dashboard are not available: {trial.no_http}."
     try:
@@ -141,7 +142,7 @@ def serve_http(trial: TrialCoordinator, stack: ExitStack) -> str:
         return f"{api} This installation was built without the dashboard."
     with trial.connect() as admin:
         ((token,),) = admin.execute("SELECT federated_issue_token(%s, 'admin')", [trial.user])
-    # Not on standard output, which may be a log.
+    # The link has a token, and standard output may be a log.
     link = trial.directory / "dashboard-link"
     link.touch(0o600)
     link.write_text(f"{trial.url}/training/#token={token}\n")

@@ -10,10 +10,11 @@ from contextlib import redirect_stdout, suppress
 from pathlib import Path
 from typing import Any
 
+from .._text import warn
 from ..errors import FederatedError
 from . import drafting
 from .connection import add_server, print_json, server_of, text_of
-from .options import Parser, warn, warn_ignored
+from .options import Parser, warn_ignored
 
 
 def parser() -> Parser:

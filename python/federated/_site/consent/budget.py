@@ -1,0 +1,113 @@
+"""The site's budget of record-level differential privacy. fed keeps the ledger; this module names and reads it."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterator
+from dataclasses import replace
+from pathlib import Path
+from typing import Any
+
+from ..._data.sheet import GROUP
+from ...errors import FederatedError
+from ..folder import read_json, root, write_json
+from ..settings import Settings
+
+
+def ledger() -> Path:
+    """Return the ledger of all sites of this user. It outlives them, because spent privacy does not come back."""
+    return root() / "privacy-ledger.jsonl"
+
+
+def limits_file() -> Path:
+    return root() / "privacy-budgets.json"
+
+
+def limits() -> dict[str, dict[str, float]]:
+    """Return the site's budgets by unit and dataset."""
+    try:
+        return read_json(limits_file())
+    except ValueError:
+        raise FederatedError(f'"{limits_file()}" is damaged; restore the file from a backup') from None
+
+
+def terms(settings: Settings, dataset: str) -> dict[str, Any] | None:
+    """Return the value of `fed island run --record-privacy` for a member, or None without record-level privacy."""
+    if not (privacy := settings.training.get("privacy")):
+        return None
+    # The first workload sets the site's budget. Only the site can change it afterwards.
+    saved = limits().get(privacy["unit"], {}).get(settings.budget.dataset, privacy["epsilon"])
+    own = {"ledger": str(ledger()), "site_epsilon": settings.budget.max_epsilon or saved}
+    return {**privacy, **own, "dataset": dataset, "workload": settings.workload}
+
+
+def save_limit(settings: Settings) -> Settings:
+    """Move the budget to the file that all sites share, and return the settings without it."""
+    if own := terms(settings, settings.budget.dataset):
+        saved = limits()
+        saved.setdefault(own["unit"], {})[own["dataset"]] = own["site_epsilon"]
+        write_json(limits_file(), saved)
+    return replace(settings, budget=replace(settings.budget, max_epsilon=None))
+
+
+def entries() -> list[dict[str, Any]]:
+    try:
+        # The part after the last line break is empty, or was cut off by a crash.
+        return [json.loads(line) for line in ledger().read_text().split("\n")[:-1]]
+    except FileNotFoundError:
+        return []
+    except ValueError:
+        raise FederatedError(f'the privacy ledger "{ledger()}" is damaged; restore the file from a backup') from None
+
+
+def tenants_have_spent(workload: str) -> bool:
+    return any(entry["workload"] == workload and entry["dataset"].startswith("tenant ") for entry in entries())
+
+
+def spent(total: str, **same: Any) -> float:
+    """Return the last value of a running total, among the rounds that have these values."""
+    totals = [entry[total] for entry in entries() if total in entry and same.items() <= entry.items()]
+    return float(totals[-1]) if totals else 0.0
+
+
+def account(settings: Settings, host_id: str, dataset: str) -> dict[str, Any] | None:
+    """Return a member's guarantee and both its budgets, as `fed status --json` shows them."""
+    if (own := terms(settings, dataset)) is None:
+        return None
+    return {
+        **{key: own[key] for key in ("unit", "epsilon", "delta", "site_epsilon", "dataset")},
+        "spent": spent("workload_spent", unit=own["unit"], host_id=host_id, workload=settings.workload),
+        "site_spent": spent("site_spent", unit=own["unit"], dataset=dataset),
+    }
+
+
+def describe(settings: Settings, host_id: str, dataset: str) -> Iterator[str]:
+    """Describe a member's budgets for the consent screen and for fed status."""
+    if (found := account(settings, host_id, dataset)) is None:
+        return
+    unit, other = found["unit"], "row" if found["unit"] == "person" else "person"
+    one = "one conversation" if settings.training["recipe"] == "chat" else "one row"
+    yield (
+        f"Record-level differential privacy protects {one if unit == 'row' else 'all rows of one person'}: epsilon"
+        f" {found['epsilon']:g} over all sessions (delta {found['delta']:g}), of which {found['spent']:.2f} is spent."
+    )
+    if unit == "row" and GROUP in settings.answers:
+        yield (
+            "Your --group option affects only the held-out split. To protect all rows of one person, the workload"
+            " must be created with --group."
+        )
+    data = f'the dataset "{found["dataset"]}"' if found["dataset"] else "your data"
+    yield (
+        f"Your budget for all workloads on {data} is epsilon {found['site_epsilon']:g} per {unit}, of which"
+        f" {found['site_spent']:.2f} is spent."
+    )
+    if apart := spent("site_spent", unit=other, dataset=found["dataset"]):
+        yield f"Other workloads have spent epsilon {apart:.2f} per {other}, which is counted separately."
+    # Epsilons of Gaussian noise combine roughly by their squares.
+    others = max(0, found["site_spent"] ** 2 - found["spent"] ** 2)
+    if others + found["epsilon"] ** 2 > 1.001 * found["site_epsilon"] ** 2:
+        yield (
+            "Your budget may be too small for this workload. Sessions that would exceed the budget are declined."
+            " Raise the budget with --max-epsilon, or pass --dataset NAME if your other workloads have no data"
+            " about the same people."
+        )

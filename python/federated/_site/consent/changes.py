@@ -1,0 +1,114 @@
+"""The changes of workload, data and settings after which a site has to consent again."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterator, Mapping
+from typing import Any
+
+from ..._data.sheet import plain_name
+from ..._data.summary import by_cause
+from ..._text import one_line
+from ..dataset import Reading, is_query, query_connection
+from ..settings import Baseline, Settings, options_of
+
+# By how much the share of left-out rows, or of a column's missing cells, may rise above that at the last consent.
+LEFT_OUT_RISE = 0.25
+# The share of the usable examples at the last consent that must remain.
+LEAST_REMAINING = 0.25
+
+
+def definition(training: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the parts of a workload's `training` that decide what a model means. A session can override the config."""
+    base = training.get("base", {})
+    return {
+        "recipe": training.get("recipe"),
+        "recipe revision": training.get("recipe_revision", 1),
+        "record-level privacy": training.get("privacy"),
+        "base model": base.get("name"),
+        "files of the base model": (base.get("revision"), base.get("files")),
+        **{f"option {name}": value for name, value in training.get("options", {}).items()},
+    }
+
+
+def is_replaced(settings: Settings, workload: Mapping[str, Any]) -> bool:
+    return settings.workload_id not in (None, workload["id"])
+
+
+def workload_change(settings: Settings, workload: Mapping[str, Any], limit: int | None = 3) -> str | None:
+    """Describe how the workload differs from the one that the site agreed to, with at most `limit` details."""
+    if is_replaced(settings, workload):
+        return one_line(f'the workload "{settings.workload}" was deleted, and a new one has its name')
+    agreed, now = definition(settings.training), definition(workload["training"] or {})
+    changed = list(differences(agreed, now))
+    if limit is not None and len(changed) > limit:
+        changed[limit:] = [f"and {len(changed) - limit:,} more"]
+    return one_line(f'the workload "{settings.workload}" has changed ({"; ".join(changed)})') if changed else None
+
+
+def differences(before: Mapping[str, Any], now: Mapping[str, Any], within: str = "") -> Iterator[str]:
+    """Yield texts such as: option columns, dose, range: from [0, 10] to [0, 20]."""
+    for key in {**before, **now}:
+        old, new, name = before.get(key), now.get(key), f"{within}{key}"
+        if old == new:
+            continue
+        parts = by_name(old), by_name(new)
+        if all(parts) and (inner := list(differences(*parts, within=f"{name}, "))):
+            yield from inner
+        elif all(parts):
+            yield f"{name}: from {brief(list(parts[0]))} to {brief(list(parts[1]))}"
+        elif key == "files of the base model":
+            yield name
+        else:
+            yield f"{name}: from {brief(old)} to {brief(new)}"
+
+
+def by_name(value: Any) -> dict[str, Any]:
+    """Return the parts of an object, or of a list of named objects such as columns. Other values have none."""
+    if isinstance(value, list) and all(isinstance(part, dict) and "name" in part for part in value):
+        return {str(part["name"]): part for part in value}
+    return value if isinstance(value, dict) else {}
+
+
+def brief(value: Any) -> str:
+    text = "unset" if value is None else json.dumps(value, ensure_ascii=False)
+    return text if len(text) <= 80 else f"{text[:79]}…"
+
+
+def source_changes(saved: Settings, now: Settings) -> list[str]:
+    """Describe the changes of settings and environment with which the same file would give other rows."""
+    found = {}
+    if is_query(now.file) and saved.connection is not None:
+        found["the query's connection"] = differences(saved.connection, query_connection(now.file))
+    if saved.tenants and now.tenants:
+        found["the division by tenant"] = differences(options_of(saved.tenants), options_of(now.tenants))
+    details = {what: "; ".join(parts) for what, parts in found.items()}
+    return [one_line(f"{what} has changed ({text})") for what, text in details.items() if text]
+
+
+def data_changes(baseline: Baseline, reading: Reading) -> list[str]:
+    """Describe how the data differ too much from those that the site agreed to. Added and deleted rows are expected."""
+    total, left_out, summary, found = reading.counts["examples"], reading.counts["left_out"], baseline.summary, []
+    before = summary.get("left_out", 0) / summary.get("examples", 1)
+    if left_out / total > before + LEFT_OUT_RISE:
+        cause = by_cause(reading.examples.left_out.items())[0]
+        found += [f"{left_out:,} of {total:,} rows are left out, compared with {before:.0%} when you agreed ({cause})"]
+    if total - left_out < LEAST_REMAINING * usable(summary):
+        found += [f"only {total - left_out:,} examples are usable, compared with {usable(summary):,} when you agreed"]
+    agreed = set(map(plain_name, reading.columns if baseline.columns is None else baseline.columns))
+    if new := [column for column in reading.columns if plain_name(column) not in agreed]:
+        found += [f"training would use columns that you have not agreed to ({', '.join(new)})"]
+    if emptied := emptied_columns(baseline.missing, reading):
+        found += [f"some columns have become mostly empty since you agreed ({', '.join(emptied)})"]
+    return list(map(one_line, found))
+
+
+def usable(summary: Mapping[str, Any]) -> int:
+    return int(summary.get("examples", 0) - summary.get("left_out", 0))
+
+
+def emptied_columns(before: Mapping[str, float], reading: Reading) -> list[str]:
+    """Compare the shares of missing cells with those of the last consent. A column that is gone counts as empty."""
+    now = {plain_name(column): 0.0 for column in reading.sheet.columns}
+    now |= {plain_name(column): share for column, share in reading.missing.items()}
+    return [name for name, share in before.items() if now.get(plain_name(name), 1) > max(0.5, share + LEFT_OUT_RISE)]

@@ -1,0 +1,120 @@
+"""Trains a recipe for two steps, to measure how long a round takes here and what would leave this machine."""
+
+from __future__ import annotations
+
+import math
+import resource
+import sys
+import time
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass, field
+from typing import Any
+
+import torch
+
+from ..._bases.loading import device_name
+from ..._models.adapters import module_model
+from ...recipes import Examples, Recipe
+from ...recipes.loop import micro_batches
+from ...recipes.memory import has_checkpointing, transformer_of
+
+# The coordinator's defaults, for keys that neither the recipe nor the workload sets.
+DEFAULTS: dict[str, Any] = {"local_epochs": 1, "learning_rate": 0.01, "batch_size": 32, "round_timeout": 3600}
+
+
+@dataclass
+class DryRunTask:
+    """The part of a `Task` that a recipe needs."""
+
+    data: Examples
+    config: dict[str, Any]
+    round: int = 0
+    total_rounds: int = 0
+    logged: dict[str, float] = field(default_factory=dict)
+
+    def __getattr__(self, name: str) -> Any:
+        try:
+            return self.__dict__["config"][name]
+        except KeyError:
+            raise AttributeError(name) from None
+
+    def log(self, **metrics: Any) -> None:
+        self.logged.update(metrics)
+
+    def proximal(self, net: Any = None) -> float:
+        return 0.0
+
+
+@dataclass
+class DryRun:
+    """The seconds and the peak memory of a round, and the tensors and metrics that would be sent."""
+
+    seconds: float
+    memory: int
+    tensors: dict[str, tuple[int, ...]]
+    metrics: list[str]
+    # The extra time of a process's first round, for example to compute embeddings.
+    first_seconds: float = 0.0
+    # They name the device, and warn of a round that would take too long.
+    notes: list[str] = field(default_factory=list)
+
+    @property
+    def size(self) -> int:
+        """The size of an update in bytes, as float32."""
+        return 4 * sum(map(math.prod, self.tensors.values()))
+
+
+def dry_run(recipe: Recipe, data: Examples, net: Any = None, examples: int | None = None) -> DryRun:
+    """Train `net`, by default a new model. The times are for this number of `examples`, by default that of `data`."""
+    config = {**DEFAULTS, **recipe.config, **recipe.training.get("config", {})}
+    if recipe.privacy:
+        config["local_epochs"] = recipe.privacy["sampling_rate"] * recipe.privacy["steps"]
+    model = module_model(recipe.build() if net is None else net)
+    model.begin_training()
+    one_epoch = {**config, "local_epochs": 1}
+    # The longest examples need the most memory. The first step also loads what the later ones need.
+    longest = next(micro_batches(recipe, data.trained))[: config["batch_size"]]
+    task: Any = DryRunTask(Examples(longest, data.held_out[:2], {}), one_epoch)
+    recipe.train(model.target, task)
+    task = DryRunTask(Examples(data.trained[-config["batch_size"] :], data.held_out[:2], {}), one_epoch)
+    scale = (examples or len(data)) / len(task.data)
+    first_seconds = scale * timed(recipe.prepare, model.target, task.data.trained)
+    seconds = scale * timed(recipe.train, model.target, task) * config["local_epochs"]
+    evaluated = model.measure(recipe.session_metrics, task)
+    tensors = model.tensors()
+    sent = {name: tuple(tensors[name].shape) for name in sorted(model.travels())}
+    notes = [device_note(model.target), *timing_notes(seconds, first_seconds, config["round_timeout"])]
+    return DryRun(seconds, peak_memory(recipe), sent, sorted({*task.logged, *evaluated}), first_seconds, notes)
+
+
+def timed(function: Callable[..., Any], *arguments: Any) -> float:
+    start = time.monotonic()
+    function(*arguments)
+    return time.monotonic() - start
+
+
+def peak_memory(recipe: Recipe) -> int:
+    if recipe.device == "cuda":
+        return int(torch.cuda.max_memory_reserved())
+    # Linux reports KiB, and macOS bytes.
+    return resource.getrusage(resource.RUSAGE_SELF).ru_maxrss * (1 if sys.platform == "darwin" else 1024)
+
+
+def device_note(net: Any) -> str:
+    base = transformer_of(net)
+    if base is None:
+        return f"Training runs on {device_name()}."
+    precision = "4 bits" if getattr(base, "is_loaded_in_4bit", False) else str(base.dtype).removeprefix("torch.")
+    checkpointing = " and gradient checkpointing" if has_checkpointing(base) else ""
+    return f"Training runs on {device_name()}, with the base model in {precision}{checkpointing}."
+
+
+def timing_notes(seconds: float, first_seconds: float, timeout: float) -> Iterator[str]:
+    if first_seconds > max(5, seconds):
+        yield f"The first round after the Island starts takes about {first_seconds:,.0f} seconds longer."
+    if seconds + first_seconds > timeout:
+        yield (
+            f"Warning: a round takes about {seconds + first_seconds:,.0f} seconds here, but round_timeout is"
+            f" {timeout:,g}, so this site's update would be late. Use a faster machine, or ask the workload's owner"
+            " for a higher round_timeout or fewer local_epochs."
+        )

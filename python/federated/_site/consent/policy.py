@@ -1,0 +1,94 @@
+"""The rules that fed enforces at a site: the owner's policy file, tightened by the bounds of the consent."""
+
+from __future__ import annotations
+
+import json
+import os
+from collections.abc import Mapping
+from pathlib import Path
+from typing import Any
+
+from ... import _program
+from ..._text import one_line
+from ...errors import FederatedError
+from ..folder import Folder, write_json
+from ..settings import Bounds, Settings
+
+# Values of fed join --require, with the entry of the policy's "require" that each stands for.
+PROTECTIONS = {"noise": "differential_privacy", "secure-aggregation": "secure_aggregation"}
+# The default limit on local epochs is twice the workload's own setting, and at least this.
+MIN_EPOCH_LIMIT = 5
+
+
+def read(path: str | Path) -> dict[str, Any]:
+    """Return the rules in a policy file, or raise if fed would refuse them."""
+    try:
+        rules = json.loads(Path(path).read_text("utf-8-sig"))
+    except OSError as error:
+        raise FederatedError(f'--policy "{path}" cannot be read: {error.strerror}') from None
+    except ValueError as error:
+        raise FederatedError(f'--policy "{path}" is not JSON: {error}') from None
+    if not isinstance(rules, dict):
+        raise FederatedError(f'--policy "{path}" is not a JSON object')
+    try:
+        _program.run("island", "policy", str(path))
+    except FederatedError as error:
+        if not str(error).startswith(f"{path}: "):
+            raise
+        raise FederatedError(f'--policy "{path}"{str(error).removeprefix(str(path))}') from None
+    return rules
+
+
+def default_epoch_limit(training: Mapping[str, Any]) -> int:
+    return max(MIN_EPOCH_LIMIT, 2 * int(training.get("config", {}).get("local_epochs", 1)))
+
+
+def in_force(settings: Settings) -> dict[str, Any]:
+    """Merge the policy and the bounds. The stricter one wins."""
+    rules, required = read(settings.policy) if settings.policy else {}, set(settings.bounds.require)
+    if settings.has_record_privacy:
+        # Every session adds noise and ignores local_epochs. If the workload drops epsilon, the site stops for consent.
+        required.discard("noise")
+    elif limit := settings.bounds.max_local_epochs:
+        rules["max_local_epochs"] = min(limit, rules.get("max_local_epochs", limit))
+    if required:
+        rules["require"] = sorted({*rules.get("require", ()), *(PROTECTIONS[name] for name in required)})
+    return rules
+
+
+def file_for(folder: Folder, settings: Settings) -> Path | None:
+    """Return the policy file that the Island starts with."""
+    if settings.bounds == Bounds():
+        return Path(settings.policy) if settings.policy else None
+    write_json(path := folder.path / "policy-in-force.json", in_force(settings))
+    return path
+
+
+def refuse_unnamed(recipe: str, named: str | None) -> None:
+    """Refuse a custom recipe unless the site names it too."""
+    if named is not None and named != recipe:
+        raise FederatedError(f'the workload uses the recipe "{one_line(recipe)}", not "{named}"')
+    if named is None and ":" in recipe:
+        raise FederatedError(
+            f'the workload trains with the recipe "{one_line(recipe)}", which is not built in.'
+            " If you have installed this recipe and trust it, pass --recipe MODULE:CLASS"
+        )
+
+
+def refuse_forbidden(training: Mapping[str, Any], policy_file: str | Path | None) -> None:
+    """Check the workload's recipe and base. fed enforces all other rules of a policy."""
+    base = training.get("base")
+    if base and not base.get("files") and "FEDERATED_BASE" not in os.environ and os.path.isdir(base["name"]):
+        # With digests the creator already has the files. Without, this could be any private model of the site.
+        raise FederatedError(
+            f'the workload specifies the local folder "{one_line(base["name"])}" as its base model, without digests to'
+            " verify it. To train on that model anyway, set FEDERATED_BASE to the folder"
+        )
+    if policy_file is None:
+        return
+    rules = read(policy_file)
+    for key, name in (("recipes", training["recipe"]), ("bases", training.get("base", {}).get("name"))):
+        allowed = rules.get(key, [name])
+        if name is not None and name not in allowed:
+            given = one_line(name)
+            raise FederatedError(f'your policy does not allow "{given}"; allowed {key}: {", ".join(allowed)}')

@@ -1,0 +1,214 @@
+"""The data of a site's members as they were last read, and the recipe that trains on them."""
+
+from __future__ import annotations
+
+import contextlib
+import json
+import math
+from collections.abc import Callable, Iterator, Mapping
+from dataclasses import dataclass, field, replace
+from functools import cached_property, partial
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+from .._connections.coordinator import Coordinator
+from .._data import Question
+from .._island.island import show_event
+from .._island.worker import Evaluate, Train, Worker, with_count
+from .._models import Model, adapt
+from .._models.task import Task
+from .._text import say
+from ..errors import FederatedError
+from . import dataset
+from .consent import budget
+from .consent.changes import data_changes, usable
+from .members import Member
+from .site import Site
+from .status import State, update_status
+
+if TYPE_CHECKING:
+    from ..recipes import Recipe
+    from .consent.dry_run import DryRun
+    from .shared_model import SharedModel
+
+# What a site sends unless its settings have sends_all_metrics.
+BASIC_METRICS = ("loss", "accuracy", "error")
+
+
+@dataclass
+class MemberData:
+    member: Member
+    recipe: Recipe
+    reading: dataset.Reading
+    # The member trains only if its data have not changed beyond the site's consent.
+    changes: list[str] = field(init=False)
+
+    def __post_init__(self) -> None:
+        self.changes = data_changes(self.member.baseline, self.reading) if self.member.baseline else []
+
+
+def consented_evaluation(recipe: Recipe, sends_all_metrics: bool) -> Evaluate:
+    """Return a function that reports only the metrics that the site's consent screen named."""
+    if ":" in recipe.training["recipe"]:
+        # A worker adds num_examples to the plain method.
+        return recipe.evaluate if sends_all_metrics else partial(recipe.evaluate)
+
+    def evaluate(net: Any, task: Task) -> dict[str, float]:
+        defined = ((name, value) for name, value in recipe.session_metrics(net, task).items() if not math.isnan(value))
+        return {name: value for name, value in defined if sends_all_metrics or name in BASIC_METRICS}
+
+    return evaluate
+
+
+class SiteData:
+    """The usual case of one member, which has all rows. `TenantData` divides them."""
+
+    def __init__(self, site: Site) -> None:
+        self.site = site
+        # The members whose data could be read, by host id.
+        self.members: dict[str, MemberData] = {}
+        self.last_announced: object = None
+        self.declared_samples: int | None = None
+
+    @cached_property
+    def recipe(self) -> Recipe:
+        """The recipe, which holds the base model for as long as this object lasts."""
+        # PyTorch takes seconds to load.
+        from ..recipes import recipe_of
+
+        recipe = recipe_of(self.site.settings.training, self.site.settings.split_salt)
+        recipe.cache_file = self.site.folder.cache
+        return recipe
+
+    @cached_property
+    def shared(self) -> SharedModel:
+        from .shared_model import SharedModel
+
+        return SharedModel(self.recipe)
+
+    @property
+    def largest(self) -> MemberData:
+        """The member that the consent screen shows."""
+        return max(self.members.values(), key=lambda data: len(data.reading.examples))
+
+    @property
+    def changes(self) -> list[str]:
+        """The changes that stop the whole site. One member's change stops only that member."""
+        return self.largest.changes if all(data.changes for data in self.members.values()) else []
+
+    def read(self, settle: Callable[[Question, dict[str, str]], None] | None = None) -> None:
+        """Read the file or run the query. `settle` adds the answer to a question that the data leave open."""
+        file, resume = Path(self.site.settings.file), f"fed join --resume {self.site.name}"
+        if not file.exists():
+            raise FederatedError(f'there is no file "{file}": restore it, or give its new path: {resume} FILE')
+        while True:
+            try:
+                return self.load(file)
+            except Question as question:
+                if settle is None:
+                    raise FederatedError(f"{question}, using {resume} --answer") from None
+                settle(question, answers := dict(self.site.settings.answers))
+                self.site.settings = replace(self.site.settings, answers=answers)
+
+    def load(self, file: Path) -> None:
+        (member,) = self.site.members.known()
+        reading = dataset.Reading(file, *dataset.load(self.recipe, file, self.site.settings.answers))
+        self.members = {member.host_id: MemberData(member, self.recipe, reading)}
+
+    def summary(self, seconds: float) -> dict[str, Any]:
+        return dataset.summary_of([data.reading for data in self.members.values()], self.recipe, seconds)
+
+    def take_baseline(self, summary: Mapping[str, Any]) -> None:
+        """Make the last reading the one that later ones are compared with, in the unsaved settings."""
+        reading = self.largest.reading
+        facts: Any = {"columns": reading.columns, "missing": reading.missing, "summary": summary}
+        self.site.settings = replace(self.site.settings, connection=dataset.query_connection(reading.file), **facts)
+
+    def dry_run(self) -> DryRun:
+        from .consent.dry_run import dry_run
+
+        return dry_run(self.recipe, self.largest.reading.examples)
+
+    def screen_header(self) -> Iterator[str]:
+        return iter(())
+
+    def screen_footer(self) -> Iterator[str]:
+        return iter(())
+
+    def accept(self) -> None:
+        """Accept the changes of the last reading, once the site has agreed to them."""
+        for data in self.members.values():
+            data.changes = []
+
+    def record(self, **facts: str) -> None:
+        """Record the last reading in the members' journals and statuses, and tell the owner if it is new."""
+        for data in self.members.values():
+            counts, reason = data.reading.counts, next(iter(data.changes), None)
+            if self.is_journaled(data, bool(facts)):
+                line = {"file": self.site.settings.file, "sha256": data.reading.digest, **counts, **facts}
+                data.member.journal.record("data", **line, **({"declined": True} if reason else {}))
+            state = State.NEEDS_CONSENT if reason else State.JOINED
+            with contextlib.suppress(OSError):
+                update_status(data.member.folder, state=state, reason=reason, skipped=None, examples=usable(counts))
+        identity, text = self.announcement()
+        if identity != self.last_announced:
+            say(f"{self.site.name} has read {Path(self.site.settings.file).name}: {text}.")
+        self.last_announced = identity
+
+    def is_journaled(self, data: MemberData, is_for_session: bool) -> bool:
+        return True
+
+    def announcement(self) -> tuple[object, str]:
+        """Return what identifies the last reading for the owner, and a description of it."""
+        reading = self.largest.reading
+        return reading.digest, "{examples:,} examples, {left_out:,} left out".format(**reading.counts)
+
+    def is_due(self) -> bool:
+        """Return whether the data are to be read although no session begins."""
+        return False
+
+    def declare(self, coordinator: Coordinator, workload: Mapping[str, Any]) -> None:
+        """Tell the coordinator what the last reading has changed."""
+        samples = len(self.largest.reading.examples)
+        if self.declared_samples != samples and not self.recipe.privacy:
+            coordinator.call("accept_workload", workload_id=workload["id"], num_samples=samples)
+            self.declared_samples = samples
+
+    def fed_options(self) -> dict[str, Any]:
+        """Return the options of fed island run that describe the members."""
+        member = self.largest.member
+        terms = budget.terms(self.site.settings, member.dataset)
+        files = {"journal": member.folder.journal, "identity": member.folder.identity}
+        return {**files, "record_privacy": terms and json.dumps(terms)}
+
+    def functions(self, data: MemberData) -> tuple[Train, Evaluate]:
+        if not data.recipe.privacy:
+            return data.recipe.train, consented_evaluation(data.recipe, self.site.settings.sends_all_metrics)
+        from ..recipes.privacy import PrivateTrainer
+
+        trainer = PrivateTrainer(data.recipe)
+        return trainer.train, trainer.evaluate
+
+    def make_worker(self) -> Worker:
+        model: Model = adapt(self.recipe.build())
+        worker = Worker(self.site.host_id, model, *self.functions(self.largest), self.largest.reading.examples)
+        self.declared_samples = worker.samples
+        return worker
+
+    def begin_turn(self, worker: Worker, task: Mapping[str, str]) -> bool:
+        """Give the worker the data of the task's member. Return False if that member no longer takes part."""
+        data = self.members.get(task["FED_HOST_ID"])
+        if data is None or data.changes:
+            return False
+        train, evaluate = self.functions(data)
+        worker.host_id, worker.train, worker.evaluate = data.member.host_id, train, with_count(evaluate)
+        worker.data, worker.samples = data.reading.examples, len(data.reading.examples)
+        return True
+
+    def for_each(self, members: list[Member], work: Callable[[MemberData], None]) -> None:
+        """Do the local training of some members."""
+        for member in members:
+            work(self.members[member.host_id])
+
+    def on_event(self, event: dict[str, Any]) -> None:
+        show_event(event)

@@ -1,0 +1,113 @@
+"""A site's file as a recipe's examples, with an account of every row and column."""
+
+from __future__ import annotations
+
+import hashlib
+import json
+import os
+from collections import Counter
+from collections.abc import Iterable, Iterator, Mapping
+from dataclasses import dataclass, replace
+from functools import cached_property
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+from .._data import Row, Sheet
+from .._data.numbers import is_missing
+from .._data.summary import by_cause
+from .._text import one_line
+
+if TYPE_CHECKING:
+    from ..recipes import Examples, Recipe
+
+# The variables that decide which rows a query returns. Passwords are not among them.
+CONNECTION = ("PGHOST", "PGHOSTADDR", "PGPORT", "PGDATABASE", "PGUSER", "PGOPTIONS", "PGSERVICE", "PGSERVICEFILE")
+
+
+def is_query(file: str | Path) -> bool:
+    return Path(file).suffix.lower() == ".sql"
+
+
+def query_connection(file: str | Path) -> dict[str, str]:
+    """Return where and as whom this process would run a query. Any other file has no connection."""
+    return {name: os.environ[name] for name in CONNECTION if os.environ.get(name)} if is_query(file) else {}
+
+
+def load(recipe: Recipe, file: Path, answers: Mapping[str, str]) -> tuple[Sheet, Examples]:
+    sheet = recipe.read_data(file, answers)
+    return sheet, examples_of(recipe, sheet)
+
+
+def examples_of(recipe: Recipe, sheet: Sheet) -> Examples:
+    examples = recipe.examples(sheet)
+    # A custom recipe may never look at the rows that the reader has rejected.
+    return replace(examples, left_out={**{row.line: why for row, why in sheet.rejected}, **examples.left_out})
+
+
+@dataclass
+class Reading:
+    """A site's data as they were at one moment."""
+
+    file: Path
+    sheet: Sheet
+    examples: Examples
+    # The digest of the rows, if they are only a part of the file.
+    sha256: str = ""
+
+    @property
+    def counts(self) -> dict[str, int]:
+        data = self.examples
+        return {"examples": len(data.trained) + len(data.held_out) + len(data.left_out), "left_out": len(data.left_out)}
+
+    @property
+    def columns(self) -> list[str]:
+        """The columns that the recipe uses."""
+        return [column for column in self.sheet.columns if column in self.sheet.found.values()]
+
+    @cached_property
+    def missing(self) -> dict[str, float]:
+        """The share of missing cells in each column that is used."""
+        rows = self.sheet.rows
+        return {name: sum(is_missing(row.values.get(name)) for row in rows) / len(rows) for name in self.columns}
+
+    def labels(self, recipe: Recipe) -> dict[str, int]:
+        labels = Counter(filter(None, map(recipe.label, [*self.examples.trained, *self.examples.held_out])))
+        return dict(sorted(labels.items()))
+
+    @cached_property
+    def digest(self) -> str:
+        """The SHA-256 of the file, or of the sorted rows of a query."""
+        if known := self.sha256 or self.sheet.digest:
+            return known
+        return digest_of(self.sheet.rows) if is_query(self.file) else hashlib.sha256(self.file.read_bytes()).hexdigest()
+
+
+def digest_of(rows: Iterable[Row]) -> str:
+    lines = sorted(json.dumps(row.values, default=str) for row in rows)
+    return hashlib.sha256("\n".join(lines).encode()).hexdigest()
+
+
+def summary_of(readings: Iterable[Reading], recipe: Recipe, seconds: float) -> dict[str, Any]:
+    """Return what the coordinator is told about the data. `seconds` is the time of a round."""
+    counts, labels = Counter[str](), Counter[str]()
+    for reading in readings:
+        counts.update(reading.counts)
+        labels.update(reading.labels(recipe))
+    return {**counts, "seconds_a_round": round(seconds), **({"labels": dict(sorted(labels.items()))} if labels else {})}
+
+
+def account(sheet: Sheet, examples: Examples) -> Iterator[str]:
+    """Yield the lines that tell a site what became of its file."""
+    total = len(examples.trained) + len(examples.held_out) + len(examples.left_out)
+    what = f"files: {total:,} in all" if sheet.digest else f"file: {total:,} examples"
+    lines = [f"Your {what}, {len(examples.left_out):,} left out."]
+    causes = by_cause(examples.left_out.items())
+    lines += [f"    {cause}" for cause in causes[:20]]
+    if len(causes) > 20:
+        lines.append(f"    and {len(causes) - 20:,} other causes")
+    lines += [*sheet.notes, *examples.note.splitlines()]
+    # A custom recipe may take its columns without asking the sheet for them.
+    if used := [column for column in sheet.columns if column in sheet.found.values()]:
+        unused = [column for column in sheet.columns if column not in used]
+        lines += [f"Columns used: {', '.join(used)}.", f"Columns not used: {', '.join(unused) or 'none'}."]
+    return map(one_line, lines)

@@ -1,0 +1,83 @@
+"""The files of a site or of one of its members."""
+
+from __future__ import annotations
+
+import contextlib
+import fcntl
+import json
+import os
+import time
+from pathlib import Path
+from typing import IO, Any
+
+from ..errors import FederatedError
+
+
+def root() -> Path:
+    """Return the folder that holds all sites of this user."""
+    return Path(os.environ.get("XDG_DATA_HOME") or Path.home() / ".local/share") / "federated"
+
+
+def write_file(path: Path, text: str, mode: int = 0o600) -> None:
+    """Replace a file atomically. An unchanged file is left alone, so that a full disk does no harm."""
+    if path.exists() and path.read_bytes() == text.encode():
+        return
+    new = path.with_name(f"{path.name}.{os.getpid()}.new")
+    try:
+        new.touch(mode)
+        new.write_text(text)
+        new.replace(path)
+    finally:
+        new.unlink(missing_ok=True)
+
+
+def write_json(path: Path, value: object, mode: int = 0o600) -> None:
+    write_file(path, json.dumps(value, indent=2) + "\n", mode)
+
+
+def read_json(path: Path) -> dict[str, Any]:
+    """Return the object in a file, or an empty one if there is no such file."""
+    try:
+        return dict(json.loads(path.read_text()))
+    except FileNotFoundError:
+        return {}
+
+
+class Folder:
+    """A folder that only its owner can read."""
+
+    def __init__(self, path: Path) -> None:
+        self.path, self.name = path, path.name
+        self.settings, self.status, self.journal = path / "settings.json", path / "status.json", path / "journal"
+        # The credential is a token, or the role and password for fed serve.
+        self.token, self.login, self.ca = path / "token", path / "login.json", path / "ca.pem"
+        # Exists while it is unknown whether the coordinator has redeemed the code.
+        self.invitation = path / "invitation"
+        self.identity, self.public_key, self.trust = path / "identity", path / "identity.pub", path / "trust"
+        self.fed_state, self.cache = path / "state", path / "cache.sqlite"
+        self.models, self.comparison = path / "models", path / "comparison"
+        self.tuned_weights = self.comparison / "tuned.safetensors"
+
+    def create(self) -> None:
+        self.path.mkdir(parents=True, exist_ok=True)
+        self.path.chmod(0o700)
+
+    def lock(self) -> IO[str]:
+        """Mark the site as running for as long as the returned file is open."""
+        file = (self.path / "running").open("w")
+        for _ in range(20):
+            with contextlib.suppress(BlockingIOError):
+                fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
+                return file
+            # is_running() in another process holds the lock for a moment.
+            time.sleep(0.05)
+        raise FederatedError(f"{self.name} is already running; see fed status")
+
+    def is_running(self) -> bool:
+        """Test the lock. A process id would not do, because it may belong to another process after a reboot."""
+        try:
+            with (self.path / "running").open() as file:
+                fcntl.flock(file, fcntl.LOCK_SH | fcntl.LOCK_NB)
+        except (FileNotFoundError, BlockingIOError) as error:
+            return isinstance(error, BlockingIOError)
+        return False

@@ -1,0 +1,83 @@
+"""Looks up an invitation by its code. This neither redeems it nor writes any file."""
+
+from __future__ import annotations
+
+import hashlib
+import hmac
+import re
+import ssl
+from typing import Any
+
+from .._connections import trial
+from .._connections.web import Web
+from ..errors import FederatedError
+
+
+def code_digest(purpose: str, code: str) -> bytes:
+    """Return a digest that the coordinator stores. The code itself is sent only to a verified coordinator."""
+    return hashlib.sha256(f"{purpose} {re.sub('[^0-9A-Za-z]', '', code).upper()}".encode()).digest()
+
+
+def normalize_address(address: str) -> str:
+    """Return the URL of an address. People leave out https://, and copy the address of the coordinator's pages."""
+    return re.sub(r"/+((get|training)(/.*)?)?$", "", address if "://" in address else f"https://{address}")
+
+
+def locate(address: str) -> str:
+    """Return the coordinator's URL. HOST:PORT is that of fed serve if PostgreSQL answers there."""
+    url = normalize_address(address)
+    endpoint = None if "://" in address else trial.endpoint(url)
+    return url.replace("https://", trial.SCHEME, 1) if endpoint and trial.speaks_postgres(*endpoint) else url
+
+
+def tls_context(cas: str | None) -> ssl.SSLContext | None:
+    """Return a context that trusts only these certificates, or None for the machine's."""
+    try:
+        return ssl.create_default_context(cadata=cas.encode("ascii", "ignore").decode()) if cas else None
+    except (OSError, ValueError) as error:
+        raise FederatedError(f"the CA certificate is not in PEM format: {error}") from None
+
+
+def connect_as_invited(url: str, code: str) -> trial.TrialDatabase:
+    """Log in to fed serve with the role and password that _serve/trial.sql derives from the code."""
+    role = f"invited:{code_digest('place', code).hex()[:32]}"
+    try:
+        return trial.TrialDatabase(url, role, code_digest("password", code).hex())
+    except trial.LoginRefused:
+        raise FederatedError(
+            f"there is no such invitation at {url.removeprefix(trial.SCHEME)}."
+            " The code is mistyped, already used or expired. Check the code, or ask for a new one"
+        ) from None
+
+
+def fetch_ca(url: str, code: str) -> str | None:
+    """Return the private CA that comes with an invitation. The response counts only if the code authenticates it."""
+    if trial.is_trial(url):
+        return None
+    response = Web(url, "", insecure=url.startswith("https://")).request(
+        "rpc/invitation_authority", {"place": code_digest("place", code).hex()}
+    )
+    if not isinstance(response, dict) or not {"ca", "mac"} <= response.keys():
+        return None
+    expected = hmac.new(code_digest("authority", code), str(response["ca"]).encode(), "sha256").hexdigest()
+    if not hmac.compare_digest(expected.encode(), str(response["mac"]).encode()):
+        raise FederatedError(
+            f"{url} is not the coordinator that issued this invitation code: its certificate does not match the code"
+        )
+    return str(response["ca"])
+
+
+def fetch_invitation(url: str, code: str, ca: str | None) -> dict[str, Any]:
+    """Return the Island, the workload and the single-use token that a code stands for."""
+    if trial.is_trial(url):
+        return connect_as_invited(url, code).invitation(code)
+    try:
+        invitation = Web(url, "", context=tls_context(ca)).request("rpc/invitation", {"code": code})
+    except FederatedError as error:
+        if "certificate verify failed" in str(error):
+            advice = "If a proxy in your network intercepts TLS, pass its CA certificate with --ca-file"
+            raise FederatedError(f"{error}. {advice}") from None
+        raise
+    if not isinstance(invitation, dict) or "host_id" not in invitation:
+        raise FederatedError(f"{url} is not a coordinator: its response does not describe an invitation")
+    return invitation

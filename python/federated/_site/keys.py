@@ -1,0 +1,80 @@
+"""A site's identity key for secure aggregation, and the keys of other sites that it has verified."""
+
+from __future__ import annotations
+
+import contextlib
+import hashlib
+from collections.abc import Iterable, Mapping
+from typing import Any
+
+from .. import _program
+from .._connections.coordinator import Coordinator
+from .._text import say
+from ..errors import FederatedError
+from .folder import read_json, write_json
+from .site import Site
+
+CONSONANTS, VOWELS = "bdfghjklmnprstvz", "aiou"
+
+
+def enroll_key(site: Site) -> None:
+    """Generate the key if need be, and enroll it. This runs at each start, which completes an interrupted join."""
+    folder = site.folder
+    # A group never trains. fed generates and enrolls the keys of its members.
+    if not folder.identity.exists() and site.settings.tenants is None:
+        new = folder.path / "identity.new"
+        new.unlink(missing_ok=True)
+        folder.public_key.write_text(_program.run("island", "keygen", str(new)))
+        new.rename(folder.identity)
+    if not folder.trust.exists():
+        write_json(folder.trust, {})
+    if not folder.public_key.exists():
+        return
+    try:
+        key = folder.public_key.read_text().strip()
+        site.connection.open().call("enroll_identity", host_id=site.host_id, identity_pk=f"\\x{key}")
+    except FederatedError as error:
+        say(f"{site.name} cannot take part in secure aggregation yet: {error}")
+
+
+def enrolled_keys(site: Site, coordinator: Coordinator, workload: Mapping[str, Any]) -> list[str]:
+    """Return the keys of all Islands of the workload according to the coordinator, or none if it lacks ours."""
+    keys: list[str] = coordinator.call("identity_keys", workload_id=workload["id"])
+    return keys if site.members.public_keys() & set(keys) else []
+
+
+def keys_to_compare(site: Site) -> list[str]:
+    coordinator = site.connection.open()
+    with site.members.acting(coordinator):
+        workload = site.fetch_workload(coordinator)
+        keys = enrolled_keys(site, coordinator, workload) if workload else []
+    if not keys:
+        raise FederatedError(f"the coordinator does not have the key of {site.name}: start the Island first")
+    return keys
+
+
+def unverified(site: Site, keys: Iterable[str]) -> list[str]:
+    trusted = {key.lower() for key in read_json(site.folder.trust).values()}
+    return sorted(set(keys) - site.members.public_keys() - trusted)
+
+
+def fingerprint_words(keys: Iterable[str]) -> str:
+    """Return 128 bits as eight words. Key stretching makes it hopeless to search for other keys with these words."""
+    digest = hashlib.pbkdf2_hmac(
+        "sha256", " ".join(sorted(keys)).encode(), b"identity keys of a federation", 200_000, 16
+    )
+    return " ".join(word(int.from_bytes(digest[at : at + 2], "big")) for at in range(0, 16, 2))
+
+
+def word(number: int) -> str:
+    """Spell 16 bits as two syllables that can be read out in most languages."""
+    first = CONSONANTS[number >> 12] + VOWELS[number >> 10 & 3]
+    return first + CONSONANTS[number >> 6 & 15] + VOWELS[number >> 4 & 3] + CONSONANTS[number & 15]
+
+
+def trust(site: Site, keys: Iterable[str]) -> None:
+    for key in unverified(site, keys):
+        _program.run("island", "trust", str(site.folder.trust), f"site-{key[:16]}", key)
+    # The Island reports them too, but later: a session that starts at once would warn of unverified keys.
+    with contextlib.suppress(FederatedError, OSError):
+        site.connection.open().call("report_trust", keys=f"\\x{''.join(read_json(site.folder.trust).values())}")

@@ -1,0 +1,263 @@
+"""A site's life: joining, resuming and leaving. Each path to training passes the same consent."""
+
+from __future__ import annotations
+
+import contextlib
+import secrets
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass, replace
+from typing import Any, NoReturn
+
+from .._data import Question
+from .._data.sheet import GROUP, MAP
+from .._text import one_line, say
+from ..errors import FederatedError
+from . import enrollment, runner, service
+from .consent import budget, policy, screen
+from .consent.changes import is_replaced, source_changes, usable, workload_change
+from .data import SiteData
+from .folder import write_file
+from .invitation import fetch_ca
+from .options import apply_options
+from .settings import Settings
+from .site import Site
+from .status import State
+from .tenants.data import data_of
+
+NOT_JOINED = "You have not joined. None of your data was sent, and the code is still valid."
+NOT_CHANGED = "Nothing was changed, and none of your data was sent."
+
+
+@dataclass(frozen=True)
+class Request:
+    """The options of `fed join`, and the functions that put questions to the owner."""
+
+    # By the names in `settings.option()`. None leaves a setting as it is.
+    options: Mapping[str, Any]
+    answers: Mapping[str, str]
+    recipe: str | None
+    ca: str | None
+    dry_run: bool
+    yes: bool
+    accept_changes: bool
+    background: bool
+    # Adds the answer to a question about the data.
+    settle: Callable[[Question, dict[str, str]], None]
+    # Asks for consent. None without a terminal.
+    confirm: Callable[[], bool] | None
+
+
+def join(url: str, code: str, request: Request) -> None:
+    ca = request.ca or fetch_ca(url, code)
+    invitation = enrollment.find_invitation(url, code, ca)
+    site = enrollment.invited_site(url, invitation, request.options["FILE"])
+    site.settings = apply_options(site.settings, request.options, request.answers)
+    policy.refuse_forbidden(site.settings.training, site.settings.policy)
+    policy.refuse_unnamed(site.settings.training["recipe"], request.recipe)
+    if not request.dry_run and not request.background:
+        ensure_not_running(site, request)
+    if site.folder.settings.exists() and (before := Site(site.folder).settings.url) != url:
+        say(f"If you agree, {site.name} will move from the trial coordinator at {before} to {url}.")
+    say(screen.offer(invitation))
+    data = data_of(site)
+    try:
+        read(data, request)
+        has_agreed = ask_consent(data, request)
+    except (KeyboardInterrupt, EOFError):
+        print(f"\n{NOT_JOINED}")
+        raise
+    if not has_agreed:
+        return say(NOT_JOINED)
+    ensure_not_running(site, request)
+    enrollment.redeem(site, invitation, code, ca)
+    # The code is used up, so the site is saved at once. --resume does whatever is left.
+    save_consent(site)
+    site.folder.invitation.unlink()
+    data.accept()
+    # Tenants trust each other. fed status says if there are keys of other sites to verify.
+    if site.settings.tenants is None:
+        say(
+            f"Next step, when all sites have joined: run fed keys {site.name} in another terminal, and check that the"
+            f" other sites see the same eight words. Until then, {site.name} declines sessions with secure aggregation."
+        )
+    start(data, request)
+
+
+def resume(site: Site, request: Request) -> None:
+    if not service.is_service():
+        return review_and_start(site, request)
+    service.back_off(site)
+    if site.status.state is not State.LEFT:
+        with runner.noting_failure(site):
+            review_and_start(site, request)
+
+
+def review_and_start(site: Site, request: Request) -> None:
+    """Start a site again, after its consent to whatever has changed."""
+    saved, data = site.settings, data_of(site)
+    if not request.dry_run and not site.folder.is_running():
+        site.save_migrated()
+    site.settings = apply_options(saved, request.options, request.answers)
+    if not request.dry_run and not request.background:
+        ensure_not_running(site, request)
+    workload = adopt_workload(site, request)
+    if (changes := review(data, saved, workload, request)) is None:
+        return say(NOT_CHANGED)
+    ensure_not_running(site, request)
+    if request.ca:
+        write_file(site.folder.ca, request.ca)
+    if changes:
+        save_consent(site, changes)
+        data.accept()
+    elif request.options.get("FILE") or site.settings != saved or site.status.state is State.LEFT:
+        # The owner has named the file or the option, which needs no consent screen.
+        growth = usable(data.summary(0)) / max(1, usable(saved.summary))
+        data.take_baseline(data.summary(saved.summary.get("seconds_a_round", 0) * growth))
+        save_consent(site)
+    start(data, request)
+
+
+def adopt_workload(site: Site, request: Request) -> dict[str, Any] | None:
+    """Take a changed definition of the workload into the unsaved settings, and return the workload."""
+    workload, saved_recipe = None, site.settings.training["recipe"]
+    with contextlib.suppress(FederatedError):
+        # An Island may start during an outage. It checks again before its first session.
+        workload = site.fetch_workload(site.connection.open(request.ca))
+    if workload and (change := workload_change(site.settings, workload)):
+        if is_replaced(site.settings, workload) or not workload["training"]:
+            raise FederatedError(f"{change}. Ask for a new invitation, or run fed leave {site.name}")
+        site.settings = replace(site.settings, training=workload["training"])
+    if request.recipe or site.settings.training["recipe"] != saved_recipe:
+        policy.refuse_unnamed(site.settings.training["recipe"], request.recipe)
+    policy.refuse_forbidden(site.settings.training, site.settings.policy)
+    return workload
+
+
+def review(data: SiteData, saved: Settings, workload: Mapping[str, Any] | None, request: Request) -> list[str] | None:
+    """Read the data, and ask for consent to any changes. Return them, or None if the owner has not agreed."""
+    site = data.site
+    may_accept = request.accept_changes or (saved.yes_accepts_changes if request.yes else request.confirm is not None)
+    of_workload = workload_change(saved, workload, limit=None if may_accept else 3) if workload else None
+    changes = [*filter(None, [of_workload]), *source_changes(saved, site.settings)]
+    # Reading may download a base model, so it waits until the owner has been told of a change.
+    if not changes:
+        read(data, request)
+        changes = list(data.changes)
+    if not changes and not request.dry_run:
+        if request.options.get("--compare") is not None or request.options.get("--use"):
+            say(*screen.local_training(site.settings))
+        return []
+    if not may_accept and not request.dry_run:
+        stop_for_consent(site, saved, ", and ".join(changes))
+    say(*[f"{site.name} needs new consent: {change}." for change in changes] or [f"Dry run of {site.name}."])
+    if workload:
+        say(screen.offer({**workload, "workload": saved.workload, "host_id": site.host_id}))
+    if not data.members:
+        read(data, request)
+        say(*(f"{site.name} needs new consent: {change}." for change in data.changes))
+        changes += data.changes
+    return changes if ask_consent(data, request) else None
+
+
+def stop_for_consent(site: Site, saved: Settings, change: str) -> NoReturn:
+    # A change that only this command's options bring is not the state of the saved site.
+    if (site.settings.file, site.settings.tenants) == (
+        saved.file,
+        saved.tenants,
+    ) and site.status.state is not State.LEFT:
+        with contextlib.suppress(OSError):
+            site.update_status(state=State.NEEDS_CONSENT, reason=change)
+    raise runner.NeedsConsent(site, change)
+
+
+def read(data: SiteData, request: Request) -> None:
+    """Read the data, and refuse answers and options that do not apply to them or to the recipe."""
+    if request.dry_run:
+        # Reading other data would drop the cached results for the present ones.
+        data.recipe.cache_file = None
+    data.read(request.settle)
+    site, sheet = data.site, data.largest.reading.sheet
+    # A custom recipe need not ask the sheet for its answers. Saved answers may be about an earlier file.
+    if ":" not in site.settings.training["recipe"] or any(
+        key == GROUP or key.startswith(MAP) for key in request.answers
+    ):
+        replace(sheet, answers={k: v for k, v in sheet.answers.items() if k in request.answers}).refuse_unused_answers()
+    if not data.recipe.has_example_losses:
+        if request.options.get("--compare") or request.options.get("--use") == "tuned":
+            raise FederatedError(
+                "the recipe does not define example_losses(), so it does not support --compare yes or --use tuned"
+            )
+        site.settings = replace(site.settings, compare=False, use="joint")
+
+
+def ask_consent(data: SiteData, request: Request) -> bool:
+    """Show the consent screen, and ask. The unsaved settings then describe what it showed."""
+    data.take_baseline(data.summary(screen.show(data, request.dry_run)))
+    data.site.settings = replace(data.site.settings, consent=secrets.token_hex(8), sends_all_metrics=True)
+    say(*screen.local_training(data.site.settings))
+    return confirm(request)
+
+
+def confirm(request: Request) -> bool:
+    if request.dry_run or request.yes or request.accept_changes:
+        return not request.dry_run
+    if request.confirm is None:
+        raise FederatedError(
+            "cannot prompt for consent without a terminal; add --yes to accept the terms, or --dry-run to preview them"
+        )
+    return request.confirm()
+
+
+def save_consent(site: Site, changes: Sequence[str] = ()) -> None:
+    """Save what the owner has agreed to, and take the site to JOINED from any state."""
+    site.settings = settings = budget.save_limit(site.settings)
+    site.save()
+    site.update_status(state=State.JOINED, leave_pending=None, problem=None)
+    facts = {"told": settings.shared_summary, **({"changes": changes} if changes else {})}
+    site.journal.record("agreed", workload=settings.workload, file=settings.file, **facts)
+    service.stop_repeating_leave(site)
+
+
+def ensure_not_running(site: Site, request: Request) -> None:
+    """Refuse a running site, which would not apply new settings. A service that is about to restart is stopped."""
+    if request.background:
+        service.stop(site)
+    if site.folder.is_running():
+        raise FederatedError(
+            f"{site.name} is already running. Stop it with Ctrl-C first, or add --background if it runs as a service"
+        )
+
+
+def start(data: SiteData, request: Request) -> None:
+    return service.install(data.site) if request.background else runner.run(data)
+
+
+def leave(site: Site) -> str | None:
+    """Stop the site, then notify the coordinator. Return the reason if that has to wait."""
+    had_service = service.remove(site)
+    if site.folder.is_running():
+        raise FederatedError(f"{site.name} is running; stop it with Ctrl-C before you run fed leave")
+    site.folder.cache.unlink(missing_ok=True)
+    is_new = site.status.state is not State.LEFT
+    site.update_status(state=State.LEFT, leave_pending=True, problem=None, outdated=None)
+    if is_new:
+        site.journal.record("left", workload=site.settings.workload)
+    problem = finish_leaving(site)
+    if problem and had_service:
+        service.repeat_leave(site)
+    return problem
+
+
+def finish_leaving(site: Site) -> str | None:
+    """Notify the coordinator unless it knows, and return the reason if that fails."""
+    if not site.status.leave_pending:
+        return None
+    try:
+        coordinator = site.connection.open()
+        site.members.withdraw(coordinator)
+        site.send_summary(coordinator, {})
+    except (FederatedError, OSError) as error:
+        return one_line(str(error).rstrip("."))
+    site.update_status(leave_pending=None)
+    service.stop_repeating_leave(site)
+    return None

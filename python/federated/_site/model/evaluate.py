@@ -1,0 +1,76 @@
+"""Evaluates the model in use on the site's own held-out rows."""
+
+from __future__ import annotations
+
+import hashlib
+import json
+import math
+from collections.abc import Mapping
+from pathlib import Path
+from typing import Any
+
+from ..._data.folders import files_in
+from ..._results.predictor import load
+from ...errors import FederatedError
+from .. import dataset
+from ..settings import Settings
+
+# Fewer held-out rows say nothing about a model.
+LEAST_ROWS = 10
+
+
+def fingerprint(settings: Settings) -> str:
+    """Return a digest of the site's file and of how it is read. A query is not run for this."""
+    try:
+        content = listing(path) if (path := Path(settings.file)).is_dir() else path.read_bytes()
+    except OSError:
+        content = b""
+    how = json.dumps([settings.file, settings.answers, settings.connection or {}], sort_keys=True)
+    return hashlib.sha256(how.encode() + content).hexdigest()
+
+
+def listing(folder: Path) -> bytes:
+    """Return the names, sizes and times of a folder's files, without reading them."""
+    files = ((path, path.stat()) for path in files_in(folder) if path.is_file())
+    return json.dumps([[str(path), facts.st_size, facts.st_mtime_ns] for path, facts in files]).encode()
+
+
+def held_out_report(model: Path, settings: Settings) -> dict[str, Any]:
+    """Evaluate a model for fed status. A failure becomes part of the report, because the model is installed anyway."""
+    data = fingerprint(settings)
+    try:
+        predictor = load(model)
+        predictor._recipe.split_salt = settings.split_salt
+        _, examples = dataset.load(predictor._recipe, Path(settings.file), settings.answers)
+    except (FederatedError, OSError) as error:
+        return {"error": str(error), "data": data}
+    report: dict[str, Any] = predictor._report(examples.held_out)
+    report["metrics"] = {name: value for name, value in report["metrics"].items() if math.isfinite(value)}
+    return {**report, "groups": len(set(examples.held_out_groups)) or len(examples.held_out), "data": data}
+
+
+def current_report(model: Mapping[str, Any], settings: Settings, renew: bool = False) -> dict[str, Any] | None:
+    """Return the report on the data as they are now, if there is one.
+
+    `renew` evaluates a table's file again. A text model would load its base, perhaps beside a training Island, and a
+    query might run with another connection than the Island's.
+    """
+    if "held_out" in model and model["held_out"].get("data") == fingerprint(settings):
+        return dict(model["held_out"])
+    is_cheap = renew and model["training"]["recipe"] == "table" and not dataset.is_query(settings.file)
+    return held_out_report(Path(model["folder"]), settings) if is_cheap else None
+
+
+def weakness(report: Mapping[str, Any], previous: Mapping[str, Any]) -> str | None:
+    """Describe how a report speaks against its model. Differences that a few rows would explain do not count."""
+    metrics, rows = report.get("metrics", {}), report.get("examples", 0)
+    if "accuracy" not in metrics or rows < LEAST_ROWS:
+        return None
+    # The largest standard error that a proportion of so many rows can have.
+    accuracy, error = metrics["accuracy"], 0.5 / math.sqrt(rows)
+    measured = f"the model's accuracy on your {rows:,} held-out rows is {accuracy:.3g}"
+    if accuracy < metrics["majority_accuracy"] - error:
+        return f"{measured}, below the majority-class baseline of {metrics['majority_accuracy']:.3g}"
+    if accuracy < (previous.get("accuracy") or 0) - max(0.1, 2 * error):
+        return f"{measured}, down from {previous['accuracy']:.3g} for version {previous['version']}"
+    return None

@@ -1,0 +1,126 @@
+"""Keeps a site's model at the workload's current version, also through a rollback."""
+
+from __future__ import annotations
+
+import os
+import subprocess
+import sys
+import tempfile
+import time
+from collections.abc import Mapping
+from dataclasses import replace
+from pathlib import Path
+from typing import Any
+
+from ..._client.versions import training_at
+from ..._connections.coordinator import Coordinator
+from ..._text import one_line, say
+from ...errors import FederatedError
+from ..consent.changes import definition
+from ..settings import write_settings
+from ..site import Site
+from .compare import BackgroundTraining
+from .install import installed
+
+# Seconds before a failed installation is repeated. The pause doubles, because each attempt may load the base model.
+FIRST_PAUSE, LONGEST_PAUSE = 30, 6 * 3600
+
+
+def why_outdated(coordinator: Coordinator, workload: Mapping[str, Any], model: Mapping[str, Any]) -> str | None:
+    """Return why a site's model is not the current version, or None if it is."""
+    current = workload["current_version"]
+    if current is not None:
+        return None if current == model["version"] else f"the current version is {current}"
+    # The coordinator hides the number of a version that the Island may not read, but not its id.
+    try:
+        own = coordinator.ask("find_version", workload_id=workload["id"], version=model["version"])
+    except FederatedError:
+        own = None
+    if own is not None and own == coordinator.ask("find_version", workload_id=workload["id"]):
+        return None
+    return "this site may read the current version only after it takes part in another session"
+
+
+def fetch_version(coordinator: Coordinator, workload: Mapping[str, Any], number: int | None) -> dict[str, Any]:
+    """Return a version's row, or an empty one if the site may not read it."""
+    rows = [] if number is None else coordinator.rows("versions", workload_id=workload["id"], version=number)
+    return next(iter(rows), {})
+
+
+class Follower:
+    """Installs the current version whenever it is not the site's."""
+
+    def __init__(self, site: Site) -> None:
+        self.site = site
+        # The version whose installation failed last, and when it is repeated.
+        self.failed: int | None = None
+        self.pause = self.retry_at = 0.0
+        self.background = BackgroundTraining(site)
+
+    def follow(self, coordinator: Coordinator, workload: Mapping[str, Any]) -> None:
+        site, model = self.site, installed(self.site.folder.models)
+        site.update_status(outdated=why_outdated(coordinator, workload, model) if model else None)
+        version = fetch_version(coordinator, workload, workload["current_version"])
+        if not version or not self.is_wanted(version, model):
+            site.update_status(install_problem=None)
+            self.background.resume(coordinator)
+            return
+        number = version["version"]
+        if number == self.failed and time.monotonic() < self.retry_at:
+            return
+        self.background.stop()
+        try:
+            use = self.install(coordinator, version, training_at(workload, number))
+        except (FederatedError, OSError) as error:
+            self.postpone(number, one_line(f"version {number} could not be installed: {error}"))
+            return
+        self.failed = None
+        site.journal.record("installed", workload=workload["name"], version=number, digest=version["digest"])
+        site.update_status(outdated=None, install_problem=None)
+        say(f"{site.name} uses version {number} now: {use}")
+        self.background.retry_at = 0
+        self.background.resume(coordinator)
+
+    def is_wanted(self, version: Mapping[str, Any], model: Mapping[str, Any] | None) -> bool:
+        if model is None:
+            # A workload begins with an untrained import, whose answers would be arbitrary.
+            return bool(version["parent_id"])
+        # A restored coordinator reuses numbers.
+        if model["version"] != version["version"] or model.get("digest") not in (None, version["digest"]):
+            return True
+        # The site has changed its choice, and Ollama still has the tuned model.
+        return "joint" in model and self.site.settings.use != "tuned"
+
+    def install(self, coordinator: Coordinator, version: Mapping[str, Any], training: Mapping[str, Any]) -> str:
+        """Install a version and say how to use it. Another process does the merging, which may run out of memory."""
+        site = self.site
+        agreed, own = definition(site.settings.training), definition(training)
+        if any(agreed[key] != own[key] for key in ("recipe", "base model", "files of the base model")):
+            raise FederatedError("it was trained with a different recipe or base model from the one that you agreed to")
+        with tempfile.TemporaryDirectory(prefix="download-", dir=site.folder.path) as folder:
+            file, settings = Path(folder, "model.safetensors"), Path(folder, "settings.json")
+            site.connection.download(coordinator, version, file)
+            write_settings(settings, replace(site.settings, training=training))
+            env = {f"FED_{key.upper()}": str(version[key]) for key in ("workload", "version", "digest")}
+            done = subprocess.run(
+                [sys.executable, "-m", "federated._commands", "keep", site.folder.models, "--settings", settings],
+                env={**os.environ, **env, "FED_MODEL": str(file)},
+                stdin=subprocess.DEVNULL,
+                capture_output=True,
+                text=True,
+                errors="replace",
+            )
+        if done.returncode < 0:
+            raise FederatedError(
+                f"fed install-model was killed by signal {-done.returncode}, perhaps because it ran out of memory"
+            )
+        if done.returncode != 0:
+            raise FederatedError(done.stderr.rpartition("fed: ")[2].strip()[-1000:])
+        return done.stdout.strip()
+
+    def postpone(self, number: int, problem: str) -> None:
+        if number != self.failed:
+            say(f"{self.site.name}: {problem.rstrip('.')}. It will be retried later.")
+        self.pause = min(2 * self.pause, LONGEST_PAUSE) if number == self.failed else FIRST_PAUSE
+        self.failed, self.retry_at = number, time.monotonic() + self.pause
+        self.site.update_status(install_problem=problem)

@@ -1,0 +1,155 @@
+"""Installs model versions in a folder, ready for use."""
+
+from __future__ import annotations
+
+import shlex
+import shutil
+import tempfile
+from collections.abc import Mapping
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any
+
+from ..._bases import base_of
+from ..._results.cards import card_of
+from ..._results.forms import FORMS, unpack
+from ..._results.ollama import into_ollama, model_names
+from ..._results.origins import origin_of, refuse_strangers, replace_export, write_origin
+from ..._results.predictor import PREDICTING, write_training
+from ...errors import FederatedError
+from ..folder import read_json, write_json
+from ..settings import Settings
+from .evaluate import held_out_report
+
+# Describes the model in use.
+NEWEST = "newest.json"
+# The folder of an incomplete model. No model has this name.
+NEW = ".new"
+TUNED_CARD = """# {workload}, version {version}, tuned at one site
+
+This is the joint model after further training on the data of one site.
+
+**It has no privacy guarantee.** It was tuned without noise, so no epsilon of the joint model applies to it, and it may
+reveal that site's data. It is never sent to the coordinator. Protect it like the data themselves, and do not share it.
+"""
+
+
+@dataclass(frozen=True)
+class ModelFile:
+    """The weights of a model version."""
+
+    path: Path
+    workload: str
+    version: int
+    digest: str | None
+    is_tuned: bool = False
+
+
+def install(
+    folder: Path, file: ModelFile, base: str | None, training: Mapping[str, Any] | None, settings: Settings | None
+) -> dict[str, Any]:
+    """Make a model ready for use, and return its description.
+
+    The model before it is removed once the new one is complete. A site that has joined, with `settings`, keeps that
+    one as the previous model. A tuned model follows the joint one of its version, which stays too.
+    """
+    folder, workload = folder.absolute(), file.workload
+    before, new = installed(folder) or {}, folder / NEW
+    folders, ollama = before.get("folders", {}), before.get("ollama", {})
+    has_base = write_model(file.path, new, base, training)
+    model: dict[str, Any] = {"workload": workload, "version": file.version, "training": training}
+    if (training or {}).get("recipe") in PREDICTING and settings and settings.file and not settings.tenants:
+        model["held_out"] = held_out_report(new, settings)
+    if file.is_tuned:
+        write_tuned_card(new, model)
+    places = (folder / f"{name}-{file.version}{'-tuned' * file.is_tuned}" for name in model_names(workload))
+    ours = {folders.get(workload), *earlier_folders(before)} - {None}
+    place = next(place for place in places if not place.exists() or place.name in ours or file.is_tuned)
+    use = usage(place, workload, training, has_base)
+    if has_base and "Classification" not in (new / "config.json").read_text() and shutil.which("ollama"):
+        try:
+            ollama = {**ollama, workload: into_ollama(new, workload, ollama.get(workload))}
+            use = f"ollama run {ollama[workload][0]}"
+        except FederatedError as error:
+            use += f"; Ollama could not import it: {error}"
+    if settings:
+        joint = Path(before.get("joint", before["folder"])) if file.is_tuned else place
+        model |= {"digest": file.digest, "previous": previous_of(before, joint)}
+        model |= {"joint": str(joint)} if file.is_tuned else {}
+        ours -= earlier_folders(model)
+    shutil.rmtree(place, ignore_errors=True)
+    new.rename(place)
+    model |= {"folder": str(place), "use": use, "folders": {**folders, workload: place.name}, "ollama": ollama}
+    # Other users may read the folder of fed install-model.
+    write_json(folder / NEWEST, model, mode=0o666)
+    for name in ours - {place.name}:
+        shutil.rmtree(folder / str(name), ignore_errors=True)
+    return model
+
+
+def usage(place: Path, workload: str, training: Mapping[str, Any] | None, has_base: bool) -> str:
+    """Say how to use a model. At a site that has joined, fed ask finds it by its workload."""
+    recipe, ask = (training or {}).get("recipe"), f"fed ask {shlex.quote(workload if training else str(place))}"
+    if recipe == "image" or has_base:
+        return f"the model is in {place}; try it with {ask} " + ("FOLDER" if recipe == "image" else '"TEXT"')
+    return f"{ask} --file NEW.csv" if recipe == "table" else f"the model is in {place}"
+
+
+def earlier_folders(model: Mapping[str, Any]) -> set[str]:
+    """Return the folders that are kept beside a model: the previous model, and the joint one of a tuned model."""
+    return {Path(path).name for path in (model.get("previous", {}).get("folder"), model.get("joint")) if path}
+
+
+def previous_of(before: Mapping[str, Any], place: Path) -> dict[str, Any]:
+    """Describe the model that was in use before the joint model at `place`, if there was one."""
+    if Path(before.get("joint") or before.get("folder", place)).name == place.name:
+        return dict(before.get("previous", {}))
+    if Path(before["folder"]).exists():
+        # Once newest.json describes another model, only the folder can say how this one was trained.
+        write_training(Path(before["folder"]), before["training"])
+    accuracy = before.get("held_out", {}).get("metrics", {}).get("accuracy")
+    return {"version": before["version"], "folder": before["folder"], "accuracy": accuracy}
+
+
+def installed(folder: Path) -> dict[str, Any] | None:
+    """Return the description of the model in use."""
+    return read_json(folder / NEWEST) or None
+
+
+def write_tuned_card(folder: Path, model: Mapping[str, Any]) -> None:
+    card = card_of(folder, TUNED_CARD.format(**model), {"base": model["training"].get("base")})
+    (folder / "README.md").write_text(card)
+
+
+def export_tuned(file: Path, model: Mapping[str, Any], folder: Path, form: str, base: str | None) -> None:
+    """Write the tuned model in an export format. `file` has its weights."""
+    if "base" not in model["training"] and (form != "merged" or base is not None):
+        raise FederatedError(f'workload "{model["workload"]}" has no base model; export it in the format "merged"')
+    refuse_strangers(folder)
+    folder.mkdir(parents=True, exist_ok=True)
+    with tempfile.TemporaryDirectory(dir=folder) as new:
+        write_model(file, Path(new, NEW), base, model["training"], form)
+        write_tuned_card(Path(new, NEW), model)
+        replace_export(folder, Path(new, NEW))
+
+
+def write_model(
+    model: Path, folder: Path, base: str | None, training: Mapping[str, Any] | None, form: str = "merged"
+) -> bool:
+    """Write a model as a folder, and return whether it has a known base model."""
+    # An interrupted run may have left it.
+    shutil.rmtree(folder, ignore_errors=True)
+    with tempfile.TemporaryDirectory() as temporary:
+        source = Path(temporary)
+        shutil.copy(model, source / "model.safetensors")
+        unpack(source)
+        base_model = base_of(base, training, source / "adapter_config.json")
+        if base_model is None:
+            shutil.copytree(source, folder)
+            write_training(folder, training)
+            return False
+        folder.mkdir(parents=True)
+        FORMS[form](source, folder, base_model)
+        write_training(folder, training)
+        write_origin(folder, origin_of(source))
+        return True

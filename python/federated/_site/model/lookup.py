@@ -1,0 +1,91 @@
+"""Finds the model that a site or a tenant uses, for `fed ask` and exports. The coordinator is not asked."""
+
+from __future__ import annotations
+
+import contextlib
+import sys
+import tempfile
+from collections.abc import Iterator
+from pathlib import Path
+
+from ..._text import one_line, warn
+from ...errors import FederatedError
+from ..site import Site, all_sites
+from ..status import State
+from ..tenants.members import find_tenant
+from .compare import Comparison
+from .evaluate import current_report, weakness
+from .install import installed, write_model
+
+
+def staleness(site: Site) -> str | None:
+    if site.status.state is State.LEFT:
+        return f"{site.name} has left, so its model may be out of date"
+    if outdated := site.status.outdated:
+        return f"the model of {site.name} is out of date: {outdated}; see fed status"
+    return (
+        None if site.folder.is_running() else f"{site.name} is stopped, so its model may be out of date; see fed status"
+    )
+
+
+def uses_tuned_model(site: Site) -> bool:
+    return site.settings.use == "tuned" and site.settings.tenants is None
+
+
+def model_in_use(workload: str) -> Path | None:
+    """Return the folder of the site's model, and warn if it is doubtful. Return None if no site here has joined."""
+    sites = all_sites(workload)
+    for site in sorted(sites, key=lambda site: staleness(site) is not None):
+        if model := installed(site.folder.models):
+            if len(sites) > 1:
+                print(f"fed: using the model of {site.name}, version {model['version']}", file=sys.stderr)
+            weak = weakness(current_report(model, site.settings) or {}, model.get("previous", {}))
+            for problem in filter(None, (staleness(site), weak)):
+                warn(problem)
+            if uses_tuned_model(site) and "joint" not in model:
+                warn("the tuned model is not ready yet, so the joint model is used instead")
+            return Path(model["folder"] if uses_tuned_model(site) else model.get("joint", model["folder"]))
+    if sites:
+        raise FederatedError(
+            f'this site has not received a model of "{workload}" yet; see fed status.'
+            " To use the coordinator's model, add --url or --dsn"
+        )
+    return None
+
+
+def tuned_model(workload: str, tenant: str | None) -> Comparison | None:
+    """Return the tuning of a tenant, or else of a site, that uses its tuned model."""
+    if tenant is not None:
+        return tuned_tenant(workload, tenant)
+    for site in filter(uses_tuned_model, all_sites(workload)):
+        if "joint" not in (model := installed(site.folder.models) or {}):
+            hint = f". For the joint model, add --version {model['version']}" if model else ""
+            raise FederatedError(f"the tuned model of {site.name} is not ready yet; see fed status{hint}")
+        return Comparison(site, site.members.known()[0], model)
+    return None
+
+
+def tuned_tenant(workload: str, tenant: str) -> Comparison | None:
+    tenants, member = find_tenant([site.members for site in all_sites(workload)], tenant)
+    site = Site(tenants.folder, tenants.settings)
+    if (model := installed(site.folder.models)) is None or site.settings.use != "tuned":
+        return None
+    if (tuning := Comparison(site, member, model)).has_tuned:
+        if problem := staleness(site):
+            warn(problem)
+        return tuning
+    reason = " yet" if tenants.serves(member) else ", because it does not take part"
+    warn(one_line(f'tenant "{tenant}" has no tuned model{reason}. The joint model is used'))
+    return None
+
+
+@contextlib.contextmanager
+def tenant_model(workload: str, tenant: str) -> Iterator[Path | None]:
+    """Provide the folder of a tenant's model. That of a tuned model exists only within the block."""
+    if (tuning := tuned_tenant(workload, tenant)) is None:
+        yield model_in_use(workload)
+        return
+    with tempfile.TemporaryDirectory(prefix=".tenant-", dir=tuning.site.folder.models) as temporary:
+        folder = Path(temporary, f"{Path(tuning.model['folder']).name}-tuned")
+        write_model(tuning.member.folder.tuned_weights, folder, None, tuning.model["training"])
+        yield folder

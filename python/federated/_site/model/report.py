@@ -1,0 +1,81 @@
+"""Describes the model's results on the site's held-out rows, for fed status."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from typing import Any
+
+from ..._client.display import confidence
+from ..._tables import Table
+from ..dataset import is_query
+from ..settings import Settings
+from .evaluate import current_report, weakness
+
+LABELS = {
+    "accuracy": "accuracy",
+    "majority_accuracy": "majority-class baseline",
+    "auc": "AUC",
+    "recall": "recall",
+    "precision": "precision",
+    "mae": "MAE",
+    "r2": "R²",
+}
+# A larger confusion matrix does not fit a terminal.
+MATRIX_CLASSES, MATRIX_WIDTH = 8, 96
+
+
+def own_evaluation(model: Mapping[str, Any], settings: Settings) -> Iterator[str]:
+    if (report := current_report(model, settings, renew=True)) is None:
+        yield f"Your data have changed since version {model['version']} was evaluated on them."
+        return
+    if is_query(settings.file):
+        yield f"These results are for the rows that your query returned when version {model['version']} was installed:"
+    yield from held_out(model["version"], report)
+    if problem := weakness(report, model.get("previous", {})):
+        yield f"Warning: {problem}."
+
+
+def held_out(version: int, report: Mapping[str, Any]) -> Iterator[str]:
+    if "error" in report:
+        yield f"Version {version} could not be evaluated here: {report['error']}"
+        return
+    # The rows of a group are not independent, so the interval counts each group once.
+    count, groups = report["examples"], report.get("groups", report["examples"])
+    metrics = {**report["metrics"], "num_examples": groups}
+    shown = ", ".join(
+        f"{label} {metrics[name]:.3g}{confidence(metrics, name)}" for name, label in LABELS.items() if name in metrics
+    )
+    grouped = f" in {groups:,} group{'s' * (groups != 1)}" * (groups < count)
+    yield f"Version {version} on your {count:,} held-out row{'s' * (count != 1)}{grouped}: {shown}."
+    if "confusion" not in report:
+        return
+    names = report["classes"]
+    if len(names) > MATRIX_CLASSES:
+        yield from commonest_errors(names, report["confusion"])
+        return
+    yield from (f"    {line}" for line in confusion_matrix(names, report["confusion"]))
+    if report["positive"] is not None and metrics.get("recall", 1) < 0.5:
+        yield (
+            f'The model misses most cases of "{report["positive"]}".'
+            " To raise recall, use fed ask --threshold with a value below 0.5."
+        )
+
+
+def confusion_matrix(names: list[str], confusion: list[list[int]]) -> list[str]:
+    """Return the lines of the matrix. Its columns are numbered if their names make it too wide."""
+
+    def lines(corner: str, rows: list[str], columns: list[str]) -> list[str]:
+        cells = (dict(zip(columns, counts, strict=True)) for counts in confusion)
+        return str(Table({corner: row, **counts} for row, counts in zip(rows, cells, strict=True))).splitlines()
+
+    named = lines("", [f"actual {name}" for name in names], [f"predicted {name}" for name in names])
+    if len(named[0]) <= MATRIX_WIDTH:
+        return named
+    numbers = [f"({number})" for number in range(1, len(names) + 1)]
+    return lines("predicted", [f"actual {number} {name}" for number, name in zip(numbers, names, strict=True)], numbers)
+
+
+def commonest_errors(names: list[str], confusion: list[list[int]]) -> Iterator[str]:
+    errors = [(count, actual, other) for actual, row in enumerate(confusion) for other, count in enumerate(row)]
+    for count, actual, other in sorted((one for one in errors if one[0] and one[1] != one[2]), reverse=True)[:5]:
+        yield f'    "{names[actual]}" was predicted as "{names[other]}": {count:,} of {sum(confusion[actual]):,}'

@@ -1,0 +1,171 @@
+"""The background process that tunes a site's model and compares it with training alone. It sends nothing.
+
+It may be killed at any moment, so each step saves its result atomically, and is skipped once that result exists.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import json
+import os
+import signal
+import sys
+import threading
+from collections.abc import Mapping
+from dataclasses import replace
+from typing import Any
+
+import torch
+
+from ..._comparison.report import audit, comparison, memorisation_note, shortfall, verdict
+from ..._comparison.training import Alone, recipe_trainer, weights_of
+from ..._connections.coordinator import Coordinator
+from ..._models.adapters import module_model
+from ..._models.model import Arrays
+from ..._results.origins import write_origin
+from ..._text import one_line, say
+from ...errors import FederatedError
+from ..consent.changes import definition
+from ..consent.screen import USUAL_ROUNDS, extra_time
+from ..data import MemberData
+from ..folder import write_json
+from ..site import Site, open_site
+from ..tenants.data import data_of
+from .compare import Comparison, identity, pending_comparisons
+from .install import ModelFile, install, installed
+
+
+def session_of(coordinator: Coordinator, version: Mapping[str, Any]) -> tuple[dict[str, Any], int, int]:
+    """Return the config of the session that made a version, its number of rounds, and that of earlier sessions."""
+    provenance = coordinator.ask("statement", version_id=version["version_id"])
+    session = (provenance["training"] or {}).get("session") or {}
+    # The version may be that of an earlier round than the last.
+    done = [row["rounds_done"] for row in coordinator.rows("sessions", id=session["id"])] if session else []
+    rounds = max([*done, version["round"] or 0]) or USUAL_ROUNDS
+    return session.get("config", {}), rounds, sum(one.get("rounds", 0) for one in provenance["lineage"][:-1])
+
+
+class LocalTraining:
+    """Works on the version that the site has installed. All members use one copy of the model."""
+
+    def __init__(self, site: Site) -> None:
+        self.site, self.installed = site, installed(site.folder.models) or {}
+        self.data = data_of(Site(site.folder, replace(site.settings, training=self.installed["training"])))
+        if not self.data.recipe.has_example_losses:
+            raise FederatedError("the recipe does not define example_losses; join with --compare no --use joint")
+        self.file = site.folder.comparison / "joint.safetensors"
+        self.config, self.rounds, self.earlier_rounds = self.download()
+        torch.manual_seed(0)
+        self.model = module_model(self.data.shared.net)
+        self.base = weights_of(self.model, self.model.travels())
+        self.model.restore(self.file)
+        self.joint = weights_of(self.model, self.base)
+
+    def download(self) -> tuple[dict[str, Any], int, int]:
+        """Download the version's own file once more, because the installed model is merged with its base."""
+        coordinator, number = self.site.connection.open(), self.installed["version"]
+        with self.site.members.acting(coordinator):
+            for version in coordinator.rows("versions", workload=self.site.settings.workload, version=number):
+                if self.installed.get("digest") in (None, version["digest"]):
+                    self.site.connection.download(coordinator, version, self.file)
+                    return session_of(coordinator, version)
+        raise FederatedError(f"the coordinator no longer has version {number}")
+
+    def run(self) -> None:
+        self.data.read()
+        pending = pending_comparisons(self.site)
+        self.data.for_each([one.member for one in pending], lambda data: MemberTraining(self, data).run())
+
+
+class MemberTraining:
+    """Trains on the data of one member."""
+
+    def __init__(self, local: LocalTraining, data: MemberData) -> None:
+        self.local, self.model, self.installed = local, local.model, local.installed
+        self.member, self.settings, self.folder = data.member, local.site.settings, data.member.folder.comparison
+        recipe, examples, host_id = data.recipe, data.reading.examples, data.member.host_id
+        if data.changes:
+            raise FederatedError(f"the data have changed and need new consent: {data.changes[0]}")
+        if not examples.held_out:
+            raise FederatedError("there are no held-out examples")
+        self.folder.mkdir(exist_ok=True)
+        local.data.shared.begin_turn(recipe, host_id.encode())
+        self.trainer = recipe_trainer(recipe, self.model, examples, local.config, host_id, self.folder)
+        inputs = [self.settings.answers, recipe.split_salt, definition(self.installed["training"]), self.trainer.config]
+        self.key = hashlib.sha256(json.dumps([data.reading.digest, *inputs], sort_keys=True).encode()).hexdigest()
+        saved = Comparison(local.site, self.member, self.installed)
+        self.state = saved.state if saved.state.get("key") == self.key else identity(self.installed)
+        self.save(key=self.key, data=saved.data_fingerprint)
+
+    def save(self, **facts: Any) -> None:
+        self.state = {key: value for key, value in {**self.state, **facts}.items() if value is not None}
+        write_json(self.folder / "state.json", self.state)
+
+    def say(self, text: str) -> None:
+        """Print progress, unless the member is one of many, which fed status sums up."""
+        if self.member.owns_site_model:
+            say(f"{self.local.site.name}: {text}")
+
+    def run(self) -> None:
+        must_compare = self.settings.compare and "result" not in self.state
+        work = "tuning and training alone" if must_compare else "tuning"
+        time_needed = extra_time(self.settings, self.local.earlier_rounds + self.local.rounds if must_compare else 0)
+        self.say(f"{work} for version {self.installed['version']} ({time_needed}). Sessions take priority.")
+        if must_compare and "memorisation" not in self.state:
+            self.save(memorisation=audit(self.trainer, self.local.joint, self.trainer.scores(self.local.joint)))
+            if self.state["memorisation"]["alarm"]:
+                self.say(memorisation_note(self.state["memorisation"]))
+        tuned = self.tune()
+        if must_compare:
+            alone = self.train_alone()
+            scores = self.trainer.scores(self.local.joint), self.trainer.scores(tuned)
+            result, in_use = comparison(alone, *scores, self.trainer.held_out_groups), self.settings.use
+            result["models"]["tuned"]["rounds"] = self.state["tuning_rounds"]
+            self.save(result=result, progress=None)
+            self.say(" ".join(filter(None, (verdict(result, in_use), shortfall(result, in_use), "See fed status."))))
+
+    def tune(self) -> Arrays:
+        """Return the tuned weights, and install them if the site uses them."""
+        file, model = self.member.folder.tuned_weights, self.installed
+        is_new = "tuning_rounds" not in self.state or not file.exists()
+        if is_new:
+            _, rounds = self.trainer.tune(self.local.joint)
+            new = file.with_suffix(".new.safetensors")
+            self.model.save(new)
+            # The version's digest would let this file pass for the joint model.
+            write_origin(new, {"workload": model["workload"], "version": str(model["version"]), "digest": "tuned"})
+            new.replace(file)
+            self.save(tuning_rounds=rounds)
+        if self.settings.use == "tuned" and self.member.owns_site_model and (is_new or "joint" not in model):
+            tuned = ModelFile(file, model["workload"], model["version"], model.get("digest"), is_tuned=True)
+            use = install(self.local.site.folder.models, tuned, None, model["training"], self.settings)["use"]
+            self.say(f"version {model['version']} was fine-tuned on this site's data and is now in use: {use}")
+        self.model.restore(file)
+        return weights_of(self.model, self.local.base)
+
+    def train_alone(self) -> Alone:
+        """Continue from the checkpoint, so that a later session on the same data only adds its rounds."""
+        file, rounds = self.folder / "alone.npz", self.local.earlier_rounds + self.local.rounds
+        alone = Alone.load(file, self.key) or Alone.start(self.trainer, self.local.base)
+        for done in alone.train(self.trainer, rounds, self.local.config.get("patience") or self.local.rounds):
+            alone.save(file, self.key)
+            self.save(progress=[done, rounds])
+        return alone
+
+
+def end_with_island() -> None:
+    """Wait for the end of the standard input, which the Island holds open for as long as it lives."""
+    os.read(0, 1)
+    os.killpg(os.getpid(), signal.SIGKILL)
+
+
+def main(name: str) -> None:
+    threading.Thread(target=end_with_island, daemon=True).start()
+    try:
+        LocalTraining(open_site(name)).run()
+    except (FederatedError, OSError) as error:
+        sys.exit(one_line(str(error)))
+
+
+if __name__ == "__main__":
+    main(sys.argv[1])

@@ -1,0 +1,54 @@
+"""Applies the options of `fed join` to a site's settings, and refuses those that do not fit."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import replace
+from typing import Any
+
+from .._data.sheet import MAP
+from .._data.tenants import PLACEHOLDER
+from ..errors import FederatedError
+from .consent import budget
+from .dataset import is_query
+from .settings import Budget, Settings, Tenancy, options_of, with_options
+
+
+def apply_options(settings: Settings, options: Mapping[str, Any], answers: Mapping[str, str]) -> Settings:
+    """Return the settings with the given options and answers. An empty answer removes a saved one."""
+    merged = {**settings.answers, **answers}
+    merged = {key: text for key, text in merged.items() if text or key not in settings.answers or key.startswith(MAP)}
+    new: Settings = replace(with_options(settings, options), answers=merged)
+    given = [name for name, value in options.items() if value is not None]
+    if new.tenants:
+        check_tenancy(new, new.tenants, settings.tenants.column if settings.tenants else "")
+    elif names := [name for name in given if name in options_of(Tenancy("", 0))]:
+        raise FederatedError(
+            f"{names[0]} needs an invitation for many Islands."
+            " Ask an administrator of the coordinator for one: fed workload invite WORKLOAD NAME --max-islands N"
+        )
+    if not new.has_record_privacy and (names := [name for name in given if name in options_of(Budget())]):
+        raise FederatedError(
+            f"{names[0]} needs a workload with record-level privacy, but this one has none."
+            " To decline sessions without noise, use --require noise"
+        )
+    return new
+
+
+def check_tenancy(settings: Settings, tenancy: Tenancy, saved_column: str) -> None:
+    if not tenancy.column:
+        raise FederatedError("the invitation is for many Islands; name the column of your tenants with --by COLUMN")
+    if saved_column not in ("", tenancy.column) and budget.tenants_have_spent(settings.workload):
+        raise FederatedError(
+            f'--by cannot change from "{saved_column}" to "{tenancy.column}": the tenants have spent privacy under'
+            " their IDs, and new IDs would give the same rows a new budget"
+        )
+    if (tenancy.role or tenancy.setting) and not is_query(settings.file):
+        raise FederatedError(f"--tenant-{'role' if tenancy.role else 'setting'} needs a query in a .sql file")
+    if tenancy.role and PLACEHOLDER not in tenancy.role and not tenancy.setting:
+        raise FederatedError(
+            f'--tenant-role is "{tenancy.role}", but needs {PLACEHOLDER} for the tenant\'s ID, such as'
+            f" tenant_{PLACEHOLDER}. For one role that all tenants share, add --tenant-setting"
+        )
+    if settings.budget.dataset:
+        raise FederatedError("--dataset cannot be used with --by: each tenant is a dataset with a budget of its own")

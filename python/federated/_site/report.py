@@ -1,0 +1,195 @@
+"""Describes a site for fed status."""
+
+from __future__ import annotations
+
+import os
+import re
+from collections.abc import Iterator, Mapping
+from typing import Any
+
+from .._client.display import lost, metric_words
+from .._connections.coordinator import Coordinator
+from .._text import one_line
+from ..errors import FederatedError
+from . import keys, lifecycle
+from .consent import budget
+from .consent.changes import workload_change
+from .model.compare import Comparison, pending_comparisons
+from .model.follow import fetch_version, why_outdated
+from .model.install import installed
+from .model.report import own_evaluation
+from .site import Site
+from .status import State
+from .tenants import report as tenant_report
+from .tenants.members import Tenants
+
+OVER = {"completed": "completed", "failed": "failed", "cancelled": "was cancelled"}
+# This advice in a session's reason is only for the workload's creator.
+ROLLBACK = re.compile(r"[.;] (SELECT )?federated_rollback\(.*?\) makes version \d+ current( again)?")
+
+
+class SiteReport:
+    """Asks the coordinator once, when it is made."""
+
+    def __init__(self, site: Site) -> None:
+        self.site, self.status, self.is_running = site, site.status, site.folder.is_running()
+        self.model = installed(site.folder.models)
+        self.problems = self.find_problems()
+        # These describe the model, and the coordinator corrects them.
+        self.outdated, self.is_current, self.news = self.status.outdated, False, ""
+        try:
+            self.activity = list(self.leaving() if self.status.state is State.LEFT else self.participation())
+        except FederatedError as error:
+            self.activity = [f"{self.state(self.status.reason)} The coordinator is unreachable: {error}."]
+
+    def find_problems(self) -> list[str]:
+        problem, file = self.status.problem, self.site.settings.file
+        # The Island itself notices only at its next session that the file is gone, or is back.
+        if self.status.state is not State.LEFT and not os.access(file, os.R_OK):
+            problem = problem or f'the file "{file}" cannot be read'
+        elif "there is no file" in (problem or ""):
+            problem = None
+        self.has_data_problem = problem is not None
+        of_comparison = self.status.comparison_problem if pending_comparisons(self.site) else None
+        return [one for one in (problem, self.status.install_problem, of_comparison) if one]
+
+    def leaving(self) -> Iterator[str]:
+        name = self.site.name
+        yield f'{name} has left "{self.site.settings.workload}". To rejoin, run fed join --resume {name}.'
+        if problem := lifecycle.finish_leaving(self.site):
+            yield f"The coordinator has not been notified yet: {problem}."
+
+    def participation(self) -> Iterator[str]:
+        site, model, coordinator = self.site, self.model, self.site.connection.open()
+        with site.members.acting(coordinator):
+            workload = site.fetch_workload(coordinator)
+            sessions = [row for row in coordinator.rows("sessions") if row["workload"] == site.settings.workload]
+            change, reason = workload_change(site.settings, workload) if workload else None, self.status.reason
+            # An Island that has stopped for a change of the workload does not see that it was undone.
+            if workload and not self.is_running and (reason or "").startswith('the workload "'):
+                reason = None
+            continues = bool(workload) and self.is_running and not (change or reason or self.has_data_problem)
+            version = fetch_version(coordinator, workload, model["version"]) if workload and model else {}
+            yield f"{self.state(change or reason)} {self.last_session(sessions, version.get('session_id'), continues)}"
+            yield from [] if site.settings.tenants else exclusions(coordinator, sessions)
+            if workload is None:
+                yield f'The workload "{site.settings.workload}" no longer exists on the coordinator.'
+                return
+            yield from self.key_status(coordinator, workload)
+            self.compare_model(coordinator, workload, change, continues)
+
+    def compare_model(
+        self, coordinator: Coordinator, workload: Mapping[str, Any], change: str | None, continues: bool
+    ) -> None:
+        current, can_install = workload["current_version"], not change and not self.status.install_problem
+        if self.model:
+            self.outdated = change or why_outdated(coordinator, workload, self.model)
+            self.is_current = not self.outdated
+            if self.outdated and current and continues and can_install:
+                self.news = f"The current version, {current}, is about to be installed."
+        elif can_install and (version := fetch_version(coordinator, workload, current)).get("parent_id"):
+            when = "is on its way" if self.is_running else "will be installed when the Island starts"
+            self.news = f"Its first model, version {version['version']}, {when}."
+
+    def state(self, change: str | None) -> str:
+        name, workload = self.site.name, self.site.settings.workload
+        if change:
+            return f'{name} needs new consent for "{workload}": {change}. Review it with fed join --resume {name}.'
+        if not self.is_running:
+            return f'{name} takes part in "{workload}" and is stopped; start it with fed join --resume {name}.'
+        activity = "training" if self.status.state is State.TRAINING else "running"
+        return f'{name} takes part in "{workload}" and is {activity}.'
+
+    def last_session(self, sessions: list[dict[str, Any]], source: str | None, continues: bool) -> str:
+        """Describe the newest session. `source` is the one whose result the site uses."""
+        latest = max(sessions, key=lambda row: str(row["created_at"]), default=None)
+        outlook = " The Island joins the next one automatically." * (
+            continues and (not latest or latest["status"] in OVER)
+        )
+        if latest is None:
+            return f"No session has started yet.{outlook}"
+        sent = sum(member.journal.updates_sent() for member in self.site.members.known())
+        is_noisy = self.site.settings.has_record_privacy
+        return f"{progress(latest, latest['id'] == source, is_noisy)}{outlook} Updates sent so far: {sent}."
+
+    def key_status(self, coordinator: Coordinator, workload: Mapping[str, Any]) -> Iterator[str]:
+        """Say whether the site is ready for secure aggregation, once it has peers."""
+        try:
+            peers = set(keys.enrolled_keys(self.site, coordinator, workload)) - self.site.members.public_keys()
+            missing = len(keys.unverified(self.site, peers))
+        except (FederatedError, OSError, ValueError):
+            # The Island has not accepted the workload yet. Other lines report other causes.
+            return
+        if missing:
+            yield (
+                f"It declines sessions with secure aggregation, because {missing} of the {len(peers)} other sites' keys"
+                f" {'is' if missing == 1 else 'are'} not verified. Run fed keys {self.site.name}."
+            )
+        elif peers:
+            yield "It is ready for secure aggregation: the keys of all other sites are verified."
+
+    def model_lines(self) -> Iterator[str]:
+        if (model := self.model) is None:
+            yield self.news or "It has no model yet."
+            return
+        which = ", the current one" * self.is_current + ", tuned here" * ("joint" in model)
+        yield f"This Island is using version {model['version']}{which}: {model['use']}."
+        if "joint" in model:
+            yield f"The tuned model has no privacy guarantee; do not share it. The joint model is in {model['joint']}."
+        if previous := model.get("previous"):
+            yield f"The previous model, version {previous['version']}, is in {previous['folder']}."
+        if self.outdated:
+            yield self.news or f"Warning: this model is out of date: {self.outdated}."
+
+    def member_lines(self) -> Iterator[str]:
+        site, members = self.site, self.site.members
+        if isinstance(members, Tenants):
+            yield from tenant_report.overview(site, tenant_report.facts_of(members))
+            return
+        (member,) = members.known()
+        yield from budget.describe(site.settings, member.host_id, member.dataset)
+        if self.model:
+            yield from own_evaluation(self.model, site.settings) if "held_out" in self.model else ()
+            yield from Comparison(site, member, self.model).describe()
+
+    def lines(self) -> list[str]:
+        problems = [f"Problem: {problem.rstrip('.')}." for problem in self.problems]
+        return list(map(one_line, (*self.activity, *self.model_lines(), *problems, *self.member_lines())))
+
+    def document(self) -> dict[str, Any]:
+        site, model = self.site, self.model or {}
+        own = next((member for member in site.members.known() if member.owns_site_model), None)
+        return {
+            "host_id": site.host_id,
+            "workload": site.settings.workload,
+            "url": site.settings.url,
+            "state": self.status.state.value,
+            "running": self.is_running,
+            "version": model.get("version"),
+            "folder": model.get("folder"),
+            "comparison": Comparison(site, own, model).shareable() if own and model else None,
+            "privacy": own and budget.account(site.settings, own.host_id, own.dataset),
+            "messages": self.lines(),
+        }
+
+
+def exclusions(coordinator: Coordinator, sessions: list[dict[str, Any]]) -> Iterator[str]:
+    """Say why the Island is out of the running sessions, or was out of the last one."""
+    latest = max(sessions, key=lambda row: str(row["created_at"]), default=None)
+    for session in (row for row in sessions if row["status"] not in OVER or row is latest):
+        # An Island sees no other participant.
+        for own in lost(coordinator.ask("session", id=session["id"])):
+            if own["reason"] and own["reason"] not in (session["reason"] or ""):
+                tense = "was" if session["status"] in OVER else "is"
+                yield f'It {tense} out of session "{session["name"]}": {own["reason"]}.'
+
+
+def progress(session: dict[str, Any], is_in_use: bool, is_noisy: bool = False) -> str:
+    measured = metric_words(session["evaluation"] or {}, is_noisy=is_noisy)
+    whose = "the model" if is_in_use else "that session's model, which is not in use here"
+    result = f" Metrics of {whose}: {measured}." if measured else ""
+    if session["status"] in OVER:
+        reason = f": {ROLLBACK.sub('', session['reason'])}" if session["reason"] else ""
+        return f'The last session, "{session["name"]}", {OVER[session["status"]]}{reason}.{result}'
+    done, total = session["rounds_done"], session["total_rounds"]
+    return f'Session "{session["name"]}" is {session["status"]}: {done} of {total} rounds done.{result}'

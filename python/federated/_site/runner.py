@@ -1,0 +1,228 @@
+"""A site at work. Before each session it checks the workload and reads its data again.
+
+Everything happens in one thread, between tasks, so installing a model never competes with training for memory.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import queue
+import shutil
+import signal
+import time
+from collections.abc import Iterator
+from dataclasses import replace
+from functools import partial
+from typing import Any, NoReturn
+
+from .._connections.coordinator import Coordinator
+from .._island.conversation import TAKEN_BACK, Conversation
+from .._text import one_line, say
+from ..errors import FederatedError
+from . import keys, service
+from .consent import policy
+from .consent.changes import workload_change
+from .data import SiteData
+from .model.follow import Follower
+from .site import Site
+from .status import State
+
+# Seconds between two checks of the workload. After a task they are more frequent, because a result is likely.
+POLL_SECONDS = 15.0
+
+
+class NeedsConsent(FederatedError):
+    """The Island stops until its owner has agreed to a change."""
+
+    def __init__(self, site: Site, change: str) -> None:
+        super().__init__(
+            f"{site.name} needs new consent: {change}."
+            f" Review it in a terminal with fed join --resume {site.name}, or add --accept-changes to agree"
+        )
+
+
+class Terminated(BaseException):
+    """SIGTERM has arrived, for example from systemd."""
+
+
+def run(data: SiteData) -> None:
+    """Take part until interrupted, or until a changed workload needs consent."""
+    site = data.site
+    with noting_failure(site), site.folder.lock(), stopping_cleanly(site):
+        site.update_status(state=State.JOINED, problem=None)
+        if site.settings.columns is None:
+            data.take_baseline(site.settings.summary)
+            site.save()
+        data.record()
+        keys.enroll_key(site)
+        # Downloads of a killed process, and results that fed would otherwise wait for.
+        for folder in (*site.folder.path.glob("download-*"), site.folder.fed_state / "awaited"):
+            shutil.rmtree(folder, ignore_errors=True)
+        tasks = CheckedTasks(data)
+        say(f"{site.name} is now taking part. Press Ctrl-C to stop it; fed status shows its progress.")
+        tasks.worker.serve(tasks)
+
+
+@contextlib.contextmanager
+def noting_failure(site: Site) -> Iterator[None]:
+    """Leave an error for fed status, because nobody watches a service's output."""
+    try:
+        yield
+    except Exception as error:
+        with contextlib.suppress(OSError):
+            if site.status.state is not State.NEEDS_CONSENT and not site.folder.is_running():
+                site.update_status(state=State.JOINED, problem=one_line(str(error) or type(error).__name__)[:1000])
+        raise
+
+
+@contextlib.contextmanager
+def stopping_cleanly(site: Site) -> Iterator[None]:
+    """Treat an ordered stop as no failure, and let it end an installation that is under way."""
+
+    def terminate(*_: object) -> NoReturn:
+        raise Terminated
+
+    before = signal.signal(signal.SIGTERM, terminate)
+    try:
+        yield
+    except KeyboardInterrupt:
+        print(f"\n{site.name} is stopped. Start it again with fed join --resume {site.name}")
+        raise
+    except Terminated:
+        service.reset_back_off(site)
+        signal.signal(signal.SIGTERM, signal.SIG_DFL)
+        signal.raise_signal(signal.SIGTERM)
+    finally:
+        signal.signal(signal.SIGTERM, before)
+
+
+@contextlib.contextmanager
+def tolerating_outage() -> Iterator[None]:
+    """Ignore an unreachable coordinator or a full disk. fed reports them, and ends if the Island is refused."""
+    try:
+        yield
+    except NeedsConsent:
+        raise
+    except (FederatedError, OSError):
+        pass
+
+
+class CheckedTasks(Conversation):
+    """Hands the worker only tasks that the site's consent covers, and follows the current version in between."""
+
+    def __init__(self, data: SiteData) -> None:
+        self.data, self.site = data, (site := data.site)
+        files = {"state_dir": site.folder.fed_state, "trust": site.folder.trust}
+        rules = policy.file_for(site.folder, site.settings)
+        self.island = site.connection.island(site.host_id, policy=rules, **files, **data.fed_options())
+        self.worker, self.follower = data.make_worker(), Follower(site)
+        self.checked_sessions: set[str] = set()
+        self.has_sent_summary = False
+        self.poll_at = self.polled_at = self.last_task_at = 0.0
+        arguments = self.island._arguments(site.settings.workload, data.declared_samples)
+        super().__init__(arguments, self.island._env, self.on_fed_event)
+
+    def on_fed_event(self, event: dict[str, Any]) -> None:
+        if event.get("event") == "accepted":
+            service.reset_back_off(self.site)
+        self.data.on_event(event)
+
+    def update_status(self, **changes: Any) -> None:
+        # A disk that is full for a while must not stop the Island.
+        with contextlib.suppress(OSError):
+            self.site.update_status(**changes)
+
+    def next_task(self) -> dict[str, str] | None:
+        if self.site.status.state is State.TRAINING:
+            self.update_status(state=State.JOINED)
+            self.last_task_at = time.monotonic()
+            self.poll_at = min(self.polled_at + POLL_SECONDS, self.last_task_at + 1)
+        while True:
+            if time.monotonic() >= self.poll_at:
+                self.poll()
+                self.polled_at = now = time.monotonic()
+                self.poll_at = now + min(max(1, now - self.last_task_at), POLL_SECONDS)
+            try:
+                task = self.waiting.get(timeout=max(0, self.poll_at - time.monotonic()))
+            except queue.Empty:
+                continue
+            self.follower.background.stop()
+            if task is None or self.begin_task(task):
+                return task
+            # The cause stays here, because it may quote the data.
+            self.answer("the site's data has changed or cannot be read, and its owner must review it")
+
+    def begin_task(self, task: dict[str, str]) -> bool:
+        is_checked = task["FED_SESSION"] in self.checked_sessions or self.begin_session(task)
+        if not is_checked or not self.data.begin_turn(self.worker, task):
+            return False
+        member = None if task["FED_HOST_ID"] == self.site.host_id else task["FED_HOST_ID"]
+        self.worker.fetch = partial(self.island._fetch, self.site.settings.workload, member=member)
+        self.update_status(state=State.TRAINING, problem=None, last_member=member)
+        return True
+
+    def check_workload(self, coordinator: Coordinator) -> dict[str, Any] | None:
+        """Return the workload, or raise NeedsConsent if its definition has changed."""
+        site = self.site
+        if (workload := site.fetch_workload(coordinator)) is None:
+            return None
+        if change := workload_change(site.settings, workload):
+            self.update_status(state=State.NEEDS_CONSENT, reason=change, outdated=change)
+            raise NeedsConsent(site, change)
+        if site.settings.workload_id is None:
+            site.settings = replace(site.settings, workload_id=workload["id"])
+            site.save()
+        return workload
+
+    def poll(self) -> None:
+        site, data = self.site, self.data
+        with tolerating_outage():
+            coordinator = site.connection.open()
+            with site.members.acting(coordinator):
+                workload = self.check_workload(coordinator)
+                is_due = data.is_due() and not site.is_in_session(coordinator)
+            if workload is None:
+                return
+            if not self.has_sent_summary:
+                site.send_summary(coordinator, site.settings.shared_summary)
+                data.declare(coordinator, workload)
+                self.has_sent_summary = True
+            if is_due and self.read_data():
+                data.declare(coordinator, workload)
+            with site.members.acting(coordinator):
+                self.follower.follow(coordinator, workload)
+
+    def begin_session(self, task: dict[str, str]) -> bool:
+        """Return whether the site takes part. An outage is waited out, because declining could cost its place."""
+        if not self.read_data(session_id=task["FED_SESSION"]):
+            return False
+        while TAKEN_BACK not in task and self.process.poll() is None:
+            with tolerating_outage():
+                coordinator = self.site.connection.open()
+                if workload := self.check_workload(coordinator):
+                    self.data.declare(coordinator, workload)
+                    self.checked_sessions.add(task["FED_SESSION"])
+                    return True
+            time.sleep(1)
+        return False
+
+    def read_data(self, **facts: str) -> bool:
+        """Return whether the data can be trained on. If not, the owner is told once, and the next task tries again."""
+        before = self.site.status
+        try:
+            self.data.read()
+            change = next(iter(self.data.changes), None)
+            self.data.record(**facts)
+        except (FederatedError, OSError) as error:
+            cause = one_line(str(error))
+            self.update_status(state=State.JOINED, problem=f"tasks are declined: {cause}")
+        else:
+            self.update_status(state=State.NEEDS_CONSENT if change else State.JOINED, reason=change, problem=None)
+            if change is None:
+                return True
+            cause = f"{change}. Correct the data, or agree with fed join --resume {self.site.name}"
+        # Sessions that have begun must not go on with rows that may have been deleted.
+        self.checked_sessions.clear()
+        if self.site.status != before:
+            say(f"{self.site.name} declines its tasks: {cause}")
+        return False

@@ -1,0 +1,145 @@
+"""A site's consent and choices, as stored in its settings.json.
+
+A field that is declared with `option()` is set by that option of `fed join`, and kept until the option is given again.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Mapping, Sequence
+from dataclasses import asdict, dataclass, field, fields, is_dataclass, replace
+from pathlib import Path
+from types import UnionType
+from typing import Any, get_args, get_origin, get_type_hints
+
+from ..errors import FederatedError
+from .folder import write_json
+from .journal import Journal
+from .migrate import FORMAT, migrate_settings
+
+
+def option(name: str, default: Any = None) -> Any:
+    return field(default=default, metadata={"option": name})
+
+
+@dataclass(frozen=True)
+class Bounds:
+    """The limits of a site's consent. It declines sessions beyond them."""
+
+    max_local_epochs: int | None = option("--max-epochs")
+    require: Sequence[str] = option("--require", ())
+
+
+@dataclass(frozen=True)
+class Budget:
+    """The site's choices for record-level privacy."""
+
+    dataset: str = option("--dataset", "")
+    # Set only until the site has agreed. It then moves to the file that all sites of this user share.
+    max_epsilon: float | None = option("--max-epsilon")
+
+
+@dataclass(frozen=True)
+class Tenancy:
+    """How the data are divided by tenant."""
+
+    # The hexadecimal key of the tenants' pseudonyms.
+    key: str
+    max_islands: int
+    column: str = option("--by", "")
+    list: str | None = option("--tenant-list")
+    role: str | None = option("--tenant-role")
+    setting: str | None = option("--tenant-setting")
+
+
+@dataclass(frozen=True, kw_only=True)
+class Baseline:
+    """The data at the last consent. Later readings are compared with them."""
+
+    # The counts of examples and labels. The other fields never leave the site.
+    summary: Mapping[str, Any] = field(default_factory=dict)
+    columns: Sequence[str] | None = None
+    # The share of missing cells in each column.
+    missing: Mapping[str, float] = field(default_factory=dict)
+
+
+@dataclass(frozen=True, kw_only=True)
+class Settings(Baseline):
+    url: str
+    workload: str
+    # Unknown until the Island has seen the workload, because an invitation does not have it.
+    workload_id: int | None = None
+    training: Mapping[str, Any]
+    file: str = option("FILE", "")
+    answers: Mapping[str, str] = field(default_factory=dict)
+    # The PG* variables with which a query was run.
+    connection: Mapping[str, str] | None = None
+    split_salt: str | None = None
+    policy: str | None = option("--policy")
+    bounds: Bounds = Bounds()
+    budget: Budget = Budget()
+    compare: bool = option("--compare", True)
+    use: str = option("--use", "joint")
+    tenants: Tenancy | None = None
+    # A random token that changes with each consent, and so outdates the members' own baselines.
+    consent: str | None = None
+    sends_all_metrics: bool = True
+    yes_accepts_changes: bool = True
+
+    @property
+    def has_record_privacy(self) -> bool:
+        return bool(self.training.get("privacy"))
+
+    @property
+    def shared_summary(self) -> dict[str, Any]:
+        """The summary that the coordinator gets. Under record-level privacy, counts stay at the site."""
+        return {} if self.has_record_privacy else dict(self.summary)
+
+
+def options_of(record: Any) -> dict[str, Any]:
+    """Return the values of a record's own fields by their options."""
+    return {one.metadata["option"]: getattr(record, one.name) for one in fields(record) if one.metadata}
+
+
+def with_options(record: Any, options: Mapping[str, Any]) -> Any:
+    """Return a record with the options that are not None. An empty string restores the default."""
+    changes = {}
+    for one in fields(record):
+        if is_dataclass(part := getattr(record, one.name)):
+            changes[one.name] = with_options(part, options)
+        elif (value := options.get(one.metadata.get("option", ""))) is not None:
+            changes[one.name] = one.default if value == "" else value
+    return replace(record, **changes)
+
+
+def parse(kind: Any, value: Any, name: str = "the file") -> Any:
+    """Check a JSON value against a type, and build the dataclasses in it. Unknown keys are ignored."""
+    for one in get_args(kind) if isinstance(kind, UnionType) else [kind]:
+        if isinstance(one, type) and is_dataclass(one) and isinstance(value, dict):
+            types = get_type_hints(one)
+            return one(**{key: parse(types[key], part, f'"{key}"') for key, part in value.items() if key in types})
+        if get_origin(one) is Sequence and isinstance(value, list):
+            return tuple(value)
+        if get_origin(one) is not Sequence and isinstance(
+            value, int | float if one is float else get_origin(one) or one
+        ):
+            return value
+    raise ValueError(f"{name} has the wrong type: {json.dumps(value):.80}")
+
+
+def read_settings(path: Path, **defaults: Any) -> Settings:
+    """Read a settings file of any release. This changes nothing on disk."""
+    try:
+        values = migrate_settings(json.loads(path.read_text()), Journal(path.with_name("journal")))
+        if values.get("format", FORMAT) > FORMAT:
+            raise FederatedError(f'"{path}" was written by a newer version of fed; update fed')
+        settings: Settings = parse(Settings, {**defaults, **values})
+    except (ValueError, TypeError) as error:
+        raise FederatedError(f'"{path}" is damaged: {error}. Correct it, or restore it from a backup') from None
+    return settings
+
+
+def write_settings(path: Path, settings: Settings) -> None:
+    # Version 0.4.0 may still be running. It needs these two keys, and takes any other null for a value.
+    values = asdict(settings, dict_factory=lambda items: {key: value for key, value in items if value is not None})
+    write_json(path, {"format": FORMAT, "policy": None, "split_salt": None, **values})

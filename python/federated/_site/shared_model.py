@@ -1,0 +1,54 @@
+"""One model in memory for Islands that take turns. No turn depends on the one before it."""
+
+from __future__ import annotations
+
+import copy
+import random
+
+import numpy as np
+import torch
+
+from ..recipes import Recipe
+from ..recipes.memory import has_checkpointing, transformer_of
+
+
+class SharedModel:
+    """One model for all members. Each member gets a copy of the recipe, and so has caches of its own."""
+
+    def __init__(self, recipe: Recipe) -> None:
+        self.recipe, self.net = recipe, recipe.build()
+        self.transformer = transformer_of(self.net)
+        self.had_checkpointing = self.transformer is not None and has_checkpointing(self.transformer)
+        # These are all tensors that training can change. A task overwrites only the tensors that the workload has.
+        self.initial = [
+            (module, name, tensor, tensor.detach().clone())
+            for module in self.net.modules()
+            for name, tensor in (*module.named_parameters(recurse=False), *module.named_buffers(recurse=False))
+            if tensor.requires_grad or not isinstance(tensor, torch.nn.Parameter)
+        ]
+
+    def recipe_for(self, split_salt: str | None) -> Recipe:
+        """Return a copy of the recipe that shares the objects that build() has loaded, such as the tokenizer."""
+        own = copy.copy(self.recipe)
+        vars(own).update(
+            {name: copy.copy(value) for name, value in vars(own).items() if isinstance(value, (dict, list, set))}
+        )
+        own.split_salt, own.cache_file = split_salt, None
+        return own
+
+    def begin_turn(self, recipe: Recipe, seed: bytes) -> None:
+        """Reset the model and the global random generators. A recipe makes a new optimizer for each round."""
+        with torch.no_grad():
+            for module, name, tensor, value in self.initial:
+                if getattr(module, name) is not tensor:
+                    setattr(module, name, tensor)
+                tensor.copy_(value)
+                tensor.grad = None
+        if self.transformer is not None and not self.had_checkpointing and has_checkpointing(self.transformer):
+            # Another Island's longest example has needed it. The name changed within transformers 5.
+            base = self.transformer
+            (getattr(base, "activation_checkpointing_disable", None) or base.gradient_checkpointing_disable)()
+        recipe._measured_length = 0
+        random.seed(seed)
+        np.random.seed(random.getrandbits(32))
+        torch.manual_seed(random.getrandbits(63))

@@ -1,0 +1,94 @@
+"""A site that has joined a workload: its folder and settings, and the parts that are made from them."""
+
+from __future__ import annotations
+
+import contextlib
+import re
+from collections.abc import Mapping
+from typing import Any
+
+from .._connections.coordinator import Coordinator
+from ..errors import FederatedError
+from .connection import Connection
+from .folder import Folder, root
+from .journal import Journal
+from .members import Members
+from .settings import Settings, read_settings, write_settings
+from .status import Status, read_status, update_status
+from .tenants.members import Tenants
+
+
+class Site:
+    """A site. Replacing its `settings` changes nothing on disk until `save()` is called."""
+
+    def __init__(self, folder: Folder, settings: Settings | None = None) -> None:
+        if settings is None and not folder.settings.exists():
+            joined = ", ".join(one.name for one in joined_folders()) or "none yet"
+            raise FederatedError(f'no Island "{folder.name}" has joined from this machine; Islands here: {joined}')
+        self.folder, self.settings = folder, settings or read_settings(folder.settings)
+        self.name = self.host_id = folder.name
+        self.journal = Journal(folder.journal)
+
+    @property
+    def members(self) -> Members:
+        parts = self.host_id, self.folder, self.settings
+        return Tenants(*parts, self.settings.tenants) if self.settings.tenants else Members(*parts)
+
+    @property
+    def connection(self) -> Connection:
+        return Connection(self.folder, self.settings.url)
+
+    @property
+    def status(self) -> Status:
+        return read_status(self.folder)
+
+    def update_status(self, **changes: Any) -> None:
+        update_status(self.folder, **changes)
+
+    def save(self) -> None:
+        write_settings(self.folder.settings, self.settings)
+
+    def save_migrated(self) -> None:
+        """Write what was read, so that the folder of an earlier release has explicit values from now on."""
+        # An Island can restart on a full disk.
+        with contextlib.suppress(OSError):
+            self.update_status()
+            self.save()
+
+    def is_in_session(self, coordinator: Coordinator) -> bool:
+        return any(row["workload"] == self.settings.workload for row in coordinator.rows("sessions", status="training"))
+
+    def fetch_workload(self, coordinator: Coordinator) -> dict[str, Any] | None:
+        """Return the workload as the coordinator has it now, or None if it is deleted or in the trash."""
+        return next(iter(coordinator.rows("workloads", name=self.settings.workload)), None)
+
+    def send_summary(self, coordinator: Coordinator, summary: Mapping[str, Any]) -> None:
+        """Replace what the coordinator knows about the site's data. An empty summary removes it."""
+        for island in coordinator.rows("islands", host_id=self.host_id):
+            capabilities = island["capabilities"]
+            data = dict(capabilities["data"]) if isinstance(capabilities.get("data"), dict) else {}
+            if data.pop(self.settings.workload, {}) != summary:
+                data.update({self.settings.workload: summary} if summary else {})
+                coordinator.call("heartbeat", capabilities={**capabilities, "data": data})
+
+
+def folder_of(name: str) -> Folder:
+    # The coordinator's rule is checked here too, because any other name could lead to another folder.
+    if not re.fullmatch(r"[A-Za-z0-9][A-Za-z0-9._-]{0,99}", name):
+        raise FederatedError(
+            f"{name!r:.120} is not a valid Island name; use up to 100 letters, digits, dots, dashes and underscores"
+        )
+    return Folder(root() / name)
+
+
+def open_site(name: str) -> Site:
+    return Site(folder_of(name))
+
+
+def joined_folders() -> list[Folder]:
+    return [Folder(path.parent) for path in sorted(root().glob("*/settings.json"))]
+
+
+def all_sites(workload: str | None = None) -> list[Site]:
+    """Return the sites of this user on this machine, or only those that have joined a workload."""
+    return [site for site in map(Site, joined_folders()) if workload in (None, site.settings.workload)]

@@ -1,0 +1,57 @@
+"""The state of a site or a member, and what its process leaves for `fed status` and `fed ask`."""
+
+from __future__ import annotations
+
+import json
+from dataclasses import dataclass, replace
+from enum import Enum
+from typing import Any
+
+from .folder import Folder, write_json
+from .journal import Journal
+from .migrate import implicit_status
+from .settings import parse
+
+
+class State(str, Enum):
+    """An Island trains only from JOINED. Only its owner takes it out of LEFT."""
+
+    JOINED = "joined"
+    TRAINING = "training"
+    NEEDS_CONSENT = "needs consent"
+    LEFT = "left"
+
+
+@dataclass(frozen=True)
+class Status:
+    state: State = State.JOINED
+    # The change that needs consent.
+    reason: str | None = None
+    problem: str | None = None
+    install_problem: str | None = None
+    comparison_problem: str | None = None
+    # Why the model is not the current version.
+    outdated: str | None = None
+    # The site has left, but the coordinator does not know yet.
+    leave_pending: bool | None = None
+    last_member: str | None = None
+    # Why the last reading gave a member no examples, or else their number.
+    skipped: str | None = None
+    examples: int | None = None
+
+
+def read_status(folder: Folder) -> Status:
+    try:
+        values = json.loads(folder.status.read_text())
+    except (FileNotFoundError, ValueError):
+        values = implicit_status(Journal(folder.journal))
+    status: Status = parse(Status, {**values, "state": State(values.get("state", "joined"))})
+    return status
+
+
+def update_status(folder: Folder, **changes: Any) -> None:
+    """Change some fields. A new state also ends the reason of the old one."""
+    if "state" in changes:
+        changes.setdefault("reason", None)
+    status = replace(read_status(folder), **changes)
+    write_json(folder.status, {name: value for name, value in vars(status).items() if value is not None})

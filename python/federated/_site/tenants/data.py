@@ -1,0 +1,273 @@
+"""Finds the tenants in a site's data, and lets them take turns on one model."""
+
+from __future__ import annotations
+
+import json
+import time
+from collections.abc import Callable, Iterator, Mapping
+from dataclasses import replace
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+from ..._connections.coordinator import Coordinator
+from ..._data import Question, Sheet
+from ..._data.sheet import plain_name
+from ..._data.tenants import Source
+from ..._island import worker as workers
+from ..._island.island import show_event
+from ..._models import adapt
+from ..._models.task import Task
+from ..._text import one_line, say
+from ...errors import FederatedError
+from .. import dataset
+from ..consent import budget
+from ..consent.changes import usable
+from ..data import MemberData, SiteData
+from ..members import Member
+from ..settings import Baseline
+from ..site import Site
+from ..status import State, read_status, update_status
+from . import screen
+from .members import Tenants
+
+if TYPE_CHECKING:
+    from ..consent.dry_run import DryRun
+
+# A session recruits only Islands that exist, so an idle site looks for new tenants too: at most once in so many
+# seconds, and for at most this share of the time.
+SEARCH_SECONDS, SEARCH_SHARE = 60.0, 0.01
+
+
+class SharedWorker(workers.Worker):
+    """Prints a line for each round, not for each tenant."""
+
+    last_round: tuple[str, int] | None = None
+
+    def report(self, task: Task, metrics: Mapping[str, float]) -> None:
+        if self.last_round != (task.session, task.round):
+            workers.say(f"The tenants are training round {task.round}/{task.total_rounds}.")
+        self.last_round = task.session, task.round
+
+
+class TenantData(SiteData):
+    def __init__(self, site: Site) -> None:
+        super().__init__(site)
+        # The IDs of the last reading, why some of them have no examples, and notes on rows of no tenant.
+        self.found: list[str] = []
+        self.errors: dict[str, Exception] = {}
+        self.notes: list[str] = []
+        # What each member's examples were made of, by host id.
+        self.sources: dict[str, object] = {}
+        self.saved_digests: dict[str, str | None] = {}
+        self.search_at = 0.0
+
+    @property
+    def tenants(self) -> Tenants:
+        tenants = self.site.members
+        assert isinstance(tenants, Tenants)
+        return tenants
+
+    @property
+    def source(self) -> Source:
+        settings, how = self.site.settings, self.tenants.tenancy
+        return Source(
+            Path(settings.file), self.recipe.columns, settings.answers, how.column, how.list, how.role, how.setting
+        )
+
+    def load(self, file: Path) -> None:
+        self.load_tenants(self.tenants.has_opted_out)
+        if self.members:
+            return
+        # A question is probably about all tenants.
+        for error in self.errors.values():
+            if isinstance(error, Question):
+                raise error
+        for tenant, error in self.errors.items():
+            raise FederatedError(one_line(f'no tenant has usable data. For example, tenant "{tenant}": {error}'))
+        raise FederatedError("no tenant has rows, or all have opted out")
+
+    def load_tenants(self, is_excluded: Callable[[str], bool]) -> None:
+        began, self.search_at = time.monotonic(), time.monotonic() + SEARCH_SECONDS
+        self.check_recipe()
+        division = self.source.divide(is_excluded)
+        self.search_at = max(self.search_at, began + (time.monotonic() - began) / SEARCH_SHARE)
+        # A base model that cannot be loaded is no tenant's problem.
+        assert self.shared
+        members, self.errors, self.found, self.notes = {}, {}, list(division.sheets), division.notes
+        for tenant in (name for name in division.sheets if not is_excluded(name)):
+            try:
+                data = self.make_examples(tenant, division.sheets[tenant])
+                members[data.member.host_id] = data
+            except Exception as error:
+                # Whatever one tenant's rows do to a recipe must not stop the others.
+                self.errors[tenant] = error.with_traceback(None)
+        self.members = members
+
+    def make_examples(self, tenant: str, sheet: Sheet | FederatedError) -> MemberData:
+        if isinstance(sheet, FederatedError):
+            raise sheet
+        if not sheet.rows:
+            raise FederatedError(f"it has no readable row: {sheet.rejected[0][1]}") if sheet.rejected else NoRows()
+        member, digest = self.tenants.get(tenant), dataset.digest_of(sheet.rows)
+        source, before = (digest, len(sheet.rejected), dict(sheet.answers)), self.members.get(member.host_id)
+        if before and self.sources.get(member.host_id) == source:
+            recipe, reading = before.recipe, before.reading
+        else:
+            # With empty caches, the examples and updates do not depend on rows that have since been deleted.
+            recipe = self.shared.recipe_for(member.split_salt)
+            reading = dataset.Reading(Path(self.site.settings.file), sheet, dataset.examples_of(recipe, sheet), digest)
+        self.sources[member.host_id] = source
+        baseline = member.baseline or self.baseline_of(reading)
+        return MemberData(replace(member, baseline=baseline, sha256=digest), recipe, reading)
+
+    def baseline_of(self, reading: dataset.Reading) -> Baseline:
+        return Baseline(summary=reading.counts, columns=self.site.settings.columns, missing=reading.missing)
+
+    def check_recipe(self) -> None:
+        from ...recipes import Recipe
+
+        recipe = self.recipe
+        if type(recipe).read_data is not Recipe.read_data:
+            raise FederatedError(
+                f'the recipe "{recipe.training["recipe"]}" reads other files, and does not support --by'
+            )
+        for name in (*getattr(recipe, "inputs", ()), getattr(recipe, "target", "")):
+            if plain_name(str(name)) == plain_name(self.tenants.tenancy.column):
+                raise FederatedError(
+                    f'the workload\'s model uses the column "{name}", but the tenant column is never given to a model.'
+                    " Create the workload from a sample without this column"
+                )
+
+    def summary(self, seconds: float) -> dict[str, Any]:
+        """Return the counts of all tenants together. Each one's label counts stay at the site."""
+        return {**super().summary(seconds), "tenants": len(self.members)}
+
+    def dry_run(self) -> DryRun:
+        from ..consent.dry_run import dry_run
+
+        # A recipe of its own keeps the dry run's batches out of the tenant's caches.
+        recipe = self.shared.recipe_for(self.largest.member.split_salt)
+        total = sum(len(data.reading.examples) for data in self.members.values())
+        examples = dataset.examples_of(recipe, self.largest.reading.sheet)
+        return dry_run(recipe, examples, self.shared.net, total)
+
+    def screen_header(self) -> Iterator[str]:
+        examples = sum(usable(data.reading.counts) for data in self.members.values())
+        yield from screen.overview(self.tenants, len(self.members), examples, self.errors, len(self.found), self.notes)
+        name = self.largest.member.tenant
+        yield f'The counts below are of the largest tenant, "{name}". Times are for all tenants together.'
+
+    def screen_footer(self) -> Iterator[str]:
+        return screen.terms(self.tenants)
+
+    def accept(self) -> None:
+        for data in self.members.values():
+            data.member = replace(data.member, baseline=self.baseline_of(data.reading))
+            self.tenants.save(data.member)
+            if data.changes:
+                say(*(f'Accepted for tenant "{data.member.tenant}": {change}.' for change in data.changes))
+                data.member.journal.record("agreed", workload=self.site.settings.workload, changes=data.changes)
+        super().accept()
+
+    def record(self, **facts: str) -> None:
+        """Record the reading, and tell fed which tenants to serve."""
+        tenants = self.tenants
+        self.members = {name: one for name, one in self.members.items() if not tenants.has_opted_out(name_of(one))}
+        self.saved_digests = {member.host_id: member.sha256 for member in tenants.known()}
+        for data in self.members.values():
+            tenants.save(data.member)
+        for tenant, error in self.errors.items():
+            (tenants.forget_data if isinstance(error, NoRows) else tenants.save)(member := tenants.get(tenant))
+            skipped = one_line(str(error) or type(error).__name__)[:1000]
+            update_status(member.folder, state=State.JOINED, skipped=skipped, examples=None)
+        found = set(self.found)
+        for member in (one for one in tenants.known() if one.tenant not in found):
+            if read_status(member.folder).state is not State.LEFT and not tenants.has_opted_out(str(member.tenant)):
+                tenants.forget_data(member)
+                update_status(member.folder, state=State.LEFT, skipped=None, problem=None, examples=None)
+                member.journal.record("left", workload=self.site.settings.workload, reason="deleted")
+        super().record(**facts)
+        tenants.serve({host_id: self.entry(data) for host_id, data in self.members.items() if not data.changes})
+
+    def is_journaled(self, data: MemberData, is_for_session: bool) -> bool:
+        return is_for_session or data.member.sha256 != self.saved_digests.get(data.member.host_id)
+
+    def entry(self, data: MemberData) -> dict[str, Any]:
+        """Return a tenant's entry in the members file."""
+        folder, terms = data.member.folder, budget.terms(self.site.settings, data.member.dataset)
+        entry = {"journal": str(folder.journal), "state_dir": str(folder.fed_state), "identity": str(folder.identity)}
+        return {**entry, **({"record_privacy": terms} if terms else {"samples": len(data.reading.examples)})}
+
+    def announcement(self) -> tuple[object, str]:
+        ready = {host_id for host_id, data in self.members.items() if not data.changes}
+        return (ready, len(self.found)), f"{len(ready):,} of {len(self.found):,} tenants take part"
+
+    def is_due(self) -> bool:
+        return time.monotonic() >= self.search_at
+
+    def declare(self, coordinator: Coordinator, workload: Mapping[str, Any]) -> None:
+        # fed registers the tenants of the members file, but only the site knows that a tenant is gone.
+        self.tenants.retire_others(coordinator)
+
+    def fed_options(self) -> dict[str, Any]:
+        return {"members": self.tenants.file}
+
+    def make_worker(self) -> workers.Worker:
+        data = self.largest
+        worker = SharedWorker(self.site.host_id, adapt(self.shared.net), *self.functions(data), data.reading.examples)
+        # A first task that fails would end the worker. Here it says nothing about the other tenants.
+        worker.has_worked = True
+        return worker
+
+    def begin_turn(self, worker: workers.Worker, task: Mapping[str, str]) -> bool:
+        data = self.members.get(task["FED_HOST_ID"])
+        if data is None or self.tenants.has_opted_out(name_of(data)):
+            return False
+        seed = json.loads(Path(task["FED_TASK"]).read_text())["config"].get("seed", task["FED_SESSION"])
+        # Keyed, because the coordinator knows the session's seed, and a recipe may draw noise.
+        self.shared.begin_turn(data.recipe, self.tenants.keyed_hash([seed, task["FED_ROUND"], data.member.host_id]))
+        return super().begin_turn(worker, task)
+
+    def for_each(self, members: list[Member], work: Callable[[MemberData], None]) -> None:
+        say(f"{self.site.name}: tuning the model for {len(members):,} tenants.")
+        failures = []
+        for member in members:
+            # Dropping the data afterwards frees the recipe's caches.
+            tenant, data = str(member.tenant), self.members.pop(member.host_id, None)
+            try:
+                if not self.tenants.has_opted_out(tenant):
+                    if data is None:
+                        raise self.errors.get(tenant, NoRows())
+                    work(data)
+            except Exception as error:
+                # The other tenants still get their models.
+                failures.append(f'tenant "{tenant}": {error}')
+            if self.tenants.has_opted_out(tenant):
+                self.tenants.forget_data(member)
+        if failures:
+            raise FederatedError(f"{len(failures):,} of {len(members):,} tenants, such as {failures[0]}")
+        say(f"{self.site.name}: the tenants' models are ready. See fed status.")
+
+    def on_event(self, event: dict[str, Any]) -> None:
+        """Print only problems, because a round has several events for each tenant."""
+        data = self.members.get(event.get("host_id", ""))
+        has_failed = event.get("event") == "member_failed" or "declined" in event or "failed" in event
+        if data and (has_failed or event.get("event") in ("ready", "training")):
+            update_status(data.member.folder, problem=one_line(event["message"]) if has_failed else None)
+        if event.get("host_id", self.site.host_id) == self.site.host_id or has_failed or event.get("level") != "info":
+            show_event(event)
+
+
+class NoRows(FederatedError):
+    """--tenant-list names a tenant that has no rows."""
+
+    def __init__(self) -> None:
+        super().__init__("it has no rows")
+
+
+def name_of(data: MemberData) -> str:
+    return str(data.member.tenant)
+
+
+def data_of(site: Site) -> SiteData:
+    return TenantData(site) if site.settings.tenants else SiteData(site)

@@ -1,0 +1,94 @@
+"""Describes tenants for fed status."""
+
+from __future__ import annotations
+
+import contextlib
+from collections import Counter
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Any
+
+from ..._tables import Table
+from ..._text import one_line
+from ...errors import FederatedError
+from ..consent import budget
+from ..members import Member
+from ..model.compare import Comparison, pending_comparisons
+from ..model.install import installed
+from ..site import Site
+from ..status import State, read_status
+from .members import Tenants
+from .screen import listed
+
+TAKES_PART = "takes part"
+
+
+def state_of(site: Site, tenants: Tenants, member: Member) -> tuple[str, str | None]:
+    """Return a tenant's state in a word or two, and the reason."""
+    status = read_status(member.folder)
+    if tenants.has_opted_out(str(member.tenant)):
+        return "opted out", None
+    if status.state is State.LEFT or site.status.state is State.LEFT:
+        return "deleted" if status.state is State.LEFT else "left", None
+    if status.state is State.NEEDS_CONSENT:
+        return "needs consent", f"{status.reason}. Review it with fed join --resume {site.name} --tenant ID"
+    return "skipped" if status.skipped else "failed" if status.problem else TAKES_PART, status.skipped or status.problem
+
+
+def facts_of(tenants: Tenants, only: Member | None = None) -> list[dict[str, Any]]:
+    """Describe each tenant. Credits are None if the coordinator is unreachable or does not know the tenant."""
+    site = Site(tenants.folder, tenants.settings)
+    rows, model, found = {}, installed(site.folder.models), []
+    with contextlib.suppress(FederatedError, OSError):
+        rows = {row["host_id"]: row for row in site.connection.open().call("members")}
+    for member in [only] if only else tenants.known():
+        (state, reason), row = state_of(site, tenants, member), rows.get(member.host_id, {})
+        comparison = Comparison(site, member, model) if model else None
+        found.append(
+            {
+                "tenant": member.tenant,
+                "host_id": member.host_id,
+                "state": "suspended" if row.get("suspended") else state,
+                "reason": reason,
+                "examples": read_status(member.folder).examples,
+                "updates": member.journal.updates_sent(),
+                "credits": row.get("credits"),
+                "model": comparison and comparison.in_use,
+                "journal": str(member.folder.journal),
+                "comparison": comparison and comparison.shareable(),
+                "privacy": budget.account(site.settings, member.host_id, member.dataset) if only else None,
+            }
+        )
+    # Shorter IDs come first, so that numbers are in order.
+    return sorted(found, key=lambda one: (len(one["tenant"]), one["tenant"]))
+
+
+def overview(site: Site, facts: Sequence[Mapping[str, Any]]) -> Iterator[str]:
+    states = Counter(one["state"] for one in facts)
+    others = "".join(f", {count:,} {state}" for state, count in sorted(states.items()) if state != TAKES_PART)
+    yield f"Tenants: {states[TAKES_PART]:,} taking part{others}. For details, add --tenants or --tenant ID."
+    yield from listed({one["tenant"]: one["reason"] for one in facts if one["reason"]})
+    if verdicts := Counter(one["comparison"]["verdict"] for one in facts if one["comparison"]):
+        yield f"Did joining pay? {', '.join(f'{word}: {count:,}' for word, count in verdicts.most_common())}."
+    if alarms := sum(one["comparison"]["memorisation"]["alarm"] for one in facts if one["comparison"]):
+        yield f"Warning: the joint model has memorised examples of {alarms:,} tenants. Do not share it among them."
+    yield from (one.pending_work() for one in pending_comparisons(site)[:1])
+
+
+def table(facts: Sequence[Mapping[str, Any]]) -> str:
+    columns = ("tenant", "host_id", "state", "examples", "updates", "credits", "model")
+    return str(Table({key: "" if one[key] is None else one_line(str(one[key])) for key in columns} for one in facts))
+
+
+def describe(tenants: Tenants, member: Member, facts: Mapping[str, Any]) -> Iterator[str]:
+    """Describe one tenant in sentences."""
+    reason = f": {facts['reason'].rstrip('.')}" if facts["reason"] else ""
+    yield f'Tenant "{member.tenant}" is the Island {member.host_id}. State: {facts["state"]}{reason}.'
+    names = [name for name in ("examples", "updates", "credits") if facts[name] is not None]
+    yield " ".join(
+        [*(f"{name.capitalize()}: {facts[name]:,}." for name in names), f"Its journal is {facts['journal']}."]
+    )
+    if model := installed(tenants.folder.models):
+        yield f"It uses version {model['version']}{', tuned on its data' * (facts['model'] == 'tuned')}."
+    yield from budget.describe(tenants.settings, member.host_id, member.dataset)
+    if model and tenants.serves(member):
+        yield from Comparison(Site(tenants.folder, tenants.settings), member, model).describe()

@@ -1,0 +1,35 @@
+"""Sites for the tests that need no coordinator."""
+
+from __future__ import annotations
+
+import json
+from pathlib import Path
+from typing import Any
+
+from federated._site.folder import Folder, write_json
+from federated._site.settings import Settings
+from federated._site.site import Site, folder_of
+
+
+def settings_with(**values: Any) -> Settings:
+    return Settings(**{"url": "https://127.0.0.1:9", "workload": "risk", "training": {}, **values})
+
+
+def saved_site(name: str, **values: Any) -> Site:
+    site = Site(folder_of(name), settings_with(**values))
+    site.folder.create()
+    site.save()
+    return site
+
+
+def keep_only(folder: Folder, *keys: str) -> None:
+    """Remove all other settings, as an earlier release did not have them."""
+    write_json(folder.settings, {key: json.loads(folder.settings.read_text())[key] for key in keys})
+
+
+def snapshot(folder: Path) -> dict[Path, tuple[int, int]]:
+    """Return what changes when any file in a folder is created, written or removed."""
+    return {path: (path.stat().st_ino, path.stat().st_mtime_ns) for path in (folder, *folder.rglob("*"))}
+
+
+SETTINGS_OF_0_3_0 = ("url", "workload", "training", "file", "answers", "policy")
