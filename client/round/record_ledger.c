@@ -10,6 +10,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/file.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "common/file.h"
@@ -67,6 +68,25 @@ read_entries(FedLedger *ledger, const char *text, size_t size, FedError *err)
 		fed_error_errno(err, "could not write the privacy ledger \"%s\"", ledger->path);
 }
 
+/* Erasing a tenant replaces the file, perhaps while this process waits for the lock of the old one. */
+static bool
+open_locked(FedLedger *ledger)
+{
+	struct stat held;
+	struct stat named;
+
+	for (;;)
+	{
+		ledger->fd = open(ledger->path, O_RDWR | O_CREAT | O_APPEND | O_CLOEXEC, 0600);
+		if (ledger->fd < 0 || TEMP_FAILURE_RETRY(flock(ledger->fd, LOCK_EX)) != 0 || fstat(ledger->fd, &held) != 0 ||
+			stat(ledger->path, &named) != 0)
+			return false;
+		if (held.st_dev == named.st_dev && held.st_ino == named.st_ino)
+			return true;
+		close(ledger->fd);
+	}
+}
+
 bool
 fed_ledger_open(FedLedger *ledger, const char *path, FedError *err)
 {
@@ -74,8 +94,8 @@ fed_ledger_open(FedLedger *ledger, const char *path, FedError *err)
 	char	   *text;
 	bool		ok;
 
-	*ledger = (FedLedger) {path, open(path, O_RDWR | O_CREAT | O_APPEND | O_CLOEXEC, 0600), json_array()};
-	if (ledger->fd < 0 || TEMP_FAILURE_RETRY(flock(ledger->fd, LOCK_EX)) != 0 || (size = lseek(ledger->fd, 0, SEEK_END)) < 0)
+	*ledger = (FedLedger) {path, -1, json_array()};
+	if (!open_locked(ledger) || (size = lseek(ledger->fd, 0, SEEK_END)) < 0)
 		return fed_error_errno(err, "could not open the privacy ledger \"%s\"", path);
 	text = malloc((size_t) size + 1);
 	ok = ((text != NULL && ledger->entries != NULL) || fed_error_memory(err)) &&

@@ -137,7 +137,7 @@ MODES = [
         f"{JOIN} --yes",
         {
             **SITE_DATA,
-            **all_of(REFUSED, "--resume site", "--accept-changes"),
+            **all_of(REFUSED, "--resume site", "--accept-changes", "--address a"),
             "--dry-run": "You have not joined",
             "--background": "as a service",
         },
@@ -146,7 +146,11 @@ MODES = [
     Mode(
         "join",
         f"{JOIN} --dry-run",
-        {**SITE_DATA, **all_of(IGNORED, "--yes", "--background", "--accept-changes"), "--resume site": REFUSED},
+        {
+            **SITE_DATA,
+            **all_of(IGNORED, "--yes", "--background", "--accept-changes"),
+            **all_of(REFUSED, "--resume site", "--address a"),
+        },
         prepare=INVITE,
     ),
     Mode(
@@ -162,6 +166,7 @@ MODES = [
             **all_of("python/tests/test_hospitals.py", "--max-epsilon 5", "--dataset ward"),
             **{option: SITE_DATA[option] for option in (*DIVIDING, "--tenant 7")},
             "--background": "as a service",
+            "--address a": "python/tests/test_mishaps.py",
         },
         prepare=INVITE,
         joined=True,
@@ -169,12 +174,22 @@ MODES = [
     Mode(
         "status",
         "",
-        {"--json": r'^\[{"host_id": "site", .* "state": "joined"', **all_of(TENANTS, "--tenant 7", "--tenants")},
+        {
+            "--json": r'^\[{"host_id": "site", .* "state": "joined"',
+            "--check": "exit 1",
+            **all_of(TENANTS, "--tenant 7", "--tenants"),
+        },
         prepare=INVITE,
         joined=True,
     ),
     Mode("keys", "site", {"--words 'a b'": "python/tests/test_join.py"}, exit_code=1),
-    Mode("leave", "site", {"--tenant 7": TENANTS}, prepare=INVITE, joined=True),
+    Mode(
+        "leave",
+        "site",
+        {"--tenant 7": TENANTS, **all_of(REFUSED, "--erase", "--all-workloads")},
+        prepare=INVITE,
+        joined=True,
+    ),
     Mode("install-model", "models", {"--base project": "exit 1", "--settings settings.json": "fed ask risk --file"}),
     Mode(
         "ask",

@@ -334,14 +334,14 @@ def test_addresses_as_people_copy_them() -> None:
     assert normalize_address("fed.example.org/fl/get/") == "https://fed.example.org/fl"
 
 
-def test_one_workload_for_each_name(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_one_folder_for_each_workload(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("XDG_DATA_HOME", str(tmp_path))
     invitation = {"host_id": "clinic-a", "workload": "risk", "training": {}}
     saved_site("clinic-a", url="https://a", split_salt="mine")
     assert invited_site("https://a", invitation, "f").settings.split_salt == "mine"
-    for address, workload in (("https://a", "triage"), ("https://b", "risk")):
-        with pytest.raises(FederatedError, match='has already joined "risk" at https://a from this machine'):
-            invited_site(address, {**invitation, "workload": workload}, "f")
+    assert invited_site("https://a", {**invitation, "workload": "triage"}, "f").name == "clinic-a@triage"
+    with pytest.raises(FederatedError, match='has already joined "risk" at https://a from this machine'):
+        invited_site("https://b", invitation, "f")
 
 
 def test_recipes_and_bases_that_the_owner_allows(tmp_path: Path) -> None:

@@ -532,6 +532,7 @@ def test_a_failed_installation_is_reported_once(joined: Clinic, monkeypatch: pyt
     (joined.home.models / "newest.json").write_text(json.dumps(model))
     assert "out of date: this site may read the current version only after" in joined.fed("status")
     (joined.home.models / ".new").touch()
+    monkeypatch.setattr(follow, "would_lose_training", lambda *_: False)
     follower, now = follow.Follower(joined.site), [0.0]
     monkeypatch.setattr(follow, "time", type("Clock", (), {"monotonic": lambda: now[0]}))
     attempts, install = [], follower.install
@@ -570,7 +571,7 @@ def test_leaving_stops_the_service_first(joined: Clinic, tmp_path: Path, monkeyp
         joined.fed("leave", joined.name)
         assert f"disable --now federated-{joined.name}.service" in (tmp_path / "calls").read_text()
         (unit,) = units.iterdir()
-        assert f" leave {joined.name}\n" in unit.read_text() and "Restart=always" in unit.read_text()
+        assert f" leave {joined.name}@{joined.name}\n" in unit.read_text() and "Restart=always" in unit.read_text()
         joined.api.start()
         if is_back:
             joined.fed("leave", joined.name)

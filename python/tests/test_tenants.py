@@ -32,7 +32,7 @@ from federated import _commands as commands
 from federated._commands import serve
 from federated._serve.trial import TrialCoordinator
 from federated._simulation.cluster import Cluster
-from federated._site.consent import budget
+from federated._site.consent import ledger
 from federated._site.consent.changes import source_changes
 from federated._site.enrollment import invited_site
 from federated._site.model.compare import pending_comparisons
@@ -418,8 +418,8 @@ def test_each_tenant_has_its_own_privacy_budget() -> None:
 def test_another_column_gives_no_new_privacy_budget() -> None:
     before = divided({"--by": "id"}, file="a.sql", workload="w")
     assert apply_options(before, {"--by": "name"}, {}).tenants.column == "name"
-    budget.ledger().parent.mkdir(parents=True, exist_ok=True)
-    budget.ledger().write_text('{"workload": "w", "dataset": "tenant 7"}\n')
+    ledger.path().parent.mkdir(parents=True, exist_ok=True)
+    ledger.path().write_text('{"workload": "w", "dataset": "tenant 7"}\n')
     assert apply_options(before, {"--by": "id"}, {}) == before
     with pytest.raises(FederatedError, match='--by cannot change from "id" to "name"'):
         apply_options(before, {"--by": "name"}, {})

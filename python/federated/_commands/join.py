@@ -31,7 +31,12 @@ TENANT_OPTIONS = ("--resume", "--tenant", "--dry-run", "--yes", "--accept-change
 def make_parser() -> Parser:
     parser = Parser("join", "Takes part in federated learning with data that stay on this machine.", FORMS)
     add = parser.add_argument
-    add("address", nargs="?", help="the coordinator, such as fed.example.org, or HOST:PORT of fed serve")
+    add(
+        "coordinator",
+        metavar="ADDRESS",
+        nargs="?",
+        help="the coordinator, such as fed.example.org, or HOST:PORT of fed serve",
+    )
     add("file", nargs="?", type=Path, help="CSV, Excel, JSON, JSON Lines, an SQL query (.sql), or a folder of images")
     add("--dry-run", "--rehearse", action="store_true", help="show what would be trained and sent, and exit")
     add("--yes", action="store_true", help="consent without being asked, for scripts")
@@ -61,6 +66,9 @@ def make_parser() -> Parser:
     add("--policy", metavar="FILE", type=Path, help='your own rules as JSON, such as {"min_cohort": 5}')
     add("--recipe", metavar="MODULE:CLASS", help="consent to a recipe that is not built in")
     add("--resume", metavar="ISLAND", help="restart an Island that has joined, optionally with a new FILE or options")
+    add("--address", metavar="ADDRESS", help="with --resume: the coordinator's new address")
+    # Releases took this prefix for --answer.
+    add("--a", dest="answer", action="append", help=argparse.SUPPRESS)
     add = parser.add_argument_group("For many tenants").add_argument
     add("--by", metavar="COLUMN", help="make an Island of each value of this column, such as tenant_id")
     add(
@@ -89,9 +97,11 @@ def command(arguments: list[str]) -> int:
     args = parse(make_parser(), arguments)
     if args.file is not None and not args.file.exists():
         # This comes before a code is typed and a model is downloaded.
-        raise FederatedError(f'there is no file "{args.file}"')
+        is_address = args.resume is not None and ":" in str(args.file)
+        advice = ". To give the coordinator's new address, use --address" * is_address
+        raise FederatedError(f'there is no file "{args.file}"{advice}')
     if args.resume is None:
-        code, url = read_code(args.code_file), locate(args.address)
+        code, url = read_code(args.code_file), locate(args.coordinator)
         lifecycle.join(url, code, request_of(args, url))
     elif args.tenant is None:
         lifecycle.resume(site := open_site(args.resume), request_of(args, site.settings.url))
@@ -108,10 +118,15 @@ def parse(parser: Parser, arguments: list[str]) -> argparse.Namespace:
         parser.error("--accept-changes needs --resume; to join without being asked, use --yes")
     if args.resume is not None:
         if args.file is not None or args.code_file is not None:
-            parser.error("--resume cannot be used with ADDRESS or --code-file; to use a new invitation, omit --resume")
-        args.file = None if args.address is None else Path(args.address)
-    elif args.address is None or args.file is None:
+            parser.error(
+                "--resume cannot be used with ADDRESS or --code-file; to use a new invitation, omit --resume."
+                " If the coordinator has moved, use --address"
+            )
+        args.file = None if args.coordinator is None else Path(args.coordinator)
+    elif args.coordinator is None or args.file is None:
         parser.error("ADDRESS and FILE are required")
+    elif args.address is not None:
+        parser.error("--address needs --resume")
     if args.tenant is not None:
         if args.resume is None:
             parser.error("--tenant needs --resume")
@@ -123,7 +138,9 @@ def parse(parser: Parser, arguments: list[str]) -> argparse.Namespace:
 
 def options_of(args: argparse.Namespace) -> dict[str, Any]:
     return {
-        f"--{name.replace('_', '-')}": value for name, value in vars(args).items() if name not in ("address", "file")
+        f"--{name.replace('_', '-')}": value
+        for name, value in vars(args).items()
+        if name not in ("coordinator", "file")
     }
 
 
@@ -149,7 +166,10 @@ def request_of(args: argparse.Namespace, url: str) -> lifecycle.Request:
         ca=ca,
         settle=partial(settle, confirms=args.yes or args.accept_changes or args.dry_run),
         confirm=partial(ask_yes_or_no, "Take part?") if sys.stdin.isatty() else None,
-        **{name: getattr(args, name) for name in ("recipe", "dry_run", "yes", "accept_changes", "background")},
+        **{
+            name: getattr(args, name)
+            for name in ("recipe", "address", "dry_run", "yes", "accept_changes", "background")
+        },
     )
 
 

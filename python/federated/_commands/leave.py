@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+
 from .._site import lifecycle
-from .._site.site import open_site
-from .._site.tenants.lifecycle import opt_out
+from .._site.site import open_site, open_sites
+from .._site.tenants.lifecycle import Departure, opt_out
 from .._text import say
 from .connection import about_island
+from .options import given_options
 
 
 def command(arguments: list[str]) -> int:
@@ -15,16 +18,48 @@ def command(arguments: list[str]) -> int:
         "Withdraws an Island's consent to train and removes it from its sessions."
         " Updates that it has already sent remain part of the models.",
     )
-    parser.add_argument("--tenant", metavar="ID", help="opt out only this tenant; the others continue")
+    add = parser.add_argument
+    add("--tenant", metavar="ID", help="opt out only this tenant, also in advance; the others continue")
+    add("--all-workloads", action="store_true", help="with --tenant: also under other Island names, now and later")
+    add("--erase", action="store_true", help="with --tenant: also delete its ID, key and journal at this site")
     args = parser.parse_args(arguments)
-    site = open_site(args.island)
-    if args.tenant is None:
-        problem, advice = lifecycle.leave(site), "Run fed status or fed leave to try again"
+    if args.tenant is not None:
+        if not args.tenant:
+            parser.error("--tenant needs a tenant's ID, but is empty")
+        departure = opt_out(open_site(args.island), args.tenant, args.all_workloads, args.erase)
+        say(*describe(departure, args.tenant, args.erase))
+        return 0
+    for name in given_options(args, "--all-workloads", "--erase"):
+        parser.error(f"{name} needs --tenant")
+    for site in open_sites(args.island):
+        problem = lifecycle.leave(site)
         say(f'{site.name} has left "{site.settings.workload}". Its models and journal stay in {site.folder.path}.')
-    else:
-        (member, problem), advice = opt_out(site, args.tenant), "The site tries again, and declines its tasks"
-        journal = f"Its journal stays in {member.folder.path}"
-        say(f'Tenant "{args.tenant}" has opted out, and its tuned model is deleted. {journal}.')
-    if problem:
-        say(f"The coordinator could not be notified: {problem}. {advice}.")
+        if problem:
+            say(f"The coordinator could not be notified: {problem}. Run fed status or fed leave to try again.")
     return 0
+
+
+def describe(departure: Departure, tenant: str, is_erased: bool) -> Iterator[str]:
+    if not departure.members:
+        yield f'Tenant "{tenant}" has opted out. The site does not know it; check the ID with fed status --tenants.'
+    elif is_erased:
+        yield f'Tenant "{tenant}" is erased at this site: its ID, key, journal and tuned model are deleted.'
+    else:
+        journals = ", ".join(str(member.folder.path) for member in departure.members)
+        yield f'Tenant "{tenant}" has opted out, and its tuned model is deleted. Its journal stays in {journals}.'
+    yield f"The opt-out covers {', '.join(site.name for site in departure.sites)}, also in later workloads."
+    if names := ", ".join(departure.uncovered):
+        yield f"The tenant is still known to {names}. To cover all Island names, add --all-workloads."
+    if is_erased:
+        yield from remains(departure)
+    for problem in departure.problems:
+        yield f"The coordinator could not be notified: {problem}. The site tries again, and declines its tasks."
+
+
+def remains(departure: Departure) -> Iterator[str]:
+    spent = ", and the privacy budget that it has spent" * departure.is_in_ledger
+    yield f"This site keeps, under a keyed hash of the ID, the opt-out{spent}."
+    if names := ", ".join(member.host_id for member in departure.members):
+        yield f"The coordinator keeps the pseudonym {names}, with its public key, counts, metrics and credits."
+        yield "Models that were trained with its updates keep what they learned, also the joint models at this site."
+    yield "Its rows in your data, models that you exported, backups and logs of fed's output are not touched."

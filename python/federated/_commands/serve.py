@@ -93,7 +93,7 @@ def reach(trial: TrialCoordinator) -> list[str]:
     if file.exists() and (before := file.read_text().strip()) != trial.address:
         warn(
             f"the address has changed from {before}."
-            " If sites that joined earlier cannot connect, restart with the previous --listen, --port and --host"
+            f" Each site that joined earlier must run fed join --resume ISLAND --address {trial.address}"
         )
     file.write_text(f"{trial.address}\n")
     is_local = ipaddress.ip_address(trial.listen).is_loopback

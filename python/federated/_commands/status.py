@@ -5,21 +5,28 @@ from __future__ import annotations
 import json
 
 from .._site.report import SiteReport
-from .._site.site import all_sites, open_site
+from .._site.site import Site, all_sites, open_sites
 from .._site.tenants import report
 from .._site.tenants.members import find_tenant, groups_among
 from .._text import say
-from .options import Parser, warn_ignored
+from .options import Parser, given_options, warn_ignored
+
+NO_SITES = "No Island has joined from this machine. Start with fed join ADDRESS FILE."
 
 
 def command(arguments: list[str]) -> int:
     parser = Parser("status", "Shows the Islands that have joined from this machine.", ["[ISLAND]... [OPTION]..."])
     parser.add_argument("islands", metavar="ISLAND", nargs="*", help="name of an Island (default: all of them)")
     parser.add_argument("--json", action="store_true", help="print JSON, one document per line")
+    parser.add_argument("--check", action="store_true", help="print only what needs attention, and then exit with 1")
     parser.add_argument("--tenants", action="store_true", help="list the tenants of a site that has joined with --by")
     parser.add_argument("--tenant", metavar="ID", help="show only this tenant")
     args = parser.parse_args(arguments)
-    sites = [*map(open_site, args.islands)] or all_sites()
+    sites = [site for name in args.islands for site in open_sites(name)] or all_sites()
+    if args.check:
+        for name in given_options(args, "--tenants", "--tenant"):
+            parser.error(f"{name} cannot be used with --check")
+        return check(sites, args.json)
     if args.tenant is not None:
         warn_ignored(args, "with --tenant", "--tenants")
         tenants, member = find_tenant([site.members for site in sites], args.tenant)
@@ -32,7 +39,17 @@ def command(arguments: list[str]) -> int:
     elif args.json:
         print(json.dumps([SiteReport(site).document() for site in sites]))
     elif not sites:
-        print("No Island has joined from this machine. Start with fed join ADDRESS FILE.")
+        print(NO_SITES)
     else:
         say(*(line for site in sites for line in SiteReport(site).lines()))
     return 0
+
+
+def check(sites: list[Site], as_json: bool) -> int:
+    alerts = {site.name: SiteReport(site, may_notify=False).alerts for site in sites}
+    if as_json:
+        print(json.dumps([{"name": name, "alerts": lines} for name, lines in alerts.items()]))
+    else:
+        lines = [f"{name}: {line}" for name, found in alerts.items() for line in found or ["OK"]]
+        say(*lines or [NO_SITES])
+    return int(not sites or any(alerts.values()))

@@ -11,6 +11,7 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 import psycopg
+from psycopg.sql import SQL, Identifier, Literal
 
 from ..errors import FederatedError
 from . import database
@@ -28,6 +29,8 @@ class Division:
     sheets: dict[str, Sheet | FederatedError] = field(default_factory=dict)
     # Notes for the whole site, such as the number of rows that belong to no tenant.
     notes: list[str] = field(default_factory=list)
+    # The tenant column as the data spell it, if they were read at once.
+    column: str = ""
 
 
 @dataclass
@@ -52,6 +55,33 @@ class Source:
             for name in self.visible(connection, sql) if names is None else names:
                 division.sheets[name] = Sheet([], []) if is_excluded(name) else self.query(connection, sql, name)
         return division
+
+    def stamp(self) -> list[tuple[int, int, int]]:
+        """Return a value that changes when the data file, the query's text or the tenant list is written."""
+        stats = (Path(path).stat() for path in (self.file, self.listed_in) if path)
+        return [(stat.st_ino, stat.st_size, stat.st_mtime_ns) for stat in stats]
+
+    def still_has(self, name: str, column: str) -> bool:
+        """Ask the database whether a tenant is still listed and has rows, without reading the other tenants.
+
+        Files are covered by `stamp()`. False may also mean that this shortcut does not work for the query.
+        """
+        if (
+            self.listed_in
+            and Path(self.listed_in).suffix.lower() == ".sql"
+            and name not in self.listed(Path(self.listed_in))
+        ):
+            return False
+        if self.file.suffix.lower() != ".sql":
+            return True
+        sql = sql_of(self.file, self.answers)
+        with database.connected() as connection:
+            if self.role or self.setting:
+                return isinstance(sheet := self.query(connection, sql, name), Sheet) and bool(sheet.rows)
+            lookup = SQL("SELECT {0} FROM (\n{1}\n) q WHERE {0} = {2} LIMIT 1").format(
+                Identifier(column), SQL(sql.rstrip().rstrip(";")), Literal(name)
+            )
+            return any(text_of_cell(row[column]) == name for row in connection.execute(lookup))
 
     def read(self, file: Path) -> Sheet:
         # One tenant's invalid bytes could change the guessed encoding for all tenants.
@@ -125,7 +155,9 @@ class Source:
         unused = len(sheet.rows) + len(sheet.rejected) - sum(len(one.rows) + len(one.rejected) for one in out.values())
         owner = "no tenant" if names is None else "no tenant of --tenant-list"
         return Division(
-            dict(out), sheet.notes + [f"Rows that are left out because they have {owner}: {unused:,}."] * (unused > 0)
+            dict(out),
+            sheet.notes + [f"Rows that are left out because they have {owner}: {unused:,}."] * (unused > 0),
+            column,
         )
 
 

@@ -2,8 +2,14 @@
 
 from __future__ import annotations
 
+import base64
+import contextlib
+import hashlib
+import hmac
 import json
 import os
+import re
+import secrets
 import ssl
 from collections.abc import Mapping
 from dataclasses import dataclass
@@ -14,15 +20,19 @@ from .. import _program
 from .._connections import trial
 from .._connections.coordinator import Coordinator
 from .._connections.web import Web
-from ..errors import FederatedError
+from ..errors import NO_CONNECTION, FederatedError
 from .folder import Folder, read_json, write_file, write_json
-from .invitation import connect_as_invited, tls_context
+from .invitation import connect_as_invited, connect_unverified, tls_context
 
 if TYPE_CHECKING:
     from .._island.island import Island
 
 # Where distributions keep their CAs, for a Python that was built for another one.
 SYSTEM_CAS = ("/etc/ssl/certs/ca-certificates.crt", "/etc/pki/tls/certs/ca-bundle.crt", "/etc/ssl/ca-bundle.pem")
+NOT_THE_SAME = (
+    "cannot prove that it is the coordinator that this Island has joined, so nothing was changed."
+    " Check the address, or ask for a new invitation"
+)
 
 
 @dataclass(frozen=True)
@@ -56,6 +66,27 @@ class Connection:
         cas = self.trusted_cas(ca)
         bundle = self.folder.path / "ca-bundle.pem" if cas else None
         return Web(self.url, self.folder.token.read_text().strip(), bundle, context=tls_context(cas))
+
+    def verify_move(self, url: str) -> str | None:
+        """Check that the site's coordinator is now at `url`, and return its private CA. No credential is revealed."""
+        if trial.is_trial(url) != trial.is_trial(self.url):
+            raise FederatedError(f"the credential for {self.url} cannot be used at {url}; ask for a new invitation")
+        if not trial.is_trial(url):
+            return verify_issuer(url, self.folder.token.read_text().strip())
+        try:
+            # With SCRAM and channel binding, the server proves that it knows the password's verifier.
+            Connection(self.folder, url).open()
+        except trial.LoginRefused:
+            raise FederatedError(f"{url.removeprefix(trial.SCHEME)} {NOT_THE_SAME}") from None
+        return None
+
+    def reaches(self, url: str) -> bool:
+        """Return whether `url` is this connection's coordinator, perhaps under another address."""
+        with contextlib.suppress(FederatedError, OSError):
+            if url != self.url:
+                self.verify_move(url)
+            return True
+        return False
 
     def download(self, coordinator: Coordinator, version: Mapping[str, Any], file: Path) -> None:
         self.save_ca_bundle()
@@ -95,3 +126,37 @@ class Connection:
         arguments += ["--capabilities", json.dumps(capabilities)]
         _program.run("island", "enroll", *arguments, given=invitation["invite"])
         self.folder.login.unlink(missing_ok=True)
+
+
+def verify_issuer(url: str, token: str) -> str | None:
+    """Have a server prove that it issued a token, without sending the token, and return the server's private CA.
+
+    The proof covers the coordinator's own address, so a server that relays the challenge cannot pass for it.
+    """
+    nonce = secrets.token_hex(32)
+    try:
+        claims = json.loads(base64.urlsafe_b64decode(token.split(".")[1] + "=="))
+        proof = connect_unverified(url).request("rpc/coordinator_proof", {"jti": claims["jti"], "nonce": nonce})
+    except FederatedError as error:
+        if error.exit_code == NO_CONNECTION:
+            raise
+        raise FederatedError(
+            f"{url} {NOT_THE_SAME}. Coordinators before 0.5.0 cannot give this proof ({error})"
+        ) from None
+    except (ValueError, LookupError):
+        raise FederatedError("this Island's token is damaged; ask for a new invitation") from None
+    own_url, ca, mac = (str(proof.get(key) or "") if isinstance(proof, dict) else "" for key in ("url", "ca", "mac"))
+    message = f"coordinator\n{nonce}\n{own_url}\n{ca}".encode(errors="replace")
+    expected = hmac.new(hashlib.sha256(token.encode()).digest(), message, "sha256").hexdigest()
+    if not hmac.compare_digest(expected.encode(), mac.encode(errors="replace")):
+        raise FederatedError(f"{url} {NOT_THE_SAME}")
+    if canonical(own_url) != canonical(url):
+        stated = f"gives its address as {own_url}. Use that address, or ask" if own_url else "states no address. Ask"
+        raise FederatedError(
+            f"the coordinator behind {url} {stated} its administrator to set federated.public_url to the new one"
+        )
+    return ca or None
+
+
+def canonical(url: str) -> str:
+    return re.sub(r"^(https://[^/]+):443(?=/|$)", r"\1", url.lower().rstrip("/"))

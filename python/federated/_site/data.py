@@ -5,7 +5,7 @@ from __future__ import annotations
 import contextlib
 import json
 import math
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from functools import cached_property, partial
 from pathlib import Path
@@ -42,6 +42,8 @@ class MemberData:
     reading: dataset.Reading
     # The member trains only if its data have not changed beyond the site's consent.
     changes: list[str] = field(init=False)
+    # The sessions for which the journal has this reading.
+    journaled: set[str | None] = field(default_factory=set)
 
     def __post_init__(self) -> None:
         self.changes = data_changes(self.member.baseline, self.reading) if self.member.baseline else []
@@ -96,21 +98,24 @@ class SiteData:
         """The changes that stop the whole site. One member's change stops only that member."""
         return self.largest.changes if all(data.changes for data in self.members.values()) else []
 
-    def read(self, settle: Callable[[Question, dict[str, str]], None] | None = None) -> None:
-        """Read the file or run the query. `settle` adds the answer to a question that the data leave open."""
+    def read(self, settle: Callable[[Question, dict[str, str]], None] | None = None, in_session: bool = False) -> None:
+        """Read the file or run the query. `settle` adds the answer to a question that the data leave open.
+
+        With `in_session`, members come and go, but those that stay keep their examples.
+        """
         file, resume = Path(self.site.settings.file), f"fed join --resume {self.site.name}"
         if not file.exists():
             raise FederatedError(f'there is no file "{file}": restore it, or give its new path: {resume} FILE')
         while True:
             try:
-                return self.load(file)
+                return self.load(file, in_session)
             except Question as question:
                 if settle is None:
                     raise FederatedError(f"{question}, using {resume} --answer") from None
                 settle(question, answers := dict(self.site.settings.answers))
                 self.site.settings = replace(self.site.settings, answers=answers)
 
-    def load(self, file: Path) -> None:
+    def load(self, file: Path, in_session: bool) -> None:
         (member,) = self.site.members.known()
         reading = dataset.Reading(file, *dataset.load(self.recipe, file, self.site.settings.answers))
         self.members = {member.host_id: MemberData(member, self.recipe, reading)}
@@ -140,23 +145,25 @@ class SiteData:
         for data in self.members.values():
             data.changes = []
 
-    def record(self, **facts: str) -> None:
-        """Record the last reading in the members' journals and statuses, and tell the owner if it is new."""
+    def journal(self, session_id: str | None, members: Iterable[MemberData]) -> None:
+        """Journal the members' data once for a start or a session. Readings in between get no line."""
+        for data in (one for one in members if session_id not in one.journaled):
+            facts = {"file": self.site.settings.file, "sha256": data.reading.digest, **data.reading.counts}
+            notes = {"session_id": session_id, "declined": bool(data.changes)}
+            data.member.journal.record("data", **facts, **{name: value for name, value in notes.items() if value})
+            data.journaled.add(session_id)
+
+    def record(self, in_session: bool = False) -> None:
+        """Record the last reading in the members' statuses, and tell the owner if it is new."""
         for data in self.members.values():
-            counts, reason = data.reading.counts, next(iter(data.changes), None)
-            if self.is_journaled(data, bool(facts)):
-                line = {"file": self.site.settings.file, "sha256": data.reading.digest, **counts, **facts}
-                data.member.journal.record("data", **line, **({"declined": True} if reason else {}))
+            reason, examples = next(iter(data.changes), None), usable(data.reading.counts)
             state = State.NEEDS_CONSENT if reason else State.JOINED
             with contextlib.suppress(OSError):
-                update_status(data.member.folder, state=state, reason=reason, skipped=None, examples=usable(counts))
+                update_status(data.member.folder, state=state, reason=reason, skipped=None, examples=examples)
         identity, text = self.announcement()
         if identity != self.last_announced:
             say(f"{self.site.name} has read {Path(self.site.settings.file).name}: {text}.")
         self.last_announced = identity
-
-    def is_journaled(self, data: MemberData, is_for_session: bool) -> bool:
-        return True
 
     def announcement(self) -> tuple[object, str]:
         """Return what identifies the last reading for the owner, and a description of it."""
@@ -166,6 +173,10 @@ class SiteData:
     def is_due(self) -> bool:
         """Return whether the data are to be read although no session begins."""
         return False
+
+    def is_present(self, host_id: str) -> bool:
+        """Return whether a member is known to be in the data still. Otherwise they are read before its turn."""
+        return True
 
     def declare(self, coordinator: Coordinator, workload: Mapping[str, Any]) -> None:
         """Tell the coordinator what the last reading has changed."""
@@ -200,6 +211,7 @@ class SiteData:
         data = self.members.get(task["FED_HOST_ID"])
         if data is None or data.changes:
             return False
+        self.journal(task["FED_SESSION"], [data])
         train, evaluate = self.functions(data)
         worker.host_id, worker.train, worker.evaluate = data.member.host_id, train, with_count(evaluate)
         worker.data, worker.samples = data.reading.examples, len(data.reading.examples)

@@ -11,10 +11,11 @@ from .._connections import trial
 from .._text import one_line
 from ..errors import FederatedError
 from .consent import policy
-from .folder import read_json, root, write_json
+from .folder import full_name, read_json, root, write_json
 from .invitation import code_digest, fetch_invitation
 from .settings import Bounds, Settings, Tenancy
-from .site import Site, all_sites, folder_of
+from .site import Site, all_sites, folder_of, sites_of
+from .status import State
 
 
 def find_invitation(url: str, code: str, ca: str | None) -> dict[str, Any]:
@@ -33,23 +34,22 @@ def find_invitation(url: str, code: str, ca: str | None) -> dict[str, Any]:
 
 
 def invited_site(url: str, invitation: Mapping[str, Any], file: str) -> Site:
-    """Return the unsaved site that an invitation leads to."""
-    folder, workload, training = folder_of(invitation["host_id"]), invitation["workload"], invitation["training"]
+    """Return the unsaved site that an invitation leads to. Each workload of an Island has a folder of its own."""
+    host_id, workload, training = invitation["host_id"], invitation["workload"], invitation["training"]
     cap, limit = invitation.get("max_islands"), policy.default_epoch_limit(training)
     tenancy = Tenancy(secrets.token_hex(32), cap) if cap else None
-    if not folder.settings.exists():
+    folder, joined = folder_of(host_id), sites_of(host_id)
+    if (site := next((one for one in joined if one.settings.workload == workload), None)) is None:
+        new = Settings(url=url, workload=workload, training=training, bounds=Bounds(limit), tenants=tenancy)
         # Tenants get the joint model too, from fed ask without --tenant.
-        own: Any = {"split_salt": f"{workload}/{invitation['host_id']}", "use": "tuned" if cap else "joint"}
-        return Site(
-            folder,
-            Settings(url=url, workload=workload, training=training, bounds=Bounds(limit), tenants=tenancy, **own),
-        )
-    saved = Site(folder).settings
-    if saved.workload != workload or not (saved.url == url or trial.is_trial(saved.url)):
+        new = replace(new, split_salt=f"{workload}/{host_id}", use="tuned" if cap else "joint")
+        return Site(folder_of(full_name(host_id, workload)) if joined else folder, new)
+    saved = site.settings
+    if saved.url != url and not trial.is_trial(saved.url):
         raise FederatedError(
-            f'{folder.name} has already joined "{one_line(saved.workload)}" at {saved.url} from this machine. To join'
-            f' "{one_line(workload)}" at {url}, ask for an invitation with another Island name, or remove'
-            f" {folder.path} if you no longer need it"
+            f'{site.name} has already joined "{one_line(workload)}" at {saved.url} from this machine. If that'
+            f" coordinator has moved, run fed join --resume {site.name} --address {url}. If this is another one, ask"
+            f" for an invitation with another Island name, or remove {site.folder.path} if you no longer need it"
         )
     # The site keeps its choices, its tenants' pseudonyms and its split: with another one, its held-out rows would
     # include some that the model was trained on.
@@ -59,16 +59,32 @@ def invited_site(url: str, invitation: Mapping[str, Any], file: str) -> Site:
         bounds=replace(saved.bounds, max_local_epochs=saved.bounds.max_local_epochs or limit),
         tenants=replace(saved.tenants, max_islands=cap) if saved.tenants and cap else tenancy,
     )
-    return Site(folder, replace(kept, url=url, training=training, workload_id=None))
+    return Site(site.folder, replace(kept, url=url, training=training, workload_id=None))
 
 
 def redeem(site: Site, invitation: Mapping[str, Any], code: str, ca: str | None) -> None:
     """Exchange the code for a credential, and send the summary. The invitation is kept until the site is saved."""
-    site.folder.create()
+    siblings = [one for one in site.siblings() if one.connection.reaches(site.settings.url)]
     if trial.is_trial(site.settings.url):
-        invitation = {"password": secrets.token_hex(32), **invitation}
+        invitation = {"password": password_for(site, siblings), **invitation}
+    site.folder.create()
     write_json(site.folder.invitation, {**invitation, "place": code_digest("place", code).hex()})
-    site.connection.redeem(invitation, code, ca, {"data": {site.settings.workload: site.settings.shared_summary}})
+    # Enrollment replaces the summaries of all of the Island's workloads.
+    joined = [*(one.settings for one in siblings if one.status.state is not State.LEFT), site.settings]
+    site.connection.redeem(invitation, code, ca, {"data": {one.workload: one.shared_summary for one in joined}})
+    for sibling in siblings if site.folder.login.exists() else ():
+        write_json(sibling.folder.login, read_json(site.folder.login))
     # fed would refuse a new workload that has the name of one that it accepted earlier.
     for file in site.folder.path.glob("**/state/accepted.json"):
         file.unlink()
+
+
+def password_for(site: Site, siblings: list[Site]) -> str:
+    """Choose the password for fed serve, where an Island has one login. A further workload keeps it."""
+    if siblings and not site.folder.settings.exists():
+        return str(read_json(siblings[0].folder.login)["password"])
+    if running := [one.name for one in siblings if one.folder.is_running()]:
+        raise FederatedError(
+            f"a new invitation replaces the login that {running[0]} is using. Stop it first; the code is still valid"
+        )
+    return secrets.token_hex(32)

@@ -4,8 +4,11 @@ from __future__ import annotations
 
 import contextlib
 import fcntl
+import hashlib
 import json
 import os
+import re
+import tempfile
 import time
 from pathlib import Path
 from typing import IO, Any
@@ -18,7 +21,7 @@ def root() -> Path:
     return Path(os.environ.get("XDG_DATA_HOME") or Path.home() / ".local/share") / "federated"
 
 
-def write_file(path: Path, text: str, mode: int = 0o600) -> None:
+def write_file(path: Path, text: str, mode: int = 0o600, is_durable: bool = False) -> None:
     """Replace a file atomically. An unchanged file is left alone, so that a full disk does no harm."""
     if path.exists() and path.read_bytes() == text.encode():
         return
@@ -26,9 +29,21 @@ def write_file(path: Path, text: str, mode: int = 0o600) -> None:
     try:
         new.touch(mode)
         new.write_text(text)
+        if is_durable:
+            sync(new)
         new.replace(path)
     finally:
         new.unlink(missing_ok=True)
+    if is_durable:
+        sync(path.parent)
+
+
+def sync(path: Path) -> None:
+    descriptor = os.open(path, os.O_RDONLY)
+    try:
+        os.fsync(descriptor)
+    finally:
+        os.close(descriptor)
 
 
 def write_json(path: Path, value: object, mode: int = 0o600) -> None:
@@ -47,7 +62,8 @@ class Folder:
     """A folder that only its owner can read."""
 
     def __init__(self, path: Path) -> None:
-        self.path, self.name = path, path.name
+        # A site's name is ISLAND, or ISLAND@WORKLOAD for an Island's further workloads.
+        self.path, self.name, self.host_id = path, path.name, path.name.partition("@")[0]
         self.settings, self.status, self.journal = path / "settings.json", path / "status.json", path / "journal"
         # The credential is a token, or the role and password for fed serve.
         self.token, self.login, self.ca = path / "token", path / "login.json", path / "ca.pem"
@@ -62,6 +78,23 @@ class Folder:
         self.path.mkdir(parents=True, exist_ok=True)
         self.path.chmod(0o700)
 
+    def check_usable(self) -> None:
+        """Refuse a place where files cannot be written or locked. This leaves nothing behind."""
+        place, action = next(path for path in (self.path, *self.path.parents) if os.path.exists(path)), "written"
+        try:
+            with tempfile.NamedTemporaryFile(dir=place, buffering=0) as file:
+                file.write(bytes(4096))
+                os.fsync(file.fileno())
+                action = "locked"
+                fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
+                if not is_locked(Path(file.name)):
+                    raise OSError(0, "the file system ignores locks")
+        except OSError as error:
+            raise FederatedError(
+                f'files in "{place}" cannot be {action}: {error.strerror}. Set XDG_DATA_HOME to a writable folder on a'
+                " local disk, for this and all later fed commands. The code is still valid"
+            ) from None
+
     def lock(self) -> IO[str]:
         """Mark the site as running for as long as the returned file is open."""
         file = (self.path / "running").open("w")
@@ -75,9 +108,24 @@ class Folder:
 
     def is_running(self) -> bool:
         """Test the lock. A process id would not do, because it may belong to another process after a reboot."""
-        try:
-            with (self.path / "running").open() as file:
-                fcntl.flock(file, fcntl.LOCK_SH | fcntl.LOCK_NB)
-        except (FileNotFoundError, BlockingIOError) as error:
-            return isinstance(error, BlockingIOError)
-        return False
+        return is_locked(self.path / "running")
+
+
+def is_locked(path: Path) -> bool:
+    try:
+        with path.open() as file:
+            fcntl.flock(file, fcntl.LOCK_SH | fcntl.LOCK_NB)
+    except (FileNotFoundError, BlockingIOError) as error:
+        return isinstance(error, BlockingIOError)
+    return False
+
+
+def joined_folders() -> list[Folder]:
+    return [Folder(path) for path in sorted(file.parent for file in root().glob("*/settings.json"))]
+
+
+def full_name(host_id: str, workload: str) -> str:
+    """Return ISLAND@WORKLOAD in characters that suit a folder, a shell and systemd."""
+    label = re.sub(r"[^A-Za-z0-9._-]+", "-", workload)[:60]
+    digest = "" if label == workload else f"-{hashlib.sha256(workload.encode()).hexdigest()[:6]}"
+    return f"{host_id}@{label}{digest}"

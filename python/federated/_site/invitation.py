@@ -50,13 +50,17 @@ def connect_as_invited(url: str, code: str) -> trial.TrialDatabase:
         ) from None
 
 
+def connect_unverified(url: str) -> Web:
+    """Connect without a token and without verifying the certificate, for responses that authenticate themselves."""
+    return Web(url, "", insecure=url.startswith("https://"))
+
+
 def fetch_ca(url: str, code: str) -> str | None:
     """Return the private CA that comes with an invitation. The response counts only if the code authenticates it."""
     if trial.is_trial(url):
         return None
-    response = Web(url, "", insecure=url.startswith("https://")).request(
-        "rpc/invitation_authority", {"place": code_digest("place", code).hex()}
-    )
+    place = code_digest("place", code).hex()
+    response = connect_unverified(url).request("rpc/invitation_authority", {"place": place})
     if not isinstance(response, dict) or not {"ca", "mac"} <= response.keys():
         return None
     expected = hmac.new(code_digest("authority", code), str(response["ca"]).encode(), "sha256").hexdigest()

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import hashlib
+import shutil
 from collections.abc import Iterable, Mapping
 from typing import Any
 
@@ -17,15 +18,24 @@ from .site import Site
 CONSONANTS, VOWELS = "bdfghjklmnprstvz", "aiou"
 
 
+def create_key(site: Site) -> None:
+    """Generate the Island's key, or copy it from another of its workloads: the coordinator has one for each Island."""
+    folder, new = site.folder, site.folder.path / "identity.new"
+    new.unlink(missing_ok=True)
+    if other := next((one.folder for one in site.siblings() if one.folder.identity.exists()), None):
+        shutil.copy(other.identity, new)
+        shutil.copy(other.public_key, folder.public_key)
+    else:
+        folder.public_key.write_text(_program.run("island", "keygen", str(new)))
+    new.rename(folder.identity)
+
+
 def enroll_key(site: Site) -> None:
-    """Generate the key if need be, and enroll it. This runs at each start, which completes an interrupted join."""
+    """Create the key if need be, and enroll it. This runs at each start, which completes an interrupted join."""
     folder = site.folder
     # A group never trains. fed generates and enrolls the keys of its members.
     if not folder.identity.exists() and site.settings.tenants is None:
-        new = folder.path / "identity.new"
-        new.unlink(missing_ok=True)
-        folder.public_key.write_text(_program.run("island", "keygen", str(new)))
-        new.rename(folder.identity)
+        create_key(site)
     if not folder.trust.exists():
         write_json(folder.trust, {})
     if not folder.public_key.exists():
@@ -49,8 +59,16 @@ def keys_to_compare(site: Site) -> list[str]:
         workload = site.fetch_workload(coordinator)
         keys = enrolled_keys(site, coordinator, workload) if workload else []
     if not keys:
-        raise FederatedError(f"the coordinator does not have the key of {site.name}: start the Island first")
+        advice = missing_key_advice(site) if site.members.public_keys() else "start the Island first"
+        raise FederatedError(f"the coordinator does not have the key of {site.name}: {advice}")
     return keys
+
+
+def missing_key_advice(site: Site) -> str:
+    return (
+        f"restart the Island with fed join --resume {site.name}. If the coordinator has another key for it, join"
+        " with a new invitation, which replaces that key; all sites must then run fed keys again"
+    )
 
 
 def unverified(site: Site, keys: Iterable[str]) -> list[str]:

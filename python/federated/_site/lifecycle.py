@@ -8,16 +8,17 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Any, NoReturn
 
+from .._connections import trial
 from .._data import Question
 from .._data.sheet import GROUP, MAP
-from .._text import one_line, say
-from ..errors import FederatedError
+from .._text import one_line, say, warn
+from ..errors import NO_CONNECTION, FederatedError
 from . import enrollment, runner, service
 from .consent import budget, policy, screen
 from .consent.changes import is_replaced, source_changes, usable, workload_change
 from .data import SiteData
 from .folder import write_file
-from .invitation import fetch_ca
+from .invitation import fetch_ca, normalize_address
 from .options import apply_options
 from .settings import Settings
 from .site import Site
@@ -36,6 +37,8 @@ class Request:
     options: Mapping[str, Any]
     answers: Mapping[str, str]
     recipe: str | None
+    # The coordinator's new address.
+    address: str | None
     ca: str | None
     dry_run: bool
     yes: bool
@@ -54,11 +57,15 @@ def join(url: str, code: str, request: Request) -> None:
     site.settings = apply_options(site.settings, request.options, request.answers)
     policy.refuse_forbidden(site.settings.training, site.settings.policy)
     policy.refuse_unnamed(site.settings.training["recipe"], request.recipe)
+    if not request.dry_run:
+        site.folder.check_usable()
     if not request.dry_run and not request.background:
         ensure_not_running(site, request)
     if site.folder.settings.exists() and (before := Site(site.folder).settings.url) != url:
         say(f"If you agree, {site.name} will move from the trial coordinator at {before} to {url}.")
     say(screen.offer(invitation))
+    if site.name != site.host_id:
+        say(f"{site.host_id} has joined another workload from here too, so commands name this one {site.name}.")
     data = data_of(site)
     try:
         read(data, request)
@@ -73,6 +80,9 @@ def join(url: str, code: str, request: Request) -> None:
     # The code is used up, so the site is saved at once. --resume does whatever is left.
     save_consent(site)
     site.folder.invitation.unlink()
+    for sibling in site.siblings():
+        # A service that repeats an earlier fed leave ISLAND would also leave this workload.
+        finish_leaving(sibling)
     data.accept()
     # Tenants trust each other. fed status says if there are keys of other sites to verify.
     if site.settings.tenants is None:
@@ -94,12 +104,13 @@ def resume(site: Site, request: Request) -> None:
 
 def review_and_start(site: Site, request: Request) -> None:
     """Start a site again, after its consent to whatever has changed."""
-    saved, data = site.settings, data_of(site)
-    if not request.dry_run and not site.folder.is_running():
-        site.save_migrated()
-    site.settings = apply_options(saved, request.options, request.answers)
     if not request.dry_run and not request.background:
         ensure_not_running(site, request)
+        site.save_migrated()
+    if request.address is not None:
+        request = follow_move(site, request.address, request)
+    saved, data = site.settings, data_of(site)
+    site.settings = apply_options(saved, request.options, request.answers)
     workload = adopt_workload(site, request)
     if (changes := review(data, saved, workload, request)) is None:
         return say(NOT_CHANGED)
@@ -117,12 +128,35 @@ def review_and_start(site: Site, request: Request) -> None:
     start(data, request)
 
 
+def follow_move(site: Site, address: str, request: Request) -> Request:
+    """Switch to the coordinator's new address, and return the request with the CAs that it needs."""
+    before, url = site.settings.url, normalize_address(address)
+    if trial.is_trial(before) and "://" not in address:
+        url = url.replace("https://", trial.SCHEME, 1)
+    new_ca = site.connection.verify_move(url)
+    ca = request.ca or (site.folder.ca.read_text(errors="ignore") if site.folder.ca.exists() else "")
+    # The earlier CA may be that of a proxy, so it stays.
+    ca = f"{ca}\n{new_ca}".lstrip() if new_ca and new_ca not in ca else ca
+    site.settings = replace(site.settings, url=url)
+    site.connection.open(ca)
+    say(f"The coordinator at {url} is the one that {site.name} has joined.")
+    if not request.dry_run and url != before:
+        if ca:
+            write_file(site.folder.ca, ca)
+        site.save()
+        site.journal.record("moved", url=url, before=before)
+    return replace(request, ca=ca or None)
+
+
 def adopt_workload(site: Site, request: Request) -> dict[str, Any] | None:
     """Take a changed definition of the workload into the unsaved settings, and return the workload."""
     workload, saved_recipe = None, site.settings.training["recipe"]
-    with contextlib.suppress(FederatedError):
-        # An Island may start during an outage. It checks again before its first session.
+    try:
         workload = site.fetch_workload(site.connection.open(request.ca))
+    except FederatedError as error:
+        # An Island may start during an outage. It checks again before its first session.
+        if error.exit_code == NO_CONNECTION:
+            warn(f"the coordinator is unreachable. {moving_advice(site)}")
     if workload and (change := workload_change(site.settings, workload)):
         if is_replaced(site.settings, workload) or not workload["training"]:
             raise FederatedError(f"{change}. Ask for a new invitation, or run fed leave {site.name}")
@@ -131,6 +165,10 @@ def adopt_workload(site: Site, request: Request) -> dict[str, Any] | None:
         policy.refuse_unnamed(site.settings.training["recipe"], request.recipe)
     policy.refuse_forbidden(site.settings.training, site.settings.policy)
     return workload
+
+
+def moving_advice(site: Site) -> str:
+    return f"If its address has changed, run fed join --resume {site.name} --address NEW_ADDRESS"
 
 
 def review(data: SiteData, saved: Settings, workload: Mapping[str, Any] | None, request: Request) -> list[str] | None:

@@ -8,10 +8,10 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
-from .folder import read_json, root, write_json
+from .folder import joined_folders, read_json, root, write_json
 from .invitation import fetch_invitation
 from .journal import Journal
-from .site import Site, folder_of, joined_folders
+from .site import Site, folder_of
 
 __all__ = ["Home", "certificate_file", "homes", "look", "root"]
 

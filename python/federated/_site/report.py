@@ -10,12 +10,12 @@ from typing import Any
 from .._client.display import lost, metric_words
 from .._connections.coordinator import Coordinator
 from .._text import one_line
-from ..errors import FederatedError
+from ..errors import NO_CONNECTION, FederatedError
 from . import keys, lifecycle
 from .consent import budget
 from .consent.changes import workload_change
 from .model.compare import Comparison, pending_comparisons
-from .model.follow import fetch_version, why_outdated
+from .model.follow import NO_TRAINED_VERSION, fetch_version, why_outdated
 from .model.install import installed
 from .model.report import own_evaluation
 from .site import Site
@@ -29,9 +29,14 @@ ROLLBACK = re.compile(r"[.;] (SELECT )?federated_rollback\(.*?\) makes version \
 
 
 class SiteReport:
-    """Asks the coordinator once, when it is made."""
+    """Asks the coordinator once, when it is made. Nothing is written, unless `may_notify` completes a `fed leave`."""
 
-    def __init__(self, site: Site) -> None:
+    def __init__(self, site: Site, may_notify: bool = True) -> None:
+        self.may_notify = may_notify
+        # The lines that ask somebody to act.
+        self.alerts: list[str] = []
+        # A killed process leaves its last state behind.
+        self.current_state = State.LEFT if site.status.state is State.LEFT else State.JOINED
         self.site, self.status, self.is_running = site, site.status, site.folder.is_running()
         self.model = installed(site.folder.models)
         self.problems = self.find_problems()
@@ -40,7 +45,16 @@ class SiteReport:
         try:
             self.activity = list(self.leaving() if self.status.state is State.LEFT else self.participation())
         except FederatedError as error:
-            self.activity = [f"{self.state(self.status.reason)} The coordinator is unreachable: {error}."]
+            self.alerts, cause = [], f"The coordinator refuses this Island: {error}."
+            if error.exit_code == NO_CONNECTION:
+                cause = f"The coordinator is unreachable: {error}. {lifecycle.moving_advice(site)}."
+            self.activity = [f"{self.state(self.status.reason)} {self.alert(cause)}"]
+        if self.current_state is not State.LEFT:
+            self.alerts += map(one_line, [*self.problems, *tenant_report.alerts(site)])
+
+    def alert(self, line: str) -> str:
+        self.alerts.append(one_line(line))
+        return line
 
     def find_problems(self) -> list[str]:
         problem, file = self.status.problem, self.site.settings.file
@@ -51,16 +65,24 @@ class SiteReport:
             problem = None
         self.has_data_problem = problem is not None
         of_comparison = self.status.comparison_problem if pending_comparisons(self.site) else None
-        return [one for one in (problem, self.status.install_problem, of_comparison) if one]
+        return [f"Problem: {one.rstrip('.')}." for one in (problem, self.status.install_problem, of_comparison) if one]
 
     def leaving(self) -> Iterator[str]:
         name = self.site.name
         yield f'{name} has left "{self.site.settings.workload}". To rejoin, run fed join --resume {name}.'
-        if problem := lifecycle.finish_leaving(self.site):
-            yield f"The coordinator has not been notified yet: {problem}."
+        if self.status.leave_pending and not self.may_notify:
+            yield self.alert(f"The coordinator has not been notified yet. Run fed leave {self.site.full_name}.")
+        elif problem := lifecycle.finish_leaving(self.site):
+            yield self.alert(f"The coordinator has not been notified yet: {problem}.")
 
     def participation(self) -> Iterator[str]:
         site, model, coordinator = self.site, self.model, self.site.connection.open()
+        for own in coordinator.rows("islands", host_id=site.host_id):
+            if own["suspended_at"]:
+                reason = f": {own['suspend_reason']}" if own["suspend_reason"] else ""
+                advice = f"An administrator has suspended it{reason}. Ask the coordinator's administrators."
+                yield f"{self.state(self.status.reason)} {self.alert(advice)}"
+                return
         with site.members.acting(coordinator):
             workload = site.fetch_workload(coordinator)
             sessions = [row for row in coordinator.rows("sessions") if row["workload"] == site.settings.workload]
@@ -73,7 +95,7 @@ class SiteReport:
             yield f"{self.state(change or reason)} {self.last_session(sessions, version.get('session_id'), continues)}"
             yield from [] if site.settings.tenants else exclusions(coordinator, sessions)
             if workload is None:
-                yield f'The workload "{site.settings.workload}" no longer exists on the coordinator.'
+                yield self.alert(f'The workload "{site.settings.workload}" no longer exists on the coordinator.')
                 return
             yield from self.key_status(coordinator, workload)
             self.compare_model(coordinator, workload, change, continues)
@@ -85,7 +107,7 @@ class SiteReport:
         if self.model:
             self.outdated = change or why_outdated(coordinator, workload, self.model)
             self.is_current = not self.outdated
-            if self.outdated and current and continues and can_install:
+            if self.outdated not in (None, NO_TRAINED_VERSION) and current and continues and can_install:
                 self.news = f"The current version, {current}, is about to be installed."
         elif can_install and (version := fetch_version(coordinator, workload, current)).get("parent_id"):
             when = "is on its way" if self.is_running else "will be installed when the Island starts"
@@ -93,12 +115,16 @@ class SiteReport:
 
     def state(self, change: str | None) -> str:
         name, workload = self.site.name, self.site.settings.workload
+        resume = f"fed join --resume {name}"
         if change:
-            return f'{name} needs new consent for "{workload}": {change}. Review it with fed join --resume {name}.'
+            self.current_state = State.NEEDS_CONSENT
+            return self.alert(f'{name} needs new consent for "{workload}": {change}. Review it with {resume}.')
         if not self.is_running:
-            return f'{name} takes part in "{workload}" and is stopped; start it with fed join --resume {name}.'
-        activity = "training" if self.status.state is State.TRAINING else "running"
-        return f'{name} takes part in "{workload}" and is {activity}.'
+            return self.alert(f'{name} takes part in "{workload}" and is stopped; start it with {resume}.')
+        if self.status.state is State.TRAINING:
+            self.current_state = State.TRAINING
+            return f'{name} takes part in "{workload}" and is training.'
+        return f'{name} takes part in "{workload}" and is running.'
 
     def last_session(self, sessions: list[dict[str, Any]], source: str | None, continues: bool) -> str:
         """Describe the newest session. `source` is the one whose result the site uses."""
@@ -114,18 +140,22 @@ class SiteReport:
 
     def key_status(self, coordinator: Coordinator, workload: Mapping[str, Any]) -> Iterator[str]:
         """Say whether the site is ready for secure aggregation, once it has peers."""
+        site = self.site
         try:
-            peers = set(keys.enrolled_keys(self.site, coordinator, workload)) - self.site.members.public_keys()
-            missing = len(keys.unverified(self.site, peers))
+            enrolled, own = set(keys.enrolled_keys(site, coordinator, workload)), site.members.public_keys()
+            missing = len(keys.unverified(site, enrolled))
         except (FederatedError, OSError, ValueError):
             # The Island has not accepted the workload yet. Other lines report other causes.
             return
-        if missing:
-            yield (
-                f"It declines sessions with secure aggregation, because {missing} of the {len(peers)} other sites' keys"
-                f" {'is' if missing == 1 else 'are'} not verified. Run fed keys {self.site.name}."
-            )
-        elif peers:
+        declines = "It declines sessions with secure aggregation, because"
+        if own and not enrolled:
+            yield self.alert(f"{declines} the coordinator does not have its key: {keys.missing_key_advice(site)}.")
+        elif missing:
+            count = f"{missing} of the {len(enrolled - own)} other sites' keys {'is' if missing == 1 else 'are'}"
+            line = f"{declines} {count} not verified. Run fed keys {site.name}."
+            # A consortium that never uses secure aggregation need not verify keys.
+            yield self.alert(line) if "secure-aggregation" in site.settings.bounds.require else line
+        elif enrolled - own:
             yield "It is ready for secure aggregation: the keys of all other sites are verified."
 
     def model_lines(self) -> Iterator[str]:
@@ -153,8 +183,7 @@ class SiteReport:
             yield from Comparison(site, member, self.model).describe()
 
     def lines(self) -> list[str]:
-        problems = [f"Problem: {problem.rstrip('.')}." for problem in self.problems]
-        return list(map(one_line, (*self.activity, *self.model_lines(), *problems, *self.member_lines())))
+        return list(map(one_line, (*self.activity, *self.model_lines(), *self.problems, *self.member_lines())))
 
     def document(self) -> dict[str, Any]:
         site, model = self.site, self.model or {}
@@ -163,13 +192,15 @@ class SiteReport:
             "host_id": site.host_id,
             "workload": site.settings.workload,
             "url": site.settings.url,
-            "state": self.status.state.value,
+            "state": self.current_state.value,
             "running": self.is_running,
             "version": model.get("version"),
             "folder": model.get("folder"),
             "comparison": Comparison(site, own, model).shareable() if own and model else None,
             "privacy": own and budget.account(site.settings, own.host_id, own.dataset),
             "messages": self.lines(),
+            "name": site.name,
+            "alerts": self.alerts,
         }
 
 

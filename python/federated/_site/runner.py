@@ -24,6 +24,7 @@ from .consent import policy
 from .consent.changes import workload_change
 from .data import SiteData
 from .model.follow import Follower
+from .model.install import remove_leftovers
 from .site import Site
 from .status import State
 
@@ -54,10 +55,12 @@ def run(data: SiteData) -> None:
             data.take_baseline(site.settings.summary)
             site.save()
         data.record()
+        data.journal(None, data.members.values())
         keys.enroll_key(site)
         # Downloads of a killed process, and results that fed would otherwise wait for.
         for folder in (*site.folder.path.glob("download-*"), site.folder.fed_state / "awaited"):
             shutil.rmtree(folder, ignore_errors=True)
+        remove_leftovers(site.folder.models)
         tasks = CheckedTasks(data)
         say(f"{site.name} is now taking part. Press Ctrl-C to stop it; fed status shows its progress.")
         tasks.worker.serve(tasks)
@@ -117,7 +120,7 @@ class CheckedTasks(Conversation):
         self.island = site.connection.island(site.host_id, policy=rules, **files, **data.fed_options())
         self.worker, self.follower = data.make_worker(), Follower(site)
         self.checked_sessions: set[str] = set()
-        self.has_sent_summary = False
+        self.has_sent_summary = self.has_declared = False
         self.poll_at = self.polled_at = self.last_task_at = 0.0
         arguments = self.island._arguments(site.settings.workload, data.declared_samples)
         super().__init__(arguments, self.island._env, self.on_fed_event)
@@ -154,7 +157,15 @@ class CheckedTasks(Conversation):
 
     def begin_task(self, task: dict[str, str]) -> bool:
         is_checked = task["FED_SESSION"] in self.checked_sessions or self.begin_session(task)
-        if not is_checked or not self.data.begin_turn(self.worker, task):
+        if is_checked and not self.data.is_present(task["FED_HOST_ID"]):
+            is_checked = self.read_data(in_session=True)
+            # This tells the coordinator of a member that is gone.
+            self.has_declared, self.poll_at = False, 0.0
+        try:
+            if not is_checked or not self.data.begin_turn(self.worker, task):
+                return False
+        except OSError as error:
+            self.update_status(problem=one_line(f"tasks are declined: {error}"))
             return False
         member = None if task["FED_HOST_ID"] == self.site.host_id else task["FED_HOST_ID"]
         self.worker.fetch = partial(self.island._fetch, self.site.settings.workload, member=member)
@@ -180,15 +191,18 @@ class CheckedTasks(Conversation):
             coordinator = site.connection.open()
             with site.members.acting(coordinator):
                 workload = self.check_workload(coordinator)
-                is_due = data.is_due() and not site.is_in_session(coordinator)
+                is_due = data.is_due()
+                in_session = is_due and site.is_in_session(coordinator)
             if workload is None:
                 return
             if not self.has_sent_summary:
                 site.send_summary(coordinator, site.settings.shared_summary)
-                data.declare(coordinator, workload)
                 self.has_sent_summary = True
-            if is_due and self.read_data():
+            if is_due and self.read_data(in_session=in_session):
+                self.has_declared = False
+            if not self.has_declared:
                 data.declare(coordinator, workload)
+                self.has_declared = True
             with site.members.acting(coordinator):
                 self.follower.follow(coordinator, workload)
 
@@ -206,13 +220,14 @@ class CheckedTasks(Conversation):
             time.sleep(1)
         return False
 
-    def read_data(self, **facts: str) -> bool:
+    def read_data(self, session_id: str | None = None, in_session: bool = False) -> bool:
         """Return whether the data can be trained on. If not, the owner is told once, and the next task tries again."""
         before = self.site.status
         try:
-            self.data.read()
+            self.data.read(in_session=in_session)
             change = next(iter(self.data.changes), None)
-            self.data.record(**facts)
+            self.data.record(in_session)
+            self.data.journal(session_id, self.data.members.values() if session_id else ())
         except (FederatedError, OSError) as error:
             cause = one_line(str(error))
             self.update_status(state=State.JOINED, problem=f"tasks are declined: {cause}")

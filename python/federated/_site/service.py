@@ -57,7 +57,8 @@ def outlives_logout() -> bool:
 
 def unit_of(site: Site, prefix: str = "federated") -> Path:
     folder = Path(os.environ.get("XDG_CONFIG_HOME") or Path.home() / ".config", "systemd/user")
-    return folder / f"{prefix}-{site.name}.service"
+    # An @ would make the unit an instance of a template.
+    return folder / f"{prefix}-{site.name.replace('@', ':')}.service"
 
 
 def systemctl(*arguments: str) -> bool:
@@ -104,7 +105,7 @@ def remove(site: Site) -> bool:
 
 def repeat_leave(site: Site) -> bool:
     """Have systemd repeat fed leave until the coordinator has been notified."""
-    return start(site, unit_of(site, "federated_leave"), f"leave {site.name}", "always", "10min")
+    return start(site, unit_of(site, "federated_leave"), f"leave {site.full_name}", "always", "10min")
 
 
 def stop_repeating_leave(site: Site) -> None:

@@ -10,7 +10,7 @@ from typing import Any
 from .._connections.coordinator import Coordinator
 from ..errors import FederatedError
 from .connection import Connection
-from .folder import Folder, root
+from .folder import Folder, full_name, joined_folders, root
 from .journal import Journal
 from .members import Members
 from .settings import Settings, read_settings, write_settings
@@ -26,8 +26,17 @@ class Site:
             joined = ", ".join(one.name for one in joined_folders()) or "none yet"
             raise FederatedError(f'no Island "{folder.name}" has joined from this machine; Islands here: {joined}')
         self.folder, self.settings = folder, settings or read_settings(folder.settings)
-        self.name = self.host_id = folder.name
+        self.name, self.host_id = folder.name, folder.host_id
         self.journal = Journal(folder.journal)
+
+    @property
+    def full_name(self) -> str:
+        """The name that stands for this workload alone, even in commands that take ISLAND for all of them."""
+        return full_name(self.host_id, self.settings.workload)
+
+    def siblings(self) -> list[Site]:
+        """Return the sites of the same Island for other workloads."""
+        return [site for site in sites_of(self.host_id) if site.name != self.name]
 
     @property
     def members(self) -> Members:
@@ -74,19 +83,27 @@ class Site:
 
 def folder_of(name: str) -> Folder:
     # The coordinator's rule is checked here too, because any other name could lead to another folder.
-    if not re.fullmatch(r"[A-Za-z0-9][A-Za-z0-9._-]{0,99}", name):
+    if not re.fullmatch(r"[A-Za-z0-9][A-Za-z0-9._-]{0,99}(@[A-Za-z0-9._-]{1,99})?", name):
         raise FederatedError(
             f"{name!r:.120} is not a valid Island name; use up to 100 letters, digits, dots, dashes and underscores"
         )
     return Folder(root() / name)
 
 
+def sites_of(host_id: str) -> list[Site]:
+    return [Site(folder) for folder in joined_folders() if folder.host_id == host_id]
+
+
+def open_sites(name: str) -> list[Site]:
+    """Return all sites of ISLAND, the one that joined first at the front, or the one of ISLAND@WORKLOAD."""
+    folder = folder_of(name)
+    named = [site for site in sites_of(folder.host_id) if name in (site.host_id, site.name, site.full_name)]
+    # Otherwise Site() explains that there is none.
+    return named or [Site(folder)]
+
+
 def open_site(name: str) -> Site:
-    return Site(folder_of(name))
-
-
-def joined_folders() -> list[Folder]:
-    return [Folder(path.parent) for path in sorted(root().glob("*/settings.json"))]
+    return open_sites(name)[0]
 
 
 def all_sites(workload: str | None = None) -> list[Site]:

@@ -155,6 +155,8 @@ BEGIN
 		member.id := federated.add_island(host_id, '{}', NULL);
 	END IF;
 	UPDATE federated.islands i SET group_name = own.host_id, retired_at = NULL WHERE i.id = member.id;
+	-- The group may have erased the key of a retired member.
+	PERFORM federated.allow_new_identity(host_id);
 	PERFORM federated.log_event(NULL, 'member_added', jsonb_build_object('host_id', host_id, 'group', own.host_id));
 END
 $$;

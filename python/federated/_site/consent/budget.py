@@ -1,8 +1,7 @@
-"""The site's budget of record-level differential privacy. fed keeps the ledger; this module names and reads it."""
+"""The site's budget of record-level differential privacy. fed enforces it."""
 
 from __future__ import annotations
 
-import json
 from collections.abc import Iterator
 from dataclasses import replace
 from pathlib import Path
@@ -12,11 +11,7 @@ from ..._data.sheet import GROUP
 from ...errors import FederatedError
 from ..folder import read_json, root, write_json
 from ..settings import Settings
-
-
-def ledger() -> Path:
-    """Return the ledger of all sites of this user. It outlives them, because spent privacy does not come back."""
-    return root() / "privacy-ledger.jsonl"
+from . import ledger
 
 
 def limits_file() -> Path:
@@ -37,7 +32,7 @@ def terms(settings: Settings, dataset: str) -> dict[str, Any] | None:
         return None
     # The first workload sets the site's budget. Only the site can change it afterwards.
     saved = limits().get(privacy["unit"], {}).get(settings.budget.dataset, privacy["epsilon"])
-    own = {"ledger": str(ledger()), "site_epsilon": settings.budget.max_epsilon or saved}
+    own = {"ledger": str(ledger.path()), "site_epsilon": settings.budget.max_epsilon or saved}
     return {**privacy, **own, "dataset": dataset, "workload": settings.workload}
 
 
@@ -50,23 +45,13 @@ def save_limit(settings: Settings) -> Settings:
     return replace(settings, budget=replace(settings.budget, max_epsilon=None))
 
 
-def entries() -> list[dict[str, Any]]:
-    try:
-        # The part after the last line break is empty, or was cut off by a crash.
-        return [json.loads(line) for line in ledger().read_text().split("\n")[:-1]]
-    except FileNotFoundError:
-        return []
-    except ValueError:
-        raise FederatedError(f'the privacy ledger "{ledger()}" is damaged; restore the file from a backup') from None
-
-
 def tenants_have_spent(workload: str) -> bool:
-    return any(entry["workload"] == workload and entry["dataset"].startswith("tenant ") for entry in entries())
+    return any(entry["workload"] == workload and entry["dataset"].startswith("tenant ") for entry in ledger.entries())
 
 
 def spent(total: str, **same: Any) -> float:
     """Return the last value of a running total, among the rounds that have these values."""
-    totals = [entry[total] for entry in entries() if total in entry and same.items() <= entry.items()]
+    totals = [entry[total] for entry in ledger.entries() if total in entry and same.items() <= entry.items()]
     return float(totals[-1]) if totals else 0.0
 
 
@@ -77,7 +62,7 @@ def account(settings: Settings, host_id: str, dataset: str) -> dict[str, Any] | 
     return {
         **{key: own[key] for key in ("unit", "epsilon", "delta", "site_epsilon", "dataset")},
         "spent": spent("workload_spent", unit=own["unit"], host_id=host_id, workload=settings.workload),
-        "site_spent": spent("site_spent", unit=own["unit"], dataset=dataset),
+        "site_spent": max(spent("site_spent", unit=own["unit"], dataset=name) for name in ledger.names_of(dataset)),
     }
 
 

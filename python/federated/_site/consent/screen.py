@@ -36,7 +36,7 @@ def offer(invitation: Mapping[str, Any]) -> str:
 
 
 def screen_line(text: str) -> str:
-    """Sanitise a line, and remove runs of spaces, with which a creator's text could wrap into a line that looks like ours."""
+    """Sanitise a line. With runs of spaces, a creator's text could wrap into a line that looks like ours."""
     return " ".join(one_line(text).split())
 
 

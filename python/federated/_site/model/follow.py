@@ -24,11 +24,26 @@ from .install import installed
 
 # Seconds before a failed installation is repeated. The pause doubles, because each attempt may load the base model.
 FIRST_PAUSE, LONGEST_PAUSE = 30, 6 * 3600
+NO_TRAINED_VERSION = "the coordinator no longer has it. It stays in use until a trained version is current"
+
+
+def would_lose_training(coordinator: Coordinator, workload: Mapping[str, Any], model: Mapping[str, Any]) -> bool:
+    """Return whether the current version is an import at a coordinator that does not know the site's model.
+
+    Such a coordinator was set up again or restored. After a rollback to the import it would know the model.
+    """
+    current = fetch_version(coordinator, workload, workload["current_version"])
+    if not current or current["parent_id"]:
+        return False
+    own = fetch_version(coordinator, workload, model["version"])
+    return not own or model.get("digest") not in (None, own["digest"])
 
 
 def why_outdated(coordinator: Coordinator, workload: Mapping[str, Any], model: Mapping[str, Any]) -> str | None:
     """Return why a site's model is not the current version, or None if it is."""
     current = workload["current_version"]
+    if would_lose_training(coordinator, workload, model):
+        return NO_TRAINED_VERSION
     if current is not None:
         return None if current == model["version"] else f"the current version is {current}"
     # The coordinator hides the number of a version that the Island may not read, but not its id.
@@ -59,7 +74,11 @@ class Follower:
 
     def follow(self, coordinator: Coordinator, workload: Mapping[str, Any]) -> None:
         site, model = self.site, installed(self.site.folder.models)
-        site.update_status(outdated=why_outdated(coordinator, workload, model) if model else None)
+        site.update_status(outdated=(outdated := why_outdated(coordinator, workload, model) if model else None))
+        if outdated == NO_TRAINED_VERSION:
+            # Tuning would need the version from the coordinator.
+            site.update_status(install_problem=None, comparison_problem=None)
+            return
         version = fetch_version(coordinator, workload, workload["current_version"])
         if not version or not self.is_wanted(version, model):
             site.update_status(install_problem=None)

@@ -17,7 +17,7 @@ from ..._results.ollama import into_ollama, model_names
 from ..._results.origins import origin_of, refuse_strangers, replace_export, write_origin
 from ..._results.predictor import PREDICTING, write_training
 from ...errors import FederatedError
-from ..folder import read_json, write_json
+from ..folder import Folder, read_json, write_json
 from ..settings import Settings
 from .evaluate import held_out_report
 
@@ -25,6 +25,8 @@ from .evaluate import held_out_report
 NEWEST = "newest.json"
 # The folder of an incomplete model. No model has this name.
 NEW = ".new"
+# Begins the name of the folder in which fed ask merges a tenant's tuned model.
+TENANT_PREFIX = ".tenant-"
 TUNED_CARD = """# {workload}, version {version}, tuned at one site
 
 This is the joint model after further training on the data of one site.
@@ -116,6 +118,13 @@ def installed(folder: Path) -> dict[str, Any] | None:
     return read_json(folder / NEWEST) or None
 
 
+def remove_leftovers(folder: Path) -> None:
+    """Remove the tenants' models that a killed fed ask has left in a site's folder of models."""
+    for path in folder.glob(f"{TENANT_PREFIX}*"):
+        if not Folder(path).is_running():
+            shutil.rmtree(path, ignore_errors=True)
+
+
 def write_tuned_card(folder: Path, model: Mapping[str, Any]) -> None:
     card = card_of(folder, TUNED_CARD.format(**model), {"base": model["training"].get("base")})
     (folder / "README.md").write_text(card)
@@ -139,7 +148,9 @@ def write_model(
     """Write a model as a folder, and return whether it has a known base model."""
     # An interrupted run may have left it.
     shutil.rmtree(folder, ignore_errors=True)
-    with tempfile.TemporaryDirectory() as temporary:
+    # If this process is killed, the copy of a tenant's weights must be where remove_leftovers() finds it.
+    is_of_tenant = folder.parent.name.startswith(TENANT_PREFIX)
+    with tempfile.TemporaryDirectory(dir=folder.parent if is_of_tenant else None) as temporary:
         source = Path(temporary)
         shutil.copy(model, source / "model.safetensors")
         unpack(source)

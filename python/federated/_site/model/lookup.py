@@ -10,12 +10,13 @@ from pathlib import Path
 
 from ..._text import one_line, warn
 from ...errors import FederatedError
+from ..folder import Folder
 from ..site import Site, all_sites
 from ..status import State
 from ..tenants.members import find_tenant
 from .compare import Comparison
 from .evaluate import current_report, weakness
-from .install import installed, write_model
+from .install import TENANT_PREFIX, installed, write_model
 
 
 def staleness(site: Site) -> str | None:
@@ -85,7 +86,8 @@ def tenant_model(workload: str, tenant: str) -> Iterator[Path | None]:
     if (tuning := tuned_tenant(workload, tenant)) is None:
         yield model_in_use(workload)
         return
-    with tempfile.TemporaryDirectory(prefix=".tenant-", dir=tuning.site.folder.models) as temporary:
+    models = tuning.site.folder.models
+    with tempfile.TemporaryDirectory(prefix=TENANT_PREFIX, dir=models) as temporary, Folder(Path(temporary)).lock():
         folder = Path(temporary, f"{Path(tuning.model['folder']).name}-tuned")
         write_model(tuning.member.folder.tuned_weights, folder, None, tuning.model["training"])
         yield folder

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import json
 import time
 from collections.abc import Callable, Iterator, Mapping
@@ -20,7 +21,7 @@ from ..._models.task import Task
 from ..._text import one_line, say
 from ...errors import FederatedError
 from .. import dataset
-from ..consent import budget
+from ..consent import budget, ledger
 from ..consent.changes import usable
 from ..data import MemberData, SiteData
 from ..members import Member
@@ -58,7 +59,9 @@ class TenantData(SiteData):
         self.notes: list[str] = []
         # What each member's examples were made of, by host id.
         self.sources: dict[str, object] = {}
-        self.saved_digests: dict[str, str | None] = {}
+        # The state of the files, and the tenant column, at the last reading.
+        self.stamp: object = None
+        self.column = ""
         self.search_at = 0.0
 
     @property
@@ -74,8 +77,8 @@ class TenantData(SiteData):
             Path(settings.file), self.recipe.columns, settings.answers, how.column, how.list, how.role, how.setting
         )
 
-    def load(self, file: Path) -> None:
-        self.load_tenants(self.tenants.has_opted_out)
+    def load(self, file: Path, in_session: bool) -> None:
+        self.load_tenants(self.tenants.has_opted_out, in_session)
         if self.members:
             return
         # A question is probably about all tenants.
@@ -86,30 +89,34 @@ class TenantData(SiteData):
             raise FederatedError(one_line(f'no tenant has usable data. For example, tenant "{tenant}": {error}'))
         raise FederatedError("no tenant has rows, or all have opted out")
 
-    def load_tenants(self, is_excluded: Callable[[str], bool]) -> None:
+    def load_tenants(self, is_excluded: Callable[[str], bool], in_session: bool = False) -> None:
         began, self.search_at = time.monotonic(), time.monotonic() + SEARCH_SECONDS
         self.check_recipe()
-        division = self.source.divide(is_excluded)
+        stamp, division = self.stamp_now(), self.source.divide(is_excluded)
+        self.stamp, self.column = stamp, division.column
         self.search_at = max(self.search_at, began + (time.monotonic() - began) / SEARCH_SHARE)
         # A base model that cannot be loaded is no tenant's problem.
         assert self.shared
         members, self.errors, self.found, self.notes = {}, {}, list(division.sheets), division.notes
         for tenant in (name for name in division.sheets if not is_excluded(name)):
             try:
-                data = self.make_examples(tenant, division.sheets[tenant])
+                data = self.make_examples(tenant, division.sheets[tenant], in_session)
                 members[data.member.host_id] = data
             except Exception as error:
                 # Whatever one tenant's rows do to a recipe must not stop the others.
                 self.errors[tenant] = error.with_traceback(None)
         self.members = members
 
-    def make_examples(self, tenant: str, sheet: Sheet | FederatedError) -> MemberData:
+    def make_examples(self, tenant: str, sheet: Sheet | FederatedError, in_session: bool) -> MemberData:
         if isinstance(sheet, FederatedError):
             raise sheet
         if not sheet.rows:
             raise FederatedError(f"it has no readable row: {sheet.rejected[0][1]}") if sheet.rejected else NoRows()
-        member, digest = self.tenants.get(tenant), dataset.digest_of(sheet.rows)
-        source, before = (digest, len(sheet.rejected), dict(sheet.answers)), self.members.get(member.host_id)
+        member = self.tenants.get(tenant)
+        if (before := self.members.get(member.host_id)) and in_session and not before.changes:
+            return before
+        digest = dataset.digest_of(sheet.rows)
+        source = digest, len(sheet.rejected), dict(sheet.answers)
         if before and self.sources.get(member.host_id) == source:
             recipe, reading = before.recipe, before.reading
         else:
@@ -169,13 +176,28 @@ class TenantData(SiteData):
                 data.member.journal.record("agreed", workload=self.site.settings.workload, changes=data.changes)
         super().accept()
 
-    def record(self, **facts: str) -> None:
+    def record(self, in_session: bool = False) -> None:
         """Record the reading, and tell fed which tenants to serve."""
-        tenants = self.tenants
-        self.members = {name: one for name, one in self.members.items() if not tenants.has_opted_out(name_of(one))}
-        self.saved_digests = {member.host_id: member.sha256 for member in tenants.known()}
-        for data in self.members.values():
-            tenants.save(data.member)
+        with (tenants := self.tenants).locked():
+            # A tenant may have opted out during the reading, or earlier at another workload.
+            gone = set(filter(tenants.has_opted_out, self.found))
+            for tenant in (one for one in gone if not tenants.opt_out_marker(one).exists()):
+                tenants.mark_opt_out(tenant)
+            self.members = {host_id: data for host_id, data in self.members.items() if name_of(data) not in gone}
+            self.errors = {tenant: error for tenant, error in self.errors.items() if tenant not in gone}
+            for data in self.members.values():
+                tenants.save(data.member)
+            self.record_absent(tenants)
+            super().record()
+            if not in_session:
+                tenants.finish_erasing()
+            ready = {host_id: data for host_id, data in self.members.items() if not data.changes}
+            if self.site.settings.has_record_privacy:
+                ledger.restore_names(data.member.dataset for data in ready.values())
+            tenants.serve({host_id: self.entry(data) for host_id, data in ready.items()})
+
+    def record_absent(self, tenants: Tenants) -> None:
+        """Record the tenants that were skipped, and those that have been deleted."""
         for tenant, error in self.errors.items():
             (tenants.forget_data if isinstance(error, NoRows) else tenants.save)(member := tenants.get(tenant))
             skipped = one_line(str(error) or type(error).__name__)[:1000]
@@ -186,11 +208,6 @@ class TenantData(SiteData):
                 tenants.forget_data(member)
                 update_status(member.folder, state=State.LEFT, skipped=None, problem=None, examples=None)
                 member.journal.record("left", workload=self.site.settings.workload, reason="deleted")
-        super().record(**facts)
-        tenants.serve({host_id: self.entry(data) for host_id, data in self.members.items() if not data.changes})
-
-    def is_journaled(self, data: MemberData, is_for_session: bool) -> bool:
-        return is_for_session or data.member.sha256 != self.saved_digests.get(data.member.host_id)
 
     def entry(self, data: MemberData) -> dict[str, Any]:
         """Return a tenant's entry in the members file."""
@@ -204,6 +221,19 @@ class TenantData(SiteData):
 
     def is_due(self) -> bool:
         return time.monotonic() >= self.search_at
+
+    def stamp_now(self) -> object:
+        with contextlib.suppress(OSError):
+            return self.source.stamp()
+        return None
+
+    def is_present(self, host_id: str) -> bool:
+        with contextlib.suppress(FederatedError, OSError):
+            data = self.members.get(host_id)
+            return data is None or (
+                self.stamp_now() == self.stamp and self.source.still_has(name_of(data), self.column)
+            )
+        return False
 
     def declare(self, coordinator: Coordinator, workload: Mapping[str, Any]) -> None:
         # fed registers the tenants of the members file, but only the site knows that a tenant is gone.
@@ -243,7 +273,7 @@ class TenantData(SiteData):
                 # The other tenants still get their models.
                 failures.append(f'tenant "{tenant}": {error}')
             if self.tenants.has_opted_out(tenant):
-                self.tenants.forget_data(member)
+                self.tenants.opt_out(tenant)
         if failures:
             raise FederatedError(f"{len(failures):,} of {len(members):,} tenants, such as {failures[0]}")
         say(f"{self.site.name}: the tenants' models are ready. See fed status.")
@@ -252,7 +282,11 @@ class TenantData(SiteData):
         """Print only problems, because a round has several events for each tenant."""
         data = self.members.get(event.get("host_id", ""))
         has_failed = event.get("event") == "member_failed" or "declined" in event or "failed" in event
-        if data and (has_failed or event.get("event") in ("ready", "training")):
+        if (
+            data
+            and not self.tenants.has_opted_out(name_of(data))
+            and (has_failed or event.get("event") in ("ready", "training"))
+        ):
             update_status(data.member.folder, problem=one_line(event["message"]) if has_failed else None)
         if event.get("host_id", self.site.host_id) == self.site.host_id or has_failed or event.get("level") != "info":
             show_event(event)

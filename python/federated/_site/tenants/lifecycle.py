@@ -1,28 +1,77 @@
-"""One tenant leaves or comes back. Both work while the site runs."""
+"""One tenant leaves, is erased or comes back. All of this works while the site runs."""
 
 from __future__ import annotations
+
+import time
+from dataclasses import dataclass, field
 
 from ..._text import one_line, say
 from ...errors import FederatedError
 from .. import lifecycle
-from ..consent import screen
+from ..consent import ledger, screen
 from ..consent.changes import source_changes
 from ..members import Member
+from ..model.install import remove_leftovers
 from ..site import Site
 from ..status import State, update_status
 from .data import TenantData
-from .members import find_tenant
+from .members import ALL, ERASED, Tenants, find_tenant, groups_among
 
 
-def opt_out(site: Site, tenant: str) -> tuple[Member, str | None]:
-    """Opt a tenant out, and return it with the reason if the coordinator could not be notified."""
-    tenants, member = find_tenant([site.members], tenant)
+@dataclass
+class Departure:
+    """The outcome of an opt-out or an erasure."""
+
+    sites: list[Site]
+    # The tenant at those of the sites that had seen it.
+    members: list[Member]
+    # Sites under other Island names that still have the tenant.
+    uncovered: list[str]
+    # Why a coordinator could not be notified.
+    problems: list[str] = field(default_factory=list)
+    is_in_ledger: bool = False
+
+
+def opt_out(site: Site, tenant: str, all_workloads: bool, erase: bool) -> Departure:
+    """Opt a tenant out of the workloads of an Island name, or of all of this user's, and optionally erase it."""
+    (own,) = groups_among([site.members], "--tenant")
+    covered = [own, *(other for other in own.others if all_workloads or other.host_id == own.host_id)]
+    departure = Departure(
+        [Site(tenants.folder, tenants.settings) for tenants in covered],
+        [tenants.get(tenant) for tenants in covered if tenants.has_seen(tenant)],
+        [other.folder.name for other in own.others if other not in covered and other.has_seen(tenant)],
+    )
+    for tenants in covered:
+        tenants.opt_out(tenant, [ALL] * all_workloads + [ERASED] * erase)
+        remove_leftovers(tenants.folder.models)
+    for one, tenants in zip(departure.sites, covered, strict=True):
+        try:
+            if one.status.state is not State.LEFT:
+                tenants.retire_others(one.connection.open())
+        except (FederatedError, OSError) as error:
+            departure.problems.append(str(error).rstrip("."))
+        if erase:
+            erase_traces(one, tenants, tenant)
+    # The other sites go on spending under the tenant's ID.
+    if erase and not departure.uncovered:
+        departure.is_in_ledger = ledger.hide_name(own.get(tenant).dataset)
+    return departure
+
+
+def erase_traces(site: Site, tenants: Tenants, tenant: str) -> None:
+    """Remove what remains of a tenant after its folder has been emptied."""
+    member = tenants.get(tenant)
+    # A turn that has begun may still write to the tenant's folder and to the ledger.
+    while site.folder.is_running() and (site.status.state, site.status.last_member) == (State.TRAINING, member.host_id):
+        time.sleep(1)
     tenants.opt_out(tenant)
-    try:
-        tenants.retire_others(site.connection.open())
-    except (FederatedError, OSError) as error:
-        return member, str(error).rstrip(".")
-    return member, None
+    if not site.folder.is_running():
+        tenants.finish_erasing()
+    # Errors name the tenant that they are about.
+    (site.folder.comparison / "log").unlink(missing_ok=True)
+    notes = vars(site.status).items()
+    site.update_status(**{key: None for key, text in notes if one_line(f'tenant "{tenant}"') in str(text)})
+    site.journal.record("erased", host_id=member.host_id)
 
 
 def take_back(site: Site, tenant: str, request: lifecycle.Request) -> None:
@@ -40,8 +89,10 @@ def take_back(site: Site, tenant: str, request: lifecycle.Request) -> None:
     say(*screen.local_training(site.settings))
     if not lifecycle.confirm(request):
         return say(lifecycle.NOT_CHANGED)
-    data.accept()
-    tenants.opt_out_marker(tenant).unlink(missing_ok=True)
+    with tenants.locked():
+        tenants.finish_erasing()
+        data.accept()
+        tenants.opt_out_marker(tenant).unlink(missing_ok=True)
     update_status(member.folder, state=State.JOINED, skipped=None)
     member.journal.record("agreed", workload=site.settings.workload, file=site.settings.file)
     say(f'Tenant "{tenant}" takes part again, at the latest from the next session on.')

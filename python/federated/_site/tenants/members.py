@@ -3,22 +3,28 @@
 from __future__ import annotations
 
 import contextlib
+import fcntl
 import hmac
 import json
 import shutil
-from collections.abc import Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from contextlib import AbstractContextManager
 from dataclasses import dataclass, replace
+from functools import cached_property
 from pathlib import Path
 from typing import Any
 
 from ..._connections.coordinator import Coordinator
 from ..._text import one_line
 from ...errors import FederatedError
-from ..folder import Folder, read_json, write_json
+from ..folder import Folder, full_name, joined_folders, read_json, write_file, write_json
 from ..members import Member, Members
-from ..settings import Baseline, Tenancy, parse
+from ..settings import Baseline, Tenancy, parse, read_settings
 from ..status import read_status
+
+MARKER = "opted-out"
+# The extent of an opt-out. Without ALL it covers the workloads of one Island name.
+ALL, ERASED = "all-workloads", "erased"
 
 
 @dataclass(frozen=True)
@@ -31,6 +37,16 @@ class Tenants(Members):
     def file(self) -> Path:
         """The members file, which fed reloads when it changes."""
         return self.folder.path / "members.json"
+
+    @cached_property
+    def others(self) -> list[Tenants]:
+        """The tenants of this user's other sites."""
+        sites = ((one, read_settings(one.settings)) for one in joined_folders() if one.name != self.folder.name)
+        return [
+            Tenants(folder.host_id, folder, settings, settings.tenants)
+            for folder, settings in sites
+            if settings.tenants
+        ]
 
     def keyed_hash(self, value: object) -> bytes:
         return hmac.digest(bytes.fromhex(self.tenancy.key), json.dumps(value).encode(), "sha256")
@@ -89,10 +105,15 @@ class Tenants(Members):
     def serve(self, entries: Mapping[str, Any]) -> None:
         write_json(self.file, entries)
 
+    def served_elsewhere(self) -> set[str]:
+        """Return the tenants that fed serves for the group's other workloads. They have other pseudonyms."""
+        return {name for other in self.others if other.host_id == self.host_id for name in read_json(other.file)}
+
     def retire_others(self, coordinator: Coordinator) -> None:
         """Withdraw the consent of all tenants that fed does not serve, and take them out of their sessions."""
-        served = read_json(self.file)
-        for row in coordinator.call("members"):
+        # A tenant is in a members file before the coordinator knows it, so the files are read last.
+        rows, served = coordinator.call("members"), {*read_json(self.file), *self.served_elsewhere()}
+        for row in rows:
             if not row["retired"] and row["host_id"] not in served:
                 coordinator.call("retire_member", host_id=row["host_id"])
 
@@ -100,22 +121,58 @@ class Tenants(Members):
         self.serve({})
         self.retire_others(coordinator)
 
+    @contextlib.contextmanager
+    def locked(self) -> Iterator[None]:
+        """Keep the running site and a command from changing the tenants' files at the same time."""
+        with (self.folder.path / "tenants.lock").open("w") as file:
+            fcntl.flock(file, fcntl.LOCK_EX)
+            yield
+
     def opt_out_marker(self, tenant: str) -> Path:
-        """Return the file that marks an opt-out. The status would not do, because the running site overwrites it."""
-        return self.folder_of(tenant).path / "opted-out"
+        """Return the file that marks an opt-out. It does not contain the tenant's ID, only words for its extent."""
+        return self.folder_of(tenant).path / MARKER
 
     def has_opted_out(self, tenant: str) -> bool:
-        return self.opt_out_marker(tenant).exists()
+        """Look for the tenant's marker. A tenant that is new here inherits its opt-outs from other workloads."""
+        if (is_marked := self.opt_out_marker(tenant).exists()) or self.has_seen(tenant):
+            return is_marked
+        marked = ((other, other.opt_out_marker(tenant)) for other in self.others)
+        return any(file.exists() and (one.host_id == self.host_id or ALL in file.read_text()) for one, file in marked)
 
-    def opt_out(self, tenant: str) -> None:
-        """Stop serving a tenant. This works while the site runs."""
+    def mark_opt_out(self, tenant: str, extent: Iterable[str] = ()) -> None:
+        marker = self.opt_out_marker(tenant)
+        Folder(marker.parent).create()
+        words = {*extent, *(marker.read_text().split() if marker.exists() else ())}
+        write_file(marker, " ".join(sorted(words)), is_durable=True)
+
+    def opt_out(self, tenant: str, extent: Iterable[str] = ()) -> None:
+        """Stop serving a tenant, which need not exist yet. This works while the site runs."""
         member = self.get(tenant)
-        if not self.has_opted_out(tenant):
-            self.opt_out_marker(tenant).touch(0o600)
-            member.journal.record("left", workload=self.settings.workload)
-        self.forget_data(member)
-        with contextlib.suppress(OSError):
-            self.serve({name: entry for name, entry in read_json(self.file).items() if name != member.host_id})
+        with self.locked():
+            is_new = not self.opt_out_marker(tenant).exists()
+            self.mark_opt_out(tenant, extent)
+            with contextlib.suppress(OSError):
+                self.serve({name: entry for name, entry in read_json(self.file).items() if name != member.host_id})
+            if ERASED in self.opt_out_marker(tenant).read_text():
+                empty_except_marker(member.folder)
+            elif self.has_seen(tenant):
+                self.forget_data(member)
+                if is_new:
+                    member.journal.record("left", workload=self.settings.workload)
+
+    def finish_erasing(self) -> None:
+        """Remove the erased tenants' public keys, which a round may need, and whatever fed has written since."""
+        markers = self.folder.path.glob(f"tenants/*/{MARKER}")
+        erased = {marker.parent.name: Folder(marker.parent) for marker in markers if ERASED in marker.read_text()}
+        for folder in erased.values():
+            empty_except_marker(folder)
+        if erased.keys() & (trusted := read_json(self.folder.trust)).keys():
+            write_json(self.folder.trust, {name: key for name, key in trusted.items() if name not in erased})
+
+
+def empty_except_marker(folder: Folder) -> None:
+    for path in (one for one in folder.path.iterdir() if one.name != MARKER):
+        shutil.rmtree(path) if path.is_dir() else path.unlink()
 
 
 def groups_among(candidates: list[Members], option: str) -> list[Tenants]:
@@ -127,9 +184,13 @@ def groups_among(candidates: list[Members], option: str) -> list[Tenants]:
 def find_tenant(candidates: list[Members], tenant: str) -> tuple[Tenants, Member]:
     """Return the one site among the candidates that has seen a tenant, and that tenant."""
     groups = groups_among(candidates, "--tenant")
-    found, names = [one for one in groups if one.has_seen(tenant)], ", ".join(one.folder.name for one in groups)
+    found, names = (
+        [one for one in groups if one.has_seen(tenant) or one.has_opted_out(tenant)],
+        ", ".join(one.folder.name for one in groups),
+    )
     if not found:
         raise FederatedError(f'{names} has no tenant "{one_line(tenant)}"; fed status --tenants lists them')
     if len(found) > 1:
+        names = ", ".join(full_name(one.host_id, one.settings.workload) for one in found)
         raise FederatedError(f'several sites have a tenant "{one_line(tenant)}": {names}')
     return found[0], found[0].get(tenant)

@@ -62,6 +62,14 @@ def facts_of(tenants: Tenants, only: Member | None = None) -> list[dict[str, Any
     return sorted(found, key=lambda one: (len(one["tenant"]), one["tenant"]))
 
 
+def alerts(site: Site) -> Iterator[str]:
+    """Yield a line for each state of tenants that lasts until somebody acts."""
+    if isinstance(tenants := site.members, Tenants):
+        states = Counter(state_of(site, tenants, member)[0] for member in tenants.known())
+        for state in sorted(states.keys() & {"needs consent", "failed"}):
+            yield f'Tenants in the state "{state}": {states[state]:,}. For the reasons, run fed status {site.name}.'
+
+
 def overview(site: Site, facts: Sequence[Mapping[str, Any]]) -> Iterator[str]:
     states = Counter(one["state"] for one in facts)
     others = "".join(f", {count:,} {state}" for state, count in sorted(states.items()) if state != TAKES_PART)

@@ -23,7 +23,7 @@ def overview(
     others = f"{len(errors):,} skipped" + f", {opted_out:,} opted out" * bool(opted_out)
     yield f"Tenants by {tenancy.column}: {count:,} with {examples:,} examples, {others}."
     yield from (*listed(errors), *notes)
-    if count > tenancy.max_islands:
+    if count + len(tenants.served_elsewhere()) > tenancy.max_islands:
         yield f"Warning: your invitation is for {tenancy.max_islands:,} Islands, so some tenants cannot join."
 
 

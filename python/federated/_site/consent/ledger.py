@@ -1,0 +1,107 @@
+"""The file in which fed records the privacy that this user's sites have spent.
+
+It outlives sites and tenants, because spent privacy does not come back. The dataset of an erased tenant is therefore
+not removed, but renamed to a keyed hash, and gets its name back if the tenant returns.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import fcntl
+import hmac
+import json
+import os
+import re
+import secrets
+from collections.abc import Iterable, Iterator, Mapping
+from pathlib import Path
+from typing import IO, Any
+
+from ...errors import FederatedError
+from ..folder import root, write_file
+
+HASHED = re.compile("tenant #[0-9a-f]{64}")
+
+
+def path() -> Path:
+    return root() / "privacy-ledger.jsonl"
+
+
+def key_file() -> Path:
+    return root() / "privacy-ledger.key"
+
+
+@contextlib.contextmanager
+def locked(mode: str) -> Iterator[IO[str]]:
+    """Open the ledger under the lock that fed uses."""
+    while True:
+        with path().open(mode, encoding="utf-8") as file:
+            fcntl.flock(file, fcntl.LOCK_SH if mode == "r" else fcntl.LOCK_EX)
+            # rename() may have replaced the file while this process waited.
+            if os.path.samestat(os.fstat(file.fileno()), path().stat()):
+                yield file
+                return
+
+
+def parse(file: IO[str]) -> list[dict[str, Any]]:
+    try:
+        # The part after the last line break is empty, or was cut off by a crash.
+        return [json.loads(line) for line in file.read().split("\n")[:-1]]
+    except ValueError:
+        raise FederatedError(f'the privacy ledger "{path()}" is damaged; restore the file from a backup') from None
+
+
+def entries() -> list[dict[str, Any]]:
+    if not path().exists():
+        return []
+    with locked("r") as file:
+        return parse(file)
+
+
+def hashed(dataset: str) -> str:
+    return f"tenant #{hmac.new(key_file().read_bytes().strip(), json.dumps(dataset).encode(), 'sha256').hexdigest()}"
+
+
+def names_of(dataset: str) -> list[str]:
+    """Return the names under which the ledger may have a dataset."""
+    return [dataset, hashed(dataset)] if key_file().exists() else [dataset]
+
+
+def hashed_datasets() -> set[str]:
+    """Return the names of erased datasets. Without their key they could get a second budget, so it is required."""
+    names = {entry["dataset"] for entry in entries() if HASHED.fullmatch(entry["dataset"])}
+    if names and not key_file().exists():
+        raise FederatedError(f'the privacy ledger has erased tenants, but "{key_file()}" is missing; restore it')
+    return names
+
+
+def hide_name(dataset: str) -> bool:
+    """Replace a dataset's name by its keyed hash, and return whether the ledger has that dataset."""
+    if not hashed_datasets() and not key_file().exists():
+        if not any(entry["dataset"] == dataset for entry in entries()):
+            return False
+        with locked("r+"):
+            if not key_file().exists():
+                write_file(key_file(), f"{secrets.token_hex(32)}\n", is_durable=True)
+    rename({dataset: hashed(dataset)})
+    return hashed(dataset) in hashed_datasets()
+
+
+def restore_names(datasets: Iterable[str]) -> None:
+    """Give erased datasets their names back, so that fed counts what they have spent."""
+    if erased := hashed_datasets():
+        rename({hashed(dataset): dataset for dataset in datasets if hashed(dataset) in erased})
+
+
+def rename(names: Mapping[str, str]) -> None:
+    if not names or not path().exists():
+        return
+    with locked("r+") as file:
+        old = parse(file)
+        if (new := [{**entry, "dataset": names.get(entry["dataset"], entry["dataset"])} for entry in old]) == old:
+            return
+        write_file(path(), "".join(f"{json.dumps(entry)}\n" for entry in new), is_durable=True)
+        # A fed of version 0.4.0 that waits for the old file's lock would add its charge there. Now it declines.
+        file.seek(0)
+        file.truncate()
+        file.write("replaced\n")
