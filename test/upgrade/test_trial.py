@@ -10,11 +10,10 @@ import json
 import os
 import random
 import shutil
-import signal
 import subprocess
 import time
 from collections.abc import Iterator
-from contextlib import ExitStack, contextmanager
+from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
@@ -270,14 +269,7 @@ def before(trial: Trial) -> Observed:
 
 @pytest.fixture(scope="module")
 def after(trial: Trial, before: Observed) -> Iterator[Observed]:
-    # The running site reads a view at intervals, and such a query can deadlock with ALTER EXTENSION UPDATE.
-    running = trial.sites["running"]
-    with ExitStack() as stack:
-        running.send_signal(signal.SIGSTOP)
-        try:
-            stack.enter_context(trial.serving(NEW))
-        finally:
-            running.send_signal(signal.SIGCONT)
+    with trial.serving(NEW):
         yield observe(trial, NEW)
 
 
