@@ -28,6 +28,7 @@ MOVED = {
     "joining.rehearsal": "_site.consent.dry_run",
     "judge": "_client.judge",
     "modules": "_models.adapters _models.modules",
+    "new": "_commands.new",
     "run": "_client.run",
     "server": "_client.server",
     "simulation": "_simulation.simulate",

@@ -22,10 +22,6 @@ RELEASES = sorted(path.parents[1] for path in Path(os.environ.get("FEDERATED_REL
 MODULES = ("data", "flower", "recipes", "writers")
 # Other names in the manual, with the first release that documents them.
 NAMES = {"__version__": "0.4.0", "data.sheet.FileLine": "0.4.0"}
-# Released modules that do not import any more.
-KNOWN_MISSING = {"federated.new"}
-# Released names that have changed: the parameter "own" is now "arrays".
-KNOWN_BREAKS = {"flower.FlowerModel.names_of"}
 
 each_release = pytest.mark.parametrize("release", RELEASES, ids=lambda release: release.name)
 
@@ -97,7 +93,7 @@ def breaks(names: Iterable[str], old: griffe.Module, new: griffe.Module) -> Iter
 def test_documented_names_are_kept(release: Path) -> None:
     old = load("federated", release / "python")
     found = list(breaks(documented(release, old), old, load("federated", TREE / "python")))
-    assert not [line for line in found if line.partition(":")[0] not in KNOWN_BREAKS], "\n".join(found)
+    assert not found, "\n".join(found)
 
 
 def test_released_modules_still_import() -> None:
@@ -110,7 +106,7 @@ def test_released_modules_still_import() -> None:
             importlib.import_module(module)
         except ImportError:
             missing.add(module)
-    assert missing == KNOWN_MISSING & modules
+    assert not missing
 
 
 SAMPLE = """

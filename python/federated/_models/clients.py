@@ -201,18 +201,18 @@ class FlowerModel(Model):
         reply = self.app(message("get_parameters", content), context).content
         return [array.numpy() for array in reply.array_records["getparametersres.parameters"].values() if array.data]
 
-    def names_of(self, arrays: list[NDArray[Any]], tensors: list[str]) -> list[str]:
+    def names_of(self, own: list[NDArray[Any]], tensors: list[str]) -> list[str]:
         """Return the names of the client's arrays, in the client's order."""
         sent = sorted(self.received)
-        if all(name.isdigit() for name in sent) and len(arrays) in (0, len(sent)):
+        if all(name.isdigit() for name in sent) and len(own) in (0, len(sent)):
             return sent
-        if tensors and len(arrays) == len(tensors):
+        if tensors and len(own) == len(tensors):
             return tensors
         by_shape = {value.shape: name for name, value in self.received.items()}
-        if len(arrays) == len(by_shape) == len(sent) and all(value.shape in by_shape for value in arrays):
-            return [by_shape[value.shape] for value in arrays]
+        if len(own) == len(by_shape) == len(sent) and all(value.shape in by_shape for value in own):
+            return [by_shape[value.shape] for value in own]
         raise ModelError(
-            f"cannot match the client's {len(arrays)} arrays to the workload's {len(sent)} tensors;"
+            f"cannot match the client's {len(own)} arrays to the workload's {len(sent)} tensors;"
             " pass the client's PyTorch module as net="
         )
 
