@@ -79,8 +79,8 @@ class SiteReport:
         site, model, coordinator = self.site, self.model, self.site.connection.open()
         for own in coordinator.rows("islands", host_id=site.host_id):
             if own["suspended_at"]:
-                reason = f": {own['suspend_reason']}" if own["suspend_reason"] else ""
-                advice = f"An administrator has suspended it{reason}. Ask the coordinator's administrators."
+                detail = f": {own['suspend_reason']}" if own["suspend_reason"] else ""
+                advice = f"An administrator has suspended it{detail}. Ask the coordinator's administrators."
                 yield f"{self.state(self.status.reason)} {self.alert(advice)}"
                 return
         with site.members.acting(coordinator):
