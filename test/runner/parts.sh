@@ -23,7 +23,7 @@ parts_table() {
 		docs       | ci    | installed              |                              | tables of docs/reference, links, and the commands that README.md and docs/ print
 		regress    | quick | installed              | sql/*.sql                    | pg_regress
 		upgrade    | ci    | installed              | test/upgrade/*.pl            | used databases of each released version: updated, restored from a dump, moved to another PostgreSQL
-		sites      | ci    | installed http torch   | test/upgrade/test_*.py       | workloads of each recipe and a site's folder of 0.3.0, with this server and package
+		sites      | ci    | installed http torch   | test/upgrade/test_*.py       | folders and saved models of 0.3.0 and 0.4.0, with this server and package; each release's Python names
 		chaos      | ci    | installed http         |                              | 3 runs of sessions while processes die, disks fill and the network fails
 		algorithms | quick | installed              | test/algorithms/test_*.py    | each rule and server step against plain float64 code
 		compat     | ci    | installed http         | test/compat/*.pl             | what each released version promised; its fed and Python package with this server, and the other way round
