@@ -14,7 +14,7 @@ from test_tenants import TABLE, own_home, provider, table_rows, write  # noqa: F
 from federated import FederatedError
 from federated import _commands as commands
 from federated._simulation.cluster import Cluster
-from federated._site.consent import budget, ledger
+from federated._site.consent import budget, ledger, screen
 from federated._site.folder import Folder, root
 from federated._site.runner import CheckedTasks
 from federated._site.tenants.data import TenantData
@@ -115,7 +115,7 @@ def test_the_extent_of_an_opt_out(capsys: pytest.CaptureFixture[str]) -> None:
     for tenant, options in (("a", []), ("future", []), ("anywhere", ["--all-workloads"])):
         assert commands.run(["leave", "acme", "--tenant", tenant, *options]) == 0
     said = capsys.readouterr().out
-    assert "still known to other. To cover all" in said and said.count("The site does not know it") == 2
+    assert "still known to other. To cover all" in said and said.count("The site has nothing else") == 2
     assert not [path for path in root().rglob("*") if path.is_file() and b"future" in path.read_bytes()]
 
     rows_of("a", "b", "future", "anywhere")
@@ -148,6 +148,14 @@ def files_with(text: str) -> list[str]:
     return sorted(path.name for path in root().rglob("*") if path.is_file() and text.encode() in path.read_bytes())
 
 
+def test_the_screen_shows_the_tenant_with_the_least_budget(capsys: pytest.CaptureFixture[str]) -> None:
+    data = private_site("acme")
+    charges = [{"unit": "row", "dataset": f"tenant {name}", "site_spent": len(name)} for name in ("kept", "x" * 9)]
+    ledger.path().write_text("".join(f"{json.dumps(line)}\n" for line in charges))
+    screen.show(data, is_dry_run=True)
+    assert 'the dataset "tenant kept" is epsilon 3 per row, of which 4.00 is spent' in capsys.readouterr().out
+
+
 def test_erasing_leaves_only_the_opt_out_and_the_spent_budget(capsys: pytest.CaptureFixture[str]) -> None:
     site, other = private_site("acme").site, private_site("other").site
     member, kept = site.members.get(ERASED), site.members.get("kept")
@@ -165,10 +173,10 @@ def test_erasing_leaves_only_the_opt_out_and_the_spent_budget(capsys: pytest.Cap
         assert commands.run(["leave", "acme", "--tenant", ERASED, "--erase"]) == 0
     assert [path.name for path in member.folder.path.iterdir()] == ["opted-out"] and in_use.path.exists()
     said = capsys.readouterr().out
-    assert f"keeps the pseudonym {member.host_id}" in said and "keep what they learned" in said
+    assert f"under pseudonyms: {member.host_id}" in said and "keep what they learned" in said
     assert "still known to other" in said and ledger.entries() == charges, "the other site still spends under the ID"
     assert commands.run(["leave", "acme", "--tenant", ERASED, "--erase", "--all-workloads"]) == 0
-    assert "under a keyed hash of the ID, the opt-out, and the privacy budget" in capsys.readouterr().out
+    assert "the spent privacy budget under a keyed hash" in capsys.readouterr().out
     assert json.loads(site.folder.trust.read_text()) == {kept.host_id: "bb"}
     assert ledger.entries() == [{**charges[0], "dataset": ledger.hashed(member.dataset)}, charges[1]]
     # Its rows are still in the data.

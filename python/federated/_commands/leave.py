@@ -41,7 +41,7 @@ def command(arguments: list[str]) -> int:
 
 def describe(departure: Departure, tenant: str, is_erased: bool) -> Iterator[str]:
     if not departure.members:
-        yield f'Tenant "{tenant}" has opted out. The site does not know it; check the ID with fed status --tenants.'
+        yield f'Tenant "{tenant}" has opted out. The site has nothing else under this ID; check its spelling.'
     elif is_erased:
         yield f'Tenant "{tenant}" is erased at this site: its ID, key, journal and tuned model are deleted.'
     else:
@@ -57,9 +57,9 @@ def describe(departure: Departure, tenant: str, is_erased: bool) -> Iterator[str
 
 
 def remains(departure: Departure) -> Iterator[str]:
-    spent = ", and the privacy budget that it has spent" * departure.is_in_ledger
-    yield f"This site keeps, under a keyed hash of the ID, the opt-out{spent}."
+    spent = " and the spent privacy budget" * departure.is_in_ledger
+    yield f"This site keeps the opt-out{spent} under a keyed hash of the ID."
     if names := ", ".join(member.host_id for member in departure.members):
-        yield f"The coordinator keeps the pseudonym {names}, with its public key, counts, metrics and credits."
+        yield f"The coordinator keeps its public key, counts, metrics and credits under pseudonyms: {names}."
         yield "Models that were trained with its updates keep what they learned, also the joint models at this site."
     yield "Its rows in your data, models that you exported, backups and logs of fed's output are not touched."

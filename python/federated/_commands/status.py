@@ -18,7 +18,9 @@ def command(arguments: list[str]) -> int:
     parser = Parser("status", "Shows the Islands that have joined from this machine.", ["[ISLAND]... [OPTION]..."])
     parser.add_argument("islands", metavar="ISLAND", nargs="*", help="name of an Island (default: all of them)")
     parser.add_argument("--json", action="store_true", help="print JSON, one document per line")
-    parser.add_argument("--check", action="store_true", help="print only what needs attention, and then exit with 1")
+    parser.add_argument(
+        "--check", action="store_true", help="print OK or what needs attention; exit with 1 if anything does"
+    )
     parser.add_argument("--tenants", action="store_true", help="list the tenants of a site that has joined with --by")
     parser.add_argument("--tenant", metavar="ID", help="show only this tenant")
     args = parser.parse_args(arguments)

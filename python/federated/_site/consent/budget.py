@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
@@ -53,6 +53,12 @@ def spent(total: str, **same: Any) -> float:
     """Return the last value of a running total, among the rounds that have these values."""
     totals = [entry[total] for entry in ledger.entries() if total in entry and same.items() <= entry.items()]
     return float(totals[-1]) if totals else 0.0
+
+
+def most_spent(datasets: Collection[str]) -> str | None:
+    """Return the one of these datasets that has spent the most, or None if none has spent anything."""
+    charges = [entry for entry in ledger.entries() if entry["dataset"] in datasets and "site_spent" in entry]
+    return max(charges, key=lambda entry: entry["site_spent"])["dataset"] if charges else None
 
 
 def account(settings: Settings, host_id: str, dataset: str) -> dict[str, Any] | None:

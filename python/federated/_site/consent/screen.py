@@ -56,7 +56,10 @@ def show(data: SiteData, is_dry_run: bool, only: Member | None = None) -> float:
     say(f"A round takes {duration(found.seconds)} on this machine and uses {found.memory / 1e9:.1f} GB of memory.")
     say(*found.notes, *sent(recipe, reading, found, rules))
     say("Your rows are not sent, but the weights are computed from them:", *indented(exposure(recipe, rules)))
-    spender = (only.host_id, only.dataset) if only else (site.host_id, site.settings.budget.dataset)
+    # Each member has a budget of its own, so the screen shows the one that has the least left.
+    by_dataset = {one.member.dataset: one.member for one in data.members.values()}
+    member = only or by_dataset.get(budget.most_spent(by_dataset) or "") if recipe.privacy else None
+    spender = (member.host_id, member.dataset) if member else (site.host_id, site.settings.budget.dataset)
     spending = budget.describe(site.settings, *spender)
     say("Guaranteed in every session:", *indented([*spending, *guarantees(recipe, rules)]))
     if path := site.settings.policy:

@@ -42,7 +42,7 @@ def opt_out(site: Site, tenant: str, all_workloads: bool, erase: bool) -> Depart
         [other.folder.name for other in own.others if other not in covered and other.has_seen(tenant)],
     )
     for tenants in covered:
-        tenants.opt_out(tenant, [ALL] * all_workloads + [ERASED] * erase)
+        tenants.opt_out(tenant, [ALL] * all_workloads)
         remove_leftovers(tenants.folder.models)
     for one, tenants in zip(departure.sites, covered, strict=True):
         try:
@@ -59,12 +59,12 @@ def opt_out(site: Site, tenant: str, all_workloads: bool, erase: bool) -> Depart
 
 
 def erase_traces(site: Site, tenants: Tenants, tenant: str) -> None:
-    """Remove what remains of a tenant after its folder has been emptied."""
+    """Remove all that a site has of a tenant that has opted out, except for the opt-out."""
     member = tenants.get(tenant)
     # A turn that has begun may still write to the tenant's folder and to the ledger.
     while site.folder.is_running() and (site.status.state, site.status.last_member) == (State.TRAINING, member.host_id):
         time.sleep(1)
-    tenants.opt_out(tenant)
+    tenants.opt_out(tenant, [ERASED])
     if not site.folder.is_running():
         tenants.finish_erasing()
     # Errors name the tenant that they are about.

@@ -47,6 +47,7 @@ def facts_of(tenants: Tenants, only: Member | None = None) -> list[dict[str, Any
             {
                 "tenant": member.tenant,
                 "host_id": member.host_id,
+                "workload": site.settings.workload,
                 "state": "suspended" if row.get("suspended") else state,
                 "reason": reason,
                 "examples": read_status(member.folder).examples,
@@ -83,7 +84,8 @@ def overview(site: Site, facts: Sequence[Mapping[str, Any]]) -> Iterator[str]:
 
 
 def table(facts: Sequence[Mapping[str, Any]]) -> str:
-    columns = ("tenant", "host_id", "state", "examples", "updates", "credits", "model")
+    columns: tuple[str, ...] = ("tenant", "host_id", "state", "examples", "updates", "credits", "model", "workload")
+    columns = columns if len({one["workload"] for one in facts}) > 1 else columns[:-1]
     return str(Table({key: "" if one[key] is None else one_line(str(one[key])) for key in columns} for one in facts))
 
 
@@ -91,6 +93,8 @@ def describe(tenants: Tenants, member: Member, facts: Mapping[str, Any]) -> Iter
     """Describe one tenant in sentences."""
     reason = f": {facts['reason'].rstrip('.')}" if facts["reason"] else ""
     yield f'Tenant "{member.tenant}" is the Island {member.host_id}. State: {facts["state"]}{reason}.'
+    if not tenants.has_seen(str(member.tenant)):
+        return
     names = [name for name in ("examples", "updates", "credits") if facts[name] is not None]
     yield " ".join(
         [*(f"{name.capitalize()}: {facts[name]:,}." for name in names), f"Its journal is {facts['journal']}."]
