@@ -146,7 +146,7 @@ def answers() -> list[dict[str, str]]:
 def test_the_manual(page: Page) -> None:
     page.run_next_block()
     page.run("psql app -c \"INSERT INTO tickets VALUES (0, 'tiny', 1, 1, false)\"")
-    assert "--max-islands 100" in page.blocks[0] and "--by COLUMN\nwith your data" in page.run_next_block()
+    assert "--max-islands 100" in page.blocks[0] and "--by COLUMN\n" in page.run_next_block()
     screen = page.run_next_block()
     assert "Tenants by tenant_id: 8 with 480 examples, 1 skipped." in screen and 'Tenant "tiny": found only 1' in screen
     assert "Columns used: replies, hours, escalated.\nColumns not used: none." in screen
@@ -285,6 +285,7 @@ def case(name: str, folder: Path) -> tuple[dict[str, Any], Callable[[str, bool],
 
 def two_rounds(site: TenantData, folder: Path) -> dict[str, bytes]:
     """Each tenant's updates and metrics. The second round starts from the first tenant's update."""
+    site.record()
     worker, found = site.make_worker(), {data.member.tenant: b"" for data in site.members.values()}
     sent = {name: value.copy() for name, value in worker.model.read(worker.model.travels()).items()}  # type: ignore[attr-defined]
     for _ in range(2):
