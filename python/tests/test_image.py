@@ -28,7 +28,7 @@ from federated._site.consent.dry_run import DryRunTask
 from federated._site.model.follow import Follower
 from federated._site.model.install import ModelFile, install
 from federated._site.model.tune import LocalTraining
-from federated._site.site import Site
+from federated._site.site import Site, folder_of
 from federated.recipes import new_training, privacy, recipe_of, with_privacy
 from federated.recipes.classifier.centring import Centre
 from federated.recipes.recipe import Statistic
@@ -266,7 +266,7 @@ def test_private_training_centres_nearly_parallel_embeddings(base, monkeypatch):
 def test_three_commands(clinic, base, scans, tmp_path, monkeypatch):  # noqa: F811
     monkeypatch.chdir(tmp_path)
     clinic.name = name = "cells"
-    clinic.home, clinic.file = type(clinic.home)(name), scans
+    clinic.home, clinic.file = folder_of(name), scans
     create = ["workload", "create", name, "--recipe", "image", "--base", base, "--dsn", clinic.cluster.dsn("alice")]
     assert "has no subfolders with images" in clinic.fed(*create, "--like", "scans/red", status=1)
     create += ["--like", write_images(tmp_path / "samples", 1)]
@@ -320,4 +320,4 @@ def test_three_commands(clinic, base, scans, tmp_path, monkeypatch):  # noqa: F8
     assert federated.load(folder).predict(new)[0]["path"] == "blue/smith-0.png"
     assert transformers.pipeline("image-classification", folder)(str(new / "red/smith-0.png"))[0]["label"] == "red"
 
-    assert clinic.home.cache_file.exists() and clinic.fed("leave", name) and not clinic.home.cache_file.exists()
+    assert clinic.home.cache.exists() and clinic.fed("leave", name) and not clinic.home.cache.exists()
