@@ -26,8 +26,8 @@ def connected() -> Iterator[Connection]:
     try:
         with psycopg.connect(row_factory=dict_row) as connection:
             # Passing `options` would override PGOPTIONS, which may set a role or a parameter for row security.
-            # A SET would stay in a pooler's connection, and make the application's transactions read-only.
-            connection.read_only = True
+            connection.execute("SET default_transaction_read_only = on")
+            connection.commit()
             yield connection
     except psycopg.Error as error:
         raise failure(error) from None
