@@ -11,7 +11,7 @@ CPPFLAGS += -I$(top)/src -I$(top)/client -D_GNU_SOURCE \
 LIBS    := $(shell $(PKG_CONFIG) --libs libpq jansson libcrypto libcurl) -lunistring -lm
 
 SECAGG  := $(wildcard $(top)/src/core/*.c $(top)/src/core/secagg/*.c)
-HEADERS := $(wildcard $(top)/src/core/*.h $(top)/src/core/*/*.h $(top)/client/*/*.h)
+HEADERS := $(wildcard $(top)/src/core/*.h $(top)/src/core/*/*.h $(top)/client/*/*.h $(top)/client/*/*/*.h)
 # What is measured is the extension's own object files.
 KERNELS := $(patsubst %.c,%.o,$(wildcard $(top)/src/core/kernels/*.c))
 PRIVACY := $(patsubst %.c,%.o,$(wildcard $(top)/src/core/privacy/*.c))

@@ -20,7 +20,7 @@ CORE    = $(wildcard $(top)/src/core/*.c $(top)/src/core/model/*.c $(top)/src/co
 	$(top)/src/core/encoding/encoding.c $(top)/src/core/encoding/packed.c $(top)/src/core/optim/steps.c
 # Each room may include those before it; fed/ is the command.
 ROOMS   = common server model round trainer masks island
-LIB     = $(wildcard $(ROOMS:%=%/*.c))
+LIB     = $(wildcard $(ROOMS:%=%/*.c) $(ROOMS:%=%/*/*.c))
 LIB_OBJ = $(patsubst $(top)/src/%.c,obj/%.o,$(CORE)) $(patsubst %.c,obj/%.o,$(LIB))
 FED_OBJ = $(patsubst %.c,obj/%.o,$(wildcard fed/*.c))
 TESTS   = $(patsubst test/%.c,obj/test/%,$(wildcard test/*_test.c))

@@ -21,6 +21,7 @@ SOURCES = (
     "LICENSE",
     "client/Makefile",
     *(f"client/{room}/*.[ch]" for room in ("common", "server", "model", "round", "trainer", "masks", "island", "fed")),
+    "client/server/*/*.[ch]",
     "src/core/**/*.[ch]",
 )
 LIBRARIES = ("libpq", "libcurl", "jansson", "libcrypto")

@@ -12,8 +12,8 @@
 #include "common/log.h"
 #include "common/text.h"
 #include "server.h"
-#include "server/token.h"
-#include "server/token_call.h"
+#include "server/http/token.h"
+#include "server/http/token_call.h"
 
 static const char usage[] =
 "usage: fed island enroll --invite INVITE [OPTION]...\n"

@@ -22,7 +22,7 @@
 #include "common/stop.h"
 #include "common/text.h"
 #include "server.h"
-#include "server/token.h"
+#include "server/http/token.h"
 
 #define MAX_CA_BYTES 1048576
 #define PATH_SIZE 4096

@@ -13,7 +13,7 @@
 #include "common/log.h"
 #include "common/stop.h"
 #include "options.h"
-#include "server/authorities.h"
+#include "server/http/authorities.h"
 
 /* Runs the Python package's program, which never calls this one for its own commands. Returns if it is missing. */
 static int

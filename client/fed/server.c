@@ -10,7 +10,7 @@
 #include "login.h"
 #include "server/group_calls.h"
 #include "server/tls.h"
-#include "server/url.h"
+#include "server/http/url.h"
 
 bool
 fed_find_server(const FedCommon *common, FedHttpServer *out, FedError *err)

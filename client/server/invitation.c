@@ -9,7 +9,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "server/http_call.h"
+#include "server/http/call.h"
 
 #define CA_FILE "federated-ca.pem"
 #define PROBE_SECONDS 3

@@ -2,8 +2,8 @@
  * transport.h
  *		The calls an Island or a creator makes, whatever carries them.
  *
- * A transport is a table of functions (FedTransportOps). transport_pq.c fills it
- * for a PostgreSQL connection, transport_http.c for HTTPS; nothing above this
+ * A transport is a table of functions (FedTransportOps). pq/transport.c fills it
+ * for a PostgreSQL connection, http/transport.c for HTTPS; nothing above this
  * header knows of libpq or libcurl.
  *
  * The functions below call through the table and do what every carrier needs:
@@ -26,7 +26,7 @@
 #include "common/slices.h"
 #include "core/encoding/encoding.h"
 #include "server/backoff.h"
-#include "server/http_call.h"
+#include "server/http/call.h"
 #include "server/manifest.h"
 #include "server/named_call.h"
 #include "server/reply.h"

@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "check.h"
-#include "server/http_error.h"
+#include "server/http/error.h"
 
 static FedError
 error_of(long status, const char *body, double retry_after)

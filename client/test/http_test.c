@@ -15,7 +15,7 @@
 #include "http_script.h"
 #include "model/download.h"
 #include "model/modelfile.h"
-#include "server/token_call.h"
+#include "server/http/token_call.h"
 #include "server/transport.h"
 
 #define STEPS(...) (const Step[]) {__VA_ARGS__}, sizeof((const Step[]) {__VA_ARGS__}) / sizeof(Step)

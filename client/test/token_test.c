@@ -9,7 +9,7 @@
 
 #include "check.h"
 #include "common/json.h"
-#include "server/token.h"
+#include "server/http/token.h"
 
 /* Payload {"iat":1000,"exp":2000,"host_id":"island-a"}; header and signature are nobody's business here. */
 #define TOKEN "e30.eyJpYXQiOjEwMDAsImV4cCI6MjAwMCwiaG9zdF9pZCI6ImlzbGFuZC1hIn0.c2ln"

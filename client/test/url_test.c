@@ -6,7 +6,7 @@
 #include <string.h>
 
 #include "check.h"
-#include "server/url.h"
+#include "server/http/url.h"
 
 static bool
 valid(const char *url)

@@ -32,8 +32,8 @@ task_text_SRC   := $(secagg_SRC)
 reveal_SRC      := $(secagg_SRC)
 envelope_SRC    := $(secagg_SRC)
 text_SRC        := $(wildcard $(ROOT)/src/core/*.c) \
-	$(patsubst %,$(ROOT)/client/%.c,common/text server/token common/json common/file common/error common/slices common/hasher)
-CORE_HDR        := $(wildcard $(ROOT)/src/core/*.h $(ROOT)/src/core/*/*.h $(ROOT)/client/*/*.h)
+	$(patsubst %,$(ROOT)/client/%.c,common/text server/http/token common/json common/file common/error common/slices common/hasher)
+CORE_HDR        := $(wildcard $(ROOT)/src/core/*.h $(ROOT)/src/core/*/*.h $(ROOT)/client/*/*.h $(ROOT)/client/*/*/*.h)
 
 CPPFLAGS += -D_GNU_SOURCE -I$(ROOT)/src -I$(ROOT)/client $(shell $(PKG_CONFIG) --cflags jansson libcrypto)
 CFLAGS   ?= -O1 -g

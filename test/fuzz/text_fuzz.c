@@ -13,7 +13,7 @@
 #include "common/json.h"
 #include "common/text.h"
 #include "core/utf8.h"
-#include "server/token.h"
+#include "server/http/token.h"
 
 int			LLVMFuzzerTestOneInput(const uint8_t *input, size_t len);
 

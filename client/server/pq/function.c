@@ -1,8 +1,8 @@
 /*
- * pq_function.c
+ * function.c
  *		A call by name, as SQL in named notation.
  */
-#include "server/pq_call.h"
+#include "server/pq/call.h"
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -1,5 +1,5 @@
 /*
- * http_stream.h
+ * stream.h
  *		HTTP requests that stay open between calls: downloads and pipelined uploads.
  *
  * A call never uses the connection of an open stream, so a heartbeat does not queue behind it.
@@ -9,7 +9,7 @@
 #ifndef FED_SERVER_HTTP_STREAM_H
 #define FED_SERVER_HTTP_STREAM_H
 
-#include "server/http_call.h"
+#include "server/http/call.h"
 
 typedef struct FedHttpStream FedHttpStream;
 

@@ -2,7 +2,7 @@
  * token.c
  *		The token that says who is calling over HTTPS, and the file it lives in.
  */
-#include "server/token.h"
+#include "server/http/token.h"
 
 #include <stdlib.h>
 #include <string.h>

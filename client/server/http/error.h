@@ -1,5 +1,5 @@
 /*
- * http_error.h
+ * error.h
  *		What the server's answer means when it is not the one asked for.
  *
  * Kinds are those that the same failure has over libpq, so that exit codes and
@@ -10,7 +10,7 @@
 
 #include <stdbool.h>
 
-#include "server/http_call.h"
+#include "server/http/call.h"
 
 /*
  * Fills err from the status, the body {code, message, details, hint}, if that

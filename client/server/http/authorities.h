@@ -2,8 +2,8 @@
  * authorities.h
  *		Where this system has the certificates of its authorities.
  */
-#ifndef FED_SERVER_AUTHORITIES_H
-#define FED_SERVER_AUTHORITIES_H
+#ifndef FED_SERVER_HTTP_AUTHORITIES_H
+#define FED_SERVER_HTTP_AUTHORITIES_H
 
 /*
  * An OpenSSL that was built elsewhere, such as that of a Python package, looks
@@ -12,4 +12,4 @@
  */
 extern void fed_find_authorities(void);
 
-#endif							/* FED_SERVER_AUTHORITIES_H */
+#endif							/* FED_SERVER_HTTP_AUTHORITIES_H */

@@ -1,12 +1,12 @@
 /*
- * http_call.c
+ * call.c
  *		One request over HTTP: sent, waited for, its answer collected.
  *
  * The requests of a FedHttp share their connections, which are kept open.
  * Proxies are libcurl's business: HTTPS_PROXY and NO_PROXY. Redirects are not
  * followed: a token goes to the server that it was meant for, or nowhere.
  */
-#include "server/http_call.h"
+#include "server/http/call.h"
 
 #include <math.h>
 #include <netdb.h>
@@ -17,9 +17,9 @@
 #include <sys/socket.h>
 
 #include "common/stop.h"
-#include "server/http_transfer.h"
-#include "server/proxy.h"
-#include "server/url.h"
+#include "server/http/transfer.h"
+#include "server/http/proxy.h"
+#include "server/http/url.h"
 
 #define CONNECT_SECONDS 10L
 /*

@@ -1,8 +1,8 @@
 /*
- * http_error.c
+ * error.c
  *		What the server's answer means when it is not the one asked for.
  */
-#include "server/http_error.h"
+#include "server/http/error.h"
 
 #include <string.h>
 

@@ -2,8 +2,8 @@
  * proxy.h
  *		Whether it was a proxy that did not answer.
  */
-#ifndef FED_SERVER_PROXY_H
-#define FED_SERVER_PROXY_H
+#ifndef FED_SERVER_HTTP_PROXY_H
+#define FED_SERVER_HTTP_PROXY_H
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -15,4 +15,4 @@
  */
 extern bool fed_proxy_at(const char *address, const char *port, char *out, size_t size);
 
-#endif							/* FED_SERVER_PROXY_H */
+#endif							/* FED_SERVER_HTTP_PROXY_H */

@@ -1,8 +1,8 @@
 /*
- * http_arguments.c
+ * arguments.c
  *		The arguments of a call by name, as the body of a POST.
  */
-#include "server/http_call.h"
+#include "server/http/call.h"
 
 #include <stdlib.h>
 #include <string.h>

@@ -5,8 +5,8 @@
  * A large model may lie on several servers, the nodes. Their coordinator says
  * which takes what, and afterwards what has arrived.
  */
-#ifndef FED_SERVER_NODES_H
-#define FED_SERVER_NODES_H
+#ifndef FED_SERVER_PQ_NODES_H
+#define FED_SERVER_PQ_NODES_H
 
 #include <libpq-fe.h>
 
@@ -20,4 +20,4 @@
  */
 extern bool fed_nodes_put(PGconn *coordinator, const char *sql, const FedDirectUpload *upload, FedError *err);
 
-#endif							/* FED_SERVER_NODES_H */
+#endif							/* FED_SERVER_PQ_NODES_H */

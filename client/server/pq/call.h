@@ -1,5 +1,5 @@
 /*
- * pq_call.h
+ * call.h
  *		Statements over libpq, alone or in a pipeline: sent, waited for, judged.
  */
 #ifndef FED_SERVER_PQ_CALL_H

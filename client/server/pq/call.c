@@ -1,8 +1,8 @@
 /*
- * pq_call.c
+ * call.c
  *		Statements over libpq, alone or in a pipeline: sent, waited for, judged.
  */
-#include "server/pq_call.h"
+#include "server/pq/call.h"
 
 #include <poll.h>
 #include <string.h>

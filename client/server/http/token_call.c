@@ -2,7 +2,7 @@
  * token_call.c
  *		Getting a token from the server, into its file: enrolment and renewal.
  */
-#include "server/token_call.h"
+#include "server/http/token_call.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -14,8 +14,8 @@
 #include "common/text.h"
 #include "core/digest.h"
 #include "core/secagg/keys.h"
-#include "server/http_error.h"
-#include "server/token.h"
+#include "server/http/error.h"
+#include "server/http/token.h"
 
 #define KEY_LEN (2 * FED_KEY_BYTES)
 

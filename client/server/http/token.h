@@ -5,8 +5,8 @@
  * Whoever has the token is the Island: it is never part of a command line, a
  * message or a log, and its file is its owner's alone.
  */
-#ifndef FED_SERVER_TOKEN_H
-#define FED_SERVER_TOKEN_H
+#ifndef FED_SERVER_HTTP_TOKEN_H
+#define FED_SERVER_HTTP_TOKEN_H
 
 #include <stdbool.h>
 #include <time.h>
@@ -39,4 +39,4 @@ extern json_t *fed_token_claims(const char *token);
 /* Whether more than half of the token's lifetime is over. */
 extern bool fed_token_is_half_over(const char *token, time_t now);
 
-#endif							/* FED_SERVER_TOKEN_H */
+#endif							/* FED_SERVER_HTTP_TOKEN_H */

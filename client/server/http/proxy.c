@@ -5,7 +5,7 @@
  * libcurl decides by HTTPS_PROXY and NO_PROXY whom it turns to, and does not say
  * afterwards which of the two it was. The address does.
  */
-#include "server/proxy.h"
+#include "server/http/proxy.h"
 
 #include <netdb.h>
 #include <stdio.h>
@@ -13,7 +13,7 @@
 #include <string.h>
 
 #include "server/tls.h"
-#include "server/url.h"
+#include "server/http/url.h"
 
 /* libcurl's, where a proxy is named without a port. */
 #define USUAL_PORT "1080"

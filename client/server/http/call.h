@@ -1,8 +1,8 @@
 /*
- * http_call.h
+ * call.h
  *		One request over HTTP: sent, waited for, its answer collected.
  *
- * What an answer means is for others to say (http_error.h); here a request
+ * What an answer means is for others to say (error.h); here a request
  * fails only if there is no whole answer.
  */
 #ifndef FED_SERVER_HTTP_CALL_H
@@ -58,7 +58,7 @@ extern void fed_http_close(FedHttp *http);
 /* Seconds without a byte that the next calls bear; 0, as at first: as long as a server may work on an answer. */
 extern void fed_http_bear(FedHttp *http, double silence);
 
-/* Gives up the connections that are kept. All streams (http_stream.h) must be closed first. */
+/* Gives up the connections that are kept. All streams (stream.h) must be closed first. */
 extern void fed_http_disconnect(FedHttp *http);
 
 /*

@@ -5,7 +5,7 @@
  * URLs are read by libcurl's own parser: what is judged here is what it will
  * connect to.
  */
-#include "server/url.h"
+#include "server/http/url.h"
 
 #include <stdio.h>
 #include <string.h>

@@ -2,14 +2,14 @@
  * token_call.h
  *		Getting a token from the server, into its file: enrolment and renewal.
  */
-#ifndef FED_SERVER_TOKEN_CALL_H
-#define FED_SERVER_TOKEN_CALL_H
+#ifndef FED_SERVER_HTTP_TOKEN_CALL_H
+#define FED_SERVER_HTTP_TOKEN_CALL_H
 
 #include <stdbool.h>
 
 #include <jansson.h>
 
-#include "server/http_call.h"
+#include "server/http/call.h"
 
 /*
  * Calls path, which answers {"token": …, …}, as the bearer of another token,
@@ -29,4 +29,4 @@ extern bool fed_token_call(FedHttp *http, const char *path,
 extern bool fed_enroll_call(FedHttp *http, const char *arguments, const char *invite,
 							const char *file, json_t **answer, FedError *err);
 
-#endif							/* FED_SERVER_TOKEN_CALL_H */
+#endif							/* FED_SERVER_HTTP_TOKEN_CALL_H */

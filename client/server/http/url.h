@@ -5,8 +5,8 @@
  * The rules of tls.h, for HTTPS: no secret on a command line, and a server that
  * is not this machine proves who it is, by a certificate.
  */
-#ifndef FED_SERVER_URL_H
-#define FED_SERVER_URL_H
+#ifndef FED_SERVER_HTTP_URL_H
+#define FED_SERVER_HTTP_URL_H
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -35,4 +35,4 @@ extern bool fed_url_place(const char *text, char *host, size_t host_size, char *
 /* text as a value in a query string. malloc'd; NULL if there is no memory. */
 extern char *fed_url_escape(const char *text);
 
-#endif							/* FED_SERVER_URL_H */
+#endif							/* FED_SERVER_HTTP_URL_H */

@@ -1,13 +1,13 @@
 /*
- * http_transfer.h
- *		A request as libcurl sees it; private to http_call.c and http_stream.c.
+ * transfer.h
+ *		A request as libcurl sees it; private to call.c and stream.c.
  */
 #ifndef FED_SERVER_HTTP_TRANSFER_H
 #define FED_SERVER_HTTP_TRANSFER_H
 
 #include <curl/curl.h>
 
-#include "server/http_call.h"
+#include "server/http/call.h"
 
 struct FedHttp
 {

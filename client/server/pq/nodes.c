@@ -5,7 +5,7 @@
  * The nodes get their slices in turns. While one stores a slice, the next is on
  * its way to another: the answer is awaited when the same node's turn comes again.
  */
-#include "server/nodes.h"
+#include "server/pq/nodes.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -13,7 +13,7 @@
 #include <string.h>
 
 #include "common/json.h"
-#include "server/pq_call.h"
+#include "server/pq/call.h"
 #include "server/tls.h"
 
 /* Seconds that a node may need for a slice. The coordinator takes those of one that is silent for longer. */

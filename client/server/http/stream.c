@@ -1,17 +1,17 @@
 /*
- * http_stream.c
+ * stream.c
  *		HTTP requests that stay open between calls: downloads and pipelined uploads.
  *
  * libcurl reads only while it is called, and little in each call. So a response
  * of any length passes through one buffer, and TCP holds back the rest.
  */
-#include "server/http_stream.h"
+#include "server/http/stream.h"
 
 #include <stdlib.h>
 #include <string.h>
 
 #include "common/stop.h"
-#include "server/http_transfer.h"
+#include "server/http/transfer.h"
 
 #define POLL_MILLISECONDS 1000
 

@@ -1,5 +1,5 @@
 /*
- * transport_http.c
+ * transport.c
  *		The calls as requests to PostgREST, over HTTPS.
  *
  * Functions of schema federated_api are at /rpc/NAME, its views at /NAME. A
@@ -22,12 +22,12 @@
 #include "common/log.h"
 #include "common/stop.h"
 #include "common/text.h"
-#include "server/http_error.h"
-#include "server/http_stream.h"
-#include "server/token.h"
-#include "server/token_call.h"
+#include "server/http/error.h"
+#include "server/http/stream.h"
+#include "server/http/token.h"
+#include "server/http/token_call.h"
 #include "server/transport.h"
-#include "server/url.h"
+#include "server/http/url.h"
 
 #define MAX_DOCUMENT ((size_t) 64 << 20)
 #define MAX_SLICE ((size_t) 2 << 20)

@@ -2,7 +2,7 @@
  * authorities.c
  *		Where this system has the certificates of its authorities.
  */
-#include "server/authorities.h"
+#include "server/http/authorities.h"
 
 #include <stdbool.h>
 #include <stdlib.h>

@@ -1,5 +1,5 @@
 /*
- * pq_connect.c
+ * connect.c
  *		A connection to one of the servers that a connection string names.
  *
  * Hosts, addresses, target_session_attrs and the time for each of them are
@@ -16,7 +16,7 @@
 #include <unistd.h>
 
 #include "common/stop.h"
-#include "server/pq_call.h"
+#include "server/pq/call.h"
 #include "server/tls.h"
 
 /* Seconds for each address, unless the string, the service file or the environment says it. */

@@ -1,5 +1,5 @@
 /*
- * transport_pq.c
+ * transport.c
  *		The calls as SQL functions, over a PostgreSQL connection.
  *
  * The public functions live in whatever schema the extension was created in:
@@ -17,8 +17,8 @@
 #include "common/json.h"
 #include "common/stop.h"
 #include "common/text.h"
-#include "server/nodes.h"
-#include "server/pq_call.h"
+#include "server/pq/nodes.h"
+#include "server/pq/call.h"
 #include "server/tls.h"
 #include "server/transport.h"
 
