@@ -416,6 +416,20 @@ def test_each_tenant_has_its_own_privacy_budget() -> None:
         apply_options(site.site.settings, {"--dataset": "ward"}, {})
 
 
+def test_a_tenants_turns_pay_for_its_own_final_evaluation() -> None:
+    from test_record_privacy import task
+
+    from federated.recipes import with_privacy
+
+    rows = [(tenant, age, 1, "no") for tenant in "ab" for age in range(100)]
+    site = provider(write(rows, "age dose ill"), with_privacy(TABLE, 3, {}))
+    net, (first, second) = site.recipe.build(), site.members.values()
+    site.functions(first)[0](net, task(first.reading.examples, noise_multiplier=1))
+    final = task(first.reading.examples, False, noise_multiplier=1)
+    assert site.functions(second)[1](net, final) == {}
+    assert site.functions(first)[1](net, final).keys() == {"accuracy", "num_examples"}
+
+
 def test_another_column_gives_no_new_privacy_budget() -> None:
     before = divided({"--by": "id"}, file="a.sql", workload="w")
     assert apply_options(before, {"--by": "name"}, {}).tenants.column == "name"

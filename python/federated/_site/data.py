@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import json
 import math
+from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from functools import cached_property, partial
@@ -28,6 +29,7 @@ from .status import State, update_status
 
 if TYPE_CHECKING:
     from ..recipes import Recipe
+    from ..recipes.privacy import Paid
     from .consent.dry_run import DryRun
     from .shared_model import SharedModel
 
@@ -71,6 +73,8 @@ class SiteData:
         self.members: dict[str, MemberData] = {}
         self.last_announced: object = None
         self.declared_samples: int | None = None
+        # By host id. The final evaluation depends on all of a member's turns, whatever was read in between.
+        self.paid: defaultdict[str, Paid] = defaultdict(dict)
 
     @cached_property
     def recipe(self) -> Recipe:
@@ -197,7 +201,7 @@ class SiteData:
             return data.recipe.train, consented_evaluation(data.recipe, self.site.settings.sends_all_metrics)
         from ..recipes.privacy import PrivateTrainer
 
-        trainer = PrivateTrainer(data.recipe)
+        trainer = PrivateTrainer(data.recipe, self.paid[data.member.host_id])
         return trainer.train, trainer.evaluate
 
     def make_worker(self) -> Worker:

@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import math
 import os
-from collections import defaultdict
 from collections.abc import Mapping, Sequence
 from typing import Any
 
@@ -93,6 +92,10 @@ def mechanism_of(task: Task) -> Mapping[str, Any]:
     return mechanism
 
 
+# For each session and split of the data: the sum of (sampling rate / noise multiplier)² over its steps.
+Paid = dict[tuple[str, int], float]
+
+
 def split_of(task: Task) -> tuple[str, int]:
     return task.session, hash((*task.data.groups, None, *task.data.held_out_groups))
 
@@ -100,11 +103,10 @@ def split_of(task: Task) -> tuple[str, int]:
 class PrivateTrainer:
     """Takes the place of a recipe's `train` and `evaluate` in a workload with record-level privacy."""
 
-    def __init__(self, recipe: Recipe) -> None:
+    def __init__(self, recipe: Recipe, paid: Paid | None = None) -> None:
         refuse_own_loop(recipe)
         self.recipe = recipe
-        # For each session and split of the data: the sum of (sampling rate / noise multiplier)² over its steps.
-        self.paid: defaultdict[tuple[str, int], float] = defaultdict(float)
+        self.paid: Paid = {} if paid is None else paid
 
     def train(self, net: Any, task: Task) -> None:
         """Trains the model in place for one round. Nothing here may depend on the number of units."""
@@ -123,9 +125,9 @@ class PrivateTrainer:
                 f'the buffer "{changed[0]}" is computed from the data without noise, so record-level privacy'
                 " cannot protect it"
             )
-        self.paid[split_of(task)] += (
-            mechanism["steps"] * (mechanism["sampling_rate"] / mechanism["noise_multiplier"]) ** 2
-        )
+        cost = mechanism["steps"] * (mechanism["sampling_rate"] / mechanism["noise_multiplier"]) ** 2
+        split = split_of(task)
+        self.paid[split] = self.paid.get(split, 0) + cost
         task.confirm_record_privacy()
 
     def descend(self, net: Any, task: Task, units: Sequence[Unit], mechanism: Mapping[str, Any]) -> None:
