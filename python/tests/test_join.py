@@ -236,13 +236,16 @@ def test_a_query(cluster: Cluster, tmp_path: Path, monkeypatch: pytest.MonkeyPat
     query.write_text("SELECT current_setting('app.tenant') AS tenant")
     assert [row.values for row in read(query).rows] == [{"tenant": "7"}]
     for sql, message in (
-        ("COMMIT; CREATE TABLE kept ()", "read-only transaction"),
+        ("COMMIT; CREATE TABLE kept ()", "the query failed"),
         ("CREATE TABLE kept ()", "read-only transaction"),
         ("SELECT 1 WHERE false", "has no data"),
     ):
         query.write_text(sql)
         with pytest.raises(FederatedError, match=message):
             read(query)
+    query.write_text("SELECT to_regclass('kept') AS kept; COMMIT; CREATE TABLE kept ()")
+    for _ in range(2):
+        assert [row.values for row in read(query).rows] == [{"kept": None}]
 
 
 def test_a_service_of_the_user(

@@ -57,7 +57,7 @@ def application(cluster: Cluster) -> Cluster:
     ("query", "how", "deletion", "is_cheap"),
     [
         ("SELECT * FROM cases WHERE ill LIKE '%' ORDER BY age;\n", {}, "cases WHERE tenant = 2", True),
-        ("SELECT * FROM cases; -- cannot be a subquery", {}, "cases WHERE tenant = 2", False),
+        ("SELECT *, tenant FROM cases -- ambiguous as a subquery", {}, "cases WHERE tenant = 2", False),
         ("SELECT * FROM cases", {"list": "list.sql"}, "listed WHERE id = 2", True),
         (
             "SELECT * FROM cases WHERE tenant = current_setting('app.t')::int",

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import re
 from collections.abc import Iterator, Mapping
 from typing import Any
 
@@ -14,21 +15,40 @@ from .sheet import Row, Sheet
 
 Connection = psycopg.Connection[dict[str, Any]]
 
+COMMENT = r"--[^\n]*|/\*(?:/\*.*?\*/|.)*?\*/"
+QUOTED = r"""\b[eE]'(?:\\.|''|[^'\\])*'|'[^']*'|"[^"]*"|(?<![\w$])(\$\w*\$).*?\1"""
+STATEMENT = re.compile(f"(?:{COMMENT}|{QUOTED}|[^;])*", re.DOTALL)
+
 
 def query(sql: str, answers: Mapping[str, str]) -> Sheet:
     with connected() as connection:
-        return sheet_of(connection.execute(sql.encode()), answers)
+        return run(connection, sql, answers)
+
+
+def run(connection: Connection, sql: str, answers: Mapping[str, str]) -> Sheet:
+    """Run only the first statement, because a later one could end the read-only transaction and then write."""
+    statement = first_statement(sql)
+    sheet = sheet_of(connection.execute(statement.encode()), answers)
+    if re.sub(rf"{COMMENT}|[\s;]", "", sql[len(statement) :], flags=re.DOTALL):
+        sheet.notes.append("The file has several statements. Only the first one is run.")
+    return sheet
+
+
+def first_statement(sql: str) -> str:
+    return next(STATEMENT.finditer(sql))[0]
 
 
 @contextlib.contextmanager
 def connected() -> Iterator[Connection]:
-    """Connect to the database that libpq's variables (PGHOST, PGSERVICE, ...) name, with read-only transactions."""
+    """Connect to the database that libpq's variables (PGHOST, PGSERVICE, ...) name, with read-only transactions.
+
+    A pooler hands the connection to the site's application next, so nothing is set, prepared or committed.
+    """
     try:
-        with psycopg.connect(row_factory=dict_row) as connection:
-            # Passing `options` would override PGOPTIONS, which may set a role or a parameter for row security.
-            connection.execute("SET default_transaction_read_only = on")
-            connection.commit()
+        with psycopg.connect(row_factory=dict_row, prepare_threshold=None) as connection:
+            connection.read_only = True
             yield connection
+            connection.rollback()
     except psycopg.Error as error:
         raise failure(error) from None
 

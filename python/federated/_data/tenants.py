@@ -79,7 +79,7 @@ class Source:
             if self.role or self.setting:
                 return isinstance(sheet := self.query(connection, sql, name), Sheet) and bool(sheet.rows)
             lookup = SQL("SELECT {0} FROM (\n{1}\n) q WHERE {0} = {2} LIMIT 1").format(
-                Identifier(column), SQL(sql.rstrip().rstrip(";")), Literal(name)
+                Identifier(column), SQL(database.first_statement(sql)), Literal(name)
             )
             return any(text_of_cell(row[column]) == name for row in connection.execute(lookup))
 
@@ -108,7 +108,7 @@ class Source:
         advice = "If row security hides the tenants from this connection, name them with --tenant-list"
         try:
             with connection.transaction(force_rollback=True):
-                sheet = database.sheet_of(connection.execute(sql.encode()), self.answers)
+                sheet = database.run(connection, sql, self.answers)
         except psycopg.Error as error:
             raise FederatedError(f"{database.failure(error)}. {advice}") from None
         if not sheet.rows:
@@ -123,7 +123,7 @@ class Source:
                 for key, value in settings.items():
                     if key and value:
                         connection.execute("SELECT set_config(%s, %s, true)", (key, value))
-                sheet = database.sheet_of(connection.execute(sql.encode()), self.answers)
+                sheet = database.run(connection, sql, self.answers)
         except psycopg.Error as error:
             if connection.closed:
                 raise

@@ -45,6 +45,7 @@ test_modules() {
 
 part_python() {
 	local dir=$work/python
+	use_pgbouncer
 	if [ $# != 0 ]; then
 		test_modules "$@"
 		return

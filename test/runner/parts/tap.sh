@@ -49,14 +49,20 @@ make_template() {
 	unprivileged sed -i '/^federated.worker/d' "$1/data/postgresql.conf"
 }
 
-part_tap() {
+# use_pgbouncer: exports PGBOUNCER. Debian's package is only unpacked, because installing it would start a service.
+use_pgbouncer() {
 	PGBOUNCER=${PGBOUNCER:-$(command -v pgbouncer || true)}
 	if [ -z "$PGBOUNCER" ]; then
-		unpack_package pgbouncer "$work/pgbouncer"
+		once pgbouncer unpack_package pgbouncer "$work/pgbouncer"
 		PGBOUNCER=$work/pgbouncer/usr/sbin/pgbouncer
 	fi
+	export PGBOUNCER
+}
+
+part_tap() {
+	use_pgbouncer
 	once template make_template "$work/template"
-	export PGBOUNCER FEDERATED_TEMPLATE=$work/template/data
+	export FEDERATED_TEMPLATE=$work/template/data
 	run_tap t "$@"
 }
 

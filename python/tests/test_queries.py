@@ -1,0 +1,88 @@
+"""A site's query on its own database, which it may share with its application through a pooler."""
+
+import os
+import shutil
+import subprocess
+import time
+
+import psycopg
+import pytest
+
+from federated._data.database import first_statement
+from federated._data.reader import read
+from federated._data.tenants import Source
+from federated._simulation.cluster import server_user
+
+PGBOUNCER = os.environ.get("PGBOUNCER") or shutil.which("pgbouncer")
+SESSION_STATE = """
+    SELECT pg_backend_pid(), current_user, (SELECT count(*) FROM pg_prepared_statements),
+           (SELECT array_agg(name) FROM pg_settings WHERE source = 'session' AND name <> 'application_name'),
+           coalesce(current_setting('app.tenant', true), '')"""
+
+
+@pytest.fixture
+def pooler(cluster, monkeypatch):
+    """Point libpq's variables to PgBouncer, which hands every transaction the same server connection."""
+    if not PGBOUNCER:
+        pytest.skip("PgBouncer is not installed")
+    port, config = 6432, cluster.socket / "pgbouncer.ini"
+    config.write_text(
+        f"[databases]\npostgres = host={cluster.socket} user=postgres\n"
+        f"[pgbouncer]\nunix_socket_dir = {cluster.socket}\nlisten_port = {port}\n"
+        "pool_mode = transaction\ndefault_pool_size = 1\nauth_type = any\n"
+    )
+    process = subprocess.Popen([PGBOUNCER, config], **server_user())
+    socket = cluster.socket / f".s.PGSQL.{port}"
+    try:
+        while not socket.exists():
+            assert process.poll() is None
+            time.sleep(0.02)
+        for name, value in {"HOST": cluster.socket, "PORT": port, "USER": "postgres", "DATABASE": "postgres"}.items():
+            monkeypatch.setenv(f"PG{name}", str(value))
+        yield
+    finally:
+        process.kill()
+        process.wait()
+        socket.unlink(missing_ok=True)
+        config.unlink()
+
+
+def test_queries_leave_no_state_on_a_pooled_connection(pooler, tmp_path):
+    query, tenants = tmp_path / "rows.sql", tmp_path / "tenants.sql"
+    tenants.write_text("SELECT generate_series(1, 8)")
+    with psycopg.connect(autocommit=True, prepare_threshold=None) as application:
+        before = application.execute(SESSION_STATE).fetchone()
+        for sql in ("SELECT 1", "SELECT set_config('work_mem', '1MB', false)", "SELECT 1; COMMIT; SET work_mem = 99"):
+            query.write_text(sql)
+            assert len(read(query).rows) == 1
+            assert application.execute(SESSION_STATE).fetchone() == before
+        query.write_text("SELECT current_setting('app.tenant') AS tenant, 1 AS age")
+        source = Source(query, ["age"], {}, "tenant", str(tenants), setting="app.tenant")
+        assert [len(sheet.rows) for sheet in source.divide(lambda _: False).sheets.values()] == [1] * 8
+        assert source.still_has("3", "tenant")
+        assert application.execute(SESSION_STATE).fetchone() == before
+        application.execute("CREATE TABLE orders (); DROP TABLE orders")
+
+
+@pytest.mark.parametrize(
+    "statement",
+    [
+        "SELECT 1 -- consent; see the manual\nWHERE true",
+        "SELECT 1 /* a; /* nested; */ it's; */ WHERE true",
+        """SELECT 'a;''b' AS "c;""d", E'e''\\';f', '\\' """,
+        "SELECT $$a;'$$, $x$ $$; $x$",
+        "SELECT 1 AS a$b$ WHERE 'a' LIKE'\\'",
+    ],
+)
+def test_semicolons_in_comments_and_strings_do_not_end_a_statement(statement):
+    assert first_statement(statement) == first_statement(f"{statement}; SELECT '2' AS a$b$;") == statement
+
+
+def test_later_statements_are_reported(cluster, tmp_path, monkeypatch):
+    for name, value in {"PGHOST": str(cluster.socket), "PGUSER": "postgres", "PGDATABASE": "postgres"}.items():
+        monkeypatch.setenv(name, value)
+    query = tmp_path / "rows.sql"
+    query.write_text("SELECT 1;; -- the end\n/* really */")
+    assert read(query).notes == []
+    query.write_text("SELECT 1; SELECT 2")
+    assert read(query).notes == ["The file has several statements. Only the first one is run."]
