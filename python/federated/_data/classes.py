@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 import unicodedata
+from collections import Counter
 from collections.abc import Sequence
 from typing import Any
 
@@ -14,12 +15,21 @@ from .sheet import text_of_cell
 WHOLE_NUMBER = re.compile(r"([+-]?\d+)[.,](?!000$)0+")
 SYNONYMS = {"true": "yes", "false": "no"}
 LABEL_COLUMNS = ("label", "category", "class")
+# The punctuation between two words of a label.
+GAP = re.compile(r"(?<=\w)[\W_]+(?=\w)")
+SIGNS = str.maketrans({"\u2212": "-", "\u2013": "-", "\u2264": "<=", "\u2265": ">=", "\u00b1": "+-"})
+# A dash that joins two words or stands free between them, unlike the minus in "Gram- cocci" or "score -1".
+HYPHEN = re.compile(r"-+|[\s_]+-+[\s_]+")
 
 
-def class_name(cell: Any) -> str:
-    """Normalize the case and inner punctuation of a label. Signs are kept: A+ is not A-, and -1 is not 1."""
-    text = unicodedata.normalize("NFKC", text_of_cell(cell)).casefold().strip()
-    return re.sub(r"(?<=\w)[\W_]+(?=\w)", " ", text)
+def class_name(cell: Any, keeps_hyphens: bool = False) -> str:
+    """Normalize the case and inner punctuation of a label. Signs are kept: A+ is not A-, and BMI<30 is not BMI>30."""
+
+    def signs(match: re.Match[str]) -> str:
+        gap = match[0].translate(SIGNS)
+        return " " if HYPHEN.fullmatch(gap) and not keeps_hyphens else re.sub("[^-+<>=]", "", gap) + " "
+
+    return GAP.sub(signs, unicodedata.normalize("NFKC", text_of_cell(cell)).casefold().strip())
 
 
 def plain_class(cell: Any) -> str:
@@ -29,9 +39,15 @@ def plain_class(cell: Any) -> str:
     return match[1] if match else text.removesuffix(".") or text
 
 
-def loose_name(cell: Any) -> str:
-    name = class_name(plain_class(cell))
+def loose_name(cell: Any, keeps_hyphens: bool = False) -> str:
+    name = class_name(plain_class(cell), keeps_hyphens)
     return SYNONYMS.get(name, name)
+
+
+def unambiguous(names: Sequence[str]) -> dict[str, int]:
+    """Return the index of each name that occurs once."""
+    counts = Counter(names)
+    return {name: index for index, name in enumerate(names) if counts[name] == 1}
 
 
 class Lookup:
@@ -43,13 +59,17 @@ class Lookup:
         if sorted(loose) == ["f", "t"]:
             # psql prints booleans as t and f, whereas a query returns True and False.
             loose = ["yes" if name == "t" else "no" for name in loose]
-        self.loose = {name: index for index, name in enumerate(loose) if loose.count(name) == 1}
+        self.loose = unambiguous(loose)
+        # What looks like a hyphen may be a minus: CD4-CD8- is CD4- CD8-.
+        self.hyphenated = unambiguous([loose_name(name, keeps_hyphens=True) for name in names])
 
     def index(self, cell: Any) -> int | None:
         if not self.exact:
             return None
         index = self.exact.get(class_name(cell))
-        return self.loose.get(loose_name(cell)) if index is None else index
+        if index is None:
+            index = self.loose.get(loose_name(cell))
+        return self.hyphenated.get(loose_name(cell, keeps_hyphens=True)) if index is None else index
 
 
 def classes(what: str, names: Sequence[Any]) -> Lookup:
