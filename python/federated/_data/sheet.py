@@ -17,6 +17,7 @@ FILE_ANSWERS = ("column-order", "date-order", "decimal", "encoding", "header", "
 MAP, PERCENT = "map:", "percent:"
 # The answer that names the column that identifies persons or customers.
 GROUP = "group-column"
+WARNING = "Warning: "
 
 
 class Question(FederatedError):
@@ -93,6 +94,17 @@ class Sheet:
     found: dict[str, str] = field(default_factory=dict)
     # The digest of the rows and their image files. Empty if a single file holds all the data.
     digest: str = ""
+
+    @property
+    def warnings(self) -> list[str]:
+        """The notes on values that may mean something else here than in the workload."""
+        return [note for note in self.notes if note.startswith(WARNING)]
+
+    def warn(self, problem: str | None) -> None:
+        """Add a warning, if there is a problem. Unlike a Question, it does not stop a site that runs unattended."""
+        # A file is read once for each model that is asked.
+        if problem and WARNING + problem not in self.notes:
+            self.notes.append(WARNING + problem)
 
     def find(self, key: str, *names: str) -> str | None:
         """Return the column for `key`: the one that its answer names, or else one named `key` or one of `names`."""

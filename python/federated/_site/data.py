@@ -167,6 +167,7 @@ class SiteData:
         identity, text = self.announcement()
         if identity != self.last_announced:
             say(f"{self.site.name} has read {Path(self.site.settings.file).name}: {text}.")
+            say(*self.largest.reading.sheet.warnings if len(self.members) == 1 else ())
         self.last_announced = identity
 
     def announcement(self) -> tuple[object, str]:

@@ -233,7 +233,17 @@ def ask_consent(data: SiteData, request: Request) -> bool:
     data.take_baseline(data.summary(screen.show(data, request.dry_run)))
     data.site.settings = replace(data.site.settings, consent=secrets.token_hex(8), sends_all_metrics=True)
     say(*screen.local_training(data.site.settings))
-    return confirm(request)
+    return confirm_values(data, request) and confirm(request)
+
+
+def confirm_values(data: SiteData, request: Request) -> bool:
+    """Ask about each warning, which is easily overlooked on the long screen. Without a terminal it stays a warning."""
+    answers = {"values": "yes"}
+    for warning in data.largest.reading.sheet.warnings if request.confirm else ():
+        request.settle(Question("values", f"{warning} Use the values as they are?", ["yes", "no"], "yes"), answers)
+        if answers["values"] == "no":
+            return False
+    return True
 
 
 def confirm(request: Request) -> bool:

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Sequence
 from typing import Any
 
 from ..._data import Sheet
 from ..._data.classes import LABEL_COLUMNS, Lookup
+from ..._data.codes import shift_warning
 from ..._data.mapping import site_mapping
 from ..._data.sheet import text_of_cell
 
@@ -23,4 +25,7 @@ def row_labels(sheet: Sheet, labels: Lookup, names: Sequence[Any]) -> tuple[dict
         else:
             given = text_of_cell(row.get(column)).strip()
             left_out[line] = f'label is "{given}", but the labels are {known}' if given else "no label"
+    if left_out:
+        cells = Counter(text_of_cell(mapping(row.get(column))) for _, row in sheet.rows)
+        sheet.warn(shift_warning("label", cells, names))
     return found, left_out

@@ -3,21 +3,27 @@
 from __future__ import annotations
 
 import math
+import statistics
+from collections import Counter
 from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Any, NamedTuple
 
 from ..._data import Question, Sheet
+from ..._data.codes import shift_warning
 from ..._data.dates import day_number, first_part
 from ..._data.mapping import site_mapping
 from ..._data.numbers import decimal_sign, is_missing, limit_of, number
 from ..._data.sheet import PERCENT, Percent, text_of_cell, yes_or_no
+from ..._data.units import known_unit, unit_in_name
 from ..._text import one_line
 from ...errors import FederatedError
 from .columns import Column
 
 # With fewer values, one odd patient could pass for a wrong unit.
 ENOUGH_VALUES = 5
+# Sites differ, but hardly by so many standard deviations and by such a factor at once. Most units differ by more.
+UNIT_DISTANCE, UNIT_FACTOR = 2, 1.5
 # The answer of a site that does not record a column at all.
 ABSENT = "none"
 
@@ -125,6 +131,10 @@ class ColumnReader:
             if key not in known:
                 known[key] = self.cell(self.column.mapping(self.mapping(value)))
             cells.append(known[key])
+        if self.column.classes:
+            self.check_codes(raw, cells)
+            return cells
+        self.check_stated_unit()
         if self.clamps:
             self.check_unit(cells)
         return cells
@@ -180,13 +190,27 @@ class ColumnReader:
         text = f"All values of {column.name} are at most 1. Does {values[0]:g} mean {100 * values[0]:g}%?"
         raise Question(key, text, ["yes", "no"])
 
+    def check_codes(self, raw: Sequence[Any], cells: Sequence[Cell]) -> None:
+        """Warn of shifted codes. They always include one that is no class of the workload."""
+        if any(cell.is_outside for cell in cells):
+            counts: Counter[str] = Counter()
+            for text, count in Counter(map(text_of_cell, raw)).items():
+                if not is_missing(self.column.mapping(value := self.mapping(text))):
+                    counts[text_of_cell(value)] += count
+            self.sheet.warn(shift_warning(self.column.name, counts, self.column.accepted_names))
+
+    def check_stated_unit(self) -> None:
+        """Warn if the name of the file's column states another unit than the workload."""
+        column, title = self.column, self.sheet.found[self.column.name]
+        stated, wanted = unit_in_name(title), known_unit(column.unit) or unit_in_name(column.name)
+        if stated and wanted and stated != wanted and title != column.name:
+            self.sheet.warn(f'the unit of {column.name} is {wanted}, but your column is "{title}". Convert its values.')
+
     def check_unit(self, cells: Sequence[Cell]) -> None:
         """Refuses a column that is mostly outside its range, and warns of weaker signs of a wrong unit."""
         column = self.column
         outside = [index for index, cell in enumerate(cells) if cell.is_outside and not cell.is_limit]
         inside = [cell.values[0] for cell in cells if not cell.remark]
-        if column.classes:
-            return
         if len(outside) >= ENOUGH_VALUES and 4 * len(outside) > len(inside):
             problem = (
                 f"{len(outside):,} of {len(outside) + len(inside):,} values of {column.name} are out of range, for"
@@ -198,18 +222,26 @@ class ColumnReader:
                     f' If a special value means "not measured", add --map {column.name}:CODE=?. If the values are'
                     " right, the workload needs a wider range"
                 )
-            self.warn(f"Warning: {problem}")
+            self.sheet.warn(problem)
         elif len(set(inside)) >= ENOUGH_VALUES and not column.is_date and is_crowded(inside, column):
             least, most = (column.shown(column.unscaled(value)) for value in (min(inside), max(inside)))
-            self.warn(
-                f"Warning: all values of {column.name} are between {least} and {most}, but its range is"
+            self.sheet.warn(
+                f"all values of {column.name} are between {least} and {most}, but its range is"
                 f" {column.allowed}. Is the unit wrong?"
             )
+        elif column.has_moments and len(inside) >= 2 * ENOUGH_VALUES and is_rescaled(inside, column):
+            median, mean = (column.shown(column.unscaled(value)) for value in (statistics.median(inside), column.mean))
+            self.sheet.warn(
+                f"the median of {column.name} is {median}, but the workload expects about"
+                f" {f'{mean} {column.unit}'.rstrip()}. Is the unit wrong?"
+            )
 
-    def warn(self, note: str) -> None:
-        # A file is read once for each model that is asked.
-        if note not in self.sheet.notes:
-            self.sheet.notes.append(note)
+
+def is_rescaled(scaled: Sequence[float], column: Column) -> bool:
+    """Return whether the values look like a multiple of the expected ones, as pounds do for kilograms."""
+    median = statistics.median(scaled)
+    smaller, larger = sorted(abs(column.unscaled(value)) for value in (median, column.mean))
+    return bool(abs(median - column.mean) > UNIT_DISTANCE * column.sd and larger > UNIT_FACTOR * smaller)
 
 
 def is_crowded(scaled: Sequence[float], column: Column) -> bool:

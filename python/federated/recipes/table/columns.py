@@ -34,7 +34,10 @@ class Column:
         self.classes = classes(f'values of "{self.name}"', self.values) if "values" in about else None
         self.width = len(self.values) or 1
         self.mean, self.sd = self.moments(about)
+        self.has_moments = "mean" in about and "sd" in about
         self.mapping = self.value_map(about.get("map", {}), about.get("missing", []))
+        # The names that stand for a class in a site's file.
+        self.accepted_names = [*self.values, *about.get("map", {})] if self.classes else []
 
     def moments(self, about: Mapping[str, Any]) -> tuple[float, float]:
         """The rough mean and standard deviation, in scaled units. By default the values fill their range."""

@@ -1,0 +1,51 @@
+"""Detects integer codes that a site counts from another start than the workload, such as 1 and 2 for 0 and 1."""
+
+from __future__ import annotations
+
+import re
+import shlex
+from collections import Counter
+from collections.abc import Collection, Iterable, Mapping
+from typing import Any
+
+from .classes import plain_class
+
+INTEGER = re.compile(r"-?\d{1,9}")
+
+
+def integer_counts(counts: Mapping[str, int]) -> Counter[int]:
+    """Return the counts of the distinct values that are integers."""
+    integers: Counter[int] = Counter()
+    for text, count in counts.items():
+        if INTEGER.fullmatch(name := plain_class(text)):
+            integers[int(name)] += count
+    return integers
+
+
+def code_shift(counts: Mapping[int, int], codes: Collection[int]) -> int:
+    """Return 1 or -1 if the counted values look like the codes plus that offset, and otherwise 0.
+
+    Then the code at one end is absent, the value beyond the other end occurs, and the rest pass for valid codes.
+    """
+    matching = sum(count for value, count in counts.items() if value in codes)
+    if len(codes) < 2 or not matching:
+        return 0
+    for shift, absent, beyond in ((1, min(codes), max(codes) + 1), (-1, max(codes), min(codes) - 1)):
+        shifted = sum(count for value, count in counts.items() if value - shift in codes)
+        if absent not in counts and beyond in counts and shifted > matching:
+            return shift
+    return 0
+
+
+def shift_warning(column: str, counts: Mapping[str, int], names: Iterable[Any]) -> str | None:
+    """Describe a shift between a column's distinct values and the class names that the workload accepts."""
+    found, codes = integer_counts(counts), integer_counts(Counter(map(plain_class, names)))
+    if not (shift := code_shift(found, codes)):
+        return None
+    own = sorted(value for value in found if value - shift in codes)
+    options = shlex.join(word for value in own for word in ("--map", f"{column}:{value}={value - shift}"))
+    return (
+        f"{column} has the codes {', '.join(map(str, own))}, but the workload uses"
+        f" {', '.join(map(str, sorted(codes)))}. If your {own[0]} means its {own[0] - shift}, rows get the wrong class."
+        f" Add {options} to correct that."
+    )
