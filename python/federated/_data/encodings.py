@@ -20,9 +20,8 @@ GARBLED = re.compile(r"[^\W\d_][\u00a1-\u00bf\u00d7\u00f7\u02c6-\u02dd\u2030-\u2
 INVALID = re.compile("[\udc80-\udcff]")
 
 
-def text_of(path: Path, encoding: str | None = None, guesses: bool = True) -> tuple[str, list[str]]:
+def text_of(data: bytes, path: Path, encoding: str | None = None, guesses: bool = True) -> tuple[str, list[str]]:
     """Return the text with Unix newlines, and a note if the encoding was guessed. Bad UTF-8 bytes match INVALID."""
-    data = path.read_bytes()
     if encoding:
         text, guess = decoded(data, encoding, path), None
     elif guesses or data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):

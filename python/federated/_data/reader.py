@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import Any
 
 from ..errors import FederatedError
+from .archives import OLE, ZIP, unpacked
 from .database import query
 from .encodings import INVALID, refuse_stray_bytes, text_of
 from .header import table_of
@@ -18,8 +19,6 @@ from .summary import by_cause
 from .workbooks import workbook
 
 WORKBOOKS = {".xlsx", ".xls", ".xlsm", ".xlsb", ".ods"}
-# Workbooks are detected by signature, not by name, because many programs export text as .xls.
-ZIP, OLE = b"PK\x03\x04", b"\xd0\xcf\x11\xe0"
 MARKUP = re.compile(r"\s*<(!|\?xml|html|head|meta|style|table)", re.IGNORECASE)
 
 
@@ -40,16 +39,8 @@ def read(
         raise FederatedError(f'there is no file "{path}"')
     if path.suffix.lower() == ".sql":
         sheet = query(sql_of(path, answers), answers)
-    elif is_workbook(path):
-        sheet = table_of(workbook(path, wanted, answers), wanted, answers)
     else:
-        text, notes = text_of(path, answers.get("encoding"), guesses_encoding)
-        sheet = sheet_of(text, path, wanted, answers)
-        sheet.notes += notes
-        if INVALID.search(text):
-            if INVALID.search("".join([*sheet.columns, *sheet.notes])):
-                refuse_stray_bytes(text, path)
-            reject_stray_bytes(sheet)
+        sheet = read_file(path, wanted, answers, guesses_encoding)
     if not sheet.rows and sheet.rejected:
         reason = by_cause((row.line, reason) for row, reason in sheet.rejected)[0]
         raise FederatedError(f'no row of "{path}" matches the header: {reason}')
@@ -58,8 +49,22 @@ def read(
     return sheet
 
 
+def read_file(path: Path, wanted: Sequence[str], answers: Mapping[str, str], guesses_encoding: bool) -> Sheet:
+    content, suffix = unpacked(path)
+    if content.startswith((ZIP, OLE)):
+        return table_of(workbook(content, path, wanted, answers), wanted, answers)
+    text, notes = text_of(content, path, answers.get("encoding"), guesses_encoding)
+    sheet = sheet_of(text, path, suffix, wanted, answers)
+    sheet.notes += notes
+    if INVALID.search(text):
+        if INVALID.search("".join([*sheet.columns, *sheet.notes])):
+            refuse_stray_bytes(text, path)
+        reject_stray_bytes(sheet)
+    return sheet
+
+
 def sql_of(path: Path, answers: Mapping[str, str]) -> str:
-    text, _ = text_of(path, answers.get("encoding"))
+    text, _ = text_of(path.read_bytes(), path, answers.get("encoding"))
     refuse_stray_bytes(text, path)
     return text
 
@@ -77,19 +82,14 @@ def reject_stray_bytes(sheet: Sheet) -> None:
     sheet.rows = [row for row in sheet.rows if row.line not in lines]
 
 
-def sheet_of(text: str, path: Path, wanted: Sequence[str], answers: Mapping[str, str]) -> Sheet:
+def sheet_of(text: str, path: Path, suffix: str, wanted: Sequence[str], answers: Mapping[str, str]) -> Sheet:
     """Parse the text as JSON or as delimited text, depending on its first character and the file's suffix."""
     if MARKUP.match(text):
         raise FederatedError(f'"{path}" is a web page or XML: open it in a spreadsheet program and save it as .xlsx')
     first = text.lstrip()[:1]
-    if first not in ("{", "[") and not (first and path.suffix.lower() in (".json", ".jsonl", ".ndjson")):
+    if first not in ("{", "[") and not (first and suffix in (".json", ".jsonl", ".ndjson")):
         return separated(text, wanted, answers)
     return sheet_of_documents(documents_of(text, path), path, answers)
-
-
-def is_workbook(path: Path) -> bool:
-    with path.open("rb") as file:
-        return file.read(4) in (ZIP, OLE)
 
 
 def documents_of(text: str, path: Path) -> Iterator[tuple[int, Any]]:

@@ -12,11 +12,10 @@ from .header import Grid, named
 from .sheet import Percent, Question
 
 
-def workbook(path: Path, wanted: Sequence[str], answers: Mapping[str, str]) -> Grid:
+def workbook(content: bytes, path: Path, wanted: Sequence[str], answers: Mapping[str, str]) -> Grid:
     """Return the cells of the chosen sheet, or else of the one with wanted columns, or else of the non-empty one."""
     from python_calamine import CalamineError, CalamineWorkbook
 
-    content = path.read_bytes()
     try:
         # Given a path, calamine would choose the format by the file extension.
         book = CalamineWorkbook.from_filelike(io.BytesIO(content))

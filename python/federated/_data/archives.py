@@ -1,0 +1,74 @@
+"""Unpacks compressed data files, and names the binary formats that cannot be read."""
+
+from __future__ import annotations
+
+import gzip
+import io
+import re
+import zipfile
+import zlib
+from pathlib import Path, PurePosixPath
+
+from ..errors import FederatedError
+
+# Formats are detected by signature, not by name, because many programs export text as .xls.
+GZIP, ZIP, OLE = b"\x1f\x8b\x08", b"PK\x03\x04", b"\xd0\xcf\x11\xe0"
+# The members that mark a zip file as a workbook of Excel or OpenDocument.
+WORKBOOK_MEMBERS = {"[Content_Types].xml", "xl/workbook.xml", "xl/workbook.bin", "content.xml"}
+TABLE_FORMATS = {
+    "a Parquet file": rb"PAR1\x15",
+    "an Arrow or Feather file": rb"ARROW1\0\0|FEA1\0",
+    "an Avro file": rb"Obj\x01",
+    "an SPSS file": rb"\$FL[23]@",
+    "a Stata file": rb"<stata_dta>|[\x69-\x73][\x01\x02]\x01\0",
+    "a SAS file": rb"\0{12}\xc2\xea\x81\x60",
+    "a SAS transport file": rb"HEADER RECORD\*{7}",
+    "an R data file": rb"RD[XA][23]\n[XA]\n|X\n\0\0\0[\x02\x03]",
+    "an SQLite database": rb"SQLite format 3\0",
+    "an Access database": rb"\0\x01\0\0Standard (Jet|ACE) DB",
+    "an HDF5 file": rb"\x89HDF\r\n",
+    "a NumPy file": rb"\x93NUMPY",
+    "a Python pickle": rb"\x80[\x04\x05]\x95",
+    "a PDF document": rb"%PDF-\d",
+}
+ARCHIVE_FORMATS = {
+    "a tar archive": rb".{257}ustar(\0|  \0)",
+    "a 7z archive": rb"7z\xbc\xaf\x27\x1c",
+    "a RAR archive": rb"Rar!\x1a\x07",
+    "compressed with bzip2": rb"BZh[1-9]1AY&SY",
+    "compressed with xz": rb"\xfd7zXZ\0",
+    "compressed with Zstandard": rb"\x28\xb5\x2f\xfd",
+    "compressed twice": GZIP,
+}
+
+
+def unpacked(path: Path) -> tuple[bytes, str]:
+    """Return a file's content and suffix, or those of the one file inside it. Refuse a format that cannot be read."""
+    content, name = path.read_bytes(), path.name
+    try:
+        if content.startswith(GZIP):
+            content, name = gzip.decompress(content), re.sub(r"(?i)\.gz$", "", name)
+        elif content.startswith(ZIP) and (path.suffix.lower() == ".zip" or zipfile.is_zipfile(path)):
+            content, name = zip_member(content, path)
+    # zipfile raises RuntimeError for an unknown compression method.
+    except (OSError, EOFError, RuntimeError, ValueError, zlib.error, zipfile.BadZipFile) as error:
+        raise FederatedError(f'"{path}" cannot be unpacked: {error}') from None
+    for formats, advice in ((TABLE_FORMATS, "export the table as CSV"), (ARCHIVE_FORMATS, "unpack it first")):
+        for kind, signature in formats.items():
+            if re.match(signature, content, re.DOTALL):
+                raise FederatedError(f'"{path}" is {kind}, which fed cannot read; {advice}')
+    return content, PurePosixPath(name).suffix.lower()
+
+
+def zip_member(content: bytes, path: Path) -> tuple[bytes, str]:
+    """Return the content and name of an archive's only file. A workbook is returned as it is."""
+    archive = zipfile.ZipFile(io.BytesIO(content))
+    if WORKBOOK_MEMBERS.intersection(archive.namelist()):
+        return content, path.name
+    # macOS adds hidden files to every archive.
+    names = [name for name in archive.namelist() if not name.endswith("/") and PurePosixPath(name).name[:1] != "."]
+    if len(names) != 1:
+        raise FederatedError(f'"{path}" is a zip archive of {len(names):,} files instead of one table; unpack it first')
+    if archive.getinfo(names[0]).flag_bits & 1:
+        raise FederatedError(f'"{path}" is protected by a password; unpack it first')
+    return archive.read(names[0]), names[0]
