@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Mapping, Sequence
 from datetime import date
-from itertools import pairwise
+from itertools import pairwise, zip_longest
 from typing import Any
 
 from .numbers import is_missing, is_number
@@ -74,6 +74,8 @@ def table_of(grid: Grid, wanted: Sequence[str], answers: Mapping[str, str], is_t
     has_header = yes_or_no(answers, "header")
     header = [] if has_header is False else named(grid, column_names(wanted, answers))
     start = header[0] if header else first_full_row(grid)
+    if header:
+        grid, start = with_merged_header(grid, start, column_names(wanted, answers))
     if has_header is None:
         has_header = bool(header) or not is_data(grid[start:])
     sheet = Sheet([], [], answers, has_header=has_header)
@@ -92,6 +94,27 @@ def table_of(grid: Grid, wanted: Sequence[str], answers: Mapping[str, str], is_t
         body = [(line, cells[1:]) for line, cells in body]
     add_rows(sheet, add_columns(sheet, titles), body, is_text)
     return sheet
+
+
+def with_merged_header(grid: Grid, start: int, wanted: Sequence[str]) -> tuple[Grid, int]:
+    """Join a header of two rows, as merged cells leave it, and return the grid with the header's index.
+
+    Each of the two rows must have a wanted name where the other one is empty.
+    """
+    names = {plain_name(name) for name in wanted}
+
+    def is_wanted(cell: Any) -> bool:
+        return plain_name(str(cell)) in names
+
+    for index in range(max(start - 1, 0), min(start + 1, len(grid) - 1)):
+        (line, upper), (_, lower) = grid[index : index + 2]
+        pairs = list(zip_longest(upper, lower, fillvalue=""))
+        if any(is_wanted(above) and below == "" for above, below in pairs) and any(
+            is_wanted(below) and above == "" for above, below in pairs
+        ):
+            titles = [above if below == "" or is_wanted(above) else below for above, below in pairs]
+            return [*grid[:index], (line, titles), *grid[index + 2 :]], index
+    return grid, start
 
 
 def first_full_row(grid: Grid) -> int:
