@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import csv
+import gzip
 import io
 import json
+import zipfile
 from datetime import date, datetime
 from decimal import Decimal
 from pathlib import Path
@@ -16,7 +18,7 @@ from hypothesis import strategies as st
 
 from federated import FederatedError
 from federated._data import Question, read
-from federated._data.dates import day_number, first_part
+from federated._data.dates import day_number, first_part, seconds_of
 from federated._data.numbers import decimal_sign, number
 from federated._data.sheet import Row, Sheet
 
@@ -256,3 +258,84 @@ def test_days_and_months_are_never_guessed() -> None:
         days([date(2025, 3, 4), "13/04/2025"], **answers)
     with pytest.raises(FederatedError, match='date-order must be day or month, but got "year"'):
         days(["03/04/2025"], **{"date-order": "year"})
+
+
+@pytest.mark.parametrize(
+    ("decimal", "cells", "expected"),
+    [
+        (".", ["(375.98)", "($375.98)", "$ (375.98)", "-$375.98", "$-375.98", "375.98-", "(375.98) USD"], -375.98),
+        (",", ["1.875,83-", "1.875,83- \u20ac", "-1 875,83 kr", "EUR -1875,83"], -1875.83),
+        (".", ["$1,984.43", "US$ 1,984.43", "CHF 1'984.43", "\u00a31984.43"], 1984.43),
+        (",", ["12,-", "12,- \u20ac", "CHF 12.-"], 12),
+        (".", ["(2.5%)", "(2.5)%"], -2.5),
+        (".", ["$ -"], 0),
+    ],
+)
+def test_amounts(tmp_path: Path, decimal: str, cells: list[str], expected: float) -> None:
+    for cell in cells:
+        assert number(cell, decimal) == expected
+        assert numbers(tmp_path / "a.jsonl", [cell]) == [expected]
+
+
+@pytest.mark.parametrize("cell", ["(-5)", "-5-", "(5", "5-6", "1$2", "$", "$$5", "$5\u20ac", "CAD 2", "(5)-"])
+def test_text_that_resembles_an_amount(cell: str) -> None:
+    with pytest.raises(ValueError, match="is not a number"):
+        number(cell, ".")
+
+
+def test_dates_of_sas_and_excel() -> None:
+    def day(cell: Any, since: int = 2015, epoch: str | None = None) -> date:
+        bounds = date(since, 1, 1).toordinal(), date(2029, 12, 31).toordinal()
+        return date.fromordinal(int(day_number(cell, "day", bounds, epoch) or 0))
+
+    same = ["03APR2025:08:30:00", "03APR25:08:30:00", "3-Apr-25", "20250403T083000", "45750", 45750.6, "45750,6", 23834]
+    assert {day(cell) for cell in same} == {date(2025, 4, 3)}
+    assert seconds_of(same[0], "day") == seconds_of("2025-04-03 08:30", "day")
+    assert day("03APR65", since=1950) == day(23835, 1950, "excel") == day(1919, 1950, "sas") == date(1965, 4, 3)
+    for cell, since, message in (
+        (23835, 1950, "add --answer date-epoch=excel"),
+        (2020, 1950, "add --answer date-epoch=excel"),
+        (99999, 2015, "is not a date such as 2025-04-30$"),
+        ("03APR25", 1920, "either of two centuries"),
+    ):
+        with pytest.raises(ValueError, match=message):
+            day(cell, since)
+
+
+def zipped(members: dict[str, bytes]) -> bytes:
+    with zipfile.ZipFile(content := io.BytesIO(), "w", zipfile.ZIP_DEFLATED) as archive:
+        for name, member in members.items():
+            archive.writestr(name, member)
+    return content.getvalue()
+
+
+def test_compressed_files(tmp_path: Path) -> None:
+    text = b"question;answer\nWhere?;Here.\n"
+    for name, content in {
+        "a.csv.gz": gzip.compress(text),
+        "a.jsonl.gz": gzip.compress(b'{"question": "Where?", "answer": "Here."}'),
+        "a.zip": zipped({"export/": b"", "export/a.csv": text, "__MACOSX/export/._a.csv": b"\0"}),
+    }.items():
+        (tmp_path / name).write_bytes(content)
+        assert rows(tmp_path / name) == [["Where?", "Here."]]
+        (tmp_path / name).write_bytes(content[:30])
+        with pytest.raises(FederatedError, match="cannot be unpacked"):
+            rows(tmp_path / name)
+
+
+@pytest.mark.parametrize(
+    ("content", "message"),
+    [
+        (b"PAR1\x15\x04", "is a Parquet file, which fed cannot read; export the table as CSV"),
+        (b"$FL2@(#) IBM SPSS", "is an SPSS file"),
+        (b"<stata_dta><header>", "is a Stata file"),
+        (b"HEADER RECORD*******LIBRARY", "is a SAS transport file"),
+        (gzip.compress(b"a.csv".ljust(257, b"\0") + b"ustar\0", mtime=0), "is a tar archive, .* unpack it first"),
+        (zipped({"a.csv": b"1", "b.csv": b"2"}), "is a zip archive of 2 files"),
+    ],
+    ids=range(6),
+)
+def test_other_formats_are_named(tmp_path: Path, content: bytes, message: str) -> None:
+    (tmp_path / "data").write_bytes(content)
+    with pytest.raises(FederatedError, match=message):
+        read(tmp_path / "data")

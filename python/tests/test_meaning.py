@@ -8,6 +8,7 @@ from typing import Any
 import pytest
 from test_site import Clinic, clinic  # noqa: F401 - a fixture
 
+from federated import FederatedError
 from federated._data import Row, Sheet
 from federated._data.classes import Lookup, classes
 from federated.recipes import new_training, recipe_of
@@ -100,6 +101,26 @@ def test_values_in_another_unit() -> None:
 )
 def test_a_column_name_that_states_another_unit(title: str, is_wrong: bool) -> None:
     assert ("the unit of x is kg" in warnings_of(WEIGHT, sheet_of(title, [80], {"x": title}))) == is_wrong
+
+
+def test_amounts_in_another_currency() -> None:
+    dollars = {"range": [-100, 100], "unit": "USD"}
+    assert "x is USD, but your amounts are in \u20ac" in warnings_of(dollars, sheet_of("x", ["5 \u20ac"]))
+    assert "x has amounts in $ and GBP" in warnings_of({"range": [0, 9]}, sheet_of("x", ["$5", "GBP 5"]))
+    assert not warnings_of(dollars, sheet_of("x", ["($5)", "USD 5", "5"]))
+
+
+def test_day_numbers_at_a_site() -> None:
+    columns = {"x": {"range": ["1950-01-01", "2029-12-31"]}, "y": {"values": ["no", "yes"]}}
+    recipe = recipe_of(new_training("table", columns=columns, target="y"))
+
+    def readable(answers: dict[str, str]) -> list[bool]:
+        cells = recipe.read(sheet_of("x", [45750, 23835], answers), with_target=False).by_column["x"]
+        return [bool(cell.values) for cell in cells]
+
+    assert readable({}) == [True, False] and readable({"date-epoch": "excel"}) == [True, True]
+    with pytest.raises(FederatedError, match='date-epoch must be excel or sas, but got "unix"'):
+        readable({"date-epoch": "unix"})
 
 
 def test_a_warning_is_a_question_at_a_terminal(clinic: Clinic, monkeypatch: pytest.MonkeyPatch) -> None:

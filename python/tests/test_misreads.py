@@ -163,3 +163,16 @@ def test_an_answer_wins_over_a_known_name(sheet_of):
     sheet = sheet_of("Conversation,text,response\n7,Where?,Here.\n", prompt="text", completion="response")
     assert [part["content"] for part in reader(sheet)(sheet.rows[0].values)] == ["Where?", "Here."]
     assert sheet_of("a b;c d\n1 2;3 4\n", separator="space").columns == ["a", "b;c", "d"]
+
+
+@pytest.mark.parametrize("wanted", [("age", "ill", "sbp", "dbp"), ("age", "sbp", "dbp")])
+def test_a_header_in_two_rows(sheet_of, wanted):
+    sheet = sheet_of("age,Blood pressure,,ill\n,sbp,dbp,\n44,120,80,no\n", *wanted)
+    assert sheet.rows == [(3, {"age": "44", "sbp": "120", "dbp": "80", "ill": "no"})] and not sheet.notes
+    # The row above is a title here, and the row below is data.
+    assert sheet_of("Export,,\n,age,sbp\n1,,120\n", *wanted).rows == [(3, {"age": "", "sbp": "120"})]
+
+
+def test_spaces_as_separator_are_suggested(sheet_of):
+    with pytest.raises(Question, match="If spaces separate the columns, add --answer separator=space"):
+        sheet_of("age ill\n44 no\n", "age").need("age", "age (years)")

@@ -15,7 +15,7 @@ from typing import Any
 from .._bases.base import has_head
 from .._client.versions import Version, find_version
 from .._data import Question, Sheet, read
-from .._data.numbers import is_number
+from .._data.numbers import currency_of, is_number
 from .._data.questions import TITLES, question_column
 from .._data.reader import WORKBOOKS
 from .._data.sheet import MAP, Row, text_of_cell
@@ -344,7 +344,8 @@ def failures(predictions: dict[int, Prediction]) -> list[str]:
 
 def as_text(cell: str) -> str:
     """Put an apostrophe before what a spreadsheet would run as a formula. Numbers stay as they are."""
-    return f"'{cell}" if FORMULA.match(cell) and not is_number(cell) else cell
+    # To a spreadsheet, -USD5 refers to a cell.
+    return f"'{cell}" if FORMULA.match(cell) and (not is_number(cell) or currency_of(cell).isalpha()) else cell
 
 
 def cell_for(sheet: Sheet, value: Any) -> str:

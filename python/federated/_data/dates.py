@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from datetime import date
 from typing import Any
 
@@ -15,7 +15,15 @@ MONTHS = [
     "january", "february", "march", "april", "may", "june",
     "july", "august", "september", "october", "november", "december",
 ]  # fmt: skip
-TIME = re.compile(r"(?<=\d)(t|,?\s)\s*\d\d?:\d\d.*", re.DOTALL)
+# The time after a date. SAS writes 01JAN2020:08:30:00, and ISO 8601 allows 20200101T083000.
+TIME = re.compile(
+    r"(?:(?<=\d)(t|,?\s)\s*|(?<=[a-z]\d{4}):|(?<=[a-z]\d{2}):)\d\d?:\d\d.*|(?<=^\d{8})t\d{4}.*", re.DOTALL
+)
+# SAS, Oracle and Excel write 01JAN20 or 1-Jan-20 by default.
+SHORT_YEAR = re.compile(r"(\d\d?)[- ]?([a-z]{3})[- ]?(\d\d)")
+# The days from which programs count. Stata counts like SAS.
+EPOCHS = {"excel": date(1899, 12, 30).toordinal(), "sas": date(1960, 1, 1).toordinal()}
+SERIAL = re.compile(r"(-?\d{1,5})([.,]\d+)?")
 CLOCK = re.compile(r"(\d\d?):(\d\d)(?::(\d\d(?:\.\d+)?))?\s*([ap](?=\.?m))?")
 
 
@@ -79,19 +87,62 @@ def first_part(sheet: Sheet, columns: Iterable[str]) -> str:
 
 def seconds_of(text: str, first: str) -> float | None:
     """Return a sort key in seconds for a date with an optional time, or None if the text is not a date."""
-    day, clock = reading(text, first), CLOCK.search(text.casefold())
+    time = TIME.search(text.casefold())
+    day, clock = reading(text, first), CLOCK.search(time[0]) if time else None
     if day is None or clock is None:
         return None if day is None else 86400.0 * day.toordinal()
     hour = int(clock[1]) % 12 + 12 * (clock[4] == "p") if clock[4] else int(clock[1])
     return 86400 * day.toordinal() + 3600 * hour + 60 * int(clock[2]) + float(clock[3] or 0)
 
 
-def day_number(value: Any, first: str) -> float | None:
-    """Return a date's ordinal, which is the same at all sites, or None if it is missing. Raise ValueError otherwise."""
+def chosen_epoch(answers: Mapping[str, str]) -> str | None:
+    answer = answers.get("date-epoch")
+    if answer is not None and answer not in EPOCHS:
+        raise FederatedError(f'the answer to date-epoch must be excel or sas, but got "{answer}"')
+    return answer
+
+
+def serial_day(text: str, low: float, high: float, epoch: str | None) -> float | None:
+    """Return the ordinal of a day number such as 45750. Without an epoch, only one may put it within the range."""
+    if not (match := SERIAL.fullmatch(text)):
+        return None
+    if epoch:
+        return EPOCHS[epoch] + int(match[1])
+    days = [day for start in EPOCHS.values() if low <= (day := start + int(match[1])) <= high]
+    # A smaller number may be a year, or a code for a missing date.
+    if len(days) > 1 or (days and int(match[1]) < 10_000):
+        raise ValueError(
+            f'"{text}" is not a date such as 2025-04-30. If it counts days, add --answer date-epoch=excel or'
+            " date-epoch=sas"
+        )
+    return days[0] if days else None
+
+
+def short_year_day(text: str, low: float, high: float) -> float | None:
+    """Return the ordinal of a date such as 01-JAN-20, in the century that is nearest to the range."""
+    if not (match := SHORT_YEAR.fullmatch(TIME.sub("", text.casefold()))):
+        return None
+    dates = (reading(f"{match[1]} {match[2]} {century}{match[3]}", "day") for century in (19, 20))
+    days = [day.toordinal() for day in dates if day]
+    if sum(low <= day <= high for day in days) > 1:
+        raise ValueError(f'"{text}" could be in either of two centuries; write the year with four digits')
+    return min(days, key=lambda day: abs(day - (low + high) / 2), default=None)
+
+
+def day_number(
+    value: Any, first: str, bounds: tuple[float, float] | None = None, epoch: str | None = None
+) -> float | None:
+    """Return a date's ordinal, which is the same at all sites, or None if it is missing. Raise ValueError otherwise.
+
+    Day numbers and two-digit years are read only with `bounds`, the range of the expected ordinals.
+    """
     text = text_of_cell(value).strip()
     if text.lower() in MISSING:
         return None
     day = value if isinstance(value, date) else reading(text, first)
-    if day is None:
+    if day is not None:
+        return float(day.toordinal())
+    ordinal = bounds and (serial_day(text, *bounds, epoch) or short_year_day(text, *bounds))
+    if not ordinal:
         raise ValueError(f'"{text}" is not a date such as 2025-04-30')
-    return float(day.toordinal())
+    return float(ordinal)

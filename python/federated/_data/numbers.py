@@ -21,6 +21,14 @@ SPACES = re.compile(r"[\s'\u2019]")
 # One separator followed by three digits is ambiguous: it marks either thousands or a fraction.
 EITHER = re.compile(r"[+-]?[1-9]\d{0,2}([.,])\d{3}")
 
+# Codes that are also clinical terms, such as CAD and INR, are left out.
+CURRENCY = re.compile(
+    r"(?:US|[ACRS]|AU|CA|HK|NZ|MX)?\$|[\u00a3\u00a5\u20a0-\u20c0]|USD|EUR|GBP|JPY|CHF|CNY|AUD|SEK|NOK|DKK|PLN|CZK"
+    r"|kr\.?|z\u0142"
+)
+# The ways in which accounting programs write a negative amount.
+NEGATIVE = re.compile(r"\(([\d.,]*\d)(%?)\)(%?)|([\d.,]*\d)-")
+
 
 def reading(text: str, decimal: str) -> float | None:
     """Parse a number with `decimal` as the decimal separator, or return None."""
@@ -39,13 +47,35 @@ def bare(value: Any) -> str:
     return SPACES.sub("", unicodedata.normalize("NFKC", str(value))).replace("\u2212", "-")
 
 
+def currency_of(value: Any) -> str:
+    """Return the currency that stands before or after an amount, or "" if there is none."""
+    text = bare(value).strip("()+-")
+    match = CURRENCY.search(text)
+    return match[0] if match and (match.start() == 0 or match.end() == len(text)) else ""
+
+
+def numeral(value: Any) -> str:
+    """Rewrite an amount such as $1,984.43, (375.98) or 875,83- without its currency, and with a leading sign."""
+    text = bare(value)
+    if currency := currency_of(text):
+        text = text.replace(currency, "", 1)
+        if text == "-":
+            # Excel's accounting format shows zero as a dash.
+            return "0"
+    if match := NEGATIVE.fullmatch(text):
+        return "-" + "".join(filter(None, match.groups()))
+    # A price of 12,- has no cents, and is not negative.
+    return re.sub(r"(?<=\d)[.,]-$", "", text)
+
+
 def is_missing(value: Any) -> bool:
     return value is None or bare(value).lower() in MISSING
 
 
 def is_number(value: Any) -> bool:
     """Return whether the value is a number with either decimal separator."""
-    return any(reading(bare(value).removesuffix("%"), sign) is not None for sign in ".,")
+    text = numeral(value).removesuffix("%")
+    return any(reading(text, sign) is not None for sign in ".,")
 
 
 def limit_of(value: Any) -> str | None:
@@ -59,7 +89,7 @@ def texts(sheet: Sheet, column: str) -> Iterator[tuple[int, str]]:
     for line, values in sheet.rows:
         cell = values.get(column)
         if isinstance(cell, str) and ("." in cell or "," in cell):
-            yield line, bare(cell).removesuffix("%")
+            yield line, numeral(cell).removesuffix("%")
 
 
 def decimal_sign(sheet: Sheet, ranges: Mapping[str, tuple[float, float]]) -> str:
@@ -103,7 +133,7 @@ def number(value: Any, decimal: str, whole: float = 100) -> float | None:
         return None if math.isnan(value) else float(value)
     if is_missing(value):
         return None
-    text = bare(value)
+    text = numeral(value)
     parsed = reading(text.removesuffix("%"), decimal)
     if parsed is None:
         raise ValueError(f'"{value}" is not a number')

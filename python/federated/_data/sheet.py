@@ -13,7 +13,7 @@ from typing import Any, NamedTuple
 from ..errors import FederatedError
 
 # Answers that describe the whole file. Every other answer names a column, or starts with MAP or PERCENT.
-FILE_ANSWERS = ("column-order", "date-order", "decimal", "encoding", "header", "separator", "sheet")
+FILE_ANSWERS = ("column-order", "date-epoch", "date-order", "decimal", "encoding", "header", "separator", "sheet")
 MAP, PERCENT = "map:", "percent:"
 # The answer that names the column that identifies persons or customers.
 GROUP = "group-column"
@@ -143,7 +143,14 @@ class Sheet:
         first = self.rows[0].values if self.rows else {}
         sample = "; ".join(f"{column}: {text_of_cell(first.get(column))[:40]}" for column in self.columns)
         prefix = "" if self.has_header else "The file has no header. "
-        return Question(key, f"{prefix}Which column has {what}? The first row is: {sample}.", self.columns)
+        text = f"{prefix}Which column has {what}? The first row is: {sample}.{self.separator_hint(what)}"
+        return Question(key, text, self.columns)
+
+    def separator_hint(self, name: str) -> str:
+        """Return advice if a wanted name is a word of the only column's name. Spaces are never assumed to separate."""
+        words = self.columns[0].casefold().split() if len(self.columns) == 1 else []
+        is_spaced = len(words) > 1 and name.casefold().partition(" ")[0] in words
+        return " If spaces separate the columns, add --answer separator=space." if is_spaced else ""
 
     def answered(self, key: str) -> str:
         answer = self.answers[key]

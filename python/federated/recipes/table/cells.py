@@ -5,15 +5,15 @@ from __future__ import annotations
 import math
 import statistics
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from typing import Any, NamedTuple
 
 from ..._data import Question, Sheet
 from ..._data.codes import shift_warning
-from ..._data.dates import day_number, first_part
+from ..._data.dates import chosen_epoch, day_number, first_part
 from ..._data.mapping import site_mapping
-from ..._data.numbers import decimal_sign, is_missing, limit_of, number
+from ..._data.numbers import CURRENCY, currency_of, decimal_sign, is_missing, limit_of, number
 from ..._data.sheet import PERCENT, Percent, text_of_cell, yes_or_no
 from ..._data.units import known_unit, unit_in_name
 from ..._text import one_line
@@ -121,6 +121,7 @@ class ColumnReader:
         # 60% is 0.6 in a column of fractions, and 60 in any other.
         self.whole = 1 if column.high < 2 and "%" not in column.unit else 100
         self.factor = 1
+        self.epoch = chosen_epoch(sheet.answers)
 
     def read(self, raw: Sequence[Any]) -> list[Cell]:
         self.factor = 100 if self.has_fractions(raw) else 1
@@ -135,6 +136,7 @@ class ColumnReader:
             self.check_codes(raw, cells)
             return cells
         self.check_stated_unit()
+        self.check_currency(text for (_, text), cell in known.items() if cell.values)
         if self.clamps:
             self.check_unit(cells)
         return cells
@@ -155,7 +157,10 @@ class ColumnReader:
                 else Cell(cell.values, f'{column.name} is "{value}", which is read as the limit itself', True, True)
             )
         try:
-            found = day_number(value, self.date_order) if column.is_date else number(value, self.decimal, self.whole)
+            if column.is_date:
+                found = day_number(value, self.date_order, (column.low, column.high), self.epoch)
+            else:
+                found = number(value, self.decimal, self.whole)
         except ValueError as error:
             return Cell([], f"{column.name}: {error}")
         return self.missing if found is None else self.within_range(found * self.factor)
@@ -205,6 +210,19 @@ class ColumnReader:
         stated, wanted = unit_in_name(title), known_unit(column.unit) or unit_in_name(column.name)
         if stated and wanted and stated != wanted and title != column.name:
             self.sheet.warn(f'the unit of {column.name} is {wanted}, but your column is "{title}". Convert its values.')
+
+    def check_currency(self, texts: Iterable[str]) -> None:
+        """Warn of amounts in several currencies, or in another one than the workload's."""
+        name, unit = self.column.name, self.column.unit
+        found = {known_unit(currency) or currency: currency for currency in map(currency_of, texts) if currency}
+        if len(found) > 1:
+            self.sheet.warn(
+                f"{name} has amounts in {' and '.join(sorted(found.values()))}. Convert them to one currency."
+            )
+        elif found and CURRENCY.fullmatch(unit) and (known_unit(unit) or unit) not in found:
+            self.sheet.warn(
+                f"the unit of {name} is {unit}, but your amounts are in {min(found.values())}. Convert them."
+            )
 
     def check_unit(self, cells: Sequence[Cell]) -> None:
         """Refuses a column that is mostly outside its range, and warns of weaker signs of a wrong unit."""

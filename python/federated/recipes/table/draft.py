@@ -102,7 +102,10 @@ def read_sample(sample: Path, wishes: Wishes, answers: Mapping[str, str]) -> She
 def column_of(sheet: Sheet, name: str) -> str:
     matches = [name] if name in sheet.columns else sheet.matches(name)
     if len(matches) != 1:
-        raise FederatedError(f'the sample has no column "{name}"; its columns are {", ".join(sheet.columns)}')
+        hint = sheet.separator_hint(name)
+        raise FederatedError(
+            f'the sample has no column "{name}"; its columns are {", ".join(sheet.columns)}{hint and "." + hint}'
+        )
     return matches[0]
 
 
