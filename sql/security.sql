@@ -163,7 +163,7 @@ SELECT oid::regprocedure AS function_without_comment FROM test.functions p WHERE
 SELECT oid::regclass AS relation_without_comment FROM test.relations WHERE relkind IN ('r', 'v') AND coalesce(obj_description(oid, 'pg_class'), '') = '';
 SELECT oid::regclass AS without_row_security FROM test.relations WHERE relkind = 'r' AND NOT relrowsecurity ORDER BY 1;
 SELECT oid::regclass AS view_of_its_owner, coalesce(relacl, acldefault('r', relowner)) = acldefault('r', relowner) AS nobody_may_read_it
-FROM test.relations WHERE relkind = 'v' AND NOT coalesce('security_invoker=true' = ANY (reloptions), false);
+FROM test.relations WHERE relkind = 'v' AND NOT coalesce('security_invoker=true' = ANY (reloptions), false) ORDER BY relname;
 SELECT c.oid::regclass AS writable, a.privilege_type, a.grantee::regrole FROM pg_class c, aclexplode(c.relacl) a
 WHERE c.relnamespace IN ('federated'::regnamespace, 'federated_api'::regnamespace) AND a.grantee <> c.relowner AND a.privilege_type <> 'SELECT';
 SELECT count(*) > 0 AS page_tables_found, bool_or(c.relacl IS NOT NULL) AS somebody_may_read_them

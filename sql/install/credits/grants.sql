@@ -112,8 +112,13 @@ BEGIN
 		PERFORM federated.log_event(NULL, 'island_account_set',
 			jsonb_build_object('host_id', host_id, 'owner', coalesce(owner, 'its own account')));
 	END IF;
+	IF (SELECT i.account_id FROM federated.effective_islands i WHERE i.id = island.id) <> new_account THEN
+		RAISE WARNING USING
+			MESSAGE = format('the earnings of Island "%s" go to the account of its group "%s"', host_id, island.group_name),
+			HINT = 'Name another owner for the Island, or set the group''s owner to NULL.';
+	END IF;
 END
 $$;
 COMMENT ON FUNCTION @extschema@.federated_set_island_account(text, text) IS
-	'Pay the future earnings of an Island to an owner. NULL: to the Island''s own account';
+	'Pay the future earnings of an Island, or of the members of a group, to an owner. NULL: to the Island''s own account';
 GRANT EXECUTE ON FUNCTION @extschema@.federated_set_island_account(text, text) TO federated_admin;

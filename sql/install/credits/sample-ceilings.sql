@@ -8,12 +8,36 @@ LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
 BEGIN
-	RETURN (SELECT c.max_samples FROM federated.sample_ceilings c
-			WHERE c.island_id = approved_samples.island_id AND (c.workload_id = approved_samples.workload_id OR c.workload_id IS NULL)
-			ORDER BY c.workload_id LIMIT 1); -- NULL sorts last
+	-- A member gets the lower of its own cap and its group's.
+	RETURN (
+		SELECT min((SELECT c.max_samples FROM federated.sample_ceilings c
+					WHERE c.island_id = holder.id AND (c.workload_id = approved_samples.workload_id OR c.workload_id IS NULL)
+					ORDER BY c.workload_id LIMIT 1)) -- NULL sorts last
+		FROM federated.islands i JOIN federated.islands holder ON holder.host_id IN (i.host_id, i.group_name)
+		WHERE i.id = approved_samples.island_id);
 END
 $$;
 COMMENT ON FUNCTION federated.approved_samples(bigint, bigint) IS 'Most samples of an Island that count in a workload; NULL: any number';
+
+-- For a view whose readers may not see the group of a participant.
+CREATE OR REPLACE FUNCTION federated.participant_cap(session_id uuid, island_id bigint) RETURNS bigint
+LANGUAGE plpgsql STABLE SECURITY DEFINER
+SET search_path = pg_catalog, pg_temp
+AS $$
+BEGIN
+	IF island_id IS DISTINCT FROM federated.caller_island()
+		AND (federated.caller_island() IS NOT NULL OR NOT federated.sees_session(session_id)) THEN
+		RETURN NULL;
+	END IF;
+	RETURN (SELECT federated.approved_samples(p.island_id, s.workload_id)
+			FROM federated.participants p JOIN federated.sessions s ON s.id = p.session_id
+			WHERE p.session_id = participant_cap.session_id AND p.island_id = participant_cap.island_id);
+END
+$$;
+COMMENT ON FUNCTION federated.participant_cap(uuid, bigint) IS
+	'The sample cap of a participant, for that Island and for users who see the session; otherwise NULL';
+GRANT EXECUTE ON FUNCTION federated.participant_cap(uuid, bigint)
+	TO federated_admin, federated_creator, federated_island, federated_viewer, federated_auditor;
 
 CREATE OR REPLACE FUNCTION federated.counted_samples(island_id bigint, workload_id bigint, num_samples bigint)
 RETURNS bigint
@@ -62,11 +86,16 @@ BEGIN
 		PERFORM federated.log_event(NULL, 'samples_approved', jsonb_build_object(
 			'host_id', host_id, 'workload', workload.name, 'max_samples', to_jsonb(coalesce(max_samples::text, 'any number'))));
 	END IF;
+	IF federated.approved_samples(island.id, workload.id) < max_samples THEN
+		RAISE WARNING USING
+			MESSAGE = format('the lower cap of group "%s" applies to Island "%s"', island.group_name, host_id),
+			DETAIL = format('At most %s of its samples count.', federated.approved_samples(island.id, workload.id));
+	END IF;
 END
 $$;
 COMMENT ON FUNCTION @extschema@.federated_approve_samples(text, bigint, bigint) IS
-	'Cap the sample count that is weighted and paid per update of an Island in one workload. A NULL workload_id sets the'
-	' default for all other workloads. A NULL max_samples removes the cap';
+	'Cap the sample count that is weighted and paid per update of an Island, or of each member of a group, in one workload.'
+	' A NULL workload_id sets the default for all other workloads. A NULL max_samples removes the cap';
 GRANT EXECUTE ON FUNCTION @extschema@.federated_approve_samples(text, bigint, bigint) TO federated_admin;
 
 CREATE OR REPLACE FUNCTION federated.count_samples(session federated.sessions, round federated.rounds) RETURNS void
@@ -76,7 +105,7 @@ AS $$
 BEGIN
 	UPDATE federated.updates u
 	SET counted_samples = federated.counted_samples(u.island_id, session.workload_id, u.num_samples), account_id = i.account_id
-	FROM federated.islands i
+	FROM federated.effective_islands i
 	WHERE i.id = u.island_id AND u.round_id = round.id AND u.state = 'accepted';
 END
 $$;

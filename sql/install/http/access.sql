@@ -29,9 +29,7 @@ COMMENT ON VIEW federated_api.sessions IS 'Training sessions that the caller may
 
 CREATE OR REPLACE VIEW federated_api.participants WITH (security_invoker = true) AS
 SELECT p.session_id, i.host_id, p.status, p.reason, p.total_samples, p.joined_at, p.left_at,
-	   (SELECT c.max_samples FROM federated.sample_ceilings c JOIN federated.sessions s ON s.id = p.session_id
-		WHERE c.island_id = p.island_id AND (c.workload_id = s.workload_id OR c.workload_id IS NULL)
-		ORDER BY c.workload_id LIMIT 1) AS approved_samples
+	   federated.participant_cap(p.session_id, p.island_id) AS approved_samples
 FROM federated.participants p JOIN federated.islands i ON i.id = p.island_id;
 COMMENT ON VIEW federated_api.participants IS 'Islands in sessions';
 
@@ -49,11 +47,15 @@ FROM federated.contributions c;
 COMMENT ON VIEW federated_api.contributions IS 'Contribution of each Island to each round: cosine similarity with the'
 	' aggregated update, share of the norm, leave-one-out effect, and metrics';
 
+-- It repeats the suspension of effective_islands, which users may not read.
 CREATE OR REPLACE VIEW federated_api.islands WITH (security_invoker = true) AS
 SELECT i.host_id, coalesce(d.capabilities, i.capabilities) AS capabilities,
-	   greatest(h.last_seen, (SELECT max(s.last_seen) FROM federated.spare_heartbeats s WHERE s.island_id = i.id)) AS last_seen, i.suspended_at, i.suspend_reason, i.registered_at,
-	   i.group_name, i.max_islands, i.retired_at
-FROM federated.islands i LEFT JOIN federated.heartbeats h ON h.island_id = i.id LEFT JOIN federated.island_details d ON d.island_id = i.id;
+	   greatest(h.last_seen, (SELECT max(s.last_seen) FROM federated.spare_heartbeats s WHERE s.island_id = i.id)) AS last_seen,
+	   coalesce(i.suspended_at, g.suspended_at) AS suspended_at,
+	   coalesce(i.suspend_reason, 'group "' || g.host_id || '" is suspended: ' || g.suspend_reason) AS suspend_reason,
+	   i.registered_at, i.group_name, i.max_islands, i.retired_at
+FROM federated.islands i LEFT JOIN federated.heartbeats h ON h.island_id = i.id LEFT JOIN federated.island_details d ON d.island_id = i.id
+LEFT JOIN federated.islands g ON g.host_id = i.group_name;
 COMMENT ON VIEW federated_api.islands IS 'Registered Islands';
 
 CREATE OR REPLACE VIEW federated_api.workloads WITH (security_invoker = true) AS

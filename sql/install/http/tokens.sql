@@ -364,7 +364,7 @@ BEGIN
 			DETAIL = 'It has already been used, or the token is not an invitation.',
 			HINT = 'An administrator can create a new one with federated_invite_island(host_id).';
 	END IF;
-	PERFORM federated.refuse_suspended(i) FROM federated.islands i WHERE i.host_id = invitation.host_id;
+	PERFORM federated.refuse_suspended(federated.effective_island(i)) FROM federated.islands i WHERE i.host_id = invitation.host_id;
 	PERFORM federated.require_new_fed(w.training)
 	FROM federated.invitations i JOIN federated.workloads w ON w.id = i.workload_id WHERE i.jti = invitation.jti;
 	UPDATE federated.islands i SET capabilities = coalesce(enroll.capabilities, federated.full_capabilities(i)), revision = i.revision + 1

@@ -1,4 +1,15 @@
--- Islands: row security.
+-- Islands: their effective state, and row security.
+
+-- Read suspension and account here, not in the table. Nothing is copied to members, so new ones inherit too.
+CREATE OR REPLACE VIEW federated.effective_islands AS
+SELECT i.id, i.host_id, i.capabilities, i.revision, i.group_name, i.max_islands, i.retired_at,
+	   coalesce(i.suspended_at, g.suspended_at) AS suspended_at,
+	   coalesce(i.suspend_reason, 'group "' || g.host_id || '" is suspended: ' || g.suspend_reason) AS suspend_reason,
+	   coalesce((SELECT a.id FROM federated.accounts a WHERE a.id IN (i.account_id, g.account_id) AND a.kind = 'owner'
+				 ORDER BY a.id <> i.account_id LIMIT 1), i.account_id) AS account_id
+FROM federated.islands i LEFT JOIN federated.islands g ON g.host_id = i.group_name;
+COMMENT ON VIEW federated.effective_islands IS
+	'Islands with what they inherit from their group: its suspension, and the owner that it pays unless the member pays another';
 
 -- A creator may know who takes part in its sessions, and how many samples count there; nothing else of an Island.
 CREATE POLICY read_participants ON federated.islands FOR SELECT TO federated_creator

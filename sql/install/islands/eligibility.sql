@@ -70,15 +70,19 @@ AS $$
 DECLARE
 	me federated.islands := federated.require_island();
 	named record;
+	island federated.islands;
 BEGIN
 	FOR named IN
 		SELECT k.id, k.name
 		FROM (SELECT w.id, w.name FROM federated.workloads w UNION SELECT t.workload_id, t.workload FROM federated.trash t WHERE t.version IS NULL) k
 		WHERE coalesce(k.id = federated_refuse_workload.workload_id, k.name = federated_refuse_workload.workload) ORDER BY k.id
 	LOOP
-		IF federated.withdraw_consent(me, named.id) THEN
-			PERFORM federated.log_event(NULL, 'workload_refused', jsonb_build_object('host_id', me.host_id, 'workload', named.name));
-		END IF;
+		FOR island IN SELECT me.* UNION ALL SELECT * FROM federated.members_of(me)
+		LOOP
+			IF federated.withdraw_consent(island, named.id) THEN
+				PERFORM federated.log_event(NULL, 'workload_refused', jsonb_build_object('host_id', island.host_id, 'workload', named.name));
+			END IF;
+		END LOOP;
 	END LOOP;
 	-- An unknown id is an error. An unknown name is not: its workload was deleted permanently, with all consents.
 	IF NOT FOUND AND (workload_id IS NOT NULL OR workload IS NULL) THEN
@@ -88,7 +92,7 @@ END
 $$;
 COMMENT ON FUNCTION @extschema@.federated_refuse_workload(bigint, text) IS
 	'Withdraw consent to train a workload, even one in the trash. If workload_id is NULL, the argument workload gives its'
-	' name. Use federated_leave() to leave running sessions';
+	' name. A group withdraws the consent of all its members. Use federated_leave() to leave running sessions';
 GRANT EXECUTE ON FUNCTION @extschema@.federated_refuse_workload(bigint, text) TO federated_island;
 
 CREATE OR REPLACE FUNCTION federated.match_in_time(capabilities jsonb, predicate jsonpath, milliseconds integer) RETURNS boolean
@@ -179,7 +183,7 @@ AS $$
 				   THEN format('has not connected for %s s', floor(extract(epoch FROM clock_timestamp() - h.at))::bigint)
 		   END
 	FROM federated.workloads w
-	CROSS JOIN federated.islands i
+	CROSS JOIN federated.effective_islands i
 	LEFT JOIN federated.consents c ON c.island_id = i.id AND c.workload_id = w.id
 	LEFT JOIN federated.last_calls() h ON h.island_id = i.id
 	CROSS JOIN LATERAL (SELECT CASE WHEN c.judged = i.revision THEN c.unmet

@@ -2,6 +2,7 @@
 --
 -- A group is a row of federated.islands that has max_islands and never trains, so it is invited, enrolled, revoked and
 -- suspended like any Island. Its members are ordinary Islands. caller_island() resolves the member that a call names.
+-- They inherit its suspension and account through the view effective_islands, and its sample cap through approved_samples().
 
 CREATE OR REPLACE FUNCTION @extschema@.federated_register_group(host_id text, max_islands integer, role_name name DEFAULT NULL)
 RETURNS void
@@ -105,6 +106,43 @@ COMMENT ON FUNCTION @extschema@.federated_act_as(text) IS
 	'Make all further calls of this connection as a member of the calling group, or with NULL as the group again. Over'
 	' HTTP, send the header X-Federated-Member instead';
 GRANT EXECUTE ON FUNCTION @extschema@.federated_act_as(text) TO federated_island;
+
+CREATE OR REPLACE FUNCTION federated.members_of(island federated.islands) RETURNS SETOF federated.islands
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+BEGIN
+	RETURN QUERY SELECT * FROM federated.islands i WHERE i.group_name = island.host_id AND i.retired_at IS NULL ORDER BY i.id;
+END
+$$;
+COMMENT ON FUNCTION federated.members_of(federated.islands) IS 'The members of a group that are not retired; no rows for any other Island';
+
+-- The longest prefix wins, so "acme" and "acme.eu" can both be groups. Administrators have always been free to choose any name.
+CREATE OR REPLACE FUNCTION federated.check_group_prefix(host_id text) RETURNS void
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+DECLARE
+	prefixes CONSTANT text[] := ARRAY(SELECT left(host_id, n - 1) FROM generate_series(1, length(host_id)) n WHERE substr(host_id, n, 1) = '.');
+	holder federated.islands;
+BEGIN
+	SELECT * INTO holder FROM federated.islands i
+	WHERE i.host_id = ANY (prefixes) AND i.max_islands IS NOT NULL ORDER BY length(i.host_id) DESC LIMIT 1;
+	IF NOT FOUND OR holder.id = federated.authenticated_island() THEN
+		RETURN;
+	ELSIF NOT federated.caller_is('federated_admin') THEN
+		RAISE EXCEPTION USING
+			ERRCODE = 'insufficient_privilege',
+			MESSAGE = format('name "%s" is reserved for the members of group "%s"', host_id, holder.host_id),
+			HINT = format('Choose a name that does not begin with "%s.".', holder.host_id);
+	END IF;
+	RAISE WARNING USING
+		MESSAGE = format('"%s" has the prefix of group "%s", but is not its member', host_id, holder.host_id),
+		DETAIL = 'The limits of the group do not apply to it, and the group can no longer add a member of this name.';
+END
+$$;
+COMMENT ON FUNCTION federated.check_group_prefix(text) IS
+	'Refuse (42501) a new name that begins with the name of another group and a dot. An administrator only gets a warning';
 
 -- A retired member counts until its sessions end, or a group could send any number of updates to one round.
 CREATE OR REPLACE FUNCTION federated.require_room(own federated.islands, newcomer text) RETURNS void

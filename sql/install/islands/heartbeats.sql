@@ -19,7 +19,7 @@ AS $$
 BEGIN
 	RETURN (SELECT CASE WHEN i.suspended_at IS NOT NULL THEN 'suspended'
 						WHEN h.gone AND h.last_seen = federated.last_heard(i.id) THEN 'its client has stopped' END
-			FROM federated.islands i LEFT JOIN federated.heartbeats h ON h.island_id = i.id WHERE i.id = why_out.island_id);
+			FROM federated.effective_islands i LEFT JOIN federated.heartbeats h ON h.island_id = i.id WHERE i.id = why_out.island_id);
 END
 $$;
 COMMENT ON FUNCTION federated.why_out(bigint) IS 'Why an Island gets no tasks, however short its silence; NULL: it may get some';

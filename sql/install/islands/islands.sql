@@ -42,11 +42,26 @@ LANGUAGE plpgsql STABLE SECURITY DEFINER
 SET search_path = pg_catalog, pg_temp
 AS $$
 BEGIN
-	RETURN (SELECT i.id FROM federated.islands i WHERE i.id = federated.caller_island() AND i.suspended_at IS NULL);
+	RETURN (SELECT i.id FROM federated.effective_islands i
+			WHERE i.id = (SELECT federated.caller_island()) AND i.suspended_at IS NULL AND i.retired_at IS NULL);
 END
 $$;
 COMMENT ON FUNCTION federated.reading_island() IS
-	'The Island that is calling and may read what its sessions have; NULL when the caller is none or is suspended';
+	'The Island that is calling and may read what its sessions have; NULL when the caller is none, or is suspended or retired';
+
+CREATE OR REPLACE FUNCTION federated.effective_island(island federated.islands) RETURNS federated.islands
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+BEGIN
+	IF island.group_name IS NOT NULL THEN
+		SELECT i.suspended_at, i.suspend_reason, i.account_id INTO island.suspended_at, island.suspend_reason, island.account_id
+		FROM federated.effective_islands i WHERE i.id = island.id;
+	END IF;
+	RETURN island;
+END
+$$;
+COMMENT ON FUNCTION federated.effective_island(federated.islands) IS 'A row of federated.islands with the values of effective_islands';
 
 CREATE OR REPLACE FUNCTION federated.refuse_suspended(island federated.islands) RETURNS void
 LANGUAGE plpgsql IMMUTABLE
@@ -82,13 +97,20 @@ BEGIN
 									' federated_move_login(%1$L, %1$L);', session_user)
 						ELSE 'An administrator can register it with federated_register_island(host_id, capabilities, role_name).' END;
 	END IF;
+	me := federated.effective_island(me);
 	PERFORM federated.refuse_suspended(me);
+	-- A member may have a token of its own.
+	IF me.retired_at IS NOT NULL THEN
+		RAISE EXCEPTION USING
+			ERRCODE = 'insufficient_privilege',
+			MESSAGE = format('Island "%s" was retired by group "%s"', me.host_id, me.group_name);
+	END IF;
 	PERFORM federated.note_heartbeat(me.id);
 	RETURN me;
 END
 $$;
 COMMENT ON FUNCTION federated.require_island() IS
-	'The calling Island, heard from just now; refuses (42501) everybody else and suspended ones';
+	'The calling Island, heard from just now; refuses (42501) everybody else, and suspended or retired ones';
 
 CREATE OR REPLACE FUNCTION federated.require_capabilities(capabilities jsonb) RETURNS void
 LANGUAGE plpgsql IMMUTABLE
@@ -144,6 +166,7 @@ BEGIN
 			ERRCODE = 'unique_violation',
 			MESSAGE = concat('Island "', host_id, '"', ' or one with role "' || role_name || '"', ' already exists');
 	END IF;
+	PERFORM federated.check_group_prefix(host_id);
 	PERFORM federated.log_event(NULL, 'island_registered', jsonb_build_object('host_id', host_id, 'role_name', role_name));
 	RETURN new_id;
 END
@@ -203,7 +226,7 @@ BEGIN
 END
 $$;
 COMMENT ON FUNCTION @extschema@.federated_suspend_island(text, text) IS
-	'Reject all calls from an Island until it is reinstated, and drop it from open rounds';
+	'Reject all calls from an Island, or from all members of a group, until it is reinstated, and drop it from open rounds';
 GRANT EXECUTE ON FUNCTION @extschema@.federated_suspend_island(text, text) TO federated_admin;
 
 CREATE OR REPLACE FUNCTION @extschema@.federated_reinstate_island(host_id text) RETURNS void
@@ -219,6 +242,11 @@ BEGIN
 	WHERE i.id = island.id AND i.suspended_at IS NOT NULL;
 	IF FOUND THEN
 		PERFORM federated.log_event(NULL, 'island_reinstated', jsonb_build_object('host_id', host_id));
+	END IF;
+	IF island.group_name IS NOT NULL AND (federated.effective_island(island)).suspended_at IS NOT NULL THEN
+		RAISE WARNING USING
+			MESSAGE = format('Island "%s" stays suspended with its group "%s"', host_id, island.group_name),
+			HINT = format('Reinstate the group with federated_reinstate_island(%L).', island.group_name);
 	END IF;
 END
 $$;

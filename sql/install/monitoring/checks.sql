@@ -25,7 +25,7 @@ LANGUAGE sql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
 	SELECT i.host_id, extract(epoch FROM statement_timestamp() - h.at)::float8
-	FROM federated.islands i CROSS JOIN LATERAL federated.last_heard(i.id) h (at)
+	FROM federated.effective_islands i CROSS JOIN LATERAL federated.last_heard(i.id) h (at)
 	WHERE i.suspended_at IS NULL AND coalesce(h.at < statement_timestamp() - federated.island_timeout(), true)
 	  AND i.id IN (SELECT c.island_id FROM federated.consents c JOIN federated.sessions s ON s.workload_id = c.workload_id
 				   WHERE s.status IN ('recruiting', 'training') AND NOT federated.is_intermittent(s.config))

@@ -68,7 +68,7 @@ AS $$
 	SELECT tie.island_id
 	FROM (SELECT c.island_id, c.workload_id FROM federated.consents c
 		  UNION ALL SELECT i.id, i.invited_to FROM federated.islands i
-		  UNION ALL SELECT i.id, t.workload_id FROM federated.tokens t JOIN federated.islands i ON i.host_id = t.host_id
+		  UNION ALL SELECT i.id, t.workload_id FROM federated.tokens t JOIN federated.islands i ON coalesce(i.group_name, i.host_id) = t.host_id
 					WHERE t.revoked_at IS NULL AND t.expires_at > now()) tie
 	GROUP BY tie.island_id HAVING bool_and(tie.workload_id <> islands_of_other_workloads.workload_id)
 $$;
@@ -91,12 +91,16 @@ BEGIN
 														  THEN 'has no identity key, which secure aggregation requires in'
 														  	' mode active' END) AS reason
 						  FROM federated.eligibility(session.workload_id) e
-						  WHERE federated.is_wanted(session, e.host_id)
+						  WHERE federated.is_wanted(session.config, e.host_id)
 							AND (session.config ? 'islands' OR e.host_id = session.config ->> 'trusted_island'
 								 OR e.island_id NOT IN (SELECT federated.islands_of_other_workloads(session.workload_id)))
 						  UNION ALL
-						  SELECT w.host_id, 'is not registered' FROM jsonb_array_elements_text(session.config -> 'islands') w (host_id)
-						  WHERE NOT EXISTS (SELECT FROM federated.islands i WHERE i.host_id = w.host_id)) m
+						  SELECT w.host_id, CASE WHEN i.id IS NULL THEN 'is not registered'
+												 WHEN i.retired_at IS NOT NULL THEN 'was retired by its group'
+												 WHEN i.max_islands IS NOT NULL AND NOT EXISTS (SELECT FROM federated.members_of(i))
+													 THEN 'is a group without members' END
+						  FROM jsonb_array_elements_text(session.config -> 'islands') w (host_id)
+						  LEFT JOIN federated.islands i ON i.host_id = w.host_id) m
 					WHERE m.reason IS NOT NULL));
 END
 $$;

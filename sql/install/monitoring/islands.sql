@@ -5,7 +5,7 @@ LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
 BEGIN
-	RETURN CASE WHEN island.suspended_at IS NOT NULL THEN 'suspended'
+	RETURN CASE WHEN (federated.effective_island(island)).suspended_at IS NOT NULL THEN 'suspended'
 				WHEN federated.last_heard(island.id) > now() - federated.island_timeout() THEN 'alive' ELSE 'silent' END;
 END
 $$;
@@ -67,8 +67,9 @@ BEGIN
 		LEFT JOIN federated.island_details d ON d.island_id = i.id
 			AND ((SELECT federated.caller_is('federated_admin')) OR w.owner_role = (SELECT federated.caller_name()))
 		GROUP BY c.island_id)
-	SELECT i.host_id, federated.island_state(i), i.registered_at, called.at, i.suspend_reason, h.client,
+	SELECT i.host_id, federated.island_state(i), i.registered_at, called.at, (federated.effective_island(i)).suspend_reason, h.client,
 		   NOT EXISTS (SELECT FROM federated.participants took_part WHERE took_part.island_id = i.id)
+			   AND NOT EXISTS (SELECT FROM federated.islands member WHERE member.group_name = i.host_id)
 			   AND NOT EXISTS (SELECT FROM federated.accounts own JOIN federated.ledger l ON l.from_account = own.id OR l.to_account = own.id
 							   WHERE own.kind = 'island' AND own.holder = i.host_id),
 		   coalesce(a.workloads, '[]'), m.measured, p.problem

@@ -164,7 +164,7 @@ SET search_path = pg_catalog, pg_temp
 AS $$
 	SELECT count(*), array_agg(i.host_id ORDER BY i.host_id COLLATE "C") FILTER (WHERE d.island_id IS NULL), avg(c.num_samples)
 	FROM federated.consents c
-	JOIN federated.islands i ON i.id = c.island_id AND i.suspended_at IS NULL
+	JOIN federated.effective_islands i ON i.id = c.island_id AND i.suspended_at IS NULL
 	LEFT JOIN federated.island_identities d ON d.island_id = i.id
 	WHERE c.workload_id = secagg_unnamed.workload_id
 $$;

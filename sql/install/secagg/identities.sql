@@ -48,6 +48,12 @@ BEGIN
 	PERFORM federated.require_bytes('identity_pk', federated_enroll_identity.identity_pk, 32);
 	PERFORM federated.require_argument('replace', replace);
 	island := federated.get_island(federated_enroll_identity.host_id);
+	IF island.max_islands IS NOT NULL THEN
+		RAISE EXCEPTION USING
+			ERRCODE = 'object_not_in_prerequisite_state',
+			MESSAGE = format('"%s" is a group of Islands and has no identity key', island.host_id),
+			HINT = 'Enroll a key for each of its members.';
+	END IF;
 	SELECT i.identity_pk, replace OR (i.replaceable AND i.island_id IS NOT DISTINCT FROM federated.reading_island()) INTO known, may_replace
 	FROM federated.island_identities i WHERE i.island_id = island.id FOR UPDATE;
 	UPDATE federated.island_identities i SET replaceable = false WHERE i.island_id = island.id AND i.replaceable AND may_replace;
@@ -97,7 +103,7 @@ BEGIN
 	END IF;
 	RETURN ARRAY(
 		SELECT encode(d.identity_pk, 'hex')
-		FROM federated.consents c JOIN federated.island_identities d ON d.island_id = c.island_id JOIN federated.islands i ON i.id = c.island_id
+		FROM federated.consents c JOIN federated.island_identities d ON d.island_id = c.island_id JOIN federated.effective_islands i ON i.id = c.island_id
 		WHERE c.workload_id = workload.id AND i.suspended_at IS NULL ORDER BY 1);
 END
 $$;

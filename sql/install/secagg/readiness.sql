@@ -19,10 +19,14 @@ BEGIN
 	END IF;
 	reported := ARRAY(SELECT substr(keys, at, 32) FROM generate_series(1, octet_length(keys), 32) at ORDER BY 1);
 	UPDATE federated.island_identities d SET trusted_keys = reported WHERE d.island_id = me.id AND d.trusted_keys IS DISTINCT FROM reported;
+	-- Added and not replaced, because several processes with different trust files may serve one group.
+	UPDATE federated.island_identities d SET trusted_keys = ARRAY(SELECT DISTINCT unnest(d.trusted_keys || reported) ORDER BY 1)
+	WHERE d.island_id IN (SELECT m.id FROM federated.members_of(me) m) AND NOT d.trusted_keys @> reported;
 END
 $$;
 COMMENT ON FUNCTION @extschema@.federated_report_trust(bytea) IS
-	'Report the identity keys that the calling Island has verified, concatenated. Has no effect until its own key is enrolled';
+	'Report the identity keys that the calling Island has verified, concatenated. Has no effect until its own key is enrolled.'
+	' A group adds them to the reports of its members';
 GRANT EXECUTE ON FUNCTION @extschema@.federated_report_trust(bytea) TO federated_island;
 
 CREATE OR REPLACE FUNCTION federated.key_readiness(workload_id bigint, among bigint[] DEFAULT NULL)
@@ -32,7 +36,7 @@ SET search_path = pg_catalog, pg_temp
 AS $$
 	WITH peers AS MATERIALIZED (
 		SELECT i.id, i.host_id, d.identity_pk, d.trusted_keys
-		FROM federated.consents c JOIN federated.islands i ON i.id = c.island_id JOIN federated.island_identities d ON d.island_id = i.id
+		FROM federated.consents c JOIN federated.effective_islands i ON i.id = c.island_id JOIN federated.island_identities d ON d.island_id = i.id
 		WHERE c.workload_id = key_readiness.workload_id AND i.suspended_at IS NULL AND (among IS NULL OR i.id = ANY (among)))
 	SELECT p.id, p.host_id, CASE WHEN p.trusted_keys IS NOT NULL THEN
 		NOT EXISTS (SELECT o.identity_pk FROM peers o WHERE o.id <> p.id EXCEPT SELECT unnest(p.trusted_keys)) END
@@ -51,7 +55,7 @@ BEGIN
 	IF NOT federated.uses_secagg(session.config) OR session.config ->> 'secagg_mode' = 'semi_honest' THEN
 		RETURN '{}';
 	END IF;
-	among := CASE WHEN session.started_at IS NULL THEN ARRAY(SELECT i.id FROM federated.islands i WHERE federated.is_wanted(session, i.host_id))
+	among := CASE WHEN session.started_at IS NULL THEN ARRAY(SELECT i.id FROM federated.islands i WHERE federated.is_wanted(session.config, i.host_id))
 				  ELSE ARRAY(SELECT p.island_id FROM federated.participants p WHERE p.session_id = session.id AND p.left_at IS NULL) END;
 	RETURN ARRAY(SELECT k.host_id FROM federated.key_readiness(session.workload_id, among) k WHERE NOT k.keys_verified ORDER BY k.host_id COLLATE "C");
 END

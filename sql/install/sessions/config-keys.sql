@@ -61,8 +61,8 @@ INSERT INTO federated.config_keys (key, type, minimum, exclusive, maximum, choic
 ('min_participants', 'integer', 1, false, 100000, NULL, '2', 'Minimum number of Islands needed to start training. Raised'
  ' to min_updates if that is higher'),
 ('max_participants', 'integer', 1, false, 100000, NULL, '100000', 'Maximum number of Islands to invite'),
-('islands', 'array', NULL, false, NULL, NULL, NULL, 'Islands to invite, as a list of host_id values. If not set: every'
- ' eligible Island'),
+('islands', 'array', NULL, false, NULL, NULL, NULL, 'Islands to invite, as a list of host_id values. A group stands for all of its'
+ ' members. If not set: every eligible Island'),
 ('base_version', 'text', NULL, false, NULL, NULL, NULL, 'Version to start from: its number, as text, or a tag. If not set: the current version'),
 ('allow_join', 'boolean', NULL, false, NULL, NULL, 'false', 'Allow eligible Islands to join between rounds. With intermittent the default is true'),
 ('intermittent', 'boolean', NULL, false, NULL, NULL, NULL, 'For devices that go offline without notice: rounds sample the'
@@ -183,8 +183,6 @@ INSERT INTO federated.config_conflicts (stage, key, condition, allowed) VALUES
 
 -- The rule and the step
 INSERT INTO federated.config_conflicts (stage, key, condition, allowed) VALUES
-('stages', 'islands', 'exists($.given.trusted_island) && exists($.given.islands) && !($.given.islands[*] == $.given.trusted_island)',
- 'a list that includes the trusted Island "{trusted_island}"'),
 ('stages', 'participation_fraction', 'exists($.given.trusted_island) && $.given.participation_fraction < 1',
  'only 1, because aggregation fltrust needs the trusted Island in every round'),
 ('stages', 'sample_cap', 'exists($.given.sample_cap) && !($.given.weighting == "capped") || !exists($.given.sample_cap) && $.given.weighting == "capped"',

@@ -249,7 +249,7 @@ BEGIN
 	PERFORM federated.check_compared(config, resolved);
 	PERFORM federated.refuse_conflicts('complete', config, resolved);
 	IF (SELECT count(DISTINCT i) FROM jsonb_array_elements(config -> 'islands') i) < (resolved -> 'min_participants')::integer
-		AND config ? 'islands' THEN
+		AND config ? 'islands' AND NOT federated.lists_group(config) THEN
 		PERFORM federated.refuse_config('islands', config -> 'islands',
 			format('a list of at least min_participants (%s) Islands', resolved -> 'min_participants'));
 	END IF;

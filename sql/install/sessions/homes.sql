@@ -132,7 +132,7 @@ BEGIN
 	END IF;
 	UPDATE federated.sessions s SET restores = s.restores - 1
 	WHERE s.id = session.id AND s.restores > 0
-	  AND EXISTS (SELECT FROM federated.participants p JOIN federated.islands i ON i.id = p.island_id
+	  AND EXISTS (SELECT FROM federated.participants p JOIN federated.effective_islands i ON i.id = p.island_id
 				  WHERE p.session_id = session.id AND p.left_at IS NULL AND p.remembered_round >= round AND i.account_id <> me.account_id);
 	IF FOUND THEN
 		PERFORM federated.add_home(true, news || ', and another Island confirms this');

@@ -12,7 +12,7 @@ AS $$
 	WITH candidates AS (
 		SELECT i.id AS island_id, i.host_id, c.num_samples, i.host_id IS NOT DISTINCT FROM session.config ->> 'trusted_island' AS trusted
 		FROM federated.consents c
-		JOIN federated.islands i ON i.id = c.island_id AND i.suspended_at IS NULL
+		JOIN federated.effective_islands i ON i.id = c.island_id AND i.suspended_at IS NULL
 		WHERE c.workload_id = session.workload_id AND c.judged = i.revision AND c.unmet IS NULL
 		  AND NOT EXISTS (SELECT FROM federated.participants p WHERE p.session_id = session.id AND p.island_id = i.id)
 		  AND federated.last_heard(i.id) >= clock_timestamp() - federated.island_timeout()
@@ -54,7 +54,7 @@ BEGIN
 	FROM federated.tasks t LEFT JOIN federated.heartbeats h ON h.island_id = t.island_id WHERE t.round_id = round.id;
 	IF waiting = 0 THEN
 		RETURN;
-	ELSIF EXISTS (SELECT FROM federated.islands i JOIN federated.tasks t ON t.round_id = round.id AND t.island_id = i.id
+	ELSIF EXISTS (SELECT FROM federated.effective_islands i JOIN federated.tasks t ON t.round_id = round.id AND t.island_id = i.id
 				  WHERE i.suspended_at IS NOT NULL AND t.state = 'assigned')
 		OR gone AND EXISTS (SELECT FROM federated.tasks t WHERE t.round_id = round.id AND t.state = 'assigned' AND federated.why_out(t.island_id) IS NOT NULL) THEN
 		silent_at := statement_timestamp();

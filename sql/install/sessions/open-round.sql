@@ -21,18 +21,36 @@ $$;
 COMMENT ON FUNCTION federated.places_left(federated.sessions) IS
 	'How many more Islands a session may invite; one that has left permanently frees its place, and so does an unreachable one during recruiting';
 
-CREATE OR REPLACE FUNCTION federated.is_wanted(session federated.sessions, host_id text) RETURNS boolean
-LANGUAGE plpgsql IMMUTABLE
+CREATE OR REPLACE FUNCTION federated.is_wanted(config jsonb, host_id text) RETURNS boolean
+LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
-AS $$ BEGIN RETURN NOT session.config ? 'islands' OR session.config -> 'islands' ? host_id; END $$;
-COMMENT ON FUNCTION federated.is_wanted(federated.sessions, text) IS 'Whether the config of a session leaves an Island in';
+AS $$
+BEGIN
+	IF NOT config ? 'islands' OR config -> 'islands' ? host_id THEN
+		RETURN true;
+	END IF;
+	RETURN EXISTS (SELECT FROM federated.islands i WHERE i.host_id = is_wanted.host_id AND config -> 'islands' ? i.group_name);
+END
+$$;
+COMMENT ON FUNCTION federated.is_wanted(jsonb, text) IS 'Whether a config lists an Island or its group, or has no list';
+
+CREATE OR REPLACE FUNCTION federated.lists_group(config jsonb) RETURNS boolean
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+BEGIN
+	RETURN EXISTS (SELECT FROM jsonb_array_elements_text(config -> 'islands') listed JOIN federated.islands i ON i.host_id = listed
+				   WHERE i.max_islands IS NOT NULL);
+END
+$$;
+COMMENT ON FUNCTION federated.lists_group(jsonb) IS 'Whether config key "islands" names a group, which stands for any number of Islands';
 
 CREATE OR REPLACE FUNCTION federated.accepts_island(session federated.sessions, island_id bigint) RETURNS boolean
 LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
 BEGIN
-	RETURN federated.is_wanted(session, (SELECT i.host_id FROM federated.islands i WHERE i.id = accepts_island.island_id))
+	RETURN federated.is_wanted(session.config, (SELECT i.host_id FROM federated.islands i WHERE i.id = accepts_island.island_id))
 		AND federated.outdated_fed(session, island_id) IS NULL
 		AND (session.config ->> 'secagg_mode' IS DISTINCT FROM 'active'
 			 OR EXISTS (SELECT FROM federated.island_identities i WHERE i.island_id = accepts_island.island_id));

@@ -70,7 +70,7 @@ BEGIN
 		FROM (SELECT s.id FROM federated.sessions s
 			  WHERE s.status = 'training' AND federated.at_home(s) AND NOT federated.is_intermittent(s.config) OFFSET 0) s
 		JOIN federated.participants p ON p.session_id = s.id AND p.left_at IS NULL AND p.status <> 'dropped'
-		JOIN federated.islands i ON i.id = p.island_id AND i.suspended_at IS NULL
+		JOIN federated.effective_islands i ON i.id = p.island_id AND i.suspended_at IS NULL
 		LEFT JOIN federated.heartbeats h ON h.island_id = p.island_id
 		CROSS JOIN LATERAL (SELECT coalesce(greatest(h.last_seen, (SELECT max(o.last_seen) FROM federated.spare_heartbeats o
 																   WHERE o.island_id = p.island_id)), '-infinity')) heard (at)

@@ -32,7 +32,7 @@ BEGIN
 						-- An Island whose trainer is interrupted declines its task first, and reports a moment later that it stops.
 						WHEN t.state = 'declined' THEN least(t.finished_at, latest) + least(patience, interval '5 seconds') END AS back_by
 			FROM federated.counted_participants(session.id) p
-			JOIN federated.islands i ON i.id = p.island_id
+			JOIN federated.effective_islands i ON i.id = p.island_id
 			LEFT JOIN federated.heartbeats h ON h.island_id = p.island_id
 			LEFT JOIN federated.tasks t ON t.round_id = round.id AND t.island_id = p.island_id
 		)

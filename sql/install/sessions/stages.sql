@@ -69,6 +69,11 @@ BEGIN
 		AND NOT EXISTS (SELECT FROM federated.islands i WHERE i.host_id = config ->> 'trusted_island') THEN
 		PERFORM federated.refuse_config('trusted_island', coalesce(config -> 'trusted_island', 'null'),
 			'the host_id of a registered Island, which aggregation fltrust requires');
+	ELSIF EXISTS (SELECT FROM federated.islands i WHERE i.host_id = config ->> 'trusted_island' AND i.max_islands IS NOT NULL) THEN
+		PERFORM federated.refuse_config('trusted_island', config -> 'trusted_island', 'a single Island, because a group does not train');
+	ELSIF config ? 'trusted_island' AND NOT federated.is_wanted(config, config ->> 'trusted_island') THEN
+		PERFORM federated.refuse_config('islands', config -> 'islands',
+			format('a list that includes the trusted Island "%s"', config ->> 'trusted_island'));
 	END IF;
 END
 $$;
