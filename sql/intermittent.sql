@@ -89,25 +89,61 @@ SELECT r.at > now() - interval '1 day' FROM federated.last_reached() r;
 SELECT test.run_as('regress_admin', $$SELECT federated_suspend_island('island-e', 'gone')$$);
 DROP ROLE regress_e;
 
--- The rule of one half counts only tasks that were taken, and waits until the deadline
-SELECT test.devices(1, '{"min_updates": 2}') AS sid \gset
-SELECT test.take('ab'), test.silence('abcd', :'sid');
+-- Going offline never fails the session: a loses its task, b and c decline theirs as they shut down, and only c can say that it stops
+CREATE FUNCTION test.decline(islands text, session uuid, ago interval) RETURNS void
+LANGUAGE sql
+AS $$
+	SELECT test.run_as('regress_' || x, format('SELECT federated_decline_task(%s, ''no data'')', test.round($2))) FROM regexp_split_to_table($1, '') x;
+	UPDATE federated.tasks SET finished_at = finished_at - $3 WHERE round_id = test.round($2) AND state = 'declined';
+$$;
+SELECT test.devices(1, '{"min_updates": 2, "max_extensions": 0}') AS sid \gset
+SELECT test.take('abcd'), test.decline('bc', :'sid', '0'), test.run_as('regress_c', 'SELECT federated_away()'), test.silence('ab', :'sid');
 SELECT test.until_null(:'sid'), test.pass_deadline(:'sid');
 SELECT test.until_null(:'sid'), test.status(:'sid');
-SELECT test.devices(1, '{"min_updates": 2}') AS sid \gset
-SELECT test.take('abc'), test.silence('abcd', :'sid');
-SELECT test.until_null(:'sid'), test.status(:'sid'), test.pass_deadline(:'sid');
+-- A replacement gets the whole time, however late it comes
+UPDATE federated.rounds SET deadline = now(), extensions = 1 WHERE id = test.round(:'sid');
+SELECT test.wake('a');
 SELECT test.until_null(:'sid'), test.status(:'sid');
--- It does not wait for Islands that are online and decline
+SELECT extensions FROM federated.rounds WHERE id = test.round(:'sid');
+-- The last deadline fails the session only once the late Islands have shown that they are online
+UPDATE federated.heartbeats SET last_seen = least(last_seen, now() - interval '1 minute');
+SELECT test.pass_deadline(:'sid');
+SELECT test.until_null(:'sid'), test.status(:'sid'), test.wake('ad');
+SELECT test.until_null(:'sid'), test.status(:'sid');
+-- Declines fail it if the Islands are still online afterwards
 SELECT test.devices(1, '{"min_updates": 2}') AS sid \gset
-SELECT test.run_as('regress_' || x, format($$SELECT federated_decline_task(%s, 'no data')$$, test.round(:'sid'))) FROM unnest('{a,b,c}'::text[]) x;
-UPDATE federated.tasks SET finished_at = finished_at - interval '5 seconds' WHERE round_id = test.round(:'sid');
+SELECT test.decline('abc', :'sid', '1 minute');
+UPDATE federated.heartbeats SET last_seen = now() - interval '1 minute';
+SELECT test.until_null(:'sid'), test.status(:'sid'), test.wake('abc');
 SELECT test.until_null(:'sid'), test.status(:'sid');
 -- An extension asks them again, and counts because enough are online
 SELECT test.devices(1, '{"min_updates": 4, "max_extensions": 1}') AS sid \gset
 SELECT test.run_as('regress_a', format($$SELECT federated_decline_task(%s, 'busy')$$, test.round(:'sid')));
 SELECT test.until_null(:'sid'), test.pass_deadline(:'sid');
 SELECT test.until_null(:'sid'), test.tasks(:'sid'), test.pass_deadline(:'sid');
+SELECT test.wake('abcd');
+SELECT test.until_null(:'sid'), test.status(:'sid');
+
+-- Three of four leave permanently. The session ends if nobody can replace them, but not before a round that has their updates.
+CREATE FUNCTION test.desert(config jsonb, senders text) RETURNS text
+LANGUAGE plpgsql
+AS $$
+DECLARE
+	sid CONSTANT uuid := test.devices(3, CASE WHEN config ? 'buffer_size' THEN config ELSE config || '{"min_updates": 2}' END);
+BEGIN
+	PERFORM test.submit(x, sid, 1, '{1}') FROM unnest(string_to_array(senders, NULL)) x;
+	PERFORM test.run_as('regress_' || x, format('SELECT federated_leave(%L)', sid)) FROM unnest('{a,b,c}'::text[]) x;
+	PERFORM test.until_null(sid);
+	RETURN test.status(sid);
+END
+$$;
+SELECT c, test.desert(c::jsonb, '') FROM unnest(ARRAY['{}', '{"allow_join": false}', '{"allow_join": false, "buffer_size": 2}',
+	'{"islands": ["island-a", "island-b", "island-c", "island-d"]}', '{"islands": ["island-a", "island-b", "island-c", "island-d", "new"]}']) c;
+SELECT test.desert('{"allow_join": false}', 'a');
+SELECT id AS sid FROM federated.sessions WHERE finished_at IS NULL \gset
+SELECT test.silence('d', :'sid');
+SELECT test.until_null(:'sid'), test.status(:'sid'), test.wake('d');
+SELECT test.until_null(:'sid'), test.submit('d', :'sid', 1, '{1}');
 SELECT test.until_null(:'sid'), test.status(:'sid');
 
 -- Buffered rounds: c trains on, d goes offline before it takes its task, and later fills the buffer

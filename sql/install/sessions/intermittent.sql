@@ -76,6 +76,9 @@ SET search_path = pg_catalog, pg_temp
 AS $$
 BEGIN
 	PERFORM federated.assign_task(round, c) FROM federated.callable_islands(session, round, false) c;
+	-- The time that was spent on Islands that went offline must not count against their replacements.
+	UPDATE federated.rounds r SET deadline = statement_timestamp() + federated.round_timeout(session), extensions = 0
+	WHERE r.id = round.id AND r.state = 'open' AND r.kind = 'train';
 	PERFORM federated.announce_task(session.id);
 	RETURN 'islands_called';
 END
@@ -93,30 +96,95 @@ $$;
 COMMENT ON FUNCTION federated.waits_for_offline(federated.sessions, federated.rounds) IS
 	'Whether too few intermittent Islands are online to complete a round, even with those that declined';
 
--- Only losses in this round count. Devices that train all the time lose a task whenever they go offline, so the losses of
--- many rounds would add up to more than half. Islands that went offline have until the deadline to come back.
-CREATE OR REPLACE FUNCTION federated.too_many_lost(session federated.sessions, round federated.rounds, OUT reason text,
-												   OUT due_at timestamptz)
+-- An Island that was switched off counts as online until heartbeat_timeout has passed, and must not use up the last extension.
+CREATE OR REPLACE FUNCTION federated.awaits_heartbeat_until(session federated.sessions, round federated.rounds) RETURNS timestamptz
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+BEGIN
+	IF NOT federated.is_intermittent(session.config) OR round.extensions < (session.config -> 'max_extensions')::integer
+		OR round.deadline > statement_timestamp() THEN
+		RETURN NULL;
+	END IF;
+	RETURN (SELECT min(federated.last_sign(session, t.island_id)) + federated.heartbeat_timeout(session) FROM federated.tasks t
+			WHERE t.round_id = round.id AND t.state IN ('assigned', 'declined')
+			  AND federated.last_heard(t.island_id) < round.deadline AND federated.is_alive(session, t.island_id));
+END
+$$;
+COMMENT ON FUNCTION federated.awaits_heartbeat_until(federated.sessions, federated.rounds) IS
+	'Until when a round without extensions left waits for a heartbeat that shows its intermittent Islands to be online; NULL if it does not wait';
+
+-- A device that shuts down declines its task first, because its trainer is interrupted. So a decline counts only if the
+-- Island is still sending heartbeats some seconds later.
+CREATE OR REPLACE FUNCTION federated.too_many_declined(session federated.sessions, round federated.rounds) RETURNS text
 LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
 DECLARE
 	participants CONSTANT bigint := (SELECT count(*) FROM federated.counted_participants(session.id));
 BEGIN
-	SELECT format('%s of %s participants have dropped out (%s)', count(*), participants,
-				  array_to_string((array_agg(format('%s: %s', i.host_id, t.reason) ORDER BY i.host_id COLLATE "C"))[:5], '; ')
-				  || CASE WHEN count(*) > 5 THEN '; and others' ELSE '' END),
-		   -- An Island whose trainer is interrupted declines its task first, and reports a moment later that it stops.
-		   CASE WHEN count(*) FILTER (WHERE t.state = 'declined' AND federated.is_alive(session, t.island_id)) * 2 > participants
-				THEN least(round.deadline, max(t.finished_at) + interval '5 seconds') ELSE round.deadline END
-	INTO reason, due_at
-	FROM federated.tasks t JOIN federated.islands i ON i.id = t.island_id
-	WHERE t.round_id = round.id AND (t.state = 'declined' OR t.state = 'dropped' AND t.fetched_at IS NOT NULL)
-	HAVING count(*) * 2 > participants;
+	RETURN (
+		SELECT format('%s of %s participants have dropped out (%s)', count(*), participants,
+					  array_to_string((array_agg(format('%s: %s', i.host_id, t.reason) ORDER BY i.host_id COLLATE "C"))[:5], '; ')
+					  || CASE WHEN count(*) > 5 THEN '; and others' ELSE '' END)
+		FROM federated.tasks t JOIN federated.islands i ON i.id = t.island_id
+		WHERE t.round_id = round.id AND t.state = 'declined'
+		  AND least(federated.last_heard(t.island_id), statement_timestamp()) >= t.finished_at + interval '5 seconds'
+		  AND federated.is_alive(session, t.island_id)
+		HAVING count(*) * 2 > participants);
 END
 $$;
-COMMENT ON FUNCTION federated.too_many_lost(federated.sessions, federated.rounds) IS
-	'Why and when a session fails if more than half of its intermittent Islands took a task of this round and lost it; otherwise NULL';
+COMMENT ON FUNCTION federated.too_many_declined(federated.sessions, federated.rounds) IS
+	'Why a session fails if more than half of its intermittent Islands are online and have declined this round; otherwise NULL';
+
+CREATE OR REPLACE FUNCTION federated.possible_joiners(session federated.sessions) RETURNS bigint
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+BEGIN
+	IF NOT (session.config -> 'allow_join')::boolean THEN
+		RETURN 0;
+	ELSIF NOT session.config ? 'islands' THEN
+		RETURN federated.places_left(session);
+	END IF;
+	-- A group can add members at any time, so it may fill all places.
+	RETURN (
+		SELECT least(places, coalesce(
+			(SELECT sum(CASE WHEN i.max_islands IS NULL THEN 1 ELSE places END)
+			 FROM (SELECT DISTINCT jsonb_array_elements_text(session.config -> 'islands')) listed (host_id)
+			 LEFT JOIN federated.effective_islands i ON i.host_id = listed.host_id
+			 WHERE i.suspended_at IS NULL
+			   AND NOT EXISTS (SELECT FROM federated.participants p WHERE p.session_id = session.id AND p.island_id = i.id)), 0))
+		FROM federated.places_left(session) places);
+END
+$$;
+COMMENT ON FUNCTION federated.possible_joiners(federated.sessions) IS
+	'The most Islands that can still join a running session, including those that are not registered yet';
+
+-- Suspension is how an administrator says that an Island is gone.
+CREATE OR REPLACE FUNCTION federated.too_few_remain(session federated.sessions, round federated.rounds) RETURNS text
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+DECLARE
+	needed CONSTANT bigint := session.config -> 'min_updates';
+	joiners CONSTANT bigint := federated.possible_joiners(session);
+BEGIN
+	IF joiners >= needed THEN
+		RETURN NULL;
+	END IF;
+	RETURN (
+		SELECT format('%s of %s participants have left permanently or are suspended, and %s can join, but each round needs %s updates',
+					  count(*) FILTER (WHERE m.gone), count(*), CASE joiners WHEN 0 THEN 'no other Island' ELSE format('only %s more', joiners) END, needed)
+		FROM (SELECT p.left_at IS NOT NULL OR i.suspended_at IS NOT NULL AS gone, t.state
+			  FROM federated.participants p JOIN federated.effective_islands i ON i.id = p.island_id
+			  LEFT JOIN federated.tasks t ON t.round_id = round.id AND t.island_id = p.island_id
+			  WHERE p.session_id = session.id) m
+		HAVING count(*) FILTER (WHERE NOT m.gone OR m.state = 'done') + joiners < needed);
+END
+$$;
+COMMENT ON FUNCTION federated.too_few_remain(federated.sessions, federated.rounds) IS
+	'Why a session fails if this round cannot reach min_updates even when all intermittent Islands come online; otherwise NULL';
 
 CREATE OR REPLACE FUNCTION federated.next_while_lacking(session federated.sessions, round federated.rounds, OUT step text,
 														OUT due_at timestamptz, OUT reason text)
@@ -140,8 +208,9 @@ BEGIN
 			due_at := round.deadline;
 		END IF;
 	ELSE
-		SELECT l.reason, coalesce(l.due_at, round.deadline) INTO reason, due_at FROM federated.too_many_lost(session, round) l;
+		reason := coalesce(federated.too_few_remain(session, round), federated.too_many_declined(session, round));
 		step := CASE WHEN reason IS NULL THEN 'extend_round' ELSE 'fail_session' END;
+		due_at := CASE WHEN reason IS NULL THEN round.deadline ELSE due_at END;
 	END IF;
 	IF counts.silent_at <= greatest(due_at, statement_timestamp()) THEN
 		step := 'drop_silent';

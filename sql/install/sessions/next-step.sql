@@ -195,6 +195,9 @@ BEGIN
 	ELSE
 		SELECT n.* INTO step, due_at FROM federated.next_while_open(session, round) n;
 	END IF;
+	IF step = 'extend_round' THEN
+		due_at := coalesce(federated.awaits_heartbeat_until(session, round), due_at);
+	END IF;
 	IF due_at <= statement_timestamp() AND (step = 'open_round' OR round.state = 'open' AND step NOT IN ('notice_cluster', 'reclaim_lost', 'recall_restarted', 'call_back')) THEN
 		due_at := coalesce(federated.restart_deadline(session, round), due_at);
 	END IF;

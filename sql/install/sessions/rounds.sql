@@ -172,7 +172,7 @@ $$;
 COMMENT ON FUNCTION federated.counted_participants(uuid) IS
 	'Those of whom more than half must not drop out: who is in the session, and who has left it and was not replaced';
 
--- NULL while at least half of the participants are in. Intermittent Islands have their own rule, too_many_lost().
+-- NULL while at least half of the participants are in. Intermittent Islands have their own rules in intermittent.sql.
 CREATE OR REPLACE FUNCTION federated.too_few_left(session_id uuid) RETURNS text
 LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
