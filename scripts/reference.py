@@ -23,6 +23,7 @@ import python_reference
 TOP = Path(__file__).resolve().parents[1]
 PAGES = TOP / "docs" / "reference"
 ACCESS = TOP / "expected" / "access.out"
+GROUPS = TOP / "expected" / "group_rules.out"
 SOURCES = TOP / "sql" / "install"
 
 Row = dict[str, Any]
@@ -203,6 +204,7 @@ class Reference:
             "tables": self.relation_table,
             "metrics": self.metric_table,
             "access": self.access_table,
+            "groups": self.group_table,
             "usage": self.usage,
             "python": self.python_entries,
             "recipe": lambda methods: ["\n\n".join(python_reference.recipe_entries(methods))],
@@ -307,6 +309,12 @@ class Reference:
         assert found, f"{ACCESS} has no table of each {kind[0]}"
         head, *rows = (line.split("|") for line in found[0].splitlines())
         return table(head, *([f"`{name}`", *cells] for name, *cells in rows))
+
+    def group_table(self, _: list[str]) -> list[str]:
+        """Return the rules that the test sql/group_rules.sql checks."""
+        found = re.search(r"^name\|for a group\|.*\n(?:`.*\n)+", GROUPS.read_text(), re.M)
+        assert found, f"{GROUPS} has no table of rules"
+        return table(*(line.split("|") for line in found[0].splitlines()))
 
     def usage(self, command: list[str]) -> list[str]:
         """The help of a command, without the connection options that the page lists once."""
