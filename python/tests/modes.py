@@ -104,13 +104,16 @@ DRAFTING = {
     "--columns a,b,c": "its columns are a, b, c",
     "--map ill:yes=true": '"map"',
     "--missing age=20": r'"missing": \[20',
+    "--ignore site": '"site", "ignore": "by the creator"',
     "--answer colour=red": "colour.* does not apply",
     "--option hidden=3": 'hidden(": |=)3',
     "--config batch_size=7": 'batch_size(": |=)7',
     **all_of(REFUSED, "--base base", "--revision main"),
     "--json": JSON,
 }
-NEEDS_SAMPLE = all_of(REFUSED, "--columns a", "--map a:1=2", "--missing a=1", "--answer a=b", "--draft d", "--yes")
+NEEDS_SAMPLE = all_of(
+    REFUSED, "--columns a", "--map a:1=2", "--missing a=1", "--ignore a", "--answer a=b", "--draft d", "--yes"
+)
 
 INVITE = "SELECT federated_invite_site(id, 'site') AS invitation FROM federated.workloads WHERE name = 'risk'"
 JOIN = "URL sample.csv --code-file invitation"

@@ -325,7 +325,7 @@ def test_the_draft(tmp_path):
         ],
     }
     assert '"remark" is left out: free text or identifier.' in result.notes
-    assert "--map num:0=no --map num:1,2=yes" in result.notes[-1]
+    assert "--map num:0=no --map num:1,2=yes" in result.notes[-2] and "add --group PatientID" in result.notes[-1]
     recipe = table(**result.options)
     data = recipe.examples(read(tmp_path / "sample.csv", recipe.columns))
     assert data.left_out == {62: "num is missing"} and "Clamped" not in data.note

@@ -46,6 +46,9 @@ def add_options(create: argparse.ArgumentParser) -> None:
         metavar="COLUMN=CODES",
         help="codes that mean a missing value, such as chol=0",
     )
+    table.add_argument(
+        "--ignore", action="append", default=[], metavar="COLUMN", help="column that the model must not use"
+    )
     add_answers(table)
     table.add_argument(
         "--draft", type=Path, metavar="FILE", help="write the draft to a file instead of creating the workload"
@@ -56,10 +59,10 @@ def add_options(create: argparse.ArgumentParser) -> None:
 def unused_option(args: argparse.Namespace, options: Mapping[str, Any]) -> str | None:
     """Return an error message for an option that would have no effect, or None."""
     if args.like is None:
-        unused = given_options(args, "--columns", "--map", "--missing", "--answer", "--draft", "--yes")
+        unused = given_options(args, "--columns", "--map", "--missing", "--ignore", "--answer", "--draft", "--yes")
         return f"{unused[0]} needs a sample file: add --like FILE" if unused else None
     if args.recipe == "image":
-        if unused := given_options(args, "--target", "--columns", "--map", "--missing", "--draft"):
+        if unused := given_options(args, "--target", "--columns", "--map", "--missing", "--ignore", "--draft"):
             return f'{unused[0]} works only with the recipe "table"'
         return (
             "--like cannot be used with --option labels, because both define the labels"
@@ -91,7 +94,8 @@ def drafted(args: argparse.Namespace, options: Mapping[str, Any]) -> dict[str, A
         if not column or not codes:
             raise FederatedError(f'--missing is "{argument}", but must be COLUMN=CODES, such as chol=0 or age=-1,999')
         missing.setdefault(column, []).extend(code.strip() for code in codes.split(","))
-    wishes = Wishes(str(options["target"]), names, str(options.get("group", "")), parse_maps(args.map), missing)
+    group = str(options.get("group", ""))
+    wishes = Wishes(str(options["target"]), names, group, parse_maps(args.map), missing, args.ignore)
     result = answering(args, partial(draft, args.like, wishes))
     print(f"Columns, drafted from {args.like}:\n{as_json(result.options['columns'])}", end="")
     print(*map(one_line, result.notes), VISIBLE, sep="\n")

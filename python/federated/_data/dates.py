@@ -118,6 +118,10 @@ def serial_day(text: str, low: float, high: float, epoch: str | None) -> float |
     return days[0] if days else None
 
 
+def is_short_year(text: str) -> bool:
+    return short_year_day(text, 0, 0) is not None
+
+
 def short_year_day(text: str, low: float, high: float) -> float | None:
     """Return the ordinal of a date such as 01-JAN-20, in the century that is nearest to the range."""
     if not (match := SHORT_YEAR.fullmatch(TIME.sub("", text.casefold()))):

@@ -1,0 +1,273 @@
+"""Describes one column of a sample file: as classes, as numbers or dates, or as left out."""
+
+from __future__ import annotations
+
+import math
+import re
+import statistics
+from collections import Counter
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from contextlib import suppress
+from dataclasses import dataclass
+from datetime import date
+from functools import cached_property
+from itertools import islice
+from typing import Any
+
+from ..._data import Sheet
+from ..._data.classes import Lookup, loose_name, plain_class
+from ..._data.dates import EPOCHS, day_number, is_short_year, reading
+from ..._data.mapping import ValueMap
+from ..._data.numbers import currency_of, is_missing, is_number, limit_of, number
+from ..._data.sheet import text_of_cell
+from .column_names import hints_of
+from .leakage import Value
+from .people import MANY_VALUES, are_people, identifier_kind
+from .ranges import is_count, is_counter, missing_codes, rounded_moments, rounded_range
+
+# Integers with at most so many different values are classes, unless they are counts.
+FEW_INPUT_VALUES, FEW_TARGET_VALUES = 5, 10
+# Beyond MOST_CLASSES values, a column keeps those that ENOUGH_PEOPLE have, but no more than MOST_CODES.
+MOST_CLASSES, ENOUGH_PEOPLE, MOST_CODES = 100, 10, 1000
+# The share of a column's cells that must be numbers or dates. The others are reported at the sites.
+MOSTLY = 0.9
+NOT_MEASURED = re.compile(r"unknown|unk|missing|refused|n\.?d\.?|not (known|measured|recorded|done|available)", re.I)
+# Excel's day numbers from 1982 to 2050. In SAS they would be later than 2042.
+EXCEL_DAYS = re.compile(r"([34]\d|5[0-4])\d{3}([.,]\d+)?")
+IDENTIFIER, PEOPLE = "identifier", "may identify people"
+
+About = dict[str, Any]
+
+
+@dataclass
+class Context:
+    """The facts about a sample that all of its columns share."""
+
+    decimal: str
+    date_order: str
+    # The person of each row. Rows that are not known to belong together count as different people.
+    persons: Sequence[Any]
+
+
+class SampleColumn:
+    """One column of the sample, after the creator's replacements."""
+
+    def __init__(
+        self, sheet: Sheet, name: str, replacements: Mapping[str, str], missing: Sequence[Any], is_target: bool
+    ) -> None:
+        self.name, self.is_target, self.hints = name, is_target, hints_of(name)
+        self.notes: list[str] = []
+        # A replacement such as "?" declares a missing code.
+        self.missing = [*missing, *(old for old, new in replacements.items() if is_missing(new))]
+        self.replacements = {old: new for old, new in replacements.items() if not is_missing(new)}
+        # Each distinct text is interpreted once. `cells` has those that are not missing, and `counts` their rows.
+        self.texts = [text_of_cell(row.get(name)) for _, row in sheet.rows]
+        self.counts = Counter(self.texts)
+        mapping = ValueMap({**self.replacements, **dict.fromkeys(map(text_of_cell, self.missing))})
+        mapped = {
+            text: mapping(row.get(name)) for text, (_, row) in dict(zip(self.texts, sheet.rows, strict=True)).items()
+        }
+        self.cells = {text: cell for text, cell in mapped.items() if not is_missing(cell)}
+        # The meaning of each text, which describe() fills in.
+        self.values: Mapping[str, Value] = {}
+        self.read_measurements()
+        self.kind = self.detect_kind()
+        if self.kind == "classes":
+            self.cells |= {text: cell for text, cell in mapped.items() if self.is_class(cell)}
+
+    def share(self, test: Callable[[Any], Any]) -> float:
+        """Return the share of the rows with a cell that pass the test, judged by the first distinct cells."""
+        first = [(cell, self.counts[text]) for text, cell in islice(self.cells.items(), 1000)]
+        return sum(rows for cell, rows in first if test(cell)) / max(1, sum(rows for _, rows in first))
+
+    def read_measurements(self) -> None:
+        """Read "<0.5" as its limit and "unknown" as missing, if the column consists of measurements."""
+        if len(self.cells) > FEW_TARGET_VALUES and self.share(lambda cell: is_number(cell) or is_date(cell)) > 0.5:
+            words = [text for text in self.cells if NOT_MEASURED.fullmatch(text)]
+            self.missing += words
+            self.cells = {text: limit_of(cell) or cell for text, cell in self.cells.items() if text not in words}
+
+    def detect_kind(self) -> str:
+        if self.share(is_date) >= MOSTLY or ("date" in self.hints and self.share(is_excel_day) >= MOSTLY):
+            return "dates"
+        is_padded = self.share(lambda cell: re.fullmatch(r"0\d{2,}", str(cell))) > 0
+        if is_padded and "quantity" not in self.hints and 4 * len(self.cells) <= len(self.texts):
+            # Amounts are padded with zeros too, but they repeat less.
+            self.hints.add("code")
+        if self.share(lambda cell: re.fullmatch(r"-\d.*|\d+[.,]\d{3,}", text_of_cell(cell))) > 0.5:
+            # No code looks like this, so dx is a distance here.
+            self.hints.discard("code")
+        return "numbers" if "code" not in self.hints and self.share(is_number) >= MOSTLY else "classes"
+
+    def is_class(self, cell: Any) -> bool:
+        """Return whether a spelling of "missing" is a class here: in none, mild, severe, in -, +, ++, or in NA, EU."""
+        if cell == "NA":
+            others = [str(other) for other in self.cells.values()]
+            is_region = "region" in self.hints or not {"EU", "EMEA", "APAC"}.isdisjoint(others)
+            return is_region and all(re.fullmatch("[A-Z]{2,5}", other) for other in others)
+        if cell == "-":
+            return any(str(other).startswith("+") for other in self.cells.values())
+        return isinstance(cell, str) and cell.lower() == "none"
+
+    @cached_property
+    def personal(self) -> str | None:
+        """The reason why the column's name or values identify people, or None."""
+        values = {text_of_cell(cell).strip() for cell in self.cells.values()}
+        if "identifier" in self.hints and not self.is_target:
+            return IDENTIFIER
+        # A single address among the classes would be published, but not one among numbers.
+        if kind := identifier_kind(values, 0 if self.kind == "classes" else MOSTLY):
+            return kind
+        if self.kind == "numbers" and "only person" in self.hints and len(values) > MANY_VALUES and not self.is_target:
+            return IDENTIFIER if all(plain_class(value).isdecimal() for value in values) else None
+        may_be_people = self.kind == "classes" and not self.hints & {"code", "category"} and len(values) > 1
+        return PEOPLE if may_be_people and are_people(values, "person" in self.hints) else None
+
+    def describe(self, context: Context) -> About:
+        about: About
+        if self.personal and not self.is_target:
+            about = {"ignore": self.personal}
+        elif not self.cells:
+            about = {"ignore": "empty in the sample"}
+        elif self.kind == "dates":
+            about = self.dates(context)
+        elif self.kind == "numbers":
+            about = self.numbers(context)
+        else:
+            about = self.classes({text: plain_class(cell) for text, cell in self.cells.items()}, context)
+        declared = {"missing": [typed(code) for code in self.missing], "map": self.replacements}
+        return about if "ignore" in about else {**about, **{key: value for key, value in declared.items() if value}}
+
+    def classes(self, names: Mapping[str, str], context: Context) -> About:
+        """Describe the column as classes, given the class name of each text."""
+        self.values = keys = {text: loose_name(name) for text, name in names.items()}
+        # The first spelling of each class.
+        distinct = {loose_name(name): name for name in reversed([*names.values(), *self.replacements.values()])}
+        if len(distinct) < 2:
+            return {"ignore": "only one value in the sample"}
+        rows = [(keys[text], person) for text, person in zip(self.texts, context.persons, strict=True) if text in keys]
+        people = Counter(key for key, _ in set(rows))
+        common = sorted((key for key in people if people[key] >= ENOUGH_PEOPLE), key=lambda key: (-people[key], key))
+        is_prose = len(distinct) > 2 and statistics.median(len(name.split()) for name in distinct.values()) > 5
+        is_sparse = len(distinct) > MOST_CLASSES or (len(distinct) > 2 and 2 * len(distinct) > len(rows))
+        is_personal = len(distinct) > MANY_VALUES and 2 * len(distinct) > len({person for _, person in rows})
+        if self.hints & {"code", "category"} and (is_sparse or is_personal) and not is_prose:
+            return self.common_classes([distinct[key] for key in common[:MOST_CODES]], len(distinct))
+        if is_prose or is_sparse:
+            return {"ignore": "free text or identifier"}
+        is_rare = len(distinct) > MANY_VALUES and 4 * sum(people[key] for key in common) < people.total()
+        if is_rare and not self.is_target and not self.hints & {"code", "category"}:
+            return {"ignore": PEOPLE}
+        return {"values": in_order(distinct.values())}
+
+    def common_classes(self, names: Sequence[str], total: int) -> About:
+        if len(names) < 2:
+            return {"ignore": f"too few of its values occur for {ENOUGH_PEOPLE} people of the sample"}
+        others = "Rows with another value are left out" if self.is_target else "Other values count as missing"
+        self.notes.append(
+            f'"{self.name}" keeps {len(names):,} of its {total:,} values, which at least {ENOUGH_PEOPLE} people of the'
+            f" sample have. {others}."
+        )
+        return {"values": in_order(names)}
+
+    def parse(self, parser: Callable[[Any], float | None], what: str) -> dict[str, float]:
+        """Return the value of each readable text, and note the others."""
+        values = {}
+        for text, cell in self.cells.items():
+            with suppress(ValueError):
+                if (value := parser(cell)) is not None and math.isfinite(value):
+                    values[text] = value
+        if unreadable := [text for text in self.cells if text not in values]:
+            rows = sum(self.counts[text] for text in unreadable)
+            self.notes.append(
+                f'Rows in which "{self.name}" is not {what} will be left out: {rows:,} in the sample, such as'
+                f' "{unreadable[0]:.40}". To keep them, declare such values with --missing.'
+            )
+        self.values = values
+        return values
+
+    def dates(self, context: Context) -> About:
+        # A two-digit year is taken to be in the past, or at most ten years ahead.
+        today = date.today().toordinal()
+        bounds = today - 89.9 * 365.25, today + 10 * 365.25
+
+        def ordinal(cell: Any) -> float | None:
+            if is_excel_day(cell):
+                return day_number(cell, context.date_order, (EPOCHS["excel"], math.inf), "excel")
+            return day_number(cell, context.date_order, None if is_number(cell) else bounds)
+
+        years = [date.fromordinal(int(day)).year for day in self.parse(ordinal, "a date").values()]
+        if not years:
+            return {"ignore": "no readable date"}
+        if self.share(lambda cell: is_excel_day(cell) or is_short_year(str(cell))) > 0:
+            self.notes.append(f'"{self.name}" is read as dates from {min(years)} to {max(years)}. Check these years.')
+        first, last = max(1, min(years) // 5 * 5 - 5), min(9999, max(years) // 5 * 5 + 9)
+        return {"range": [f"{first:04}-01-01", f"{last:04}-12-31"]}
+
+    def numbers(self, context: Context) -> About:
+        by_text = self.parse(lambda cell: number(cell, context.decimal), "a number")
+        values = [by_text[text] for text in self.texts if text in by_text]
+        is_integer = all(value.is_integer() for value in values)
+        if is_integer and not self.is_target and "quantity" not in self.hints and is_counter(values):
+            return {"ignore": IDENTIFIER}
+        few = FEW_TARGET_VALUES if self.is_target else FEW_INPUT_VALUES
+        is_few = is_integer and len(set(values)) <= max(2, min(few, len(values) // 4))
+        if len(set(values)) < 2 or (is_few and not self.is_count(values)):
+            return self.integer_classes(by_text, context)
+        codes = [] if self.is_target else missing_codes(values)
+        self.missing += [code for code in codes if code not in map(typed, self.missing)]
+        self.values = {text: value for text, value in by_text.items() if value not in codes}
+        if seen := [str(code) for code in codes if code in values]:
+            self.notes.append(
+                f'In "{self.name}", {" and ".join(seen)} {"is" if len(seen) == 1 else "are"} treated as missing.'
+                ' Remove a real value from "missing".'
+            )
+        measured, unit = [value for value in values if value not in codes], self.unit()
+        # Other sites will have larger counts than the few of the sample.
+        bounds = [0, max(5, 2 * int(max(measured)))] if is_few else rounded_range(measured, unit == "%")
+        about = {"range": bounds, **({"unit": unit} if unit else {})}
+        return about if self.is_target else {**about, **rounded_moments(measured, bounds)}
+
+    def is_count(self, values: Sequence[float]) -> bool:
+        """Return whether an input's few integers are a count. As classes, a larger count would be a missing value."""
+        is_named = "count" in self.hints and min(values) >= 0 and max(values) < 77
+        return not self.is_target and (is_named or is_count(values))
+
+    def integer_classes(self, by_text: Mapping[str, float], context: Context) -> About:
+        names = {text: text_of_cell(value) for text, value in by_text.items()}
+        # Unreadable cells are unknown classes now, and their rows are used.
+        self.notes.clear()
+        about = self.classes(names, context)
+        # Sites compare classes as text, so they need a map for spellings such as '1' or +1.
+        lookup = Lookup(about.get("values", ()))
+        self.replacements |= {text: name for text, name in names.items() if lookup.index(self.cells[text]) is None}
+        return about
+
+    def unit(self) -> str:
+        if any(text_of_cell(cell).endswith("%") for cell in self.cells.values()):
+            return "%"
+        currencies = sorted(set(filter(None, map(currency_of, self.cells.values()))))
+        if len(currencies) > 1:
+            self.notes.append(f'Warning: "{self.name}" has amounts in {" and ".join(currencies)}.')
+        return currencies[0] if len(currencies) == 1 else ""
+
+
+def is_date(cell: Any) -> bool:
+    """Return whether the cell is a date. Eight digits alone are more often a number."""
+    text = str(cell)
+    return isinstance(cell, date) or (
+        not is_number(cell) and (is_short_year(text) or any(reading(text, first) for first in ("day", "month")))
+    )
+
+
+def is_excel_day(cell: Any) -> bool:
+    return EXCEL_DAYS.fullmatch(text_of_cell(cell)) is not None
+
+
+def typed(name: Any) -> Any:
+    """Return an integer as a JSON number, unless it has leading zeros."""
+    return int(name) if re.fullmatch(r"-?[1-9]\d{0,14}|0", text_of_cell(name)) else name
+
+
+def in_order(names: Iterable[str]) -> list[Any]:
+    return sorted(map(typed, names), key=lambda value: (isinstance(value, str), value))
