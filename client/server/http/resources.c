@@ -1,0 +1,173 @@
+/*
+ * resources.c
+ *		The calls that differ from the database protocol's: views, and starting a session.
+ */
+#include "server/http/resources.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/json.h"
+#include "common/text.h"
+#include "server/http/url.h"
+
+/* Any JSON value; the text is freed. NULL, and err filled, if it is none. */
+static json_t *
+parse_value(char *document, FedError *err)
+{
+	json_t	   *value = fed_json_value(document, "the coordinator's response", FED_ERR_PROTOCOL, err);
+
+	free(document);
+	return value;
+}
+
+/* Whether a parsed value, NULL if that has failed already, is a list. */
+static bool
+is_list(const json_t *value, FedError *err)
+{
+	return json_is_array(value) ||
+		(value != NULL && fed_error_set(err, FED_ERR_PROTOCOL, "the coordinator's response is not a list"));
+}
+
+/* Adds the workload whose column has that value to a list, if there is one. */
+static bool
+add_workload(FedTransport *base, const char *column, const char *value, json_t *list, FedError *err)
+{
+	char	   *escaped = fed_url_escape(value);
+	char	   *path = NULL;
+	char	   *document;
+	json_t	   *rows;
+	bool		ok;
+
+	if (escaped == NULL || asprintf(&path, "/workloads?select=id,name&%s=eq.%s", column, escaped) < 0)
+	{
+		free(escaped);
+		return fed_error_memory(err);
+	}
+	ok = fed_api_get_document(base, path, &document, err);
+	free(path);
+	free(escaped);
+	if (!ok)
+		return false;
+	rows = parse_value(document, err);
+	ok = is_list(rows, err) && (json_array_extend(list, rows) == 0 || fed_error_memory(err));
+	json_decref(rows);
+	return ok;
+}
+
+/* A number that PostgreSQL would write just so, and that bigint can hold. */
+static bool
+is_id(const char *text)
+{
+	size_t		digits = strspn(text, "0123456789");
+
+	return digits > 0 && digits <= 18 && text[digits] == '\0' && text[0] != '0';
+}
+
+/* Whether the first workload of a list has this id: older releases let a name be a number. */
+static bool
+begins_with(const json_t *list, const char *id)
+{
+	int64_t		first;
+
+	return fed_json_int(json_array_get(list, 0), "id", &first) && first == strtoll(id, NULL, 10);
+}
+
+bool
+fed_http_find_workloads(FedTransport *base, const char *given, char **document, FedError *err)
+{
+	json_t	   *list = json_array();
+	bool		ok = (list != NULL || fed_error_memory(err)) && add_workload(base, "name", given, list, err) &&
+		(!is_id(given) || begins_with(list, given) || add_workload(base, "id", given, list, err));
+
+	*document = ok ? json_dumps(list, JSON_COMPACT) : NULL;
+	json_decref(list);
+	return *document != NULL || (ok && fed_error_memory(err));
+}
+
+bool
+fed_http_list_sessions(FedTransport *base, char **document, FedError *err)
+{
+	json_t	   *list;
+	bool		ok = fed_api_get_document(base, "/sessions?order=created_at.desc", document, err);
+
+	if (!ok)
+		return false;
+	list = fed_json_value(*document, "the coordinator's response", FED_ERR_PROTOCOL, err);
+	ok = is_list(list, err);
+	json_decref(list);
+	if (!ok)
+	{
+		free(*document);
+		*document = NULL;
+	}
+	return ok;
+}
+
+/* The size of a page is a setting of the server, so only an empty page is known to be the last. */
+bool
+fed_http_list_rows(FedTransport *base, const FedListing *listing, json_t **rows, FedError *err)
+{
+	char		filter[64] = "";
+	bool		ok = (*rows = json_array()) != NULL || fed_error_memory(err);
+	bool		more = true;
+
+	if (listing->workload_id != 0)
+		snprintf(filter, sizeof(filter), "&workload_id=%s%" PRId64, listing->is_function ? "" : "eq.", listing->workload_id);
+	while (ok && more)
+	{
+		char		path[512];
+		char	   *document;
+		json_t	   *page = NULL;
+
+		snprintf(path, sizeof(path), "/%s%s?select=%s&order=%s&offset=%zu%s", listing->is_function ? "rpc/" : "", listing->source,
+				 listing->columns == NULL ? "*" : listing->columns, listing->order, json_array_size(*rows), filter);
+		ok = fed_api_get_document(base, path, &document, err) && is_list(page = parse_value(document, err), err) &&
+			(json_array_extend(*rows, page) == 0 || fed_error_memory(err));
+		more = json_array_size(page) > 0;
+		json_decref(page);
+	}
+	if (!ok)
+		json_decref(*rows);
+	return ok;
+}
+
+/* PostgREST drops the warnings of a call. The session document repeats those that need action. */
+static void
+pass_on_notices(const FedTransport *t, const json_t *notices)
+{
+	for (size_t i = 0; t->heard != NULL && i < json_array_size(notices); i++)
+	{
+		const char *notice = json_string_value(json_array_get(notices, i));
+		char		line[2000];
+
+		if (notice == NULL)
+			continue;
+		snprintf(line, sizeof(line) - 1, "NOTICE:  %s", notice);
+		fed_text_clean(line);
+		t->heard(strcat(line, "\n"));
+	}
+}
+
+/* The endpoint is named create_session, and returns a document instead of the id. */
+bool
+fed_http_start_session(FedTransport *base, const FedNamedCall *start, char **id, FedError *err)
+{
+	FedNamedCall create = *start;
+	char	   *document;
+	json_t	   *session;
+
+	*id = NULL;
+	create.function = "create_session";
+	if (!fed_api_post(base, &create, &document, err) || (session = parse_value(document, err)) == NULL)
+		return false;
+	if (fed_json_text(session, "id") == NULL)
+		fed_error_set(err, FED_ERR_PROTOCOL, "the coordinator's response does not contain the session's id");
+	else if ((*id = strdup(fed_json_text(session, "id"))) == NULL)
+		fed_error_memory(err);
+	pass_on_notices(base, json_object_get(session, "notices"));
+	json_decref(session);
+	return *id != NULL;
+}
