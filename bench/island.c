@@ -16,6 +16,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/hasher.h"
 #include "common/log.h"
 #include "common/stop.h"
 #include "model/download.h"

@@ -93,3 +93,35 @@ fed_hasher_add(FedHasher *hasher, const uint8_t *data, size_t len, FedError *err
 	}
 	return true;
 }
+
+uint8_t *
+fed_hash_slices(const uint8_t *data, uint64_t bytes, const FedStep *step, FedError *err)
+{
+	const size_t batch = FED_BATCH_SLICES * FED_SLICE_BYTES;
+	uint8_t    *hashes = malloc((size_t) fed_slice_count(bytes) * FED_SHA256_BYTES + 1);
+	FedHasher  *hasher = fed_hasher_new(bytes, hashes);
+	bool		ok = (hashes != NULL && hasher != NULL) || fed_error_memory(err);
+
+	for (uint64_t at = 0; ok && at < bytes; at += batch)
+	{
+		size_t		len = bytes - at < batch ? (size_t) (bytes - at) : batch;
+
+		ok = fed_hasher_add(hasher, data + at, len, err) && fed_step(step, at + len, bytes, err);
+	}
+	fed_hasher_free(hasher);
+	if (ok)
+		return hashes;
+	free(hashes);
+	return NULL;
+}
+
+bool
+fed_hash_vector(const uint8_t *data, uint64_t bytes, uint8_t out[FED_SHA256_BYTES],
+				const FedStep *step, FedError *err)
+{
+	uint8_t    *hashes = fed_hash_slices(data, bytes, step, err);
+	bool		ok = hashes != NULL && fed_vector_digest(hashes, fed_slice_count(bytes), out, err);
+
+	free(hashes);
+	return ok;
+}

@@ -9,6 +9,7 @@
 #define FED_COMMON_HASHER_H
 
 #include "common/slices.h"
+#include "common/step.h"
 #include "core/sha256_batch.h"
 
 typedef struct FedHasher FedHasher;
@@ -27,5 +28,13 @@ extern bool fed_hasher_add(FedHasher *hasher, const uint8_t *data, size_t len, F
 
 /* NULL is allowed. */
 extern void fed_hasher_free(FedHasher *hasher);
+
+/* The hashes of the slices of a vector that is in memory (or mapped); malloc'd. NULL, and err filled, on failure. */
+extern uint8_t *fed_hash_slices(const uint8_t *data, uint64_t bytes, const FedStep *step, FedError *err);
+
+/* Its digest: over these hashes. */
+extern bool fed_hash_vector(const uint8_t *data, uint64_t bytes,
+							uint8_t out[FED_SHA256_BYTES],
+							const FedStep *step, FedError *err);
 
 #endif							/* FED_COMMON_HASHER_H */

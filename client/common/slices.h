@@ -15,7 +15,6 @@
 #include <stdint.h>
 
 #include "common/error.h"
-#include "common/step.h"
 #include "core/digest.h"
 
 #define FED_SLICE_VALUES 262080
@@ -74,13 +73,5 @@ extern bool fed_digest_error(FedError *err);
  */
 extern bool fed_vector_digest(const uint8_t *hashes, uint64_t n_slices,
 							  uint8_t out[FED_SHA256_BYTES], FedError *err);
-
-/* The hashes of the slices of a vector that is in memory (or mapped); malloc'd. NULL, and err filled, on failure. */
-extern uint8_t *fed_hash_slices(const uint8_t *data, uint64_t bytes, const FedStep *step, FedError *err);
-
-/* Its digest: over these hashes. */
-extern bool fed_hash_vector(const uint8_t *data, uint64_t bytes,
-							uint8_t out[FED_SHA256_BYTES],
-							const FedStep *step, FedError *err);
 
 #endif							/* FED_COMMON_SLICES_H */

@@ -9,6 +9,7 @@
 #include "common/json.h"
 #include "common/log.h"
 #include "common/text.h"
+#include "login.h"
 #include "server.h"
 #include "server/group_calls.h"
 #include "server/invitation.h"

@@ -14,6 +14,7 @@
 #include "common/json.h"
 #include "common/log.h"
 #include "common/text.h"
+#include "login.h"
 #include "server.h"
 #include "server/session.h"
 #include "server/workload.h"

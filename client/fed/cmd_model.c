@@ -10,6 +10,7 @@
 #include "commands.h"
 #include "common/json.h"
 #include "common/log.h"
+#include "login.h"
 #include "model/checkpoint.h"
 #include "model/download.h"
 #include "model/upload.h"

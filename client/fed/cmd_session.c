@@ -15,6 +15,7 @@
 #include "common/log.h"
 #include "common/stop.h"
 #include "common/text.h"
+#include "login.h"
 #include "options.h"
 #include "server.h"
 #include "server/task.h"

@@ -21,7 +21,6 @@
 #include "common/log.h"
 #include "common/stop.h"
 #include "common/text.h"
-#include "server.h"
 #include "server/http/token.h"
 
 #define MAX_CA_BYTES 1048576
@@ -98,8 +97,13 @@ is_saved_url(const char *url)
 	return length > 0 && strncmp(url, saved.url, length) == 0 && url[length + strspn(url + length, "/")] == '\0';
 }
 
-bool
-fed_login_apply(FedCommon *common, FedError *err)
+/*
+ * Fills in what the options leave open from the saved login. --dsn, --url and
+ * libpq's variables win over it, and its token goes to no other address than its
+ * own. False if the login is needed but damaged.
+ */
+static bool
+apply_login(FedCommon *common, FedError *err)
 {
 	json_t	   *login;
 	bool		insecure;
@@ -136,6 +140,17 @@ fed_login_apply(FedCommon *common, FedError *err)
 	if (common->ca_file == NULL && !common->insecure && access(saved.ca, F_OK) == 0)
 		common->ca_file = saved.ca;
 	return true;
+}
+
+FedTransport *
+fed_open_coordinator(FedCommon *common, int *exit_code)
+{
+	FedError	err = {0};
+
+	if (apply_login(common, &err))
+		return fed_open_transport(common, 0, exit_code);
+	*exit_code = fed_fail(NULL, &err);
+	return NULL;
 }
 
 /* A terminal does not echo it. malloc'd. */
@@ -300,7 +315,7 @@ fed_cmd_connection(int argc, char **argv)
 	fed_options_parse(argc, argv, connection_usage, fed_no_options, &common, NULL, 0);
 	fed_log_configure(false, false);
 	source = common.url != NULL ? "--url" : common.dsn != NULL ? "--dsn" : database_variable();
-	if (!fed_login_apply(&common, &err) || !fed_check_connection(&common, &err) ||
+	if (!apply_login(&common, &err) || !fed_check_connection(&common, &err) ||
 		(common.url != NULL && (token = fed_token_read(fed_token_file(&common), &err)) == NULL))
 		return fed_fail(NULL, &err);
 	free(token);

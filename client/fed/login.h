@@ -5,13 +5,9 @@
 #ifndef FED_FED_LOGIN_H
 #define FED_FED_LOGIN_H
 
-#include "options.h"
+#include "server.h"
 
-/*
- * Fills in what the options leave open from the saved login. --dsn, --url and
- * libpq's variables win over it, and its token goes to no other address than its
- * own. False if the login is needed but damaged.
- */
-extern bool fed_login_apply(FedCommon *common, FedError *err);
+/* Like fed_open_transport, but uses the saved login if nothing else names a coordinator. */
+extern FedTransport *fed_open_coordinator(FedCommon *common, int *exit_code);
 
 #endif							/* FED_FED_LOGIN_H */

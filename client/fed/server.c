@@ -7,10 +7,9 @@
 #include <stdlib.h>
 #include <strings.h>
 
-#include "login.h"
 #include "server/group_calls.h"
-#include "server/tls.h"
 #include "server/http/url.h"
+#include "server/tls.h"
 
 bool
 fed_find_server(const FedCommon *common, FedHttpServer *out, FedError *err)
@@ -83,15 +82,4 @@ fed_open_transport(const FedCommon *common, double poll, int *exit_code)
 	else
 		t->member = member;
 	return t;
-}
-
-FedTransport *
-fed_open_coordinator(FedCommon *common, int *exit_code)
-{
-	FedError	err = {0};
-
-	if (fed_login_apply(common, &err))
-		return fed_open_transport(common, 0, exit_code);
-	*exit_code = fed_fail(NULL, &err);
-	return NULL;
 }

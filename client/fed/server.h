@@ -15,9 +15,6 @@
  */
 extern FedTransport *fed_open_transport(const FedCommon *common, double poll, int *exit_code);
 
-/* The same for a person's command, which uses the saved login if nothing else names a coordinator. */
-extern FedTransport *fed_open_coordinator(FedCommon *common, int *exit_code);
-
 /* Whether the options can be used, without connecting. Warns of those that have no effect. */
 extern bool fed_check_connection(const FedCommon *common, FedError *err);
 

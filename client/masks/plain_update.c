@@ -10,6 +10,7 @@
 #include <unistd.h>
 
 #include "common/fault.h"
+#include "common/hasher.h"
 #include "common/json.h"
 #include "common/slices.h"
 #include "core/secagg/wide.h"

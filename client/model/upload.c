@@ -8,6 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/hasher.h"
 #include "server/sender.h"
 
 /* The server refuses such a value by its number; here its tensor is known. */

@@ -8,6 +8,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "common/hasher.h"
 #include "common/json.h"
 
 #define DELTA_NAME "spool.delta"

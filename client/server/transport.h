@@ -24,6 +24,7 @@
 
 #include "common/error.h"
 #include "common/slices.h"
+#include "common/step.h"
 #include "core/encoding/encoding.h"
 #include "server/backoff.h"
 #include "server/http/call.h"

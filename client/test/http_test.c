@@ -11,6 +11,7 @@
 
 #include "check.h"
 #include "common/file.h"
+#include "common/hasher.h"
 #include "common/stop.h"
 #include "http_script.h"
 #include "model/download.h"

@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "check.h"
+#include "common/hasher.h"
 #include "common/slices.h"
 #include "core/encoding/packed.h"
 #include "round/result.h"

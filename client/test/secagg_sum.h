@@ -5,6 +5,7 @@
 #ifndef FED_TEST_SECAGG_SUM_H
 #define FED_TEST_SECAGG_SUM_H
 
+#include "common/hasher.h"
 #include "secagg_islands.h"
 
 typedef struct Owner

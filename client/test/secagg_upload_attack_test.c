@@ -2,6 +2,7 @@
  * secagg_upload_attack_test.c
  *		Lies of a server about envelopes and uploads: C11 to C13.
  */
+#include "common/hasher.h"
 #include "secagg_lies.h"
 
 static void

@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "check.h"
+#include "common/hasher.h"
 #include "common/slices.h"
 #include "round/spool.h"
 

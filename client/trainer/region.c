@@ -9,6 +9,7 @@
 #include <string.h>
 
 #include "common/file.h"
+#include "common/hasher.h"
 #include "common/json.h"
 #include "common/log.h"
 #include "common/stop.h"

@@ -17,8 +17,8 @@
 #include <sys/socket.h>
 
 #include "common/stop.h"
-#include "server/http/transfer.h"
 #include "server/http/proxy.h"
+#include "server/http/transfer.h"
 #include "server/http/url.h"
 
 #define CONNECT_SECONDS 10L
