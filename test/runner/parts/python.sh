@@ -24,6 +24,11 @@ install_package() {
 	"$kept/bin/pip" --python "$1/bin/python" install --quiet --no-deps --no-build-isolation "$1"/dist/*.tar.gz 2>&1
 }
 
+# A pytest that starts closes the folder that all share by default, and so locks another part's servers out of their data.
+own_pytest_folder() {
+	printf -- '--basetemp=%s\n' "$(mktemp -d)"
+}
+
 # test_package DIR [PYTEST ARGUMENT]...: the installed package, away from the tree.
 test_package() {
 	local dir=$1
@@ -33,14 +38,14 @@ test_package() {
 	cp -r "$top/python/tests" "$dir/tests"
 	cd "$dir/tests" || return
 	# Linux shares the processors among sessions (autogroup). In that of the other parts, this longest one would stall.
-	setsid --wait ../bin/python -m pytest -p no:cacheprovider "$@"
+	setsid --wait ../bin/python -m pytest -p no:cacheprovider "$(own_pytest_folder)" "$@"
 }
 
 # test_modules PATH...: these tests, with the package in the tree.
 test_modules() {
 	keep_environment
 	cd "$top" || return
-	PYTHONPATH=$top/python FEDERATED_FED=$bindir/fed "$kept/bin/pytest" -p no:cacheprovider "$@"
+	PYTHONPATH=$top/python FEDERATED_FED=$bindir/fed "$kept/bin/pytest" -p no:cacheprovider "$(own_pytest_folder)" "$@"
 }
 
 part_python() {
