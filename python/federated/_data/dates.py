@@ -7,6 +7,8 @@ from collections.abc import Iterable, Mapping
 from datetime import date
 from typing import Any
 
+import numpy as np
+
 from ..errors import FederatedError
 from .numbers import MISSING
 from .sheet import Question, Sheet, text_of_cell
@@ -57,9 +59,10 @@ def first_part(sheet: Sheet, columns: Iterable[str]) -> str:
     evidence: dict[str, str] = {}
     ambiguous = None
     for column in columns:
-        cells = [(line, values.get(column)) for line, values in sheet.rows]
-        has_dates = any(isinstance(cell, date) for _, cell in cells)
-        for line, cell in cells:
+        factors = sheet.cells(column).without_times().factors()
+        has_dates = any(isinstance(cell, date) for cell in factors.values)
+        first_lines = sheet.lines[np.unique(factors.codes, return_index=True)[1]]
+        for line, cell in zip(first_lines.tolist(), factors.values, strict=True):
             parsed = {first: reading(cell, first) for first in ("day", "month")} if isinstance(cell, str) else {}
             if len(set(parsed.values())) < 2:
                 continue

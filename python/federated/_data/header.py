@@ -64,36 +64,75 @@ def is_quantity(cell: Any) -> bool:
     return isinstance(cell, date) or is_number(cell)
 
 
-def table_of(grid: Grid, wanted: Sequence[str], answers: Mapping[str, str], is_text: bool = False) -> Sheet:
-    """Build a sheet. Its header is the row with the wanted names, or else the first full row unless that is data.
+def table_of(grid: Grid, wanted: Sequence[str], answers: Mapping[str, str]) -> Sheet:
+    return SheetBuilder(grid, wanted, answers).finish()
 
-    In delimited text (`is_text`), an extra separator shifts cells, so the length of each row is checked.
+
+class SheetBuilder:
+    """Builds a sheet from a grid, which may be only the beginning of the table.
+
+    The header is the row with the wanted names, or else the first full row unless that is data. In delimited text
+    (`is_text`), an extra separator shifts cells, so the length of each row is checked.
     """
-    if not grid:
-        return Sheet([], [], answers)
-    has_header = yes_or_no(answers, "header")
-    header = [] if has_header is False else named(grid, column_names(wanted, answers))
-    start = header[0] if header else first_full_row(grid)
-    if header:
-        grid, start = with_merged_header(grid, start, column_names(wanted, answers))
-    if has_header is None:
-        has_header = bool(header) or not is_data(grid[start:])
-    sheet = Sheet([], [], answers, has_header=has_header)
-    if start:
-        sheet.notes.append(f"Skipped {lines_of([line for line, _ in grid[:start]])} above the table.")
-    body = grid[start + has_header :]
-    if has_header:
-        titles = [text_of_cell(cell).strip() for cell in grid[start][1]]
-    else:
-        width = Counter(len(cells) for _, cells in body).most_common(1)[0][0]
-        titles = [f"column {position + 1}" for position in range(width)]
-    if is_text and has_row_names(titles, body):
-        sheet.notes.append(
-            "The first column has no header and is skipped. It appears to contain row names, as written by R."
-        )
-        body = [(line, cells[1:]) for line, cells in body]
-    add_rows(sheet, add_columns(sheet, titles), body, is_text)
-    return sheet
+
+    def __init__(self, grid: Grid, wanted: Sequence[str], answers: Mapping[str, str], is_text: bool = False) -> None:
+        self.sheet, self.is_text = Sheet([], [], answers), is_text
+        titles, body = self.split_header(grid, column_names(wanted, answers)) if grid else ([], [])
+        # The number of leading cells that are not part of the table.
+        self.skipped = int(is_text and has_row_names(titles, body))
+        if self.skipped:
+            self.sheet.notes.append(
+                "The first column has no header and is skipped. It appears to contain row names, as written by R."
+            )
+        self.names = add_columns(self.sheet, titles)
+        self.width = max(self.names, default=-1) + 1
+        self.short_lines: list[int] = []
+        self.unnamed_positions: set[int] = set()
+        self.sheet.rows = self.rows_of(body)
+
+    def split_header(self, grid: Grid, wanted: Sequence[str]) -> tuple[list[str], Grid]:
+        """Return the title of each column, and the rows below the header."""
+        sheet, has_header = self.sheet, yes_or_no(self.sheet.answers, "header")
+        header = [] if has_header is False else named(grid, wanted)
+        start = header[0] if header else first_full_row(grid)
+        if header:
+            grid, start = with_merged_header(grid, start, wanted)
+        sheet.has_header = bool(header) or not is_data(grid[start:]) if has_header is None else has_header
+        if start:
+            sheet.notes.append(f"Skipped {lines_of([line for line, _ in grid[:start]])} above the table.")
+        if sheet.has_header:
+            return [text_of_cell(cell).strip() for cell in grid[start][1]], grid[start + 1 :]
+        return [f"column {position + 1}" for position in range(usual_width(grid[start:]))], grid[start:]
+
+    def rows_of(self, body: Grid) -> list[Row]:
+        """Return the rows that fit the header, and add the others to the sheet's rejected rows."""
+        rows, names, width = [], self.names, self.width
+        for line, whole in body:
+            cells = whole[self.skipped :]
+            row = Row(line, {name: cells[at] if at < len(cells) else "" for at, name in names.items()})
+            if self.is_text and any(cells[width:]):
+                reason = f"{len(cells)} cells instead of {width}; put quotes around a cell that contains the separator"
+                self.sheet.rejected.append((row, reason))
+                continue
+            rows.append(row)
+            self.unnamed_positions.update(at for at, cell in enumerate(cells) if cell != "" and at not in names)
+            if len(cells) < width:
+                self.short_lines.append(line)
+        return rows
+
+    def finish(self) -> Sheet:
+        if self.short_lines:
+            self.sheet.notes.append(
+                f"There are fewer than {self.width} cells in {lines_of(self.short_lines)}."
+                " The missing cells are treated as empty."
+            )
+        if numbers := [str(position + 1) for position in sorted(self.unnamed_positions)]:
+            self.sheet.notes.append(f"Columns skipped because they have no name in the header: {', '.join(numbers)}.")
+        return self.sheet
+
+
+def usual_width(grid: Grid) -> int:
+    return Counter(len(cells) for _, cells in grid).most_common(1)[0][0]
 
 
 def with_merged_header(grid: Grid, start: int, wanted: Sequence[str]) -> tuple[Grid, int]:
@@ -149,27 +188,3 @@ def add_columns(sheet: Sheet, titles: Sequence[str]) -> dict[int, str]:
             sheet.columns.append(name)
             names[position] = name
     return names
-
-
-def add_rows(sheet: Sheet, names: Mapping[int, str], body: Grid, is_text: bool) -> None:
-    width = max(names, default=-1) + 1
-    short: list[int] = []
-    unnamed: set[int] = set()
-    for line, cells in body:
-        row = Row(line, {name: cells[position] if position < len(cells) else "" for position, name in names.items()})
-        if is_text and any(cells[width:]):
-            reason = f"{len(cells)} cells instead of {width}; put quotes around a cell that contains the separator"
-            sheet.rejected.append((row, reason))
-            continue
-        sheet.rows.append(row)
-        unnamed.update(position + 1 for position, cell in enumerate(cells) if cell != "" and position not in names)
-        if len(cells) < width:
-            short.append(line)
-    if short:
-        sheet.notes.append(
-            f"There are fewer than {width} cells in {lines_of(short)}. The missing cells are treated as empty."
-        )
-    if unnamed:
-        sheet.notes.append(
-            f"Columns skipped because they have no name in the header: {', '.join(map(str, sorted(unnamed)))}."
-        )

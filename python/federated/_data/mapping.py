@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterable, Mapping
 from typing import Any
 
 from ..errors import FederatedError
 from .classes import Lookup
-from .sheet import MAP, Sheet
+from .sheet import MAP, Sheet, text_of_cell
 
 
 class ValueMap:
@@ -15,10 +16,19 @@ class ValueMap:
 
     def __init__(self, replacements: Mapping[Any, Any]) -> None:
         self.lookup, self.replacements = Lookup(list(replacements)), list(replacements.values())
+        # Any cell that is replaced and looks like a number has one of these absolute values.
+        self.magnitudes = [magnitude for value in replacements for magnitude in magnitudes_of(value)]
 
     def __call__(self, cell: Any) -> Any:
         index = self.lookup.index(cell)
         return cell if index is None else self.replacements[index]
+
+
+def magnitudes_of(value: Any) -> list[float]:
+    """Return the numbers that a value's digits can stand for, with or without a decimal separator."""
+    *groups, last = re.findall(r"\d+", text_of_cell(value)) or [""]
+    whole = "".join(groups)
+    return [float(whole + last), float(f"{whole}.{last}")] if last else []
 
 
 def parse_maps(arguments: Iterable[str]) -> dict[str, dict[str, str]]:

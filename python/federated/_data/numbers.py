@@ -6,7 +6,7 @@ import math
 import re
 import unicodedata
 from collections import Counter
-from collections.abc import Iterator, Mapping
+from collections.abc import Mapping
 from decimal import Decimal
 from numbers import Real
 from typing import Any
@@ -84,12 +84,9 @@ def limit_of(value: Any) -> str | None:
     return limit[1] if limit and is_number(limit[1]) else None
 
 
-def texts(sheet: Sheet, column: str) -> Iterator[tuple[int, str]]:
-    """Yield the line and text of each cell that contains a decimal or thousands separator."""
-    for line, values in sheet.rows:
-        cell = values.get(column)
-        if isinstance(cell, str) and ("." in cell or "," in cell):
-            yield line, numeral(cell).removesuffix("%")
+def separated_numeral(cell: Any) -> str:
+    """Return the numeral of a text that contains a decimal or thousands separator, and "" for any other cell."""
+    return numeral(cell).removesuffix("%") if isinstance(cell, str) and ("." in cell or "," in cell) else ""
 
 
 def decimal_sign(sheet: Sheet, ranges: Mapping[str, tuple[float, float]]) -> str:
@@ -106,23 +103,29 @@ def decimal_sign(sheet: Sheet, ranges: Mapping[str, tuple[float, float]]) -> str
     # Spreadsheet programs delimit with semicolons in locales that use a decimal comma.
     usual = "," if sheet.separator == ";" else "."
     votes: Counter[str] = Counter()
-    ambiguous = None
-    for column, (low, high) in ranges.items():
-        for line, text in texts(sheet, column):
-            values = {sign: value for sign in ".," if (value := reading(text, sign)) is not None}
-            if len(values) == 1:
-                votes.update(values.keys())
-            elif EITHER.fullmatch(text) and [sign for sign in values if low <= values[sign] <= high] != [usual]:
-                ambiguous = ambiguous or (line, column, text)
+    for column in ranges:
+        for cell, count in sheet.cells(column).formats().counted():
+            signs = [sign for sign in ".," if reading(separated_numeral(cell), sign) is not None]
+            if len(signs) == 1:
+                votes[signs[0]] += count
     if votes:
         return max(votes, key=lambda sign: (votes[sign], sign == usual))
-    if ambiguous:
-        line, column, text = ambiguous
-        one, other = (f"{reading(text, sign):g}" for sign in ".,")
-        raise Question(
-            "decimal", f'Line {line} has "{text}" in the column {column}. Does that mean {one} or {other}?', [".", ","]
-        )
+    for column, (low, high) in ranges.items():
+        refuse_ambiguous_numbers(sheet, column, low, high, usual)
     return usual
+
+
+def refuse_ambiguous_numbers(sheet: Sheet, column: str, low: float, high: float, usual: str) -> None:
+    """Raise a Question for the first number like 4,350 for which the range does not confirm the usual separator."""
+    cells = sheet.cells(column)
+    is_ambiguous = cells.formats().map(lambda cell: bool(EITHER.fullmatch(separated_numeral(cell))), bool)
+    factors = cells.factors(is_ambiguous)
+    for index, text in enumerate(map(separated_numeral, factors.values)):
+        one, other = (reading(text, sign) or 0 for sign in ".,")
+        if (low <= one <= high, low <= other <= high) != (usual == ".", usual == ","):
+            line = sheet.lines[is_ambiguous][factors.first(index)]
+            question = f'Line {line} has "{text}" in the column {column}. Does that mean {one:g} or {other:g}?'
+            raise Question("decimal", question, [".", ","])
 
 
 def number(value: Any, decimal: str, whole: float = 100) -> float | None:

@@ -11,7 +11,7 @@ from typing import Any
 from ..errors import FederatedError
 from .archives import OLE, ZIP, unpacked
 from .database import query
-from .encodings import INVALID, refuse_stray_bytes, text_of
+from .encodings import INVALID, printable, refuse_stray_bytes, text_of, without_stray_bytes
 from .header import table_of
 from .separated import separated
 from .sheet import Row, Sheet
@@ -41,10 +41,10 @@ def read(
         sheet = query(sql_of(path, answers), answers)
     else:
         sheet = read_file(path, wanted, answers, guesses_encoding)
-    if not sheet.rows and sheet.rejected:
+    if not sheet.row_count and sheet.rejected:
         reason = by_cause((row.line, reason) for row, reason in sheet.rejected)[0]
         raise FederatedError(f'no row of "{path}" matches the header: {reason}')
-    if not sheet.rows:
+    if not sheet.row_count:
         raise FederatedError(f'"{path}" has no data')
     return sheet
 
@@ -54,12 +54,13 @@ def read_file(path: Path, wanted: Sequence[str], answers: Mapping[str, str], gue
     if content.startswith((ZIP, OLE)):
         return table_of(workbook(content, path, wanted, answers), wanted, answers)
     text, notes = text_of(content, path, answers.get("encoding"), guesses_encoding)
+    # A large file must not stay in memory twice.
+    del content
     sheet = sheet_of(text, path, suffix, wanted, answers)
     sheet.notes += notes
-    if INVALID.search(text):
-        if INVALID.search("".join([*sheet.columns, *sheet.notes])):
-            refuse_stray_bytes(text, path)
-        reject_stray_bytes(sheet)
+    if INVALID.search("".join([*sheet.columns, *sheet.notes])):
+        refuse_stray_bytes(text, path)
+    sheet.rejected = [(printable(row), INVALID.sub("\ufffd", why)) for row, why in sheet.rejected]
     return sheet
 
 
@@ -69,27 +70,17 @@ def sql_of(path: Path, answers: Mapping[str, str]) -> str:
     return text
 
 
-def reject_stray_bytes(sheet: Sheet) -> None:
-    """Reject the rows of a UTF-8 file that were saved in another encoding."""
-
-    def shown(row: Row) -> Row:
-        return Row(row.line, json.loads(INVALID.sub("\ufffd", json.dumps(row.values, ensure_ascii=False))))
-
-    lines = {line for line, values in sheet.rows if INVALID.search(json.dumps(values, ensure_ascii=False))}
-    reason = "it contains a character that is not valid UTF-8; retype that character"
-    sheet.rejected += [(row, reason) for row in sheet.rows if row.line in lines]
-    sheet.rejected = [(shown(row), INVALID.sub("\ufffd", why)) for row, why in sheet.rejected]
-    sheet.rows = [row for row in sheet.rows if row.line not in lines]
-
-
 def sheet_of(text: str, path: Path, suffix: str, wanted: Sequence[str], answers: Mapping[str, str]) -> Sheet:
     """Parse the text as JSON or as delimited text, depending on its first character and the file's suffix."""
     if MARKUP.match(text):
         raise FederatedError(f'"{path}" is a web page or XML: open it in a spreadsheet program and save it as .xlsx')
-    first = text.lstrip()[:1]
+    first = match[0] if (match := re.search(r"\S", text)) else ""
     if first not in ("{", "[") and not (first and suffix in (".json", ".jsonl", ".ndjson")):
         return separated(text, wanted, answers)
-    return sheet_of_documents(documents_of(text, path), path, answers)
+    sheet = sheet_of_documents(documents_of(text, path), path, answers)
+    if INVALID.search(text):
+        sheet.rows = without_stray_bytes(sheet, sheet.rows)
+    return sheet
 
 
 def documents_of(text: str, path: Path) -> Iterator[tuple[int, Any]]:

@@ -8,9 +8,16 @@ import unicodedata
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from decimal import Decimal
-from typing import Any, NamedTuple
+from typing import TYPE_CHECKING, Any
+
+import numpy as np
 
 from ..errors import FederatedError
+from .cells import Array, Cells
+from .cells import Row as Row
+
+if TYPE_CHECKING:
+    from .arrow import ArrowTable
 
 # Answers that describe the whole file. Every other answer names a column, or starts with MAP or PERCENT.
 FILE_ANSWERS = ("column-order", "date-epoch", "date-order", "decimal", "encoding", "header", "separator", "sheet")
@@ -30,11 +37,6 @@ class Question(FederatedError):
         self.key, self.text, self.choices, self.default = key, text, list(choices), default
         options = " or ".join(f"{key}={choice}" for choice in self.choices)
         super().__init__(f"{text} Answer with {options}")
-
-
-class Row(NamedTuple):
-    line: int
-    values: dict[str, Any]
 
 
 class FileLine(int):
@@ -76,7 +78,10 @@ def yes_or_no(answers: Mapping[str, str], key: str) -> bool | None:
 
 @dataclass
 class Sheet:
-    """A table, with the user's `answers` to questions about it and the `separator` of its file."""
+    """A table, with the user's `answers` to questions about it and the `separator` of its file.
+
+    A large table is stored as columns until `rows` is first used, which needs some 30 times the memory of its file.
+    """
 
     columns: list[str]
     rows: list[Row]
@@ -94,6 +99,40 @@ class Sheet:
     found: dict[str, str] = field(default_factory=dict)
     # The digest of the rows and their image files. Empty if a single file holds all the data.
     digest: str = ""
+
+    def _store(self, table: ArrowTable) -> None:
+        """Replace the rows by columns."""
+        vars(self).pop("rows", None)
+        vars(self)["_table"] = table
+
+    @property
+    def _stored(self) -> ArrowTable | None:
+        return None if "rows" in vars(self) else vars(self).get("_table")
+
+    if not TYPE_CHECKING:
+
+        def __getattr__(self, name):
+            if name != "rows" or "_table" not in vars(self):
+                raise AttributeError(f"'Sheet' object has no attribute '{name}'")
+            self.rows = list(vars(self).pop("_table").rows())
+            return self.rows
+
+    @property
+    def row_count(self) -> int:
+        return len(self.lines if self._stored else self.rows)
+
+    @property
+    def lines(self) -> Array:
+        """The line number of each row."""
+        return self._stored.lines if self._stored else np.array([line for line, _ in self.rows], np.int64)
+
+    def head(self, count: int) -> list[Row]:
+        """Return the first rows."""
+        return list(self._stored.rows(count)) if self._stored else self.rows[:count]
+
+    def cells(self, column: str) -> Cells:
+        """Return a column's cells. Those of a column that the table lacks are all None."""
+        return self._stored.cells(column) if self._stored else Cells([row.get(column) for _, row in self.rows])
 
     @property
     def warnings(self) -> list[str]:
@@ -133,14 +172,17 @@ class Sheet:
     def name_columns(self, names: Sequence[str]) -> None:
         """Name the columns of a file that has no header."""
         self.columns, self.has_header = list(names), True
-        self.rows = [Row(line, dict(zip(names, values.values(), strict=True))) for line, values in self.rows]
+        if self._stored:
+            self._store(self._stored.renamed(names))
+        else:
+            self.rows = [Row(line, dict(zip(names, values.values(), strict=True))) for line, values in self.rows]
         self.rejected = [
             (Row(line, dict(zip(names, values.values(), strict=True))), reason)
             for (line, values), reason in self.rejected
         ]
 
     def which_column(self, key: str, what: str) -> Question:
-        first = self.rows[0].values if self.rows else {}
+        first = next((values for _, values in self.head(1)), {})
         sample = "; ".join(f"{column}: {text_of_cell(first.get(column))[:40]}" for column in self.columns)
         prefix = "" if self.has_header else "The file has no header. "
         text = f"{prefix}Which column has {what}? The first row is: {sample}.{self.separator_hint(what)}"
