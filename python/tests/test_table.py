@@ -220,10 +220,10 @@ def test_revisions(loaded):
     assert loaded("age,pain,ill\n" + "30,1,0\n" * 9 + "?,1,1\n", first)[0] >= {"age 30, pain 1  →  ill 1"}
     assert Predictor(old).predict([{"age": None, "pain": 1}])[0]["note"] == "no age"
     new = new_training("table", **old["options"])
-    assert (new["recipe_revision"], new["requires_fed"]) == (2, "0.4.0")
+    assert (new["recipe_revision"], new["requires_fed"]) == (3, "0.5.0")
     assert [about["name"] for about in new["options"]["columns"]] == ["pain", "age", "ill"]
-    with pytest.raises(FederatedError, match=r'needs revision 3 of the recipe "table".*: update fed'):
-        recipe_of({**new, "recipe_revision": 3})
+    with pytest.raises(FederatedError, match=r'needs revision 4 of the recipe "table".*: update fed'):
+        recipe_of({**new, "recipe_revision": 4})
 
 
 def test_a_site_of_0_3_0_sends_only_the_metrics_that_it_was_shown():

@@ -61,14 +61,14 @@ class Scores:
 
 def recipe_scores(recipe: Any, net: Any, examples: Sequence[Any]) -> Scores:
     """In the order of the examples."""
-    from ..recipes.loop import micro_batches
+    from ..recipes.loop import lengths_of, micro_batches, weights_of
 
-    # micro_batches() keeps this order, which is undone at the end.
-    order = np.argsort([-recipe.example_length(example) for example in examples], kind="stable")
+    # This is the order of micro_batches(), which is undone at the end.
+    order = np.argsort(-lengths_of(recipe, examples), kind="stable")
     is_classifier = recipe.label(examples[0]) is not None
     parts = []
-    for part in list(micro_batches(recipe, [examples[index] for index in order])):
-        weights = [recipe.example_weight(example) for example in part]
+    for part in list(micro_batches(recipe, examples)):
+        weights = weights_of(recipe, part).tolist()
         if (found := recipe.logits_and_labels(net, part)) is None:
             parts.append(Scores.of_losses(recipe.example_losses(net, part).cpu().double().numpy(), weights))
         else:

@@ -143,19 +143,19 @@ def recipe_trainer(
     recipe: Any, model: Model, data: Any, config: Mapping[str, Any], host_id: str, folder: Path
 ) -> LocalTrainer:
     """`config` is the session's. The rate of a session with DP-SGD suits only clipped and noised gradients."""
-    from ..recipes import Examples
+    from ..recipes.examples import Examples, take
 
     is_private = "privacy" in recipe.training
     chosen = {} if is_private else {**recipe.training.get("config", {}), **config}
     local = {key: value for key, value in {**DEFAULTS, **type(recipe).config, **chosen}.items() if key in DEFAULTS}
 
     def subset(rows: Sequence[int]) -> Examples:
-        return Examples([data.trained[row] for row in rows], [], {})
+        return Examples(take(data.trained, np.asarray(rows, int)), [], {})
 
     return LocalTrainer(
         model,
         recipe.train,
-        {**local, "seed": 0},
+        {**recipe._scaled_config(local, len(data.trained)), "seed": 0},
         host_id,
         folder,
         data.groups or range(len(data.trained)),

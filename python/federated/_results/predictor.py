@@ -98,7 +98,7 @@ class Predictor(BasePredictor):
         cells = self._recipe.read(sheet, with_target=False)
         problems = {row.line: reason for row, reason in sheet.rejected}
         usable = {}
-        for (line, _), *inputs in zip(sheet.rows, *cells.by_column.values(), strict=True):
+        for line, *inputs in zip(sheet.lines.tolist(), *cells.by_column.values(), strict=True):
             if problem := self._recipe.prediction_problem(inputs):
                 problems[line] = problem
             else:
@@ -129,7 +129,8 @@ class Predictor(BasePredictor):
         target, names = self._recipe.target_column, self._recipe.class_names
         if names:
             return f'log odds against {target.name} "{names[self._reference_class]}"'
-        return f"{target.name} in {target.unit or 'its own unit'}"
+        logarithm = "the natural logarithm of " if target.is_logarithmic else ""
+        return f"{logarithm}{target.name} in {target.unit or 'its own unit'}"
 
     def coefficients(self) -> Table:
         """List the coefficients of a linear model (option `hidden=0`), in the units of the input columns.
@@ -145,6 +146,8 @@ class Predictor(BasePredictor):
         outputs = recipe.outputs(self.net, list(terms.values())).double()
         base = self._reference_class
         effects = outputs - outputs[:, [base]] if recipe.class_names else recipe.target_column.unscaled(outputs)
+        if recipe.target_column.is_logarithmic:
+            effects = effects.log()
         rows = Table()
         for index, name in enumerate(recipe.class_names or [recipe.target]):
             if recipe.class_names and index == base:

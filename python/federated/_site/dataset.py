@@ -67,11 +67,10 @@ class Reading:
     @cached_property
     def missing(self) -> dict[str, float]:
         """The share of missing cells in each column that is used."""
-        rows = self.sheet.rows
-        return {name: sum(is_missing(row.values.get(name)) for row in rows) / len(rows) for name in self.columns}
+        return {name: float(self.sheet.cells(name).formats().map(is_missing, bool).mean()) for name in self.columns}
 
     def labels(self, recipe: Recipe) -> dict[str, int]:
-        labels = Counter(filter(None, map(recipe.label, [*self.examples.trained, *self.examples.held_out])))
+        labels = recipe._count_labels(self.examples.trained) + recipe._count_labels(self.examples.held_out)
         return dict(sorted(labels.items()))
 
     @cached_property

@@ -35,11 +35,16 @@ logging.getLogger("bitsandbytes.backends.cpu.ops").setLevel(logging.ERROR)
 RECIPES = {
     "chat": ".chat:ChatRevision2",
     "image": ".image:ImageClassifier",
-    "table": ".table:Tabular",
+    "table": ".table:ColumnarTabular",
     "text": ".text:TextClassifier",
 }
 # Earlier revisions, which existing workloads and saved models still use.
-SUPERSEDED = {("chat", 1): ".chat:Chat", ("table", 1): ".table:Numbers", ("text", 1): ".text:Text"}
+SUPERSEDED = {
+    ("chat", 1): ".chat:Chat",
+    ("table", 1): ".table:Numbers",
+    ("table", 2): ".table:Tabular",
+    ("text", 1): ".text:Text",
+}
 OPTIONS_OF_0_3_0 = {
     "chat": {"rank", "longest"},
     "table": {"columns", "target", "hidden"},
@@ -89,7 +94,7 @@ def new_training(recipe: str, **options: Any) -> dict[str, Any]:
     is_new = recipe in RECIPES and (recipe not in OPTIONS_OF_0_3_0 or "group" in options)
     if found.recipe_revision > 1 or needs_loop or is_new:
         # Version 0.3.0 ignores the revision, and has neither the shared training loop nor groups.
-        training["requires_fed"] = "0.4.0"
+        training["requires_fed"] = "0.5.0" if recipe == "table" else "0.4.0"
     return training
 
 
@@ -127,7 +132,7 @@ def is_of_0_3_0(recipe: str, options: Mapping[str, Any]) -> bool:
         return False
     columns = options.get("columns", {})
     return isinstance(columns, dict) and not any(
-        {"missing", "map", "ignore", "mean", "sd"} & set(about) for about in columns.values()
+        {"missing", "map", "ignore", "mean", "sd", "scale"} & set(about) for about in columns.values()
     )
 
 
@@ -138,5 +143,5 @@ def with_privacy(training: Mapping[str, Any], epsilon: Any, privacy: Mapping[str
         **training,
         "options": {**recipe.private_options, **training["options"]},
         "privacy": new_terms(recipe, epsilon, privacy),
-        "requires_fed": "0.4.0",
+        "requires_fed": training.get("requires_fed", "0.4.0"),
     }

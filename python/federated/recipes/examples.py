@@ -4,10 +4,13 @@ from __future__ import annotations
 
 import hashlib
 import json
+from abc import abstractmethod
+from bisect import bisect_left, bisect_right
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
+from .._data.cells import Array
 from .._data.summary import by_cause
 from ..errors import FederatedError
 
@@ -33,6 +36,19 @@ class Examples:
         return len(self.trained)
 
 
+class ExampleArray(Sequence[Any]):
+    """Examples of equal length and weight, stored without a Python object for each."""
+
+    @abstractmethod
+    def take(self, indexes: Array) -> ExampleArray: ...
+
+
+def take(examples: Sequence[Any], indexes: Array) -> Sequence[Any]:
+    if isinstance(examples, ExampleArray):
+        return examples.take(indexes)
+    return [examples[index] for index in indexes.tolist()]
+
+
 def split(
     examples: Iterable[Any],
     left_out: Mapping[int, str],
@@ -45,24 +61,33 @@ def split(
     With `is_independent`, as differential privacy needs it, no example changes sides because of another one.
     """
     examples = list(examples)
-    if len(examples) < 10:
-        reasons = "; ".join(by_cause(left_out.items())[:3])
-        raise FederatedError(
-            f"found only {len(examples)} examples; at least 10 are needed"
-            + (f". Left out: {reasons}" if reasons else "")
-        )
+    require_enough(len(examples), left_out)
     digests = [hashlib.sha256(json.dumps(key, default=str).encode()).digest() for key in keys or examples]
     order = sorted(range(len(examples)), key=digests.__getitem__)
-    held = max(1, sum(digest[0] < HELD_OUT for digest in digests))
-    if is_independent and not min(digests)[0] < HELD_OUT <= max(digests)[0]:
-        raise FederatedError(
-            f"found only {len(set(digests))} distinct rows or persons, too few for record-level privacy"
-        )
-    if keys is not None:
-        if len(set(digests)) == 1:
-            raise FederatedError("all rows belong to one group, so none can be held out; choose another group column")
-        # Each side gets at least one whole group.
-        held = min(max(held, digests.count(min(digests))), len(digests) - digests.count(max(digests)))
-    ordered = [examples[index] for index in order]
-    groups = sorted(digests)
+    ordered, groups = [examples[index] for index in order], sorted(digests)
+    held = held_out_count(groups, bytes([HELD_OUT]), keys is not None, is_independent)
     return Examples(ordered[held:], ordered[:held], left_out, "", groups[held:], groups[:held], is_independent)
+
+
+def require_enough(count: int, left_out: Mapping[int, str]) -> None:
+    if count < 10:
+        reasons = "; ".join(by_cause(left_out.items())[:3])
+        raise FederatedError(
+            f"found only {count} examples; at least 10 are needed" + (f". Left out: {reasons}" if reasons else "")
+        )
+
+
+def held_out_count(hashes: Sequence[Any], threshold: Any, keeps_groups: bool, is_independent: bool) -> int:
+    """Return how many of the sorted hashes are held out: those below the threshold, unless a side would be empty."""
+    least, most = hashes[0], hashes[-1]
+    held = max(1, bisect_left(hashes, threshold))
+    if is_independent and not least < threshold <= most:
+        raise FederatedError(
+            f"found only {len(set(hashes))} distinct rows or persons, too few for record-level privacy"
+        )
+    if not keeps_groups:
+        return held
+    if least == most:
+        raise FederatedError("all rows belong to one group, so none can be held out; choose another group column")
+    # Each side gets at least one whole group.
+    return min(max(held, bisect_right(hashes, least)), bisect_left(hashes, most))

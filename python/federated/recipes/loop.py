@@ -7,10 +7,13 @@ import zlib
 from collections.abc import Iterator, Sequence
 from typing import Any, Protocol
 
+import numpy as np
 import torch
 from tqdm.auto import tqdm
 
+from .._data.cells import Array
 from .._models.task import Task
+from .examples import ExampleArray, take
 
 # The share of a round's steps in which the learning rate rises. The optimizer starts anew in each round, and its first
 # steps are erratic.
@@ -47,7 +50,7 @@ def step_count(task: Task) -> int:
     return int(task.local_epochs * math.ceil(len(task.data.trained) / task.batch_size))
 
 
-def steps(task: Task) -> Iterator[list[Any]]:
+def steps(task: Task) -> Iterator[Sequence[Any]]:
     """The batches of a round, shuffled for each epoch by the session's seed. A terminal shows the time that is left."""
     data = task.data.trained
     # Not the global generator: the coordinator knows the seed, and a caller may draw noise from that one.
@@ -55,20 +58,32 @@ def steps(task: Task) -> Iterator[list[Any]]:
     # None: only on a terminal.
     with tqdm(total=step_count(task), desc=f"round {task.round}/{task.total_rounds}", disable=None, leave=False) as bar:
         for _ in range(task.local_epochs):
-            order = torch.randperm(len(data), generator=generator).tolist()
-            for batch in batches([data[index] for index in order], task.batch_size):
-                yield batch
+            order = torch.randperm(len(data), generator=generator).numpy()
+            for begin in range(0, len(data), task.batch_size):
+                yield take(data, order[begin : begin + task.batch_size])
                 bar.update()
 
 
-def micro_batches(recipe: Objective, examples: Sequence[Any]) -> Iterator[list[Any]]:
+def lengths_of(recipe: Objective, examples: Sequence[Any]) -> Array:
+    if isinstance(examples, ExampleArray):
+        return np.ones(len(examples), np.int32)
+    return np.array([recipe.example_length(example) for example in examples])
+
+
+def weights_of(recipe: Objective, examples: Sequence[Any]) -> Array:
+    if isinstance(examples, ExampleArray):
+        return np.ones(len(examples))
+    return np.array([recipe.example_weight(example) for example in examples], float)
+
+
+def micro_batches(recipe: Objective, examples: Sequence[Any]) -> Iterator[Sequence[Any]]:
     """Parts with examples of similar length, which need little padding and a bounded amount of memory."""
-    lengths = [recipe.example_length(example) for example in examples]
-    order = sorted(range(len(examples)), key=lengths.__getitem__, reverse=True)
+    lengths = lengths_of(recipe, examples)
+    order = np.argsort(-lengths, kind="stable")
     begin = 0
     while begin < len(order):
         size = max(1, recipe.micro_batch_tokens // lengths[order[begin]])
-        yield [examples[index] for index in order[begin : begin + size]]
+        yield take(examples, order[begin : begin + size])
         begin += size
 
 
@@ -78,12 +93,12 @@ def weighted_losses(recipe: Objective, net: Any, examples: Sequence[Any]) -> Ite
         losses = recipe.example_losses(net, part)
         if losses.shape != (len(part),):
             raise ValueError(f"example_losses() must return one loss for each example, not shape {tuple(losses.shape)}")
-        yield losses @ losses.new_tensor([recipe.example_weight(example) for example in part])
+        yield losses @ losses.new_tensor(weights_of(recipe, part))
 
 
 def mean_loss(recipe: Objective, net: Any, examples: Sequence[Any]) -> float:
     total = sum(loss.item() for loss in weighted_losses(recipe, net, examples))
-    return float(total / sum(map(recipe.example_weight, examples)))
+    return float(total / float(weights_of(recipe, examples).sum()))
 
 
 def learning_rate_factor(step: int, total: int, anneals: bool) -> float:
@@ -97,7 +112,7 @@ def train_round(recipe: Objective, net: Any, task: Task) -> float:
     parameters = [parameter for parameter in net.parameters() if parameter.requires_grad]
     optimizer = recipe.make_optimizer(net, task.learning_rate, len(data))
     rates = [group["lr"] for group in optimizer.param_groups]
-    weight = sum(map(recipe.example_weight, data))
+    weight = float(weights_of(recipe, data).sum())
     # The same divisor for every batch, so that the few examples of an epoch's last batch count no more than others.
     divisor = weight * min(1, task.batch_size / len(data))
     loss_sum = 0.0

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import math
 from abc import ABC, abstractmethod
+from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from functools import cached_property
 from pathlib import Path
@@ -163,6 +164,13 @@ class Recipe(ABC):
         """Its class, if it has one. Those who lead a study see how many there are of each."""
         return None
 
+    def _count_labels(self, examples: Sequence[Any]) -> Counter[str]:
+        return Counter(filter(None, map(self.label, examples)))
+
+    def _scaled_config(self, config: Mapping[str, Any], examples: int, given: Collection[str] = ()) -> dict[str, Any]:
+        """Return the config for a site with this many examples. The `given` keys are those that a session has set."""
+        return dict(config)
+
     def example_losses(self, net: Any, examples: Sequence[Any]) -> torch.Tensor:
         """The loss of each example. Only a recipe with its own `train` and `evaluate` can do without."""
         raise FederatedError(f'recipe "{self.training["recipe"]}" does not define example_losses()')
@@ -249,11 +257,13 @@ class Recipe(ABC):
             groups = {line: row.get(column) for line, row in sheet.rows if line in keys}
             keys.update({line: plain_class(cell).casefold() for line, cell in groups.items() if not is_missing(cell)})
             people = len({keys[line] for line, cell in groups.items() if not is_missing(cell)})
-            alone = sum(map(is_missing, groups.values()))
-            ungrouped = f" Rows without a group, each treated as its own group: {alone:,}."
-            sheet.notes.append(f"Groups by {column}: {people:,}.{'' if self.protects_persons else ungrouped}")
+            sheet.notes.append(self._group_note(column, people, sum(map(is_missing, groups.values()))))
         salted = [(self.split_salt, key) for key in keys.values()]
         return split(examples.values(), left_out, salted, is_independent=self.privacy is not None)
+
+    def _group_note(self, column: str, groups: int, ungrouped_rows: int) -> str:
+        ungrouped = f" Rows without a group, each treated as its own group: {ungrouped_rows:,}."
+        return f"Groups by {column}: {groups:,}.{'' if self.protects_persons else ungrouped}"
 
     def split_keys(self, examples: Iterable[Any]) -> Iterable[Any]:
         """Examples with equal keys stay on one side of the split. By default these are duplicates."""

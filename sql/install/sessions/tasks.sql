@@ -35,6 +35,7 @@ BEGIN
 		'model_digest', encode(v.digest, 'hex'),
 		'participants', federated.round_size(round, session), 'epsilon', federated.epsilon_of_task(round, session, island_id),
 		'deadline', round.deadline, 'config', federated.round_config(session, round.round_no),
+		'given_keys', ARRAY(SELECT k FROM unnest('{local_epochs,batch_size}'::text[]) k WHERE coalesce(session.given ? k, true)),
 		'evaluate', federated.evaluates(session, round), 'active', federated.active_tensors(session, round),
 		'correction', federated.correction_document(session, round), 'secagg', secagg)
 			FROM federated.model_versions v JOIN federated.workloads w ON w.id = v.workload_id

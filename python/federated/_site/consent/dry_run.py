@@ -67,6 +67,7 @@ class DryRun:
 def dry_run(recipe: Recipe, data: Examples, net: Any = None, examples: int | None = None) -> DryRun:
     """Train `net`, by default a new model. The times are for this number of `examples`, by default that of `data`."""
     config = {**DEFAULTS, **recipe.config, **recipe.training.get("config", {})}
+    config = recipe._scaled_config(config, examples or len(data))
     if recipe.privacy:
         config["local_epochs"] = recipe.privacy["sampling_rate"] * recipe.privacy["steps"]
     model = module_model(recipe.build() if net is None else net)

@@ -2,5 +2,6 @@
 
 from .recipe import Table, Tabular
 from .revision1 import Numbers
+from .revision3 import ColumnarTabular
 
-__all__ = ["Numbers", "Table", "Tabular"]
+__all__ = ["ColumnarTabular", "Numbers", "Table", "Tabular"]

@@ -3,13 +3,16 @@
 from __future__ import annotations
 
 import math
-import statistics
 from collections import Counter
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
-from typing import Any, NamedTuple
+from typing import Any
+
+import numpy as np
+from tqdm.auto import tqdm
 
 from ..._data import Question, Sheet
+from ..._data.cells import Array, Cells, Factors
 from ..._data.codes import shift_warning
 from ..._data.dates import chosen_epoch, day_number, first_part
 from ..._data.mapping import site_mapping
@@ -19,6 +22,7 @@ from ..._data.units import known_unit, unit_in_name
 from ..._text import one_line
 from ...errors import FederatedError
 from .columns import Column
+from .encoded import Cell, EncodedColumn
 
 # With fewer values, one odd patient could pass for a wrong unit.
 ENOUGH_VALUES = 5
@@ -28,25 +32,11 @@ UNIT_DISTANCE, UNIT_FACTOR = 2, 1.5
 ABSENT = "none"
 
 
-class Cell(NamedTuple):
-    """An encoded cell. `remark` says why it is missing, clamped or unreadable. An unreadable cell has no values."""
-
-    values: list[float]
-    remark: str = ""
-    is_outside: bool = False
-    # A result such as <0.5, which is outside what the laboratory can measure, not outside the range.
-    is_limit: bool = False
-
-    @property
-    def is_missing(self) -> bool:
-        return bool(self.values) and math.isnan(self.values[0])
-
-
 @dataclass
-class Cells:
-    """The cells of each column by its name in the workload, in the order of the rows, and the file's decimal sign."""
+class EncodedTable:
+    """The encoded columns by their names in the workload, and the file's decimal sign."""
 
-    by_column: dict[str, list[Cell]]
+    by_column: dict[str, EncodedColumn]
     decimal: str
 
 
@@ -64,7 +54,7 @@ def name_columns(sheet: Sheet, orders: Sequence[Sequence[str]]) -> None:
             f"the file has {len(sheet.columns)} columns and no header, but the workload expects {len(orders[0])}:"
             f" {', '.join(orders[0])}. {advice}"
         )
-    line, values = sheet.rows[0]
+    ((line, values),) = sheet.head(1)
     first = ", ".join(f"{name} {text_of_cell(cell)[:40]}" for name, cell in zip(order, values.values(), strict=True))
     note = f"The file has no header. Read in the workload's column order, line {line} is: {first}."
     if not is_confirmed and "header" not in sheet.answers:
@@ -99,16 +89,16 @@ def locate(sheet: Sheet, columns: Sequence[Column]) -> dict[str, str]:
     return places
 
 
-def read_cells(sheet: Sheet, columns: Sequence[Column], clamps: bool) -> Cells:
+def read_cells(sheet: Sheet, columns: Sequence[Column], clamps: bool) -> EncodedTable:
     places = locate(sheet, columns)
     numbers = [column for column in columns if not column.classes and not column.is_date]
     decimal = decimal_sign(sheet, {places[column.name]: (column.low, column.high) for column in numbers})
     date_order = first_part(sheet, [places[column.name] for column in columns if column.is_date])
-    cells = {}
-    for column in columns:
-        raw = [row.get(places[column.name]) for _, row in sheet.rows]
-        cells[column.name] = ColumnReader(sheet, column, decimal, date_order, clamps).read(raw)
-    return Cells(cells, decimal)
+    encoded = {
+        column.name: ColumnReader(sheet, column, decimal, date_order, clamps).read(sheet.cells(places[column.name]))
+        for column in tqdm(columns, "encoding", leave=False, unit=" columns", disable=None, delay=2)
+    }
+    return EncodedTable(encoded, decimal)
 
 
 class ColumnReader:
@@ -123,23 +113,40 @@ class ColumnReader:
         self.factor = 1
         self.epoch = chosen_epoch(sheet.answers)
 
-    def read(self, raw: Sequence[Any]) -> list[Cell]:
+    def read(self, raw: Cells) -> EncodedColumn:
+        column = self.column
         self.factor = 100 if self.has_fractions(raw) else 1
-        known: dict[tuple[type, str], Cell] = {}
-        cells = []
-        for value in raw:
-            key = (type(value), str(value))
-            if key not in known:
-                known[key] = self.cell(self.column.mapping(self.mapping(value)))
-            cells.append(known[key])
-        if self.column.classes:
-            self.check_codes(raw, cells)
-            return cells
+        numbers = None if column.classes or column.is_date else self.plain_numbers(raw)
+        is_other = None if numbers is None else np.isnan(numbers)
+        others = (raw.without_times() if column.is_date else raw).factors(is_other)
+        cells = [self.cell(column.mapping(self.mapping(value))) for value in others.values]
+        encoded = EncodedColumn(numbers, cells, others.codes)
+        if column.classes:
+            self.check_codes(others, cells)
+            return encoded
         self.check_stated_unit()
-        self.check_currency(text for (_, text), cell in known.items() if cell.values)
+        formats = raw.formats()
+        readable = np.unique(formats.codes[encoded.where(lambda cell: bool(cell.values))])
+        self.check_currency(str(formats.values[index]) for index in readable)
         if self.clamps:
-            self.check_unit(cells)
-        return cells
+            self.check_unit(encoded)
+        return encoded
+
+    def plain_numbers(self, raw: Cells) -> Array:
+        """Return the scaled value of each number that is within the range and is not replaced, and NaN for the rest."""
+        column, numbers = self.column, raw.numbers(self.number_or_nan, self.decimal)
+        numbers[np.isin(abs(numbers), self.mapping.magnitudes + column.mapping.magnitudes)] = np.nan
+        numbers *= self.factor
+        numbers[(numbers < column.low) | (numbers > column.high)] = np.nan
+        scaled: Array = column.scaled(numbers)
+        return scaled
+
+    def number_or_nan(self, cell: Any) -> float:
+        try:
+            found = number(cell, self.decimal, self.whole)
+        except ValueError:
+            return math.nan
+        return math.nan if found is None else found
 
     def cell(self, value: Any) -> Cell:
         column = self.column
@@ -166,14 +173,17 @@ class ColumnReader:
         return self.missing if found is None else self.within_range(found * self.factor)
 
     def within_range(self, value: float) -> Cell:
-        """A value is clamped if it is outside by at most the width of the range. Anything further is a mistake."""
+        """A value is clamped if it is outside by at most the width of the range. Anything further is a mistake,
+        except in a long tail.
+        """
         column, scaled = self.column, self.column.scaled(value)
         if column.low <= value <= column.high:
             return Cell([scaled])
         remark = f"{column.name} is {column.shown(value)}, outside the range {column.allowed}"
-        return Cell([math.copysign(1, scaled)] if self.clamps and abs(scaled) <= 3 else [], remark, True)
+        is_clamped = self.clamps and (abs(scaled) <= 3 or (column.has_long_tail and value > column.high))
+        return Cell([math.copysign(1, scaled)] if is_clamped else [], remark, True)
 
-    def has_fractions(self, raw: Sequence[Any]) -> bool:
+    def has_fractions(self, raw: Cells) -> bool:
         """Whether a column of percentages has 0.6 for 60%, as files do that have lost their cell formats."""
         column, key = self.column, PERCENT + self.column.name
         if (answer := yes_or_no(self.sheet.answers, key)) is not None:
@@ -181,8 +191,10 @@ class ColumnReader:
             return answer
         if "%" not in column.unit + column.name or column.high < 20 or column.is_date:
             return False
+        if (raw.numbers(self.number_or_nan, self.decimal) > 1).any():
+            return False
         values = []
-        for cell in raw:
+        for cell in raw.factors().values:
             try:
                 value = number(cell, self.decimal)
             except ValueError:
@@ -195,12 +207,12 @@ class ColumnReader:
         text = f"All values of {column.name} are at most 1. Does {values[0]:g} mean {100 * values[0]:g}%?"
         raise Question(key, text, ["yes", "no"])
 
-    def check_codes(self, raw: Sequence[Any], cells: Sequence[Cell]) -> None:
+    def check_codes(self, raw: Factors, cells: Sequence[Cell]) -> None:
         """Warn of shifted codes. They always include one that is no class of the workload."""
         if any(cell.is_outside for cell in cells):
             counts: Counter[str] = Counter()
-            for text, count in Counter(map(text_of_cell, raw)).items():
-                if not is_missing(self.column.mapping(value := self.mapping(text))):
+            for cell, count in raw.counted():
+                if not is_missing(self.column.mapping(value := self.mapping(text_of_cell(cell)))):
                     counts[text_of_cell(value)] += count
             self.sheet.warn(shift_warning(self.column.name, counts, self.column.accepted_names))
 
@@ -224,15 +236,15 @@ class ColumnReader:
                 f"the unit of {name} is {unit}, but your amounts are in {min(found.values())}. Convert them."
             )
 
-    def check_unit(self, cells: Sequence[Cell]) -> None:
+    def check_unit(self, cells: EncodedColumn) -> None:
         """Refuses a column that is mostly outside its range, and warns of weaker signs of a wrong unit."""
         column = self.column
-        outside = [index for index, cell in enumerate(cells) if cell.is_outside and not cell.is_limit]
-        inside = [cell.values[0] for cell in cells if not cell.remark]
+        outside = np.flatnonzero(cells.where(lambda cell: cell.is_outside and not cell.is_limit))
+        inside = cells.numbers()[cells.where(lambda cell: not cell.remark)]
         if len(outside) >= ENOUGH_VALUES and 4 * len(outside) > len(inside):
             problem = (
                 f"{len(outside):,} of {len(outside) + len(inside):,} values of {column.name} are out of range, for"
-                f" example in line {self.sheet.rows[outside[0]].line}: {cells[outside[0]].remark}. Is the unit wrong?"
+                f" example in line {self.sheet.lines[outside[0]]}: {cells[outside[0]].remark}. Is the unit wrong?"
             )
             if len(outside) > len(inside):
                 raise FederatedError(
@@ -241,28 +253,29 @@ class ColumnReader:
                     " right, the workload needs a wider range"
                 )
             self.sheet.warn(problem)
-        elif len(set(inside)) >= ENOUGH_VALUES and not column.is_date and is_crowded(inside, column):
-            least, most = (column.shown(column.unscaled(value)) for value in (min(inside), max(inside)))
+        elif len(inside) and not column.is_date and is_crowded(inside, column):
+            least, most = (column.shown(column.unscaled(value)) for value in (inside.min(), inside.max()))
             self.sheet.warn(
                 f"all values of {column.name} are between {least} and {most}, but its range is"
                 f" {column.allowed}. Is the unit wrong?"
             )
         elif column.has_moments and len(inside) >= 2 * ENOUGH_VALUES and is_rescaled(inside, column):
-            median, mean = (column.shown(column.unscaled(value)) for value in (statistics.median(inside), column.mean))
+            median, mean = (column.shown(column.unscaled(value)) for value in (np.median(inside), column.mean))
             self.sheet.warn(
                 f"the median of {column.name} is {median}, but the workload expects about"
                 f" {f'{mean} {column.unit}'.rstrip()}. Is the unit wrong?"
             )
 
 
-def is_rescaled(scaled: Sequence[float], column: Column) -> bool:
+def is_rescaled(scaled: Array, column: Column) -> bool:
     """Return whether the values look like a multiple of the expected ones, as pounds do for kilograms."""
-    median = statistics.median(scaled)
+    median = np.median(scaled)
     smaller, larger = sorted(abs(column.unscaled(value)) for value in (median, column.mean))
     return bool(abs(median - column.mean) > UNIT_DISTANCE * column.sd and larger > UNIT_FACTOR * smaller)
 
 
-def is_crowded(scaled: Sequence[float], column: Column) -> bool:
+def is_crowded(scaled: Array, column: Column) -> bool:
     """Whether all values lie in a small part of the range, and far from the column's mean."""
-    least, most = min(scaled), max(scaled)
-    return most - least < 0.1 and not least - column.sd / 4 <= column.mean <= most + column.sd / 4
+    least, most = scaled.min(), scaled.max()
+    is_narrow = most - least < 0.1 and len(np.unique(scaled)) >= ENOUGH_VALUES
+    return bool(is_narrow and not least - column.sd / 4 <= column.mean <= most + column.sd / 4)

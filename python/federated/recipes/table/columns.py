@@ -10,12 +10,14 @@ from datetime import date
 from numbers import Real
 from typing import Any
 
+import numpy as np
+
 from ..._data.classes import classes
 from ..._data.mapping import ValueMap
 from ..._data.sheet import text_of_cell
 from ...errors import FederatedError
 
-KEYS = ("name", "range", "values", "ignore", "unit", "mean", "sd", "missing", "map", "description")
+KEYS = ("name", "range", "values", "ignore", "unit", "scale", "mean", "sd", "missing", "map", "description")
 KINDS = ("range", "values", "ignore")
 
 
@@ -33,11 +35,24 @@ class Column:
         self.is_date = "range" in about and isinstance(about["range"][0], str)
         self.classes = classes(f'values of "{self.name}"', self.values) if "values" in about else None
         self.width = len(self.values) or 1
+        self.is_logarithmic = self.has_log_scale(about)
+        # Whether any value above the range is plausible, as for amounts. The recipe decides.
+        self.has_long_tail = False
         self.mean, self.sd = self.moments(about)
         self.has_moments = "mean" in about and "sd" in about
         self.mapping = self.value_map(about.get("map", {}), about.get("missing", []))
         # The names that stand for a class in a site's file.
         self.accepted_names = [*self.values, *about.get("map", {})] if self.classes else []
+
+    def has_log_scale(self, about: Mapping[str, Any]) -> bool:
+        scale = about.get("scale", "linear")
+        if scale not in ("linear", "log"):
+            raise FederatedError(f'"scale" of column "{self.name}" is {scale!r:.40}, but must be "linear" or "log"')
+        if scale == "log" and (self.classes or self.is_date or self.low <= 0):
+            raise FederatedError(
+                f'column "{self.name}" has "scale": "log", which needs a range above 0, but it has {self.allowed}'
+            )
+        return bool(scale == "log")
 
     def moments(self, about: Mapping[str, Any]) -> tuple[float, float]:
         """The rough mean and standard deviation, in scaled units. By default the values fill their range."""
@@ -76,9 +91,13 @@ class Column:
         return ", ".join(map(text_of_cell, self.values[:10])) + more
 
     def scaled(self, value: Any) -> Any:
+        if self.is_logarithmic:
+            return 2 * np.log(np.maximum(value / self.low, 1e-300)) / math.log(self.high / self.low) - 1
         return 2 * (value - self.low) / (self.high - self.low) - 1
 
     def unscaled(self, value: Any) -> Any:
+        if self.is_logarithmic:
+            return self.low * (self.high / self.low) ** ((value + 1) / 2)
         return self.low + (value + 1) / 2 * (self.high - self.low)
 
     def one_hot(self, index: int) -> list[float]:
@@ -90,13 +109,19 @@ class Column:
             return date.fromordinal(min(max(1, round(value)), date.max.toordinal())).isoformat()
         return f"{value:.0f}" if 1e6 <= abs(value) < 1e15 else f"{value:g}"
 
+    def rounded(self, scaled: float) -> float:
+        """Return the number behind a scaled value, without the rounding error that scaling leaves near 0."""
+        value: float = self.unscaled(scaled)
+        is_float32 = not self.is_logarithmic and scaled == float(np.float32(scaled))
+        return round(value, 7 - math.ceil(math.log10(self.high - self.low)) if is_float32 else 12) + 0.0
+
     def decoded(self, encoded: list[float], decimal: str = ".") -> str:
         """The cell that these values stand for."""
         if math.isnan(encoded[0]) or (self.classes and 1 not in encoded):
             return "missing"
         if self.classes:
             return text_of_cell(self.values[encoded.index(1)])
-        return f"{self.shown(round(self.unscaled(encoded[0]), 12)).replace('.', decimal)} {self.unit}".rstrip()
+        return f"{self.shown(self.rounded(encoded[0])).replace('.', decimal)} {self.unit}".rstrip()
 
 
 def span(column: str, given: Any) -> tuple[float, float]:

@@ -7,19 +7,20 @@ from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any, ClassVar
 
+import numpy as np
 import torch
 from torch import nn
 
 from ..._data import Sheet
 from ..._data.sheet import text_of_cell
-from ..._data.summary import by_cause
 from ..._models.task import Task
 from ...errors import FederatedError
 from ..loop import batches
 from ..metrics import Array, classification_report, positive_class, regression_metrics
 from ..recipe import Examples, Recipe
-from .cells import Cell, Cells, name_columns, read_cells
+from .cells import EncodedTable, name_columns, read_cells
 from .columns import Column, as_list, checked
+from .encoded import Cell, notes_on
 from .network import LINEAR_SCALE, TabularNetwork
 
 # The encoded inputs of a row, and its encoded target.
@@ -93,7 +94,7 @@ class Tabular(Recipe):
             orders[1:1] = [[name for name in order if name != self.target] for order in orders]
         return orders
 
-    def read(self, sheet: Sheet, with_target: bool) -> Cells:
+    def read(self, sheet: Sheet, with_target: bool) -> EncodedTable:
         name_columns(sheet, self.column_orders(with_target))
         columns = [*self.input_columns, self.target_column] if with_target else self.input_columns
         return read_cells(sheet, columns, clamps=self.is_tolerant)
@@ -106,17 +107,21 @@ class Tabular(Recipe):
     def prediction_problem(self, inputs: Sequence[Cell]) -> str | None:
         return self.problem(inputs)
 
+    def row_problem(self, row: Sequence[Cell]) -> str | None:
+        """Return why a row, which ends with its target, is left out."""
+        *inputs, target = row
+        return target.remark if target.is_missing or not target.values else self.problem(inputs)
+
     def examples(self, sheet: Sheet) -> Examples:
-        cells = self.read(sheet, with_target=True).by_column
-        found, left_out, remarks = {}, {}, []
-        for (line, _), *inputs, target in zip(sheet.rows, *cells.values(), strict=True):
-            if reason := target.remark if target.is_missing or not target.values else self.problem(inputs):
+        columns = list(self.read(sheet, with_target=True).by_column.values())
+        found, left_out = {}, {}
+        for line, *row in zip(sheet.lines.tolist(), *columns, strict=True):
+            if reason := self.row_problem(row):
                 left_out[line] = reason
-                continue
-            found[line] = ([value for cell in inputs for value in cell.values], target.values)
-            remarks += [(line, cell) for cell in (*inputs, target) if cell.remark]
+            else:
+                found[line] = ([value for cell in row[:-1] for value in cell.values], row[-1].values)
         examples = self.hold_out(sheet, found, left_out)
-        examples.note = "\n".join(notes_on(remarks))
+        examples.note = "\n".join(notes_on(columns, sheet.lines, np.isin(sheet.lines, list(found))))
         return examples
 
     def split_keys(self, examples: Iterable[Any]) -> Iterator[Any]:
@@ -145,12 +150,17 @@ class Tabular(Recipe):
         """Rows, here."""
         return 4096
 
-    def example_losses(self, net: Any, examples: Sequence[Example]) -> torch.Tensor:
+    def tensors_of(self, examples: Sequence[Example]) -> tuple[torch.Tensor, torch.Tensor]:
+        """Return the encoded inputs and targets."""
         inputs, truth = (torch.tensor(part, device=self.device) for part in zip(*examples, strict=True))
+        return inputs, truth
+
+    def example_losses(self, net: Any, examples: Sequence[Example]) -> torch.Tensor:
+        inputs, truth = self.tensors_of(examples)
         return self.losses_of(net(inputs), truth)
 
     def logits_and_labels(self, net: Any, examples: Sequence[Example]) -> tuple[torch.Tensor, torch.Tensor] | None:
-        inputs, truth = (torch.tensor(part, device=self.device) for part in zip(*examples, strict=True))
+        inputs, truth = self.tensors_of(examples)
         return (net(inputs), truth.argmax(1)) if self.class_names else None
 
     def losses_of(self, outputs: torch.Tensor, truth: torch.Tensor) -> torch.Tensor:
@@ -176,31 +186,17 @@ class Tabular(Recipe):
 
     def report(self, net: Any, examples: Sequence[Example]) -> dict[str, Any]:
         """The metrics on these examples, and a classifier's confusion matrix, which never leaves the site."""
-        outputs = self.outputs(net, [inputs for inputs, _ in examples])
-        truth = torch.tensor([target for _, target in examples])
+        with torch.no_grad():
+            starts = range(0, len(examples), self.micro_batch_tokens)
+            parts = (self.tensors_of(examples[start : start + self.micro_batch_tokens]) for start in starts)
+            results = [(net(inputs).cpu(), truth.cpu()) for inputs, truth in parts]
+        outputs, truth = map(torch.cat, zip(*results, strict=True))
         loss, predicted = float(self.losses_of(outputs, truth).mean()), self.in_own_terms(outputs)
         if self.class_names:
             return classification_report(loss, predicted, truth.argmax(1).numpy(), self.class_names, self.positive)
         metrics = regression_metrics(predicted, self.in_own_terms(truth))
         # "error" is the name of the MAE in version 0.3.0.
         return {"examples": len(examples), "metrics": {"loss": loss, **metrics, "error": metrics["mae"]}}
-
-
-def notes_on(remarks: Sequence[tuple[int, Cell]]) -> Iterator[str]:
-    """What was done with the cells of the rows that are used."""
-    missing = Counter(cell.remark.removesuffix(" is missing") for _, cell in remarks if not cell.is_outside)
-    if missing:
-        yield (
-            "Missing cells (the rows are still used):"
-            f" {', '.join(f'{name} {n:,}' for name, n in missing.most_common())}."
-        )
-    for title, is_missing in (
-        ("Clamped to the range or limit:", False),
-        ("Unknown values, treated as missing (use --map to replace them):", True),
-    ):
-        causes = by_cause((line, c.remark) for line, c in remarks if c.is_outside and c.is_missing == is_missing)
-        if causes:
-            yield "\n    ".join([title, *causes])
 
 
 # The name up to version 0.4.0.

@@ -13,8 +13,8 @@ from torch import nn
 from ..._data import Sheet
 from ...errors import FederatedError
 from ..recipe import Examples
-from .cells import Cell
 from .columns import checked
+from .encoded import Cell
 from .recipe import Example, Tabular
 
 

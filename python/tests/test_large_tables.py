@@ -1,0 +1,289 @@
+"""Large tables are read by column. They must give exactly what the same lines give row by row."""
+
+import math
+import random
+from collections import Counter
+from types import SimpleNamespace
+
+import numpy as np
+import pytest
+from hypothesis import given, settings
+from hypothesis import strategies as st
+
+from federated import FederatedError
+from federated._data import encodings, read, separated
+from federated._data.numbers import number
+from federated._site.dataset import Reading, account, examples_of
+
+pa = pytest.importorskip("pyarrow")
+torch = pytest.importorskip("torch")
+from federated._data.arrow import ArrowCells  # noqa: E402
+from federated.recipes import new_training, recipe_of, with_privacy  # noqa: E402
+from federated.recipes.loop import mean_loss  # noqa: E402
+
+COLUMNS = [
+    {"name": "amount", "range": [-1000, 9000], "mean": 100, "sd": 500, "missing": [-99]},
+    {"name": "kind", "values": ["a", "b", "c"]},
+    {"name": "day", "range": ["2020-01-01", "2029-12-31"]},
+    {"name": "ill", "values": ["no", "yes"]},
+]
+
+
+def table(revision=3, columns=COLUMNS, target="ill", salt="site", **options):
+    training = {**new_training("table", columns=columns, target=target, **options), "recipe_revision": revision}
+    return recipe_of(training, salt)
+
+
+def by_column(path, *arguments, sample_rows=4, block=2**12):
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(separated, "SAMPLE_ROWS", sample_rows)
+        patch.setattr(separated, "BLOCK", block)
+        return read(path, *arguments)
+
+
+def by_row(path, *arguments):
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(separated, "find_spec", lambda _: None)
+        return read(path, *arguments)
+
+
+def write(path, lines, header="amount,kind,day,ill"):
+    path.write_text("\n".join([header, *lines]) + "\n")
+    return path
+
+
+def plain_lines(count, seed=0):
+    draw = random.Random(seed)
+    return [
+        f"{draw.uniform(0, 500):.2f},{draw.choice('abc')},2024-03-{draw.randint(10, 28)},{draw.choice(['no', 'yes'])}"
+        for _ in range(count)
+    ]
+
+
+CELLS = ["1", "x y", "", " z ", '"q"', '"a{0}b"', '"a""b"', ' "s"', '"t" ', '5" pipe', '"open', "\u00e9", "\udce9"]
+CELLS += ['"two\nlines"', '"u\n1{0}2{0}3\nv"', "\u00a0", "\ufeff1"]
+
+
+@settings(max_examples=150)
+@given(
+    st.sampled_from(",;\t| \u00a7"),
+    st.sampled_from(["a{0}b{0}c", "a{0}b{0}c{0}", '""{0}b{0}c', "a{0}b", "b"]),
+    st.lists(
+        st.lists(st.sampled_from(CELLS), min_size=3, max_size=3) | st.lists(st.sampled_from(CELLS), max_size=5),
+        max_size=30,
+    ),
+)
+def test_odd_lines_give_the_same_rows_and_notes(tmp_path_factory, separator, header, rows):
+    path = tmp_path_factory.getbasetemp() / "odd.csv"
+    lines = [header, *["x{0}2{0}3"] * 3, *map("{0}".join, rows), "x{0}2{0}3"]
+    path.write_bytes("\n".join(lines).format(separator).encode(errors="surrogateescape"))
+    arguments = ["b"], {"separator": separator}, False
+    try:
+        expected = by_row(path, *arguments)
+    except FederatedError:
+        return
+    found = by_column(path, *arguments)
+    assert found._stored and (found.columns, found.notes) == (expected.columns, expected.notes)
+    assert found.rows == expected.rows and sorted(found.rejected) == sorted(expected.rejected)
+
+
+def test_quoted_cells_span_blocks(tmp_path):
+    path = write(tmp_path / "a.csv", [f'{n},"one\n{n},x\n\nfour"' if n % 3 else f"{n},y" for n in range(300)], "a,b")
+    found = by_column(path, block=40)
+    assert found.lines[-1] == 898 and found.rows == by_row(path).rows and len(found.rows) == 300
+
+
+def test_the_code_page_is_found_and_verified_beyond_the_sample(tmp_path, monkeypatch):
+    monkeypatch.setattr(encodings, "SAMPLE_BYTES", 200)
+    names = ["Smith"] * 100 + ["Il est all\u00e9 \u00e0 la rivi\u00e8re", "La fen\u00eatre du p\u00e8re"] * 20
+    (path := tmp_path / "a.csv").write_text("name,n\n" + "".join(f"{name},1\n" for name in names), "cp1252")
+    sheet = read(path)
+    assert [row["name"] for _, row in sheet.rows] == names and "cp1252" in sheet.notes[0]
+    assert sheet.notes[0].count("in line 102") == 1
+    # This byte is not defined in cp1252.
+    path.write_bytes(path.read_bytes() + b"\x81\x41,1\n")
+    assert "cp1252" not in read(path).notes[0]
+
+
+@settings(max_examples=300)
+@given(
+    st.lists(
+        st.text("0019.,-+()$%e '\u20ac\u0661", max_size=9)
+        | st.floats().map(repr)
+        | st.floats(0, 1e7).map("{:,.2f}".format).flatmap(lambda n: st.sampled_from([f"({n})", f"{n}-", f"${n}"])),
+        min_size=1,
+    ),
+    st.sampled_from(".,"),
+    st.sampled_from([1, 100]),
+)
+def test_numbers_by_column_equal_numbers_by_cell(texts, decimal, whole):
+    def parse(text):
+        try:
+            found = number(text, decimal, whole)
+        except ValueError:
+            found = None
+        return math.nan if found is None else found
+
+    cells = ArrowCells(pa.chunked_array([pa.array(["9", *texts])[1:], ["12"]]))
+    *found, last = cells.numbers(parse, decimal).tolist()
+    assert last == 12
+    assert all(math.isnan(one) or repr(one) == repr(parse(text)) for one, text in zip(found, texts, strict=True))
+
+
+def test_amounts_need_no_python_object():
+    texts = ["$1,984.43", "(375.98)", "875.83-", "0.30000000000000004", "-7", "?"]
+    cells = ArrowCells(pa.chunked_array([texts]))
+    numbers = cells.numbers(lambda text: math.nan if text == "?" else number(text, "."), ".")
+    np.testing.assert_equal(numbers, [1984.43, -375.98, -875.83, 0.30000000000000004, -7, np.nan])
+
+
+def odd_file(path):
+    lines = plain_lines(400)
+    for index, cells in {
+        20: "-99,a,2024-01-02,no",
+        21: "-99.0,,2024-01-02 08:30:00,no",
+        50: "9500,d,2024-01-02,yes",
+        51: "9600,d,2024-01-02,yes",
+        70: "many,a,2024-01-02,yes",
+        80: "<5,A,2024-01-02,",
+        90: "?,?,?,yes",
+        91: "(12.50),b,2024-01-02,yes,extra",
+        92: '"$1,984.43",b,2024-01-02,YES',
+    }.items():
+        lines[index] = cells
+    return write(path, lines)
+
+
+@pytest.mark.parametrize("revision", [2, 3])
+def test_the_report_and_the_examples_are_the_same(tmp_path, revision):
+    path, recipe, results = odd_file(tmp_path / "a.csv"), table(revision), []
+    for sheet in (by_row(path), stored := by_column(path)):
+        examples = examples_of(recipe, sheet)
+        reading = Reading(path, sheet, examples)
+        sides = repr([[*examples.trained], [*examples.held_out]])
+        results.append(([*account(sheet, examples)], sides, reading.missing, reading.labels(recipe)))
+    assert results[0] == results[1] and stored._stored
+    assert results[1][0][:9] == [
+        "Your file: 400 examples, 4 left out.",
+        '    line 72: amount: "many" is not a number',
+        "    line 82: ill is missing",
+        "    line 92: all inputs are missing",
+        "    line 93: 5 cells instead of 4; put quotes around a cell that contains the separator",
+        "Missing cells (the rows are still used): amount 2, kind 1.",
+        "Clamped to the range or limit:",
+        "    2 rows, such as line 52: amount is 9500, outside the range -1000 to 9000",
+        "Unknown values, treated as missing (use --map to replace them):",
+    ]
+
+
+def test_revision_3_encodes_as_revision_2(tmp_path):
+    def texts(recipe):
+        examples = recipe.examples(by_column(odd_file(tmp_path / "a.csv")))
+        both = [*examples.trained, *examples.held_out]
+        return Counter(repr(np.array(inputs + target, np.float32).tolist()) for inputs, target in both), examples
+
+    (old, _), (new, examples) = texts(table(2)), texts(recipe := table(3))
+    assert old == new
+    net = recipe.build()
+    torch.nn.init.normal_(net.linear.weight, std=0.1)
+    assert mean_loss(recipe, net, examples.trained) == pytest.approx(mean_loss(recipe, net, [*examples.trained]))
+
+
+def held_out(recipe, path, lines):
+    examples = recipe.examples(by_column(write(path, lines)))
+    return Counter(map(repr, examples.held_out)), examples
+
+
+def test_the_split_is_a_tenth_and_survives_growth_and_reordering(tmp_path):
+    path, lines = tmp_path / "a.csv", plain_lines(3000) + ["1,a,2024-01-02,no"] * 1000
+    held, _ = held_out(table(), path, lines)
+    assert held.total() == pytest.approx(400, abs=60) and max(held.values()) == pytest.approx(100, abs=30)
+    assert held_out(table(), path, lines[::-1])[0] == held
+    assert held <= held_out(table(), path, plain_lines(500, 1) + lines)[0]
+    assert len(held & held_out(table(salt="other"), path, lines)[0]) < 60
+    # A change of the hash would move the rows of every existing site.
+    assert held.total() == 382
+
+
+def test_one_row_moves_no_other_under_record_privacy(tmp_path):
+    recipe, lines = recipe_of(with_privacy(table().training, 3, {})), plain_lines(200) + ["1,a,2024-01-02,no"] * 20
+    _, whole = held_out(recipe, tmp_path / "a.csv", lines)
+    for index in (0, 100, 205):
+        _, fewer = held_out(recipe, tmp_path / "a.csv", lines[:index] + lines[index + 1 :])
+        assert set(fewer.groups) <= set(whole.groups) and set(fewer.held_out_groups) <= set(whole.held_out_groups)
+
+
+def test_a_group_stays_on_one_side(tmp_path):
+    lines = [f"{n // 5},a,2024-01-02,no,{'Pp'[n % 2]}{n // 5}" for n in range(1000)] + ["900,b,2024-01-02,no,"] * 50
+    sheet = by_column(write(tmp_path / "a.csv", lines, "amount,kind,day,ill,patient"))
+    examples = table(group="patient").examples(sheet)
+    trained, held = ({inputs[0] for inputs, _ in side if inputs[1]} for side in (examples.trained, examples.held_out))
+    assert not trained & held and 8 <= len(held) <= 35 and len({*examples.groups, *examples.held_out_groups}) == 250
+    assert sheet.notes == ["Groups by patient: 200. Rows without a group, each treated as its own group: 50."]
+
+
+@pytest.mark.parametrize(
+    ("rows", "config", "given", "expected"),
+    [
+        (16_000, {}, [], (5, 32)),
+        (100_000, {}, [], (5, 256)),
+        (900_000, {}, [], (1, 512)),
+        (9_000_000, {}, [], (1, 512)),
+        (900_000, {}, ["batch_size"], (1, 32)),
+        (900_000, {}, ["local_epochs"], (5, 512)),
+        (900_000, {"local_epochs": 3, "batch_size": 64}, [], (3, 64)),
+    ],
+)
+def test_epochs_and_batch_size_follow_from_the_rows(rows, config, given, expected):
+    recipe = table()
+    scaled = recipe._scaled_config({**recipe.config, **config}, rows, given)
+    assert (scaled["local_epochs"], scaled["batch_size"]) == expected
+    for unscaled in (table(2), recipe_of(with_privacy(recipe.training, 3, {}))):
+        assert unscaled._scaled_config(recipe.config, rows) == recipe.config
+
+
+@pytest.mark.parametrize(
+    ("document", "steps"), [({"given_keys": []}, 2), ({"given_keys": ["local_epochs"]}, 10), ({}, 90)]
+)
+def test_a_task_says_which_keys_the_session_has_set(tmp_path, monkeypatch, document, steps):
+    class Task(SimpleNamespace):
+        def __getattr__(self, name):
+            return self.config.get(name)
+
+    monkeypatch.setattr("federated.recipes.table.revision3.MAX_STEPS", 1)
+    recipe, calls = table(), []
+    data = recipe.examples(read(write(tmp_path / "a.csv", plain_lines(620))))
+    task = Task(document=document, config=dict(recipe.config), data=data, log=dict, proximal=calls.append)
+    recipe.train(recipe.build(), task)
+    assert len(calls) == steps
+
+
+PRICES = [
+    {"name": "area", "range": [0, 1000], "mean": 100, "sd": 80},
+    {"name": "price", "range": [10, 1e5], "scale": "log"},
+]
+
+
+def test_a_logarithmic_target_and_a_long_tail(tmp_path):
+    recipe = table(columns=PRICES, target="price")
+    lines = ["50,1000"] * 40 + ["90000,100", "-90000,100", "50,0"]
+    examples = recipe.examples(read(write(tmp_path / "a.csv", lines, "area,price")))
+    assert [*examples.left_out] == [43, 44] and "line 42: area is 90000, outside" in examples.note
+    assert {recipe.show(one) for one in examples.trained} <= {
+        "area 50  \u2192  price 1000",
+        "area 1000  \u2192  price 100",
+    }
+    assert recipe.in_own_terms(torch.tensor([[-9.0], [0.5], [9.0]])).tolist() == pytest.approx([10, 1e4, 1e5])
+
+
+@pytest.mark.parametrize(
+    ("change", "target", "message"),
+    [
+        ({"scale": "ln"}, "price", 'must be "linear" or "log"'),
+        ({"range": [0, 9]}, "price", "needs a range above 0, but it has 0 to 9"),
+        ({}, "area", "only the target may have"),
+    ],
+)
+def test_a_wrong_scale_is_refused(change, target, message):
+    with pytest.raises(FederatedError, match=message):
+        table(columns=[PRICES[0], {**PRICES[1], **change}], target=target)
