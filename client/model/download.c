@@ -105,11 +105,17 @@ take_slices(const Fetch *fetch, SliceUse use, void *arg, uint8_t digest[FED_SHA2
 static bool
 take_section(const Fetch *fetch, SliceUse use, void *arg, uint8_t digest[FED_SHA256_BYTES], FedError *err)
 {
-	if (!take_slices(fetch, use, arg, digest, err))
+	FedError	why = {0};
+
+	while (!take_slices(fetch, use, arg, digest, &why) || !is_as_stated(fetch, digest, &why))
+	{
+		if (why.kind == FED_ERR_PROTOCOL && fed_transport_bypass_cache(fetch->t))
+			continue;
+		if (err != NULL)
+			*err = why;
 		return false;
-	if (!is_as_stated(fetch, digest, NULL) && fed_transport_bypass_cache(fetch->t) && !take_slices(fetch, use, arg, digest, err))
-		return false;
-	return is_as_stated(fetch, digest, err);
+	}
+	return true;
 }
 
 typedef struct VectorFile

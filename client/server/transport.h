@@ -263,7 +263,7 @@ extern bool fed_transport_wait(FedTransport *t, double seconds,
  */
 extern void fed_keep_token(FedTransport *t);
 
-/* After a damaged download: whether it came from a cache, which is then bypassed for a while. */
+/* After a damaged download: whether a cache may be the cause. If so, repeat it from slice 0, and it comes from another source. */
 extern bool fed_transport_bypass_cache(FedTransport *t);
 
 /*

@@ -72,7 +72,7 @@ sub downloads
 	my $log = slurp_file("$dir/access.log");
 	truncate "$dir/access.log", 0;
 	my %count;
-	$count{"$1 $2"}++ while $log =~ m{"GET /rpc/model_(data|slice)\S* \S+ (\d+)}g;
+	$count{"$1 $2"}++ while $log =~ m{"GET /rpc/model_(?:data/)?(data|refresh|slice)\S* \S+ (\d+)}g;
 	return join ', ', map { "$count{$_} $_" } sort keys %count;
 }
 
@@ -130,7 +130,7 @@ isnt($site->curl($alice, $data, '-I')->{headers}{etag}, qq("$tag"), 'a version t
 
 # Connections
 
-restart_nginx(sub { s/^(?=upstream federated_postgrest )/log_format connections '\$connection \$server_protocol \$request_uri';\n/m
+restart_nginx(sub { s/^(?=upstream federated_postgrest )/log_format connections '\$connection \$server_protocol \$request_uri \$http_connection';\n/m
 	&& s/^(?=\tabsolute_redirect)/\taccess_log access.log; access_log connections.log connections;\n/m });
 
 # For each connection that a command has used, its protocol and whether it has carried slices.
@@ -158,7 +158,7 @@ is(connections_of(qw(model import large), "$dir/large", '--create'), 'HTTP/2.0 s
 is(connections_of(qw(model export large), "$dir/large-exported"), 'HTTP/1.1 slices, HTTP/2.0', 'a long download has one of its own');
 ok(slurp_file("$dir/large-exported") eq slurp_file("$dir/large"), 'and arrives whole');
 is(connections_of(qw(model export), 'cut HTTPS', "$dir/exported"), 'HTTP/2.0 slices', 'a short one uses the connection that is there');
-unlink map { "$dir/$_" } qw(large large-exported exported);
+unlink map { "$dir/$_" } qw(large-exported exported);
 
 # Real Islands, whose heartbeats interrupt every transfer
 
@@ -206,41 +206,88 @@ $fed->sql(q{SELECT federated_delete_version(id, 1) FROM federated.workloads WHER
 like((run_command([ qw(fed model export), 'held the database protocol', "$dir/exported", '--version', 1 ]))[1], qr/its weights were deleted/,
 	'the export of a deleted import says why it fails');
 
-# Without a working cache, fed downloads slices
+# A damaged part is downloaded from the database, and replaced
 
-sub falls_back
+# Frozen tensors and narrow encodings have no digest, so their streams carry hashes.
+my $frozen_header = qq({"w":{"dtype":"F32","shape":[1],"data_offsets":[0,4]},"n":{"dtype":"U8","shape":[@{[ length $vector ]}],"data_offsets":[4,@{[ 4 + length $vector ]}]}});
+write_file("$dir/frozen", pack('Q<', length $frozen_header) . $frozen_header . "\0\0\0\0" . $vector);
+my %weights = (main => $vector, large => $large, frozen => $vector, small => substr $vector, 0, 1_200_000);
+my $small_header = '{"w":{"dtype":"F32","shape":[300000],"data_offsets":[0,1200000]}}';
+write_file("$dir/small", pack('Q<', length $small_header) . $small_header . $weights{small});
+succeeds(qw(fed model import), $_, "$dir/$_", '--create', https($port)) for qw(frozen small);
+
+# Returns fed's log if the export has the right weights.
+sub export_log
 {
 	my ($name) = @_;
-	downloads();
-	ok(export_works('cut HTTPS'), $name);
-	like(downloads(), qr/^1 data \d+, 10 slice 200$/, 'slice by slice, after one attempt');
-	return;
+	my $log = '';
+	IPC::Run::run([ qw(fed model export), $name, "$dir/exported", https($port) ], '>&', \$log) or return "failed: $log";
+	my $right = substr(slurp_file("$dir/exported"), -length $weights{$name}) eq $weights{$name};
+	unlink "$dir/exported";
+	return $right ? "exported: $log" : 'wrong weights';
 }
 
-sub damage_cache
+# Fills the cache with one model, and returns its files in the order of their ranges.
+sub cached_parts
 {
-	for my $entry (glob "$cache/*")
-	{
-		open(my $file, '+<:raw', $entry) or die "$entry: $!";
-		seek $file, -800, 2;
-		print {$file} 'spoiled!';
-	}
+	unlink glob "$cache/*";
+	export_log(@_);
+	downloads();
+	my %parts = map { slurp_file($_) =~ /\nKEY: \S+ bytes=(\d+)/ => $_ } glob "$cache/*";
+	return @parts{ sort { $a <=> $b } keys %parts };
+}
+
+my %damage = (
+	'a lost end' => sub { substr $_, -4096, 4096, '' },
+	'a lost body' => sub { s/(?<=\r\n\r\n).*//s },
+	'flipped bytes' => sub { substr($_, -800, 8) ^= 'XXXXXXXX' },
+	'a wrong range' => sub { s/(Content-Range: bytes )\d/${1}7/ },
+	'no bytes' => sub { $_ = '' });
+
+sub damage
+{
+	my ($kind, $path) = @_;
+	local $_ = slurp_file($path);
+	$damage{$kind}->();
+	open(my $file, '>:raw', $path) or die "$path: $!";
+	print {$file} $_;
 	return;
 }
-damage_cache();
-falls_back('a damaged entry is noticed by the digest');
 
-# Frozen tensors and narrow encodings have no digest.
-my $frozen_header = qq({"n":{"dtype":"U8","shape":[@{[ length $vector ]}],"data_offsets":[4,@{[ 4 + length $vector ]}]},"w":{"dtype":"F32","shape":[1],"data_offsets":[0,4]}});
-write_file("$dir/frozen", pack('Q<', length $frozen_header) . $frozen_header . "\0\0\0\0" . $vector);
-succeeds(qw(fed model import frozen), "$dir/frozen", '--create', https($port));
-my $frozen_export = sub { succeeds(qw(fed model export frozen), "$dir/exported", https($port)) && substr(slurp_file("$dir/exported"), -length $vector) eq $vector && unlink "$dir/exported" };
+sub is_repaired
+{
+	my ($name, $kind, $part) = @_;
+	my $case = "$name, $kind in part $part";
+	token('alice', 'creator');    # each token has its own limit of refreshes
+	damage($kind, (cached_parts($name))[$part]);
+	# nginx itself notices an empty file.
+	like(export_log($name), $kind eq 'no bytes' ? qr/^exported/ : qr/^exported.*nginx cache is damaged/s, "$case: the download is right");
+	downloads();
+	unlike(export_log($name), qr/^(?!exported)|damaged/, "$case: the next one finds no damage");
+	is(downloads(), $name eq 'frozen' ? '1 data 200, 1 slice 200' : '1 data 200', "$case: and is one request");
+	return;
+}
+
+is_repaired('main', $_, 2) for sort keys %damage;
+is_repaired('main', 'a wrong range', 0);
+is_repaired('small', 'a lost body', 0);
+is_repaired('frozen', 'flipped bytes', 2);
+is_repaired($_, 'a lost end', -1) for qw(main frozen large);
+
 downloads();
-ok(faulty('cut', 'HTTPS', qw(model export frozen), "$dir/exported") && unlink("$dir/exported"), 'a download of frozen tensors resumes');
-ok($frozen_export->(), 'they come from the cache');
-is(downloads(), '2 data 200, 1 data 206, 2 slice 200', 'with no request for a single one of their slices');
-damage_cache();
-ok($frozen_export->(), 'and are right although it is damaged');
+ok(faulty('cut', 'HTTPS', qw(model export frozen), "$dir/exported") && unlink("$dir/exported"), 'a download with hashes resumes');
+is(downloads(), '1 data 200, 1 data 206, 1 slice 200', 'and a lost connection is not taken for damage');
+
+my $refresh = "/rpc/model_data/refresh?version_id=$version";
+is(refusal(token('bob', 'creator'), $refresh), '403 42501', 'a refresh needs the right to read the version');
+$alice = token('alice', 'creator');
+my $refreshes = 0;
+$refreshes++ while $refreshes < 20 && $site->curl($alice, $refresh, '-r', '0-0')->{status} == 206;
+is(refusal($alice, $refresh), '429 53000', 'a caller has only a few');
+is(refusal($alice), '200 ', 'which does not limit its downloads');
+damage('flipped bytes', (cached_parts('main'))[0]);
+like(export_log('main'), qr/^exported.*could not replace/s, 'and fed then downloads single slices');
+$alice = token('alice', 'creator');
 
 my $hashed = $site->curl($alice, "/rpc/model_data?version_id=$version&encoding=f16&hashes=true")->{content};
 ok($hashed eq join('', map { $_ . sha256($_) } unpack '(a524160)*', $site->curl($alice, "$data?encoding=f16")->{content}),
@@ -254,12 +301,31 @@ $real->end('KILL', 2);
 $fed->sql("SELECT federated_cancel_session('$session')");
 my @received = unpack 'f<*', substr slurp_file("$dir/received"), -length $vector;
 is(scalar(grep { abs($received[ 1000 * $_ - 1 ] / ($_ / 64) - 1) > 0.001 } 1 .. $values / 1000), 0, 'an Island gets the right f16 weights from a truncated cache');
-like($real->log_of(2), qr/cache is damaged.*administrator should delete/, 'and says what to do');
+like($real->log_of(2), qr/nginx cache is damaged/, 'says so');
+ok($site->curl($alice, "/rpc/model_data?version_id=$version&encoding=f16&hashes=true")->{content} eq $hashed, 'and has the parts replaced');
+
+# Without a working cache, fed downloads slices
+
+sub falls_back
+{
+	my ($name) = @_;
+	downloads();
+	ok(export_works('cut HTTPS'), $name);
+	like(downloads(), qr/^1 data \d+, 1 refresh \d+, 10 slice 200$/, 'slice by slice, after one attempt with each stream');
+	return;
+}
 
 unlink glob "$cache/*";
 chmod 0500, $cache;
 falls_back('a cache that cannot be written costs no download');
 chmod 0700, $cache;
+
+restart_nginx(sub { s{location ~ \^/rpc/model_data\S+}{location = /rpc/model_data} && s/^\t\tkeepalive_timeout 0;.*//m });
+damage('a lost end', (cached_parts('large'))[1]);
+truncate "$dir/connections.log", 0;
+like(export_log('large'), qr/^exported.*nginx cache is damaged.*administrator should delete/s, 'with the configuration of 0.4.0, fed says who must remove the damage');
+is(downloads(), '1 data 200, 1 data 206, 1 refresh 404, 37 slice 200', 'and downloads the model only once more');
+like(slurp_file("$dir/connections.log"), qr{HTTP/1.1 /rpc/model_data\S+ close}, 'without waiting for the missing bytes');
 
 restart_nginx(sub { s/max_size=4g/max_size=5m/ });
 ok(export_works('cut HTTPS'), 'a model may be larger than the cache');

@@ -318,7 +318,7 @@ fed_http_conclude(const FedHttp *http, const FedHttpTransfer *transfer, CURLcode
 
 	memset(out, 0, sizeof(*out));
 	curl_easy_getinfo(transfer->curl, CURLINFO_RESPONSE_CODE, &out->status);
-	out->aborted = code == CURLE_GOT_NOTHING || code == CURLE_HTTP2_STREAM;
+	out->aborted = code == CURLE_GOT_NOTHING || code == CURLE_HTTP2_STREAM || code == CURLE_PARTIAL_FILE;
 	if (code != CURLE_OK)
 		return transfer_error(http, &transfer->body, code, transfer->error, err);
 	curl_easy_getinfo(transfer->curl, CURLINFO_RETRY_AFTER, &retry_after);

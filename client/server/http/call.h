@@ -42,7 +42,7 @@ typedef struct FedHttpRequest
 typedef struct FedHttpAnswer
 {
 	long		status;
-	bool		aborted;		/* after a failure: the server ended the request without a response */
+	bool		aborted;		/* after a failure: the server or the network ended the request early */
 	double		retry_after;	/* seconds; 0: not said */
 	char		type[32];		/* Content-Type, as far as it fits; "": not said */
 	char	   *body;			/* malloc'd, NUL-terminated */

@@ -194,7 +194,7 @@ fed_transport_http(const FedHttpServer *server, const char *token_file, double p
 	if (t == NULL)
 		return NULL;
 	t->api.base.ops = &http_ops;
-	t->download.transport = &t->api.base;
+	t->download = (FedHttpDownload) {&t->api.base, .position.version_id = -1, .suspect = FED_SOURCE_SLICES};
 	t->poll = poll;
 	t->pause = poll;
 	t->api.http = fed_http_open(server);
