@@ -80,6 +80,18 @@ choose_silence(FedIsland *island, const FedTask *task)
 		fed_island_bear(island, fmax(1, fmin(FED_ISLAND_SILENCE, task->heartbeat_timeout / 3)));
 }
 
+/* An update for another Island's task would be credited to that Island. */
+static bool
+check_owner(const FedIsland *island, FedTask **task, FedError *err)
+{
+	if (*task == NULL || (*task)->host_id[0] == '\0' || strcmp((*task)->host_id, island->host_id) == 0)
+		return true;
+	fed_error_set(err, FED_ERR_PROTOCOL, "the coordinator sent a task of Island \"%s\" to Island \"%s\"", (*task)->host_id, island->host_id);
+	fed_task_free(*task);
+	*task = NULL;
+	return false;
+}
+
 bool
 fed_island_next(FedIsland *island, const char *session_id, FedTask **task, FedError *err)
 {
@@ -88,7 +100,7 @@ fed_island_next(FedIsland *island, const char *session_id, FedTask **task, FedEr
 	{
 		choose_silence(island, *task);
 		if (!island->t->returned)
-			return true;
+			return check_owner(island, task, err);
 		fed_task_free(*task);
 		*task = NULL;
 		/* Without patience the call is repeated by whoever asks; with it, another server is next. */

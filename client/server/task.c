@@ -215,6 +215,7 @@ parse_members(const json_t *object, FedTask *task, FedError *err)
 	task->parameters = (uint64_t) parameters;
 	fed_json_copy(object, "session", task->session, sizeof(task->session));
 	fed_json_int(object, "workload_id", &task->workload_id);
+	fed_json_copy(object, "host_id", task->host_id, sizeof(task->host_id));
 	if (!fed_json_number(json_object_get(object, "config"), "heartbeat_timeout", &task->heartbeat_timeout))
 		task->heartbeat_timeout = 0;
 	if (!fed_json_int(json_object_get(object, "config"), "local_epochs", &task->local_epochs))

@@ -24,6 +24,7 @@
 typedef struct FedTask
 {
 	int64_t		round_id;
+	char		host_id[101];	/* the Island whose task it is; "": not stated */
 	char		session_id[FED_SESSION_ID_LEN + 1]; /* hex digits and "-" */
 	char		session[FED_NAME_SIZE]; /* its name, for messages */
 	int64_t		round;

@@ -79,12 +79,6 @@ note_contact(FedTransport *t)
 }
 
 static bool
-act_as(FedTransport *t, FedError *err)
-{
-	return t->ops->act_as == NULL || t->ops->act_as(t, err);
-}
-
-static bool
 ready(FedTransport *t, FedError *err)
 {
 	if (fed_stop_requested())
@@ -94,10 +88,10 @@ ready(FedTransport *t, FedError *err)
 	t->bears = fmax(t->bears, t->silence);
 	t->kept = t->ops->is_connected(t);
 	if (t->kept)
-		return act_as(t, err);
+		return true;
 	t->returned = true;
 	t->connections++;
-	return t->ops->connect(t, err) && act_as(t, err);
+	return t->ops->connect(t, err);
 }
 
 /*
@@ -643,7 +637,7 @@ slice_of_standby(FedTransport *t, const FedSlicePosition *at, uint64_t following
 		return false;
 	standby->bears = t->silence;
 	standby->member = t->member;
-	if ((standby->ops->is_connected(standby) || standby->ops->connect(standby, &why)) && act_as(standby, &why) &&
+	if ((standby->ops->is_connected(standby) || standby->ops->connect(standby, &why)) &&
 		standby->ops->model_slice(standby, at, following, out, &why))
 		return true;
 	if (why.kind == FED_ERR_CONNECTION)

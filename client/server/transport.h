@@ -127,7 +127,6 @@ typedef struct FedTransportOps
 	void		(*keep_token) (FedTransport *t);	/* NULL: has none */
 	bool		(*bypass_cache) (FedTransport *t);	/* NULL: has none */
 	bool		(*leave_out) (FedTransport *t);	/* NULL: knows one server alone */
-	bool		(*act_as) (FedTransport *t, FedError *err);	/* NULL: each call names t->member */
 
 	/* A function of the server. *document may be NULL if that returns null. */
 	bool		(*named_call) (FedTransport *t, const FedNamedCall *call,

@@ -15,10 +15,12 @@ from typing import Any
 import numpy as np
 import psycopg
 import pytest
+from test_queries import SESSION_STATE, pooler  # noqa: F401 - a fixture
 from waiting import PATIENCE, until
 
 import federated
 from federated import Island, Task
+from federated._connections.coordinator import Database
 from federated._island.conversation import Conversation
 from federated._island.group import write_members
 from federated._island.worker import Worker, serve_tasks
@@ -166,3 +168,21 @@ def test_the_cap_holds_for_concurrent_calls(cluster: Cluster) -> None:
             first.commit()
             with pytest.raises(psycopg.Error, match="cap of 1"):
                 late.result()
+
+
+def test_a_pooler_mixes_up_no_members(cluster: Cluster, request: pytest.FixtureRequest) -> None:
+    register(cluster, "pooled", 2)
+    request.getfixturevalue("pooler")
+    with psycopg.connect(dbname="federated", autocommit=True) as released_client:
+        released_client.execute("SELECT federated_add_member('pooled.' || n) FROM generate_series(1, 2) n")
+        released_client.execute("SELECT federated_act_as('pooled.1')")
+        before = released_client.execute(SESSION_STATE).fetchone()
+        database = Database("dbname=federated")
+        # psycopg would prepare a statement at its fifth run.
+        for member in 6 * ["pooled.2", None]:
+            with database.acting_as(member):
+                assert database.call("heartbeat", capabilities={"share": "5%"})["host_id"] == (member or "pooled")
+                assert database.query("VALUES (%s)", 1)
+        database.connection.close()
+        assert released_client.execute(SESSION_STATE).fetchone() == before
+        assert released_client.execute("SELECT federated_heartbeat() ->> 'host_id'").fetchone() == ("pooled.1",)

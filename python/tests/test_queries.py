@@ -28,6 +28,7 @@ def pooler(cluster, monkeypatch):
     port, config = 6432, cluster.socket / "pgbouncer.ini"
     config.write_text(
         f"[databases]\npostgres = host={cluster.socket} user=postgres\n"
+        f"federated = host={cluster.socket} user=pooled\n"
         f"[pgbouncer]\nunix_socket_dir = {cluster.socket}\nlisten_port = {port}\n"
         "pool_mode = transaction\ndefault_pool_size = 1\nauth_type = any\n"
     )

@@ -5,6 +5,8 @@
 #include "server/pq/call.h"
 
 #include <poll.h>
+#include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "common/stop.h"
@@ -105,25 +107,45 @@ judge(const FedPqLink *link, PGresult *res, FedError *err)
 	return NULL;
 }
 
-PGresult *
-fed_pq_collect(const FedPqLink *link, FedError *err)
+/* The result of the statement that was sent, which may be an error. NULL if the connection failed. */
+static PGresult *
+await_result(const FedPqLink *link, FedError *err)
 {
 	PGresult   *res = NULL;
 	PGresult   *rest;
 
 	if (!next_result(link, &res, err))
 		return NULL;
+	if (res == NULL)
+		fed_pq_error(link->conn, err);
 	while (next_result(link, &rest, NULL) && rest != NULL)
 		PQclear(rest);
-	return judge(link, res, err);
+	return res;
 }
+
+PGresult *
+fed_pq_collect(const FedPqLink *link, FedError *err)
+{
+	PGresult   *res = await_result(link, err);
+
+	return res == NULL ? NULL : judge(link, res, err);
+}
+
+/*
+ * The query sets the member for its own transaction, which needs no extra round
+ * trip, and CASE fixes the order of evaluation. Through a pooler the empty name is
+ * set too, because another client may have left its member in the session.
+ */
+#define AS_MEMBER "SELECT CASE WHEN pg_catalog.set_config('federated_group.member', $%d, true) IS NOT NULL THEN (%s) END"
 
 bool
 fed_pq_send(const FedPqLink *link, const char *sql, bool binary, int n, const FedPqParam *params, FedError *err)
 {
-	const char *values[FED_PQ_MAX_PARAMS];
-	int			lengths[FED_PQ_MAX_PARAMS];
-	int			formats[FED_PQ_MAX_PARAMS];
+	const char *values[FED_PQ_MAX_PARAMS + 1];
+	int			lengths[FED_PQ_MAX_PARAMS + 1] = {0};
+	int			formats[FED_PQ_MAX_PARAMS + 1] = {0};
+	char	   *wrapped = NULL;
+	bool		sent;
 
 	for (int i = 0; i < n; i++)
 	{
@@ -131,15 +153,49 @@ fed_pq_send(const FedPqLink *link, const char *sql, bool binary, int n, const Fe
 		lengths[i] = (int) params[i].len;
 		formats[i] = params[i].binary ? 1 : 0;
 	}
-	if (!PQsendQueryParams(link->conn, sql, n, NULL, values, lengths, formats, binary ? 1 : 0))
-		return fed_pq_error(link->conn, err);
-	return flush(link, err);
+	if (link->member != NULL || link->pooled)
+	{
+		values[n++] = link->member == NULL ? "" : link->member;
+		if (asprintf(&wrapped, AS_MEMBER, n, sql) < 0)
+			return fed_error_memory(err);
+	}
+	sent = PQsendQueryParams(link->conn, wrapped == NULL ? sql : wrapped, n, NULL, values, lengths, formats, binary ? 1 : 0);
+	free(wrapped);
+	return sent ? flush(link, err) : fed_pq_error(link->conn, err);
+}
+
+bool
+fed_pq_command(const FedPqLink *link, const char *sql, FedError *err)
+{
+	const FedPqLink plain = {link->conn, link->silence};
+	PGresult   *res = fed_pq_send(&plain, sql, false, 0, NULL, err) ? fed_pq_collect(&plain, err) : NULL;
+
+	PQclear(res);
+	return res != NULL;
+}
+
+/* Runs a statement in a transaction of its own. The result is as await_result's. */
+static PGresult *
+transact(const FedPqLink *link, const char *sql, bool binary, int n, const FedPqParam *params, FedError *err)
+{
+	PGresult   *res;
+
+	if (link->sets_isolation && !fed_pq_command(link, "BEGIN ISOLATION LEVEL READ COMMITTED", err))
+		return NULL;
+	res = fed_pq_send(link, sql, binary, n, params, err) ? await_result(link, err) : NULL;
+	/* After an error, COMMIT rolls back. */
+	if (res == NULL || !link->sets_isolation || fed_pq_command(link, "COMMIT", err))
+		return res;
+	PQclear(res);
+	return NULL;
 }
 
 PGresult *
 fed_pq_call(const FedPqLink *link, const char *sql, bool binary, int n, const FedPqParam *params, FedError *err)
 {
-	return fed_pq_send(link, sql, binary, n, params, err) ? fed_pq_collect(link, err) : NULL;
+	PGresult   *res = transact(link, sql, binary, n, params, err);
+
+	return res == NULL ? NULL : judge(link, res, err);
 }
 
 /* libpq 13 has no pipeline mode. There, a statement is sent when the one before has been answered. */
@@ -188,6 +244,16 @@ bool
 fed_pq_pipeline_send(FedPqPipeline *pipeline, const FedPqLink *link, const char *sql, bool binary, int n,
 					 const FedPqParam *params, FedError *err)
 {
+	if (link->pooled)
+	{
+		PGresult   *res = transact(link, sql, binary, n, params, err);
+
+		if (res == NULL)
+			return false;
+		pipeline->results[pipeline->sent++ % FED_PQ_PIPELINE_DEPTH] = res;
+		pipeline->received++;
+		return true;
+	}
 	if (!ENTER_PIPELINE(pipeline, link, err) || !fed_pq_send(link, sql, binary, n, params, err))
 		return false;
 	pipeline->sent++;

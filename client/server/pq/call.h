@@ -13,11 +13,14 @@
 #include "common/error.h"
 #include "server/named_call.h"
 
-/* A connection, and how long it may be silent while something is awaited. */
+/* A connection, and how statements are run on it. */
 typedef struct FedPqLink
 {
 	PGconn	   *conn;
 	double		silence;		/* seconds; then it is taken for dead. 0: bears any */
+	const char *member;			/* the member of a group that makes the calls; NULL: the login itself */
+	bool		pooled;			/* each transaction may run in another session, which other clients use too */
+	bool		sets_isolation; /* each transaction must ask for READ COMMITTED */
 } FedPqLink;
 
 /* A parameter: text (NUL-terminated, or NULL for null) or bytes. */
@@ -51,12 +54,16 @@ extern bool fed_pq_error(PGconn *conn, FedError *err);
 
 /*
  * Runs a statement of one result; binary asks for binary columns. NULL, and
- * err filled, if it failed. The caller clears the result.
+ * err filled, if it failed. The caller clears the result. With a member or a
+ * pooler, the statement must be a query of one value.
  */
 extern PGresult *fed_pq_call(const FedPqLink *link, const char *sql, bool binary,
 							 int n, const FedPqParam *params, FedError *err);
 
-/* The same for a public function of the extension, which is in schema (quoted, with its dot): its one value as text. */
+/* Runs a command without parameters or result, such as SET. */
+extern bool fed_pq_command(const FedPqLink *link, const char *sql, FedError *err);
+
+/* fed_pq_call for a public function of the extension, which is in schema (quoted, with its dot): its one value as text. */
 extern PGresult *fed_pq_function(const FedPqLink *link, const char *schema, const FedNamedCall *call, FedError *err);
 
 /* The same in two: between them the server works. What was sent must be collected, and nothing else be done on the connection. */
@@ -68,7 +75,8 @@ extern PGresult *fed_pq_collect(const FedPqLink *link, FedError *err);
 
 /*
  * Statements that are sent without waiting for the results of earlier ones. Each
- * is a transaction of its own. {0} is an empty pipeline.
+ * is a transaction of its own. {0} is an empty pipeline. Through a pooler they
+ * run one at a time, because PgBouncer 1.18 can hang on pipelined transactions.
  */
 typedef struct FedPqPipeline
 {

@@ -28,6 +28,9 @@
  */
 #define READ_AHEAD_SECONDS 0.5
 
+/* LISTEN is not used through a pooler, so an idle Island asks for tasks this often. */
+#define POOLED_POLL_SECONDS 1.0
+
 typedef struct FedPq
 {
 	FedTransport base;
@@ -38,7 +41,6 @@ typedef struct FedPq
 	uint64_t	once_left_out;	/* a bit for each that ever was: two names may lead to the same server */
 	FedPqLink	link;
 	char		schema[136];	/* quoted, with the dot */
-	char		member[104];	/* as whom the connection acts; "": the caller itself */
 	FedPqPipeline pipeline;
 	bool		uploading;		/* the pipeline holds uploads, not downloads */
 	uint64_t	uploaded[FED_PQ_PIPELINE_DEPTH];	/* their slice numbers, a ring like the results */
@@ -47,11 +49,12 @@ typedef struct FedPq
 	double		pace;			/* seconds per downloaded slice, a moving average; 0: not known */
 } FedPq;
 
-/* As patient as the attempt that is being made. */
+/* With the patience and the member of the attempt that is being made. */
 static const FedPqLink *
 link(FedPq *t)
 {
 	t->link.silence = t->base.bears;
+	t->link.member = t->base.member;
 	return &t->link;
 }
 
@@ -170,7 +173,6 @@ pq_disconnect(FedTransport *base)
 
 	PQfinish(t->link.conn);
 	t->link.conn = NULL;
-	t->member[0] = '\0';
 	fed_pq_pipeline_clear(&t->pipeline);
 }
 
@@ -182,14 +184,21 @@ pq_is_connected(FedTransport *base)
 	return t->link.conn != NULL && PQstatus(t->link.conn) == CONNECTION_OK;
 }
 
+/*
+ * Finds the extension's schema, and whether the connection has a session of its
+ * own: a pooler makes up the process id that it gives to its clients. reset_val is
+ * the default that remains if another client of the pool has changed the setting.
+ */
 static bool
-find_schema(FedPq *t, FedError *err)
+inspect_connection(FedPq *t, FedError *err)
 {
+	const FedPqLink plain = {t->link.conn, t->base.bears};
 	double		began = fed_now();
-	PGresult   *res = fed_pq_call(link(t),
-								  "SELECT quote_ident(n.nspname) || '.' FROM pg_catalog.pg_extension e"
-								  " JOIN pg_catalog.pg_namespace n ON n.oid = e.extnamespace"
-								  " WHERE e.extname = 'federated'", false, 0, NULL, err);
+	PGresult   *res = fed_pq_call(&plain,
+								  "SELECT quote_ident(n.nspname) || '.', pg_catalog.pg_backend_pid(),"
+								  " s.setting = 'read committed' AND s.reset_val = 'read committed'"
+								  " FROM pg_catalog.pg_extension e JOIN pg_catalog.pg_namespace n ON n.oid = e.extnamespace, pg_catalog.pg_settings s"
+								  " WHERE e.extname = 'federated' AND s.name = 'default_transaction_isolation'", false, 0, NULL, err);
 	bool		found;
 
 	if (res == NULL)
@@ -197,7 +206,11 @@ find_schema(FedPq *t, FedError *err)
 	t->round_trip = fed_now() - began;
 	found = PQntuples(res) == 1;
 	if (found)
+	{
 		snprintf(t->schema, sizeof(t->schema), "%s", PQgetvalue(res, 0, 0));
+		t->link.pooled = atoi(PQgetvalue(res, 0, 1)) != PQbackendPID(t->link.conn);
+		t->link.sets_isolation = t->link.pooled && strcmp(PQgetvalue(res, 0, 2), "t") != 0;
+	}
 	else
 	{
 		fed_error_set(err, FED_ERR_SERVER, "extension \"federated\" is not installed in database \"%s\"", PQdb(t->link.conn));
@@ -208,13 +221,12 @@ find_schema(FedPq *t, FedError *err)
 	return found;
 }
 
+/* Only for a session of its own: a pooler would pass this state on to other clients. */
 static bool
-run(FedPq *t, const char *sql, FedError *err)
+prepare_session(FedPq *t, FedError *err)
 {
-	PGresult   *res = fed_pq_call(link(t), sql, false, 0, NULL, err);
-
-	PQclear(res);
-	return res != NULL;
+	return fed_pq_command(link(t), "SET default_transaction_isolation = 'read committed'", err) &&
+		(!t->listen || fed_pq_command(link(t), "LISTEN federated_task", err));
 }
 
 /* As psql prints it, a line for each part; what others have written in one makes no other. */
@@ -260,27 +272,10 @@ pq_connect(FedTransport *base, FedError *err)
 	if (t->link.conn == NULL)
 		return false;
 	PQsetNoticeReceiver(t->link.conn, hear_notice, base);
-	if (run(t, "SET default_transaction_isolation = 'read committed'", err) &&
-		(!t->listen || run(t, "LISTEN federated_task", err)) && find_schema(t, err))
+	if (inspect_connection(t, err) && (t->link.pooled || prepare_session(t, err)))
 		return true;
 	pq_disconnect(base);
 	return false;
-}
-
-static bool
-pq_act_as(FedTransport *base, FedError *err)
-{
-	FedPq	   *t = (FedPq *) base;
-	const char *wanted = base->member == NULL ? "" : base->member;
-	char	   *nothing;
-
-	if (strcmp(t->member, wanted) == 0)
-		return true;
-	if (!pq_named_call(base, &(FedNamedCall) {"act_as", 1, {FED_TEXT("host_id", base->member)}}, &nothing, err))
-		return false;
-	free(nothing);
-	snprintf(t->member, sizeof(t->member), "%s", wanted);
-	return true;
 }
 
 static bool
@@ -335,7 +330,7 @@ pq_wait(FedTransport *base, double seconds, bool *announced, FedError *err)
 	*announced = take_announcements(t);
 	if (*announced)
 		return true;
-	if (!fed_poll(PQsocket(t->link.conn), POLLIN, seconds, &revents))
+	if (!fed_poll(PQsocket(t->link.conn), POLLIN, t->link.pooled ? fmin(seconds, POOLED_POLL_SECONDS) : seconds, &revents))
 		return fed_error_stopped(err);
 	if (!PQconsumeInput(t->link.conn))
 		return fed_pq_error(t->link.conn, err);
@@ -409,7 +404,7 @@ static bool
 read_ahead(FedPq *t, uint64_t wanted, FedError *err)
 {
 	const FedSlicePosition *at = &t->position;
-	double		depth = t->pace > 0 ? fmin(ceil((t->round_trip + READ_AHEAD_SECONDS) / t->pace), FED_PQ_PIPELINE_DEPTH) : 1;
+	double		depth = t->pace > 0 && !t->link.pooled ? fmin(ceil((t->round_trip + READ_AHEAD_SECONDS) / t->pace), FED_PQ_PIPELINE_DEPTH) : 1;
 
 	while (in_flight(t) < wanted && in_flight(t) < (uint64_t) depth)
 	{
@@ -504,7 +499,6 @@ static const FedTransportOps pq_ops = {
 	.destroy = pq_destroy,
 	.wait = pq_wait,
 	.leave_out = pq_leave_out,
-	.act_as = pq_act_as,
 	.named_call = pq_named_call,
 	.put_slice = pq_put_slice,
 	.put_on_nodes = pq_put_on_nodes,

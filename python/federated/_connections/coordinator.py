@@ -6,7 +6,7 @@ import os
 import time
 import warnings
 from abc import ABC, abstractmethod
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from typing import Any
 
@@ -35,6 +35,10 @@ TIMEOUTS = {
     "keepalives_count": "3",
     "tcp_user_timeout": "30000",
 }
+
+# Returns a row for an Island's login behind a pooler, which makes up the process id that it gives to its clients.
+IS_POOLED_ISLAND = """SELECT WHERE pg_backend_pid() <> %s
+    AND pg_has_role(to_regrole('federated_island'), 'usage') AND NOT current_setting('is_superuser')::boolean"""
 
 
 class Coordinator(ABC):
@@ -103,10 +107,24 @@ class Database(Coordinator):
     def open(self) -> psycopg.Connection[dict[str, Any]]:
         timeouts = {name: value for name, value in TIMEOUTS.items() if f"PG{name.upper()}" not in os.environ}
         options = {**timeouts, **conninfo_to_dict(self.dsn)}
-        connection = psycopg.connect(make_conninfo("", **options), autocommit=True, row_factory=dict_row)
+        # Prepared statements would stay in a pooler's session, where they collide with those of other clients.
+        connection = psycopg.connect(
+            make_conninfo("", **options), autocommit=True, row_factory=dict_row, prepare_threshold=None
+        )
         connection.add_notice_handler(show_notice)
-        self.connected_as: str | None = None
+        self.is_pooled_island = connection.execute(IS_POOLED_ISLAND, [connection.info.backend_pid]).rowcount == 1
         return connection
+
+    def execute(self, sql: str, parameters: Sequence[object] | None) -> psycopg.Cursor[dict[str, Any]]:
+        """Run a statement as the current member, which is set for this transaction only."""
+        # Through a pooler the empty name is set too, because another client may have left its member in the session.
+        if self.member is None and not (self.is_pooled_island and sql.startswith("SELECT")):
+            return self.connection.execute(sql, parameters)
+        # Two statements in one message share a transaction, but cannot have server-side parameters.
+        cursor = psycopg.ClientCursor(self.connection)
+        member = cursor.mogrify("SET LOCAL federated_group.member = %s", [self.member or ""])
+        cursor.execute(f"{member}; {cursor.mogrify(sql, parameters)}").nextset()
+        return cursor
 
     def query(self, sql: str, *parameters: object) -> list[dict[str, Any]]:
         """Rows. What the server refuses is a FederatedError with its words."""
@@ -121,10 +139,7 @@ class Database(Coordinator):
             try:
                 if self.connection.closed:
                     self.connection = self.open()
-                if self.connected_as != self.member:
-                    self.connection.execute("SELECT federated_act_as(%s)", (self.member,))
-                    self.connected_as = self.member
-                cursor = self.connection.execute(sql, None if is_literal else parameters)
+                cursor = self.execute(sql, None if is_literal else parameters)
                 return cursor.fetchall() if cursor.description else []
             except psycopg.Error as error:
                 if not is_lost(error):

@@ -104,7 +104,7 @@ END
 $$;
 COMMENT ON FUNCTION @extschema@.federated_act_as(text) IS
 	'Make all further calls of this connection as a member of the calling group, or with NULL as the group again. Over'
-	' HTTP, send the header X-Federated-Member instead';
+	' HTTP, send the header X-Federated-Member instead. Through a pooler, use SET LOCAL federated_group.member in each transaction';
 GRANT EXECUTE ON FUNCTION @extschema@.federated_act_as(text) TO federated_island;
 
 CREATE OR REPLACE FUNCTION federated.members_of(island federated.islands) RETURNS SETOF federated.islands
