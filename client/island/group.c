@@ -397,7 +397,7 @@ reload_members(Group *group)
 
 	if (!fed_file_changed(group->path, &group->loaded))
 		return false;
-	if (fed_group_members_load(&group->members, group->path, dismiss, group, &why))
+	if (fed_group_members_load(&group->members, group->path, group->lead, dismiss, group, &why))
 		return true;
 	fed_log_warning("could not reload \"%s\", so the members stay as they are: %s", group->path, why.message);
 	return false;
@@ -450,7 +450,7 @@ fed_group_run(FedIsland *lead, const char *members_path, FedError *err)
 	fed_island_bear(lead, FED_ISLAND_SILENCE);
 	(void) fed_file_changed(members_path, &group.loaded);
 	/* The first heartbeat fails if the caller is not a group. */
-	if (fed_group_members_load(&group.members, members_path, dismiss, &group, err) && fed_island_greet(lead, &(FedHello) {0}, err) &&
+	if (fed_group_members_load(&group.members, members_path, lead, dismiss, &group, err) && fed_island_greet(lead, &(FedHello) {0}, err) &&
 		fed_heartbeat_members(lead->t, NULL, 0, err) && fed_island_choose_workload(lead, &workload, err))
 	{
 		lead->t->before_call = send_heartbeats;

@@ -4,6 +4,7 @@
  */
 #include "island/group_members.h"
 
+#include <stdint.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
@@ -44,21 +45,36 @@ read_entry(const FedGroupMember *member, const FedIsland *lead, Entry *out, FedE
 	/* The trainer may change its directory. */
 	if (out->state_dir != NULL && out->state_dir[0] != '/')
 		return fed_error_set(err, FED_ERR_USAGE, "\"state_dir\" must be an absolute path, but is \"%s\"", out->state_dir);
-	if (out->state_dir != NULL && strcmp(out->state_dir, lead->state_dir) == 0)
-		return fed_error_set(err, FED_ERR_USAGE, "\"state_dir\" must differ from the group's --state-dir");
 	return out->identity == NULL || lead->member.trust != NULL || fed_error_set(err, FED_ERR_USAGE, "\"identity\" requires --trust");
+}
+
+/* given is the entry's state_dir, or NULL. malloc'd; NULL if there is no memory. */
+static char *
+state_dir_of(const FedIsland *lead, const char *host_id, const char *given)
+{
+	char	   *dir;
+
+	return given != NULL ? strdup(given) : asprintf(&dir, "%s/members/%s", lead->state_dir, host_id) < 0 ? NULL : dir;
+}
+
+static bool
+is_same_file(const char *first, const char *second)
+{
+	struct stat a;
+	struct stat b;
+
+	return stat(first, &a) == 0 && stat(second, &b) == 0 && a.st_dev == b.st_dev && a.st_ino == b.st_ino;
 }
 
 static bool
 open_state(FedIsland *island, const FedIsland *lead, const char *given, FedError *err)
 {
-	char	   *dir;
-
-	if (given != NULL ? asprintf(&dir, "%s", given) < 0 : asprintf(&dir, "%s/members/%s", lead->state_dir, island->host_id) < 0)
+	island->state_dir = state_dir_of(lead, island->host_id, given);
+	if (island->state_dir == NULL || (island->member.root = fed_path_join(island->state_dir, "secagg")) == NULL)
 		return fed_error_memory(err);
-	island->state_dir = dir;
-	island->member.root = fed_path_join(dir, "secagg");
-	return island->member.root == NULL ? fed_error_memory(err) : fed_make_directory(dir, err);
+	return fed_make_directory(island->state_dir, err) &&
+		(!is_same_file(island->state_dir, lead->state_dir) ||
+		 fed_error_set(err, FED_ERR_USAGE, "\"state_dir\" must differ from the group's --state-dir"));
 }
 
 static bool
@@ -155,28 +171,79 @@ fed_group_members_find(const FedGroupMembers *members, const char *host_id)
 	return found == NULL ? NULL : *found;
 }
 
+/*
+ * A text that is equal for all paths to one file: its inode, or the inode of its
+ * directory and its name while it does not exist. malloc'd; NULL if there is no memory.
+ */
+static char *
+identify(const char *path)
+{
+	char	   *parent = fed_path_parent(path);
+	const char *name = NULL;
+	struct stat st;
+	char	   *id;
+
+	if (stat(path, &st) == 0)
+		name = "";
+	else if (parent != NULL && stat(parent, &st) == 0)
+		name = basename(path);
+	free(parent);
+	if (name == NULL)
+		return strdup(path);
+	return asprintf(&id, "%ju:%ju:%s", (uintmax_t) st.st_dev, (uintmax_t) st.st_ino, name) < 0 ? NULL : id;
+}
+
+/* owners maps identify()'s texts to Islands. path may be NULL. */
+static bool
+claim_path(json_t *owners, const char *host_id, const char *key, const char *path, FedError *err)
+{
+	char	   *id = path == NULL ? NULL : identify(path);
+	const char *owner = id == NULL ? NULL : fed_json_text(owners, id);
+	bool		ok;
+
+	if (owner != NULL)
+		ok = fed_error_set(err, FED_ERR_USAGE, "Islands \"%s\" and \"%s\" both use \"%s\", but each needs its own %s", owner, host_id, path, key);
+	else
+		ok = path == NULL || (id != NULL && json_object_set_new(owners, id, json_string(host_id)) == 0) || fed_error_memory(err);
+	free(id);
+	return ok;
+}
+
+/* Only a directory that exists has an inode. A member reports its own errors when it is opened. */
+static void
+make_state_dirs(json_t *entries, const FedIsland *lead)
+{
+	const char *host_id;
+	json_t	   *entry;
+
+	json_object_foreach(entries, host_id, entry)
+	{
+		char	   *dir = state_dir_of(lead, host_id, fed_json_text(entry, "state_dir"));
+
+		if (dir != NULL && dir[0] == '/' && fed_check_host_id(host_id, NULL) && access(dir, F_OK) != 0)
+			(void) fed_make_directory(dir, NULL);
+		free(dir);
+	}
+}
+
 /* Two Islands with one file would read each other's state. */
 static bool
-check_paths(json_t *entries, FedError *err)
+check_paths(json_t *entries, const FedIsland *lead, FedError *err)
 {
-	static const char *const keys[] = {"state_dir", "journal", "identity"};
 	json_t	   *owners = json_object();
 	const char *host_id;
 	json_t	   *entry;
 	bool		ok = true;
 
+	make_state_dirs(entries, lead);
 	json_object_foreach(entries, host_id, entry)
 	{
-		for (size_t i = 0; ok && i < sizeof(keys) / sizeof(*keys); i++)
-		{
-			const char *path = fed_json_text(entry, keys[i]);
+		char	   *dir = state_dir_of(lead, host_id, fed_json_text(entry, "state_dir"));
 
-			if (path != NULL && json_object_get(owners, path) != NULL)
-				ok = fed_error_set(err, FED_ERR_USAGE, "Islands \"%s\" and \"%s\" both use \"%s\", but each needs its own %s",
-								   fed_json_text(owners, path), host_id, path, keys[i]);
-			else if (path != NULL)
-				ok = json_object_set_new(owners, path, json_string(host_id)) == 0 || fed_error_memory(err);
-		}
+		ok = ok && (dir != NULL || fed_error_memory(err)) && claim_path(owners, host_id, "state_dir", dir, err) &&
+			claim_path(owners, host_id, "journal", fed_json_text(entry, "journal"), err) &&
+			claim_path(owners, host_id, "identity", fed_json_text(entry, "identity"), err);
+		free(dir);
 	}
 	json_decref(owners);
 	return ok;
@@ -197,13 +264,13 @@ new_member(const char *host_id, json_t *entry)
 }
 
 static bool
-read_members(const char *path, FedGroupMembers *out, FedError *err)
+read_members(const char *path, const FedIsland *lead, FedGroupMembers *out, FedError *err)
 {
 	char	   *text = fed_text_read(path, MAX_FILE_BYTES, err);
 	json_t	   *entries = text == NULL ? NULL : fed_json_parse(text, "the members file", FED_ERR_USAGE, err);
 	const char *host_id;
 	json_t	   *entry;
-	bool		ok = entries != NULL && check_paths(entries, err) &&
+	bool		ok = entries != NULL && check_paths(entries, lead, err) &&
 		((out->all = calloc(json_object_size(entries) + 1, sizeof(*out->all))) != NULL || fed_error_memory(err));
 
 	json_object_foreach(entries, host_id, entry)
@@ -221,12 +288,12 @@ read_members(const char *path, FedGroupMembers *out, FedError *err)
 }
 
 bool
-fed_group_members_load(FedGroupMembers *members, const char *path, void (*removed) (void *arg, FedGroupMember *member), void *arg,
-				 FedError *err)
+fed_group_members_load(FedGroupMembers *members, const char *path, const FedIsland *lead,
+					   void (*removed) (void *arg, FedGroupMember *member), void *arg, FedError *err)
 {
 	FedGroupMembers	loaded = {0};
 
-	if (!read_members(path, &loaded, err))
+	if (!read_members(path, lead, &loaded, err))
 		return false;
 	for (size_t i = 0; i < members->n; i++)
 	{

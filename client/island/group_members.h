@@ -37,8 +37,8 @@ typedef struct FedGroupMembers
  * Replaces the members by those of the file. An unchanged entry keeps its state,
  * and removed is called for each that is gone. On failure they stay as they were.
  */
-extern bool fed_group_members_load(FedGroupMembers *members, const char *path, void (*removed) (void *arg, FedGroupMember *member),
-							 void *arg, FedError *err);
+extern bool fed_group_members_load(FedGroupMembers *members, const char *path, const FedIsland *lead,
+								   void (*removed) (void *arg, FedGroupMember *member), void *arg, FedError *err);
 extern FedGroupMember *fed_group_members_find(const FedGroupMembers *members, const char *host_id);
 
 /* Checks a member's entry, and opens or creates its files. May be repeated. */
