@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import importlib
+import subprocess
 import sys
 import threading
 import time
@@ -12,6 +13,7 @@ from pathlib import Path
 from types import SimpleNamespace
 
 import pytest
+from waiting import PATIENCE
 
 from federated._island import conversation
 from federated._island.conversation import Cancelled, Interruptible
@@ -95,3 +97,26 @@ def test_an_interrupt_that_is_swallowed(function: Callable[[threading.Event], No
     with pytest.raises(Cancelled):
         work.run(lambda: function(started))
     assert work.run(lambda: 3) == 3, "the next task is not harmed"
+
+
+BLOCKED = """
+import pathlib, threading, time
+from federated._island.conversation import Cancelled, Interruptible
+
+def cancel_when_asleep():
+    while work.thread is None or pathlib.Path("/proc/self/stat").read_text().rpartition(") ")[2][0] != "S":
+        time.sleep(0.01)
+    work.cancel()
+
+work = Interruptible()
+threading.Thread(target=cancel_when_asleep).start()
+try:
+    work.run(lambda: time.sleep(10**6))
+except Cancelled:
+    print("cancelled")
+"""
+
+
+def test_a_blocking_call_is_interrupted() -> None:
+    """Only the main thread can be woken, and pytest may run a test in another."""
+    assert subprocess.check_output([sys.executable, "-c", BLOCKED], text=True, timeout=PATIENCE) == "cancelled\n"

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import threading
 from pathlib import Path
 from unittest import mock
 
@@ -10,10 +11,13 @@ import pytest
 from conftest import Desk
 from test_serve import sql
 from test_tenants import TABLE, own_home, provider, table_rows, write  # noqa: F401 - a fixture
+from waiting import PATIENCE
 
 from federated import FederatedError
 from federated import _commands as commands
+from federated._island.conversation import Interruptible
 from federated._simulation.cluster import Cluster
+from federated._site import runner
 from federated._site.consent import budget, ledger, screen
 from federated._site.folder import Folder, root
 from federated._site.runner import CheckedTasks
@@ -96,6 +100,26 @@ def test_changes_of_a_file_within_a_session(tmp_path: Path) -> None:
     assert session.tasks.worker.data is examples, "a tenant keeps its rows until the session ends"
     (line,) = data.tenants.get("new").journal.events()
     assert (line["event"], line["session_id"]) == ("data", "s")
+
+
+def test_a_turn_that_cannot_be_cancelled_restarts_the_site(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    tasks, restarted = Session(provider(rows_of("a")), tmp_path).tasks, threading.Event()
+    task = {"FED_HOST_ID": "acme.1"}
+    vars(tasks).update(work=Interruptible(), process=mock.Mock(), current_task=task)
+    monkeypatch.setattr(runner, "CANCEL_SECONDS", 0)
+    monkeypatch.setattr(runner.os, "execv", execv := mock.Mock(side_effect=lambda *_: restarted.set()))
+    # As in native code, the exception has no effect.
+    monkeypatch.setattr(tasks.work, "cancel", lambda: None)
+
+    def hang() -> None:
+        tasks.restart_if_stuck({"FED_HOST_ID": "acme.earlier"})
+        assert not execv.called
+        tasks.cancel(task)
+        assert restarted.wait(PATIENCE)
+
+    tasks.work.run(hang)
+    tasks.restart_if_stuck(task)
+    assert execv.call_count == 1 and execv.call_args.args[1][-3:] == ["join", "--resume", "acme"]
 
 
 def test_only_sessions_add_to_a_busy_tenants_journal(tmp_path: Path) -> None:

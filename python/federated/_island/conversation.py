@@ -7,6 +7,7 @@ import contextlib
 import ctypes
 import json
 import queue
+import signal
 import subprocess
 import sys
 import threading
@@ -22,6 +23,8 @@ from ..errors import FederatedError
 T = TypeVar("T")
 # What a task has in addition once nobody wants it any more.
 TAKEN_BACK = "taken back"
+# It is ignored by default, so it does no harm if it arrives late.
+WAKE = signal.SIGURG
 
 
 class Cancelled(BaseException):
@@ -38,15 +41,33 @@ def imports(thread: int) -> bool:
     return False
 
 
+@contextlib.contextmanager
+def waking_on_signal() -> Iterator[bool]:
+    """Let WAKE end a blocking call such as sleep(), and yield whether it can: only the main thread handles signals."""
+    if threading.current_thread() is not threading.main_thread() or signal.getsignal(WAKE) != signal.SIG_DFL:
+        yield False
+        return
+    # A pending exception is raised in the handler, and so the interrupted call is not retried.
+    signal.signal(WAKE, lambda *_: None)
+    try:
+        yield True
+    finally:
+        signal.signal(WAKE, signal.SIG_DFL)
+
+
 class Interruptible:
     """Runs a function in one thread that another one can end."""
 
     def __init__(self) -> None:
         self.lock = threading.Lock()
         self.thread: int | None = None
-        self.cancelled = False
+        self.cancelled = self.can_wake = False
 
     def run(self, function: Callable[[], T]) -> T:
+        with waking_on_signal() as self.can_wake:
+            return self.run_cancellable(function)
+
+    def run_cancellable(self, function: Callable[[], T]) -> T:
         with self.lock:
             self.thread, self.cancelled = threading.get_ident(), False
         try:
@@ -67,6 +88,8 @@ class Interruptible:
             if self.thread is not None and not self.cancelled:
                 self.cancelled = True
                 ctypes.pythonapi.PyThreadState_SetAsyncExc(ctypes.c_ulong(self.thread), ctypes.py_object(Cancelled))
+                if self.can_wake:
+                    signal.pthread_kill(self.thread, WAKE)
 
 
 class Conversation:
@@ -109,15 +132,18 @@ class Conversation:
                 task = message
                 self.waiting.put(task)
             elif message.get("fed") == "cancel":
-                # It may not have begun yet.
-                task[TAKEN_BACK] = "yes"
-                self.work.cancel()
+                self.cancel(task)
             else:
                 if "declined" in message:
                     self.declined.set()
                 self.hear(message)
         self.work.cancel()
         self.waiting.put(None)
+
+    def cancel(self, task: dict[str, str]) -> None:
+        # It may not have begun yet.
+        task[TAKEN_BACK] = "yes"
+        self.work.cancel()
 
     def hear(self, message: dict[str, Any]) -> None:
         """A listener that fails ends nothing."""

@@ -6,9 +6,12 @@ Everything happens in one thread, between tasks, so installing a model never com
 from __future__ import annotations
 
 import contextlib
+import os
 import queue
 import shutil
 import signal
+import sys
+import threading
 import time
 from collections.abc import Iterator
 from dataclasses import replace
@@ -30,6 +33,8 @@ from .status import State
 
 # Seconds between two checks of the workload. After a task they are more frequent, because a result is likely.
 POLL_SECONDS = 15.0
+# Seconds that a tenant's cancelled task may still run before the site restarts to get rid of it.
+CANCEL_SECONDS = 15.0
 
 
 class NeedsConsent(FederatedError):
@@ -120,6 +125,7 @@ class CheckedTasks(Conversation):
         self.island = site.connection.island(site.host_id, policy=rules, **files, **data.fed_options())
         self.worker, self.follower = data.make_worker(), Follower(site)
         self.checked_sessions: set[str] = set()
+        self.current_task: dict[str, str] | None = None
         self.has_sent_summary = self.has_declared = False
         self.poll_at = self.polled_at = self.last_task_at = 0.0
         arguments = self.island._arguments(site.settings.workload, data.declared_samples)
@@ -129,6 +135,26 @@ class CheckedTasks(Conversation):
         if event.get("event") == "accepted":
             service.reset_back_off(self.site)
         self.data.on_event(event)
+
+    def cancel(self, task: dict[str, str]) -> None:
+        if self.site.settings.tenants:
+            watchdog = threading.Timer(CANCEL_SECONDS, self.restart_if_stuck, [task])
+            watchdog.daemon = True
+            watchdog.start()
+        super().cancel(task)
+
+    def restart_if_stuck(self, task: dict[str, str]) -> None:
+        """Replace the process if a cancelled task still holds up the other tenants. Native code ignores exceptions."""
+        # With the lock, the task cannot end meanwhile and go on to write the site's files.
+        with self.work.lock:
+            if self.current_task is not task or self.work.thread is None:
+                return
+            say(f"{self.site.name} restarts, because the cancelled training of {task['FED_HOST_ID']} does not stop.")
+            # fed keeps the members' tasks for its next start.
+            self.process.terminate()
+            self.wait()
+            service.reset_back_off(self.site)
+            os.execv(sys.executable, [sys.executable, "-m", "federated._commands", "join", "--resume", self.site.name])
 
     def update_status(self, **changes: Any) -> None:
         # A disk that is full for a while must not stop the Island.
@@ -150,6 +176,7 @@ class CheckedTasks(Conversation):
             except queue.Empty:
                 continue
             self.follower.background.stop()
+            self.current_task = task
             if task is None or self.begin_task(task):
                 return task
             # The cause stays here, because it may quote the data.
