@@ -17,6 +17,7 @@
 #include "common/stop.h"
 #include "island/contact.h"
 #include "island/group_members.h"
+#include "island/turn_limit.h"
 #include "server/group_calls.h"
 #include "server/session.h"
 #include "server/workload.h"
@@ -27,6 +28,9 @@
 /* A member that has to wait rests at first this long, then twice as long each time: up to a heartbeat, or several after an error. */
 #define FIRST_REST 0.25
 #define FAILED_HEARTBEATS 6
+
+/* Seconds into a turn at which the group first asks who is waiting. Most turns are shorter, and cost no call. */
+#define FIRST_LIMIT_CHECK 1.0
 
 /* So many names of 100 bytes fit into the 64 kB that nginx allows for a request. */
 #define HEARTBEAT_BATCH 500
@@ -42,6 +46,8 @@ typedef struct Group
 	bool		has_new_keys;	/* trusted, but not in the trust file yet */
 	int64_t		workloads[FED_MAX_ACCEPTS]; /* ids of the accepted ones; 0: missing */
 	uint64_t	turns;
+	json_t	   *durations;		/* of the last turns, see turn_limit.h */
+	bool		is_blocked;		/* the trainer has not let go of a cancelled task, which was logged */
 	double		last_heartbeat; /* this and the next: fed_now() */
 	double		last_workloads;
 } Group;
@@ -127,6 +133,13 @@ enroll_identity(Group *group, const FedGroupMember *member, FedError *err)
 	return fed_trust_add(trust, member->host_id, hex, err);
 }
 
+/* Behind all others, also in the next round. There it can take its time without holding up anybody. */
+static void
+send_to_back(const Group *group, FedGroupMember *member)
+{
+	member->last_turn = group->turns + group->members.n;
+}
+
 static bool
 join(Group *group, FedGroupMember *member, FedError *err)
 {
@@ -136,6 +149,8 @@ join(Group *group, FedGroupMember *member, FedError *err)
 	group->t->member = NULL;
 	if (!fed_group_member_open(member, group->lead, err) || !fed_add_member(group->t, member->host_id, err))
 		return false;
+	if (member->last_turn == 0 && fed_group_member_was_unfinished(member))
+		send_to_back(group, member);
 	act_as(group, member);
 	member->joined = enroll_identity(group, member, err) && fed_island_introduce(&member->island, err);
 	member->failed &= !member->joined;
@@ -260,7 +275,10 @@ typedef struct Turn
 	size_t		position;		/* in the coordinator's list, which has the oldest round first */
 } Turn;
 
-/* The member that has waited longest goes first: with buffer_size there is always more work for all. */
+/*
+ * The member that has waited longest goes first: with buffer_size there is always
+ * more work for all. Among new members the largest goes last, where no turn is ended.
+ */
 static int
 compare_turns(const void *first, const void *second)
 {
@@ -271,7 +289,19 @@ compare_turns(const void *first, const void *second)
 		return a->urgent ? -1 : 1;
 	if (a->member->last_turn != b->member->last_turn)
 		return a->member->last_turn < b->member->last_turn ? -1 : 1;
+	if (a->member->samples != b->member->samples)
+		return a->member->samples < b->member->samples ? -1 : 1;
 	return a->position < b->position ? -1 : 1;
+}
+
+/* The member of a listed task, if it can take a turn now. */
+static FedGroupMember *
+ready_member(const Group *group, const json_t *task)
+{
+	const char *host_id = fed_json_text(task, "host_id");
+	FedGroupMember *member = host_id == NULL ? NULL : fed_group_members_find(&group->members, host_id);
+
+	return member != NULL && fed_json_text(task, "session_id") != NULL && member->joined && fed_now() >= member->resume_at ? member : NULL;
 }
 
 /* turns has room for all tasks. Returns how many there are. */
@@ -283,15 +313,101 @@ plan_turns(const Group *group, const json_t *tasks, Turn *turns)
 	for (size_t i = 0; i < json_array_size(tasks); i++)
 	{
 		const json_t *task = json_array_get(tasks, i);
-		const char *host_id = fed_json_text(task, "host_id");
-		const char *session_id = fed_json_text(task, "session_id");
-		FedGroupMember *member = host_id == NULL ? NULL : fed_group_members_find(&group->members, host_id);
+		FedGroupMember *member = ready_member(group, task);
 
-		if (member != NULL && session_id != NULL && member->joined && fed_now() >= member->resume_at)
-			turns[n++] = (Turn) {member, session_id, json_is_true(json_object_get(task, "urgent")), i};
+		if (member != NULL)
+			turns[n++] = (Turn) {member, fed_json_text(task, "session_id"), json_is_true(json_object_get(task, "urgent")), i};
 	}
 	qsort(turns, n, sizeof(*turns), compare_turns);
 	return n;
+}
+
+typedef struct TurnClock
+{
+	Group	   *group;
+	const Turn *turn;
+	double		began;			/* this and the next: fed_now() */
+	double		next_check;
+} TurnClock;
+
+static FedTurnTime
+time_so_far(const TurnClock *clock)
+{
+	return (FedTurnTime) {clock->turn->session_id, clock->turn->member->host_id, fed_now() - clock->began};
+}
+
+/* The other members' tasks. None while the coordinator is unreachable, because its downtime extends the deadlines. */
+static json_t *
+waiting_tasks(const Group *group, const FedGroupMember *training)
+{
+	double		patience = group->t->patience;
+	json_t	   *waiting = json_array();
+	json_t	   *tasks;
+
+	group->t->patience = 0;
+	tasks = fed_member_tasks(group->t, &(FedError) {0});
+	group->t->patience = patience;
+	for (size_t i = 0; i < json_array_size(tasks); i++)
+	{
+		const FedGroupMember *member = ready_member(group, json_array_get(tasks, i));
+
+		if (member != NULL && member != training)
+			json_array_append(waiting, json_array_get(tasks, i));
+	}
+	json_decref(tasks);
+	return waiting;
+}
+
+/* The FedStep that ends a turn. It asks again each time, because a round may have been paused or extended. */
+static bool
+limit_turn(void *arg, uint64_t done, uint64_t total, FedError *err)
+{
+	TurnClock  *clock = arg;
+	json_t	   *waiting;
+	FedTurnTime so_far;
+	double		remaining;
+
+	(void) done;
+	(void) total;
+	if (fed_now() < clock->next_check)
+		return true;
+	waiting = waiting_tasks(clock->group, clock->turn->member);
+	so_far = time_so_far(clock);
+	remaining = fed_turn_remaining(clock->group->durations, &so_far, waiting);
+	json_decref(waiting);
+	clock->next_check = fed_now() + fmin(remaining, clock->group->lead->heartbeat);
+	if (remaining > 0)
+		return true;
+	/* The session's creator reads this, and must not learn how many members were drawn in secret. */
+	fed_error_set(err, FED_ERR_TRAINER, "its turn was ended after %.0f s, because other Islands of its group would have missed their deadline",
+				  so_far.seconds);
+	return fed_error_hint(err, "check whether its trainer hangs, or ask for a longer round_timeout");
+}
+
+static void
+record_turn(Group *group, const TurnClock *clock)
+{
+	FedGroupMember *member = clock->turn->member;
+	FedTurnTime so_far = time_so_far(clock);
+	bool		finished = member->island.turn.finished;
+
+	fed_turn_record(group->durations, &so_far, finished);
+	fed_group_member_note_turn(member, finished);
+	if (!finished)
+		send_to_back(group, member);
+}
+
+/* A turn that began behind a cancelled task would be ended too, and its member would be blamed. */
+static bool
+is_trainer_free(Group *group)
+{
+	FedTrainer *trainer = group->lead->trainer;
+	bool		is_free = trainer->ops->await_free == NULL || trainer->ops->await_free(trainer, IDLE_SECONDS);
+
+	if (!is_free && !group->is_blocked && !fed_stop_requested())
+		fed_log_warning("the trainer has not stopped its cancelled task yet, so the other Islands wait");
+	group->is_blocked = !is_free;
+	return is_free;
 }
 
 /* False if the whole group has to stop. */
@@ -300,16 +416,21 @@ take_turn(Group *group, const Turn *turn, bool *had_task, FedError *err)
 {
 	FedGroupMember *member = turn->member;
 	FedIsland  *island = &member->island;
+	TurnClock	clock = {group, turn, fed_now(), fed_now() + FIRST_LIMIT_CHECK};
 	FedError	why = {0};
 	bool		ok;
 
 	act_as(group, member);
+	island->turn = (FedTurn) {.limit = {limit_turn, &clock}};
 	/* A trainer's error has no noise. */
 	island->trainer->quote = group->quote && island->record_terms == NULL;
 	group->t->returned = member->connection != group->t->connections;
 	ok = fed_island_take_turn(island, turn->session_id, had_task, &why);
 	if (*had_task)
 		member->last_turn = ++group->turns;
+	if (island->turn.trained)
+		record_turn(group, &clock);
+	island->turn = (FedTurn) {0};
 	if (!ok)
 		ok = set_aside(group, member, &why, err);
 	else if (island->ends)
@@ -336,6 +457,8 @@ take_turns(Group *group, bool *worked, FedError *err)
 		struct stat loaded = group->loaded;
 		bool		had_task = false;
 
+		if (!turns[i].urgent && !is_trainer_free(group))
+			break;
 		fed_keep_token(group->t);
 		ok = !turns[i].member->joined || take_turn(group, &turns[i], &had_task, err);
 		*worked |= had_task;
@@ -373,6 +496,8 @@ static void
 tidy(Group *group)
 {
 	Sessions	sessions = {group->t, json_object()};
+	const char *session_id;
+	json_t	   *ended;
 
 	for (size_t i = 0; i < group->members.n; i++)
 	{
@@ -387,6 +512,11 @@ tidy(Group *group)
 	act_as(group, NULL);
 	/* The shared model. It is downloaded again if a session still needs it. */
 	fed_island_forget(group->lead, has_ended, &sessions);
+	json_object_foreach(sessions.ended, session_id, ended)
+	{
+		if (json_is_true(ended))
+			json_object_del(group->durations, session_id);
+	}
 	json_decref(sessions.ended);
 }
 
@@ -445,13 +575,14 @@ fed_group_run(FedIsland *lead, const char *members_path, FedError *err)
 	Group		group = {.lead = lead, .t = lead->t, .path = members_path, .quote = lead->trainer->quote, .last_workloads = -INFINITY};
 	char	   *workload = NULL;
 
+	group.durations = json_object();
 	if (fed_policy_has_budget(lead->policy))
 		allow_more_files();
 	fed_island_bear(lead, FED_ISLAND_SILENCE);
 	(void) fed_file_changed(members_path, &group.loaded);
 	/* The first heartbeat fails if the caller is not a group. */
-	if (fed_group_members_load(&group.members, members_path, lead, dismiss, &group, err) && fed_island_greet(lead, &(FedHello) {0}, err) &&
-		fed_heartbeat_members(lead->t, NULL, 0, err) && fed_island_choose_workload(lead, &workload, err))
+	if (fed_group_members_load(&group.members, members_path, lead, dismiss, &group, err) &&
+		fed_island_greet(lead, &(FedHello) {0}, err) && fed_heartbeat_members(lead->t, NULL, 0, err) && fed_island_choose_workload(lead, &workload, err))
 	{
 		lead->t->before_call = send_heartbeats;
 		lead->t->before_call_arg = &group;
@@ -460,5 +591,6 @@ fed_group_run(FedIsland *lead, const char *members_path, FedError *err)
 	lead->t->before_call = NULL;
 	lead->t->workload = NULL;
 	fed_group_members_free(&group.members);
+	json_decref(group.durations);
 	free(workload);
 }

@@ -16,6 +16,7 @@
 #include "server/group_calls.h"
 
 #define MAX_FILE_BYTES ((size_t) 256 << 20)
+#define UNFINISHED_MARKER "unfinished-turn"
 
 typedef struct Entry
 {
@@ -137,9 +138,33 @@ fed_group_member_open(FedGroupMember *member, const FedIsland *lead, FedError *e
 		open_state(island, lead, entry.state_dir, err) && fed_island_keep_journal(island, &member->journal, entry.journal, err) &&
 		open_identity(member, entry.identity, err);
 	island->member.journal = island->journal;
+	member->samples = entry.samples;
 	if (!member->is_open)
 		close_member(member);
 	return member->is_open;
+}
+
+/* The marker only orders the turns, so a failure to write it is ignored. */
+void
+fed_group_member_note_turn(const FedGroupMember *member, bool finished)
+{
+	char	   *path = fed_path_join(member->island.state_dir, UNFINISHED_MARKER);
+
+	if (path != NULL && finished)
+		(void) unlink(path);
+	else if (path != NULL)
+		(void) fed_write_file(path, "", 0, NULL);
+	free(path);
+}
+
+bool
+fed_group_member_was_unfinished(const FedGroupMember *member)
+{
+	char	   *path = fed_path_join(member->island.state_dir, UNFINISHED_MARKER);
+	bool		exists = path != NULL && access(path, F_OK) == 0;
+
+	free(path);
+	return exists;
 }
 
 static void

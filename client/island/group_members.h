@@ -22,6 +22,7 @@ typedef struct FedGroupMember
 	bool		joined;			/* the coordinator knows it, and that it accepts the workloads */
 	bool		failed;			/* its last attempt to join or to do a task */
 	uint64_t	connection;		/* the transport's count when it last told the coordinator its rounds */
+	int64_t		samples;		/* as declared in its entry; -1: not given */
 	uint64_t	last_turn;
 	double		backoff;		/* seconds of its last rest; 0 after a task that was done */
 	double		resume_at;		/* fed_now() before which it gets no turn */
@@ -43,6 +44,11 @@ extern FedGroupMember *fed_group_members_find(const FedGroupMembers *members, co
 
 /* Checks a member's entry, and opens or creates its files. May be repeated. */
 extern bool fed_group_member_open(FedGroupMember *member, const FedIsland *lead, FedError *err);
+
+/* Whether an open member's last turn was unfinished. This survives a restart, which a hung trainer may have forced. */
+extern void fed_group_member_note_turn(const FedGroupMember *member, bool finished);
+extern bool fed_group_member_was_unfinished(const FedGroupMember *member);
+
 extern void fed_group_members_free(FedGroupMembers *members);
 
 #endif							/* FED_ISLAND_GROUP_MEMBERS_H */

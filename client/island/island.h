@@ -17,6 +17,14 @@
 /* The encoding is the one that the session asks for. */
 #define FED_AS_ASKED (-1)
 
+/* A member's turn in its group. */
+typedef struct FedTurn
+{
+	FedStep		limit;			/* called while the trainer runs, and may end it */
+	bool		trained;		/* the trainer was given the task */
+	bool		finished;		/* and delivered */
+} FedTurn;
+
 typedef struct FedIsland
 {
 	FedTransport *t;
@@ -38,6 +46,7 @@ typedef struct FedIsland
 	bool		exit_when_done; /* it ends with the session of its first task */
 	double		back;			/* it ends when nothing is due, and is started again after so many seconds; 0: it waits */
 	bool		takes_turns;	/* with others of a group: it never waits, but ends its turn */
+	FedTurn		turn;
 	bool		ends;			/* it has nothing to do but wait, and must not */
 	bool		gave_up;		/* it was asked to stop as its task had failed */
 	FedMember	member;			/* of sessions with secure aggregation */

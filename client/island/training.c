@@ -50,14 +50,26 @@ fed_training_begin(FedTraining *training, FedError *err)
 }
 
 static bool
+may_train_on(void *arg, uint64_t done, uint64_t total, FedError *err)
+{
+	const FedTraining *training = arg;
+
+	return fed_step(&training->step, done, total, err) && fed_step(&training->island->turn.limit, done, total, err);
+}
+
+/* A turn is ended only here, before anything is masked, journaled or charged to a privacy budget. */
+static bool
 run_trainer(FedTraining *training, const char *document, FedError *err)
 {
 	FedIsland  *island = training->island;
 	FedWork    *files = &training->files;
+	const FedStep step = {may_train_on, training};
 
-	return fed_correction_begin(&files->correction, training->task, training->manifest, island->state_dir, files->dir, &training->step, err) &&
-		island->trainer->ops->train(island->trainer, training->task, document, files, &training->step, err) &&
-		fed_result_read(files->result, island->policy, &training->result, err);
+	if (!fed_correction_begin(&files->correction, training->task, training->manifest, island->state_dir, files->dir, &training->step, err))
+		return false;
+	island->turn.trained = true;
+	island->turn.finished = island->trainer->ops->train(island->trainer, training->task, document, files, &step, err);
+	return island->turn.finished && fed_result_read(files->result, island->policy, &training->result, err);
 }
 
 bool

@@ -14,12 +14,17 @@
 /* Seconds between two looks while others wait for keys or shares. */
 #define EARLY_LOOK 1.0
 
+/* A group's next round waits until its last turn has noticed the end of the previous one. */
+#define GROUP_LOOKS_PER_ROUND 20
+
 /* Until the next look: as the session needs it, if that is more often than --heartbeat. Two may be lost before it takes the Island for dead. */
 static double
 pause_after(const FedIsland *island, const FedTask *task, bool early)
 {
 	double		pulse = task->heartbeat_timeout > 0 ? fmin(island->heartbeat, task->heartbeat_timeout / 3) : island->heartbeat;
 
+	if (island->takes_turns && task->round_timeout > 0)
+		pulse = fmin(pulse, task->round_timeout / GROUP_LOOKS_PER_ROUND);
 	return early ? fmin(EARLY_LOOK, pulse) : pulse;
 }
 

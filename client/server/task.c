@@ -218,6 +218,7 @@ parse_members(const json_t *object, FedTask *task, FedError *err)
 	fed_json_copy(object, "host_id", task->host_id, sizeof(task->host_id));
 	if (!fed_json_number(json_object_get(object, "config"), "heartbeat_timeout", &task->heartbeat_timeout))
 		task->heartbeat_timeout = 0;
+	fed_json_number(json_object_get(object, "config"), "round_timeout", &task->round_timeout);
 	if (!fed_json_int(json_object_get(object, "config"), "local_epochs", &task->local_epochs))
 		task->local_epochs = 0;
 	parse_encodings(object, task);

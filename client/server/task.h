@@ -56,6 +56,7 @@ typedef struct FedTask
 	bool		has_control;	/* by the mean of all Islands, too */
 	double		correction_scale;	/* 0: by local steps */
 	double		heartbeat_timeout;	/* seconds of silence that its session bears; 0: not stated */
+	double		round_timeout;	/* seconds; 0: not stated */
 	char	   *document;		/* JSON text */
 } FedTask;
 

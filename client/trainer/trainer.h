@@ -29,6 +29,9 @@ typedef struct FedTrainerOps
 	/* When there is no task. t leads to the Island's server. NULL: has nothing to do then. */
 	void		(*idle) (FedTrainer *trainer, FedTransport *t);
 
+	/* Waits so many seconds for the end of a task that was taken from it. NULL: such a task ends at once. */
+	bool		(*await_free) (FedTrainer *trainer, double seconds);
+
 	/* Nothing that it has started is left running. */
 	void		(*free) (FedTrainer *trainer);
 } FedTrainerOps;

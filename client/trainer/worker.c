@@ -420,10 +420,20 @@ train(FedTrainer *base, const FedTask *task, const char *document, FedWork *work
 	return ok;
 }
 
+static bool
+await_free(FedTrainer *base, double seconds)
+{
+	FedWorker  *worker = (FedWorker *) base;
+	FedTerm		term = fed_term("the trainer", seconds, NULL);
+
+	worker->owes = worker->owes && hear(worker, &term, &(FedError) {0}) == NOT_YET;
+	return !worker->owes;
+}
+
 static void
 free_worker(FedTrainer *base)
 {
 	fed_worker_free((FedWorker *) base);
 }
 
-static const FedTrainerOps ops = {.train = train, .free = free_worker};
+static const FedTrainerOps ops = {.train = train, .await_free = await_free, .free = free_worker};

@@ -73,7 +73,7 @@ export const WORDS: Record<string, (d: Detail, actor: string, isNoisy: boolean) 
   participant_dropped: (d) => `${d.host_id} dropped out${because(d)}`,
   participant_returned: (d) => `${d.host_id} reconnected`,
   round_opened: (d) => `${roundOf(d)} opened${d.islands?.length ? ` for ${islandsOf(d.islands)}` : ''}`,
-  round_frozen: (d) => `${roundOf(d)}: aggregating ${plural(d.updates, d.kind === 'evaluate' ? 'result' : 'update')}`,
+  round_frozen: (d) => `${roundOf(d)}: aggregating ${plural(d.updates, d.kind === 'evaluate' ? 'result' : 'update')}${d.without_turn ? `; ${plural(d.without_turn, 'Island')} got no turn` : ''}`,
   round_closed: (d, _actor, isNoisy) => `${roundOf(d)} closed${d.samples ? ` with ${plural(d.samples, 'sample')}` : ''}${d.round == null ? '' : roundEvaluationWords(d.round, d.evaluation ?? {}, 3, isNoisy)}`,
   model_received: (d) => `Received the parent coordinator’s model for ${d.kind === 'evaluate' ? 'the final evaluation' : `round ${count(d.upper_round)}`}`,
   round_extended: (d) => `${roundOf(d)} extended${d.updates == null || d.needed == null ? '' : `: only ${d.updates} of ${d.needed} required ${LACKING[d.secagg_state] ?? 'updates'} received`}`,

@@ -79,6 +79,7 @@ test('no event says null, undefined or NaN, whatever the server leaves out', () 
   }
   assert.equal(eventText(event('round_opened', { round: 1, islands: null })), 'Round 1 opened');
   assert.equal(eventText(event('round_frozen', { round: 1, updates: null })), 'Round 1: aggregating updates');
+  assert.equal(eventText(event('round_frozen', { round: 1, updates: 2, without_turn: 3 })), 'Round 1: aggregating 2 updates; 3 Islands got no turn');
 });
 
 test('addresses', () => {

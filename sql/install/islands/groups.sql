@@ -300,11 +300,14 @@ DECLARE
 BEGIN
 	RETURN (
 		WITH live AS MATERIALIZED (
-			SELECT r.id, r.session_id, r.state, r.opened_at, federated.live_attempt(r.id) AS attempt
+			SELECT r.id, r.session_id, r.state, r.opened_at, r.deadline, s.config -> 'round_timeout' AS timeout,
+				   federated.live_attempt(r.id) AS attempt
 			FROM federated.rounds r JOIN federated.sessions s ON s.id = r.session_id JOIN federated.workloads w ON w.id = s.workload_id
 			WHERE r.state IN ('open', 'aggregating') AND s.status = 'training' AND federated.at_home(s) AND w.name = coalesce(workload, w.name))
 		SELECT coalesce(json_agg(json_build_object('host_id', i.host_id, 'session_id', r.session_id,
-												   'urgent', coalesce((r.attempt).state <> 'mask', false)) ORDER BY r.opened_at, r.id, i.id), '[]')
+												   'urgent', coalesce((r.attempt).state <> 'mask', false), 'round_timeout', r.timeout,
+												   'seconds_left', extract(epoch FROM coalesce((r.attempt).deadline, r.deadline) - statement_timestamp()))
+								 ORDER BY r.opened_at, r.id, i.id), '[]')
 		FROM live r JOIN federated.tasks t ON t.round_id = r.id JOIN federated.islands i ON i.id = t.island_id
 		WHERE i.group_name = own.host_id AND i.suspended_at IS NULL
 		  AND CASE WHEN (r.attempt).id IS NOT NULL THEN federated.due_call(r.attempt, i.id, t.state) IS NOT NULL
@@ -312,6 +315,6 @@ BEGIN
 END
 $$;
 COMMENT ON FUNCTION @extschema@.federated_member_tasks(text) IS
-	'List the Islands of the calling group that have work to do, as an array of {host_id, session_id, urgent}. urgent: a'
-	' short step of secure aggregation that others wait for';
+	'List the Islands of the calling group that have work to do, as an array of {host_id, session_id, urgent,'
+	' round_timeout, seconds_left}. urgent: a short step of secure aggregation that others wait for. seconds_left: until the deadline';
 GRANT EXECUTE ON FUNCTION @extschema@.federated_member_tasks(text) TO federated_island;
