@@ -55,3 +55,4 @@ def private(round_, config, _memory):
 
 
 MODELS = {function.__name__: function for function in (plain, asynchronous, adaptive, robust, masked, private)}
+MODELS |= {"intermittent": plain, "hurried": plain}

@@ -1,4 +1,6 @@
-"""Each kind of fault: strike(world, fault) returns when it is over and the machines are up again, as their owners would have them."""
+"""Each kind of fault: strike(world, fault) returns when it is over and the machines are up again, as their owners would have them.
+
+A fault that can miss its target returns False when it has."""
 
 import contextlib
 import os
@@ -7,6 +9,7 @@ import time
 
 import psycopg
 
+import scenarios
 from server import wait_for
 from stranger import Stranger
 
@@ -87,18 +90,18 @@ def close_laptop(world, fault, _pid):
     world.proxy.cut()
     world.proxy.flow()
     world.server.run("""UPDATE federated.heartbeats SET last_seen = last_seen - interval '1 hour'
-        WHERE island_id = (SELECT id FROM federated.islands WHERE host_id = %s)""", island.host)
+        WHERE island_id IN (SELECT id FROM federated.islands WHERE host_id = ANY(%s))""", [island.login, *(host.name for host in island.hosts)])
     world.sit_out(fault)
     island.wake()
 
 
 def power_off(world, fault, _pid):
     """All Islands of the first creator, for an hour as far as the server can tell."""
-    for island in world.islands.all.values():
+    for island in world.islands.processes:
         island.kill()
     world.server.run("UPDATE federated.heartbeats SET last_seen = now() - interval '1 hour'")
     world.sit_out(fault)
-    for island in world.islands.all.values():
+    for island in world.islands.processes:
         island.start()
 
 
@@ -106,6 +109,12 @@ def kill_trainer(world, fault, _pid):
     for pid in world.islands[fault.island].trainers():
         with contextlib.suppress(ProcessLookupError):
             os.kill(pid, signal.SIGKILL)
+
+
+def kill_pooler(world, fault, _pid):
+    world.pooler.kill()
+    world.sit_out(fault)
+    world.pooler.start()
 
 
 def fill(disk_of):
@@ -118,9 +127,9 @@ def fill(disk_of):
 
 
 def fill_island_disk(world, fault, _pid):
-    world.islands[fault.island].disk.fill()
+    world.islands.disks[fault.island].fill()
     world.sit_out(fault)
-    world.islands[fault.island].disk.empty()
+    world.islands.disks[fault.island].empty()
 
 
 def use_up_connections(world, fault, _pid):
@@ -159,7 +168,7 @@ def disturb(method, *arguments):
 
 
 def answer_in_its_place(world, fault, _pid):
-    with contextlib.closing(Stranger(world.proxy.run, world.site.certificate() if world.https else None)) as stranger:
+    with contextlib.closing(Stranger(world.proxy.run, world.site.certificate() if world.plan.https else None)) as stranger:
         world.stranger = stranger.port
         world.proxy.cut()
         world.proxy.flow()
@@ -218,6 +227,8 @@ STRIKES = {
     "standby promoted": promote_standby,
     "backup restored": restore_backup,
     "dump restored": restore_dump,
+    "pooler killed": kill_pooler,
+    **scenarios.STRIKES,
 }
 
 
@@ -240,12 +251,15 @@ def prepare(world, fault):
         world.spare = server.dumped_copy()
 
 
-def strike(world, fault):
-    """Whether it struck somebody at a named point."""
+def strike(world, fault, tally):
+    """Inject a fault, and return whether it took effect."""
     prepare(world, fault)
     time.sleep(fault.after)
     with contextlib.ExitStack() as held:
         pid = held.enter_context(somebody_at(world.server, fault.point)) if fault.point else None
-        STRIKES[fault.kind](world, fault, pid)
+        missed = STRIKES[fault.kind](world, fault, pid) is False
     world.server.ensure_up()
-    return pid is not None
+    tally.count(fault.kind, not missed)
+    if fault.point:
+        tally.count("at a named point", pid is not None)
+    return not missed

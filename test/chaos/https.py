@@ -1,5 +1,6 @@
 """The way over HTTPS: nginx and PostgREST between Islands and server, with the files that people install."""
 
+import contextlib
 import os
 import pathlib
 import ssl
@@ -8,6 +9,7 @@ from urllib.parse import urlsplit
 
 TREE = pathlib.Path(__file__).resolve().parents[2]
 LIBRARY = 'set -euo pipefail; for part in common cluster http; do . "$0/scripts/lib/$part.sh"; done; '
+PART = 2096640  # bytes of a model in a full cache file
 
 
 class Site:
@@ -24,6 +26,16 @@ class Site:
         context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
         context.load_cert_chain(self.directory / "tls" / "cert.pem", self.directory / "tls" / "key.pem")
         return context
+
+    def cached_parts(self, last):
+        """Return the cache files with the last, or else the first, part of each model. Files with a suffix are being written."""
+        parts = []
+        for path in (self.directory / "federated-models").glob("*"):
+            with contextlib.suppress(FileNotFoundError):
+                size = path.stat().st_size
+                if not path.suffix and size > 0 and (size < PART) == last:
+                    parts.append(path)
+        return parts
 
     def shell(self, script):
         environment = {"POSTGREST": str(TREE / "test" / "http" / "postgrest-standin"), **os.environ, "PGHOST": str(self.server.address),

@@ -9,14 +9,13 @@ import numpy
 
 import expected
 import trainer
-from sessions import ROUNDS
 
 SLICE = 1048320
 
 # Every row of these is a fault.
 OF_A_SESSION = {
     "rounds that are missing or open": """
-        SELECT n, r.state FROM generate_series(1, %(rounds)s) n
+        SELECT n, r.state FROM generate_series(1, (SELECT total_rounds FROM federated.sessions WHERE id = %(session)s)) n
         LEFT JOIN federated.rounds r ON r.session_id = %(session)s AND r.kind = 'train' AND r.round_no = n WHERE r.state IS DISTINCT FROM 'closed'""",
     "a round does not go on from the last one": """
         SELECT r.round_no FROM federated.rounds r JOIN federated.rounds last ON last.session_id = r.session_id AND last.kind = 'train'
@@ -123,7 +122,7 @@ def rounds_of(server, session):
                 WHERE r.session_id = %s AND r.kind = 'train' AND r.round_no = %s AND u.state = 'accepted' ORDER BY i.host_id COLLATE "C" """,
                 session, number):
             delta = trainer.delta(host, weights(server, given)[0].tobytes())
-            if samples != trainer.samples(host) or (masks is None and sent != digest_of(delta)):
+            if masks is None and sent != digest_of(delta):
                 problems.append(f"round {number}: {host} did not send what is counted")
             made.hosts.append(host)
             made.deltas.append(numpy.frombuffer(delta, "<f4").astype(float))
@@ -164,12 +163,21 @@ class Oracle:
             if kind != "private" and first != made.result.tobytes():
                 yield f"round {number}: the same updates made other bytes than in an earlier run"
 
+    def check_authors(self):
+        """Each Island reports a sample count of its own, which identifies the author of an update or evaluation, also in a failed session."""
+        for name, number, host, samples in self.world.server.run("""
+                SELECT s.name, r.round_no, i.host_id, u.num_samples FROM federated.updates u JOIN federated.islands i ON i.id = u.island_id
+                JOIN federated.rounds r ON r.id = u.round_id JOIN federated.sessions s ON s.id = r.session_id
+                WHERE s.id::text = ANY(%s) AND u.state = 'accepted'""", list(self.world.running)):
+            if samples != trainer.samples(host):
+                yield f"{name}: round {number}: another Island's update, of {samples} samples, is stored under {host}"
+
     def check_acknowledged(self, session):
         """Every update whose acknowledgement reached its Island counts, unless the server was set back meanwhile."""
         counted = {(host, digest) for host, digest in self.world.server.run("""
             SELECT i.host_id, encode(u.digest, 'hex') FROM federated.updates u JOIN federated.rounds r ON r.id = u.round_id
             JOIN federated.islands i ON i.id = u.island_id WHERE r.session_id = %s AND u.state = 'accepted'""", session)}
-        for island in self.world.islands.all.values():
+        for island in self.world.islands.hosts():
             sent, accepted = {}, {}  # by round; a later attempt of secure aggregation takes the place of an earlier one
             for line in island.sent():
                 if line["session_id"] == session and line["event"] == "sending":
@@ -177,8 +185,8 @@ class Oracle:
                 elif line["session_id"] == session and line["event"] == "accepted" and not self.world.has_forgotten(line["time"]):
                     accepted[line["round_id"]] = sent[line["round_id"]]
             for round_id, digest in accepted.items():
-                if (island.host, digest) not in counted:
-                    yield f"an acknowledged update is missing: {island.host}, round id {round_id}"
+                if (island.name, digest) not in counted:
+                    yield f"an acknowledged update is missing: {island.name}, round id {round_id}"
 
     def check_log(self):
         """Errors that no fault of ours explains. An Island may ask once for the model of a task that has just ended, and PostgREST
@@ -187,7 +195,7 @@ class Oracle:
         new, self.seen = log[self.seen:], len(log)
         errors = collections.Counter(re.findall(r" ((?:XX\w{3}|42\w{3}|40P01|2\w{4}) (?:ERROR|FATAL|PANIC): .*|.*TRAP: .*|.*signal (?:4|6|7|8|11): .*)", new))
         for line, count in errors.items():
-            late = re.match("42501 ERROR:  permission denied to read (this model )?version", line) and count <= len(self.world.islands.all)
+            late = re.match("42501 ERROR:  permission denied to read (this model )?version", line) and count <= len(self.world.islands.hosts())
             early = self.world.forgotten and line == "25006 ERROR:  cannot execute LISTEN during recovery"
             full = line == "XX000 FATAL:  could not write init file" and "No space left on device" in new
             if not late and not early and not full and not ("signal 6" in line and "PANIC:  could not write to file \"pg_wal" in new):
@@ -202,9 +210,9 @@ class Oracle:
                 yield f"event {event} has never arrived"
 
     def check_islands(self):
-        for island in self.world.islands.all.values():
+        for island in self.world.islands.processes:
             if island.ended() is not None:
-                yield f"{island.host} has ended by itself, status {island.ended()}"
+                yield f"{island.name} has ended by itself, status {island.ended()}"
 
     def check_sessions(self, sessions):
         for session, kind in sessions.items():
@@ -214,7 +222,7 @@ class Oracle:
             if status != "completed":
                 yield f"{kind}: {status}, {reason}, {error}"
                 continue
-            for problem in (*rows_of(self.world.server, OF_A_SESSION, session=session, rounds=ROUNDS), *self.check_models(session, kind),
+            for problem in (*rows_of(self.world.server, OF_A_SESSION, session=session), *self.check_models(session, kind),
                             *self.check_acknowledged(session)):
                 yield f"{kind}: {problem}"
 

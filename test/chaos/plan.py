@@ -3,9 +3,10 @@
 import random
 from dataclasses import dataclass, replace
 
-from sessions import TIMEOUTS
+import scenarios
+from sessions import LARGE, TIMEOUTS
 
-SESSIONS = ("plain", "adaptive", "robust", "private", "masked", "asynchronous")
+SESSIONS = ("plain", "adaptive", "robust", "private", "masked", "asynchronous", "intermittent")
 PROCESSES = ("worker", "backend", "launcher", "webhook", "checkpointer")
 # Tables that only a certain step writes to: whoever comes to one is in the middle of that step.
 POINTS = {
@@ -51,11 +52,18 @@ FAULTS = {
     "standby promoted": True,
     "backup restored": True,
     "dump restored": True,
+    "pooler killed": True,
+    "cache truncated": False,
+    "member hung": False,
+    "devices lose power": False,
+    "cache flipped": False,
+    "devices shut down": False,
+    "cache emptied": False,
 }
 # Those that keep everybody from the server. In some runs they outlast all time-outs of the sessions, and nobody may drop out for it.
 OUTAGES = ("data disk full", "connections used up", "server killed", "network cut", "WAL disk full", "network silent", "server restarted")
 OUTAGE_EVERY = 25  # runs
-AT_ONCE = ("process killed", "process ended", "query cancelled", "trainer killed", "backup restored", "dump restored")
+AT_ONCE = ("process killed", "process ended", "query cancelled", "trainer killed", "backup restored", "dump restored", *scenarios.STRIKES)
 
 
 @dataclass(frozen=True)
@@ -72,7 +80,7 @@ class Fault:
         who = ""
         if subject in ("process", "query") and not self.point:
             who = f" ({self.process})"
-        elif subject in ("Island", "Island's", "trainer"):
+        elif subject in ("Island", "Island's", "trainer", "member", "cache"):
             who = f" ({self.island})"
         when = f"when {POINTS[self.point]}" if self.point else f"after {self.after} s"
         return f"{when}: {self.kind}{who}{'' if self.kind in AT_ONCE else f' for {self.seconds} s'}"
@@ -84,11 +92,14 @@ class Plan:
     sessions: tuple[str, ...]
     faults: tuple[Fault, ...]
     https: bool  # how Islands reach the server
+    pooler: bool  # whether they connect through PgBouncer; with HTTPS only the group does
+    group: int  # processes that serve four of the Islands as a group; 0: there is no group
     unlogged: bool  # whether updates of open rounds stay out of the write-ahead log
     outlasts: bool  # whether the fault is longer than the sessions' time-outs
 
     def __str__(self):
         special = [name for name, is_so in (
+            (f"a group in {self.group} process{'es' * (self.group > 1)}", self.group), ("through the pooler", self.pooler),
             ("over HTTPS", self.https), ("unlogged updates", self.unlogged), ("short time-outs", self.outlasts)) if is_so]
         return f"seed {self.seed}: {', '.join((*self.sessions, *special))}; {'; '.join(map(str, self.faults))}"
 
@@ -99,17 +110,27 @@ def draw_fault(dice, kind, sessions):
     return Fault(kind, round(dice.uniform(0, 1), 1), point, dice.choice(PROCESSES), dice.randint(1, 5), round(dice.uniform(0.2, 1.2), 1))
 
 
+def draw_sessions(dice, kinds, needs_slices):
+    if "devices shut down" in kinds:  # they announce that they stop, which fails any other session
+        return ("intermittent",)
+    first = dice.choice(LARGE if needs_slices else SESSIONS)
+    return first, dice.choice([kind for kind in SESSIONS if kind != first])
+
+
 def draw(seed):
-    """Seeds in a row have every kind of fault in turn, and others beside it."""
+    """Seeds in a row have every kind of fault in turn, and others beside it. A plan has the features that its faults need."""
     dice = random.Random(seed)
-    sessions = tuple(dice.sample(SESSIONS, 2))
     kinds = [list(FAULTS)[seed % len(FAULTS)], *dice.choices(list(FAULTS), k=dice.randint(0, 2))]
     dice.shuffle(kinds)
-    faults = tuple(draw_fault(dice, kind, sessions) for kind in kinds)
-    https, unlogged = dice.random() < 0.3, dice.random() < 0.3
     outlasts = seed % OUTAGE_EVERY == 0
     if outlasts:
-        kind = OUTAGES[seed // OUTAGE_EVERY % len(OUTAGES)]
-        faults = (replace(faults[0], kind=kind, point=None, seconds=2.0 * max(TIMEOUTS.values())),)
-    https = https or any(fault.kind == "network answers" for fault in faults)  # only there a page looks like an answer
-    return Plan(seed, sessions, faults, https, unlogged, outlasts)
+        kinds = [OUTAGES[seed // OUTAGE_EVERY % len(OUTAGES)]]
+    cache = any(kind.startswith("cache") for kind in kinds)
+    https = dice.random() < 0.3 or cache or "network answers" in kinds  # only there a page looks like an answer
+    pooler = dice.random() < 0.3 or "pooler killed" in kinds
+    group = dice.randint(1, 2) if dice.random() < 0.4 or "member hung" in kinds or (https and pooler) else 0
+    sessions = draw_sessions(dice, kinds, cache or pooler)
+    faults = tuple(draw_fault(dice, kind, sessions) for kind in kinds)
+    if outlasts:
+        faults = (replace(faults[0], point=None, seconds=2.0 * max(TIMEOUTS.values())),)
+    return Plan(seed, sessions, faults, https, pooler, group, dice.random() < 0.3, outlasts)

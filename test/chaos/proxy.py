@@ -1,26 +1,29 @@
-"""The network between Islands and server: a TCP port of this machine that leads to the server, as long as it works."""
+"""The network between Islands and server: TCP ports of this machine that lead to the server, as long as it works."""
 
 import asyncio
 import contextlib
+import functools
 import socket
 import struct
 import threading
 
 
 class Proxy:
-    """connect(): opens a connection to what is behind it, which may be something else each time."""
+    """Its faults strike all of its ports."""
 
-    def __init__(self, connect):
-        self.connect = connect
+    def __init__(self):
         self.delay = 0.0
         self.writers = set()
         self.loop = asyncio.new_event_loop()
         threading.Thread(target=self.loop.run_forever, daemon=True).start()
         self.open = self.call(asyncio.Event)
         self.frozen = set()
-        self.server = self.run(asyncio.start_server(self.connected, "127.0.0.1", 0))
-        self.port = self.server.sockets[0].getsockname()[1]
         self.flow()
+
+    def listen(self, connect):
+        """Return a new port. connect() opens a connection to what is behind it, which may be something else each time."""
+        server = self.run(asyncio.start_server(functools.partial(self.connected, connect), "127.0.0.1", 0))
+        return server.sockets[0].getsockname()[1]
 
     def run(self, work):
         return asyncio.run_coroutine_threadsafe(work, self.loop).result()
@@ -59,11 +62,11 @@ class Proxy:
             writer.get_extra_info("socket").setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
         writer.transport.abort()
 
-    async def connected(self, reader, writer):
+    async def connected(self, connect, reader, writer):
         self.writers.add(writer)
         try:
             if not self.refuses:
-                server_reader, server_writer = await self.connect()
+                server_reader, server_writer = await connect()
                 self.writers.add(server_writer)
                 await asyncio.gather(self.pump(reader, server_writer), self.pump(server_reader, writer))
                 self.writers.discard(server_writer)

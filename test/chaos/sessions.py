@@ -13,9 +13,12 @@ KINDS = {
     "private": {"dp_sigma": 2, "dp_clip_norm": 0.1},
     "masked": {"secure_aggregation": True, "secagg_metrics": "none", "secagg_sample_cap": 1000},
     "asynchronous": {"buffer_size": 3},
+    # These two lose Islands, which return. A slow machine makes that more frequent, but fails neither.
+    "intermittent": {"intermittent": True, "min_updates": 3, "heartbeat_timeout": 2},
+    "hurried": {"round_timeout": 5, "min_updates": 4, "max_extensions": 100},
 }
-LARGE = ("plain", "adaptive")  # more than a slice, so that aggregation has a middle
-WORKLOADS = {"small": 5000, "large": 300000}
+LARGE = ("plain", "adaptive")  # three slices: aggregation has a middle, transfers are pipelined, and nginx caches two parts
+WORKLOADS = {"small": 5000, "large": 540000}
 ROUNDS = 3
 
 
@@ -32,14 +35,14 @@ def create_workloads(server):
         server.run("SELECT federated_import_model(federated_create_workload(%s), %s)", name, model(count))
 
 
-def start(server, kind, receiver, outlasts):
+def start(server, kind, receiver, outlasts, rounds=ROUNDS, **keys):
     """Its id. All begin with the first version."""
-    config = {**COMMON, **KINDS[kind], "base_version": "1"}
+    config = {**COMMON, **KINDS[kind], "base_version": "1", **keys}
     if outlasts:
         config |= TIMEOUTS
         if kind != "asynchronous":  # its rounds have no deadline that an Island could miss
             config |= {"min_updates": 5, "max_extensions": 100}  # nor does a slow machine matter
     workload = server.value("SELECT id FROM federated.workloads WHERE name = %s", "large" if kind in LARGE else "small")
-    session = server.value("SELECT federated_start_session(%s, %s, %s, %s)", kind, workload, ROUNDS, json.dumps(config))
+    session = server.value("SELECT federated_start_session(%s, %s, %s, %s)", kind, workload, rounds, json.dumps(config))
     server.run("SELECT count(*) FROM federated_subscribe(%s, '{*}', %s)", f"{receiver}/{session}", session)
     return str(session)

@@ -1,9 +1,10 @@
 """A worker for fed that learns nothing: its update follows from its Island and from the model that it got, so that whoever
 knows both can work it out. Standard library only: it starts often.
 
-trainer.py HOST_ID SECONDS [FED ARGUMENT...]: how long it takes for each task, and a fed that it starts and works for."""
+trainer.py [FED ARGUMENT...]: a fed that it starts and works for."""
 
 import array
+import contextlib
 import hashlib
 import json
 import os
@@ -28,7 +29,24 @@ def delta(host, model, scale=0.01):
 
 
 def samples(host):
-    return 100 * int(host.split("-")[1]) + 17
+    return 100 * int(host[-1]) + 17
+
+
+def is_first(host, marker):
+    """The first host to get here writes its name into the marker. Members of one process cannot race."""
+    with contextlib.suppress(FileNotFoundError), open(marker, "r+", encoding="ascii") as file:
+        if not (first := file.read()):
+            file.write(host)
+        return first in ("", host)
+    return False
+
+
+def delay(host, hyperparameters):
+    """Island 5 is a straggler, and a session may name Islands that hang while a file exists."""
+    time.sleep(0.2 if host.endswith("5") else 0.01)
+    if host in hyperparameters.get("hang", ()) and (not hyperparameters["only_first"] or is_first(host, hyperparameters["while"])):
+        while os.path.exists(hyperparameters["while"]):
+            time.sleep(0.05)
 
 
 def perform(host, files):
@@ -36,8 +54,9 @@ def perform(host, files):
         model = file.read()
     start = values_of(model)
     with open(files["FED_TASK"], encoding="utf-8") as file:
-        kind = json.load(file)["kind"]
-    if kind == "train":
+        task = json.load(file)
+    delay(host, task["config"]["hyperparameters"])
+    if task["kind"] == "train":
         with open(files["FED_UPDATE"], "wb") as file:
             file.write(model[:start] + delta(host, model[start:]))
     with open(files["FED_RESULT"], "w", encoding="utf-8") as file:
@@ -53,15 +72,14 @@ def start(command):
     return fed.stdout, fed.stdin
 
 
-def main(host, seconds, *command):
+def main(*command):
     tasks, answers = start(command) if command else (sys.stdin, sys.stdout)
     for line in tasks:
         task = json.loads(line)
         if task["fed"] != "task":  # it was taken back, and is done by now
             continue
-        time.sleep(float(seconds))
         try:
-            perform(host, task)
+            perform(task["FED_HOST_ID"], task)
             answer = {"fed": "done"}
         except OSError as error:  # a full disk is no reason to start a new trainer
             answer = {"fed": "failed", "message": str(error)}

@@ -2,6 +2,8 @@
 
 import asyncio
 import contextlib
+import functools
+import itertools
 import json
 import pathlib
 import socket
@@ -15,13 +17,16 @@ import sessions
 from bystander import Bystander
 from disks import can_mount
 from https import Site
-from islands import Islands
+from islands import GROUP, Islands
 from oracle import OF_THE_SERVER, Oracle
+from pooler import Pooler
 from proxy import Proxy
 from server import Server
 
 PATIENCE = 60  # seconds in which everything is well again after the last fault
 RECEIVER = pathlib.Path(__file__).resolve().parent.parent / "webhooks" / "receiver"
+FEATURES = ("a group", "a group in two processes", "the pooler", "a group behind the pooler", "several slices through the pooler",
+            "intermittent devices", "a damaged cache")
 
 
 def free_port():
@@ -36,32 +41,37 @@ class World:
         directory.chmod(0o755)
         self.server = Server(directory)
         sessions.create_workloads(self.server)
-        self.site, self.https = None, False  # the site is there from the first run over HTTPS on
+        self.site = None  # it is there from the first run over HTTPS on
         self.stranger = None  # the port of whoever answers in the server's place
-        self.proxy = Proxy(self.connect)
-        self.islands = Islands(self.server, self.proxy.port, sessions.WORKLOADS)
+        self.proxy = Proxy()
+        ports = {route: self.proxy.listen(functools.partial(self.connect, route)) for route in ("direct", "pooler", "https")}
+        self.islands = Islands(self.server, ports, sessions.WORKLOADS)
+        self.pooler = Pooler(self.server, self.islands.logins)
         self.port = free_port()
         self.receiver = subprocess.Popen([sys.executable, "-B", RECEIVER, directory, str(self.port)])
         self.forgotten = []  # between these times the server took what it does not know any more
         self.excuses = []  # and a masked session may fail with these words
         self.oracle = Oracle(self)
         self.bystander = Bystander(self)
-        self.delays = []  # what is wrong with the second creator's sessions in this run
+        self.plan, self.running = None, {}  # this run, and the kinds of its sessions by id
+        self.problems = []  # violations that were seen during its faults
 
-    def connect(self):
-        """To where the Islands of this run speak to."""
+    def connect(self, route):
         if self.stranger:
             return asyncio.open_connection("127.0.0.1", self.stranger)
-        if self.https:
+        if route == "https":
             return asyncio.open_connection("127.0.0.1", self.site.port)
-        return asyncio.open_unix_connection(self.server.address / ".s.PGSQL.5432")
+        return asyncio.open_unix_connection(self.pooler.socket if route == "pooler" else self.server.address / ".s.PGSQL.5432")
 
     def prepare(self, plan):
         self.server.configure(f"federated.update_durability = {'unlogged' if plan.unlogged else 'logged'}")
         if plan.https and not self.site:
             self.site = Site(self.server)
-        self.https = plan.https
-        self.islands.speak(self.site.authority if plan.https else None)
+            self.islands.authority = self.site.authority
+        self.pooler.kill()
+        if plan.pooler:
+            self.pooler.start()
+        self.islands.arrange(plan)
         if plan.outlasts:  # the server can miss only whom it has heard
             self.islands.wait_until_ready()
 
@@ -78,24 +88,24 @@ class World:
         """A fault that strikes only the first creator lasts until a session of the second has ended."""
         begun = time.monotonic()
         if not fault.point:  # there the test itself locks a table for everybody
-            self.delays += self.bystander.play()
+            self.problems += self.bystander.play()
         time.sleep(max(0, fault.seconds - (time.monotonic() - begun)))
 
-    def play(self, plan, struck):
+    def play(self, plan, tally):
         """The sessions of a plan among its faults; what is wrong afterwards."""
-        self.forgotten, self.excuses, self.delays = [], [], []
+        self.plan, self.running, self.forgotten, self.excuses, self.problems = plan, {}, [], [], []
         self.prepare(plan)
-        running = self.start(plan)
+        effective = set()
         for fault in plan.faults:
-            if "disk" in fault.kind and not can_mount():
-                continue
-            if self.have_ended(running):  # a fault among nothing would prove nothing
-                running |= self.start(plan)
-            struck["at a named point"] += faults.strike(self, fault)
-            struck[fault.kind] += 1
-        if not self.settles(lambda: self.have_ended(running)):
-            return ["sessions do not end", *self.oracle.check_islands(), *self.state(running)]
-        problems = [*self.delays, *self.oracle.check_sessions(running)]  # meanwhile the worker tidies up
+            if self.have_ended(self.running):  # a fault among nothing would prove nothing
+                for kind in plan.sessions:
+                    self.start(kind)
+            if ("disk" not in fault.kind or can_mount()) and faults.strike(self, fault, tally):
+                effective.add(fault.kind)
+        if not self.settles(lambda: self.have_ended(self.running)):
+            return [*self.problems, "sessions do not end", *self.oracle.check_authors(), *self.oracle.check_islands(), *self.state(self.running)]
+        problems = [*self.problems, *self.oracle.check_authors(), *self.oracle.check_sessions(self.running)]  # meanwhile the worker tidies up
+        tally.features.update(set(self.features(effective)))
         if not self.settles(lambda: self.server.value("SELECT count(*) = 0 FROM federated.retired_tables")):
             return [*problems, "retired tables are not dropped"]
         # The end of a table is seen before its files are gone.
@@ -104,8 +114,22 @@ class World:
         self.settles(lambda: not self.server.run(OF_THE_SERVER["health() complains"]))
         return [*problems, *self.oracle.check_server()]
 
-    def start(self, plan):
-        return {sessions.start(self.server, kind, f"http://127.0.0.1:{self.port}", plan.outlasts): kind for kind in plan.sessions}
+    def start(self, kind, **keys):
+        """Start a session with the Islands of this run, and return its id."""
+        session = sessions.start(self.server, kind, f"http://127.0.0.1:{self.port}", self.plan.outlasts, islands=self.islands.names(), **keys)
+        self.running[session] = kind
+        return session
+
+    def features(self, effective_faults):
+        """Yield the features that this run has really used, judged by its accepted updates and not by its plan."""
+        damaged = any(kind.startswith("cache") for kind in effective_faults)
+        routes = {host.name: process.route for process in self.islands.processes for host in process.hosts}
+        for host, session in self.server.run("SELECT host_id, session_id::text FROM federated.contributions WHERE session_id::text = ANY(%s)",
+                                             list(self.running)):
+            member, pooled, kind = host.startswith(GROUP), routes[host] == "pooler", self.running[session]
+            uses = (member, member and self.plan.group == 2, pooled, pooled and member, pooled and kind in sessions.LARGE,
+                    kind == "intermittent", damaged)
+            yield from itertools.compress(FEATURES, uses)
 
     def have_ended(self, running):
         return self.server.value("SELECT count(*) = 0 FROM federated.sessions WHERE id::text = ANY(%s) AND finished_at IS NULL", list(running))
@@ -152,6 +176,7 @@ class World:
 
     def close(self):
         self.islands.close()
+        self.pooler.kill()
         if self.site:
             self.site.close()
         self.receiver.kill()

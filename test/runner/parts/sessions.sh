@@ -87,8 +87,9 @@ play_chaos() {
 	TMPDIR=$work /usr/bin/python3 -B "$top/test/chaos/run" "$@"
 }
 
-# The same plans each time: what fails here was broken by a change.
-part_chaos() { play_chaos --runs 3 --seed 1; }
+# The same plans each time: what fails here was broken by a change. These three have a damaged cache, a hung member, a group
+# behind the pooler, devices that go offline, secure aggregation and a crash. Choose others if test/chaos/plan.py draws differently.
+part_chaos() { play_chaos --runs 3 --seed 48410; }
 
 play_half() { play_chaos --runs 500; }
 
