@@ -23,15 +23,24 @@ FROM pg_proc p, regexp_split_to_table(p.prosrc, ';') statement,
 									ELSE '(?:UPDATE|DELETE FROM) federated\.(\w+)' END, 'g') locked
 WHERE p.oid IN (SELECT oid FROM test.reaches)
 UNION ALL
--- For the subscriptions of an owner only the owner waits.
-SELECT p.oid, p.proname, 'advisory', true FROM pg_proc p WHERE p.prosrc ~ 'pg_advisory_xact_lock(?!.hashtextextended.''federated webhooks)';
+-- Only calls of the same kind wait for the locks of subscriptions and invitations.
+SELECT p.oid, p.proname, 'advisory', true FROM pg_proc p WHERE p.prosrc ~ 'pg_advisory_xact_lock(?!.hashtextextended.''federated (webhooks|invitations))';
 CREATE VIEW test.needed AS
 SELECT DISTINCT l.locked FROM test.reaches r JOIN test.locks l ON l.oid = r.oid WHERE r.entry = 'federated.advance(uuid)'::regprocedure AND l.waits;
-SELECT array_agg(locked) @> '{sessions,rounds,workloads,model_versions,accounts}' AS found FROM test.needed;
+SELECT array_agg(locked) @> '{sessions,rounds,workload_heads,model_versions,accounts}' AS found FROM test.needed;
 SELECT r.entry::regprocedure AS function, string_agg(DISTINCT l.locked || ' in ' || l.proname, ', ') AS locks
 FROM test.reaches r JOIN test.locks l ON l.oid = r.oid JOIN test.needed n ON n.locked = l.locked
 WHERE NOT EXISTS (SELECT FROM test.reaches x WHERE x.entry = r.entry AND x.oid = 'federated.limit_idle()'::regprocedure)
 GROUP BY r.entry ORDER BY r.entry::regprocedure::text;
+
+-- Functions that are not volatile cannot lock rows, and call none that does. test/t/017_creator_locks.pl tries the others.
+WITH RECURSIVE work AS (
+	SELECT p.oid AS entry, p.oid FROM pg_proc p WHERE p.provolatile <> 'v' AND has_function_privilege('federated_creator', p.oid, 'EXECUTE')
+	UNION
+	SELECT w.entry, c.called FROM work w JOIN test.calls c ON c.caller = w.oid JOIN pg_proc p ON p.oid = c.called
+	WHERE p.provolatile <> 'v' OR NOT p.prosecdef -- hints name the volatile functions for users
+)
+SELECT DISTINCT w.entry::regprocedure AS function, l.proname AS locks_in FROM work w JOIN test.locks l ON l.oid = w.oid ORDER BY 1, 2;
 
 -- Nothing of a session waits for tokens, invitations and subscriptions: their transactions may pause
 SELECT test.workload('locks', 0, 0) AS workload \gset

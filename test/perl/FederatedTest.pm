@@ -288,6 +288,14 @@ sub slices_sql
 	  . join(', ', map { "($next, $_, sha256(''))" } @slices);
 }
 
+# Makes a step wait for a lock for as long as the test holds it.
+sub disable_step_lock_timeout
+{
+	my ($self) = @_;
+	$self->sql(q{CREATE OR REPLACE FUNCTION federated.step_lock_timeout(session federated.sessions) RETURNS text LANGUAGE sql AS $$ SELECT '0' $$});
+	return;
+}
+
 # Until the worker has met what hold_slice() returned. It may wait for others a moment before.
 sub wait_for_held_worker
 {

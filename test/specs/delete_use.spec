@@ -29,7 +29,7 @@ step u_base		{ SELECT outcome($$SELECT federated_start_session('delete_use', wor
 step u_tag		{ SELECT outcome($$SELECT federated_tag_version(workload(), 2, 'kept')$$) AS tag; }
 # what a step does that completes a session
 step u_version	{ UPDATE federated.model_versions SET metrics = metrics WHERE workload_id = workload(); }
-step u_publish	{ SELECT id IS NOT NULL AS locked FROM federated.workloads WHERE id = workload() FOR NO KEY UPDATE; }
+step u_publish	{ SELECT version_id IS NOT NULL AS locked FROM federated.workload_heads WHERE workload_id = workload() FOR NO KEY UPDATE; }
 step u_commit	{ COMMIT; }
 
 session deleter

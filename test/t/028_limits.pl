@@ -161,7 +161,7 @@ ok($fed->wait_for('NOT EXISTS (SELECT FROM federated.event_queue)'), 'what has w
 is($fed->sql('SELECT bool_and(ok) FROM federated_verify_events()'), 't', 'which are whole');
 $_->close for $holder, $registrar;
 
-# Somebody imports a model and does not commit: a session of that workload cannot number its next version.
+# Somebody imports a model and does not commit: a session of that workload cannot publish its result.
 
 my $workload = $fed->new_workload;
 my $model = unpack('H*', FederatedTest::model($fed->{parameters}));
@@ -169,6 +169,8 @@ $busy = $fed->start_session($workload, 1);
 @task = $fed->tasks($busy, 1);
 my $importer = hold("SELECT federated_import_model($workload, '\\x$model')");
 $_->perform($task[ $_->{number} - 1 ]) for $fed->islands;
+$fed->wait_for("EXISTS (SELECT FROM federated.rounds WHERE session_id = '$busy' AND kind = 'evaluate')");
+$_->work($busy) for $fed->islands;
 others_go_on('beside an open import');
 $fed->sql("UPDATE federated.sessions SET failures = 9, retry_after = now() WHERE id = '$busy'; SELECT federated.wake_worker()");
 ok($fed->wait_for("failures > 9 FROM federated.sessions WHERE id = '$busy'"), 'its own has tried ten times');

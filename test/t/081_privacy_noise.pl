@@ -163,6 +163,7 @@ $fed->configure('federated.dp_test_seed' => '', 'federated.aggregator_workers' =
 # Killed when it is about to charge: charged once, by who comes after
 my $session = start_round();
 my $holder = FederatedTest::Connection->new($fed->node, undef, 'postgres');
+$fed->disable_step_lock_timeout;
 $holder->sql('BEGIN; LOCK TABLE federated.privacy_charges IN SHARE MODE');
 $_->perform($_->task($session)) for $fed->islands;
 ok($fed->wait_for_held_worker($holder), 'the worker is about to charge');

@@ -10,14 +10,11 @@ CREATE OR REPLACE FUNCTION federated.lock_accounts(account_ids bigint[]) RETURNS
 LANGUAGE plpgsql VOLATILE
 SET search_path = pg_catalog, pg_temp
 AS $$
-DECLARE
-	patience CONSTANT text := federated.limit_wait('1s');
 BEGIN
 	PERFORM federated.require_read_committed();
 	-- A person's open transaction must not hold up rounds, which end in these accounts.
 	PERFORM federated.limit_idle() WHERE federated.current_actor() <> 'worker';
 	PERFORM FROM federated.accounts a WHERE a.id = ANY (account_ids) ORDER BY a.id FOR NO KEY UPDATE;
-	PERFORM set_config('lock_timeout', patience, true);
 END
 $$;
 COMMENT ON FUNCTION federated.lock_accounts(bigint[]) IS 'Lock accounts until the end of the transaction, in the order of their ids';

@@ -174,7 +174,7 @@ COMMENT ON FUNCTION federated.log_event(uuid, text, jsonb) IS
 CREATE OR REPLACE FUNCTION federated.chain_queued_events() RETURNS void
 LANGUAGE plpgsql VOLATILE
 SET search_path = pg_catalog, pg_temp
-SET lock_timeout = '100ms'
+SET lock_timeout = '10ms'
 AS $$
 DECLARE
 	head federated.event_chains;

@@ -29,7 +29,7 @@ DECLARE
 	old_id bigint;
 BEGIN
 	-- Against whoever publishes or deletes; what was read before may be old.
-	PERFORM federated.lock_workload(target.workload_id);
+	PERFORM federated.lock_workload(target.workload_id), federated.lock_head(target.workload_id);
 	target := federated.get_version(target.id);
 	PERFORM federated.require_published(target);
 	SELECT h.version_id INTO old_id FROM federated.workload_heads h WHERE h.workload_id = target.workload_id;

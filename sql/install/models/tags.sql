@@ -60,8 +60,7 @@ BEGIN
 	PERFORM federated.require_tag(tag);
 	PERFORM federated.limit_idle();
 	-- Whoever gives up weights locks the version and then looks for tags.
-	PERFORM FROM federated.model_versions v WHERE v.id = tagged.id FOR SHARE;
-	PERFORM federated.get_ready_version(tagged.id);
+	PERFORM federated.hold_version(tagged.id);
 	LOOP
 		INSERT INTO federated.version_tags (workload_id, tag, version_id, tagged_by)
 		VALUES (tagged.workload_id, tag, tagged.id, federated.caller_name()) ON CONFLICT DO NOTHING;

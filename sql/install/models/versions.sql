@@ -8,15 +8,45 @@ CREATE OR REPLACE FUNCTION federated.lock_workload(workload_id bigint) RETURNS v
 LANGUAGE plpgsql VOLATILE
 SET search_path = pg_catalog, pg_temp
 AS $$
-DECLARE
-	patience CONSTANT text := federated.limit_wait('100ms'); -- an import may take long
 BEGIN
 	PERFORM federated.limit_idle();
 	PERFORM FROM federated.workloads w WHERE w.id = workload_id FOR NO KEY UPDATE;
-	PERFORM set_config('lock_timeout', patience, true);
 END
 $$;
-COMMENT ON FUNCTION federated.lock_workload(bigint) IS 'Lock a workload until the end of the transaction: one after the other numbers versions and makes them current';
+COMMENT ON FUNCTION federated.lock_workload(bigint) IS
+	'Serialize changes to a workload and its privacy budget. Steps of sessions must not take this lock: another creator may hold it';
+
+CREATE OR REPLACE FUNCTION federated.lock_head(workload_id bigint) RETURNS void
+LANGUAGE plpgsql VOLATILE
+SET search_path = pg_catalog, pg_temp
+AS $$
+BEGIN
+	PERFORM federated.limit_idle();
+	PERFORM FROM federated.workload_heads h WHERE h.workload_id = lock_head.workload_id FOR NO KEY UPDATE;
+END
+$$;
+COMMENT ON FUNCTION federated.lock_head(bigint) IS
+	'Keep a workload''s current version from changing until the end of the transaction. Before its first import, only lock_workload() does';
+
+-- A round must not wait for an open import, so a number that another transaction has taken is skipped.
+CREATE OR REPLACE FUNCTION federated.claim_version_number(workload_id bigint) RETURNS integer
+LANGUAGE plpgsql VOLATILE
+SET search_path = pg_catalog, pg_temp
+AS $$
+DECLARE
+	number integer := (SELECT coalesce(max(v.version), 0) FROM federated.model_versions v WHERE v.workload_id = claim_version_number.workload_id);
+BEGIN
+	LOOP
+		number := number + 1;
+		CONTINUE WHEN NOT pg_try_advisory_xact_lock(hashtextextended('federated.versions ' || workload_id, number));
+		-- Its previous holder may have committed just now.
+		IF NOT EXISTS (SELECT FROM federated.model_versions v WHERE v.workload_id = claim_version_number.workload_id AND v.version = number) THEN
+			RETURN number;
+		END IF;
+	END LOOP;
+END
+$$;
+COMMENT ON FUNCTION federated.claim_version_number(bigint) IS 'Reserve the next free version number of a workload until the end of the transaction';
 
 CREATE OR REPLACE FUNCTION federated.add_version(workload_id bigint, parent_id bigint, status text, parameters bigint,
 												 owner_role text) RETURNS bigint
@@ -25,13 +55,9 @@ SET search_path = pg_catalog, pg_temp
 AS $$
 DECLARE
 	new_id bigint;
-	number integer;
+	number CONSTANT integer := federated.claim_version_number(workload_id);
 	parent federated.model_versions;
 BEGIN
-	-- The workload's row serialises the numbering.
-	PERFORM federated.lock_workload(workload_id);
-	SELECT coalesce(max(v.version), 0) + 1 INTO number
-	FROM federated.model_versions v WHERE v.workload_id = add_version.workload_id;
 	SELECT * INTO parent FROM federated.model_versions v WHERE v.id = add_version.parent_id;
 
 	INSERT INTO federated.model_versions (workload_id, version, parent_id, source_id, status, parameters, owner_role)
@@ -50,7 +76,7 @@ AS $$
 DECLARE
 	old_id bigint;
 BEGIN
-	PERFORM federated.lock_workload(version.workload_id);
+	PERFORM federated.lock_head(version.workload_id);
 	SELECT h.version_id INTO old_id FROM federated.workload_heads h WHERE h.workload_id = version.workload_id;
 	INSERT INTO federated.head_moves (workload_id, from_version_id, to_version_id, reason, moved_by)
 	VALUES (version.workload_id, old_id, version.id, move_head.reason, federated.current_actor());

@@ -81,6 +81,8 @@ COMMENT ON FUNCTION federated.claim_chunk(federated.rounds, integer) IS
 CREATE OR REPLACE FUNCTION federated.aggregate_chunk(round_id bigint) RETURNS boolean
 LANGUAGE plpgsql VOLATILE
 SET search_path = pg_catalog, pg_temp
+-- Aggregators extend one table in turn, which can take longer than step_lock_timeout() allows.
+SET lock_timeout = '5s'
 AS $$
 DECLARE
 	began CONSTANT timestamptz := clock_timestamp();
@@ -121,6 +123,20 @@ END
 $$;
 COMMENT ON FUNCTION federated.aggregate_chunk(bigint) IS
 	'Measure or make a part of a round''s result that nobody has done or is doing; false when there is none';
+
+-- An aggregator shares the round's row until it commits, which can take longer than step_lock_timeout() allows.
+CREATE OR REPLACE FUNCTION federated.await_aggregators(round_id bigint) RETURNS void
+LANGUAGE plpgsql VOLATILE
+SET search_path = pg_catalog, pg_temp
+AS $$
+DECLARE
+	previous CONSTANT text := federated.limit_wait('5s');
+BEGIN
+	PERFORM FROM federated.rounds r WHERE r.id = round_id FOR NO KEY UPDATE;
+	PERFORM set_config('lock_timeout', previous, true);
+END
+$$;
+COMMENT ON FUNCTION federated.await_aggregators(bigint) IS 'Lock a round that is being aggregated, before a step updates it';
 
 CREATE OR REPLACE FUNCTION federated.forget_lost_chunks(round federated.rounds, vector_id bigint) RETURNS boolean
 LANGUAGE plpgsql VOLATILE
@@ -201,6 +217,7 @@ BEGIN
 			step := 'slices_aggregated';
 		END IF;
 	EXCEPTION WHEN numeric_value_out_of_range THEN
+		PERFORM federated.await_aggregators(round.id);
 		RETURN federated.close_without_step(session, round, SQLERRM);
 	END;
 	IF federated.vector_complete(result.vector_id) THEN
@@ -208,6 +225,7 @@ BEGIN
 		IF federated.spread_table(result.vector_id) IS NOT NULL AND (step IS NOT NULL OR federated.forget_lost_chunks(round, result.vector_id)) THEN
 			RETURN coalesce(step, 'slices_lost');
 		END IF;
+		PERFORM federated.await_aggregators(round.id);
 		IF federated.model_unchanged(session, federated.vector_digest(result.vector_id)) THEN
 			RETURN federated.fail_session(session, 'the model did not change');
 		END IF;

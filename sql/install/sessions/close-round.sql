@@ -210,7 +210,7 @@ BEGIN
 		PERFORM federated.retire_versions(session);
 	END IF;
 	-- The current version must not change between this check and the publication.
-	PERFORM federated.lock_workload(session.workload_id);
+	PERFORM federated.lock_head(session.workload_id);
 	other := federated.version_to_compare(session);
 	IF other IS NOT NULL THEN
 		RETURN federated.open_comparison(session, other);
@@ -251,7 +251,7 @@ BEGIN
 		PERFORM federated.end_session(session.id, 'failed', concat_ws('; ', session.stop_reason, federated.rounds_without_step(session)));
 		RETURN 'session_failed';
 	END IF;
-	PERFORM federated.lock_workload(session.workload_id);
+	PERFORM federated.lock_head(session.workload_id);
 	worse := coalesce(federated.objection_by_base(session), federated.objection_by_current(session));
 	overtaken := federated.overtaken_by(session);
 	stays := overtaken IS NOT NULL

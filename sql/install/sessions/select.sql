@@ -103,6 +103,7 @@ BEGIN
 	END IF;
 	UPDATE federated.updates u SET weight = w.weight
 	FROM federated.choose_weights(round.id) w WHERE u.round_id = round.id AND u.position = w.position;
+	PERFORM federated.await_aggregators(round.id);
 	UPDATE federated.rounds r SET weighed = true WHERE r.id = round.id;
 	PERFORM federated.forget_measures(round.id);
 	RETURN 'updates_weighed';
