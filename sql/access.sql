@@ -49,6 +49,7 @@ BEGIN
 	PERFORM test.run_as('regress_admin', format('SELECT federated_approve_samples(%L, 5)', 'island-' || scene.island));
 	PERFORM test.run_as('regress_admin', format('SELECT federated_enroll_identity(%L, sha256(%L))', 'island-' || scene.island, scene.island));
 	PERFORM test.run_as('regress_admin', format('SELECT federated_issue_token(%L, ''creator'')', 'a token of ' || scene.creator));
+	PERFORM test.run_as('regress_admin', format('SELECT federated_invite_island(%L)', 'island-' || scene.island));
 	PERFORM test.delete_workload(scene.creator, 'deleted by ' || scene.creator);
 	PERFORM test.run_as(scene.creator, format('SELECT federated_set_price(%s, ''{"per_round": 1}'')', scene.workload));
 

@@ -84,10 +84,17 @@ INSERT INTO test.rules (entries, for_group, for_member, probe) VALUES
 (ARRAY['invite_island($who)', 'issue_token($who, ''island'')'], 'gives a token that can act as every member',
 	'gives a token for this member alone, which is refused while it is retired or its group is suspended', $$
 	SELECT federated_$entry; SELECT count(*) FROM federated_api.tokens WHERE host_id = $who $$),
-('{invite_site,invitation_notice,invited_sites}', 'invites all members. An owner cannot invite a name with its prefix', 'refused: invite the group', $$
+('{invite_site,invited_sites}', 'invites all members. An owner cannot invite a name with its prefix', 'refused: invite the group', $$
 	SELECT federated_invite_site(federated_find_workload('recipe'), $who);
-	SELECT host_id || ', notice ' || (federated.invitation_notice(federated_find_workload('recipe'), $who) IS NOT NULL)
-	FROM federated.invited_sites(federated_find_workload('recipe')) $$),
+	SELECT host_id FROM federated.invited_sites(federated_find_workload('recipe')) $$),
+('{create_invitation}', 'invites all members, and returns its cap. `max_islands` changes the cap, unless the invitation is refused', 'refused: invite the group', $$
+	SELECT format('cap %s, notice %s', coalesce(i ->> 'max_islands', 'none'), i -> 'notice' IS NOT NULL)
+	FROM federated_create_invitation(federated_find_workload('recipe'), $who) i $$),
+('{revoke_invitation}', 'revokes its unused code. Members that have joined stay', 'revokes only an invitation from `invite_island`', $$
+	SELECT CASE WHEN $who = 'acme.1' THEN federated_invite_island($who) ELSE federated_invite_site(federated_find_workload('recipe'), $who) END;
+	SELECT federated_revoke_invitation(federated_find_workload('recipe'), $who);
+	SELECT format('%s invited, %s', (SELECT count(*) FROM federated.invited_sites(federated_find_workload('recipe'))), reason)
+	FROM (SELECT coalesce(reason, 'eligible') AS reason FROM federated_eligible_islands(federated_find_workload('w')) WHERE host_id = $it) e $$),
 ('{config islands}', 'invites all members, including later ones', NULL, $$ SELECT test.recruits(jsonb_build_object('islands', ARRAY[$who])) $$),
 ('{config trusted_island}', 'refused: it does not train', NULL, $$
 	SELECT strpos(test.recruits(jsonb_build_object('aggregation', 'fltrust', 'min_participants', 2, 'trusted_island', $who, 'islands', '{acme,island-a}'::text[])), $who) > 0 $$),

@@ -77,7 +77,10 @@ INSERT INTO federated.consents (island_id, workload_id) SELECT id, :first FROM f
 SELECT test.invite(:second, 'acme');
 -- but not after a code that has ended, and creators learn nothing of other workloads
 SELECT test.invite(:second, 'island-b');
-SELECT test.run_as('regress_creator', format('SELECT federated.invitation_notice(%s, ''acme'') IS NULL', :second));
+SET federated.owner_invites = on;
+SELECT test.run_as('regress_creator', format('SELECT federated_invite_site(%s, ''owned'') IS NOT NULL', :second));
+INSERT INTO federated.consents (island_id, workload_id) SELECT id, :first FROM federated.islands WHERE host_id = 'owned';
+SELECT test.run_as('regress_creator', format('SELECT federated_create_invitation(%s, ''owned'') -> ''notice'' IS NULL', :second));
 
 -- The certificate is printed and sent, so it must not come with its key
 SELECT test.try('regress_admin', format('SELECT federated_invite_site(%s, ''new'', ca => %L)', :first,

@@ -115,6 +115,8 @@ INSERT INTO test.calls VALUES
 ('federated_invite_island', 'SELECT federated_invite_island(NULL)'),
 ('federated_remove_island', 'SELECT federated_remove_island(NULL)'),
 ('federated_invite_site', 'SELECT federated_invite_site(NULL, NULL)'),
+('federated_create_invitation', 'SELECT federated_create_invitation(NULL, NULL)'),
+('federated_revoke_invitation', 'SELECT federated_revoke_invitation(NULL, NULL)'),
 ('federated_subscribe', 'SELECT federated_subscribe(NULL, NULL)'),
 ('federated_unsubscribe', 'SELECT federated_unsubscribe(NULL)'),
 ('federated_rotate_webhook_secret', 'SELECT federated_rotate_webhook_secret(NULL)'),

@@ -53,7 +53,7 @@ SELECT test.try('federated_anonymous', format('SELECT federated.open_invitation(
 ROLLBACK;
 -- the certificate of the server's authority comes without being named
 SET federated.public_ca = '-----BEGIN CERTIFICATE----- of the server';
-SELECT federated_invite_site(:workload, 'clinic') AS second \gset
+SELECT federated_invite_site(:workload, 'other-clinic') AS second \gset
 RESET federated.public_ca;
 SELECT federated.invitation_authority(encode(federated.code_digest('place', :'second'), 'hex')) ->> 'ca' AS ca;
 -- looking does not use it up, enrolling does

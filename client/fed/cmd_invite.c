@@ -1,6 +1,7 @@
 /*
  * cmd_invite.c
- *		fed workload invite without the Python package, which a coordinator from Debian's packages does not have.
+ *		fed workload revoke, and fed workload invite without the Python package, which a coordinator from Debian's
+ *		packages does not have.
  */
 #include <stdlib.h>
 
@@ -13,6 +14,7 @@
 #include "server.h"
 #include "server/group_calls.h"
 #include "server/invitation.h"
+#include "server/sqlstate.h"
 #include "server/workload.h"
 
 #define MAX_CA_BYTES 65536
@@ -24,11 +26,10 @@ static const char usage[] =
 "  --max-islands N       invite a group of up to N Islands, such as one per tenant (administrators only)\n"
 FED_COMMON_USAGE;
 
-static void
-print_notice(const char *text)
-{
-	fputs(text, stderr);
-}
+static const char revoke_usage[] =
+"usage: fed workload revoke WORKLOAD ISLAND\n"
+"  Revokes the Island's unused invitation code for the workload. A site that has already joined is not affected.\n"
+FED_COMMON_USAGE;
 
 /* Copies the name of the workload's recipe, or "" if it has none. */
 static bool
@@ -50,24 +51,44 @@ find_recipe(FedTransport *t, int64_t id, char *recipe, size_t size, FedError *er
 	return true;
 }
 
-/* The answer of the HTTP API: the code and, if the coordinator has them, its url and ca. SQL returns only the code. */
+/* Coordinators before 0.5.0 register the group in a transaction of its own. Over libpq they return only the code. */
 static json_t *
-invite(FedTransport *t, bool over_http, int64_t id, const char *island, const char *ca, int64_t max_islands, FedError *err)
+invite_in_steps(FedTransport *t, bool over_http, int64_t id, const FedInvitation *wanted, FedError *err)
 {
+	/* Without a recipe the invitation is refused, and must not change the group. */
+	bool		registers = wanted->max_islands > 0 && wanted->recipe[0] != '\0';
 	char	   *answer = NULL;
 	char	   *address = NULL;
 	json_t	   *invitation = NULL;
 
-	t->heard = print_notice;
 	if ((over_http || fed_public_address(t, &address, err)) &&
-		(max_islands == 0 || fed_register_group(t, island, max_islands, err)) &&
-		fed_named_call(t, &(FedNamedCall) {"invite_site", 3, {FED_NUMBER("workload_id", id), FED_TEXT("host_id", island),
-					   FED_TEXT("ca", ca)}, .once = true}, &answer, err))
+		(!registers || fed_register_group(t, wanted->island, wanted->max_islands, err)) &&
+		fed_named_call(t, &(FedNamedCall) {"invite_site", 3, {FED_NUMBER("workload_id", id), FED_TEXT("host_id", wanted->island),
+					   FED_TEXT("ca", wanted->ca)}, .once = true}, &answer, err))
 		invitation = fed_json_parse(over_http ? answer : address, "the invitation", FED_ERR_PROTOCOL, err);
 	if (invitation != NULL && !over_http)
 		json_object_set_new(invitation, "code", json_string(answer));
+	if (invitation != NULL)
+		json_object_set_new(invitation, "max_islands", json_integer(wanted->max_islands));
 	free(answer);
 	free(address);
+	return invitation;
+}
+
+/* Returns the document of federated_create_invitation(). */
+static json_t *
+invite(FedTransport *t, bool over_http, int64_t id, const FedInvitation *wanted, FedError *err)
+{
+	FedArgument cap = {"max_islands", FED_ARGUMENT_INTEGER, .number = wanted->max_islands, .null = wanted->max_islands == 0};
+	char	   *answer = NULL;
+	json_t	   *invitation = NULL;
+
+	if (fed_named_call(t, &(FedNamedCall) {"create_invitation", 4, {FED_NUMBER("workload_id", id), FED_TEXT("host_id", wanted->island),
+					   cap, FED_TEXT("ca", wanted->ca)}, .once = true}, &answer, err))
+		invitation = fed_json_parse(answer, "the invitation", FED_ERR_PROTOCOL, err);
+	else if (fed_is_unknown_function(err))
+		invitation = invite_in_steps(t, over_http, id, wanted, err);
+	free(answer);
 	if (invitation == NULL || fed_json_text(invitation, "code") != NULL)
 		return invitation;
 	json_decref(invitation);
@@ -119,14 +140,14 @@ fed_cmd_workload_invite(int argc, char **argv)
 		return fed_fail("--authority", &err);
 	t = fed_open_coordinator(&common, &code);
 	if (t != NULL && (!fed_need_workload(t, names[0], &id, &err) || !find_recipe(t, id, recipe, sizeof(recipe), &err) ||
-					  (invitation = invite(t, common.url != NULL, id, names[1], ca, max_islands, &err)) == NULL))
+					  (invitation = invite(t, common.url != NULL, id, &(FedInvitation) {.island = names[1], .recipe = recipe,
+										   .ca = ca, .max_islands = max_islands}, &err)) == NULL))
 		code = fed_fail("could not invite the site", &err);
 	if (invitation != NULL)
 	{
 		const char *url = fed_json_text(invitation, "url") != NULL ? fed_json_text(invitation, "url") : common.url;
 		char		notice[1000];
 
-		/* Over libpq, print_notice() has printed it. */
 		fed_json_copy(invitation, "notice", notice, sizeof(notice));
 		fed_text_clean(notice);
 		if (notice[0] != '\0')
@@ -135,11 +156,40 @@ fed_cmd_workload_invite(int argc, char **argv)
 			print_json(names[1], url, fed_json_text(invitation, "code"));
 		else
 			print_message((FedInvitation) {names[0], names[1], recipe, url, ca != NULL ? ca : fed_json_text(invitation, "ca"),
-						  .max_islands = max_islands}, fed_json_text(invitation, "code"));
+						  .max_islands = json_integer_value(json_object_get(invitation, "max_islands"))}, fed_json_text(invitation, "code"));
 	}
 	json_decref(invitation);
 	if (t != NULL)
 		fed_transport_free(t);
 	free(ca);
+	return code;
+}
+
+int
+fed_cmd_workload_revoke(int argc, char **argv)
+{
+	FedCommon	common = {0};
+	FedError	err = {0};
+	const char *names[2];
+	char	   *document = NULL;
+	int64_t		id;
+	FedTransport *t;
+	int			code = FED_EXIT_OK;
+
+	fed_options_parse(argc, argv, revoke_usage, fed_no_options, &common, names, 2);
+	fed_log_configure(false, common.json);
+	t = fed_open_coordinator(&common, &code);
+	if (t == NULL)
+		return code;
+	if (fed_need_workload(t, names[0], &id, &err) &&
+		fed_named_call(t, &(FedNamedCall) {"revoke_invitation", 2, {FED_NUMBER("workload_id", id), FED_TEXT("host_id", names[1])},
+					   .once = true}, &document, &err))
+		fed_log_event("invitation_revoked", json_pack("{s:s}", "host_id", names[1]),
+					  "the invitation of \"%s\" to workload \"%s\" is revoked", names[1], names[0]);
+	else
+		code = fed_fail(fed_is_unknown_function(&err) ? "revoking an invitation needs version 0.5.0 of the coordinator" :
+						"could not revoke the invitation", &err);
+	free(document);
+	fed_transport_free(t);
 	return code;
 }

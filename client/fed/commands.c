@@ -19,6 +19,7 @@ const FedCommand fed_commands[] = {
 
 	{"Workloads and models", "workload create", NULL, "create a workload that sites train with a recipe"},
 	{NULL, "workload invite", NULL, "print an invitation code for a site", fed_cmd_workload_invite},
+	{NULL, "workload revoke", fed_cmd_workload_revoke, "revoke a site's unused invitation code"},
 	{NULL, "workload list", fed_cmd_workload_list, "list workloads"},
 	{NULL, "island list", fed_cmd_island_list, "list Islands, or show which can train a workload"},
 	{NULL, "model list", fed_cmd_model_list, "list the model versions of a workload"},

@@ -53,6 +53,7 @@ extern int	fed_cmd_session_show(int argc, char **argv);
 extern int	fed_cmd_session_start(int argc, char **argv);
 extern int	fed_cmd_session_watch(int argc, char **argv);
 extern int	fed_cmd_workload_invite(int argc, char **argv);
+extern int	fed_cmd_workload_revoke(int argc, char **argv);
 extern int	fed_cmd_workload_list(int argc, char **argv);
 
 #endif							/* FED_FED_COMMANDS_H */

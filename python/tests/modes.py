@@ -304,6 +304,7 @@ MODES = [
         "SELECT ca FROM federated.invitations",
         "DELETE FROM federated.invitations",
     ),
+    Mode("workload revoke", "risk site", {"--json": JSON}, prepare=INVITE),
     Mode("workload list", "", {"--json": JSON}),
     Mode("island list", "", {"--workload toy": "^north\t(yes|no)\t", "--json": JSON}),
     Mode("model list", "toy", {"--json": JSON}),

@@ -38,7 +38,12 @@ def test_both_know_all_commands(programs: Path) -> None:
         assert run(program, "--version", path=path).stdout.startswith("fed ")
     fed = partial(run, _program.path(), path=programs)
     assert fed("-h").stdout == fed("help").stdout == fed().stderr == listed.stdout and fed().returncode == 2
-    assert re.findall(r"^  workload (\w+)", fed("workload", "-h").stdout, re.MULTILINE) == ["create", "invite", "list"]
+    assert re.findall(r"^  workload (\w+)", fed("workload", "-h").stdout, re.MULTILINE) == [
+        "create",
+        "invite",
+        "revoke",
+        "list",
+    ]
     for form in (["model", "export", "w", "d", "--as=peft"], ["export"]):
         assert fed(*form, "-h").stdout.startswith("usage: fed model export WORKLOAD DIR --as FORMAT")
     assert fed("keep", "-h").stdout.startswith("usage: fed install-model DIR")

@@ -152,6 +152,42 @@ def test_a_code_works_once(trial: TrialCoordinator) -> None:
         home.connection.open()
 
 
+def test_replaced_and_revoked_codes(trial: TrialCoordinator) -> None:
+    replaced, url = invite(trial, "astray"), url_of(trial)
+    early = connect_as_invited(url, replaced)
+    revoked = invite(trial, "astray")
+    with pytest.raises(FederatedError, match="was replaced or revoked"):
+        early.redeem(replaced, "p" * 64, {})
+    assert fetch_invitation(url, revoked, None)["host_id"] == "astray"
+    federated.connect(trial.user_dsn()).revoke_invitation("risk", "astray")
+    with pytest.raises(FederatedError, match="replaced or revoked"):
+        fetch_invitation(url, revoked, None)
+
+
+def test_a_site_reads_only_its_workloads(trial: TrialCoordinator) -> None:
+    def redeem(workload_id: int) -> str:
+        code = sql(trial, "SELECT federated_trial.create_invitation(%s, 'reader', 1) ->> 'code'", workload_id)
+        login = connect_as_invited(url_of(trial), code)
+        role: str = login.invitation(code)["role"]
+        login.redeem(code, "p" * 64, {})
+        return role
+
+    def readable(member: str | None = None) -> list[int]:
+        with group.acting_as(member):
+            return sorted(row["id"] for row in group.rows("workloads"))
+
+    group = TrialDatabase(url_of(trial), redeem(2), "p" * 64)
+    group.call("add_member", host_id="reader.1")
+    assert readable() == readable("reader.1") == [2]
+    # As for a login that version 0.4.0 created.
+    sql(trial, "UPDATE federated_trial.admissions SET own_workloads_only = DEFAULT RETURNING 1")
+    assert readable() == [1, 2]
+    redeem(2)
+    assert readable() == [2]
+    redeem(1)
+    assert readable() == readable("reader.1") == [1, 2]
+
+
 def test_a_new_code_replaces_a_lost_key_once(trial: TrialCoordinator) -> None:
     for key in (b"a" * 32, b"b" * 32):
         site = enroll(trial, invite(trial, "forgetful")).connection.open()

@@ -334,6 +334,17 @@ def test_inviting_without_the_python_package(
     with cluster.connect() as admin:
         opened = admin.execute("SELECT federated.open_invitation(%s) ->> 'max_islands'", [done.stdout.strip()])
         assert opened.fetchone() == ("7",)
+        admin.execute("SELECT federated_create_workload(%s)", [f"{name}-plain"])
+    assert commands.run(["workload", "invite", f"{name}-plain", f"{name}-group", "--max-islands", "3", *where]) == 1
+    assert "has no recipe" in capsys.readouterr().err
+    assert in_c(f"{name}-plain", f"{name}-group", "--max-islands", "3").returncode == 1
+    assert commands.run(["workload", "invite", name, f"{name}-group", *where]) == 0
+    assert in_c(name, f"{name}-group").stderr == capsys.readouterr().err == done.stderr, "still a group of 7"
+
+    revoke = [_program.path(), "workload", "revoke", name, f"{name}-group", *where]
+    assert subprocess.run(revoke, capture_output=True).returncode == 0
+    again = subprocess.run(revoke, capture_output=True, text=True)
+    assert again.returncode == 1 and "has no unused invitation" in again.stderr
 
     with cluster.connect() as admin:
         create = "SELECT federated_set_training(federated_create_workload(%s), %s)"

@@ -2,3 +2,5 @@
 ALTER TABLE federated.island_identities ADD COLUMN replaceable boolean NOT NULL DEFAULT false;
 ALTER TABLE federated.sessions ADD COLUMN best_value_screened boolean NOT NULL DEFAULT false;
 CREATE INDEX ON federated.sessions (id) WHERE NOT best_value_screened;
+ALTER TABLE federated.tokens ADD COLUMN own_workloads_only boolean NOT NULL DEFAULT false;
+CREATE INDEX ON federated.tokens (host_id);

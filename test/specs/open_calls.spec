@@ -13,7 +13,7 @@ setup
 			PERFORM federated_register_island('iso-b', role_name => 'regress_iso_b');
 		END IF;
 		SET LOCAL client_min_messages = error;
-		PERFORM federated_create_workload('open_calls');
+		PERFORM federated_set_training(federated_create_workload('open_calls'), jsonb_build_object('recipe', 'table'));
 	END
 	$$;
 	DELETE FROM federated.heartbeats;
@@ -36,6 +36,7 @@ step f_alive	{ SELECT federated_heartbeat() ->> 'host_id' AS host_id; }
 step f_import	{ SELECT federated_begin_import(workload(), header(), 4) ->> 'version' AS version; }
 step f_ensure	{ SELECT federated_ensure_workload('opened twice') ->> 'created' AS created; }
 step f_invite	{ SELECT federated_invite_island('iso-invited') IS NOT NULL AS invited; }
+step f_code		{ SELECT federated_invite_site(workload(), 'iso-a') IS NOT NULL AS invited; }
 step f_token	{ SELECT federated_issue_token('iso-a', 'island') IS NOT NULL AS issued; }
 step f_commit	{ COMMIT; }
 
@@ -46,15 +47,19 @@ step s_commit	{ COMMIT; }
 step s_import	{ SELECT federated_begin_import(workload(), header(), 4) ->> 'version' AS version; }
 step s_ensure	{ SELECT federated_ensure_workload('opened twice') ->> 'created' AS created; }
 step s_invite	{ SELECT federated_invite_island('iso-invited') IS NOT NULL AS invited; }
+step s_code		{ SELECT federated_invite_site(workload(), 'iso-a') IS NOT NULL AS invited; }
 step s_rotate	{ SELECT federated_rotate_token_secret(); }
 
 session look
 step unsigned	{ SELECT count(*) AS without_a_key FROM federated.tokens t WHERE NOT EXISTS (SELECT FROM federated.token_secrets s WHERE s.id = t.secret_id); }
+step codes		{ SELECT count(*) AS valid FROM federated.tokens WHERE workload_id = workload() AND revoked_at IS NULL; }
 step heard		{ SELECT federated.last_heard(id) > now() - interval '1 minute' AS heard FROM federated.islands WHERE host_id = 'iso-a'; }
 
 permutation f_begin f_island f_alive heard s_begin s_alive s_commit heard f_commit
 permutation f_begin f_import s_import f_commit
 permutation f_begin f_ensure s_ensure f_commit
 permutation f_begin f_invite s_invite f_commit
+# a code replaces one that was not committed yet
+permutation f_begin f_code s_code f_commit codes
 # a key goes only when nothing is being signed with it
 permutation s_rotate f_begin f_token s_rotate f_commit unsigned

@@ -169,6 +169,8 @@ my %function = (
 	public_address => [ 200, {}, qw(admin creator) ],
 	invite_island => [ 400, { host_id => 'no host' }, 'admin' ],
 	invite_site => [ 404, { workload_id => 0, host_id => 'x' }, 'admin', 'creator' ],
+	create_invitation => [ 404, { workload_id => 0, host_id => 'x' }, qw(admin creator) ],
+	revoke_invitation => [ 404, { workload_id => 0, host_id => 'x' }, qw(admin creator) ],
 	invitation => [ 404, { code => 'x' }, 'nobody' ],
 	invitation_authority => [ 200, { place => $digest }, 'nobody' ],
 	coordinator_proof => [ 200, { jti => $unknown, nonce => $digest }, 'nobody' ],

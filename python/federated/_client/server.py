@@ -22,9 +22,9 @@ from .._models import Model, adapt
 from .._moved import Aliased
 from .._results.origins import origin_of
 from .._tables import Table
-from .._text import one_line
 from .._values import plain, whole
 from ..errors import FederatedError
+from .invitations import create_invitation, is_before_0_5
 from .judge import Judge
 from .run import Run
 from .versions import Version, find_version
@@ -231,6 +231,8 @@ class Server(Aliased):
     def invite(self, workload: str, island: str, *, ca: str | None = None) -> str:
         """Invite a site to a workload, and return the invitation code for `fed join`.
 
+        The site's earlier codes for this workload are revoked.
+
         Args:
             workload: The name of the workload.
             island: The name that the site's Island will have.
@@ -248,22 +250,20 @@ class Server(Aliased):
             island: The name that the site's Island will have.
             ca: The certificate of the coordinator's CA in PEM format, if that is a private CA.
         """
-        arguments = {"workload_id": self._workload(workload), "host_id": island, "ca": ca}
-        if isinstance(self._way, Database) and (
-            trial := self._call("current_setting", "federated_trial.address", True)
-        ):
-            # With fed serve, the code also needs a database login.
-            invite = "SELECT federated_trial.invite(%s, %s, ca => %s) AS code"
-            code = self._way.query(invite, *arguments.values())[0]["code"]
-            return {"url": f"postgresql://{trial}", "ca": "", "code": code}
-        found = self._way.call("invite_site", **arguments)
-        if isinstance(self._way, Web):
-            if notice := found.pop("notice", None):
-                warnings.warn(one_line(notice), stacklevel=2)
-            return {"url": self._way.url, "ca": ca or "", **found}
-        # federated.setting() is for the server alone.
-        url, public_ca = (self._call("current_setting", f"federated.public_{name}", True) for name in ("url", "ca"))
-        return {"url": url or "", "ca": ca or public_ca or "", "code": found}
+        invitation = create_invitation(self._way, self._workload(workload), island, ca)
+        invitation.pop("max_islands", None)
+        return invitation
+
+    def revoke_invitation(self, workload: str, island: str) -> None:
+        """Revoke a site's unused invitation code.
+
+        Args:
+            workload: The name of the workload.
+            island: The name of the Island that was invited.
+        """
+        if is_before_0_5(self._way):
+            raise FederatedError("revoking an invitation needs version 0.5.0 of the coordinator")
+        self._way.call("revoke_invitation", workload_id=self._workload(workload), host_id=island)
 
     def version(self, workload: str, number: SupportsIndex | None = None) -> Version:
         """Return a model version of a workload.

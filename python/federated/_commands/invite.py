@@ -9,6 +9,7 @@ from dataclasses import dataclass
 from http.client import HTTPException
 from urllib.error import HTTPError
 
+from .._client.invitations import create_invitation
 from .._connections.trial import is_trial
 from .._connections.web import Web
 from .connection import parser, print_json, server_of, text_of
@@ -36,21 +37,19 @@ def command(arguments: list[str]) -> int:
     args = cli.parse_args(arguments)
     ca = None if args.authority is None else text_of("--authority", args.authority)
     server = server_of(args, verified=False)
-    # This comes first, so that an unknown workload leaves no group behind.
-    training = server._way.rows("workloads", id=server._workload(args.workload))[0]["training"]
-    if args.max_islands is not None:
-        server._way.call("register_group", host_id=args.island, max_islands=args.max_islands)
+    workload_id = server._workload(args.workload)
+    training = server._way.rows("workloads", id=workload_id)[0]["training"]
     with warnings.catch_warnings(record=True) as notices:
         warnings.simplefilter("always", UserWarning)
-        invitation = server.invitation(args.workload, args.island, ca=ca)
+        invitation = create_invitation(server._way, workload_id, args.island, ca, args.max_islands)
     for notice in notices:
         print(f"NOTICE:  {notice.message}", file=sys.stderr)
     if args.json:
         print_json(host_id=args.island, code=invitation["code"], url=invitation["url"] or None)
         return 0
-    url = invitation["url"] or None
+    url, max_islands = invitation["url"] or None, invitation.get("max_islands")
     text = Invitation(
-        args.workload, args.island, training["recipe"], url, invitation["ca"], has_installer(url), args.max_islands
+        args.workload, args.island, training["recipe"], url, invitation["ca"], has_installer(url), max_islands
     ).message()
     # Scripts read only the code, and logs get only the rest. A terminal shows both as one message.
     print(text, file=sys.stderr, flush=True)

@@ -30,6 +30,8 @@ GRANT USAGE ON SCHEMA federated_trial TO federated_remote, federated_admin;
 
 -- The workloads that each site's role was invited to.
 CREATE TABLE IF NOT EXISTS federated_trial.admissions (role_name name, workload_id bigint, PRIMARY KEY (role_name, workload_id));
+-- As in federated.tokens. It is false for the logins of a folder that version 0.4.0 created.
+ALTER TABLE federated_trial.admissions ADD COLUMN IF NOT EXISTS own_workloads_only boolean NOT NULL DEFAULT false;
 
 CREATE OR REPLACE FUNCTION federated_trial.invited_role(place bytea) RETURNS name
 LANGUAGE sql IMMUTABLE
@@ -53,23 +55,30 @@ BEGIN
 END
 $$;
 
-CREATE OR REPLACE FUNCTION federated_trial.invite(workload_id bigint, host_id text, ttl interval DEFAULT '7 days', ca text DEFAULT NULL)
-RETURNS text
+CREATE OR REPLACE FUNCTION federated_trial.create_invitation(workload_id bigint, host_id text, max_islands integer DEFAULT NULL,
+															 ttl interval DEFAULT '7 days', ca text DEFAULT NULL) RETURNS json
 LANGUAGE plpgsql SECURITY DEFINER
 SET search_path = pg_catalog, pg_temp
 SET federated_trial.creates_login = on
 AS $$
 DECLARE
-	code CONSTANT text := public.federated_invite_site(workload_id, host_id, ttl, ca);
+	invitation CONSTANT json := public.federated_create_invitation(workload_id, host_id, max_islands, ttl, ca);
+	code CONSTANT text := invitation ->> 'code';
 	role CONSTANT name := federated_trial.invited_role(federated.code_digest('place', code));
 BEGIN
 	PERFORM federated_trial.set_login(role, encode(federated.code_digest('password', code), 'hex'), 4);
 	EXECUTE format('ALTER ROLE %I VALID UNTIL %L', role, statement_timestamp() + ttl);
-	RETURN code;
+	RETURN invitation;
 END
 $$;
 
--- Without HTTPS, a site can only redeem a code for which invite() has created a login.
+CREATE OR REPLACE FUNCTION federated_trial.invite(workload_id bigint, host_id text, ttl interval DEFAULT '7 days', ca text DEFAULT NULL)
+RETURNS text
+LANGUAGE sql
+SET search_path = pg_catalog, pg_temp
+AS $$ SELECT federated_trial.create_invitation(workload_id, host_id, NULL, ttl, ca) ->> 'code' $$;
+
+-- Without HTTPS, a site can only redeem a code for which create_invitation() has created a login.
 CREATE OR REPLACE FUNCTION federated_trial.require_login() RETURNS trigger
 LANGUAGE plpgsql
 SET search_path = pg_catalog, pg_temp
@@ -124,7 +133,8 @@ BEGIN
 		RAISE EXCEPTION USING ERRCODE = 'invalid_authorization_specification', MESSAGE = 'the invitation was used before, or has expired';
 	END IF;
 	EXECUTE format('ALTER ROLE %I NOLOGIN PASSWORD NULL', session_user);
-	INSERT INTO federated_trial.admissions VALUES (role, used.workload_id) ON CONFLICT DO NOTHING;
+	INSERT INTO federated_trial.admissions VALUES (role, used.workload_id, used.own_workloads_only)
+	ON CONFLICT ON CONSTRAINT admissions_pkey DO UPDATE SET own_workloads_only = excluded.own_workloads_only;
 	PERFORM federated_trial.set_login(role, verifier, 8 * count(*)::integer) FROM federated_trial.admissions a WHERE a.role_name = role;
 	IF NOT pg_has_role(role, 'federated_island', 'USAGE') THEN
 		EXECUTE format('GRANT federated_island TO %I', role);
@@ -158,6 +168,18 @@ $$;
 CREATE OR REPLACE TRIGGER require_admission BEFORE INSERT ON federated.consents
 	FOR EACH ROW EXECUTE FUNCTION federated_trial.require_admission();
 
+-- Over HTTPS, federated.readable_workloads() does this by the caller's token.
+CREATE OR REPLACE FUNCTION federated_trial.can_read(workload_id bigint) RETURNS boolean
+LANGUAGE sql STABLE SECURITY DEFINER
+SET search_path = pg_catalog, pg_temp
+AS $$
+	SELECT NOT EXISTS (SELECT FROM federated_trial.admissions a WHERE a.role_name = session_user AND a.own_workloads_only)
+		OR EXISTS (SELECT FROM federated_trial.admissions a WHERE a.role_name = session_user AND a.workload_id = $1)
+		OR EXISTS (SELECT FROM federated.consents c WHERE c.island_id = federated.caller_island() AND c.workload_id = $1)
+$$;
+DROP POLICY IF EXISTS require_admission ON federated.workloads;
+CREATE POLICY require_admission ON federated.workloads AS RESTRICTIVE FOR SELECT TO federated_remote USING (federated_trial.can_read(id));
+
 -- Ends remote transactions that outlast their timeouts, and drops the roles of spent invitations and removed Islands.
 CREATE OR REPLACE FUNCTION federated_trial.tidy(longest interval DEFAULT '5 minutes') RETURNS void
 LANGUAGE plpgsql
@@ -184,5 +206,7 @@ END
 $$;
 
 REVOKE ALL ON ALL FUNCTIONS IN SCHEMA federated_trial FROM PUBLIC;
-GRANT EXECUTE ON FUNCTION federated_trial.invite(bigint, text, interval, text) TO federated_admin;
-GRANT EXECUTE ON FUNCTION federated_trial.invitation(text), federated_trial.redeem(text, text, jsonb) TO federated_remote;
+GRANT EXECUTE ON FUNCTION federated_trial.invite(bigint, text, interval, text),
+	federated_trial.create_invitation(bigint, text, integer, interval, text) TO federated_admin;
+GRANT EXECUTE ON FUNCTION federated_trial.invitation(text), federated_trial.redeem(text, text, jsonb), federated_trial.can_read(bigint)
+	TO federated_remote;

@@ -46,7 +46,7 @@ def connect_as_invited(url: str, code: str) -> trial.TrialDatabase:
     except trial.LoginRefused:
         raise FederatedError(
             f"there is no such invitation at {url.removeprefix(trial.SCHEME)}."
-            " The code is mistyped, already used or expired. Check the code, or ask for a new one"
+            " The code is mistyped, already used, expired, replaced or revoked. Check the code, or ask for a new one"
         ) from None
 
 

@@ -20,6 +20,63 @@ AS $$
 $$;
 COMMENT ON FUNCTION federated.new_code() IS 'A code that people can type, such as K7QM-3RXP-9TWD-5HJF';
 
+-- Updating the token also waits for an enroll() in progress.
+CREATE OR REPLACE FUNCTION federated.revoke_codes(workload_id bigint, host_id text) RETURNS boolean
+LANGUAGE plpgsql VOLATILE
+SET search_path = pg_catalog, pg_temp
+AS $$
+DECLARE
+	revoked bigint;
+BEGIN
+	-- Concurrent invitations must see each other's code. Names share 256 locks, so that a bulk invitation cannot fill the lock table.
+	PERFORM pg_advisory_xact_lock(hashtextextended('federated invitations to ' || coalesce(workload_id, 0), hashtext(host_id) & 255));
+	WITH codes AS (
+		UPDATE federated.tokens t SET revoked_at = now()
+		WHERE t.host_id = revoke_codes.host_id AND t.role = 'federated_invited' AND t.workload_id IS NOT DISTINCT FROM revoke_codes.workload_id
+		  AND t.revoked_at IS NULL AND t.expires_at > now()
+		RETURNING t.jti)
+	SELECT count(federated.log_event(NULL, 'token_revoked', jsonb_build_object('jti', c.jti, 'subject', host_id))) INTO revoked FROM codes c;
+	RETURN revoked > 0;
+END
+$$;
+COMMENT ON FUNCTION federated.revoke_codes(bigint, text) IS
+	'Revoke an Island''s unused invitations to a workload, or with NULL those to no particular workload; false if there were none';
+
+CREATE OR REPLACE FUNCTION federated.is_unclaimed(island federated.islands, workload_id bigint) RETURNS boolean
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+BEGIN
+	-- Enrollment raises the revision, which outlasts the tokens.
+	RETURN coalesce(island.invited_to = workload_id, false) AND island.revision = 1
+		AND NOT EXISTS (SELECT FROM federated.tokens t WHERE t.host_id = island.host_id AND t.role = 'federated_island');
+END
+$$;
+COMMENT ON FUNCTION federated.is_unclaimed(federated.islands, bigint) IS
+	'Whether the owner of this workload registered the Island by an invitation, and no site has joined as it';
+
+-- Such an Island can be invited to no other workload, so it would only block its name.
+CREATE OR REPLACE FUNCTION federated.release_name(workload_id bigint, host_id text) RETURNS boolean
+LANGUAGE plpgsql VOLATILE
+SET search_path = pg_catalog, pg_temp
+AS $$
+BEGIN
+	PERFORM federated.revoke_codes(workload_id, host_id);
+	DELETE FROM federated.islands i
+	WHERE i.host_id = release_name.host_id AND i.suspended_at IS NULL AND federated.is_unclaimed(i, workload_id);
+	IF NOT FOUND THEN
+		RETURN false;
+	END IF;
+	DELETE FROM federated.accounts a WHERE a.kind = 'island' AND a.holder = host_id;
+	PERFORM federated.log_event(NULL, 'island_removed', jsonb_build_object('host_id', host_id));
+	RETURN true;
+EXCEPTION WHEN foreign_key_violation THEN
+	RETURN false; -- an administrator has granted it credits
+END
+$$;
+COMMENT ON FUNCTION federated.release_name(bigint, text) IS
+	'Remove an Island that the owner of this workload invited and that never joined, unless it is suspended; false if it stays';
+
 -- A code gives the identity of its Island, so an owner gets none for an Island that has joined or that others registered.
 CREATE OR REPLACE FUNCTION federated.prepare_owner_invitation(workload federated.workloads, host_id text) RETURNS void
 LANGUAGE plpgsql VOLATILE
@@ -28,8 +85,6 @@ AS $$
 DECLARE
 	island_id bigint;
 BEGIN
-	PERFORM federated.require_role('federated_creator', 'invite a site');
-	PERFORM federated.require_owner(workload.owner_role, format('invite a site to workload "%s"', workload.name));
 	IF NOT federated.setting('owner_invites')::boolean THEN
 		RAISE EXCEPTION USING
 			ERRCODE = 'insufficient_privilege',
@@ -38,19 +93,10 @@ BEGIN
 			HINT = 'Ask an administrator for the invitation, or to turn on the setting "federated.owner_invites".';
 	END IF;
 	PERFORM federated.require_read_committed();
-	PERFORM federated.lock_workload(workload.id);
 	IF NOT EXISTS (SELECT FROM federated.islands i WHERE i.host_id = prepare_owner_invitation.host_id) THEN
 		island_id := federated.add_island(host_id, '{}', NULL);
 		UPDATE federated.islands i SET invited_to = workload.id WHERE i.id = island_id;
-		RETURN;
-	END IF;
-	-- Earlier codes end here. This also waits for an enroll() in progress, which raises the revision.
-	UPDATE federated.tokens t SET revoked_at = now()
-	WHERE t.host_id = prepare_owner_invitation.host_id AND t.role = 'federated_invited' AND t.workload_id = workload.id
-	  AND t.revoked_at IS NULL;
-	IF NOT EXISTS (SELECT FROM federated.islands i
-				   WHERE i.host_id = prepare_owner_invitation.host_id AND i.invited_to = workload.id AND i.revision = 1)
-		OR EXISTS (SELECT FROM federated.tokens t WHERE t.host_id = prepare_owner_invitation.host_id AND t.role = 'federated_island') THEN
+	ELSIF NOT federated.is_unclaimed(federated.get_island(host_id), workload.id) THEN
 		RAISE EXCEPTION USING
 			ERRCODE = 'insufficient_privilege',
 			MESSAGE = format('permission denied to invite Island "%s"', host_id),
@@ -97,7 +143,7 @@ COMMENT ON FUNCTION federated.require_can_join(federated.islands, federated.work
 
 -- The advice is part of the message, because the HTTP API and the Python package pass on no hint of a notice.
 CREATE OR REPLACE FUNCTION federated.invitation_notice(workload_id bigint, host_id text) RETURNS text
-LANGUAGE sql STABLE SECURITY DEFINER
+LANGUAGE sql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
 	SELECT format('Island "%s" also has workload "%s": redeem this code on the machine and as the user that run this Island,'
@@ -110,7 +156,6 @@ AS $$
 $$;
 COMMENT ON FUNCTION federated.invitation_notice(bigint, text) IS
 	'Return the notice for an administrator who invites an Island that has accepted or was invited to another workload; otherwise NULL';
-GRANT EXECUTE ON FUNCTION federated.invitation_notice(bigint, text) TO federated_admin, federated_creator;
 
 CREATE OR REPLACE FUNCTION @extschema@.federated_invite_site(workload_id bigint, host_id text, ttl interval DEFAULT '7 days',
 															 ca text DEFAULT NULL) RETURNS text
@@ -124,6 +169,10 @@ DECLARE
 	notice CONSTANT text := federated.invitation_notice(workload.id, host_id);
 	invitation json;
 BEGIN
+	PERFORM federated.require_role('federated_creator', 'invite a site');
+	PERFORM federated.require_owner(workload.owner_role, format('invite a site to workload "%s"', workload.name));
+	-- This comes before the checks, so that nobody can enroll between them and the new code. A refusal rolls it back.
+	PERFORM federated.revoke_codes(workload.id, host_id);
 	IF NOT federated.caller_is('federated_admin') THEN
 		PERFORM federated.prepare_owner_invitation(workload, host_id);
 	END IF;
@@ -146,7 +195,7 @@ BEGIN
 	END IF;
 	PERFORM federated.require_can_join(i, workload) FROM federated.islands i WHERE i.host_id = federated_invite_site.host_id;
 	invitation := federated.add_invitation(host_id, ttl, workload.id);
-	UPDATE federated.tokens t SET workload_id = workload.id WHERE t.jti = (invitation ->> 'jti')::uuid;
+	UPDATE federated.tokens t SET workload_id = workload.id, own_workloads_only = true WHERE t.jti = (invitation ->> 'jti')::uuid;
 	INSERT INTO federated.invitations (place, jti, workload_id, ca, ca_mac)
 	VALUES (federated.code_digest('place', code), (invitation ->> 'jti')::uuid, workload.id, authority,
 			federated.sign(authority, federated.code_digest('authority', code)));
@@ -159,9 +208,63 @@ END
 $$;
 COMMENT ON FUNCTION @extschema@.federated_invite_site(bigint, text, interval, text) IS
 	'Create a single-use invitation code with which a site joins a workload through "fed join". Registers the Island if'
-	' it is new. For administrators and, with federated.owner_invites, the workload''s owner. ca: private CA certificate'
-	' to include; the default is federated.public_ca';
+	' it is new, and revokes its earlier codes for this workload. For administrators and, with federated.owner_invites, the'
+	' workload''s owner. ca: private CA certificate to include; the default is federated.public_ca';
 GRANT EXECUTE ON FUNCTION @extschema@.federated_invite_site(bigint, text, interval, text) TO federated_admin, federated_creator;
+
+CREATE OR REPLACE FUNCTION @extschema@.federated_create_invitation(workload_id bigint, host_id text, max_islands integer DEFAULT NULL,
+																   ttl interval DEFAULT '7 days', ca text DEFAULT NULL) RETURNS json
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER
+SET search_path = pg_catalog, pg_temp
+AS $$
+DECLARE
+	code text;
+BEGIN
+	IF max_islands IS NOT NULL THEN
+		PERFORM @extschema@.federated_register_group(host_id, max_islands);
+	END IF;
+	code := @extschema@.federated_invite_site(workload_id, host_id, ttl, ca);
+	RETURN json_strip_nulls(json_build_object(
+		'host_id', host_id, 'code', code, 'url', federated.public_address() ->> 'url', 'ca', coalesce(ca, federated.public_address() ->> 'ca'),
+		'max_islands', (federated.get_island(host_id)).max_islands, 'notice', federated.invitation_notice(workload_id, host_id)));
+END
+$$;
+COMMENT ON FUNCTION @extschema@.federated_create_invitation(bigint, text, integer, interval, text) IS
+	'Like federated_invite_site(), but return JSON with host_id, code and, if they apply, url, ca, max_islands and notice. With'
+	' max_islands, an administrator also registers the Island as a group or changes its cap';
+GRANT EXECUTE ON FUNCTION @extschema@.federated_create_invitation(bigint, text, integer, interval, text) TO federated_admin, federated_creator;
+
+CREATE OR REPLACE FUNCTION @extschema@.federated_revoke_invitation(workload_id bigint, host_id text) RETURNS void
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER
+SET search_path = pg_catalog, pg_temp
+AS $$
+DECLARE
+	workload CONSTANT federated.workloads := federated.get_workload(workload_id);
+	revoked boolean;
+BEGIN
+	PERFORM federated.require_role('federated_creator', 'revoke an invitation');
+	PERFORM federated.require_owner(workload.owner_role, format('revoke an invitation to workload "%s"', workload.name));
+	PERFORM federated.require_argument('host_id', host_id);
+	PERFORM federated.require_read_committed();
+	PERFORM federated.limit_idle();
+	revoked := federated.revoke_codes(workload.id, host_id);
+	-- An invitation to no particular workload admits its Island to this one too.
+	IF federated.caller_is('federated_admin') THEN
+		revoked := federated.revoke_codes(NULL, host_id) OR revoked;
+	END IF;
+	IF NOT federated.release_name(workload.id, host_id) AND NOT revoked THEN
+		RAISE EXCEPTION USING
+			ERRCODE = 'no_data_found',
+			MESSAGE = format('Island "%s" has no unused invitation to workload "%s"', federated.one_line(host_id, 100), workload.name),
+			HINT = 'If a site has already joined with the code, an administrator can lock it out with federated_suspend_island(host_id, reason).';
+	END IF;
+	PERFORM federated.make_durable();
+END
+$$;
+COMMENT ON FUNCTION @extschema@.federated_revoke_invitation(bigint, text) IS
+	'Revoke an Island''s unused invitation to a workload. If the workload''s owner registered the Island and it never joined,'
+	' it is removed. For administrators and the workload''s owner';
+GRANT EXECUTE ON FUNCTION @extschema@.federated_revoke_invitation(bigint, text) TO federated_admin, federated_creator;
 
 CREATE OR REPLACE FUNCTION federated.invited_sites(workload_id bigint) RETURNS TABLE (host_id text, expires_at timestamptz)
 LANGUAGE plpgsql STABLE SECURITY DEFINER
@@ -183,15 +286,43 @@ COMMENT ON FUNCTION federated.invited_sites(bigint) IS
 GRANT EXECUTE ON FUNCTION federated.invited_sites(bigint) TO federated_admin, federated_creator;
 
 -- An Island may have come with several codes, or have had a consent before it got one.
+CREATE OR REPLACE FUNCTION federated.invited_workloads(island federated.islands) RETURNS SETOF bigint
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+BEGIN
+	RETURN QUERY
+	SELECT t.workload_id FROM federated.tokens t
+	WHERE t.host_id IN (island.host_id, island.group_name) AND t.workload_id IS NOT NULL
+	  AND t.role = 'federated_island' AND t.revoked_at IS NULL AND t.expires_at > now()
+	UNION SELECT c.workload_id FROM federated.consents c WHERE c.island_id = island.id;
+END
+$$;
+COMMENT ON FUNCTION federated.invited_workloads(federated.islands) IS
+	'Return the workloads for which an Island or its group has a token from an invitation code, and those that it has accepted';
+
+CREATE OR REPLACE FUNCTION federated.readable_workloads() RETURNS SETOF bigint
+LANGUAGE plpgsql STABLE SECURITY DEFINER
+SET search_path = pg_catalog, pg_temp
+AS $$
+BEGIN
+	IF EXISTS (SELECT FROM federated.tokens t WHERE t.jti = federated.caller_jti() AND t.own_workloads_only) THEN
+		RETURN QUERY SELECT federated.invited_workloads(i) FROM federated.islands i WHERE i.id = federated.caller_island();
+	ELSE
+		RETURN QUERY SELECT w.id FROM federated.workloads w;
+	END IF;
+END
+$$;
+COMMENT ON FUNCTION federated.readable_workloads() IS 'Return the workloads whose descriptions and tensors the calling Island may read';
+GRANT EXECUTE ON FUNCTION federated.readable_workloads() TO federated_island;
+
 CREATE OR REPLACE FUNCTION federated.require_invited(island federated.islands, workload federated.workloads) RETURNS void
 LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
 BEGIN
 	IF EXISTS (SELECT FROM federated.tokens t WHERE t.jti = federated.caller_jti() AND t.workload_id <> workload.id)
-		AND NOT EXISTS (SELECT FROM federated.tokens t WHERE t.host_id IN (island.host_id, island.group_name) AND t.workload_id = workload.id
-						AND t.role = 'federated_island' AND t.revoked_at IS NULL AND t.expires_at > now())
-		AND NOT EXISTS (SELECT FROM federated.consents c WHERE c.island_id = island.id AND c.workload_id = workload.id) THEN
+		AND workload.id NOT IN (SELECT federated.invited_workloads(island)) THEN
 		RAISE EXCEPTION USING
 			ERRCODE = 'insufficient_privilege',
 			MESSAGE = format('Island "%s" was not invited to workload "%s"', island.host_id, workload.name),
@@ -221,7 +352,7 @@ BEGIN
 		RAISE EXCEPTION USING
 			ERRCODE = 'no_data_found',
 			MESSAGE = 'there is no such invitation',
-			DETAIL = 'The code is mistyped, has already been used, has expired, or is for a suspended Island.',
+			DETAIL = 'The code is mistyped, has already been used, has expired, was replaced or revoked, or is for a suspended Island.',
 			HINT = 'Ask for a new invitation. The dashboard, "fed workload invite" and federated_invite_site() create one.';
 	END IF;
 	PERFORM federated.require_new_fed((document -> 'training')::jsonb);

@@ -20,10 +20,12 @@ CREATE TABLE federated.tokens (
 	revoked_at	timestamptz,
 	issued_by	text NOT NULL,
 	request_key	bytea,
-	workload_id	bigint
+	workload_id	bigint,
+	own_workloads_only boolean NOT NULL DEFAULT false
 );
 CREATE INDEX ON federated.tokens (family);
 CREATE INDEX ON federated.tokens (expires_at);
+CREATE INDEX ON federated.tokens (host_id);
 COMMENT ON TABLE federated.tokens IS 'Metadata of issued tokens, without the tokens themselves';
 COMMENT ON COLUMN federated.tokens.family IS 'First token in this token''s chain of renewals. All tokens of a chain are'
 	' revoked together';
@@ -32,6 +34,7 @@ COMMENT ON COLUMN federated.tokens.subject IS 'User or Island that the token ide
 COMMENT ON COLUMN federated.tokens.secret_id IS 'Key that it was signed with';
 COMMENT ON COLUMN federated.tokens.request_key IS 'Of a used invitation: digest of the key with which its caller may ask for the lost answer again';
 COMMENT ON COLUMN federated.tokens.workload_id IS 'Workload of the invitation code that it comes from; NULL: it may accept any. No foreign key: the limit outlasts the workload';
+COMMENT ON COLUMN federated.tokens.own_workloads_only IS 'Whether it reads only its Island''s workloads. True if it comes from an invitation code of version 0.5.0 or later';
 GRANT USAGE ON SCHEMA federated TO federated_authenticator;
 
 -- Errors. PostgreSQL's codes stay what they are; the status is ours, since

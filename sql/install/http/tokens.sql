@@ -99,10 +99,12 @@ DECLARE
 	issued federated.tokens;
 BEGIN
 	PERFORM federated.require_ttl(ttl);
-	INSERT INTO federated.tokens (jti, family, subject, role, host_id, secret_id, issued_at, expires_at, issued_by, workload_id)
+	INSERT INTO federated.tokens (jti, family, subject, role, host_id, secret_id, issued_at, expires_at, issued_by, workload_id,
+								  own_workloads_only)
 	VALUES (new_jti, coalesce(family, new_jti), subject, role, host_id, coalesce(federated.hold_secret(), federated.hold_secret()),
 			date_trunc('second', statement_timestamp()), date_trunc('second', statement_timestamp()) + ttl, federated.caller_name(),
-			(SELECT min(t.workload_id) FROM federated.tokens t WHERE t.family = add_token.family))
+			(SELECT min(t.workload_id) FROM federated.tokens t WHERE t.family = add_token.family),
+			EXISTS (SELECT FROM federated.tokens t WHERE t.family = add_token.family AND t.own_workloads_only))
 	RETURNING * INTO issued;
 	PERFORM federated.log_event(NULL, 'token_issued', jsonb_build_object(
 		'jti', issued.jti, 'subject', subject, 'role', role, 'host_id', host_id, 'expires_at', issued.expires_at));

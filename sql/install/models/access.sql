@@ -2,11 +2,13 @@
 
 ALTER TABLE federated.workloads ENABLE ROW LEVEL SECURITY;
 ALTER TABLE federated.tensors ENABLE ROW LEVEL SECURITY;
--- What can be trained, and what it asks for, is public to everybody who has a role here.
 CREATE POLICY read_all ON federated.workloads FOR SELECT
-	TO federated_admin, federated_creator, federated_viewer, federated_auditor, federated_island USING (true);
+	TO federated_admin, federated_creator, federated_viewer, federated_auditor USING (true);
+CREATE POLICY read_invited ON federated.workloads FOR SELECT TO federated_island USING (id IN (SELECT federated.readable_workloads()));
 CREATE POLICY read_all ON federated.tensors FOR SELECT
-	TO federated_admin, federated_creator, federated_viewer, federated_auditor, federated_island USING (true);
+	TO federated_admin, federated_creator, federated_viewer, federated_auditor USING (true);
+-- The shapes reveal the number of columns and classes.
+CREATE POLICY read_invited ON federated.tensors FOR SELECT TO federated_island USING (workload_id IN (SELECT w.id FROM federated.workloads w));
 GRANT SELECT ON federated.workloads, federated.tensors
 	TO federated_admin, federated_creator, federated_viewer, federated_auditor, federated_island;
 ALTER TABLE federated.version_tags ENABLE ROW LEVEL SECURITY;

@@ -132,7 +132,7 @@ COMMENT ON FUNCTION @extschema@.federated_create_workload(text, jsonb, text) IS
 	'Create a workload and return its id. requirements: {"tags": […], "minimum": {"memory_gb": 8}, "predicate": "$.gpu == true"}. trainable: regular expression on the names of the tensors that are trained';
 GRANT EXECUTE ON FUNCTION @extschema@.federated_create_workload(text, jsonb, text) TO federated_creator;
 
--- Every role of this extension may read federated.workloads. Callers without one get no list.
+-- Every role of this extension may know the names of all workloads. Callers without one get no list.
 CREATE OR REPLACE FUNCTION federated.workloads_hint() RETURNS text
 LANGUAGE sql STABLE
 SET search_path = pg_catalog, pg_temp
@@ -344,6 +344,7 @@ BEGIN
 	DELETE FROM federated.head_moves m WHERE m.workload_id = deleted.id;
 	gone := jsonb_build_object('workload_id', deleted.id, 'name', deleted.name, 'versions', federated.delete_versions(deleted.id));
 	DELETE FROM federated.workloads w WHERE w.id = deleted.id;
+	PERFORM federated.release_name(deleted.id, i.host_id) FROM federated.islands i WHERE i.invited_to = deleted.id ORDER BY i.id;
 	PERFORM federated.log_event(NULL, 'workload_deleted', gone || jsonb_build_object('digests', digests));
 	PERFORM federated.wake_worker();
 	RETURN gone;

@@ -26,12 +26,11 @@ async function invite(hostId: string, workload: Workload | undefined): Promise<I
 
 interface FormProps {
   workload: Workload | undefined;
-  isAdmin: boolean;
   onInvited: () => void;
   children?: ComponentChildren;
 }
 
-function InvitationForm({ workload, isAdmin, onInvited, children }: FormProps) {
+function InvitationForm({ workload, onInvited, children }: FormProps) {
   const [hostId, setHostId] = useState('');
   const [busy, setBusy] = useState(false);
   const [error, setError] = useState<string>();
@@ -53,7 +52,7 @@ function InvitationForm({ workload, isAdmin, onInvited, children }: FormProps) {
   return (
     <div class="invitation">
       <form onSubmit={submit} noValidate>
-        <Field name="host_id" label="Island name" hint={`Letters, digits, dots and hyphens. For a new code, invite the same name again.${isAdmin ? ' The earlier code stays valid until it expires.' : ''}`} error={error}>
+        <Field name="host_id" label="Island name" hint={`Letters, digits, dots and hyphens. For a new code, invite the same name again. The earlier code ${workload?.training ? 'is then revoked' : 'stays valid until it expires'}.`} error={error}>
           {(control) => <input {...control} type="text" required autocomplete="off" autocapitalize="off" placeholder="clinic-north" value={hostId} onInput={(event) => setHostId(event.currentTarget.value)} />}
         </Field>
         {children}
@@ -77,7 +76,7 @@ function InvitationForm({ workload, isAdmin, onInvited, children }: FormProps) {
 
 // For a workload's owner. Only the coordinator knows whether owners may invite; its refusal names the remedy.
 export function InviteSite({ workload, who, onInvited }: { workload: Workload; who: Account; onInvited: () => void }) {
-  if (workload.training || mayAdminister(who)) return <InvitationForm workload={workload} isAdmin={mayAdminister(who)} onInvited={onInvited} />;
+  if (workload.training || mayAdminister(who)) return <InvitationForm workload={workload} onInvited={onInvited} />;
   return <p class="muted">This workload has no recipe, so each Island needs its own trainer and an invitation from an administrator.</p>;
 }
 
@@ -89,7 +88,7 @@ export function InviteIsland({ onInvited }: { onInvited: () => void }) {
   return (
     <details class="panel invite">
       <summary>Invite a site</summary>
-      <InvitationForm workload={workload} isAdmin onInvited={onInvited}>
+      <InvitationForm workload={workload} onInvited={onInvited}>
         {workload && (
           <Field name="workload" label="Workload" hint={workload.training ? 'The site needs only a data file.' : 'The site needs its own trainer.'}>
             {(control) => (

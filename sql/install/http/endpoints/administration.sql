@@ -35,14 +35,20 @@ SELECT federated.define_endpoint('invite_island', 'host_id text, ttl interval DE
 SELECT federated.define_endpoint('invite_site', 'workload_id bigint, host_id text, ttl interval DEFAULT ''7 days'', ca text DEFAULT NULL', 'json',
 	'VOLATILE', '{admin,creator}', 'Create a single-use invitation code with which a site joins a workload through "fed'
 		' join". Responds with 201', $$
-	DECLARE
-		code CONSTANT text := @extschema@.federated_invite_site(workload_id, host_id, ttl, ca);
-	BEGIN
-		PERFORM federated.respond(201);
-		RETURN json_strip_nulls(json_build_object('host_id', host_id, 'code', code, 'url', nullif(current_setting('federated.public_url', true), ''),
-												  'ca', coalesce(ca, nullif(current_setting('federated.public_ca', true), '')),
-												  'notice', federated.invitation_notice(workload_id, host_id)));
-	END;$$);
+	PERFORM federated.respond(201);
+	RETURN @extschema@.federated_create_invitation(workload_id, host_id, NULL, ttl, ca);$$);
+
+SELECT federated.define_endpoint('create_invitation',
+	'workload_id bigint, host_id text, max_islands integer DEFAULT NULL, ttl interval DEFAULT ''7 days'', ca text DEFAULT NULL', 'json',
+	'VOLATILE', '{admin,creator}', 'Like invite_site. With max_islands, an administrator also registers the Island as a group or'
+		' changes its cap. Responds with 201', $$
+	PERFORM federated.respond(201);
+	RETURN @extschema@.federated_create_invitation(workload_id, host_id, max_islands, ttl, ca);$$);
+
+SELECT federated.define_endpoint('revoke_invitation', 'workload_id bigint, host_id text', 'json', 'VOLATILE', '{admin,creator}',
+	'Revoke an Island''s unused invitation to a workload. Only for its owner and administrators', $$
+	PERFORM @extschema@.federated_revoke_invitation(workload_id, host_id);
+	RETURN json_build_object('status', 'revoked');$$);
 
 SELECT federated.define_endpoint('invited_sites', 'workload_id bigint', 'TABLE (host_id text, expires_at timestamptz)', 'STABLE',
 	'{admin,creator}', 'List the sites with an unused invitation for a workload. Only for its owner and administrators', $$
