@@ -326,14 +326,12 @@ def test_compressed_files(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("content", "message"),
     [
-        (b"PAR1\x15\x04", "is a Parquet file, which fed cannot read; export the table as CSV"),
-        (b"$FL2@(#) IBM SPSS", "is an SPSS file"),
-        (b"<stata_dta><header>", "is a Stata file"),
-        (b"HEADER RECORD*******LIBRARY", "is a SAS transport file"),
+        (b"ARROW1\0\0", "is an Arrow or Feather file, which fed cannot read; export the table as CSV"),
+        (b"SQLite format 3\0", "is an SQLite database"),
         (gzip.compress(b"a.csv".ljust(257, b"\0") + b"ustar\0", mtime=0), "is a tar archive, .* unpack it first"),
         (zipped({"a.csv": b"1", "b.csv": b"2"}), "is a zip archive of 2 files"),
     ],
-    ids=range(6),
+    ids=range(4),
 )
 def test_other_formats_are_named(tmp_path: Path, content: bytes, message: str) -> None:
     (tmp_path / "data").write_bytes(content)

@@ -1,4 +1,4 @@
-"""Unpacks compressed data files, and names the binary formats that cannot be read."""
+"""Unpacks compressed data files, and recognizes binary formats."""
 
 from __future__ import annotations
 
@@ -7,6 +7,7 @@ import io
 import re
 import zipfile
 import zlib
+from collections.abc import Mapping
 from pathlib import Path, PurePosixPath
 
 from ..errors import FederatedError
@@ -15,14 +16,21 @@ from ..errors import FederatedError
 GZIP, ZIP, OLE = b"\x1f\x8b\x08", b"PK\x03\x04", b"\xd0\xcf\x11\xe0"
 # The members that mark a zip file as a workbook of Excel or OpenDocument.
 WORKBOOK_MEMBERS = {"[Content_Types].xml", "xl/workbook.xml", "xl/workbook.bin", "content.xml"}
+PARQUET, SPSS, STATA = "a Parquet file", "an SPSS file", "a Stata file"
+SAS, SAS_TRANSPORT = "a SAS file", "a SAS transport file"
+TYPED_FORMATS = {
+    PARQUET: rb"PAR1\x15",
+    SPSS: rb"\$FL[23]@",
+    STATA: rb"<stata_dta>|[\x69-\x73][\x01\x02]\x01\0",
+    SAS: rb"\0{12}\xc2\xea\x81\x60",
+    SAS_TRANSPORT: rb"HEADER RECORD\*{7}",
+}
 TABLE_FORMATS = {
-    "a Parquet file": rb"PAR1\x15",
     "an Arrow or Feather file": rb"ARROW1\0\0|FEA1\0",
     "an Avro file": rb"Obj\x01",
-    "an SPSS file": rb"\$FL[23]@",
-    "a Stata file": rb"<stata_dta>|[\x69-\x73][\x01\x02]\x01\0",
-    "a SAS file": rb"\0{12}\xc2\xea\x81\x60",
-    "a SAS transport file": rb"HEADER RECORD\*{7}",
+    "a SAS catalog of value labels": rb"\0{12}\xc2\xea\x81\x63",
+    "an SPSS portable file": rb".{40,42}ASCII SPSS PORT FILE",
+    "a SAS CPORT file": rb"\*\*COMPRESSED\*\* ",
     "an R data file": rb"RD[XA][23]\n[XA]\n|X\n\0\0\0[\x02\x03]",
     "an SQLite database": rb"SQLite format 3\0",
     "an Access database": rb"\0\x01\0\0Standard (Jet|ACE) DB",
@@ -54,10 +62,13 @@ def unpacked(path: Path) -> tuple[bytes, str]:
     except (OSError, EOFError, RuntimeError, ValueError, zlib.error, zipfile.BadZipFile) as error:
         raise FederatedError(f'"{path}" cannot be unpacked: {error}') from None
     for formats, advice in ((TABLE_FORMATS, "export the table as CSV"), (ARCHIVE_FORMATS, "unpack it first")):
-        for kind, signature in formats.items():
-            if re.match(signature, content, re.DOTALL):
-                raise FederatedError(f'"{path}" is {kind}, which fed cannot read; {advice}')
+        if kind := detected_format(content, formats):
+            raise FederatedError(f'"{path}" is {kind}, which fed cannot read; {advice}')
     return content, PurePosixPath(name).suffix.lower()
+
+
+def detected_format(content: bytes, formats: Mapping[str, bytes]) -> str | None:
+    return next((kind for kind, signature in formats.items() if re.match(signature, content, re.DOTALL)), None)
 
 
 def zip_member(content: bytes, path: Path) -> tuple[bytes, str]:

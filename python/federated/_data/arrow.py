@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import math
 import re
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import cached_property
-from itertools import chain
+from itertools import chain, compress
 from typing import Any
 
 import numpy as np
@@ -30,12 +30,16 @@ class ArrowTable:
     lines: Array
     # The cells of columns whose values Arrow cannot hold exactly, such as a query's JSON. In `columns` they are null.
     objects: dict[str, list[Any]] = field(default_factory=dict)
+    # The labels that stand for some values, by column.
+    labels: dict[str, dict[Any, str]] = field(default_factory=dict)
     # The columns that have been asked for, which remember their distinct values.
     known: dict[str, Cells] = field(default_factory=dict, init=False, repr=False)
 
     def cells(self, name: str) -> Cells:
         if name in self.objects:
             return Cells(self.objects[name])
+        if name in self.labels:
+            return LabeledCells(self.columns[name], self.labels[name])
         if name not in self.known:
             is_present = name in self.columns.schema.names
             column = self.columns[name] if is_present else pa.chunked_array([pa.nulls(len(self.lines))])
@@ -47,10 +51,18 @@ class ArrowTable:
         batches = self.columns.slice(0, count).to_batches(ROWS_AT_ONCE)
         for index, values in enumerate(chain.from_iterable(batch.to_pylist() for batch in batches)):
             values.update((name, cells[index]) for name, cells in self.objects.items())
+            values.update((name, labels.get(values[name], values[name])) for name, labels in self.labels.items())
             yield Row(int(self.lines[index]), values)
 
     def renamed(self, names: Sequence[str]) -> ArrowTable:
-        return ArrowTable(self.columns.rename_columns(names), self.lines)
+        new = dict(zip(self.columns.column_names, names, strict=True))
+        objects = {new[name]: cells for name, cells in self.objects.items()}
+        labels = {new[name]: by_code for name, by_code in self.labels.items()}
+        return ArrowTable(self.columns.rename_columns(names), self.lines, objects, labels)
+
+    def filtered(self, is_kept: Array) -> ArrowTable:
+        objects = {name: list(compress(cells, is_kept)) for name, cells in self.objects.items()}
+        return ArrowTable(self.columns.filter(is_kept), self.lines[is_kept], objects, self.labels)
 
 
 def table_of_texts(rows: Sequence[Row], names: Sequence[str]) -> ArrowTable:
@@ -102,7 +114,9 @@ class ArrowCells(Cells):
         if self.is_number:
             # Arrow's own conversion of a decimal is not correctly rounded.
             exact = self.column.cast(pa.string()) if pa.types.is_decimal(self.column.type) else self.column
-            return np.array(exact.cast(pa.float64(), safe=False))
+            # Without a copy, a column that has no nulls would be read-only.
+            numbers: Array = exact.cast(pa.float64(), safe=False).to_numpy().copy()
+            return numbers
         if not self.is_text:
             return super().numbers(parse, decimal)
         numbers, start = self.text_formats.map(lambda text: sign_of(text, parse, decimal), np.float64), 0
@@ -120,6 +134,25 @@ class ArrowCells(Cells):
         if pa.types.is_timestamp(self.column.type):
             return ArrowCells(self.column.cast(pa.date32()))
         return ArrowCells(pc.replace_substring_regex(self.column, DATE_AND_TIME, r"\1")) if self.is_text else self
+
+
+class LabeledCells(ArrowCells):
+    """A column of codes. A cell is its code's label, if there is one."""
+
+    def __init__(self, column: pa.ChunkedArray, labels: Mapping[Any, str]) -> None:
+        super().__init__(column)
+        self.labels = labels
+
+    def factors(self, where: Array | None = None) -> Factors:
+        factors = super().factors(where)
+        return Factors([self.labels.get(value, value) for value in factors.values], factors.codes)
+
+    def numbers(self, parse: Callable[[str], float], decimal: str) -> Array:
+        if not self.is_number:
+            return np.full(len(self), np.nan)
+        numbers = super().numbers(parse, decimal)
+        numbers[np.isin(numbers, list(self.labels))] = np.nan
+        return numbers
 
 
 def factors_of(column: pa.ChunkedArray) -> Factors:

@@ -4,12 +4,15 @@ from __future__ import annotations
 
 import json
 import re
+import shlex
+import sys
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from importlib.util import find_spec
 from pathlib import Path
 from typing import Any
 
 from ..errors import FederatedError
-from .archives import OLE, ZIP, unpacked
+from .archives import OLE, PARQUET, TYPED_FORMATS, ZIP, detected_format, unpacked
 from .database import query
 from .encodings import INVALID, printable, refuse_stray_bytes, text_of, without_stray_bytes
 from .header import table_of
@@ -53,6 +56,11 @@ def read_file(path: Path, wanted: Sequence[str], answers: Mapping[str, str], gue
     content, suffix = unpacked(path)
     if content.startswith((ZIP, OLE)):
         return table_of(workbook(content, path, wanted, answers), wanted, answers)
+    if kind := detected_format(content, TYPED_FORMATS):
+        require_libraries(kind, path)
+        from .typed_files import typed_file
+
+        return typed_file(kind, content, path, answers)
     text, notes = text_of(content, path, answers.get("encoding"), guesses_encoding)
     # A large file must not stay in memory twice.
     del content
@@ -62,6 +70,14 @@ def read_file(path: Path, wanted: Sequence[str], answers: Mapping[str, str], gue
         refuse_stray_bytes(text, path)
     sheet.rejected = [(printable(row), INVALID.sub("\ufffd", why)) for row, why in sheet.rejected]
     return sheet
+
+
+def require_libraries(kind: str, path: Path) -> None:
+    """Raise if a format's libraries are missing, as at a site that was installed before version 0.5.0."""
+    libraries = ["pyarrow"] if kind == PARQUET else ["pyarrow", "pyreadstat"]
+    if missing := [library for library in libraries if not find_spec(library)]:
+        command = shlex.join([sys.executable, "-m", "pip", "install", *missing])
+        raise FederatedError(f'"{path}" is {kind}. To read it, run: {command}')
 
 
 def sql_of(path: Path, answers: Mapping[str, str]) -> str:

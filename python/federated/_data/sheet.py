@@ -99,6 +99,8 @@ class Sheet:
     found: dict[str, str] = field(default_factory=dict)
     # The digest of the rows and their image files. Empty if a single file holds all the data.
     digest: str = ""
+    # The code behind each value label of an SPSS, Stata or SAS file, by column. The cells have the labels.
+    codes: dict[str, dict[str, Any]] = field(default_factory=dict)
 
     def _store(self, table: ArrowTable) -> None:
         """Replace the rows by columns."""
@@ -171,6 +173,7 @@ class Sheet:
 
     def name_columns(self, names: Sequence[str]) -> None:
         """Name the columns of a file that has no header."""
+        self.codes = {new: self.codes[old] for old, new in zip(self.columns, names, strict=True) if old in self.codes}
         self.columns, self.has_header = list(names), True
         if self._stored:
             self._store(self._stored.renamed(names))

@@ -6,6 +6,7 @@ import math
 from collections import Counter
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
+from itertools import islice
 from typing import Any
 
 import numpy as np
@@ -16,7 +17,7 @@ from ..._data.cells import Array, Cells, Factors
 from ..._data.codes import shift_warning
 from ..._data.dates import chosen_epoch, day_number, first_part
 from ..._data.mapping import site_mapping
-from ..._data.numbers import CURRENCY, currency_of, decimal_sign, is_missing, limit_of, number
+from ..._data.numbers import CURRENCY, currency_of, decimal_sign, is_missing, is_number, limit_of, number
 from ..._data.sheet import PERCENT, Percent, text_of_cell, yes_or_no
 from ..._data.units import known_unit, unit_in_name
 from ..._text import one_line
@@ -119,6 +120,8 @@ class ColumnReader:
         numbers = None if column.classes or column.is_date else self.plain_numbers(raw)
         is_other = None if numbers is None else np.isnan(numbers)
         others = (raw.without_times() if column.is_date else raw).factors(is_other)
+        if codes := self.preferred_codes():
+            others = Factors([codes.get(value, value) for value in others.values], others.codes)
         cells = [self.cell(column.mapping(self.mapping(value))) for value in others.values]
         encoded = EncodedColumn(numbers, cells, others.codes)
         if column.classes:
@@ -131,6 +134,24 @@ class ColumnReader:
         if self.clamps:
             self.check_unit(encoded)
         return encoded
+
+    def preferred_codes(self) -> dict[str, Any]:
+        """Return the code of each value label, unless the workload's description fits the labels at least as well."""
+        column, codes = self.column, self.sheet.codes.get(self.sheet.found.get(self.column.name, ""), {})
+
+        def matches(values: Iterable[Any]) -> int:
+            replaced = (column.mapping(self.mapping(value)) for value in values)
+            return sum(column.classes.index(value) is not None for value in replaced) if column.classes else 0
+
+        # Stata's command `encode` turns numbers that were read as text into labels.
+        if matches(codes) >= matches(codes.values()) if column.classes else all(map(is_number, codes)):
+            return {}
+        pairs = ", ".join(f"{text_of_cell(code)} = {one_line(label)[:40]}" for label, code in islice(codes.items(), 5))
+        note = f"{column.name} is read by its codes, not its labels: {pairs}{', …' * (len(codes) > 5)}."
+        # A file is read once for each model that is asked.
+        if note not in self.sheet.notes:
+            self.sheet.notes.append(note)
+        return {label: code for label, code in codes.items() if column.mapping(self.mapping(label)) == label}
 
     def plain_numbers(self, raw: Cells) -> Array:
         """Return the scaled value of each number that is within the range and is not replaced, and NaN for the rest."""
