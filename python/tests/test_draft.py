@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import csv
+import math
 import random
 from collections.abc import Callable, Sequence
 from pathlib import Path
+from statistics import NormalDist
 from typing import Any
 
 import pytest
@@ -13,10 +15,12 @@ import pytest
 from federated import FederatedError
 from federated._data import numbers
 from federated.recipes import new_training, recipe_of
+from federated.recipes.table import subsample
 from federated.recipes.table.draft import Wishes, draft
 
 ROWS = 240
 SURNAMES = [one + other for one in ("Ko", "Ma", "Zu", "Ri", "Te", "Ba") for other in ("lan", "rek", "vic", "dor", "nu")]
+PRICES = [round(400_000 * math.exp(0.6 * NormalDist().inv_cdf((row * 77 % ROWS + 0.5) / ROWS))) for row in range(ROWS)]
 Drafter = Callable[..., tuple[dict[str, Any], str]]
 
 
@@ -162,3 +166,31 @@ def test_a_draft_is_linear_in_its_columns(tmp_path: Path, monkeypatch: pytest.Mo
         return len(calls)
 
     assert parsed_cells(40) <= 10 * parsed_cells(4)
+
+
+@pytest.mark.parametrize(
+    ("values", "expected"),
+    [
+        (PRICES, {"range": [20_000, 5_000_000], "scale": "log"}),
+        ([price / 1e8 for price in PRICES], {"range": [0.0002, 0.05], "scale": "log"}),
+        ([0, *PRICES[1:]], {"scale": None}),
+        ([1 + price // 90_000 - min(PRICES) // 90_000 for price in PRICES], {"scale": None}),
+        (range(10, 250), {"scale": None}),
+    ],
+)
+def test_a_skewed_target_is_logarithmic(drafted: Drafter, values: Sequence[Any], expected: dict[str, Any]) -> None:
+    columns, notes = drafted({"y": values, "x": PRICES[7:]})
+    assert {key: columns["y"].get(key) for key in expected} == expected and "scale" not in columns["x"]
+    assert ("logarithmic" in notes) == bool(expected["scale"])
+
+
+def test_a_large_sample_is_drafted_from_a_part(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(subsample, "MAX_ROWS", 200)
+    rows = [[f"{row % 997}.5", "ab"[row % 2], f"A{row % 150}", outcome(row)] for row in range(6000)]
+    rows[4321][0], rows[5432][1] = "50000.5", "rare"
+    (path := tmp_path / "a.csv").write_text("amount,ward,icd,y\n" + "".join(",".join(row) + "\n" for row in rows))
+    result = draft(path, Wishes("y"), {})
+    amount, ward, icd, _ = result.options["columns"]
+    assert amount["range"][1] > 50_000 and amount["sd"] <= 400
+    assert ward["values"] == ["a", "b", "rare"] and len(icd["values"]) == 150
+    assert result.notes[0].startswith("The draft examines 3,")

@@ -122,6 +122,15 @@ def test_a_workload_chooses_between_labels_and_codes(labeled: Path) -> None:
         assert cells["ill"][:2] == ["0", "1"] and "Warning" not in notes
 
 
+def test_a_draft_of_labels(labeled: Path) -> None:
+    assert read(labeled).rows[0].values == {"age": "90 or older", "pain": "none", "ill": "no", "dose": "12.5"}
+    age, pain, ill, _ = draft(labeled, Wishes("ill"), {}).options["columns"]
+    assert age["range"] == [10, 110] and ill["values"] == ["no", "yes"]
+    assert pain["values"] == ["mild", "none", "other (2)", "other (3)"]
+    columns = draft(labeled, Wishes("ill", maps={"ill": {"1": "well", "2": "sick"}}), {}).options["columns"]
+    assert encoded(labeled, {about.pop("name"): about for about in columns})[0]["ill"][:2] == ["well", "sick"]
+
+
 def test_missing_values_and_dates_of_stata(tmp_path: Path) -> None:
     pyreadstat.write_dta(
         pd.DataFrame({"smoker": [1, "a"], "seen": [21915, 21916]}),

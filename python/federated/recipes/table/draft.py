@@ -22,6 +22,7 @@ from ..metrics import AFFIRMATIVE
 from .leakage import gives_away
 from .people import MANY_VALUES
 from .sample import FEW_TARGET_VALUES, IDENTIFIER, About, Context, SampleColumn
+from .subsample import subsample
 
 GROUP, IGNORED = "group", "by the creator"
 
@@ -56,6 +57,7 @@ def draft(sample: Path, wishes: Wishes, answers: Mapping[str, str]) -> Draft:
         raise FederatedError(
             f'the target "{target}" cannot also be given to {"--group" if group == target else "--ignore"}'
         )
+    added_lines = subsample(sheet, target)
     result = Draft({"columns": [], "target": target, **({"group": group} if group else {})}, list(sheet.notes))
     result.notes += by_cause((row.line, reason) for row, reason in sheet.rejected)
     result.notes += drop_extra_headers(sheet, target)
@@ -67,7 +69,9 @@ def draft(sample: Path, wishes: Wishes, answers: Mapping[str, str]) -> Draft:
         for name in sheet.columns
     }
     person = columns[group] if group else person_column(list(columns.values()))
-    context = context_of(sheet, [column for name, column in columns.items() if name not in excluded], person)
+    context = context_of(
+        sheet, [column for name, column in columns.items() if name not in excluded], person, added_lines
+    )
     for name, column in columns.items():
         about = {"ignore": excluded[name]} if name in excluded else column.describe(context)
         if "ignore" in about and not column.cells and any(not is_missing(row.get(name)) for _, row in unlabeled):
@@ -150,17 +154,16 @@ def person_column(columns: Sequence[SampleColumn]) -> SampleColumn | None:
     return max(candidates, key=lambda column: len(column.cells), default=None)
 
 
-def context_of(sheet: Sheet, columns: Sequence[SampleColumn], person: SampleColumn | None) -> Context:
+def context_of(sheet: Sheet, columns: Sequence[SampleColumn], person: SampleColumn | None, added: set[int]) -> Context:
     """Decide the decimal separator and the order of dates once, from the columns that the sites will read."""
     used = [column for column in columns if column.is_target or not column.personal]
     decimal = decimal_sign(sheet, {column.name: (-math.inf, math.inf) for column in used if column.kind == "numbers"})
     date_order = first_part(sheet, [column.name for column in used if column.kind == "dates"])
-    if person is None or len(person.cells) <= MANY_VALUES:
-        # So few groups are hospitals or branches rather than people.
-        return Context(decimal, date_order, range(len(sheet.rows)))
-    return Context(
-        decimal, date_order, [text if text in person.cells else row for row, text in enumerate(person.texts)]
-    )
+    persons: Sequence[Any] = range(len(sheet.rows))
+    # Fewer groups are hospitals or branches rather than people.
+    if person is not None and len(person.cells) > MANY_VALUES:
+        persons = [text if text in person.cells else row for row, text in enumerate(person.texts)]
+    return Context(decimal, date_order, persons, [row.line not in added for row in sheet.rows])
 
 
 def describe_target(result: Draft, column: SampleColumn, about: About) -> None:

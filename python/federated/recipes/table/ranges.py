@@ -9,6 +9,8 @@ from collections import Counter
 from collections.abc import Sequence
 from itertools import pairwise
 
+import numpy as np
+
 from ..._data.sheet import text_of_cell
 
 # Codes for "not measured" or "no answer", if they are a column's only negative values.
@@ -17,6 +19,8 @@ NEGATIVE_CODES = {-1, -7, -8, -9, -77, -88, -99, -999, -9999}
 HIGH_CODE = re.compile("7{2,}|8{2,}|9+[789]")
 # With more distinct values than this, a column is a measurement rather than a scale that may begin at -1 or 0.
 SCALE_VALUES = 10
+# The usual threshold for a highly skewed distribution, and the number of values from which it can be estimated.
+HIGH_SKEWNESS, SKEWNESS_VALUES = 1, 20
 
 
 def is_counter(values: Sequence[float]) -> bool:
@@ -78,3 +82,24 @@ def rounded_range(values: Sequence[float], is_percent: bool) -> list[float]:
     step = max(factor for factor in (1, 2, 5) if factor * 10**exponent <= margin * (1 + 1e-9)) * 10**exponent
     low, high = math.floor((least - margin) / step) * step, math.ceil((most + margin) / step) * step
     return [round(bound, -exponent) for bound in (max(low, 0) if least >= 0 else low, high)]
+
+
+def skewness(values: Sequence[float]) -> float:
+    deviations = np.array(values) - np.mean(values)
+    return float(np.mean((deviations / deviations.std()) ** 3))
+
+
+def is_log_normal(values: Sequence[float]) -> bool:
+    """Return whether positive values have a long upper tail, and their logarithms are clearly more symmetric."""
+    if len(values) < SKEWNESS_VALUES or max(values) < 3 * min(values):
+        return False
+    return skewness(values) > max(HIGH_SKEWNESS, 1.5 * abs(skewness(list(map(math.log, values)))))
+
+
+def rounded_log_range(values: Sequence[float]) -> list[float]:
+    """Return what rounded_range() does, on a logarithmic scale. Each bound is 1, 2 or 5 times a power of ten."""
+    margin = (max(values) / min(values)) ** (1 / 5)
+    low, high = min(values) / margin, max(values) * margin
+    exponents = range(math.floor(math.log10(low)) - 1, math.ceil(math.log10(high)) + 1)
+    steps = [round(factor * 10**exponent, -exponent) for exponent in exponents for factor in (1, 2, 5)]
+    return [max(step for step in steps if step <= low), min(step for step in steps if step >= high)]

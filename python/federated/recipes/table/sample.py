@@ -11,7 +11,7 @@ from contextlib import suppress
 from dataclasses import dataclass
 from datetime import date
 from functools import cached_property
-from itertools import islice
+from itertools import compress, islice
 from typing import Any
 
 from ..._data import Sheet
@@ -23,7 +23,15 @@ from ..._data.sheet import text_of_cell
 from .column_names import hints_of
 from .leakage import Value
 from .people import MANY_VALUES, are_people, identifier_kind
-from .ranges import is_count, is_counter, missing_codes, rounded_moments, rounded_range
+from .ranges import (
+    is_count,
+    is_counter,
+    is_log_normal,
+    missing_codes,
+    rounded_log_range,
+    rounded_moments,
+    rounded_range,
+)
 
 # Integers with at most so many different values are classes, unless they are counts.
 FEW_INPUT_VALUES, FEW_TARGET_VALUES = 5, 10
@@ -47,6 +55,8 @@ class Context:
     date_order: str
     # The person of each row. Rows that are not known to belong together count as different people.
     persons: Sequence[Any]
+    # False for the rows of a large file that were chosen for their unusual values. They would distort a mean.
+    is_typical: Sequence[bool]
 
 
 class SampleColumn:
@@ -61,12 +71,11 @@ class SampleColumn:
         self.missing = [*missing, *(old for old, new in replacements.items() if is_missing(new))]
         self.replacements = {old: new for old, new in replacements.items() if not is_missing(new)}
         # Each distinct text is interpreted once. `cells` has those that are not missing, and `counts` their rows.
-        self.texts = [text_of_cell(row.get(name)) for _, row in sheet.rows]
+        raw = labels_or_codes([row.get(name) for _, row in sheet.rows], sheet.codes.get(name, {}), replacements)
+        self.texts = list(map(text_of_cell, raw))
         self.counts = Counter(self.texts)
         mapping = ValueMap({**self.replacements, **dict.fromkeys(map(text_of_cell, self.missing))})
-        mapped = {
-            text: mapping(row.get(name)) for text, (_, row) in dict(zip(self.texts, sheet.rows, strict=True)).items()
-        }
+        mapped = {text: mapping(cell) for text, cell in dict(zip(self.texts, raw, strict=True)).items()}
         self.cells = {text: cell for text, cell in mapped.items() if not is_missing(cell)}
         # The meaning of each text, which describe() fills in.
         self.values: Mapping[str, Value] = {}
@@ -164,10 +173,11 @@ class SampleColumn:
         if len(names) < 2:
             return {"ignore": f"too few of its values occur for {ENOUGH_PEOPLE} people of the sample"}
         others = "Rows with another value are left out" if self.is_target else "Other values count as missing"
-        self.notes.append(
-            f'"{self.name}" keeps {len(names):,} of its {total:,} values, which at least {ENOUGH_PEOPLE} people of the'
-            f" sample have. {others}."
-        )
+        if len(names) < total:
+            self.notes.append(
+                f'"{self.name}" keeps {len(names):,} of its {total:,} values, which at least {ENOUGH_PEOPLE} people of'
+                f" the sample have. {others}."
+            )
         return {"values": in_order(names)}
 
     def parse(self, parser: Callable[[Any], float | None], what: str) -> dict[str, float]:
@@ -226,7 +236,18 @@ class SampleColumn:
         # Other sites will have larger counts than the few of the sample.
         bounds = [0, max(5, 2 * int(max(measured)))] if is_few else rounded_range(measured, unit == "%")
         about = {"range": bounds, **({"unit": unit} if unit else {})}
-        return about if self.is_target else {**about, **rounded_moments(measured, bounds)}
+        typical = [by_text[text] for text in compress(self.texts, context.is_typical) if text in self.values]
+        typical = typical if len(set(typical)) > 1 else measured
+        if not self.is_target:
+            return {**about, **rounded_moments(typical, bounds)}
+        # A count that begins at 1 here may be 0 at another site.
+        if min(measured) > int(is_integer) and unit != "%" and is_log_normal(typical):
+            self.notes.append(
+                f'The target "{self.name}" is skewed, so it gets a logarithmic scale, which predicts typical values'
+                ' rather than means. Remove "scale" if it can be 0, or if you will add predictions up.'
+            )
+            return {**about, "range": rounded_log_range(measured), "scale": "log"}
+        return about
 
     def is_count(self, values: Sequence[float]) -> bool:
         """Return whether an input's few integers are a count. As classes, a larger count would be a missing value."""
@@ -250,6 +271,15 @@ class SampleColumn:
         if len(currencies) > 1:
             self.notes.append(f'Warning: "{self.name}" has amounts in {" and ".join(currencies)}.')
         return currencies[0] if len(currencies) == 1 else ""
+
+
+def labels_or_codes(cells: list[Any], codes: Mapping[str, Any], replacements: Mapping[str, str]) -> list[Any]:
+    """Return the codes of a measurement that labels only some values, or if the creator's --map refers to codes."""
+    if not codes or all(map(is_number, codes)):
+        return cells
+    is_mapped = not replacements.keys().isdisjoint(map(text_of_cell, codes.values()))
+    unlabeled = {cell for cell in cells if cell not in codes and is_number(cell)}
+    return [codes.get(cell, cell) for cell in cells] if is_mapped or len(unlabeled) > 1 else cells
 
 
 def is_date(cell: Any) -> bool:
