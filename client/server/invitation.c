@@ -12,6 +12,8 @@
 #include "server/http/call.h"
 
 #define CA_FILE "federated-ca.pem"
+/* PyPI's PyTorch brings 3 GB of CUDA libraries, which only a GPU can use, and which tables never need. */
+#define UNLESS_GPU "test -e /dev/nvidiactl || "
 #define PROBE_SECONDS 3
 
 static bool
@@ -57,6 +59,7 @@ fed_print_invitation(FILE *out, const FedInvitation *invitation)
 	const char *place = starts_with(url, "https://") || starts_with(url, "postgresql://") ? strstr(url, "://") + 3 : url;
 	bool		is_image = strcmp(invitation->recipe, "image") == 0;
 	const char *path = is_image ? "images/" : "data.csv";
+	bool		is_table = strcmp(invitation->recipe, "table") == 0;
 	int			step = 1;
 
 	if (invitation->url == NULL)
@@ -73,7 +76,9 @@ fed_print_invitation(FILE *out, const FedInvitation *invitation)
 				invitation->ca != NULL ? "--cacert " CA_FILE " " : "", url, invitation->ca != NULL ? " -s -- --ca-file " CA_FILE : "");
 	else
 		fprintf(out, "%d. If you do not have fed yet, ask me for its wheel; \"federated\" on PyPI is another project. In the wheel's folder, run:\n"
-				"python3 -m venv ~/fed && . ~/fed/bin/activate\npip install \"$(ls federated-*.whl)[recipes]\"\n\n", step++);
+				"python3 -m venv ~/fed && . ~/fed/bin/activate\n"
+				"%spip install torch --index-url https://download.pytorch.org/whl/cpu\npip install \"$(ls federated-*.whl)[%s]\"\n\n",
+				step++, is_table ? "" : UNLESS_GPU, is_table ? "table" : "recipes");
 
 	fprintf(out, "%d. Join with your %s in place of %s, and leave the command running. It shows what would be sent, and asks"
 			" before it sends anything:\nfed join %s %s", step++, is_image ? "folder" : "file", path, place, path);

@@ -26,8 +26,14 @@ export function installCommand(reach: Reach): string {
   return `${install}\nexport PATH="$HOME/.local/bin:$PATH"`;
 }
 
-// For a coordinator that has no installer.
-export const INSTALL_WHEEL = 'python3 -m venv ~/fed && . ~/fed/bin/activate\npip install "$(ls federated-*.whl)[recipes]"';
+// For a coordinator that has no installer. PyPI's PyTorch brings 3 GB of CUDA libraries, which tables never need.
+export function installWheelCommand(isTable: boolean): string {
+  return [
+    'python3 -m venv ~/fed && . ~/fed/bin/activate',
+    `${isTable ? '' : 'test -e /dev/nvidiactl || '}pip install torch --index-url https://download.pytorch.org/whl/cpu`,
+    `pip install "$(ls federated-*.whl)[${isTable ? 'table' : 'recipes'}]"`,
+  ].join('\n');
+}
 
 // The login keeps the token and the CA for all commands with this --url.
 export const setupCommand = (reach: Reach): string =>

@@ -1,5 +1,5 @@
 // An invitation as one message, with everything that a site needs.
-import { caOption, INSTALL_WHEEL, installCommand, quoted, saveCaCommand, type Reach } from './commands';
+import { caOption, installCommand, installWheelCommand, quoted, saveCaCommand, type Reach } from './commands';
 import type { Training, Workload } from './types';
 
 type Step = [text: string, lines?: string];
@@ -49,9 +49,9 @@ function dataWords(training: Training): string {
   }
 }
 
-function installSteps(reach: Reach, needsCa: boolean): Step[] {
+function installSteps(reach: Reach, needsCa: boolean, isTable: boolean): Step[] {
   const ca: Step[] = reach.ca && needsCa ? [['Save the certificate of the coordinator’s CA:', saveCaCommand(reach.ca)]] : [];
-  return [...ca, reach.hasInstaller ? ['Install fed:', installCommand(reach)] : ['If you do not have fed yet, ask me for its wheel; “federated” on PyPI is another project. In the wheel’s folder, run:', INSTALL_WHEEL]];
+  return [...ca, reach.hasInstaller ? ['Install fed:', installCommand(reach)] : ['If you do not have fed yet, ask me for its wheel; “federated” on PyPI is another project. In the wheel’s folder, run:', installWheelCommand(isTable)]];
 }
 
 // The code of `fed join` proves the CA, so only the installer needs the certificate.
@@ -59,7 +59,7 @@ function joinSteps(reach: Reach, training: Training): Step[] {
   const recipe = training.recipe.includes(':') ? ` --recipe ${quoted(training.recipe)}` : '';
   const [what, path] = training.recipe === 'image' ? ['folder', 'images/'] : ['file', 'data.csv'];
   return [
-    ...installSteps(reach, reach.hasInstaller),
+    ...installSteps(reach, reach.hasInstaller, training.recipe === 'table'),
     // The workload's owner chose these names, and must not be able to add a step with a line break.
     [dataWords(training).replace(/[\p{Cc}\p{Cf}\p{Zl}\p{Zp}]+/gu, ' ')],
     [`Join with your ${what} in place of ${path}, and leave the command running. It shows what would be sent, and asks before it sends anything:`, `fed join ${reach.url.replace(/^https:\/\//, '')} ${path}${recipe}`],
@@ -69,7 +69,7 @@ function joinSteps(reach: Reach, training: Training): Step[] {
 function enrollSteps(reach: Reach, hostId: string, workload: string): Step[] {
   const connection = `--url ${reach.url}${caOption(reach)} --token-file ${hostId}.token`;
   return [
-    ...installSteps(reach, true),
+    ...installSteps(reach, true, false),
     ['Enroll your Island:', `fed island enroll ${connection} --invite -`],
     ['Start it with your trainer in place of ./train.py, and leave it running:', `fed island run ${connection} --host-id ${hostId} --accept ${workload} --train ./train.py`],
   ];

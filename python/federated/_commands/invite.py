@@ -20,7 +20,10 @@ NO_ADDRESS = "The setting federated.public_url is empty. Replace ADDRESS with th
 INSTALL_WHEEL = """\
 If you do not have fed yet, ask me for its wheel; "federated" on PyPI is another project. In the wheel's folder, run:
 python3 -m venv ~/fed && . ~/fed/bin/activate
-pip install "$(ls federated-*.whl)[recipes]\""""
+{condition}pip install torch --index-url https://download.pytorch.org/whl/cpu
+pip install "$(ls federated-*.whl)[{extra}]\""""
+# PyPI's PyTorch brings 3 GB of CUDA libraries, which only a GPU can use, and which tables never need.
+UNLESS_GPU = "test -e /dev/nvidiactl || "
 
 
 def command(arguments: list[str]) -> int:
@@ -98,7 +101,8 @@ class Invitation:
     def install_steps(self, url: str) -> list[str]:
         """Return the steps that install fed. Only they need the CA, because the code proves it to fed join."""
         if not self.has_installer:
-            return [INSTALL_WHEEL]
+            condition, extra = ("", "table") if self.recipe == "table" else (UNLESS_GPU, "recipes")
+            return [INSTALL_WHEEL.format(condition=condition, extra=extra)]
         path = 'export PATH="$HOME/.local/bin:$PATH"'
         if not self.ca:
             return [f"Install fed:\ncurl -fsS {url}/get/install | sh\n{path}"]
