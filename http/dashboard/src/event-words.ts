@@ -7,7 +7,7 @@ import type { ChainVerdict, FedEvent, Metrics, Price } from './types';
 export const AMOUNTS = [
   'agreed', 'attempt', 'credits', 'delta', 'divisor', 'epsilon', 'from', 'from_version', 'max_samples', 'n', 'needed',
   'next_round', 'noise_multiplier', 'num_samples', 'owner', 'participants', 'revealed', 'round', 'samples', 'seconds',
-  'seconds_paused', 'shared', 'summed', 't', 'to', 'total_rounds', 'updates', 'upper_round', 'version',
+  'seconds_paused', 'shared', 'summed', 't', 'to', 'total_rounds', 'updates', 'upper_round', 'version', 'without_turn',
 ] as const;
 
 type Word = 'holder' | 'host_id' | 'kind' | 'message' | 'problem' | 'reason' | 'replaced' | 'secagg_state' | 'state' | 'tag' | 'workload';
