@@ -156,7 +156,7 @@ settle(FedIsland *island, const FedSpool *spool, FedError *err)
 	FedReply	reply;
 
 	memcpy(sent.session_id, spool->session_id, sizeof(sent.session_id));
-	if (spool->delta.data == NULL || strcmp(spool->owner.host_id, island->owner.host_id) != 0 ||
+	if (spool->evaluation || strcmp(spool->owner.host_id, island->owner.host_id) != 0 ||
 		!fed_kept_is_open(island->state_dir, &sent))
 		return true;
 	if (!fed_begin_update(island->t, spool->round_id, spool->digest, spool->encoding, &reply, NULL, err))
@@ -173,7 +173,13 @@ find_kept(FedIsland *island, const FedTask *task, FedSpool *spool, bool *found, 
 	FedWatch	watch;
 	const FedStep alive = fed_watch_alive(&watch, island, task);
 
-	*found = fed_spool_load(island->state_dir, NULL, &alive, spool) && fed_spool_is_for(spool, &island->owner, task);
+	/* Usually it is the last round's, and hashing that would delay the download. */
+	*found = fed_spool_peek(island->state_dir, spool) && fed_spool_is_for(spool, &island->owner, task);
+	if (*found)
+	{
+		fed_spool_close(spool);
+		*found = fed_spool_load(island->state_dir, NULL, &alive, spool);
+	}
 	if (*found)
 		return true;
 	if (!settle(island, spool, err))

@@ -50,13 +50,13 @@ fed_spool_save(const char *dir, const FedOwner *owner, const FedTask *task, FedE
 }
 
 static bool
-read_record(const json_t *record, FedSpool *out, bool *evaluation)
+read_record(const json_t *record, FedSpool *out)
 {
 	const char *digest = fed_json_text(record, "digest");
 	const char *metrics = fed_json_text(record, "metrics");
 	const char *encoding = fed_json_text(record, "encoding");
 
-	*evaluation = json_is_true(json_object_get(record, "evaluation"));
+	out->evaluation = json_is_true(json_object_get(record, "evaluation"));
 	fed_json_copy(record, "host_id", out->owner.host_id, sizeof(out->owner.host_id));
 	fed_json_copy(record, "server", out->owner.server, sizeof(out->owner.server));
 	fed_json_copy(record, "session_id", out->session_id, sizeof(out->session_id));
@@ -109,18 +109,26 @@ load_record(const char *dir)
 }
 
 bool
-fed_spool_load(const char *dir, const uint8_t *known, const FedStep *alive, FedSpool *out)
+fed_spool_peek(const char *dir, FedSpool *out)
 {
 	json_t	   *record = load_record(dir);
-	bool		evaluation = false;
 	bool		ok;
 
 	memset(out, 0, sizeof(*out));
-	ok = record != NULL && read_record(record, out, &evaluation) && (evaluation || map_delta(dir, known, alive, out));
+	ok = record != NULL && read_record(record, out);
 	if (!ok)
 		fed_spool_close(out);
 	json_decref(record);
 	return ok;
+}
+
+bool
+fed_spool_load(const char *dir, const uint8_t *known, const FedStep *alive, FedSpool *out)
+{
+	if (fed_spool_peek(dir, out) && (out->evaluation || map_delta(dir, known, alive, out)))
+		return true;
+	fed_spool_close(out);
+	return false;
 }
 
 /* One of them may not be known. */

@@ -39,7 +39,8 @@ typedef struct FedSpool
 	uint8_t		digest[FED_SHA256_BYTES];
 	int64_t		num_samples;
 	char	   *metrics;		/* JSON text */
-	FedMapping	delta;			/* empty for an evaluation */
+	bool		evaluation;		/* the result has no delta */
+	FedMapping	delta;
 	uint8_t    *hashes;			/* of its slices */
 } FedSpool;
 
@@ -58,6 +59,9 @@ extern bool fed_spool_save(const char *dir, const FedOwner *owner, const FedTask
  * must not end the work.
  */
 extern bool fed_spool_load(const char *dir, const uint8_t *known, const FedStep *alive, FedSpool *out);
+
+/* Reads only the record, which is cheap: the delta is neither mapped nor verified. */
+extern bool fed_spool_peek(const char *dir, FedSpool *out);
 extern void fed_spool_close(FedSpool *spool);
 
 /*

@@ -114,6 +114,8 @@ main(void)
 	free(hashes);
 	delta[1] = 3;
 	check(fed_write_file(path, delta, sizeof(delta), &err) && !fed_spool_load(dir, NULL, NULL, &spool), "a damaged one does not");
+	check(fed_spool_peek(dir, &spool) && spool.round_id == 7 && spool.delta.data == NULL, "its record can be read without it");
+	fed_spool_close(&spool);
 	fed_spool_drop(dir);
 	check(access(path, F_OK) != 0, "it is gone when dropped");
 	test_end(dir, digest);
