@@ -86,6 +86,11 @@ SELECT federated.define_endpoint('model_data',
 				json_build_object('Content-Range', format('bytes %s-%s/%s', first, last, download.bytes)),
 				json_build_object('ETag', format('"%s"', download.tag))));
 		END IF;
+		-- nginx's usual part. The query below would copy it four more times.
+		IF hashes IS NOT TRUE AND first % download.slice_bytes = 0 AND last - first + 1 = 2 * download.slice_bytes THEN
+			RETURN @extschema@.federated_model_slice(version_id, (first / download.slice_bytes)::integer, section, encoding) ||
+				@extschema@.federated_model_slice(version_id, (last / download.slice_bytes)::integer, section, encoding);
+		END IF;
 		RETURN (SELECT substr(string_agg(CASE WHEN hashes THEN data || sha256(data) ELSE data END, ''),
 							  (first % download.slice_bytes)::integer + 1, (last - first)::integer + 1)
 				FROM (SELECT @extschema@.federated_model_slice(version_id, s, section, encoding) AS data
