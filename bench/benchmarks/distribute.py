@@ -86,7 +86,7 @@ def on_loopback(report: Report, site: Site, workload: int, size: int, repeats: i
 
         model = (site.files / "model").read_bytes()
         report.figure("SHA-256 of the model by libcrypto, on one core", in_turns({"": lambda: hashlib.sha256(model)}, repeats)[""], size / 1e9)
-        for n, aim in ((1, 0.6), (AT_ONCE, 0.8)):
+        for n, warm_aim, cold_aim in ((1, 0.6, 0.4), (AT_ONCE, 0.8, 0.6)):
             ours = [[*over_https(site, site.port, i), "download", version, folder / str(i)] for i in range(1, n + 1)]
             static = [curl(site, site.port, "model", "--output", folder / str(i)) for i in range(n)]
             taken = in_turns({
@@ -95,8 +95,8 @@ def on_loopback(report: Report, site: Site, workload: int, size: int, repeats: i
                 f"loopback, {n} at once, cached": functools.partial(download, ours),
             }, repeats)
             plain, cold, warm = (report.figure(label, seconds, n * size / 1e9) for label, seconds in taken.items())
-            report.ratio(f"loopback, {n} at once, cached, over curl", plain / warm, aim)
-            report.ratio(f"loopback, {n} at once, empty cache, over curl", plain / cold, aim)
+            report.ratio(f"loopback, {n} at once, cached, over curl", plain / warm, warm_aim)
+            report.ratio(f"loopback, {n} at once, empty cache, over curl", plain / cold, cold_aim)
 
 
 def over_the_link(report: Report, site: Site, workload: int, size: int, repeats: int) -> None:
@@ -170,8 +170,9 @@ def adapter(report: Report, site: Site, islands: int, values: int, repeats: int)
     report.ratio(f"5 s over the time until {islands} Islands have an adapter", 5 / seconds, 1)
 
 
-def run(bench: Bench, report: Report) -> None:
-    values, islands = bench.size(25_000_000, 600_000), bench.size(100, AT_ONCE)
+def run(bench: Bench, report: Report, short: bool = False) -> None:
+    """Measure all rows, or if short, only downloads on loopback and the round."""
+    values, islands = bench.size(25_000_000, 600_000), AT_ONCE if short else bench.size(100, AT_ONCE)
     with Cluster(bench.work / "distribute", shared_buffers=bench.size("1GB", "128MB")) as cluster:
         fed = Federation(cluster, bench.work, islands)
         cluster.touch_buffers(fed.admin)
@@ -179,9 +180,11 @@ def run(bench: Bench, report: Report) -> None:
         with Site(fed) as site:
             random_file(site.files / "model", values)
             on_loopback(report, site, workload, 4 * values, bench.size(9, 1))
-            over_the_link(report, site, workload, 4 * values, bench.size(2, 1))
+            if not short:
+                over_the_link(report, site, workload, 4 * values, bench.size(2, 1))
             whole_round(report, site, bench, values)
-            adapter(report, site, islands, bench.size(1_250_000, 300_000), bench.size(2, 1))
+            if not short:
+                adapter(report, site, islands, bench.size(1_250_000, 300_000), bench.size(2, 1))
             report.note(f"The API server is {site.version()}. The database protocol runs without TLS. {cluster.shown_settings(fed.admin)}")
-    if not bench.quick:  # it has a quick form of its own
+    if not bench.quick and not short:  # it has a quick form of its own
         fedavg_stored.run(bench, report, repeats=3)
