@@ -124,13 +124,13 @@ for my $encoding (qw(f16 bf16))
 is($site->curl($alice, "$data?encoding=f8")->{json}{code}, '22023', 'an unknown encoding is refused');
 is(join(' ', grep { (stat)[2] & 077 } $cache, glob "$cache/*"), '', 'other users cannot read the cache');
 my ($tag) = $whole->{headers}{etag} =~ /(\w+)/;
-is($site->curl($alice, "/cache/$tag?version_id=$version")->{status}, 404, 'and clients cannot address it');
+is($site->curl($alice, "/cache/$_?version_id=$version")->{status}, 404, 'and clients cannot address it') for $tag, "$tag/impatient";
 $fed->sql("UPDATE federated.model_versions SET created_at = now() WHERE id = $version");
 isnt($site->curl($alice, $data, '-I')->{headers}{etag}, qq("$tag"), 'a version that reuses an id after a restore has other entries');
 
 # Connections
 
-restart_nginx(sub { s/^(?=upstream federated_postgrest )/log_format connections '\$connection \$server_protocol \$request_uri \$http_connection';\n/m
+restart_nginx(sub { s/^(?=upstream federated_postgrest )/log_format connections '\$connection \$server_protocol \$request_uri \$http_connection \$uri';\n/m
 	&& s/^(?=\tabsolute_redirect)/\taccess_log access.log; access_log connections.log connections;\n/m });
 
 # For each connection that a command has used, its protocol and whether it has carried slices.
@@ -304,6 +304,22 @@ is(scalar(grep { abs($received[ 1000 * $_ - 1 ] / ($_ / 64) - 1) > 0.001 } 1 .. 
 like($real->log_of(2), qr/nginx cache is damaged/, 'says so');
 ok($site->curl($alice, "/rpc/model_data?version_id=$version&encoding=f16&hashes=true")->{content} eq $hashed, 'and has the parts replaced');
 
+# Waiting for a part that another download is fetching
+
+cached_parts('small');
+truncate "$dir/connections.log", 0;
+$holder = FederatedTest::Connection->new($node);
+$holder->sql("BEGIN; LOCK TABLE federated.version_$version");
+my @waiting = map { IPC::Run::start([ qw(fed model export main), "$dir/waited-$_", https($port) ], '>&', \my $log) } 1 .. 8;
+ok($node->poll_query_until('postgres', "SELECT count(*) = 8 FROM pg_locks WHERE NOT granted AND relation = 'federated.version_$version'::regclass"),
+	'eight downloads stop waiting, and ask the database');
+like(export_log('small'), qr/^exported/, 'a ninth is not refused');
+$holder->close;
+is(scalar(grep { $waiting[ $_ - 1 ]->finish && slurp_file("$dir/waited-$_") eq $model } 1 .. 8), 8, 'all get the model');
+downloads();
+is(join(' ', sort map { m{/impatient$} ? 'short' : 'long' } grep { m{ /cache/} } split /\n/, slurp_file("$dir/connections.log")),
+	'long' . ' short' x 8, 'but only eight have the short timeout');
+
 # Without a working cache, fed downloads slices
 
 sub falls_back
@@ -333,7 +349,7 @@ my $size = sub { my $sum = 0; $sum += -s || 0 for glob "$cache/*"; return $sum }
 for (my $left = 10 * $PostgreSQL::Test::Utils::timeout_default; $left > 0 && $size->() > 5 << 20; $left--) { usleep(100_000) }
 cmp_ok($size->(), '<=', 5 << 20, 'which shrinks to its limit');
 
-restart_nginx(sub { s/^(?:proxy_cache_path|\thttp2_body_preread_size) .*//mg && s{^\tlocation (?:= /rpc/model_data|/cache/) .*?^\t\}}{}msg });
+restart_nginx(sub { s/^(?:proxy_cache_path|\thttp2_body_preread_size) .*//mg && s{^\tlocation (?:= /rpc/model_data|~ \S+/cache/\S+) .*?^\t\}}{}msg });
 falls_back('an nginx configuration of an earlier release works');
 ok(succeeds(qw(fed model import old), "$dir/model", '--create', https($port)), 'also for uploads');
 
