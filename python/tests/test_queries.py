@@ -8,6 +8,7 @@ import time
 import psycopg
 import pytest
 
+from federated import FederatedError
 from federated._data.database import first_statement
 from federated._data.reader import read
 from federated._data.tenants import Source
@@ -87,3 +88,35 @@ def test_later_statements_are_reported(cluster, tmp_path, monkeypatch):
     assert read(query).notes == []
     query.write_text("SELECT 1; SELECT 2")
     assert read(query).notes == ["The file has several statements. Only the first one is run."]
+
+
+TYPED_ROWS = """
+    SELECT n, n * 0.5::float8 AS real, round(n / 3.0, n / 4) AS amount, CASE WHEN n > 4 THEN 'x' END AS late,
+           CASE n WHEN 9 THEN 'NaN' ELSE n::numeric END AS odd, n % 2 = 0 AS even, gen_random_uuid() IS NULL AS no,
+           CASE n WHEN 6 THEN 'infinity' ELSE date '2024-01-01' + n END AS day, timestamp '2024-01-01 8:30' AS at,
+           timestamptz '2024-01-01' + n * interval '1 month' AS zoned, md5(n::text)::uuid AS id, ARRAY[n] AS list,
+           CASE WHEN n < 5 THEN to_jsonb(n) ELSE to_jsonb(n + 0.5) END AS document
+    FROM generate_series(1, 12) n -- the end"""
+
+
+def test_a_streamed_query_gives_the_same_rows(pooler, tmp_path, monkeypatch):
+    pytest.importorskip("pyarrow")
+    (query := tmp_path / "rows.sql").write_text(TYPED_ROWS)
+    whole = read(query)
+    monkeypatch.setattr("federated._data.database.BATCH_ROWS", 4)
+    streamed = read(query)
+    assert set(streamed._stored.objects) == {"odd", "zoned", "id", "list", "document"}
+    assert streamed.rejected == whole.rejected and [row.line for row, _ in streamed.rejected] == [6]
+    assert len(streamed.rows) == 11
+    for (line, found), (expected_line, expected) in zip(streamed.rows, whole.rows, strict=True):
+        # A decimal may gain zeros at its end.
+        assert (line, found.pop("amount")) == (expected_line, expected.pop("amount"))
+        assert repr(found) == repr(expected)
+
+
+def test_a_statement_that_is_no_select_runs_or_fails_by_itself(pooler, tmp_path):
+    (query := tmp_path / "rows.sql").write_text("SHOW transaction_read_only")
+    assert read(query).rows == [(1, {"transaction_read_only": "on"})]
+    query.write_text("SELECT nothing")
+    with pytest.raises(FederatedError, match="LINE 1: SELECT nothing"):
+        read(query)

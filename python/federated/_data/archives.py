@@ -11,6 +11,7 @@ from collections.abc import Mapping
 from pathlib import Path, PurePosixPath
 
 from ..errors import FederatedError
+from .memory import BYTES_PER_BYTE, require_memory, require_memory_to_read, size_text
 
 # Formats are detected by signature, not by name, because many programs export text as .xls.
 GZIP, ZIP, OLE = b"\x1f\x8b\x08", b"PK\x03\x04", b"\xd0\xcf\x11\xe0"
@@ -52,10 +53,11 @@ ARCHIVE_FORMATS = {
 
 def unpacked(path: Path) -> tuple[bytes, str]:
     """Return a file's content and suffix, or those of the one file inside it. Refuse a format that cannot be read."""
+    require_memory_to_read(path, path.stat().st_size)
     content, name = path.read_bytes(), path.name
     try:
         if content.startswith(GZIP):
-            content, name = gzip.decompress(content), re.sub(r"(?i)\.gz$", "", name)
+            content, name = gunzipped(content, path), re.sub(r"(?i)\.gz$", "", name)
         elif content.startswith(ZIP) and (path.suffix.lower() == ".zip" or zipfile.is_zipfile(path)):
             content, name = zip_member(content, path)
     # zipfile raises RuntimeError for an unknown compression method.
@@ -71,6 +73,15 @@ def detected_format(content: bytes, formats: Mapping[str, bytes]) -> str | None:
     return next((kind for kind, signature in formats.items() if re.match(signature, content, re.DOTALL)), None)
 
 
+def gunzipped(content: bytes, path: Path) -> bytes:
+    """Unpack in parts, because gzip does not store a size above 4 GB."""
+    source, result = gzip.GzipFile(fileobj=io.BytesIO(content)), io.BytesIO()
+    while part := source.read(2**26):
+        result.write(part)
+        require_memory((BYTES_PER_BYTE - 1) * result.tell(), f'"{path}" with over {size_text(result.tell())} of data')
+    return result.getvalue()
+
+
 def zip_member(content: bytes, path: Path) -> tuple[bytes, str]:
     """Return the content and name of an archive's only file. A workbook is returned as it is."""
     archive = zipfile.ZipFile(io.BytesIO(content))
@@ -82,4 +93,5 @@ def zip_member(content: bytes, path: Path) -> tuple[bytes, str]:
         raise FederatedError(f'"{path}" is a zip archive of {len(names):,} files instead of one table; unpack it first')
     if archive.getinfo(names[0]).flag_bits & 1:
         raise FederatedError(f'"{path}" is protected by a password; unpack it first')
+    require_memory_to_read(path, archive.getinfo(names[0]).file_size)
     return archive.read(names[0]), names[0]

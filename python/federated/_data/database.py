@@ -5,16 +5,21 @@ from __future__ import annotations
 import contextlib
 import re
 from collections.abc import Iterator, Mapping
+from importlib.util import find_spec
+from itertools import chain, count
 from typing import Any
 
 import psycopg
 from psycopg.rows import dict_row
+from tqdm.auto import tqdm
 
 from ..errors import FederatedError
 from .sheet import Row, Sheet
 
 Connection = psycopg.Connection[dict[str, Any]]
+Cursor = psycopg.Cursor[dict[str, Any]]
 
+BATCH_ROWS = 20_000
 COMMENT = r"--[^\n]*|/\*(?:/\*.*?\*/|.)*?\*/"
 QUOTED = r"""\b[eE]'(?:\\.|''|[^'\\])*'|'[^']*'|"[^"]*"|(?<![\w$])(\$\w*\$).*?\1"""
 STATEMENT = re.compile(f"(?:{COMMENT}|{QUOTED}|[^;])*", re.DOTALL)
@@ -28,10 +33,30 @@ def query(sql: str, answers: Mapping[str, str]) -> Sheet:
 def run(connection: Connection, sql: str, answers: Mapping[str, str]) -> Sheet:
     """Run only the first statement, because a later one could end the read-only transaction and then write."""
     statement = first_statement(sql)
-    sheet = sheet_of(connection.execute(statement.encode()), answers)
+    with connection.transaction(force_rollback=True):
+        sheet = sheet_of(results(connection, statement.encode()), answers)
     if re.sub(rf"{COMMENT}|[\s;]", "", sql[len(statement) :], flags=re.DOTALL):
         sheet.notes.append("The file has several statements. Only the first one is run.")
     return sheet
+
+
+def results(connection: Connection, statement: bytes) -> Iterator[Cursor]:
+    """Yield the statement's result in batches, so that it is never in memory twice."""
+    try:
+        with connection.transaction():
+            # All rows are fetched, so the plan must not favor the first ones.
+            connection.execute("SET LOCAL cursor_tuple_fraction = 1")
+            connection.execute(b"DECLARE site_rows NO SCROLL CURSOR FOR " + statement)
+    except psycopg.Error:
+        # Either it is no SELECT, or it fails again with an error that quotes only the site's own text.
+        yield connection.execute(statement)
+        return
+    with tqdm(None, "reading", leave=False, unit=" rows", unit_scale=True, disable=None, delay=2) as bar:
+        while True:
+            yield (cursor := connection.execute(f"FETCH {BATCH_ROWS} FROM site_rows"))
+            bar.update(cursor.rowcount)
+            if cursor.rowcount < BATCH_ROWS:
+                return
 
 
 def first_statement(sql: str) -> str:
@@ -57,18 +82,32 @@ def failure(error: psycopg.Error) -> FederatedError:
     return FederatedError(f"the query failed: {str(error).strip()}")
 
 
-def sheet_of(cursor: psycopg.Cursor[dict[str, Any]], answers: Mapping[str, str]) -> Sheet:
-    """Fetch all rows into a sheet. Reject rows with a value that Python cannot represent, such as infinite dates."""
-    names = [column.name for column in cursor.description or ()]
-    sheet = Sheet(list(dict.fromkeys(names)), [], answers)
-    # If there is no result set, fetch once anyway so that psycopg raises its error.
-    for index in range(cursor.rowcount if names else 1):
+def sheet_of(batches: Iterator[Cursor], answers: Mapping[str, str]) -> Sheet:
+    """Fetch all rows into a sheet. If there are several batches, it stores them as columns."""
+    first = next(batches)
+    sheet = Sheet(list(dict.fromkeys(column.name for column in first.description or ())), [], answers)
+    parts = (rows_of(cursor, 1 + index * BATCH_ROWS, sheet) for index, cursor in enumerate(chain([first], batches)))
+    if first.rowcount == BATCH_ROWS and find_spec("pyarrow"):
+        from .database_arrow import table_of_objects
+
+        sheet._store(table_of_objects(parts, sheet.columns))
+    else:
+        sheet.rows = [*chain.from_iterable(parts)]
+    return sheet
+
+
+def rows_of(cursor: Cursor, first_line: int, sheet: Sheet) -> list[Row]:
+    """Return a batch's rows. Reject those with a value that Python cannot represent, such as an infinite date."""
+    with contextlib.suppress(psycopg.DataError):
+        return list(map(Row, count(first_line), cursor.fetchall()))
+    rows, names = [], [column.name for column in cursor.description or ()]
+    for index in range(cursor.rowcount):
         try:
             cursor.scroll(index, "absolute")
-            sheet.rows.append(Row(index + 1, cursor.fetchone() or {}))
+            rows.append(Row(first_line + index, cursor.fetchone() or {}))
         except psycopg.DataError as error:
             assert cursor.pgresult is not None
             cells = (cursor.pgresult.get_value(index, position) or b"" for position in range(len(names)))
             texts = {name: cell.decode(errors="replace") for name, cell in zip(names, cells, strict=True)}
-            sheet.rejected.append((Row(index + 1, texts), str(error)))
-    return sheet
+            sheet.rejected.append((Row(first_line + index, texts), str(error)))
+    return rows

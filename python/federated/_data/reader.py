@@ -16,6 +16,7 @@ from .archives import OLE, PARQUET, TYPED_FORMATS, ZIP, detected_format, unpacke
 from .database import query
 from .encodings import INVALID, printable, refuse_stray_bytes, text_of, without_stray_bytes
 from .header import table_of
+from .memory import memory_errors_explained
 from .separated import separated
 from .sheet import Row, Sheet
 from .summary import by_cause
@@ -40,10 +41,11 @@ def read(
         raise FederatedError(f'"{path}" is a folder, but this workload needs a data file')
     if not path.is_file():
         raise FederatedError(f'there is no file "{path}"')
-    if path.suffix.lower() == ".sql":
-        sheet = query(sql_of(path, answers), answers)
-    else:
-        sheet = read_file(path, wanted, answers, guesses_encoding)
+    with memory_errors_explained(path):
+        if path.suffix.lower() == ".sql":
+            sheet = query(sql_of(path, answers), answers)
+        else:
+            sheet = read_file(path, wanted, answers, guesses_encoding)
     if not sheet.row_count and sheet.rejected:
         reason = by_cause((row.line, reason) for row, reason in sheet.rejected)[0]
         raise FederatedError(f'no row of "{path}" matches the header: {reason}')

@@ -15,6 +15,7 @@ import numpy as np
 from ..errors import FederatedError
 from .cells import Array, Cells
 from .cells import Row as Row
+from .memory import BYTES_PER_CELL, require_memory
 
 if TYPE_CHECKING:
     from .arrow import ArrowTable
@@ -116,8 +117,14 @@ class Sheet:
         def __getattr__(self, name):
             if name != "rows" or "_table" not in vars(self):
                 raise AttributeError(f"'Sheet' object has no attribute '{name}'")
+            self._require_memory_by_cell()
             self.rows = list(vars(self).pop("_table").rows())
             return self.rows
+
+    def _require_memory_by_cell(self) -> None:
+        """Refuse to make a Python object of each cell if they cannot fit."""
+        what = f"processing {self.row_count:,} rows of {len(self.columns):,} columns row by row"
+        require_memory(BYTES_PER_CELL * self.row_count * len(self.columns), what)
 
     @property
     def row_count(self) -> int:

@@ -16,6 +16,7 @@ from ..errors import FederatedError
 from .archives import PARQUET, SAS, SAS_TRANSPORT, SPSS, STATA
 from .arrow import ArrowTable
 from .header import add_columns
+from .memory import BYTES_PER_TYPED_CELL, require_memory
 from .sheet import Sheet, text_of_cell
 
 READSTAT_FUNCTIONS = {SPSS: "read_sav", STATA: "read_dta", SAS: "read_sas7bdat", SAS_TRANSPORT: "read_xport"}
@@ -33,11 +34,16 @@ def typed_file(kind: str, content: bytes, path: Path, answers: Mapping[str, str]
         if kind == PARQUET:
             from pyarrow import parquet
 
-            table = parquet.ParquetFile(pa.BufferReader(content), page_checksum_verification=True).read()
+            file = parquet.ParquetFile(pa.BufferReader(content), page_checksum_verification=True)
+            rows, width = file.metadata.num_rows, file.metadata.num_columns
+            require_memory(BYTES_PER_TYPED_CELL * rows * width, f'"{path}" with {rows:,} rows of {width:,} columns')
+            table = file.read()
         else:
             table, labels = statistical_file(kind, content, path, sheet)
         table.validate(full=True)
         columns = [normalized(column) for column in table.columns]
+    except MemoryError:
+        raise
     except (pa.ArrowException, OSError, ValueError, OverflowError) as error:
         advice = "Copy or export it again"
         if kind != PARQUET and (isinstance(error, UnicodeError) or "encoding" in str(error)):

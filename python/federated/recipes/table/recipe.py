@@ -113,6 +113,7 @@ class Tabular(Recipe):
         return target.remark if target.is_missing or not target.values else self.problem(inputs)
 
     def examples(self, sheet: Sheet) -> Examples:
+        sheet._require_memory_by_cell()
         columns = list(self.read(sheet, with_target=True).by_column.values())
         found, left_out = {}, {}
         for line, *row in zip(sheet.lines.tolist(), *columns, strict=True):
