@@ -1,7 +1,9 @@
 """Large tables are read by column. They must give exactly what the same lines give row by row."""
 
+import gzip
 import math
 import random
+import zipfile
 from collections import Counter
 from types import SimpleNamespace
 
@@ -11,8 +13,10 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from federated import FederatedError
-from federated._data import encodings, read, separated
+from federated._data import encodings, memory, read, separated
 from federated._data.numbers import number
+from federated._site import dataset
+from federated._site.data import SiteData
 from federated._site.dataset import Reading, account, examples_of
 
 pa = pytest.importorskip("pyarrow")
@@ -287,3 +291,80 @@ def test_a_logarithmic_target_and_a_long_tail(tmp_path):
 def test_a_wrong_scale_is_refused(change, target, message):
     with pytest.raises(FederatedError, match=message):
         table(columns=[PRICES[0], {**PRICES[1], **change}], target=target)
+
+
+def test_an_unchanged_file_is_read_once(tmp_path, monkeypatch):
+    path, settings = write(tmp_path / "a.csv", plain_lines(30)), SimpleNamespace(answers={})
+    member = SimpleNamespace(host_id="north", baseline=None)
+    data = SiteData(SimpleNamespace(settings=settings, members=SimpleNamespace(known=lambda: [member])))
+    data.recipe = table()
+
+    def is_read_again():
+        before = data.members and data.largest.reading
+        data.load(path, in_session=False)
+        return data.largest.reading is not before
+
+    monkeypatch.setattr(dataset, "TIMESTAMP_RESOLUTION", math.inf)
+    assert is_read_again() and is_read_again()
+    monkeypatch.setattr(dataset, "TIMESTAMP_RESOLUTION", -1)
+    assert is_read_again() and not is_read_again()
+    settings.answers["decimal"] = "."
+    assert is_read_again() and not is_read_again()
+    write(path, plain_lines(31))
+    assert is_read_again() and data.largest.reading.counts["examples"] == 31
+
+
+@pytest.fixture
+def system(tmp_path, monkeypatch):
+    """Return a function that writes one of the files of a system with 8 GB of available memory."""
+
+    def put(name, text):
+        (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
+        (tmp_path / name).write_text(text)
+
+    put("proc/meminfo", "MemFree: 5 kB\nMemAvailable:    7812500 kB\nSwapFree: 0 kB\n")
+    put("proc/self/status", "Name:\tfed\nVmSize:\t 1000 kB\n")
+    put("proc/self/cgroup", "4:memory:/old\n3:cpu:/\n0::/user/fed\n")
+    monkeypatch.setattr(memory, "PROC", tmp_path / "proc")
+    monkeypatch.setattr(memory, "CGROUPS", tmp_path / "groups")
+    return put
+
+
+def test_the_tightest_limit_decides_on_the_available_memory(system, monkeypatch):
+    system("groups/user/fed/memory.max", "max\n")
+    assert memory.available_memory() == 8e9
+    for name, text in {"max": "6000000000", "current": "3000000000", "stat": "anon 1\nfile 1000000000\n"}.items():
+        system(f"groups/user/memory.{name}", text)
+    assert memory.available_memory() == 4e9
+    for name, text in {"limit_in_bytes": "3000000000", "usage_in_bytes": "7", "stat": "total_cache 7"}.items():
+        system(f"groups/memory/old/memory.{name}", text)
+    assert memory.available_memory() == 3e9
+    monkeypatch.setattr(memory.resource, "getrlimit", lambda _: (10**9, -1))
+    assert memory.available_memory() == 1e9 - 1024000
+
+
+def test_a_file_that_cannot_fit_is_refused_before_it_is_read(system, tmp_path):
+    with (path := tmp_path / "a.csv").open("w") as sparse:
+        sparse.truncate(3 * 10**9)
+    with pytest.raises(FederatedError, match=r"the 3.0 GB of .* needs at least 9.0 GB of memory, but 8.0 GB are avail"):
+        read(path)
+    system("proc/meminfo", "MemAvailable: 20000 kB\nSwapFree: 0 kB\n")
+    path.write_bytes(gzip.compress(b"1,2\n" * 3_000_000))
+    with pytest.raises(FederatedError, match="with over 12 MB of data needs at least 24 MB of memory, but 20 MB"):
+        read(path)
+    with zipfile.ZipFile(path, "w", zipfile.ZIP_DEFLATED) as archive:
+        archive.writestr("a.csv", b"1,2\n" * 3_000_000)
+    with pytest.raises(FederatedError, match=r"the 12 MB of .* needs at least 36 MB"):
+        read(path)
+
+
+def test_rows_that_cannot_fit_as_objects_are_refused(system, tmp_path, monkeypatch):
+    sheet = by_column(path := write(tmp_path / "a.csv", plain_lines(100)))
+    monkeypatch.setattr("federated._data.sheet.BYTES_PER_CELL", 10**8)
+    for use in (lambda: sheet.rows, lambda: table(2).examples(sheet)):
+        with pytest.raises(FederatedError, match=r"100 rows of 4 columns row by row needs at least 40\.0 GB"):
+            use()
+    assert len(table().examples(sheet)) > 80
+    monkeypatch.setattr(recipe := table(), "examples", lambda _: np.empty(2**50))
+    with pytest.raises(FederatedError, match=r"do not fit in the available 8\.0 GB of memory"):
+        dataset.load(recipe, path, {})

@@ -72,6 +72,8 @@ class SiteData:
         # The members whose data could be read, by host id.
         self.members: dict[str, MemberData] = {}
         self.last_announced: object = None
+        # The state of the file and the answers at the last reading.
+        self.last_source: object = None
         self.declared_samples: int | None = None
         # By host id. The final evaluation depends on all of a member's turns, whatever was read in between.
         self.paid: defaultdict[str, Paid] = defaultdict(dict)
@@ -121,8 +123,15 @@ class SiteData:
 
     def load(self, file: Path, in_session: bool) -> None:
         (member,) = self.site.members.known()
-        reading = dataset.Reading(file, *dataset.load(self.recipe, file, self.site.settings.answers))
+        answers = self.site.settings.answers
+        # Other recipes may read further files.
+        stamp = dataset.stamp_of(file) if self.recipe.training["recipe"] == "table" else None
+        if stamp and self.last_source == (stamp, answers):
+            reading = self.largest.reading
+        else:
+            reading = dataset.Reading(file, *dataset.load(self.recipe, file, answers))
         self.members = {member.host_id: MemberData(member, self.recipe, reading)}
+        self.last_source = stamp, dict(answers)
 
     def summary(self, seconds: float) -> dict[str, Any]:
         return dataset.summary_of([data.reading for data in self.members.values()], self.recipe, seconds)

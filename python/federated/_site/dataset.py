@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import contextlib
 import hashlib
 import json
 import os
+import time
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, replace
@@ -13,6 +15,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from .._data import Row, Sheet
+from .._data.memory import memory_errors_explained
 from .._data.numbers import is_missing
 from .._data.summary import by_cause
 from .._text import one_line
@@ -22,6 +25,8 @@ if TYPE_CHECKING:
 
 # The variables that decide which rows a query returns. Passwords are not among them.
 CONNECTION = ("PGHOST", "PGHOSTADDR", "PGPORT", "PGDATABASE", "PGUSER", "PGOPTIONS", "PGSERVICE", "PGSERVICEFILE")
+# On the coarsest file systems, two writes within so many seconds can get the same time.
+TIMESTAMP_RESOLUTION = 2
 
 
 def is_query(file: str | Path) -> bool:
@@ -35,7 +40,17 @@ def query_connection(file: str | Path) -> dict[str, str]:
 
 def load(recipe: Recipe, file: Path, answers: Mapping[str, str]) -> tuple[Sheet, Examples]:
     sheet = recipe.read_data(file, answers)
-    return sheet, examples_of(recipe, sheet)
+    with memory_errors_explained(file):
+        return sheet, examples_of(recipe, sheet)
+
+
+def stamp_of(file: Path) -> tuple[int, ...] | None:
+    """Return a value that changes with the file, or None for a query or while a change could go unnoticed."""
+    with contextlib.suppress(OSError):
+        stat = file.stat()
+        if not is_query(file) and time.time() - stat.st_ctime > TIMESTAMP_RESOLUTION:
+            return stat.st_ino, stat.st_size, stat.st_mtime_ns, stat.st_ctime_ns
+    return None
 
 
 def examples_of(recipe: Recipe, sheet: Sheet) -> Examples:
@@ -78,12 +93,24 @@ class Reading:
         """The SHA-256 of the file, or of the sorted rows of a query."""
         if known := self.sha256 or self.sheet.digest:
             return known
-        return digest_of(self.sheet.rows) if is_query(self.file) else hashlib.sha256(self.file.read_bytes()).hexdigest()
+        if not is_query(self.file):
+            return file_digest(self.file)
+        return digest_of(self.sheet._stored.rows() if self.sheet._stored else self.sheet.rows)
+
+
+def file_digest(file: Path, prefix: bytes = b"") -> str:
+    digest = hashlib.sha256(prefix)
+    with file.open("rb") as stream:
+        while part := stream.read(2**20):
+            digest.update(part)
+    return digest.hexdigest()
 
 
 def digest_of(rows: Iterable[Row]) -> str:
-    lines = sorted(json.dumps(row.values, default=str) for row in rows)
-    return hashlib.sha256("\n".join(lines).encode()).hexdigest()
+    digest, encode = hashlib.sha256(), json.JSONEncoder(default=str).encode
+    for index, line in enumerate(sorted(encode(row.values) for row in rows)):
+        digest.update(f"\n{line}".encode() if index else line.encode())
+    return digest.hexdigest()
 
 
 def summary_of(readings: Iterable[Reading], recipe: Recipe, seconds: float) -> dict[str, Any]:

@@ -1,4 +1,4 @@
-"""Trains a recipe for two steps, to measure how long a round takes here and what would leave this machine."""
+"""Trains a recipe for a few steps, to measure how long a round takes here and what would leave this machine."""
 
 from __future__ import annotations
 
@@ -15,11 +15,14 @@ import torch
 from ..._bases.loading import device_name
 from ..._models.adapters import module_model
 from ...recipes import Examples, Recipe
+from ...recipes.examples import ExampleArray
 from ...recipes.loop import micro_batches
 from ...recipes.memory import has_checkpointing, transformer_of
 
 # The coordinator's defaults, for keys that neither the recipe nor the workload sets.
 DEFAULTS: dict[str, Any] = {"local_epochs": 1, "learning_rate": 0.01, "batch_size": 32, "round_timeout": 3600}
+# The steps that are timed if one alone is too short to measure.
+QUICK_STEPS = 40
 
 
 @dataclass
@@ -77,7 +80,8 @@ def dry_run(recipe: Recipe, data: Examples, net: Any = None, examples: int | Non
     longest = next(micro_batches(recipe, data.trained))[: config["batch_size"]]
     task: Any = DryRunTask(Examples(longest, data.held_out[:2], {}), one_epoch)
     recipe.train(model.target, task)
-    task = DryRunTask(Examples(data.trained[-config["batch_size"] :], data.held_out[:2], {}), one_epoch)
+    timed_examples = config["batch_size"] * (QUICK_STEPS if isinstance(data.trained, ExampleArray) else 1)
+    task = DryRunTask(Examples(data.trained[-timed_examples:], data.held_out[:2], {}), one_epoch)
     scale = (examples or len(data)) / len(task.data)
     first_seconds = scale * timed(recipe.prepare, model.target, task.data.trained)
     seconds = scale * timed(recipe.train, model.target, task) * config["local_epochs"]

@@ -21,12 +21,12 @@ LEAST_ROWS = 10
 
 def fingerprint(settings: Settings) -> str:
     """Return a digest of the site's file and of how it is read. A query is not run for this."""
+    how = json.dumps([settings.file, settings.answers, settings.connection or {}], sort_keys=True).encode()
     try:
-        content = listing(path) if (path := Path(settings.file)).is_dir() else path.read_bytes()
+        path = Path(settings.file)
+        return hashlib.sha256(how + listing(path)).hexdigest() if path.is_dir() else dataset.file_digest(path, how)
     except OSError:
-        content = b""
-    how = json.dumps([settings.file, settings.answers, settings.connection or {}], sort_keys=True)
-    return hashlib.sha256(how.encode() + content).hexdigest()
+        return hashlib.sha256(how).hexdigest()
 
 
 def listing(folder: Path) -> bytes:

@@ -26,6 +26,8 @@ from .rows import OneHot, Rows, mixed, row_hashes, split_rows, text_hash
 MAX_STEPS, MAX_BATCH_SIZE = 2500, 512
 # A column whose mean lies in the lowest quarter of its range has a long tail.
 SKEWED_MEAN = -0.5
+# With fewer parameters, threads gain next to nothing, and on a busy machine they wait for each other in every step.
+SMALL_NETWORK = 200_000
 
 
 class ColumnarTabular(Tabular):
@@ -129,4 +131,10 @@ class ColumnarTabular(Tabular):
         given = getattr(task, "document", {}).get("given_keys")
         if given is not None:
             task.config = self._scaled_config(task.config, len(task.data.trained), given)
-        super().train(net, task)
+        threads = torch.get_num_threads()
+        if sum(parameter.numel() for parameter in net.parameters()) < SMALL_NETWORK:
+            torch.set_num_threads(1)
+        try:
+            super().train(net, task)
+        finally:
+            torch.set_num_threads(threads)
