@@ -15,7 +15,7 @@ from hypothesis import strategies as st
 from federated import FederatedError
 from federated._data import encodings, memory, read, separated
 from federated._data.numbers import number
-from federated._site import dataset
+from federated._site import dataset, lifecycle
 from federated._site.data import SiteData
 from federated._site.dataset import Reading, account, examples_of
 
@@ -193,6 +193,21 @@ def test_revision_3_encodes_as_revision_2(tmp_path):
     assert mean_loss(recipe, net, examples.trained) == pytest.approx(mean_loss(recipe, net, [*examples.trained]))
 
 
+def test_the_optimizer_takes_the_steps_of_adamw(tmp_path):
+    inputs, truth = table().tensors_of(table().examples(read(write(tmp_path / "a.csv", plain_lines(50)))).trained)
+    weights = []
+    for recipe in (table(2), table(3)):
+        torch.manual_seed(0)
+        optimizer = recipe.make_optimizer(net := recipe.build(), 0.05, 50)
+        for _ in range(20):
+            optimizer.zero_grad()
+            recipe.losses_of(net(inputs), truth).mean().backward()
+            optimizer.step()
+        weights.append(net.state_dict())
+    assert weights[0]["output.weight"].any()
+    torch.testing.assert_close(*weights, atol=1e-4, rtol=1e-3)
+
+
 def held_out(recipe, path, lines):
     examples = recipe.examples(by_column(write(path, lines)))
     return Counter(map(repr, examples.held_out)), examples
@@ -293,11 +308,23 @@ def test_a_wrong_scale_is_refused(change, target, message):
         table(columns=[PRICES[0], {**PRICES[1], **change}], target=target)
 
 
+def site_data(path):
+    recipe, member = table(), SimpleNamespace(host_id="north", baseline=None)
+    settings = SimpleNamespace(file=path, answers={}, training=recipe.training)
+    data = SiteData(SimpleNamespace(name="north", settings=settings, members=SimpleNamespace(known=lambda: [member])))
+    data.recipe = recipe
+    return data
+
+
+def test_joining_makes_no_object_for_each_cell(tmp_path):
+    data = site_data(write(tmp_path / "a.csv", plain_lines(1500)))
+    lifecycle.read(data, SimpleNamespace(dry_run=True, settle=None, answers={}))
+    summary, reading = data.summary(data.dry_run().seconds), data.largest.reading
+    assert summary["examples"] == 1500 and reading.missing and reading.digest and reading.sheet._stored
+
+
 def test_an_unchanged_file_is_read_once(tmp_path, monkeypatch):
-    path, settings = write(tmp_path / "a.csv", plain_lines(30)), SimpleNamespace(answers={})
-    member = SimpleNamespace(host_id="north", baseline=None)
-    data = SiteData(SimpleNamespace(settings=settings, members=SimpleNamespace(known=lambda: [member])))
-    data.recipe = table()
+    data = site_data(path := write(tmp_path / "a.csv", plain_lines(30)))
 
     def is_read_again():
         before = data.members and data.largest.reading
@@ -308,7 +335,7 @@ def test_an_unchanged_file_is_read_once(tmp_path, monkeypatch):
     assert is_read_again() and is_read_again()
     monkeypatch.setattr(dataset, "TIMESTAMP_RESOLUTION", -1)
     assert is_read_again() and not is_read_again()
-    settings.answers["decimal"] = "."
+    data.site.settings.answers["decimal"] = "."
     assert is_read_again() and not is_read_again()
     write(path, plain_lines(31))
     assert is_read_again() and data.largest.reading.counts["examples"] == 31

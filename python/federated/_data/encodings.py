@@ -37,7 +37,9 @@ def text_of(data: bytes, path: Path, encoding: str | None = None, guesses: bool 
     else:
         text, guess = data.decode("utf-8", "surrogateescape"), None
     # Exports pad fixed-width columns with NUL.
-    text = text.removeprefix("\ufeff").replace("\0", "").replace("\r\n", "\n").replace("\r", "\n")
+    text = text.removeprefix("\ufeff").replace("\0", "")
+    if "\r" in text:
+        text = text.replace("\r\n", "\n").replace("\r", "\n")
     return text, [] if guess is None else guess_note(text, guess)
 
 

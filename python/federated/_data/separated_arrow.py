@@ -6,7 +6,6 @@ small file, so both ways give the same rows, notes and line numbers.
 
 from __future__ import annotations
 
-from functools import partial
 from typing import Any
 
 import numpy as np
@@ -42,9 +41,7 @@ def read_block(splitter: Splitter, builder: SheetBuilder, width: int) -> tuple[A
     """Return the rows that begin in the window's ready lines, and the number of lines that they take."""
     sheet, window = builder.sheet, splitter.window
     columns, indexes = parse(window.block, splitter.separator, width)
-    # Both remove what str.strip() does, but the first is much faster.
-    strip = partial(pc.ascii_trim, characters=ASCII_SPACES) if window.block.isascii() else pc.utf8_trim_whitespace
-    columns = [strip(column) for column in columns[builder.skipped :]]
+    columns = [stripped(column) for column in columns[builder.skipped :]]
     filled = np.array([pc.binary_length(column).to_numpy() > 0 for column in columns])
     is_regular = np.zeros(window.ready, bool)
     is_regular[indexes] = filled.any(0) & ~filled[builder.width :].any(0)
@@ -63,6 +60,14 @@ def read_block(splitter: Splitter, builder: SheetBuilder, width: int) -> tuple[A
     others = table_of_texts(without_stray_bytes(sheet, builder.rows_of(grid)), sheet.columns)
     table = joined([ArrowTable(regular, window.first_line + indexes[is_kept]), others])
     return table, max(window.ready, spans[-1].stop if spans else 0)
+
+
+def stripped(column: pa.ChunkedArray) -> pa.ChunkedArray:
+    """Remove what str.strip() does, in the fastest way that the column's characters allow."""
+    data, _ = bytes_of(column.combine_chunks() if column.num_chunks != 1 else column.chunk(0))
+    if data.max(initial=0) >= 0x80:
+        return pc.utf8_trim_whitespace(column)
+    return column if data.min(initial=0xFF) > ord(" ") else pc.ascii_trim(column, ASCII_SPACES)
 
 
 def parse(block: str, separator: str, width: int) -> tuple[list[pa.ChunkedArray], Array]:

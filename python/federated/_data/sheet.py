@@ -5,7 +5,7 @@ from __future__ import annotations
 import math
 import re
 import unicodedata
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from decimal import Decimal
 from typing import TYPE_CHECKING, Any
@@ -167,16 +167,16 @@ class Sheet:
             raise self.which_column(key, what)
         return column
 
-    def refuse_unused_answers(self) -> None:
-        """Raise if an answer belongs to no question, because it is most likely mistyped."""
-        for key in self.answers:
+    def refuse_unused_answers(self, keys: Collection[str] | None = None) -> None:
+        """Raise if an answer, or one of those with these keys, belongs to no question. It is most likely mistyped."""
+        for key in (one for one in self.answers if keys is None or one in keys):
             if key.startswith(MAP) and key not in self.found:
                 raise FederatedError(
                     f'--map refers to "{key.removeprefix(MAP)}", which is not a column that the workload uses'
                 )
             if key not in self.found and key not in FILE_ANSWERS:
-                keys = [*(key for key in self.found if not key.startswith((MAP, PERCENT))), *FILE_ANSWERS]
-                raise FederatedError(f'--answer "{key}" does not apply to this file; valid keys: {", ".join(keys)}')
+                valid = [*(key for key in self.found if not key.startswith((MAP, PERCENT))), *FILE_ANSWERS]
+                raise FederatedError(f'--answer "{key}" does not apply to this file; valid keys: {", ".join(valid)}')
 
     def name_columns(self, names: Sequence[str]) -> None:
         """Name the columns of a file that has no header."""

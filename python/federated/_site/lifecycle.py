@@ -219,7 +219,7 @@ def read(data: SiteData, request: Request) -> None:
     if ":" not in site.settings.training["recipe"] or any(
         key == GROUP or key.startswith(MAP) for key in request.answers
     ):
-        replace(sheet, answers={k: v for k, v in sheet.answers.items() if k in request.answers}).refuse_unused_answers()
+        sheet.refuse_unused_answers(request.answers)
     if not data.recipe.has_example_losses:
         if request.options.get("--compare") or request.options.get("--use") == "tuned":
             raise FederatedError(

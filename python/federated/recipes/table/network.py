@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from itertools import accumulate
 from typing import Any
 
@@ -65,7 +65,7 @@ class TabularNetwork(nn.Module):
         # A scaled target lies within -1 to 1, which is narrow beside logits.
         return result if self.is_classifier else result / 2
 
-    def make_optimizer(self, learning_rate: float, rows: int, fused: bool | None = None) -> torch.optim.Optimizer:
+    def make_optimizer(self, learning_rate: float, rows: int, kind: Callable[..., Any] = torch.optim.AdamW) -> Any:
         """AdamW with a large epsilon, which makes it behave like SGD where gradients are small.
 
         Plain Adam scales each site's steps by that site's own gradients. The mean of such steps does not lead to the
@@ -83,7 +83,7 @@ class TabularNetwork(nn.Module):
         for group in groups:
             # A step must not take more than the whole weight.
             group["weight_decay"] = min(group["weight_decay"], 0.5 / max(learning_rate, 1e-12))
-        return torch.optim.AdamW(groups, learning_rate, eps=0.01 if self.is_classifier else 1e-8, fused=fused)
+        return kind(groups, learning_rate, eps=0.01 if self.is_classifier else 1e-8)
 
 
 # The name up to version 0.4.0.

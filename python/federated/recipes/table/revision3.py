@@ -19,6 +19,7 @@ from ..._models.task import Task
 from ...errors import FederatedError
 from ..examples import Examples, require_enough
 from .encoded import EncodedColumn, notes_on
+from .optimizer import FunctionalAdamW
 from .recipe import Example, Tabular
 from .rows import OneHot, Rows, mixed, row_hashes, split_rows, text_hash
 
@@ -112,8 +113,8 @@ class ColumnarTabular(Tabular):
         predictions: Array = super().in_own_terms(outputs).clip(target.low, target.high)
         return predictions
 
-    def make_optimizer(self, net: Any, learning_rate: float, examples: int) -> torch.optim.Optimizer:
-        return net.make_optimizer(learning_rate, examples, fused=self.device in ("cpu", "cuda"))
+    def make_optimizer(self, net: Any, learning_rate: float, examples: int) -> Any:
+        return net.make_optimizer(learning_rate, examples, FunctionalAdamW)
 
     def _scaled_config(self, config: Mapping[str, Any], examples: int, given: Collection[str] = ()) -> dict[str, Any]:
         if self.privacy:
