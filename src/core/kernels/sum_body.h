@@ -17,6 +17,13 @@
 /* Floats in a line of the cache. */
 #define LINE 16
 
+/*
+ * How many floats ahead of its use a stream is prefetched. A hardware
+ * prefetcher falls behind when it has ten streams to follow. A prefetch past
+ * the end of a stream is harmless.
+ */
+#define AHEAD 128
+
 /* What a value adds to its sum. */
 INLINE VEC
 sum_term(bool whole, VEC weight, VEC value)
@@ -52,6 +59,8 @@ sum_group(double *acc, const float *const *streams, const double *weights,
 			for (int u = 0; u < UNROLL; u++)
 				sum[u] = VEC_ADD(sum[u],
 								 sum_term(whole, w, VEC_WIDEN(x + u * VEC_WIDTH)));
+			for (int u = 0; u < STRIDE; u += LINE)
+				__builtin_prefetch(x + AHEAD + u, 0, 3);
 			if (k < n_next)
 				for (int u = 0; u < STRIDE; u += LINE)
 					__builtin_prefetch(streams[n + k] + i + u, 0, 2);
@@ -113,8 +122,11 @@ apply_delta(float *out, const float *base, const double *acc, double rate,
 	size_t		i = 0;
 
 	for (; i + VEC_WIDTH <= n_values; i += VEC_WIDTH)
+	{
+		__builtin_prefetch(out + i + 4 * AHEAD, 1, 3);
 		VEC_NARROW(out + i, VEC_ADD(VEC_WIDEN(base + i),
 									VEC_MUL(r, VEC_LOAD(acc + i))));
+	}
 	for (; i < n_values; i++)
 	{
 		double		step = rate * acc[i];
