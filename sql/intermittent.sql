@@ -162,3 +162,12 @@ FROM federated.tasks t JOIN federated.islands i ON i.id = t.island_id WHERE t.ro
 SELECT test.silence('abcd', :'sid');
 SELECT test.until_null(:'sid');
 SELECT stop_reason FROM federated.sessions WHERE id = :'sid';
+
+-- A free place goes to a device that is online, although c has been offline for less than island_timeout
+SELECT test.devices(1, '{"max_participants": 2, "min_updates": 2, "heartbeat_timeout": 40}') AS sid \gset
+UPDATE federated.heartbeats SET last_seen = now() - interval '41 seconds'
+WHERE island_id = (SELECT id FROM federated.islands WHERE host_id = 'island-c');
+UPDATE federated.heartbeats SET last_seen = now() + interval '1 hour'
+WHERE island_id = (SELECT id FROM federated.islands WHERE host_id = 'island-d');
+SELECT test.run_as('regress_a', format('SELECT federated_leave(%L)', :'sid'));
+SELECT host_id FROM federated.sessions s, federated.invitable_islands(s) WHERE s.id = :'sid';

@@ -19,7 +19,9 @@ AS $$
 		  AND federated.accepts_island(session, i.id)
 	)
 	SELECT c.island_id, c.host_id, c.num_samples FROM candidates c
-	ORDER BY c.trusted DESC, c.host_id COLLATE "C"
+	-- An offline device would keep its place.
+	ORDER BY c.trusted DESC, CASE WHEN federated.is_intermittent(session.config) THEN federated.is_alive(session, c.island_id) END DESC,
+			 c.host_id COLLATE "C"
 	-- The place that is kept for the trusted Island is there for it.
 	LIMIT federated.places_left(session) + (SELECT count(*) FROM candidates WHERE trusted)
 $$;
