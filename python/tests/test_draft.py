@@ -194,3 +194,14 @@ def test_a_large_sample_is_drafted_from_a_part(tmp_path: Path, monkeypatch: pyte
     assert amount["range"][1] > 50_000 and amount["sd"] <= 400
     assert ward["values"] == ["a", "b", "rare"] and len(icd["values"]) == 150
     assert result.notes[0].startswith("The draft examines 3,")
+
+
+def test_a_value_that_dwarfs_the_others_gets_a_warning(drafted: Drafter) -> None:
+    balances = [row * 37 % 1001 for row in range(ROWS - 1)]
+    assert '"balance" has the value -9,000,000, beside' in drafted({"balance": [*balances, -9_000_000]})[1]
+    assert "Warning" not in drafted({"balance": [*balances, 20_000], "price": PRICES})[1]
+
+
+def test_the_logins_of_staff_are_left_out(drafted: Drafter) -> None:
+    columns, _ = drafted({"created_by": ["fsmith", "mnovak"], "Arzt": ["Rossi", "Weber", "Novak"]})
+    assert "ignore" in columns["created_by"] and "ignore" in columns["Arzt"]

@@ -286,7 +286,8 @@ PRICES = [
 def test_a_logarithmic_target_and_a_long_tail(tmp_path):
     recipe = table(columns=PRICES, target="price")
     lines = ["50,1000"] * 40 + ["90000,100", "-90000,100", "50,0"]
-    examples = recipe.examples(read(write(tmp_path / "a.csv", lines, "area,price")))
+    examples = recipe.examples(sheet := read(write(tmp_path / "a.csv", lines, "area,price")))
+    assert "price is 0 or less are left out" in sheet.warnings[0]
     assert [*examples.left_out] == [43, 44] and "line 42: area is 90000, outside" in examples.note
     assert {recipe.show(one) for one in examples.trained} <= {
         "area 50  \u2192  price 1000",

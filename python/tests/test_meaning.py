@@ -75,7 +75,7 @@ def test_spellings_of_one_class(spellings: Sequence[str]) -> None:
 )
 def test_shifted_codes(about: dict[str, Any], cells: list[Any], advice: str | None) -> None:
     said = warnings_of(about, sheet_of("x", cells))
-    assert f"Add {advice} to" in said if advice else not said
+    assert f"add {advice} to" in said if advice else not said
 
 
 def test_shifted_labels_of_texts_and_images() -> None:
@@ -135,3 +135,10 @@ def test_a_warning_is_a_question_at_a_terminal(clinic: Clinic, monkeypatch: pyte
     assert "Warning: the unit of dose is mg" in said and "as they are?" not in said
     # A restart asks nothing, because nobody may be there to answer.
     assert "Warning: the unit of dose is mg" in clinic.fed("join", "--resume", clinic.name)
+
+
+def test_a_column_in_other_spellings_gets_a_warning() -> None:
+    about = {"values": ["f", "m"]}
+    said = warnings_of(about, sheet_of("x", ["weiblich", "divers", "", "f"] + ["W"] * 7))
+    assert "9 of 10 values of x are not among its classes (f, m)" in said
+    assert not warnings_of(about, sheet_of("x", ["f", "m"] + ["W"] * 8))

@@ -64,8 +64,11 @@ def run(arguments: list[str]) -> int:
         # This is usually about a file or folder that the user named.
         print(f"fed: {error}", file=sys.stderr)
         return 1
+    except MemoryError:
+        print(f"fed: {name} has run out of memory. Use a machine with more, or a smaller file", file=sys.stderr)
+        return 1
     except Exception as error:
-        # Typical causes are a lack of memory or a bug in a recipe.
+        # A typical cause is a bug in a recipe.
         with tempfile.NamedTemporaryFile("w", prefix="fed-", suffix=".log", delete=False) as file:
             traceback.print_exc(file=file)
         reason = one_line(f"{type(error).__name__}: {error}")[:300]

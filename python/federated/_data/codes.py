@@ -47,5 +47,5 @@ def shift_warning(column: str, counts: Mapping[str, int], names: Iterable[Any]) 
     return (
         f"{column} has the codes {', '.join(map(str, own))}, but the workload uses"
         f" {', '.join(map(str, sorted(codes)))}. If your {own[0]} means its {own[0] - shift}, rows get the wrong class."
-        f" Add {options} to correct that."
+        f" Ask the workload's owner what its codes mean. If they are only shifted, add {options} to correct that."
     )

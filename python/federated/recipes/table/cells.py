@@ -29,6 +29,8 @@ from .encoded import Cell, EncodedColumn
 ENOUGH_VALUES = 5
 # Sites differ, but hardly by so many standard deviations and by such a factor at once. Most units differ by more.
 UNIT_DISTANCE, UNIT_FACTOR = 2, 1.5
+# A column of codes may well have more rare values than common ones, which alone are classes.
+NEARLY_ALL = 0.9
 # The answer of a site that does not record a column at all.
 ABSENT = "none"
 
@@ -197,7 +199,14 @@ class ColumnReader:
         """A value is clamped if it is outside by at most the width of the range. Anything further is a mistake,
         except in a long tail.
         """
-        column, scaled = self.column, self.column.scaled(value)
+        column = self.column
+        if column.is_logarithmic and value <= 0:
+            self.sheet.warn(
+                f"rows in which {column.name} is 0 or less are left out, because the workload's scale is logarithmic."
+                ' If they are real, its predictions will be too high: ask its owner for a workload without "scale".'
+            )
+            return Cell([], f"{column.name} is {value:g}, which has no logarithm")
+        scaled = column.scaled(value)
         if column.low <= value <= column.high:
             return Cell([scaled])
         remark = f"{column.name} is {column.shown(value)}, outside the range {column.allowed}"
@@ -229,13 +238,20 @@ class ColumnReader:
         raise Question(key, text, ["yes", "no"])
 
     def check_codes(self, raw: Factors, cells: Sequence[Cell]) -> None:
-        """Warn of shifted codes. They always include one that is no class of the workload."""
+        """Warn of shifted codes and of other spellings. Both include a value that is no class of the workload."""
         if any(cell.is_outside for cell in cells):
             counts: Counter[str] = Counter()
             for cell, count in raw.counted():
                 if not is_missing(self.column.mapping(value := self.mapping(text_of_cell(cell)))):
                     counts[text_of_cell(value)] += count
             self.sheet.warn(shift_warning(self.column.name, counts, self.column.accepted_names))
+            unknown = sum(count for cell, (_, count) in zip(cells, raw.counted(), strict=True) if cell.is_outside)
+            if unknown >= max(ENOUGH_VALUES, NEARLY_ALL * counts.total()):
+                name = self.column.name
+                self.sheet.warn(
+                    f"{unknown:,} of {counts.total():,} values of {name} are not among its classes"
+                    f" ({self.column.allowed}), so they count as missing. Translate them with --map {name}:OLD=NEW."
+                )
 
     def check_stated_unit(self) -> None:
         """Warn if the name of the file's column states another unit than the workload."""

@@ -10,12 +10,14 @@ PERSON = (
     "patient|pat|customer|cust|client|person|subject|participant|member|employee|user|student|applicant|borrower"
     "|holder|cardholder|policyholder|insured|claimant|owner|payee|beneficiary|recipient|sender|contact|account|acct"
     "|doctor|physician|surgeon|nurse|clinician|attending|agent|advisor|adviser|manager|officer|author|kunde|cliente"
+    "|arzt|\u00e4rztin|m\u00e9decin|m\u00e9dico|medico"
 )
 KEY = "id|name|number|num|no|nr|code|key"
 PATTERNS = {
     "identifier": (
         r"(.* )?(id|uuid|mrn|ssn|iban|e ?mail( address)?|phone( number| no)?"
-        r"|(first|last|full|given|family|middle|maiden|sur|vor|nach) ?name)"
+        r"|(first|last|full|given|family|middle|maiden|sur|vor|nach) ?name"
+        r"|(created|changed|edited|entered|modified|updated) by)"
         rf"|name|nom|nombre|(.* )?({PERSON}|card|passport)( s)? ?({KEY})"
     ),
     # A column that may name people, although "owner" may also be yes or no.

@@ -21,6 +21,8 @@ HIGH_CODE = re.compile("7{2,}|8{2,}|9+[789]")
 SCALE_VALUES = 10
 # The usual threshold for a highly skewed distribution, and the number of values from which it can be estimated.
 HIGH_SKEWNESS, SKEWNESS_VALUES = 1, 20
+# A value this many spreads away leaves the others about one of the network's bins.
+EXTREME_DISTANCE = 100
 
 
 def is_counter(values: Sequence[float]) -> bool:
@@ -82,6 +84,17 @@ def rounded_range(values: Sequence[float], is_percent: bool) -> list[float]:
     step = max(factor for factor in (1, 2, 5) if factor * 10**exponent <= margin * (1 + 1e-9)) * 10**exponent
     low, high = math.floor((least - margin) / step) * step, math.ceil((most + margin) / step) * step
     return [round(bound, -exponent) for bound in (max(low, 0) if least >= 0 else low, high)]
+
+
+def extreme_value(values: Sequence[float]) -> float | None:
+    """Return the farthest value if it dwarfs the spread of the central 98% of the distinct values."""
+    distinct = np.unique(values)
+    if len(distinct) <= SCALE_VALUES:
+        return None
+    outer = max(1, len(distinct) // 100)
+    low, high = distinct[outer], distinct[-1 - outer]
+    farthest = float(max(distinct[0], distinct[-1], key=lambda value: abs(value - (low + high) / 2)))
+    return farthest if max(low - farthest, farthest - high) > EXTREME_DISTANCE * (high - low) else None
 
 
 def skewness(values: Sequence[float]) -> float:

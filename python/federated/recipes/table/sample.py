@@ -24,6 +24,7 @@ from .column_names import hints_of
 from .leakage import Value
 from .people import MANY_VALUES, are_people, identifier_kind
 from .ranges import (
+    extreme_value,
     is_count,
     is_counter,
     is_log_normal,
@@ -239,6 +240,11 @@ class SampleColumn:
         typical = [by_text[text] for text in compress(self.texts, context.is_typical) if text in self.values]
         typical = typical if len(set(typical)) > 1 else measured
         if not self.is_target:
+            if (extreme := extreme_value(measured)) is not None:
+                self.notes.append(
+                    f'Warning: "{self.name}" has the value {extreme:,.12g}, beside which the model can hardly tell the'
+                    " others apart. Remove its row from the sample; sites then clamp such values or leave them out."
+                )
             return {**about, **rounded_moments(typical, bounds)}
         # A count that begins at 1 here may be 0 at another site.
         if min(measured) > int(is_integer) and unit != "%" and is_log_normal(typical):
