@@ -11,7 +11,6 @@ from typing import Any
 
 import psycopg
 from psycopg.rows import dict_row
-from tqdm.auto import tqdm
 
 from ..errors import FederatedError
 from .sheet import Row, Sheet
@@ -42,6 +41,9 @@ def run(connection: Connection, sql: str, answers: Mapping[str, str]) -> Sheet:
 
 def results(connection: Connection, statement: bytes) -> Iterator[Cursor]:
     """Yield the statement's result in batches, so that it is never in memory twice."""
+    # The package also loads this module without the extras, which bring tqdm.
+    from tqdm.auto import tqdm
+
     try:
         with connection.transaction():
             # All rows are fetched, so the plan must not favor the first ones.
