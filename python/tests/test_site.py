@@ -13,7 +13,7 @@ import ssl
 import subprocess
 import threading
 import time
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Container, Iterator, Sequence
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
@@ -42,12 +42,12 @@ COLUMNS = {"age": {"range": [0, 100]}, "dose": {"unit": "mg", "range": [0, 10]},
 FED = "import federated._site.runner as r, federated._commands as c; r.POLL_SECONDS = 0.5; c.main()"
 
 
-def patients(path: Path, rows: int, labeled: int = 1000, seed: int = 1) -> Path:
-    """Only the first `labeled` rows have a diagnosis."""
+def patients(path: Path, rows: int, labeled: int = 1000, seed: int = 1, wrong: Container[int] = ()) -> Path:
+    """Only the first `labeled` rows have a diagnosis, and those in `wrong` have the opposite one."""
     draw = random.Random(seed)
     people = [(draw.randrange(20, 100), draw.randrange(1, 100) / 10) for _ in range(rows)]
     lines = [
-        f"{age},{dose},{('yes' if age / 10 > dose else 'no') * (line < labeled)}\n"
+        f"{age},{dose},{('yes' if (age / 10 > dose) != (line in wrong) else 'no') * (line < labeled)}\n"
         for line, (age, dose) in enumerate(people)
     ]
     path.write_text("age,dose,ill\n" + "".join(lines))
@@ -180,6 +180,8 @@ def joined(clinic: Clinic, monkeypatch: pytest.MonkeyPatch) -> Clinic:
 
 def test_a_year(clinic: Clinic, monkeypatch: pytest.MonkeyPatch) -> None:
     name, current = clinic.name, "the current one"
+    # Without wrong diagnoses, an overconfident model could have a loss of 0.
+    patients(clinic.file, 200, wrong=range(0, 200, 8))
     # Join. A database that would answer for the workload is not asked.
     clinic.start(*clinic.invitation(), "--yes")
     status = clinic.fed("status")
