@@ -64,7 +64,8 @@ def plain_lines(count, seed=0):
     ]
 
 
-CELLS = ["1", "x y", "", " z ", '"q"', '"a{0}b"', '"a""b"', ' "s"', '"t" ', '5" pipe', '"open', "\u00e9", "\udce9"]
+# No part of a cell is a wanted name, because only the sample is searched for the header.
+CELLS = ["1", "x y", "", " z ", '"q"', '"m{0}n"', '"m""n"', ' "s"', '"t" ', '5" pipe', '"open', "\u00e9", "\udce9"]
 CELLS += ['"two\nlines"', '"u\n1{0}2{0}3\nv"', "\u00a0", "\ufeff1"]
 
 
