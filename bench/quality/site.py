@@ -1,4 +1,4 @@
-"""What a large table costs a site, beside pandas and a plain PyTorch loop.
+"""Measure what a large table costs a site, beside pandas and a plain PyTorch loop.
 
 The files are Adult with jittered numbers and a column of unique amounts. Dry runs and the session use the real command
 and the coordinator of `fed serve`.

@@ -37,7 +37,7 @@ class Host:
         return {"samples": trainer.samples(self.name), "state_dir": str(self.state), "journal": str(self.journal), "identity": str(self.identity)}
 
     def sent(self):
-        """What its journal says, oldest first."""
+        """Return the entries of its journal, oldest first."""
         if not self.journal.exists():
             return []
         with open(self.journal, encoding="utf-8", errors="replace") as file:

@@ -9,7 +9,7 @@ import threading
 
 
 class Proxy:
-    """Its faults strike all of its ports."""
+    """Forwards connections, and applies each fault to all of its ports."""
 
     def __init__(self):
         self.delay = 0.0
