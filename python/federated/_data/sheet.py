@@ -81,7 +81,7 @@ def yes_or_no(answers: Mapping[str, str], key: str) -> bool | None:
 class Sheet:
     """A table, with the user's `answers` to questions about it and the `separator` of its file.
 
-    A large table is stored as columns until `rows` is first used, which needs some 30 times the memory of its file.
+    A large table is stored as columns until `rows` is first used, which needs several times as much memory.
     """
 
     columns: list[str]
