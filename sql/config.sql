@@ -81,7 +81,7 @@ SELECT federated_start_session('bad', :workload, 1, '{"learning_rate": "fast"}')
 SELECT federated_start_session('', :workload, 1);
 SELECT federated_start_session(NULL, :workload, 1);
 SELECT federated_start_session(repeat('x', 201), :workload, 1);
-SELECT federated_start_session('x', :workload, 0);
+SELECT federated_start_session('x', :workload, -1);
 SELECT federated_start_session('x', :workload, 1000001);
 SELECT federated_start_session('x', :workload, NULL);
 SELECT federated_start_session('x', NULL, 1);

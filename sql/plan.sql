@@ -37,7 +37,7 @@ SELECT test.run_as('regress_creator', format('SELECT federated_cancel_session(%L
 -- Errors too, before anything is there
 SELECT count(*) AS before FROM federated.sessions \gset
 SELECT test.try('regress_creator', format('SELECT federated_plan_session(%s, %s, %L)', :workload, rounds, config))
-FROM (VALUES (10, '{"dp_sigma": -1}'), (10, '{"price": {"per_round": 1}}'), (0, '{}'), (10, '{"dp_sigma": 1, "epsilon_budget": 0.1}'), (10, '{"base_version": "x"}')) c (rounds, config);
+FROM (VALUES (10, '{"dp_sigma": -1}'), (10, '{"price": {"per_round": 1}}'), (-1, '{}'), (10, '{"dp_sigma": 1, "epsilon_budget": 0.1}'), (10, '{"base_version": "x"}')) c (rounds, config);
 -- also of the version that it begins with: its weights were deleted, or it is spread over several machines
 BEGIN;
 SELECT test.run_as('regress_creator', format('SELECT federated_import_model(%s, %L)', :workload, test.model(0, 0))) AS version,

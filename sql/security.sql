@@ -40,6 +40,8 @@ INSERT INTO test.calls VALUES
 ('federated_diff', 'SELECT count(*) FROM federated_diff(0, 0)'),
 ('federated_model_card', 'SELECT federated_model_card(0)'),
 ('federated_statement', 'SELECT federated_statement(0)'),
+('federated_validation', 'SELECT federated_validation(0)'),
+('federated_report', 'SELECT federated_report(0)'),
 ('federated_set_held_out', 'SELECT federated_set_held_out(0, NULL)'),
 ('federated_version_pages', 'SELECT federated_version_pages(0)'),
 ('federated_update_pages', 'SELECT federated_update_pages(NULL)'),

@@ -83,7 +83,7 @@ format_cell(const json_t *row, const char *key, char *out)
 	else if (json_is_boolean(value))
 		strcpy(out, json_is_true(value) ? "yes" : "no");
 	else
-		fed_describe_metrics(value, has_noisy_metrics(row), out, CELL_SIZE);
+		fed_describe_evaluation(value, has_noisy_metrics(row), out, CELL_SIZE);
 	if (out[0] == '\0')
 		strcpy(out, "-");
 	fed_text_clean(out);

@@ -38,7 +38,7 @@ static const char start_usage[] =
 "  Warnings from the coordinator go to standard error.\n"
 "  NAME                  name of the session (default: W)\n"
 "  --workload W          name or id of the workload\n"
-"  --rounds N            number of rounds\n"
+"  --rounds N            number of rounds; with 0 the session only evaluates\n"
 "  --config JSON         session config, such as {\"min_participants\": 3}; or @FILE.\n"
 "                        A settings file of the dashboard also gives defaults for NAME, W and N\n"
 "  --watch               follow the session until it ends, like fed session watch\n"
@@ -165,7 +165,7 @@ unwrap_settings(Request *request, FedError *err)
 static bool
 start(FedTransport *t, const Request *request, char **id, FedError *err)
 {
-	int64_t		rounds = fed_option_int("--rounds", request->rounds, 1, 1);
+	int64_t		rounds = fed_option_int("--rounds", request->rounds, 0, 0);
 	int64_t		workload_id;
 
 	if (!fed_need_workload(t, request->workload, &workload_id, err))

@@ -23,6 +23,8 @@ const FedCommand fed_commands[] = {
 	{NULL, "workload list", fed_cmd_workload_list, "list workloads"},
 	{NULL, "island list", fed_cmd_island_list, "list Islands, or show which can train a workload"},
 	{NULL, "model list", fed_cmd_model_list, "list the model versions of a workload"},
+	{NULL, "model validate", NULL, "estimate how well a model does on new rows and at new sites"},
+	{NULL, "model report", NULL, "write the study report of a model version as HTML"},
 	{NULL, "model rollback", fed_cmd_model_rollback, "make another model version current"},
 	{NULL, "model import", fed_cmd_model_import, "import a safetensors file into a workload"},
 	{NULL, "model export", fed_cmd_model_export, "export a model version for PEFT, Ollama or as safetensors"},

@@ -223,6 +223,8 @@ fill_weighted_aux(const Making *making, bool evaluation, const char *metrics, ui
 		ok = fill_pair(making, plan->bounded[i].bound, metric_weight(making, values, plan->bounded[i].name),
 					   reported ? &value : NULL, pair, err);
 	}
+	if (ok && plan->sum_words > 0)
+		ok = fed_sums_encode(json_object_get(values, "sums"), aux + fed_plan_aux_len(plan) - plan->sum_words, plan->sum_words, err);
 	json_decref(values);
 	return ok && (plan->training.max_steps == 0 ||
 				  fill_pair(making, plan->training.max_steps, making->quantiser.W, evaluation ? NULL : &making->steps, pair, err));

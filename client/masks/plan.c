@@ -75,6 +75,19 @@ read_bounds(FedPlan *plan, FedError *err)
 	return true;
 }
 
+static bool
+read_sums(FedPlan *plan, FedError *err)
+{
+	uint32_t	slots;
+
+	if (plan->metrics != FED_METRICS_MASKED || fed_task_text_find(plan->text, "sum_slots") == NULL)
+		return true;
+	if (!fed_plan_number(plan->text, "sum_slots", FED_SUM_MOMENTS, FED_MAX_SUM_SLOTS, &slots, err))
+		return false;
+	plan->sum_words = FED_SUM_WORDS(slots);
+	return true;
+}
+
 /* What an Island's update is worth in the sum, and how its values become integers. */
 static bool
 read_weighting(FedPlan *plan, FedError *err)
@@ -94,7 +107,7 @@ read_weighting(FedPlan *plan, FedError *err)
 	if (fed_task_text_find(plan->text, "running_statistics") != NULL &&
 		!fed_plan_number(plan->text, "running_statistics", 1, INT32_MAX, &plan->n_statistics, err))
 		return false;
-	return read_bounds(plan, err);
+	return read_bounds(plan, err) && read_sums(plan, err);
 }
 
 bool
@@ -109,13 +122,13 @@ fed_plan_read(FedPlan *plan, const char *text, size_t len, FedError *err)
 		return fed_refuse_core(err, 2, &why);
 	ok = (fed_sha256(text, len, plan->hash) || fed_digest_error(err)) && fed_plan_check_names(plan->text, err) &&
 		read_protocol(plan, err) && read_choices(plan, err) &&
-		fed_plan_number(plan->text, "total_rounds", 1, INT32_MAX, &plan->total_rounds, err) &&
+		fed_plan_number(plan->text, "total_rounds", 0, INT32_MAX, &plan->total_rounds, err) &&
 		fed_plan_number(plan->text, "min_updates", 1, FED_SECAGG_MAX_COHORT, &plan->min_updates, err) &&
 		fed_plan_number(plan->text, "secagg_max_cohort", FED_SECAGG_MIN_COHORT, FED_SECAGG_MAX_COHORT, &plan->n_max, err) &&
 		fed_plan_number(plan->text, "secagg_max_attempts", 1, 100, &plan->max_attempts, err) && read_model(plan, err) &&
 		fed_plan_read_privacy(plan->text, plan->min_updates, plan->n_max, &plan->privacy, err) && read_weighting(plan, err) &&
 		fed_plan_read_training(plan->text, plan->total_rounds, &plan->training, err) &&
-		(fed_plan_aux_len(plan) <= FED_MAX_AUX ||
+		(fed_plan_aux_len(plan) - plan->sum_words <= FED_MAX_METRIC_WORDS ||
 		 fed_refuse(err, 2, "the task has more than %d metrics to sum in addition to the local step count", FED_MAX_METRICS - 1));
 	if (!ok)
 		fed_plan_free(plan);
@@ -135,7 +148,7 @@ fed_plan_aux_len(const FedPlan *plan)
 	if (plan->privacy.on)
 		return plan->privacy.adaptive ? 1 : 0;
 	return FED_AUX_METRICS + (plan->metrics == FED_METRICS_MASKED ? 2 * (uint32_t) plan->n_bounded : 0) +
-		(plan->training.max_steps > 0 ? 2 : 0);
+		(plan->training.max_steps > 0 ? 2 : 0) + plan->sum_words;
 }
 
 /* The 16 bytes of a uuid, that is 32 digits with hyphens at four places. */

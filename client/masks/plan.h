@@ -14,9 +14,11 @@
 #include "core/secagg/transcript.h"
 #include "masks/plan_privacy.h"
 #include "masks/plan_training.h"
+#include "masks/sums.h"
 
 #define FED_MAX_METRICS 64
-#define FED_MAX_AUX (3 + 2 * FED_MAX_METRICS)	/* in the state of Islands, whose length is fixed */
+#define FED_MAX_METRIC_WORDS (3 + 2 * FED_MAX_METRICS)
+#define FED_MAX_AUX (FED_MAX_METRIC_WORDS + FED_SUM_WORDS(FED_MAX_SUM_SLOTS))
 
 typedef enum FedMetricsMode
 {
@@ -46,6 +48,7 @@ typedef struct FedPlan
 	uint32_t	max_attempts;
 	double		range;			/* R; 0 with privacy: the clip norm is it */
 	uint32_t	n_statistics;	/* values of running means and variances, which have no range; 0: none, or summed like weights */
+	uint32_t	sum_words;		/* auxiliary values for the evaluation sums, after all others */
 	FedPlanPrivacy privacy;		/* noise that the Islands add */
 	FedPlanTraining training;
 	uint8_t		manifest[FED_SHA256_BYTES];	/* of the tensors */

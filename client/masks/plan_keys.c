@@ -18,8 +18,8 @@ static const char *const known[] = {
 	"min_participants", "min_updates", "participation_fraction", "patience", "protocol", "proximal_mu",
 	"running_statistics", "secagg_max_attempts", "secagg_max_cohort", "secagg_max_colluding", "secagg_max_local_steps", FED_PLAN_BOUNDS,
 	"secagg_metrics", "secagg_mode", "secagg_range", "secagg_sample_cap", "secagg_weights", "secure_aggregation", "seed",
-	"server_learning_rate", "server_momentum", "server_optimizer", "target.", "total_rounds", "update_encoding",
-	"warmup_rounds", "workload",
+	"server_learning_rate", "server_momentum", "server_optimizer", "sum_slots", "target.", "total_rounds", "update_encoding",
+	"validation.", "warmup_rounds", "workload",
 };
 
 static bool

@@ -69,7 +69,7 @@ put(json_t *at, const char *name, json_t *value)
 static bool
 is_outside(const char *name)
 {
-	return strcmp(name, "workload") == 0 || strcmp(name, "total_rounds") == 0;
+	return strcmp(name, "workload") == 0 || strcmp(name, "total_rounds") == 0 || strcmp(name, "sum_slots") == 0;
 }
 
 /* Not for the trainer: it gets a file, names instead of their hash, and whole updates to make. */
@@ -94,6 +94,17 @@ put_round(json_t *object, json_t *config, const FedPlan *plan, const FedTask *ta
 	return ok;
 }
 
+/* This differs between Islands, so the text cannot have it. */
+static bool
+put_external(json_t *object, const FedTask *task)
+{
+	json_t	   *document = json_loads(task->document, 0, NULL);
+	bool		is_external = json_is_true(json_object_get(document, "external"));
+
+	json_decref(document);
+	return !is_external || json_object_set_new(object, "external", json_true()) == 0;
+}
+
 char *
 fed_plan_task(const FedPlan *plan, const FedTask *task, uint32_t round, FedError *err)
 {
@@ -111,7 +122,7 @@ fed_plan_task(const FedPlan *plan, const FedTask *task, uint32_t round, FedError
 		ok = is_for_checks(entry->name) || (value != NULL && put(is_outside(entry->name) ? object : config, entry->name, value));
 		json_decref(value);
 	}
-	ok = ok && (task->evaluate_only || put_round(object, config, plan, task, round, err));
+	ok = ok && (task->evaluate_only ? put_external(object, task) : put_round(object, config, plan, task, round, err));
 	text = ok ? json_dumps(object, JSON_INDENT(1)) : NULL;
 	json_decref(object);
 	if (text == NULL)

@@ -103,6 +103,20 @@ read_sealed(const char *path, const char *what, void *out, size_t len)
 	return ok;
 }
 
+/* Up to version 0.4.0 the struct ended before aux, apart from its padding. */
+static bool
+read_state(const char *path, FedState *out)
+{
+	const size_t alignment = _Alignof(FedState);
+
+	if (read_sealed(path, STATE_NAME, out, sizeof(*out)))
+		return true;
+	if (!read_sealed(path, STATE_NAME, out, (offsetof(FedState, aux) + alignment - 1) / alignment * alignment))
+		return false;
+	memcpy(out->aux, out->old_aux, sizeof(out->old_aux));
+	return true;
+}
+
 char *
 fed_state_dir(const char *root, const char *session_id, FedError *err)
 {
@@ -128,7 +142,7 @@ fed_state_load(const char *dir, const char *session_id, FedState *out, FedError 
 	memset(out, 0, sizeof(*out));
 	if (ok && none)
 		snprintf(out->session_id, sizeof(out->session_id), "%s", session_id);
-	else if (ok && (!read_sealed(path, STATE_NAME, out, sizeof(*out)) || strcmp(out->session_id, session_id) != 0))
+	else if (ok && (!read_state(path, out) || strcmp(out->session_id, session_id) != 0))
 		ok = fed_refuse(err, 19, "could not read the saved state in \"%s\"", path);
 	/* Whoever wrote it may have been killed before it could make the name durable; what is sent now relies on it. */
 	else if (ok)

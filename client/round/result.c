@@ -28,7 +28,7 @@
 static void
 warn_of_unknown_keys(const json_t *result)
 {
-	static const char *const known[] = {"num_samples", "update", "evaluation", "training", "record_privacy"};
+	static const char *const known[] = {"num_samples", "update", "evaluation", "training", "sums", "record_privacy"};
 	const char *key;
 	json_t	   *value;
 
@@ -83,8 +83,11 @@ collect_metrics(const json_t *result, const FedPolicy *policy, FedError *err)
 {
 	json_t	   *metrics = json_pack("{s:o, s:o}", "evaluation", clean_metrics(result, "evaluation", policy),
 									"training", clean_metrics(result, "training", policy));
-	char	   *text = metrics == NULL ? NULL : fed_json_shortest(metrics);
+	char	   *text;
 
+	if (json_object_get(result, "sums") != NULL && fed_policy_lets_out(policy, "sums"))
+		json_object_set_new(metrics, "sums", clean_metrics(result, "sums", NULL));
+	text = metrics == NULL ? NULL : fed_json_shortest(metrics);
 	json_decref(metrics);
 	if (text == NULL)
 		fed_error_memory(err);
@@ -99,8 +102,12 @@ fed_metrics_to_send(const char *metrics, bool hides_samples, FedError *err)
 
 	if (parsed == NULL)
 		return NULL;
-	if (hides_samples && json_object_del(json_object_get(parsed, "evaluation"), FED_NUM_EXAMPLES) == 0)
+	if (hides_samples)
+	{
+		json_object_del(json_object_get(parsed, "evaluation"), FED_NUM_EXAMPLES);
+		json_object_del(parsed, "sums");
 		text = fed_json_shortest(parsed);
+	}
 	else
 		text = strdup(metrics);
 	json_decref(parsed);

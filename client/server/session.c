@@ -27,10 +27,33 @@ append_interval(double share, double examples, char *out, size_t size)
 			 (centre + radius) / (examples + z * z));
 }
 
+static bool
+is_count(const char *name)
+{
+	return strcmp(name, FED_NUM_EXAMPLES) == 0 || strcmp(name, "pooled_cases") == 0 || strcmp(name, "effective_examples") == 0;
+}
+
+/* Loss and accuracy need no label, because their mean by examples is the pooled figure. */
+void
+fed_describe_evaluation(const json_t *metrics, bool is_noisy, char *out, size_t size)
+{
+	const char *basis = "";
+	double		cases;
+
+	if (fed_json_number(metrics, "pooled_cases", &cases))
+		basis = cases < 10 ? "pooled, unreliable (under 10 cases): " : "pooled: ";
+	else if (json_object_get(metrics, "auc") || json_object_get(metrics, "recall") || json_object_get(metrics, "precision") ||
+			 json_object_get(metrics, "r2"))
+		basis = "mean over Islands: ";
+	snprintf(out, size, "%s", basis);
+	fed_describe_metrics(metrics, is_noisy, out + strlen(out), size - strlen(out));
+}
+
 /* The count comes first, as a long line is cut. */
 void
 fed_describe_metrics(const json_t *metrics, bool is_noisy, char *out, size_t size)
 {
+	double		effective = json_number_value(json_object_get(metrics, "effective_examples"));
 	double		examples = json_number_value(json_object_get(metrics, FED_NUM_EXAMPLES));
 	const char *name;
 	json_t	   *value;
@@ -45,11 +68,11 @@ fed_describe_metrics(const json_t *metrics, bool is_noisy, char *out, size_t siz
 		size_t		used = strlen(out);
 		double		number = json_number_value(value);
 
-		if (!json_is_number(value) || size - used < 2 || strcmp(name, FED_NUM_EXAMPLES) == 0)
+		if (!json_is_number(value) || size - used < 2 || is_count(name))
 			continue;
 		snprintf(out + used, size - used, "%s%s %.4g", used > 0 ? ", " : "", name, number);
 		if (strcmp(name, "accuracy") == 0 && !is_noisy && examples >= 1 && number >= 0 && number <= 1)
-			append_interval(number, examples, out, size);
+			append_interval(number, effective >= 1 ? effective : examples, out, size);
 	}
 	if (examples >= 1 && is_noisy)
 		snprintf(out + strlen(out), size - strlen(out), " (both noisy)");
@@ -82,7 +105,7 @@ parse_evaluation(const json_t *rounds, bool is_noisy, char *out, size_t size)
 		char		words[240];
 		int64_t		number = 0;
 
-		fed_describe_metrics(json_object_get(round, "evaluation"), is_noisy, words, sizeof(words));
+		fed_describe_evaluation(json_object_get(round, "evaluation"), is_noisy, words, sizeof(words));
 		fed_json_int(round, "round", &number);
 		if (kind != NULL && strcmp(kind, "train") == 0 && number > 0)
 			number--;

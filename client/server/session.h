@@ -56,6 +56,9 @@ extern FedSession *fed_find_session(FedTransport *t, const char *id, bool *gone)
 /* The numbers of a flat object as "name value", commas between; "" if it has none. is_noisy: by record-level privacy. */
 extern void fed_describe_metrics(const json_t *metrics, bool is_noisy, char *out, size_t size);
 
+/* Describes the evaluation of several Islands, and says whether it is pooled or a mean. */
+extern void fed_describe_evaluation(const json_t *metrics, bool is_noisy, char *out, size_t size);
+
 /* Whether it has come to an end: completed, failed or cancelled. */
 extern bool fed_session_is_over(const FedSession *session);
 

@@ -233,6 +233,27 @@ find_object(const char *text, const char **at, FedError *err)
 	return object;
 }
 
+/* The coordinator may read these, because they say nothing about single rows. NULL for any other name. */
+static const char *
+fixed_reason(const char *name)
+{
+	static const char *const reasons[][2] = {
+		{"data", "the site's data has changed or cannot be read, and its owner must review it"},
+		{"validate_only", "the site has joined only to validate"},
+		{"no_validation", "the site has not agreed to validation"},
+		{"no_site_results", "the site has agreed to validation only with secure aggregation"},
+		{"evaluation_limit", "the site has reached its limit of evaluations (--max-evaluations)"},
+		{"already_evaluated", "the site has already evaluated this version on another part of the same data"},
+	};
+
+	for (size_t i = 0; name != NULL && i < sizeof(reasons) / sizeof(*reasons); i++)
+	{
+		if (strcmp(name, reasons[i][0]) == 0)
+			return reasons[i][1];
+	}
+	return NULL;
+}
+
 /* What a failed task is about may be about the data: without quote it stays in this machine's log. */
 static Answer
 understand(const char *text, bool quote, FedError *err)
@@ -242,6 +263,7 @@ understand(const char *text, bool quote, FedError *err)
 	json_t	   *line = find_object(text, &at, &broken);
 	const char *what = fed_json_text(line, "fed");
 	const char *message = fed_json_text(line, "message");
+	const char *reason = fixed_reason(fed_json_text(line, "reason"));
 	Answer		answer = NOT_YET;
 
 	if (what == NULL || at > text)
@@ -263,6 +285,8 @@ understand(const char *text, bool quote, FedError *err)
 		if (strcmp(what, "failed") != 0)
 			fed_error_set(err, FED_ERR_TRAINER, "the trainer replied \"%.100s\", but the reply must be \"done\","
 						  " \"failed\" or \"progress\"", what);
+		else if (reason != NULL)
+			fed_error_set(err, FED_ERR_TRAINER, "%s", reason);
 		else
 		{
 			fed_error_set(err, FED_ERR_TRAINER, "the trainer failed%s%.400s", quote && message != NULL ? ": " : "",

@@ -4,3 +4,13 @@ ALTER TABLE federated.sessions ADD COLUMN best_value_screened boolean NOT NULL D
 CREATE INDEX ON federated.sessions (id) WHERE NOT best_value_screened;
 ALTER TABLE federated.tokens ADD COLUMN own_workloads_only boolean NOT NULL DEFAULT false;
 CREATE INDEX ON federated.tokens (host_id);
+ALTER TABLE federated.sessions DROP CONSTRAINT sessions_total_rounds_check, ADD CHECK (total_rounds >= 0);
+ALTER TABLE federated.participants ADD COLUMN is_external boolean;
+CREATE TABLE federated.update_sums (
+	update_id	bigint PRIMARY KEY REFERENCES federated.updates ON DELETE CASCADE,
+	sums		jsonb NOT NULL
+);
+CREATE TABLE federated.round_sums (
+	round_id	bigint PRIMARY KEY REFERENCES federated.rounds ON DELETE CASCADE,
+	sums		jsonb NOT NULL
+);

@@ -12,7 +12,7 @@ BEGIN
 		RETURN capabilities;
 	END IF;
 	RETURN jsonb_set(capabilities, '{data}', (
-		SELECT coalesce(jsonb_object_agg(d.key, CASE jsonb_typeof(d.value) WHEN 'object' THEN d.value - 'labels' ELSE d.value END), '{}')
+		SELECT coalesce(jsonb_object_agg(d.key, CASE jsonb_typeof(d.value) WHEN 'object' THEN d.value - '{labels,missing}'::text[] ELSE d.value END), '{}')
 		FROM jsonb_each(capabilities -> 'data') d));
 END
 $$;

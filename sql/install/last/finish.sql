@@ -11,7 +11,7 @@ BEGIN
 							version_tags,trash,logins,islands,heartbeats,consents,sessions,session_requests,participants,rounds,tasks,updates,rejections,tokens,
 							optimizer_states,upper_rounds,deleted_totals,accounts,ledger,sample_ceilings,webhooks,webhook_deliveries,
 							island_identities,secagg_tasks,island_details,session_details,round_details,version_details,
-							session_privacy,privacy_charges,privacy_participants,record_charges}'::text[]
+							session_privacy,privacy_charges,privacy_participants,record_charges,update_sums,round_sums}'::text[]
 	LOOP
 		PERFORM pg_extension_config_dump(format('federated.%I', name), '');
 	END LOOP;

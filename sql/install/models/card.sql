@@ -31,7 +31,8 @@ AS $$
 				', ' ORDER BY m.key COLLATE "C")
 		|| coalesce(CASE WHEN noisy THEN ' on about ' || (metrics ->> 'num_examples') || ' rows or persons (both noisy)'
 						 ELSE ' on ' || (metrics ->> 'num_examples') || CASE metrics -> 'num_examples' WHEN '1' THEN ' example' ELSE ' examples' END END, '')
-	FROM jsonb_each(CASE jsonb_typeof(metrics) WHEN 'object' THEN metrics - 'num_examples' END) m, LATERAL (SELECT m.value::numeric) n (value)
+		|| CASE WHEN (metrics -> 'pooled_cases')::numeric < 10 THEN ' (pooled; unreliable: fewer than ten cases)' WHEN metrics ? 'pooled_cases' THEN ' (pooled)' ELSE '' END
+	FROM jsonb_each(CASE jsonb_typeof(metrics) WHEN 'object' THEN metrics - '{num_examples,pooled_cases,effective_examples}'::text[] END) m, LATERAL (SELECT m.value::numeric) n (value)
 $$;
 COMMENT ON FUNCTION federated.evaluation_text(jsonb, boolean) IS
 	'Metrics in Markdown, to four significant digits, with the number of examples if it is known; NULL if there are none. Noisy ones have no confidence interval';
@@ -96,7 +97,7 @@ AS $$
 		SELECT t.round - 1 AS round, t.r -> 'evaluation' AS evaluation, t.r -> 'held_out' AS held_out FROM trained t
 		UNION ALL
 		SELECT max(t.round), facts -> 'metrics', facts -> 'held_out' FROM trained t HAVING count(*) > 0)
-	SELECT E'### Rounds\n\nEach row has the evaluation of the model after that round. Round 0 is the version that training began with.'
+	SELECT E'### Rounds\n\nEach row has the evaluation of the model after that round. Round 0 is the version that training began with. Figures that are not marked as pooled are means over the Islands.'
 		|| CASE WHEN (facts -> 'training' -> 'rounds')::integer > 100 THEN ' Only the last 100 rounds are shown.' ELSE '' END
 		|| E'\n\n| Round | Updates | Samples | Training | Evaluation | Central test set |\n|---|---|---|---|---|---|\n'
 		|| string_agg(format('| %s | %s | %s | %s | %s | %s |', round, r ->> 'updates', r ->> 'samples',
@@ -151,7 +152,8 @@ AS $$
 			   (SELECT string_agg(federated.markdown(i #>> '{}'), ', ') FROM jsonb_path_query(e, '$.islands[*] ? (@ != null)') i) AS islands
 		FROM jsonb_array_elements(facts -> 'evaluations') WITH ORDINALITY evaluations (e, place))
 	SELECT concat_ws(E'\n\n', '## Evaluation',
-		coalesce(format('Means over the Islands, weighted by %s: ', CASE WHEN facts -> 'metrics' ? 'num_examples' THEN 'evaluated examples' ELSE 'samples' END)
+		coalesce(CASE WHEN facts -> 'metrics' ? 'pooled_cases' THEN 'On the Islands'' held-out rows: ' ELSE
+					  format('Means over the Islands, weighted by %s: ', CASE WHEN facts -> 'metrics' ? 'num_examples' THEN 'evaluated examples' ELSE 'samples' END) END
 					 || federated.evaluation_text(facts -> 'metrics', federated.has_noisy_metrics(facts)),
 				 CASE WHEN EXISTS (TABLE measured) THEN 'This version has not been evaluated.' ELSE 'No evaluation is'
 				 	' available.' END),
@@ -165,18 +167,27 @@ AS $$
 $$;
 COMMENT ON FUNCTION federated.card_evaluation(jsonb) IS 'The part of a model card on the published evaluation and on later ones';
 
-CREATE OR REPLACE FUNCTION federated.card_privacy(facts jsonb) RETURNS text
+CREATE OR REPLACE FUNCTION federated.privacy_text(facts jsonb) RETURNS text
 LANGUAGE sql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
-	SELECT E'## Privacy\n\n' || CASE
+	SELECT CASE
 		WHEN (facts -> 'imported')::boolean THEN 'This version was imported, so nothing is known here about its training data.'
-		WHEN jsonb_typeof(facts -> 'privacy') = 'object' THEN federated.markdown(facts -> 'privacy' ->> 'statement')
-			|| E'\n\n```json\n' || jsonb_pretty((facts -> 'privacy') - 'statement') || E'\n```'
+		WHEN jsonb_typeof(facts -> 'privacy') = 'object' THEN facts -> 'privacy' ->> 'statement'
 		ELSE format('No differential privacy: no noise was added%s. The weights can leak information about the training data.',
 					CASE (facts ->> 'secure_aggregation')::boolean
 						WHEN true THEN '. Secure aggregation hid individual updates from the coordinator'
 						WHEN false THEN ', and updates were not hidden from the coordinator' END) END
+$$;
+COMMENT ON FUNCTION federated.privacy_text(jsonb) IS 'State how the training data of a version were protected';
+
+CREATE OR REPLACE FUNCTION federated.card_privacy(facts jsonb) RETURNS text
+LANGUAGE sql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+	SELECT E'## Privacy\n\n' || CASE WHEN jsonb_typeof(facts -> 'privacy') = 'object'
+		THEN federated.markdown(federated.privacy_text(facts)) || E'\n\n```json\n' || jsonb_pretty((facts -> 'privacy') - 'statement') || E'\n```'
+		ELSE federated.privacy_text(facts) END
 $$;
 COMMENT ON FUNCTION federated.card_privacy(jsonb) IS
 	'The part of a model card on privacy: what was spent, or that nothing was done';

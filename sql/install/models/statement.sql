@@ -103,7 +103,7 @@ AS $$
 DECLARE
 	z CONSTANT numeric := 1.96;
 	p CONSTANT numeric := metrics ->> 'accuracy';
-	n CONSTANT numeric := metrics ->> 'num_examples';
+	n CONSTANT numeric := coalesce(metrics ->> 'effective_examples', metrics ->> 'num_examples');
 	radius numeric;
 BEGIN
 	IF (p BETWEEN 0 AND 1 AND n >= 1) IS NOT TRUE THEN

@@ -29,7 +29,8 @@ CREATE OR REPLACE FUNCTION federated.newest_measures() RETURNS TABLE (island_id 
 LANGUAGE sql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
-	SELECT p.island_id, json_build_object('session_id', p.session_id, 'evaluation', u.metrics -> 'evaluation', 'mean', (federated.full_round(r)).evaluation, 'cosine', c.cosine)
+	SELECT p.island_id, json_build_object('session_id', p.session_id, 'evaluation', u.metrics -> 'evaluation', 'mean', (federated.full_round(r)).evaluation, 'cosine', c.cosine,
+										  'noisy', (SELECT federated.protects_records(s.config) FROM federated.sessions s WHERE s.id = p.session_id))
 	FROM (SELECT max(p.last_update_id) AS update_id FROM federated.participants p
 		  WHERE p.session_id IN (SELECT r.session_id FROM federated.rounds r ORDER BY r.id DESC LIMIT 200)
 			AND p.session_id NOT IN (SELECT federated.secret_sessions(false))

@@ -41,7 +41,7 @@ BEGIN
 	IF problem IS NOT NULL THEN
 		RETURN federated.reject(entry.held, me.id, 'secagg_stale', problem);
 	END IF;
-	expected := 4 * federated.aux_length((SELECT s.config FROM federated.sessions s WHERE s.id = (entry.held).session_id));
+	expected := 4 * federated.aux_words((SELECT s FROM federated.sessions s WHERE s.id = (entry.held).session_id));
 	IF expected = 0 THEN
 		RETURN federated.reject(entry.held, me.id, 'secagg_bad_message', 'this session does not use auxiliary values');
 	ELSIF octet_length(aux) <> expected THEN

@@ -23,7 +23,7 @@ BEGIN
 	ELSIF aux[1] NOT BETWEEN summed AND summed * federated.secagg_weight(1, 1) THEN
 		RETURN format('the unmasked weights add up to %s, which is impossible for %s updates', aux[1], summed);
 	END IF;
-	IF round.kind = 'train' AND session.config ? 'secagg_max_local_steps' AND aux[cardinality(aux)] <> aux[1] THEN
+	IF round.kind = 'train' AND session.config ? 'secagg_max_local_steps' AND aux[federated.aux_length(session.config)] <> aux[1] THEN
 		RETURN 'not every Island reported its number of local steps';
 	END IF;
 	RETURN NULL;
@@ -84,7 +84,7 @@ BEGIN
 		RETURN federated.fail_session(session, problem);
 	END IF;
 	aux := CASE federated.aux_length(session.config) WHEN 0 THEN '{}'
-				ELSE federated.secagg_unmask_aux(attempt.id, federated.aux_length(session.config)) END;
+				ELSE federated.secagg_unmask_aux(attempt.id, federated.aux_words(session)) END;
 	problem := federated.aux_problem(session, round, cardinality(federated.summed_set(attempt.id)), aux);
 	IF problem IS NOT NULL THEN
 		RETURN federated.fail_session(session, 'secure aggregation: ' || problem);

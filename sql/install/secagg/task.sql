@@ -55,6 +55,7 @@ BEGIN
 			CASE WHEN federated.is_distributed(session.config) THEN '{"dp_delta": 0, "dp_divisor": 0}' ELSE '{}' END::jsonb)) c
 		-- Record-level noise is each Island's own business.
 		WHERE c.key = ANY (federated.task_keys()) AND NOT (c.key = 'dp_mode' AND federated.protects_records(session.config))
+		   OR c.key = 'validation' AND c.value ? 'fold'
 		UNION ALL
 		SELECT f.name || '.' || part.key, part.value
 		FROM flat f
@@ -87,6 +88,8 @@ BEGIN
 	WHERE NOT EXISTS (SELECT FROM federated.participants p JOIN federated.heartbeats h ON h.island_id = p.island_id
 					  WHERE p.session_id = session.id AND p.left_at IS NULL AND federated.may_be_older(h.client, '0.3.0'))
 	HAVING sum(t.elements) > 0
+	UNION ALL
+	SELECT 'sum_slots', 'i', slots::text FROM federated.common_slots(session) slots WHERE slots IS NOT NULL
 	UNION ALL
 	SELECT 'active.' || turn, 's', encode(federated.turn_hash(session.workload_id, session.config, turn + 1), 'hex')
 	FROM generate_series(0, federated.turn_count(session.config) - 1) turn;
@@ -180,6 +183,13 @@ AS $$
 $$;
 COMMENT ON FUNCTION federated.aux_length(jsonb) IS
 	'Aux values of an update: weight, count, clamped values, two for each masked metric, and two for the local steps if updates are sent per step; where Islands add noise nothing is sent without, and only whether it was within the clip norm, if that adapts';
+
+CREATE OR REPLACE FUNCTION federated.aux_words(session federated.sessions) RETURNS integer
+LANGUAGE sql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$ SELECT federated.aux_length(session.config) + federated.masked_sum_words(session) $$;
+COMMENT ON FUNCTION federated.aux_words(federated.sessions) IS
+	'Return the number of auxiliary values, including the evaluation sums at their end';
 
 CREATE OR REPLACE FUNCTION federated.most_samples(config jsonb) RETURNS bigint
 LANGUAGE sql IMMUTABLE
@@ -278,7 +288,7 @@ BEGIN
 			numbers.range, numbers.levels, numbers.clip, numbers.noise_var, numbers.aux_noise_var,
 			federated.secagg_c0(session.id, federated.wire_round(round), number, session.config ->> 'secagg_mode',
 				session.config ->> 'secagg_weights', CASE round.kind WHEN 'train' THEN federated.masked_words(session.id, model.parameters) ELSE 0 END,
-				numbers.range, federated.aux_length(session.config), federated.most_samples(session.config),
+				numbers.range, federated.aux_words(session), federated.most_samples(session.config),
 				(session.config -> 'secagg_max_cohort')::integer, base,
 				sha256((SELECT k.task_text FROM federated.secagg_tasks k WHERE k.session_id = session.id)),
 				numbers.levels, numbers.clip, numbers.noise_var, numbers.aux_noise_var),
@@ -347,7 +357,7 @@ BEGIN
 		'vectors', CASE round.kind WHEN 'train' THEN json_build_array(json_build_object(
 					   'stream', 0, 'd', (SELECT federated.masked_words(session.id, v.parameters) FROM federated.model_versions v WHERE v.id = round.base_version_id),
 					   'R', attempt.range)) ELSE '[]' END,
-		'aux_len', federated.aux_length(config), 'slice_values', 262080, 'Q', attempt.levels,
+		'aux_len', federated.aux_words(session), 'slice_values', 262080, 'Q', attempt.levels,
 		'W_cap', CASE WHEN federated.is_distributed(config) THEN 1 ELSE federated.secagg_weight(1, 1) END,
 		'n_cap', federated.most_samples(config), 'n_max', config -> 'secagg_max_cohort',
 		'clip', attempt.clip, 'noise_var', attempt.noise_var, 'aux_noise_var', attempt.aux_noise_var);

@@ -113,7 +113,7 @@ BEGIN
 	SET state = 'closed', closed_at = clock_timestamp(),
 		total_samples = CASE WHEN NOT secret AND NOT federated.withholds_samples(r)
 							 THEN (SELECT sum(u.counted_samples) FROM federated.updates u WHERE u.round_id = r.id AND u.state = 'accepted') END,
-		evaluation = CASE WHEN secret THEN '{}' ELSE federated.round_metrics(r, 'evaluation') END,
+		evaluation = CASE WHEN secret THEN '{}' ELSE federated.pool_evaluation(r, federated.round_metrics(r, 'evaluation')) END,
 		training = CASE WHEN secret THEN '{}' ELSE federated.round_metrics(r, 'training') END,
 		timings = federated.round_timings(r)
 	WHERE r.id = round.id AND r.state = 'aggregating'
@@ -245,6 +245,9 @@ DECLARE
 	stays boolean;
 	result federated.model_versions;
 BEGIN
+	IF session.total_rounds = 0 THEN
+		RETURN federated.complete_evaluation(session);
+	END IF;
 	session := federated.full_session(session);
 	session.current_version_id := federated.version_to_publish(session);
 	IF session.current_version_id = session.base_version_id THEN
@@ -253,7 +256,8 @@ BEGIN
 	END IF;
 	PERFORM federated.lock_head(session.workload_id);
 	worse := coalesce(federated.objection_by_base(session), federated.objection_by_current(session));
-	overtaken := federated.overtaken_by(session);
+	overtaken := CASE session.config ->> 'make_current' WHEN 'never' THEN 'make_current is never'
+					  ELSE coalesce(federated.overtaken_by(session), federated.experiment_notice(session)) END;
 	stays := overtaken IS NOT NULL
 		OR worse IS NOT NULL AND coalesce(session.config ->> 'make_current', 'unless_worse') = 'unless_worse';
 	UPDATE federated.sessions s SET current_version_id = session.current_version_id, result_version_id = session.current_version_id
@@ -264,7 +268,7 @@ BEGIN
 		jsonb_build_object('version_id', result.id, 'version', result.version, 'metrics', result.metrics,
 						   'digest', encode(result.digest, 'hex'), 'current', NOT stays));
 	PERFORM federated.end_session(session.id, 'completed', nullif(concat_ws('; ', session.stop_reason, worse, overtaken)
-		|| CASE WHEN stays THEN format('. The current version stays; federated_rollback(%s, %s) makes version %s current',
+		|| CASE WHEN stays AND NOT session.config ? 'validation' THEN format('. The current version stays; federated_rollback(%s, %s) makes version %s current',
 										result.workload_id, result.version, result.version)
 				ELSE '' END, ''));
 	RETURN 'session_completed';

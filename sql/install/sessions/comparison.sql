@@ -29,7 +29,7 @@ COMMENT ON FUNCTION federated.result_evaluation(federated.sessions) IS 'The roun
 CREATE OR REPLACE FUNCTION federated.guards_current(session federated.sessions) RETURNS boolean
 LANGUAGE plpgsql IMMUTABLE
 SET search_path = pg_catalog, pg_temp
-AS $$ BEGIN RETURN session.config ->> 'make_current' IS DISTINCT FROM 'always' AND session.upper_session IS NULL; END $$;
+AS $$ BEGIN RETURN coalesce(session.config ->> 'make_current', 'unless_worse') = 'unless_worse' AND session.upper_session IS NULL; END $$;
 COMMENT ON FUNCTION federated.guards_current(federated.sessions) IS 'Whether a session''s result has to be compared before it becomes current';
 
 CREATE OR REPLACE FUNCTION federated.rival_version(session federated.sessions) RETURNS bigint
@@ -38,7 +38,7 @@ SET search_path = pg_catalog, pg_temp
 AS $$
 	SELECT h.version_id FROM federated.workload_heads h JOIN federated.model_versions v ON v.id = h.version_id
 	WHERE h.workload_id = session.workload_id AND v.status = 'ready' AND v.id <> session.base_version_id
-	  AND federated.guards_current(session) AND federated.overtaken_by(session) IS NULL
+	  AND federated.guards_current(session) AND federated.overtaken_by(session) IS NULL AND federated.experiment_notice(session) IS NULL
 	  AND (federated.watched_metric(session, federated.result_evaluation(session))).value IS NOT NULL
 $$;
 COMMENT ON FUNCTION federated.rival_version(federated.sessions) IS

@@ -95,9 +95,10 @@ INSERT INTO federated.config_keys (key, type, minimum, exclusive, maximum, choic
 ('best_metric', 'text', NULL, false, NULL, NULL, NULL, 'Metric that decides which version is the best, for publish, keep_versions and patience. If not set: the metric of target, else loss for a built-in recipe, else accuracy, else loss'),
 ('best_goal', 'text', NULL, false, NULL, '{max,min}', NULL, 'Whether a higher (max) or a lower (min) best_metric is better. Needs best_metric. If not set: as for target'),
 ('publish', 'text', NULL, false, NULL, '{last,best}', NULL, 'Version to publish as the result: the last one, or the best by best_metric. If not set: best for a recipe without intermittent, otherwise last'),
-('make_current', 'text', NULL, false, NULL, '{unless_worse,always}', '"unless_worse"', 'Whether the result becomes the'
- ' workload''s current version: always, or only if it is no worse than both the version that training started from and'
- ' the current one. If the comparison fails, the current version stays'),
+('make_current', 'text', NULL, false, NULL, '{unless_worse,always,never}', '"unless_worse"', 'Whether the result becomes the'
+ ' workload''s current version: always, never, or only if it is no worse than both the version that training started from and'
+ ' the current one. If the comparison fails, the current version stays. If not set, it also stays after a session that'
+ ' started from another version and excluded Islands that trained the current one'),
 ('keep_versions', 'text', NULL, false, NULL, '{all,best,last}', '"best"', 'Which intermediate versions keep their weights: all, the best and the last (best), or only the last. With dp_sigma the default is last'),
 ('keep_every', 'integer', 1, false, 1000000, NULL, NULL, 'Also keep the weights after every round whose number is a multiple of this value');
 

@@ -9,6 +9,9 @@ AS $$
 DECLARE
 	problem CONSTANT text := federated.settle_privacy(session);
 BEGIN
+	IF session.total_rounds = 0 THEN
+		PERFORM federated.mark_external(session);
+	END IF;
 	IF problem IS NULL AND federated.uses_secagg(session.config) THEN
 		PERFORM federated.store_task_text(session);
 	END IF;
@@ -129,6 +132,7 @@ AS $$
 BEGIN
 	PERFORM federated.end_attempts(session_id, reason);
 	PERFORM federated.refund_credits(session_id);
+	PERFORM federated.forget_sums(session_id);
 END
 $$;
 COMMENT ON FUNCTION federated.at_end(uuid, text) IS

@@ -51,7 +51,7 @@ SET search_path = pg_catalog, pg_temp
 AS $$
 BEGIN
 	RETURN federated.is_wanted(session.config, (SELECT i.host_id FROM federated.islands i WHERE i.id = accepts_island.island_id))
-		AND federated.outdated_fed(session, island_id) IS NULL
+		AND federated.outdated_fed(session, island_id) IS NULL AND federated.missing_consent(session, island_id) IS NULL
 		AND (session.config ->> 'secagg_mode' IS DISTINCT FROM 'active'
 			 OR EXISTS (SELECT FROM federated.island_identities i WHERE i.island_id = accepts_island.island_id));
 END
@@ -313,7 +313,7 @@ BEGIN
 	round := federated.insert_round(session, cardinality(present));
 	PERFORM federated.carry_tasks(session, round) WHERE federated.is_buffered(session.config);
 	IF round.kind = 'evaluate' THEN
-		wanted := ARRAY(SELECT * FROM federated.sample_participants(session, round.round_no));
+		wanted := CASE WHEN federated.validates(session) THEN present ELSE ARRAY(SELECT * FROM federated.sample_participants(session, round.round_no)) END;
 	END IF;
 	-- Who is not chosen waits.
 	UPDATE federated.participants p SET status = 'invited', reason = NULL

@@ -5,10 +5,12 @@ LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
 DECLARE
-	with_defaults CONSTANT jsonb := federated.with_recipe_defaults(config, workload.training);
+	with_defaults CONSTANT jsonb := federated.with_recipe_defaults(federated.with_validation_defaults(config, workload, total_rounds), workload.training);
 	given CONSTANT jsonb := federated.without_record_keys(with_defaults, workload.training);
-	resolved jsonb := federated.price_session(federated.resolve_config(given), given, workload);
+	resolved jsonb := federated.resolve_config(given);
 BEGIN
+	-- Only training is paid for.
+	resolved := CASE total_rounds WHEN 0 THEN resolved - '{price,budget}'::text[] ELSE federated.price_session(resolved, given, workload) END;
 	resolved := federated.settle_secagg(resolved, given, workload);
 	IF workload.training ? 'privacy' THEN
 		resolved := federated.with_record_plan(resolved, with_defaults, workload, total_rounds);
@@ -155,6 +157,7 @@ BEGIN
 	planned.config := federated.complete_config(config, workload, total_rounds);
 	planned.given := config;
 	planned.base_version_id := federated.base_of(workload, config, planned.config);
+	PERFORM federated.check_validation(planned);
 
 	ready := federated.ready_islands(planned);
 	participants := greatest(least(cardinality(ready), federated.most_participants(planned.config)),
@@ -162,6 +165,9 @@ BEGIN
 	RETURN json_build_object(
 		'config', planned.config, 'notices', federated.record_notices(planned) || ARRAY(SELECT federated.idle_keys(planned.config) UNION ALL SELECT federated.unverified_notice(planned)),
 		'ready', ready, 'unverified', federated.unverified_islands(planned), 'participants', participants,
+		'not_agreed', (SELECT json_object_agg(i.host_id, reason ORDER BY i.host_id COLLATE "C")
+					   FROM federated.consents c JOIN federated.islands i ON i.id = c.island_id, federated.missing_consent(planned, i.id) reason
+					   WHERE c.workload_id = workload.id AND reason IS NOT NULL AND federated.is_wanted(planned.config, i.host_id)),
 		'credits', federated.planned_credits(planned, participants),
 		'privacy', federated.planned_epsilon(planned, federated.with_recipe_defaults(config, workload.training), participants));
 END

@@ -21,7 +21,7 @@ DECLARE
 	secure CONSTANT boolean := config @> '{"secure_aggregation": true}';
 	masked CONSTANT boolean := secure AND NOT config ? 'dp_sigma' AND coalesce(config ->> 'secagg_metrics', 'masked') = 'masked';
 	watched CONSTANT text[] := coalesce(nullif(ARRAY[coalesce(config ->> 'best_metric', config -> 'target' ->> 'metric')], '{NULL}'), '{accuracy,loss}');
-	cannot_select CONSTANT boolean := config ? 'dp_sigma' OR config @> '{"secagg_metrics": "none"}'
+	cannot_select CONSTANT boolean := config ?| '{dp_sigma,validation}' OR config @> '{"secagg_metrics": "none"}'
 		OR masked AND NOT coalesce(config -> 'secagg_metric_bounds' -> 'evaluation', '{}') ?| watched;
 BEGIN
 	RETURN ARRAY(

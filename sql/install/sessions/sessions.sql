@@ -115,11 +115,11 @@ BEGIN
 			MESSAGE = 'name of a session is not valid',
 			DETAIL = format('The length must be between 1 and 200 characters, but is %s.', length(name));
 	END IF;
-	IF total_rounds NOT BETWEEN 1 AND 1000000 THEN
+	IF total_rounds NOT BETWEEN 0 AND 1000000 THEN
 		RAISE EXCEPTION USING
 			ERRCODE = 'invalid_parameter_value',
 			MESSAGE = 'argument "total_rounds" is out of range',
-			DETAIL = format('The value must be between 1 and 1000000, but is %s.', total_rounds);
+			DETAIL = format('The value must be between 0 and 1000000, but is %s.', total_rounds);
 	END IF;
 END
 $$;
@@ -163,8 +163,9 @@ BEGIN
 	PERFORM federated.log_event(new_session.id, 'session_created',
 		jsonb_build_object('name', new_session.name, 'workload', workload.name, 'base_version_id', base_id,
 						   'total_rounds', total_rounds, 'config', resolved));
+	PERFORM federated.check_validation(new_session);
 	PERFORM federated.check_task_text(new_session) WHERE federated.uses_secagg(resolved);
-	PERFORM federated.reserve_credits(new_session);
+	PERFORM federated.reserve_credits(new_session) WHERE total_rounds > 0;
 	PERFORM federated.announce_privacy(new_session);
 	PERFORM federated.announce_idle_keys(resolved);
 	PERFORM federated.announce_unverified(new_session);
@@ -180,7 +181,7 @@ BEGIN
 END
 $$;
 COMMENT ON FUNCTION @extschema@.federated_start_session(text, bigint, integer, jsonb) IS
-	'Start a session from the current version of a workload and return its id. total_rounds: 1 to 1,000,000. config: see the session config';
+	'Start a session from the current version of a workload and return its id. total_rounds: up to 1,000,000; with 0 the session only evaluates. config: see the session config';
 GRANT EXECUTE ON FUNCTION @extschema@.federated_start_session(text, bigint, integer, jsonb) TO federated_creator;
 
 -- Pause, resume, cancel

@@ -76,7 +76,7 @@ CREATE TABLE federated.sessions (
 	workload_id		bigint NOT NULL REFERENCES federated.workloads,
 	status			text NOT NULL DEFAULT 'recruiting'
 					CHECK (status IN ('recruiting', 'training', 'paused', 'completed', 'failed', 'cancelled')),
-	total_rounds	integer NOT NULL CHECK (total_rounds > 0),
+	total_rounds	integer NOT NULL CHECK (total_rounds >= 0),
 	current_round	integer NOT NULL DEFAULT 0,
 	config			jsonb NOT NULL,
 	owner_role		text NOT NULL,
@@ -175,11 +175,13 @@ CREATE TABLE federated.participants (
 	last_update_id	bigint,
 	measured_update_id bigint,
 	remembered_round integer,
+	is_external		boolean,
 	PRIMARY KEY (session_id, island_id)
 );
 CREATE INDEX ON federated.participants (island_id);
 COMMENT ON TABLE federated.participants IS
 	'Islands in sessions. status: invited, training, gradient_sent, dropped, completed';
+COMMENT ON COLUMN federated.participants.is_external IS 'In a session of zero rounds: whether it is outside the lineage of the version, and so evaluates all its rows';
 COMMENT ON COLUMN federated.participants.reason IS 'Why it is dropped';
 COMMENT ON COLUMN federated.participants.left_at IS 'Time when it left permanently; NULL while it may still return';
 COMMENT ON COLUMN federated.participants.total_samples IS 'Sample count of its data: as declared, or else as reported'
@@ -229,7 +231,7 @@ COMMENT ON TABLE federated.rounds IS 'Rounds of sessions, with timings, and with
 COMMENT ON COLUMN federated.rounds.base_version_id IS 'Version that the Islands receive and evaluate';
 COMMENT ON COLUMN federated.rounds.result_version_id IS 'Version that aggregation makes';
 COMMENT ON COLUMN federated.rounds.relation IS 'Table in schema federated that holds the pages of its small updates; large ones have their own';
-COMMENT ON COLUMN federated.rounds.evaluation IS 'Metrics of the received version on the Islands'' validation data: means weighted by the evaluated examples, whose sum is num_examples, or else by samples.'
+COMMENT ON COLUMN federated.rounds.evaluation IS 'Metrics of the received version on the Islands'' validation data: means weighted by the evaluated examples, whose sum is num_examples, or else by samples. With the key pooled_cases they are pooled from counts.'
 	' Omits metrics that fewer than three Islands reported. Read federated.round_list.evaluation instead';
 COMMENT ON COLUMN federated.rounds.total_samples IS 'Sum of the sample counts of the accepted updates; NULL if there are fewer than three.'
 	' Read federated.round_list.total_samples instead';

@@ -20,6 +20,14 @@ SELECT federated.define_endpoint('statement', 'version_id bigint', 'jsonb', 'STA
 	'{admin,creator,island,viewer,auditor}', 'Return the provenance of a version as JSON: the facts behind its model card', $$
 	RETURN @extschema@.federated_statement(version_id);$$);
 
+SELECT federated.define_endpoint('validation', 'version_id bigint', 'jsonb', 'STABLE', '{admin,creator,viewer,auditor}',
+	'Return all estimates of a version''s performance. The first is the one to quote', $$
+	RETURN @extschema@.federated_validation(version_id);$$);
+
+SELECT federated.define_endpoint('report', 'version_id bigint', 'federated_api."text/plain"', 'STABLE', '{admin,creator,viewer,auditor}',
+	'Return the study report of a version as HTML source. Requires Accept: text/plain', $$
+	RETURN @extschema@.federated_report(version_id);$$);
+
 SELECT federated.define_endpoint('set_held_out', 'version_id bigint, metrics jsonb', 'json', 'VOLATILE', '{creator}',
 	'Store the metrics of a version on a central test set. Returns the version', $$
 	PERFORM @extschema@.federated_set_held_out(version_id, metrics);

@@ -1,0 +1,112 @@
+-- An estimate as plain text. The report, the dashboard and fed all show these words and this table.
+
+CREATE OR REPLACE FUNCTION federated.shown_metrics(estimate jsonb) RETURNS TABLE (place bigint, metric text, label text)
+LANGUAGE sql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+	SELECT row_number() OVER (ORDER BY known.place, m.name COLLATE "C"), m.name, coalesce(known.label, m.name)
+	FROM (SELECT DISTINCT jsonb_object_keys(f -> 'metrics') FROM jsonb_array_elements((estimate -> 'sites') || (estimate -> 'overall')) f) m (name)
+	LEFT JOIN unnest('{auc,accuracy,mae,r2,recall,precision,observed_over_expected,mean_error,loss,skill}'::text[],
+					 '{AUC,accuracy,MAE,R-squared,recall,precision,observed/expected,mean error,loss,skill}'::text[]) WITH ORDINALITY known (name, label, place) USING (name)
+$$;
+COMMENT ON FUNCTION federated.shown_metrics(jsonb) IS 'List the metrics of an estimate with their labels, the most important first';
+
+CREATE OR REPLACE FUNCTION federated.figure_text(figure jsonb, prefix text DEFAULT '') RETURNS text
+LANGUAGE sql IMMUTABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+	SELECT round(v, digits) || coalesce(' (' || prefix || round((figure -> 'low')::numeric, digits) || ' to ' || round((figure -> 'high')::numeric, digits) || ')', '')
+	FROM CAST(figure -> 'value' AS numeric) v, greatest(abs(v), abs((figure -> 'low')::numeric), abs((figure -> 'high')::numeric)) size,
+		 CAST(CASE WHEN size = 0 OR size BETWEEN 0.01 AND 10 THEN 3 ELSE least(12, greatest(0, 2 - floor(log(size)))) END AS integer) digits
+$$;
+COMMENT ON FUNCTION federated.figure_text(jsonb, text) IS 'Format a value and its interval with the same number of decimals';
+
+CREATE OR REPLACE FUNCTION federated.count_text(number jsonb) RETURNS text
+LANGUAGE sql IMMUTABLE
+SET search_path = pg_catalog, pg_temp
+AS $$ SELECT CASE jsonb_typeof(number) WHEN 'number' THEN to_char(number::numeric, 'FM999,999,999,999,990') END $$;
+COMMENT ON FUNCTION federated.count_text(jsonb) IS 'Format a count with separators; NULL if it is not a number';
+
+CREATE OR REPLACE FUNCTION federated.estimate_lines(estimate jsonb) RETURNS TABLE (place bigint, name text, figures jsonb)
+LANGUAGE sql IMMUTABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+	SELECT l.place, concat(coalesce(f ->> 'host_id', CASE WHEN estimate @> '{"pooled": true}' THEN 'All, pooled'
+														  WHEN estimate @> '{"noisy": true}' THEN 'Mean over sites, with noise' ELSE 'Mean over sites' END),
+						   CASE WHEN estimate ->> 'kind' = 'evaluation' AND f @> '{"external": true}' THEN ', all rows' END,
+						   CASE WHEN f @> '{"reliable": false}' THEN ' *' END), f
+	FROM jsonb_array_elements((estimate -> 'sites') || (estimate -> 'overall')) WITH ORDINALITY l (f, place)
+	WHERE f ? 'host_id' OR (f -> 'rows' = estimate #> '{sites,0,rows}') IS NOT TRUE
+$$;
+COMMENT ON FUNCTION federated.estimate_lines(jsonb) IS 'List the sites of an estimate and its overall result, with their names and marks';
+
+CREATE OR REPLACE FUNCTION federated.estimate_table(estimate jsonb) RETURNS jsonb
+LANGUAGE sql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+	WITH metrics AS MATERIALIZED (SELECT * FROM federated.shown_metrics(estimate))
+	SELECT jsonb_build_array('{site,rows}' || ARRAY(SELECT m.label FROM metrics m ORDER BY m.place))
+		|| jsonb_agg(ARRAY[l.name, coalesce(federated.count_text(l.figures -> 'rows'), '-')]
+					 || ARRAY(SELECT coalesce(federated.figure_text(l.figures -> 'metrics' -> m.metric), '-') FROM metrics m ORDER BY m.place) ORDER BY l.place)
+	FROM federated.estimate_lines(estimate) l
+$$;
+COMMENT ON FUNCTION federated.estimate_table(jsonb) IS 'Return an estimate''s table as rows of text. The first row is the header';
+
+CREATE OR REPLACE FUNCTION federated.estimate_summary(estimate jsonb) RETURNS text
+LANGUAGE sql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+	SELECT string_agg(m.label || ' ' || CASE WHEN estimate ->> 'kind' = 'leave_one_site_out'
+			THEN (SELECT federated.figure_text(jsonb_build_object('value', min(v))) || ' to ' || federated.figure_text(jsonb_build_object('value', max(v)))
+				  FROM jsonb_array_elements(estimate -> 'sites') s, float8(s -> 'metrics' -> m.metric -> 'value') v)
+			ELSE federated.figure_text(estimate #> ARRAY['overall', 'metrics', m.metric], '95% CI ') END, ' and ' ORDER BY m.place)
+		|| concat(CASE WHEN estimate ->> 'kind' = 'leave_one_site_out' THEN ' across ' || (estimate ->> 'parts') || ' sites,'
+					   WHEN estimate @> '{"noisy": true}' THEN ', with noise,' WHEN estimate @> '{"pooled": false}' THEN ', as a mean over sites,' END,
+				  ' on ', CASE WHEN estimate @> '{"noisy": true}' THEN 'about ' END, coalesce(federated.count_text(estimate #> '{overall,rows}'), 'their'), ' rows',
+				  ' in ' || federated.count_text(nullif(estimate #> '{overall,groups}', estimate #> '{overall,rows}')) || ' groups',
+				  CASE WHEN estimate @> '{"overall": {"reliable": false}}' THEN ' (unreliable: fewer than ten cases)' END)
+	FROM federated.shown_metrics(estimate) m WHERE m.place <= 2
+$$;
+COMMENT ON FUNCTION federated.estimate_summary(jsonb) IS
+	'State the two main figures of an estimate. For left-out sites these are ranges, because sites differ by more than chance';
+
+CREATE OR REPLACE FUNCTION federated.estimate_notes(estimate jsonb) RETURNS text[]
+LANGUAGE sql IMMUTABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+	SELECT ARRAY(SELECT n.note FROM (VALUES
+		('$.overall.metrics.skill.low <= 0', 'These rows do not show that the model is better than predicting the class frequencies or the mean.'),
+		('$.absent > 0', format('Participants that sent no evaluation, and whose rows are missing here: %s.', estimate -> 'absent')),
+		('$.overall.reliable == false || $.sites[*].reliable == false', '* Unreliable: fewer than ten independent cases of a class, or of a numeric target.'),
+		('$.noisy == true', 'These figures have differential privacy noise, so they have no intervals.'),
+		('$.pooled == false && !($.noisy == true)', 'Nothing is pooled, because not every site sent usable counts. A mean of recall, precision, AUC or R-squared over sites can be far from the pooled figure.'),
+		('$.sites.size() == 0', 'There are no results by site: privacy protections hid them, or the sites have not agreed to them.'),
+		('$.kind == "leave_one_site_out" && exists($.sites[*].metrics.auc)', 'AUCs are not pooled, because each site was scored by a different model.'),
+		('$.kind == "leave_one_site_out"', 'The overall line describes these sites. Its intervals do not predict the result at a further site.'),
+		('$.kind == "folds"', 'The intervals ignore the variation between trainings, and can be too narrow.'),
+		('$.overall.merged == true', 'Sites merged small score bins, so the curves, and AUCs over several sites or folds, are approximate.'),
+		('$.pooled == true && exists($.overall.metrics.recall) && !exists($.overall.positive)', 'AUC, recall and precision are means over the classes that occur. The curves pool all classes.'),
+		('$.pooled == true', 'Brackets are 95% confidence intervals. Skill is the share by which the loss is below that of predicting the class frequencies or the mean of the same rows.')
+	) n (condition, note) WHERE estimate @@ n.condition::jsonpath)
+$$;
+COMMENT ON FUNCTION federated.estimate_notes(jsonb) IS 'List the caveats that apply to an estimate';
+
+CREATE OR REPLACE FUNCTION federated.estimate_words(estimate jsonb) RETURNS jsonb
+LANGUAGE sql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+	SELECT jsonb_build_object('title', k.title, 'method', k.method, 'summary', federated.estimate_summary(estimate), 'notes', federated.estimate_notes(estimate))
+	FROM format('The training was repeated %s times for %s rounds from version %s', estimate -> 'parts', estimate -> 'rounds', estimate -> 'start') repeated,
+	LATERAL (VALUES
+		('external', 'External validation', 'This very version was tested at sites that did not train it. That is the best evidence of how it does at a new site.'),
+		('leave_one_site_out', 'Leave-one-site-out validation', repeated || ', each time without one site, and tested at that site. This estimates how the model does at a new site.'),
+		('folds', format('%s-fold cross-validation', estimate -> 'parts'), repeated || ', and every row was predicted by a model that had not seen it.'
+			' This estimates how the model does on new cases of these sites, but not at other sites.'),
+		('evaluation', 'Later evaluation', 'The sites evaluated this version on their data of that day. Those that trained it used their held-out rows,'
+			' which may have chosen its round, so the figures can be too good.'),
+		('held_out', 'Held-out rows of the training session', 'This is a single split, which can be lucky.'
+			|| CASE WHEN estimate @> '{"selected": true}' THEN ' The same rows chose the published round, so the figures tend to be too good.' ELSE '' END)
+	) k (kind, title, method)
+	WHERE k.kind = estimate ->> 'kind'
+$$;
+COMMENT ON FUNCTION federated.estimate_words(jsonb) IS 'Return the title, method, summary and notes of an estimate';
