@@ -15,7 +15,8 @@ from .._text import one_line
 
 WIDTH, HEIGHT, MARGIN = 560, 180, 36
 COLOURS = ("#2563eb", "#d97706", "#059669", "#db2777", "#7c3aed")
-NOT_METRICS = ("round", "version_id", "updates", "samples", "num_examples")
+COUNTS = ("num_examples", "pooled_cases", "effective_examples")
+NOT_METRICS = ("round", "version_id", "updates", "samples", *COUNTS)
 BORDER = "border:1px solid #8884;border-radius:6px;padding:4px 10px;margin:3px;display:inline-block"
 
 
@@ -27,7 +28,7 @@ def in_notebook() -> bool:
 
 def confidence(metrics: Mapping[str, Any], name: str) -> str:
     """The 95% Wilson score interval of an accuracy. The denominators of other proportions are not reported."""
-    share, examples, z = metrics[name], metrics.get("num_examples") or 0, 1.96
+    share, examples, z = metrics[name], metrics.get("effective_examples") or metrics.get("num_examples") or 0, 1.96
     if name != "accuracy" or share is None or examples < 1 or not 0 <= share <= 1:
         return ""
     centre, radius = examples * share + z * z / 2, z * math.sqrt(examples * share * (1 - share) + z * z / 4)
@@ -45,7 +46,7 @@ def metric_words(metrics: Mapping[str, Any], separator: str = ", ", is_noisy: bo
     shown = separator.join(
         f"{name} {show(value)}{'' if is_noisy else confidence(metrics, name)}"
         for name, value in metrics.items()
-        if name != "num_examples"
+        if name not in COUNTS
     )
     examples = metrics.get("num_examples")
     if is_noisy and shown and examples:
@@ -53,12 +54,21 @@ def metric_words(metrics: Mapping[str, Any], separator: str = ", ", is_noisy: bo
     return f"{shown} on {examples:,.0f} example{'' if examples == 1 else 's'}" if shown and examples else shown
 
 
+def basis_words(metrics: Mapping[str, Any]) -> str:
+    """Say how several Islands' metrics were combined. For loss and accuracy, the mean is the pooled figure."""
+    if "pooled_cases" in metrics:
+        return " (pooled; unreliable: fewer than ten cases)" if metrics["pooled_cases"] < 10 else " (pooled)"
+    return " (mean over Islands)" if metrics.keys() & {"auc", "recall", "precision", "r2"} else ""
+
+
 def words(row: dict[str, Any], is_noisy: bool = False) -> str:
     """A row of Run.rounds on a line."""
     shown = {name: value for name, value in row.items() if name not in ("round", "version_id")}
     # The count is that of the Islands' evaluation, not of the creator's own held-out data.
     own = {name: shown.pop(name) for name in list(shown) if name.startswith("held_out")}
-    return one_line("  ".join(filter(None, (metric_words(shown, "  ", is_noisy), metric_words(own, "  ")))))
+    return one_line(
+        "  ".join(filter(None, (metric_words(shown, "  ", is_noisy) + basis_words(shown), metric_words(own, "  "))))
+    )
 
 
 def lost(document: dict[str, Any]) -> list[dict[str, Any]]:

@@ -140,7 +140,12 @@ class Server(Aliased):
             workload: The name of the workload.
         """
         found = self._way.ask("site_data", workload_id=self._workload(workload))
-        return Table([{"host_id": row["host_id"], **row["data"]} for row in found])
+        return Table(
+            [
+                {"host_id": row["host_id"], **{key: value for key, value in row["data"].items() if key != "terms"}}
+                for row in found
+            ]
+        )
 
     def publish(self, workload: str, model: Any) -> Version:
         """Upload a model as the workload's current version, and create the workload if it does not exist.

@@ -23,6 +23,8 @@ COMMANDS = {
     "leave": "leave",
     "workload create": "workload",
     "workload invite": "invite",
+    "model validate": "validate",
+    "model report": "report",
     "trace": "trace",
     "new": "new",
     "install-model": "keep",

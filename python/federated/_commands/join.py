@@ -17,6 +17,7 @@ from .._data.sheet import GROUP
 from .._site import lifecycle
 from .._site.consent import policy
 from .._site.invitation import locate
+from .._site.settings import SHARES
 from .._site.site import open_site
 from .._site.tenants.lifecycle import take_back
 from ..errors import FederatedError
@@ -51,6 +52,12 @@ def make_parser() -> Parser:
     )
     add("--compare", choices=("yes", "no"), metavar="yes|no", help="also train alone, to show whether joining paid")
     add("--use", choices=("joint", "tuned"), metavar="joint|tuned", help="use the joint model, or tune it on your data")
+    add("--share", metavar="LIST", type=shares, help=f"all (the default), none, or some of {','.join(SHARES)}")
+    add("--validate-only", action="store_true", default=None, help="only evaluate finished models, and never train")
+    add(
+        "--no-validate-only", dest="validate_only", action="store_false", default=None, help="take part in training too"
+    )
+    add("--max-evaluations", metavar="N", type=epochs, help="validate at most N versions a year (default: 100)")
     add("--code-file", metavar="FILE", type=Path, help="file with the invitation code (default: ask for it)")
     add("--ca-file", metavar="FILE", type=Path, help="CA bundle for a private CA or a proxy that intercepts TLS")
     add("--max-epochs", metavar="N", type=epochs, help="decline sessions that ask for more local epochs per round")
@@ -84,6 +91,13 @@ def epochs(text: str) -> int:
     if not text.isdecimal() or not 1 <= int(text) <= 10000:
         raise argparse.ArgumentTypeError(f'must be an integer between 1 and 10000, but is "{text}"')
     return int(text)
+
+
+def shares(text: str) -> tuple[str, ...]:
+    chosen = {"all": SHARES, "none": ()}.get(text, [word.strip() for word in text.split(",")])
+    if not set(chosen) <= set(SHARES):
+        raise argparse.ArgumentTypeError(f'must be all, none, or some of {",".join(SHARES)}, but is "{text}"')
+    return tuple(what for what in SHARES if what in chosen)
 
 
 def epsilon(text: str) -> float:

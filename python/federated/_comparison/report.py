@@ -9,7 +9,19 @@ from typing import Any
 import numpy as np
 
 from .scores import TEMPERATURES, Scores
-from .statistics import CANNOT_TELL, MIN_GROUPS, NO_GAIN, PAID, RELEVANT, Z_GAIN, gain, memorisation
+from .statistics import (
+    CANNOT_TELL,
+    MIN_CASES,
+    MIN_GROUPS,
+    NO_GAIN,
+    PAID,
+    RELEVANT,
+    Z_GAIN,
+    effective_groups,
+    gain,
+    memorisation,
+    rarer_cases,
+)
 from .training import Alone, LocalTrainer, numbered
 
 NAMES = {"base": "base model", "alone": "trained alone", "joint": "joint model", "tuned": "joint model, tuned here"}
@@ -18,7 +30,8 @@ NAMES = {"base": "base model", "alone": "trained alone", "joint": "joint model",
 def audit(trainer: LocalTrainer, joint: Any, held_out: Scores) -> dict[str, Any]:
     """The memorisation test of the joint model's weights."""
     rows = trainer.members()
-    groups = len({trainer.groups[row] for row in rows}), len(set(trainer.held_out_groups))
+    sides = [trainer.groups[row] for row in rows], trainer.held_out_groups
+    groups = [effective_groups(numbered(side), np.ones(len(side))) for side in sides]
     return memorisation(trainer.scores(joint, rows), held_out, *groups)
 
 
@@ -27,7 +40,10 @@ def comparison(alone: Alone, joint: Scores, tuned: Scores, held_out_groups: Any)
     number, temperature = alone.best
     groups, models = numbered(held_out_groups), {"joint": joint, "tuned": tuned}
     with np.errstate(invalid="ignore"):
-        gains = {name: gain(one, alone.held_out, alone.best, groups, Z_GAIN[name]) for name, one in models.items()}
+        gains = {
+            name: gain(one, alone.held_out, alone.best, groups, Z_GAIN[name], alone.variation)
+            for name, one in models.items()
+        }
     verdicts = {one["verdict"] for one in gains.values()}
     base = metrics(alone.held_out[0])
     if np.isfinite(joint.labels).all():
@@ -38,6 +54,7 @@ def comparison(alone: Alone, joint: Scores, tuned: Scores, held_out_groups: Any)
         "verdict": next(verdict for verdict in (PAID, CANNOT_TELL, NO_GAIN) if verdict in verdicts),
         "examples": len(groups),
         "groups": int(groups.max()) + 1,
+        "rarer_cases": rarer_cases(joint, groups),
         "models": {
             "base": base,
             "alone": {**metrics(alone.held_out[number], temperature), **how},
@@ -61,11 +78,15 @@ def for_json(value: Any) -> Any:
     return None if isinstance(value, float) and not math.isfinite(value) else value
 
 
+def examples_of(report: Mapping[str, Any]) -> str:
+    return f"{report['examples']:,} {'cross-validated' if 'folds' in report else 'held-out'} examples"
+
+
 def table(title: str, report: Mapping[str, Any], in_use: str | None = None) -> Iterator[str]:
     """`title` says whose held-out examples these are: "tickets, version 11, on your"."""
     models = report["models"]
     has_accuracy = "accuracy" in models["joint"]
-    rows = [(f"{title} {report['examples']:,} held-out examples", "loss", "accuracy" * has_accuracy)]
+    rows = [(f"{title} {examples_of(report)}", "loss", "accuracy" * has_accuracy)]
     for key, name in NAMES.items():
         model = models[key]
         if "majority_accuracy" in model:
@@ -89,9 +110,11 @@ def verdict(report: Mapping[str, Any], in_use: str = "tuned") -> str:
         needed = min(models[one]["examples_needed"] or math.inf for one in ("joint", "tuned"))
         groups = f" in {report['groups']:,} groups" * (report["groups"] < report["examples"])
         few = "are too few" if report["groups"] < MIN_GROUPS else "do not show a clear difference"
+        if report["groups"] >= MIN_GROUPS and (cases := report.get("rarer_cases")) is not None and cases < MIN_CASES:
+            few = f"have too few cases outside the most common class ({cases})"
         more_groups = f" in {math.ceil(needed * report['groups'] / report['examples']):,} groups" if groups else ""
         return (
-            f"Cannot tell whether joining paid: {report['examples']:,} held-out examples{groups} {few}."
+            f"Cannot tell whether joining paid: {examples_of(report)}{groups} {few}."
             f" About {needed:,} examples{more_groups} are needed."
         )
     interval = interval_of(found)
@@ -133,6 +156,11 @@ def advice(report: Mapping[str, Any], in_use: str, host_id: str) -> Iterator[str
         yield f"The {other} model has a lower loss than the {in_use} one. To use it: {switch}"
     elif problem:
         yield "Check its predictions before you rely on them, and tell the workload's owner."
+
+
+def untested_note(labels: list[str]) -> str:
+    named = ", ".join(f'"{label}"' for label in labels[:10]) + f" and {len(labels) - 10:,} more" * (len(labels) > 10)
+    return f"These examples have no case of {named}, so they cannot show what the other sites taught about that."
 
 
 def memorisation_note(found: Mapping[str, Any]) -> str:

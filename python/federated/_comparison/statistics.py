@@ -19,7 +19,9 @@ Z_GAIN = {"joint": 3.09, "tuned": Z_95}
 MIN_GROUPS = 40
 # Likewise the misclassified examples of a classifier. The first number suffices unless its accuracy is lower.
 MIN_ERRORS, ENOUGH_ERRORS = 10, 30
-# Shares of the loss alone. Two runs of the same training can differ by the first. The second is worth detecting.
+# Any verdict on a classifier needs so many groups outside the most common class.
+MIN_CASES = 10
+# Shares of the loss alone. A gain below the first does not count, and the second is worth detecting.
 NEGLIGIBLE, RELEVANT = 0.02, 0.05
 # Models that generalise well reach 0.5 to 0.65.
 ALARM_AUC = 0.7
@@ -37,13 +39,30 @@ class Difference:
     # The effective number of independent groups.
     groups: float
 
+    def widened(self, deviation: float, z: float) -> Difference:
+        """Add an independent source of error with this standard deviation."""
+        below, above = (math.hypot(end - self.mean, z * deviation) for end in (self.low, self.high))
+        return Difference(self.mean, self.error, self.mean - below, self.mean + above, self.groups)
+
+
+def effective_groups(groups: Array, weights: Array) -> float:
+    """Return Kish's effective number of groups, which is far below their count if a few have most rows."""
+    shares = np.bincount(groups, weights) / weights.sum()
+    return round(float(1 / (shares @ shares)), 6)
+
+
+def rarer_cases(scores: Scores, groups: Array) -> float:
+    """Count the groups with an example outside the most common class. Without classes the result is infinite."""
+    if not np.isfinite(scores.labels).all():
+        return math.inf
+    return min(len(np.unique(groups[scores.labels != label])) for label in np.unique(scores.labels))
+
 
 def paired(differences: Array, weights: Array, groups: Array, z: float = Z_95) -> Difference:
     """A paired t interval. The examples of one group, such as a patient, count as one observation."""
     mean = float(weights @ differences / weights.sum())
-    shares = np.bincount(groups, weights) / weights.sum()
     residuals = np.bincount(groups, weights * (differences - mean)) / weights.sum()
-    count, variance = round(float(1 / (shares @ shares)), 6), float(residuals @ residuals)
+    count, variance = effective_groups(groups, weights), float(residuals @ residuals)
     if count < 3 or not math.isfinite(variance):
         return Difference(mean, math.inf, -math.inf, math.inf, count)
     error = math.sqrt(variance * count / (count - 1))
@@ -55,16 +74,19 @@ def paired(differences: Array, weights: Array, groups: Array, z: float = Z_95) -
     return Difference(mean, error, float(mean - low * error), float(mean - high * error), count)
 
 
-def gain(model: Scores, rounds: list[Scores], chosen: tuple[int, int], groups: Array, z: float) -> dict[str, Any]:
+def gain(
+    model: Scores, rounds: list[Scores], chosen: tuple[int, int], groups: Array, z: float, variation: float
+) -> dict[str, Any]:
     """How much lower a model's loss is than alone, and the verdict.
 
     `rounds` has the scores of "alone" from round 0 on, and `chosen` its round and temperature. The joint model's
     round was chosen with the help of these very examples. So a gain counts only if it also holds against "alone" at
-    the round and temperature that suit these examples best.
+    the round and temperature that suit these examples best. `variation` is that between two trainings.
     """
 
     def against(number: int, temperature: int, z: float) -> Difference:
-        return paired(rounds[number].losses[:, temperature] - model.losses[:, 0], model.weights, groups, z)
+        differences = rounds[number].losses[:, temperature] - model.losses[:, 0]
+        return paired(differences, model.weights, groups, z).widened(variation, z)
 
     losses = np.array([scores.mean_losses for scores in rounds])
     best = divmod(int(losses.argmin()), int(losses.shape[1]))
@@ -73,9 +95,12 @@ def gain(model: Scores, rounds: list[Scores], chosen: tuple[int, int], groups: A
     has_paid = min(against(*chosen, z).low, strict.low) > 0 and strict.mean > NEGLIGIBLE * scale
     has_paid = has_paid and accuracy_agrees(model, rounds[chosen[0]], groups)
     has_not_paid = found.high <= RELEVANT * scale and strict.mean <= NEGLIGIBLE * scale
-    is_decided = found.groups >= MIN_GROUPS and math.isfinite(found.error) and (has_paid or has_not_paid)
+    cases = rarer_cases(model, groups)
+    is_decided = (
+        found.groups >= MIN_GROUPS and cases >= MIN_CASES and math.isfinite(found.error) and (has_paid or has_not_paid)
+    )
     verdict = CANNOT_TELL if not is_decided else PAID if has_paid else NO_GAIN
-    needed = None if is_decided else examples_needed(strict, scale, len(groups))
+    needed = None if is_decided else examples_needed(strict, scale, len(groups), cases)
     return {"verdict": verdict, "gain": found.mean, "interval": [found.low, found.high], "examples_needed": needed}
 
 
@@ -91,16 +116,16 @@ def accuracy_agrees(model: Scores, alone: Scores, groups: Array) -> bool:
     return bool(errors >= (MIN_ERRORS if difference.mean >= 0 else ENOUGH_ERRORS))
 
 
-def examples_needed(found: Difference, scale: float, examples: int) -> int:
+def examples_needed(found: Difference, scale: float, examples: int, cases: float) -> int:
     """To detect the observed difference, or a relevant one if that is larger, with a power of 80%. A rough figure."""
     effect = max(abs(found.mean), RELEVANT * scale)
     factor = ((Z_95 + Z_POWER) * found.error / effect) ** 2 if effect > 0 and math.isfinite(found.error) else 0
-    needed = examples * max(factor, MIN_GROUPS / found.groups, 1.5)
+    needed = examples * max(factor, MIN_GROUPS / found.groups, MIN_CASES / max(1, cases), 1.5)
     step = 10 ** max(1, int(math.log10(needed)) - 1)
     return int(math.ceil(needed / step) * step)
 
 
-def memorisation(members: Scores, held_out: Scores, member_groups: int, held_out_groups: int) -> dict[str, Any]:
+def memorisation(members: Scores, held_out: Scores, member_groups: float, held_out_groups: float) -> dict[str, Any]:
     """A membership inference attack by the loss (Yeom et al. 2018). An AUC of 0.5 is chance."""
     inside, outside = members.losses[:, 0], np.sort(held_out.losses[:, 0])
     lower = np.searchsorted(outside, inside, "left") + np.searchsorted(outside, inside, "right")

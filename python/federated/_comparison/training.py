@@ -100,7 +100,8 @@ class LocalTrainer:
             shutil.rmtree(self.folder / name, ignore_errors=True)
         self.model.load(weights)
         self.model.begin_training()
-        task = LocalTask(data, self.config, weights, number, total, self.host_id, self.folder / name)
+        config = {**self.config, "seed": self.config.get("seed", 0) ^ 1} if name == "replica" else self.config
+        task = LocalTask(data, config, weights, number, total, self.host_id, self.folder / name)
         self.train(self.model.target, task)
         return weights_of(self.model, weights)
 
@@ -181,7 +182,8 @@ class Alone:
     """The model that a site would have without joining.
 
     It trains on all training examples, as the joint model did. A twin trains beside it without the validation
-    examples, on which it then chooses the stopping round and the temperature for both.
+    examples, on which it then chooses the stopping round and the temperature for both. A replica repeats the training
+    with another seed, which shows how much two trainings differ by chance.
     """
 
     weights: Arrays
@@ -190,10 +192,32 @@ class Alone:
     held_out: list[Scores]
     # After each round: the twin's validation loss at each temperature.
     validation: list[Array]
+    replica: Arrays = field(default_factory=dict)
+    # After each round: the replica's held-out loss at each temperature.
+    replica_losses: list[Array] = field(default_factory=list)
 
     @classmethod
     def start(cls, trainer: LocalTrainer, base: Arrays) -> Alone:
-        return cls(base, base, [trainer.scores(base)], [])
+        return cls(base, base, [trainer.scores(base)], [], base)
+
+    @classmethod
+    def joined(cls, folds: Sequence[Alone]) -> Alone:
+        """Combine the scores of folds, for the rounds that all have. They share one stopping round."""
+        sizes = [fold.held_out[0].weights.sum() for fold in folds]
+        held_out = list(map(Scores.joined, zip(*(fold.held_out for fold in folds), strict=False)))
+        validation, replica_losses = (
+            [np.average(losses, 0, sizes) for losses in zip(*(vars(fold)[name] for fold in folds), strict=False)]
+            for name in ("validation", "replica_losses")
+        )
+        return cls({}, {}, held_out, validation, {}, replica_losses)
+
+    @property
+    def variation(self) -> float:
+        """The standard deviation of the difference in loss between two trainings, near the stopping round."""
+        number, temperature = self.best
+        pairs = list(zip(self.held_out[1:], self.replica_losses, strict=False))[max(0, number - 5) : number + 2]
+        differences = [one.mean_losses[temperature] - other[temperature] for one, other in pairs]
+        return float(np.sqrt(np.mean(np.square(differences)))) if differences else 0.0
 
     @property
     def best(self) -> tuple[int, int]:
@@ -206,15 +230,21 @@ class Alone:
         while (done := len(self.validation)) < rounds and not (done and done - self.best[0] >= patience):
             self.twin, losses = trainer.twin_round("twin", self.twin, done + 1, rounds)
             self.validation.append(losses)
+            self.replica = trainer.one_round("replica", self.replica, done + 1, rounds)
+            self.replica_losses.append(trainer.scores().mean_losses)
             self.weights = trainer.one_round("alone", self.weights, done + 1, rounds)
             self.held_out.append(trainer.scores())
             yield done + 1
 
     def save(self, path: Path, key: str) -> None:
         """Atomically. `key` identifies the data and settings."""
-        arrays: dict[str, Any] = {"key": key, "validation": self.validation}
+        arrays: dict[str, Any] = {"key": key, "validation": self.validation, "replica_losses": self.replica_losses}
         arrays |= {part.name: [getattr(one, part.name) for one in self.held_out] for part in fields(Scores)}
-        arrays |= {f"{kind}/{name}": value for kind in ("weights", "twin") for name, value in vars(self)[kind].items()}
+        arrays |= {
+            f"{kind}/{name}": value
+            for kind in ("weights", "twin", "replica")
+            for name, value in vars(self)[kind].items()
+        }
         new = path.with_suffix(".new.npz")
         np.savez(new, **arrays)
         new.replace(path)
@@ -224,10 +254,11 @@ class Alone:
         """None if the checkpoint is missing, damaged, or of other data or settings."""
         with contextlib.suppress(Exception), np.load(path) as file:
             if file["key"] == key:
-                weights, twin = (
+                weights, twin, replica = (
                     {name.removeprefix(kind): file[name] for name in file if name.startswith(kind)}
-                    for kind in ("weights/", "twin/")
+                    for kind in ("weights/", "twin/", "replica/")
                 )
                 rounds = zip(*(file[part.name] for part in fields(Scores)), strict=True)
-                return cls(weights, twin, [Scores(*arrays) for arrays in rounds], list(file["validation"]))
+                held_out = [Scores(*arrays) for arrays in rounds]
+                return cls(weights, twin, held_out, list(file["validation"]), replica, list(file["replica_losses"]))
         return None

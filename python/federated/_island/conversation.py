@@ -169,9 +169,12 @@ class Conversation:
         if status != 0:
             raise FederatedError(_program.reason("".join(self.last_words)) or f"fed exited with status {status}")
 
-    def answer(self, failure: str | None = None) -> None:
-        """The task is done, or failed. The server gets the words only if the Island's policy shares them."""
-        answer = {"fed": "done"} if failure is None else {"fed": "failed", "message": failure}
+    def answer(self, failure: str | None = None, reason: str | None = None) -> None:
+        """The task is done, or failed. The server gets the words only if the Island's policy shares them.
+
+        `reason` names one of the fixed texts in client/trainer/worker.c, which the server always gets.
+        """
+        answer = {"fed": "done"} if failure is None else {"fed": "failed", "message": failure, "reason": reason}
         self.declined.clear()
         with contextlib.suppress(BrokenPipeError):
             assert self.process.stdin is not None

@@ -56,6 +56,7 @@ class Task(Aliased):
         self.data = data
         self._logged: dict[str, float] = {}
         self._confirmed: dict[str, Any] = {}
+        self._sums: dict[str, float] | None = None
         self._state = Path(files["FED_STATE"])
         self._next = Path(files["FED_STATE_NEXT"]) if "FED_STATE_NEXT" in files else None
         self._model = model

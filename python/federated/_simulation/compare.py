@@ -139,7 +139,7 @@ def compare_sites(run: Run, sites: list[SimulatedSite], splits: Mapping[str, Spl
     rounds = max(1, len(rows) - 1)
     print(
         "training a local baseline and fine-tuning the joint model at each site; this takes as long as"
-        f" {2 * rounds + 3} rounds",
+        f" {3 * rounds + 6} rounds",
         file=sys.stderr,
     )
     with tempfile.TemporaryDirectory() as temporary:
@@ -167,9 +167,9 @@ def compare_site(
     scores = trainer.scores(joint)
     if len(scores.losses) > 1 and np.ptp(scores.losses[:, 0]) == 0 and scores.losses[0, 0] != 0:
         raise FederatedError("compare=True got the same loss for every example; evaluate() must use task.data")
+    tuned, tuning_rounds = trainer.tune(joint)
     alone = Alone.start(trainer, base)
-    list(alone.train(trainer, rounds, patience or rounds))
-    _, tuning_rounds = trainer.tune(joint)
-    report = comparison(alone, scores, trainer.scores(), trainer.held_out_groups)
+    list(alone.train(trainer, rounds + tuning_rounds, (patience or rounds) + tuning_rounds))
+    report = comparison(alone, scores, trainer.scores(tuned), trainer.held_out_groups)
     report["models"]["tuned"]["rounds"] = tuning_rounds
     return {**report, "memorisation": audit(trainer, joint, scores)}

@@ -26,6 +26,7 @@ from .consent.changes import data_changes, usable
 from .members import Member
 from .site import Site
 from .status import State, update_status
+from .validation import Turn
 
 if TYPE_CHECKING:
     from ..recipes import Recipe
@@ -226,9 +227,12 @@ class SiteData:
         if data is None or data.changes:
             return False
         self.journal(task["FED_SESSION"], [data])
-        train, evaluate = self.functions(data)
-        worker.host_id, worker.train, worker.evaluate = data.member.host_id, train, with_count(evaluate)
-        worker.data, worker.samples = data.reading.examples, len(data.reading.examples)
+        turn = Turn(self.site.settings, data.member.folder, data.recipe, data.reading, task)
+        turn.check()
+        worker.train, evaluate = self.functions(data)
+        worker.host_id, worker.evaluate = data.member.host_id, turn.evaluation(with_count(evaluate) or evaluate)
+        worker.data = turn.examples()
+        worker.samples = len(worker.data)
         return True
 
     def for_each(self, members: list[Member], work: Callable[[MemberData], None]) -> None:

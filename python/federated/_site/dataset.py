@@ -27,6 +27,7 @@ if TYPE_CHECKING:
 CONNECTION = ("PGHOST", "PGHOSTADDR", "PGPORT", "PGDATABASE", "PGUSER", "PGOPTIONS", "PGSERVICE", "PGSERVICEFILE")
 # On the coarsest file systems, two writes within so many seconds can get the same time.
 TIMESTAMP_RESOLUTION = 2
+MAX_MISSING_COLUMNS = 100
 
 
 def is_query(file: str | Path) -> bool:
@@ -115,11 +116,20 @@ def digest_of(rows: Iterable[Row]) -> str:
 
 def summary_of(readings: Iterable[Reading], recipe: Recipe, seconds: float) -> dict[str, Any]:
     """Return what the coordinator is told about the data. `seconds` is the time of a round."""
-    counts, labels = Counter[str](), Counter[str]()
+    from ..recipes.sums import slot_count
+
+    counts, labels, missing = Counter[str](), Counter[str](), Counter[str]()
     for reading in readings:
         counts.update(reading.counts)
         labels.update(reading.labels(recipe))
-    return {**counts, "seconds_a_round": round(seconds), **({"labels": dict(sorted(labels.items()))} if labels else {})}
+        for examples in (reading.examples.trained, reading.examples.held_out) if recipe._has_sums else ():
+            missing.update(recipe._count_missing(examples))
+    summary: dict[str, Any] = {**counts, "seconds_a_round": round(seconds)}
+    summary |= {"labels": dict(sorted(labels.items()))} if labels else {}
+    summary |= {"sum_slots": slot_count(len(recipe.class_names))} if recipe._has_sums else {}
+    # Revision 1 of the recipe `table` has filled its gaps. The coordinator limits the size of a summary.
+    is_known = recipe._has_sums and recipe.training["recipe"] == "table" and recipe.recipe_revision > 1
+    return summary | ({"missing": dict(missing.most_common(MAX_MISSING_COLUMNS))} if is_known else {})
 
 
 def account(sheet: Sheet, examples: Examples) -> Iterator[str]:

@@ -73,6 +73,7 @@ class Folder:
         self.fed_state, self.cache = path / "state", path / "cache.sqlite"
         self.models, self.comparison = path / "models", path / "comparison"
         self.tuned_weights = self.comparison / "tuned.safetensors"
+        self.evaluations, self.folds = path / "evaluations", self.comparison / "folds"
 
     def create(self) -> None:
         self.path.mkdir(parents=True, exist_ok=True)

@@ -15,11 +15,11 @@ from .._text import one_line, say, warn
 from ..errors import NO_CONNECTION, FederatedError
 from . import enrollment, runner, service
 from .consent import budget, policy, screen
-from .consent.changes import is_replaced, source_changes, usable, workload_change
+from .consent.changes import is_replaced, sharing_changes, source_changes, usable, workload_change
 from .data import SiteData
 from .folder import write_file
 from .invitation import fetch_ca, normalize_address
-from .options import apply_options
+from .options import apply_options, with_default_share
 from .settings import Settings
 from .site import Site
 from .status import State
@@ -55,6 +55,7 @@ def join(url: str, code: str, request: Request) -> None:
     invitation = enrollment.find_invitation(url, code, ca)
     site = enrollment.invited_site(url, invitation, request.options["FILE"])
     site.settings = apply_options(site.settings, request.options, request.answers)
+    site.settings = with_default_share(site.settings, is_invited=True)
     policy.refuse_forbidden(site.settings.training, site.settings.policy)
     policy.refuse_unnamed(site.settings.training["recipe"], request.recipe)
     if not request.dry_run:
@@ -177,6 +178,7 @@ def review(data: SiteData, saved: Settings, workload: Mapping[str, Any] | None, 
     may_accept = request.accept_changes or (saved.yes_accepts_changes if request.yes else request.confirm is not None)
     of_workload = workload_change(saved, workload, limit=None if may_accept else 3) if workload else None
     changes = [*filter(None, [of_workload]), *source_changes(saved, site.settings)]
+    changes += sharing_changes(saved, site.settings)
     # Reading may download a base model, so it waits until the owner has been told of a change.
     if not changes:
         read(data, request)
@@ -199,10 +201,8 @@ def review(data: SiteData, saved: Settings, workload: Mapping[str, Any] | None, 
 
 def stop_for_consent(site: Site, saved: Settings, change: str) -> NoReturn:
     # A change that only this command's options bring is not the state of the saved site.
-    if (site.settings.file, site.settings.tenants) == (
-        saved.file,
-        saved.tenants,
-    ) and site.status.state is not State.LEFT:
+    is_same = (site.settings.file, site.settings.tenants) == (saved.file, saved.tenants)
+    if is_same and not sharing_changes(saved, site.settings) and site.status.state is not State.LEFT:
         with contextlib.suppress(OSError):
             site.update_status(state=State.NEEDS_CONSENT, reason=change)
     raise runner.NeedsConsent(site, change)
@@ -220,7 +220,7 @@ def read(data: SiteData, request: Request) -> None:
         key == GROUP or key.startswith(MAP) for key in request.answers
     ):
         sheet.refuse_unused_answers(request.answers)
-    if not data.recipe.has_example_losses:
+    if not data.recipe.has_example_losses or site.settings.validate_only:
         if request.options.get("--compare") or request.options.get("--use") == "tuned":
             raise FederatedError(
                 "the recipe does not define example_losses(), so it does not support --compare yes or --use tuned"
@@ -230,6 +230,7 @@ def read(data: SiteData, request: Request) -> None:
 
 def ask_consent(data: SiteData, request: Request) -> bool:
     """Show the consent screen, and ask. The unsaved settings then describe what it showed."""
+    data.site.settings = with_default_share(data.site.settings, is_invited=False)
     data.take_baseline(data.summary(screen.show(data, request.dry_run)))
     data.site.settings = replace(data.site.settings, consent=secrets.token_hex(8), sends_all_metrics=True)
     say(*screen.local_training(data.site.settings))

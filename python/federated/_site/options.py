@@ -9,9 +9,9 @@ from typing import Any
 from .._data.sheet import MAP
 from .._data.tenants import PLACEHOLDER
 from ..errors import FederatedError
-from .consent import budget
+from .consent import budget, policy
 from .dataset import is_query
-from .settings import Budget, Settings, Tenancy, options_of, with_options
+from .settings import SHARES, Budget, Settings, Tenancy, options_of, with_options
 
 
 def apply_options(settings: Settings, options: Mapping[str, Any], answers: Mapping[str, str]) -> Settings:
@@ -32,7 +32,30 @@ def apply_options(settings: Settings, options: Mapping[str, Any], answers: Mappi
             f"{names[0]} needs a workload with record-level privacy, but this one has none."
             " To decline sessions without noise, use --require noise"
         )
+    check_sharing(new, options)
     return new
+
+
+def check_sharing(settings: Settings, options: Mapping[str, Any]) -> None:
+    if settings.has_record_privacy and (options.get("--share") or options.get("--validate-only")):
+        raise FederatedError(
+            "--share and --validate-only cannot be used with record-level privacy, which allows no exact figures"
+        )
+    if settings.validate_only and settings.share is not None and "validation" not in settings.share:
+        raise FederatedError('--validate-only needs "validation" in --share')
+    if settings.validate_only and (options.get("--compare") or options.get("--use") == "tuned"):
+        raise FederatedError("--validate-only trains nothing, so it cannot be used with --compare yes or --use tuned")
+
+
+def with_default_share(settings: Settings, is_invited: bool) -> Settings:
+    """Fill in what a consent screen asks for. A site that only agrees to a change is not asked for validation."""
+    if settings.share is not None or settings.has_record_privacy:
+        return settings
+    rules = policy.in_force(settings)
+    needs_masks = "secure_aggregation" in rules.get("require", ())
+    is_allowed = {"counts": "sums" in rules.get("metrics", ["sums"]), "site-results": not needs_masks}
+    offered = SHARES if is_invited or settings.validate_only else ("counts",)
+    return replace(settings, share=tuple(what for what in offered if is_allowed.get(what, True)))
 
 
 def check_tenancy(settings: Settings, tenancy: Tenancy, saved_column: str) -> None:

@@ -7,7 +7,7 @@ import re
 from collections.abc import Iterator, Mapping
 from typing import Any
 
-from .._client.display import lost, metric_words
+from .._client.display import basis_words, lost, metric_words
 from .._connections.coordinator import Coordinator
 from .._text import one_line
 from ..errors import NO_CONNECTION, FederatedError
@@ -216,7 +216,7 @@ def exclusions(coordinator: Coordinator, sessions: list[dict[str, Any]]) -> Iter
 
 
 def progress(session: dict[str, Any], is_in_use: bool, is_noisy: bool = False) -> str:
-    measured = metric_words(session["evaluation"] or {}, is_noisy=is_noisy)
+    measured = metric_words(session["evaluation"] or {}, is_noisy=is_noisy) + basis_words(session["evaluation"] or {})
     whose = "the model" if is_in_use else "that session's model, which is not in use here"
     result = f" Metrics of {whose}: {measured}." if measured else ""
     if session["status"] in OVER:

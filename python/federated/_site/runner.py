@@ -30,6 +30,7 @@ from .model.follow import Follower
 from .model.install import remove_leftovers
 from .site import Site
 from .status import State
+from .validation import Declined
 
 # Seconds between two checks of the workload. After a task they are more frequent, because a result is likely.
 POLL_SECONDS = 15.0
@@ -177,10 +178,13 @@ class CheckedTasks(Conversation):
                 continue
             self.follower.background.stop()
             self.current_task = task
-            if task is None or self.begin_task(task):
-                return task
-            # The cause stays here, because it may quote the data.
-            self.answer("the site's data has changed or cannot be read, and its owner must review it")
+            try:
+                if task is None or self.begin_task(task):
+                    return task
+                # The cause stays here, because it may quote the data.
+                raise Declined("data")
+            except Declined as reason:
+                self.answer("the site has declined", str(reason))
 
     def begin_task(self, task: dict[str, str]) -> bool:
         is_checked = task["FED_SESSION"] in self.checked_sessions or self.begin_session(task)

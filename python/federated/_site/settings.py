@@ -17,6 +17,9 @@ from .folder import write_json
 from .journal import Journal
 from .migrate import FORMAT, migrate_settings
 
+# The values of --share.
+SHARES = ("counts", "validation", "site-results", "cohort")
+
 
 def option(name: str, default: Any = None) -> Any:
     return field(default=default, metadata={"option": name})
@@ -80,6 +83,10 @@ class Settings(Baseline):
     budget: Budget = Budget()
     compare: bool = option("--compare", True)
     use: str = option("--use", "joint")
+    # None if the site agreed before version 0.5.0, and has not seen a consent screen since.
+    share: Sequence[str] | None = option("--share")
+    validate_only: bool = option("--validate-only", False)
+    max_evaluations: int = option("--max-evaluations", 100)
     tenants: Tenancy | None = None
     # A random token that changes with each consent, and so outdates the members' own baselines.
     consent: str | None = None
@@ -90,10 +97,19 @@ class Settings(Baseline):
     def has_record_privacy(self) -> bool:
         return bool(self.training.get("privacy"))
 
+    def shares(self, what: str) -> bool:
+        return what in (self.share or ()) and not self.has_record_privacy
+
     @property
     def shared_summary(self) -> dict[str, Any]:
         """The summary that the coordinator gets. Under record-level privacy, counts stay at the site."""
-        return {} if self.has_record_privacy else dict(self.summary)
+        summary = {} if self.has_record_privacy else dict(self.summary)
+        slots = summary.pop("sum_slots", 0) * self.shares("counts")
+        if not self.shares("cohort"):
+            summary.pop("missing", None)
+        if shared := list(filter(self.shares, SHARES)):
+            summary["terms"] = {"share": shared, "sum_slots": slots, "validate_only": self.validate_only}
+        return summary
 
 
 def options_of(record: Any) -> dict[str, Any]:

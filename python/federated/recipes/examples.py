@@ -4,11 +4,14 @@ from __future__ import annotations
 
 import hashlib
 import json
+import zlib
 from abc import abstractmethod
 from bisect import bisect_left, bisect_right
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any
+
+import numpy as np
 
 from .._data.cells import Array
 from .._data.summary import by_cause
@@ -42,6 +45,9 @@ class ExampleArray(Sequence[Any]):
     @abstractmethod
     def take(self, indexes: Array) -> ExampleArray: ...
 
+    @abstractmethod
+    def followed_by(self, others: Any) -> ExampleArray: ...
+
 
 def take(examples: Sequence[Any], indexes: Array) -> Sequence[Any]:
     if isinstance(examples, ExampleArray):
@@ -67,6 +73,25 @@ def split(
     ordered, groups = [examples[index] for index in order], sorted(digests)
     held = held_out_count(groups, bytes([HELD_OUT]), keys is not None, is_independent)
     return Examples(ordered[held:], ordered[:held], left_out, "", groups[held:], groups[:held], is_independent)
+
+
+def all_held_out(data: Examples) -> Examples:
+    """Hold out all examples, for a model that has seen none of them."""
+    held = data.held_out
+    examples = held.followed_by(data.trained) if isinstance(held, ExampleArray) else [*held, *data.trained]
+    groups = [*data.held_out_groups, *data.groups]
+    return replace(data, held_out=examples, held_out_groups=groups if len(groups) == len(examples) else ())
+
+
+def fold_of(data: Examples, fold: int, folds: int) -> Examples:
+    """Hold out one fold of all examples, counted from 1. A group's hash decides, so the coordinator cannot choose."""
+    whole = all_held_out(data)
+    groups = whole.held_out_groups or range(len(whole.held_out))
+    hashes = (one if isinstance(one, int) else zlib.crc32(repr(one).encode()) for one in groups)
+    is_held = np.array([one % folds + 1 == fold for one in hashes])
+    sides = np.flatnonzero(~is_held), np.flatnonzero(is_held)
+    (trained, held_out), (own, others) = ([take(part, rows) for rows in sides] for part in (whole.held_out, groups))
+    return replace(data, trained=trained, held_out=held_out, groups=own, held_out_groups=others)
 
 
 def require_enough(count: int, left_out: Mapping[int, str]) -> None:

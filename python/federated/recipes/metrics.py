@@ -73,7 +73,7 @@ def classification_metrics(probabilities: Array, labels: Array, positive: int | 
 def classification_report(
     loss: float, probabilities: Array, labels: Array, classes: list[str], positive: int | None
 ) -> dict[str, Any]:
-    """The metrics, and the confusion matrix, which never leaves the site."""
+    """Return the metrics and the confusion matrix."""
     return {
         "examples": len(labels),
         "metrics": {"loss": loss, **classification_metrics(probabilities, labels, positive)},

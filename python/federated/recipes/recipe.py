@@ -23,6 +23,7 @@ from ..errors import FederatedError
 from .examples import Examples, split
 from .loop import batches, mean_loss, steps, train_round
 from .memory import tokens_that_fit, transformer_of
+from .sums import Predictions
 
 # Version 0.3.0 defined all of these here.
 __all__ = ["Examples", "Recipe", "batches", "split", "steps"]
@@ -223,6 +224,19 @@ class Recipe(ABC):
     def evaluate(self, net: Any, task: Task) -> dict[str, float]:
         """Metrics of the model on the held-out examples."""
         return {"loss": mean_loss(self, net, task.data.held_out)}
+
+    def _predictions(self, net: Any, examples: Sequence[Any]) -> Predictions:
+        """Return the model's result on each example, in their order."""
+        raise NotImplementedError
+
+    @property
+    def _has_sums(self) -> bool:
+        # A custom recipe may mean something else by the names of the metrics that sums would replace.
+        return self.is_built_in and not self.privacy and type(self)._predictions is not Recipe._predictions
+
+    def _count_missing(self, examples: Sequence[Any]) -> Counter[str]:
+        """Count the missing cells of each input."""
+        return Counter()
 
     def metric_bounds(self) -> dict[str, float]:
         """For secure aggregation: the maximum absolute value of each metric. The coordinator has the standard ones."""

@@ -86,6 +86,14 @@ def source_changes(saved: Settings, now: Settings) -> list[str]:
     return [one_line(f"{what} has changed ({text})") for what, text in details.items() if text]
 
 
+def sharing_changes(saved: Settings, now: Settings) -> list[str]:
+    """Describe what the site would newly send. Sending less needs no consent."""
+    added = [what for what in now.share or () if not saved.shares(what) and now.shares(what)]
+    added += ["validation"] * (now.validate_only and now.share is None)
+    added += ["weight updates"] * (saved.validate_only and not now.validate_only)
+    return [f"it would share more ({', '.join(added)})"] if added else []
+
+
 def data_changes(baseline: Baseline, reading: Reading) -> list[str]:
     """Describe how the data differ too much from those that the site agreed to. Added and deleted rows are expected."""
     total, left_out, summary, found = reading.counts["examples"], reading.counts["left_out"], baseline.summary, []

@@ -54,8 +54,11 @@ def show(data: SiteData, is_dry_run: bool, only: Member | None = None) -> float:
     say("The model will see:", *indented(recipe.show(reading.examples.trained[0]).split("\n")))
     found = data.dry_run()
     say(f"A round takes {duration(found.seconds)} on this machine and uses {found.memory / 1e9:.1f} GB of memory.")
-    say(*found.notes, *sent(recipe, reading, found, rules))
-    say("Your rows are not sent, but the weights are computed from them:", *indented(exposure(recipe, rules)))
+    say(*found.notes, *sent(site.settings, recipe, reading, found, rules))
+    if not site.settings.validate_only:
+        say("Your rows are not sent, but the weights are computed from them:", *indented(exposure(recipe, rules)))
+    if shared := list(sharing(site.settings, recipe)):
+        say("You also agree to each of these. To choose, pass --share with a list, or none:", *indented(shared))
     # Each member has a budget of its own, so the screen shows the one that has the least left.
     by_dataset = {one.member.dataset: one.member for one in data.members.values()}
     member = only or by_dataset.get(budget.most_spent(by_dataset) or "") if recipe.privacy else None
@@ -73,8 +76,8 @@ def show(data: SiteData, is_dry_run: bool, only: Member | None = None) -> float:
 
 
 def extra_time(settings: Settings, rounds: int) -> str:
-    """Describe the time of local training. Training alone takes two rounds for each of the session's, tuning three."""
-    total, seconds = 2 * rounds * settings.compare + 3, settings.summary.get("seconds_a_round")
+    """Describe the time of local training. Training alone takes three rounds for each of the tuned model's."""
+    total, seconds = 3 * (rounds + 1) * (settings.compare and rounds > 0) + 3, settings.summary.get("seconds_a_round")
     return f"as long as {total} rounds" if seconds is None else duration(total * max(1, seconds))
 
 
@@ -116,7 +119,9 @@ def base_line(base: Mapping[str, Any], folder: Path) -> str:
     )
 
 
-def sent(recipe: Recipe, reading: Reading, found: DryRun, rules: Mapping[str, Any]) -> Iterator[str]:
+def sent(
+    settings: Settings, recipe: Recipe, reading: Reading, found: DryRun, rules: Mapping[str, Any]
+) -> Iterator[str]:
     """Describe everything that leaves the site."""
     if recipe.privacy:
         yield f"Sent in each round: {size(found.size)} of weights, trained with noise, and the fixed number of steps."
@@ -124,21 +129,46 @@ def sent(recipe: Recipe, reading: Reading, found: DryRun, rules: Mapping[str, An
             yield "Sent after the last round: the held-out accuracy and the size of the held-out set, both with noise."
         yield "Not sent: the number of examples, the counts of labels, and any other metric."
     else:
-        yield from sent_without_noise(reading, found, rules, bool(reading.labels(recipe)))
+        yield from sent_without_noise(settings, reading, found, rules, bool(reading.labels(recipe)))
     yield "Also sent: a new public key, the keys of other sites that you verify, and the reason for declining a task."
 
 
-def sent_without_noise(reading: Reading, found: DryRun, rules: Mapping[str, Any], has_labels: bool) -> Iterator[str]:
+def sent_without_noise(
+    settings: Settings, reading: Reading, found: DryRun, rules: Mapping[str, Any], has_labels: bool
+) -> Iterator[str]:
     data = reading.examples
-    yield (
-        f"Sent in each round: {size(found.size)} of weights, the number of training examples ({len(data):,}), the"
-        f" number of steps, and {sent_metrics(found.metrics, rules, len(data.held_out))}."
-    )
+    if settings.validate_only:
+        metrics = sent_metrics(found.metrics, rules, len(data) + len(data.held_out))
+        yield f"You join only to validate, and send neither rows nor weights. Sent for each version: {metrics}."
+    else:
+        yield (
+            f"Sent in each round: {size(found.size)} of weights, the number of training examples ({len(data):,}), the"
+            f" number of steps, and {sent_metrics(found.metrics, rules, len(data.held_out))}."
+        )
     of_labels = " of each label" if has_labels else ""
     yield (
         f"Sent when you agree or switch to another file: the number of examples{of_labels}, how many were left out,"
         " and the round time shown above."
     )
+
+
+def sharing(settings: Settings, recipe: Recipe) -> Iterator[str]:
+    """Describe each value of --share that is in force."""
+    if settings.shares("counts") and recipe._has_sums:
+        yield (
+            "counts: each evaluation sends counts by outcome and predicted risk, or sums of targets and errors. Counts"
+            " can reveal single rows. Without secure aggregation small bins are merged, which guarantees nothing."
+        )
+    if settings.shares("validation"):
+        yield (
+            f"validation: sessions may evaluate {'' if settings.validate_only else 'and cross-validate '}models on all"
+            " your rows. Repeated evaluation is a way to query them, so you evaluate a version once for each state of"
+            f" your data, and at most {settings.max_evaluations:,} versions a year (--max-evaluations)."
+        )
+    if settings.shares("site-results"):
+        yield "site-results: validation may send your results unmasked, and study reports show them under your name."
+    if settings.shares("cohort"):
+        yield "cohort: you send the missing cells by column, and study reports show them with your rows and outcomes."
 
 
 def sent_metrics(names: list[str], rules: Mapping[str, Any], held_out: int) -> str:

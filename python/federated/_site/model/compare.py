@@ -14,13 +14,14 @@ from functools import cached_property
 from typing import Any
 
 from ..._children import ends_with_this
-from ..._comparison.report import advice, memorisation_note, table, verdict
+from ..._comparison.report import advice, memorisation_note, table, untested_note, verdict
 from ..._connections.coordinator import Coordinator
 from ..._text import one_line, say
 from ..folder import read_json
 from ..members import Member
 from ..site import Site
 from .evaluate import fingerprint
+from .folds import complete_run
 from .install import installed
 
 # Seconds before a failed comparison is repeated. The pause doubles.
@@ -62,9 +63,17 @@ class Comparison:
         return self.site.settings.use if self.has_tuned else "joint"
 
     @property
+    def basis(self) -> str:
+        """The cross-validation that a result should rest on, or "held out". Results before version 0.5.0 have none."""
+        return str(complete_run(self.member.folder, self.model["version"]).get("run", "held out"))
+
+    @property
+    def must_compare(self) -> bool:
+        return self.site.settings.compare and self.state.get("basis") != self.basis
+
+    @property
     def is_pending(self) -> bool:
-        settings = self.site.settings
-        return self.in_use != settings.use or (settings.compare and "result" not in self.state)
+        return self.in_use != self.site.settings.use or self.must_compare
 
     def shareable(self) -> dict[str, Any] | None:
         """Return the report for the consortium once it is complete. It has no path, class name or single example."""
@@ -88,13 +97,15 @@ class Comparison:
             yield from table(f"{self.model['workload']}, version {version}, on your", state["result"], self.in_use)
             yield verdict(state["result"], self.in_use)
             yield from advice(state["result"], self.in_use, self.site.name)
+            if state.get("untested"):
+                yield untested_note(state["untested"])
         if self.is_pending:
             yield self.pending_work()
         if "memorisation" in state:
             yield memorisation_note(state["memorisation"])
 
     def pending_work(self) -> str:
-        work = "tuned" if "result" in self.state or not self.site.settings.compare else "compared with training alone"
+        work = "compared with training alone" if self.must_compare else "tuned"
         progress = " ({} of {} rounds done)".format(*self.state["progress"]) if "progress" in self.state else ""
         when = "between sessions" if self.site.folder.is_running() else "when the Island runs"
         return f"Version {self.model['version']} is {work} {when}{progress}."

@@ -50,6 +50,8 @@ def held_out(version: int, report: Mapping[str, Any]) -> Iterator[str]:
     if "confusion" not in report:
         return
     names = report["classes"]
+    if min(map(sum, report["confusion"])) < 10:
+        yield "A class has fewer than ten of these rows, so AUC, recall and precision are unreliable."
     if len(names) > MATRIX_CLASSES:
         yield from commonest_errors(names, report["confusion"])
         return

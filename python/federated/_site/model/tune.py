@@ -11,20 +11,23 @@ import os
 import signal
 import sys
 import threading
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from typing import Any
 
 import torch
+from safetensors.numpy import load_file
 
+from ..._comparison.folds import compare_folds
 from ..._comparison.report import audit, comparison, memorisation_note, shortfall, verdict
-from ..._comparison.training import Alone, recipe_trainer, weights_of
+from ..._comparison.training import Alone, LocalTrainer, recipe_trainer, weights_of
 from ..._connections.coordinator import Coordinator
 from ..._models.adapters import module_model
 from ..._models.model import Arrays
 from ..._results.origins import write_origin
 from ..._text import one_line, say
 from ...errors import FederatedError
+from ...recipes.examples import fold_of
 from ..consent.changes import definition
 from ..consent.screen import USUAL_ROUNDS, extra_time
 from ..data import MemberData
@@ -32,6 +35,7 @@ from ..folder import write_json
 from ..site import Site, open_site
 from ..tenants.data import data_of
 from .compare import Comparison, identity, pending_comparisons
+from .folds import complete_run, fold_model
 from .install import ModelFile, install, installed
 
 
@@ -83,6 +87,7 @@ class MemberTraining:
     def __init__(self, local: LocalTraining, data: MemberData) -> None:
         self.local, self.model, self.installed = local, local.model, local.installed
         self.member, self.settings, self.folder = data.member, local.site.settings, data.member.folder.comparison
+        self.data = data
         recipe, examples, host_id = data.recipe, data.reading.examples, data.member.host_id
         if data.changes:
             raise FederatedError(f"the data have changed and need new consent: {data.changes[0]}")
@@ -96,6 +101,10 @@ class MemberTraining:
         saved = Comparison(local.site, self.member, self.installed)
         self.state = saved.state if saved.state.get("key") == self.key else identity(self.installed)
         self.save(key=self.key, data=saved.data_fingerprint)
+        self.basis, self.cross_validation = saved.basis, complete_run(self.member.folder, self.installed["version"])
+        if self.cross_validation.get("data") != data.reading.digest:
+            # A changed row may have moved to a fold whose model has seen it.
+            self.cross_validation = {}
 
     def save(self, **facts: Any) -> None:
         self.state = {key: value for key, value in {**self.state, **facts}.items() if value is not None}
@@ -107,9 +116,10 @@ class MemberTraining:
             say(f"{self.local.site.name}: {text}")
 
     def run(self) -> None:
-        must_compare = self.settings.compare and "result" not in self.state
+        must_compare = self.settings.compare and self.state.get("basis") != self.basis
         work = "tuning and training alone" if must_compare else "tuning"
-        time_needed = extra_time(self.settings, self.local.earlier_rounds + self.local.rounds if must_compare else 0)
+        rounds = (self.local.earlier_rounds + self.local.rounds) * self.cross_validation.get("folds", 1)
+        time_needed = extra_time(self.settings, rounds if must_compare else 0)
         self.say(f"{work} for version {self.installed['version']} ({time_needed}). Sessions take priority.")
         if must_compare and "memorisation" not in self.state:
             self.save(memorisation=audit(self.trainer, self.local.joint, self.trainer.scores(self.local.joint)))
@@ -117,11 +127,9 @@ class MemberTraining:
                 self.say(memorisation_note(self.state["memorisation"]))
         tuned = self.tune()
         if must_compare:
-            alone = self.train_alone()
-            scores = self.trainer.scores(self.local.joint), self.trainer.scores(tuned)
-            result, in_use = comparison(alone, *scores, self.trainer.held_out_groups), self.settings.use
-            result["models"]["tuned"]["rounds"] = self.state["tuning_rounds"]
-            self.save(result=result, progress=None)
+            result = self.compare_folds() if self.cross_validation else self.compare_held_out(tuned)
+            self.save(result=result, basis=self.basis, untested=self.untested_labels(), progress=None)
+            in_use = self.settings.use
             self.say(" ".join(filter(None, (verdict(result, in_use), shortfall(result, in_use), "See fed status."))))
 
     def tune(self) -> Arrays:
@@ -143,11 +151,41 @@ class MemberTraining:
         self.model.restore(file)
         return weights_of(self.model, self.local.base)
 
-    def train_alone(self) -> Alone:
+    def untested_labels(self) -> list[str]:
+        recipe, reading = self.data.recipe, self.data.reading
+        tested = reading.labels(recipe) if self.cross_validation else recipe._count_labels(reading.examples.held_out)
+        return [name for name in recipe.class_names if name not in tested] if tested else []
+
+    def compare_held_out(self, tuned: Arrays) -> dict[str, Any]:
+        local, tuning = self.local, self.state["tuning_rounds"]
+        patience = (local.config.get("patience") or local.rounds) + tuning
+        alone = self.train_alone(self.trainer, local.earlier_rounds + local.rounds + tuning, patience)
+        scores = self.trainer.scores(local.joint), self.trainer.scores(tuned)
+        result = comparison(alone, *scores, self.trainer.held_out_groups)
+        result["models"]["tuned"]["rounds"] = tuning
+        return result
+
+    def compare_folds(self) -> dict[str, Any]:
+        rounds = self.cross_validation["rounds"]
+        return compare_folds(
+            self.folds(), lambda trainer, more: self.train_alone(trainer, rounds + more, rounds + more)
+        )
+
+    def folds(self) -> Iterator[tuple[LocalTrainer, Arrays]]:
+        count, member = self.cross_validation["folds"], self.member
+        for fold in range(1, count + 1):
+            if len((examples := fold_of(self.data.reading.examples, fold, count)).held_out):
+                (folder := member.folder.folds / str(fold)).mkdir(exist_ok=True)
+                trainer = recipe_trainer(
+                    self.data.recipe, self.model, examples, self.local.config, member.host_id, folder
+                )
+                yield trainer, load_file(fold_model(member.folder, fold))
+
+    def train_alone(self, trainer: LocalTrainer, rounds: int, patience: int) -> Alone:
         """Continue from the checkpoint, so that a later session on the same data only adds its rounds."""
-        file, rounds = self.folder / "alone.npz", self.local.earlier_rounds + self.local.rounds
-        alone = Alone.load(file, self.key) or Alone.start(self.trainer, self.local.base)
-        for done in alone.train(self.trainer, rounds, self.local.config.get("patience") or self.local.rounds):
+        file = trainer.folder / "alone.npz"
+        alone = Alone.load(file, self.key) or Alone.start(trainer, self.local.base)
+        for done in alone.train(trainer, rounds, patience):
             alone.save(file, self.key)
             self.save(progress=[done, rounds])
         return alone

@@ -81,7 +81,8 @@ class Tenants(Members):
 
     def forget_data(self, member: Member) -> None:
         """Remove what was computed from a tenant's rows. Its journal and its opt-out stay."""
-        shutil.rmtree(member.folder.comparison, ignore_errors=True)
+        for folder in (member.folder.comparison, member.folder.evaluations):
+            shutil.rmtree(folder, ignore_errors=True)
         self.save(replace(member, baseline=None, sha256=None))
 
     def acting(self, coordinator: Coordinator) -> AbstractContextManager[object]:

@@ -18,6 +18,7 @@ from ..._models.task import Task
 from ..loop import micro_batches
 from ..metrics import classification_report, positive_class
 from ..recipe import Examples, Recipe, Statistic
+from ..sums import Predictions
 from .centring import RADII, CentredHead
 from .head import LOGIT_SCALE
 from .network import Network
@@ -170,9 +171,14 @@ class Classifier(Recipe):
         return metrics
 
     def report(self, net: Any, examples: Sequence[Example]) -> dict[str, Any]:
-        """The metrics on these examples, and the confusion matrix, which never leaves the site."""
+        """Return the metrics on these examples, and the confusion matrix."""
         with torch.no_grad():
             return report_of(net.head(self.embed(net, examples)), examples, self.class_names, self.positive)
+
+    def _predictions(self, net: Any, examples: Sequence[Example]) -> Predictions:
+        logits, truth = (part.detach().cpu() for part in self.logits_and_labels(net, examples))
+        losses = torch.nn.functional.cross_entropy(logits.double(), truth, reduction="none")
+        return Predictions(losses.numpy(), logits.double().softmax(1).numpy(), truth.numpy(), self.positive)
 
     def notes_on_statistics(self, examples: Examples) -> Iterator[str]:
         """What the first round reveals, for the consent screen."""

@@ -18,6 +18,7 @@ from ...errors import FederatedError
 from ..loop import batches
 from ..metrics import Array, classification_report, positive_class, regression_metrics
 from ..recipe import Examples, Recipe
+from ..sums import Predictions
 from .cells import EncodedTable, name_columns, read_cells
 from .columns import Column, as_list, checked
 from .encoded import Cell, notes_on
@@ -185,17 +186,35 @@ class Tabular(Recipe):
         metrics: dict[str, float] = self.report(net, task.data.held_out)["metrics"]
         return metrics
 
-    def report(self, net: Any, examples: Sequence[Example]) -> dict[str, Any]:
-        """The metrics on these examples, and a classifier's confusion matrix, which never leaves the site."""
+    def tensor_batches(self, examples: Sequence[Example]) -> Iterator[tuple[torch.Tensor, torch.Tensor]]:
+        starts = range(0, len(examples), self.micro_batch_tokens)
+        return (self.tensors_of(examples[start : start + self.micro_batch_tokens]) for start in starts)
+
+    def _count_missing(self, examples: Sequence[Example]) -> Counter[str]:
+        starts = np.cumsum([0, *(column.width for column in self.input_columns[:-1])])
+        counts = np.zeros(len(starts), int)
+        for inputs, _ in self.tensor_batches(examples):
+            counts += np.isnan(inputs.cpu().numpy()[:, starts]).sum(0)
+        return +Counter(dict(zip(self.inputs, counts.tolist(), strict=True)))
+
+    def _predictions(self, net: Any, examples: Sequence[Example]) -> Predictions:
         with torch.no_grad():
-            starts = range(0, len(examples), self.micro_batch_tokens)
-            parts = (self.tensors_of(examples[start : start + self.micro_batch_tokens]) for start in starts)
-            results = [(net(inputs).cpu(), truth.cpu()) for inputs, truth in parts]
+            results = [(net(inputs).cpu(), truth.cpu()) for inputs, truth in self.tensor_batches(examples)]
         outputs, truth = map(torch.cat, zip(*results, strict=True))
-        loss, predicted = float(self.losses_of(outputs, truth).mean()), self.in_own_terms(outputs)
+        losses, predicted = self.losses_of(outputs, truth).double().numpy(), self.in_own_terms(outputs)
         if self.class_names:
-            return classification_report(loss, predicted, truth.argmax(1).numpy(), self.class_names, self.positive)
-        metrics = regression_metrics(predicted, self.in_own_terms(truth))
+            return Predictions(losses, predicted, truth.argmax(1).numpy(), self.positive)
+        # No metric depends on the origin, and fourth powers of numbers far from it would lose their variance.
+        origin, scaled = min(max(0, self.target_column.low), self.target_column.high), truth[:, 0].double().numpy()
+        return Predictions(losses, predicted - origin, self.in_own_terms(truth) - origin, scaled=scaled)
+
+    def report(self, net: Any, examples: Sequence[Example]) -> dict[str, Any]:
+        """Return the metrics on these examples, and a classifier's confusion matrix."""
+        found = self._predictions(net, examples)
+        loss = float(found.losses.mean())
+        if self.class_names:
+            return classification_report(loss, found.predicted, found.actual, self.class_names, self.positive)
+        metrics = regression_metrics(found.predicted, found.actual)
         # "error" is the name of the MAE in version 0.3.0.
         return {"examples": len(examples), "metrics": {"loss": loss, **metrics, "error": metrics["mae"]}}
 

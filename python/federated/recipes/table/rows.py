@@ -50,6 +50,9 @@ class Rows(ExampleArray):
     def take(self, indexes: Array) -> Rows:
         return Rows(self.matrix.take(indexes, 0), self.one_hot)
 
+    def followed_by(self, others: Any) -> Rows:
+        return Rows(np.concatenate([self.matrix, others.matrix]), self.one_hot)
+
 
 def mixed(values: Array) -> Array:
     """Apply the finalizer of SplitMix64 (Steele et al. 2014). Any change here moves every site's split."""

@@ -1,0 +1,23 @@
+"""fed model report: writes the study report of a version."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+from .._text import say
+from .connection import parser, print_json, server_of
+
+
+def command(arguments: list[str]) -> int:
+    cli = parser("model report", "Writes the study report of a model version as one self-contained HTML file.")
+    cli.add_argument("workload", metavar="WORKLOAD")
+    cli.add_argument("file", metavar="FILE", type=Path)
+    cli.add_argument("--version", metavar="N", type=int, help="version to describe (default: the current one)")
+    args = cli.parse_args(arguments)
+    version = server_of(args).version(args.workload, args.version)
+    args.file.write_text(version._way.ask("report", version_id=version.facts["version_id"]), "utf-8")
+    if args.json:
+        print_json(workload=version.workload, version=version.number, file=args.file)
+    else:
+        say(f"The report on version {version.number} of {version.workload} was written to {args.file}")
+    return 0

@@ -1,0 +1,93 @@
+"""fed model validate: estimates how well a model does on new rows and at new sites."""
+
+from __future__ import annotations
+
+import argparse
+import contextlib
+import json
+import shlex
+import sys
+from collections.abc import Mapping
+from typing import Any
+
+from .._client.validation import Validation
+from .._tables import Table
+from .._text import one_line, say
+from ..errors import FederatedError
+from .connection import parser, print_json, server_of
+from .options import ask_yes_or_no, given_options
+
+FORMS = [f"WORKLOAD {way} [OPTION]..." for way in ("--leave-one-site-out", "--folds K", "--at SITE")]
+
+
+def parse(arguments: list[str]) -> argparse.Namespace:
+    cli = parser("model validate", "Estimates how well a model does on new rows and at new sites.", *FORMS)
+    add = cli.add_argument
+    add("workload", metavar="WORKLOAD")
+    add("--leave-one-site-out", action="store_true", help="repeat the training without each site, and evaluate there")
+    add("--folds", metavar="K", type=int, help="cross-validate on 2 to 20 folds of every site's rows")
+    add("--at", metavar="SITE", action="append", default=[], help="evaluate at this site without training; repeatable")
+    add("--version", metavar="N", type=int, help="version to validate (default: the current one)")
+    add("--rounds", metavar="N", type=int, help="rounds of each training (default: as planned for the version)")
+    add("--start", metavar="N", type=int, help="imported version that has seen no site's rows (default: 1)")
+    add("--config", metavar="JSON", type=config, default={}, help='keys to override, such as {"islands": […]}')
+    add("--dry-run", action="store_true", help="only say how many sessions and credits are needed")
+    add("--yes", action="store_true", help="spend credits without being asked")
+    args: argparse.Namespace = cli.parse_args(arguments)
+    if len(given_options(args, "--leave-one-site-out", "--folds", "--at")) != 1:
+        cli.error("give exactly one of --leave-one-site-out, --folds and --at")
+    for name, low, high in (("folds", 2, 20), ("rounds", 1, 1_000_000), ("start", 1, 999_999_999)):
+        if (value := getattr(args, name)) is not None and not low <= value <= high:
+            cli.error(f"--{name} must be between {low} and {high:,}, but is {value}")
+    if args.at and (unused := given_options(args, "--rounds", "--start")):
+        cli.error(f"{unused[0]} cannot be used with --at, which trains nothing")
+    return args
+
+
+def config(text: str) -> dict[str, Any]:
+    with contextlib.suppress(ValueError):
+        if isinstance(value := json.loads(text), dict) and isinstance(value.get("islands", []), list):
+            return value
+    raise argparse.ArgumentTypeError(f'must be a JSON object, with a list for "islands", but is {text}')
+
+
+def progress(text: str) -> None:
+    print(one_line(text), file=sys.stderr, flush=True)
+
+
+def show(estimate: Mapping[str, Any]) -> None:
+    header, *rows = estimate["table"]
+    say(f"{estimate['title']}: {estimate['summary']}.", estimate["method"])
+    # The report has the other columns.
+    say("", *str(Table(dict(zip(header[:6], row, strict=False)) for row in rows)).splitlines(), "", *estimate["notes"])
+
+
+def command(arguments: list[str]) -> int:
+    args = parse(arguments)
+    version = server_of(args).version(args.workload, args.version)
+    validation = Validation(version, args.config)
+    if args.at:
+        validation.plan_evaluation(args.at)
+    else:
+        validation.plan_cross_validation(args.folds, args.rounds, args.start)
+    (sessions, credits), total = validation.needs(), len(validation.steps)
+    needed = f"{sessions} {'more ' * (sessions < total)}session{'s' * (sessions != 1)}"
+    cost = f"up to {credits:,.12g} credits" if credits else "no credits"
+    progress(f"Validating version {version.number} needs {needed} and {cost}. The current version does not change.")
+    if args.dry_run:
+        if args.json:
+            print_json(sessions=sessions, credits=credits)
+        return 0
+    if credits and not args.yes and not (sys.stdin.isatty() and ask_yes_or_no("Start?")):
+        raise FederatedError("nothing was started; add --yes to spend these credits")
+    try:
+        estimate = validation.run(lambda number, step: progress(f"{number}/{total} {step.name}"))
+    except KeyboardInterrupt:
+        progress("The session that has started continues. Run the same command again to resume.")
+        raise
+    if args.json:
+        print_json(**{key: value for key, value in estimate.items() if key != "plots"})
+    else:
+        show(estimate)
+        say(f"Next: fed model report {shlex.quote(args.workload)} report.html --version {version.number}")
+    return 0

@@ -1,0 +1,125 @@
+"""The rows that a task uses and the counts that it sends, within the site's consent to validation.
+
+An evaluation of chosen weights is a query on the site's rows. Each answer is therefore stored before it is sent, a
+repeated question gets the same answer, and the answers of a year are capped.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import json
+import time
+from collections.abc import Mapping
+from functools import cached_property
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+from .._island.worker import Evaluate
+from .._models.task import Task, numbers
+from .dataset import Reading, file_digest
+from .folder import Folder, read_json, write_file
+from .model.folds import keep_fold
+from .settings import Settings
+
+if TYPE_CHECKING:
+    from ..recipes import Examples, Recipe
+
+YEAR_SECONDS = 365 * 86400
+MAX_FOLDS = 20
+
+
+class Declined(Exception):
+    """Declines a task. The argument names one of the fixed reasons in client/trainer/worker.c."""
+
+
+def evaluations_this_year(folder: Folder) -> int:
+    return sum(time.time() - file.stat().st_mtime < YEAR_SECONDS for file in folder.evaluations.glob("*.json"))
+
+
+class Turn:
+    """Applies the site's terms to one task of one member. The coordinator's own checks are not trusted."""
+
+    def __init__(
+        self, settings: Settings, folder: Folder, recipe: Recipe, reading: Reading, files: Mapping[str, str]
+    ) -> None:
+        self.settings, self.folder, self.recipe, self.reading = settings, folder, recipe, reading
+        self.model, self.document = Path(files["FED_MODEL"]), json.loads(Path(files["FED_TASK"]).read_text())
+        config = self.document["config"]
+        self.trains = self.document["kind"] == "train"
+        part = config.get("validation") or {}
+        self.fold = (int(part["fold"]), int(part["parts"])) if "fold" in part else None
+        self.validates = self.fold is not None or (self.document.get("total_rounds") == 0 and not self.trains)
+        self.is_external = self.validates and not self.fold and self.document.get("external") is True
+        # fed writes a masked round's task itself, from the text that it enforces. Any other task has a round_id.
+        self.is_masked = "round_id" not in self.document and config.get("secagg_metrics") == "masked"
+
+    def check(self) -> None:
+        """Raise Declined unless the site's terms cover the task."""
+        if self.settings.validate_only and (self.fold or not self.validates):
+            raise Declined("validate_only")
+        if not self.validates:
+            return
+        if not self.settings.shares("validation") or (self.fold and not 1 <= self.fold[0] <= self.fold[1] <= MAX_FOLDS):
+            raise Declined("no_validation")
+        if not self.is_masked and not self.settings.shares("site-results"):
+            raise Declined("no_site_results")
+        answer = {} if self.trains else read_json(self.answer_file)
+        if answer and answer["rows"] != self.rows:
+            raise Declined("already_evaluated")
+        if not answer and evaluations_this_year(self.folder) >= self.settings.max_evaluations:
+            raise Declined("evaluation_limit")
+
+    @property
+    def rows(self) -> str:
+        return "fold {} of {}".format(*self.fold) if self.fold else "all" if self.is_external else "held out"
+
+    @cached_property
+    def answer_file(self) -> Path:
+        state = json.dumps([self.reading.digest, self.settings.answers, self.recipe.given], sort_keys=True)
+        return self.folder.evaluations / f"{file_digest(self.model, hashlib.sha256(state.encode()).digest())}.json"
+
+    def examples(self) -> Examples:
+        from ..recipes.examples import all_held_out, fold_of
+
+        data = self.reading.examples
+        data = fold_of(data, *self.fold) if self.fold else all_held_out(data) if self.is_external else data
+        if not len(data):
+            raise Declined("data")
+        return data
+
+    def evaluation(self, evaluate: Evaluate) -> Evaluate | None:
+        """Return the task's evaluation function. A fold's rows stay unseen until its training has ended."""
+
+        def evaluate_with_sums(net: Any, task: Task) -> Any:
+            sends_sums = self.settings.shares("counts") and self.document.get("sum_slots")
+            if not self.validates and not sends_sums:
+                return evaluate(net, task)
+            answer = (self.answer_once if self.validates else self.answer)(evaluate, net, task)
+            task._sums = answer.get("sums" if self.is_masked else "merged_sums") if sends_sums else None
+            return answer["metrics"]
+
+        return None if self.fold and self.trains else evaluate_with_sums
+
+    def answer(self, evaluate: Evaluate, net: Any, task: Task) -> dict[str, Any]:
+        from ..recipes.sums import header, sums_of
+
+        recipe, data = self.recipe, task.data
+        answer: dict[str, Any] = {"metrics": numbers(evaluate(net, task), evaluate) if len(data.held_out) else {}}
+        if not recipe._has_sums:
+            return answer
+        found = recipe._predictions(net, data.held_out) if len(data.held_out) else None
+        empty = header(len(recipe.class_names), getattr(recipe, "positive", None))
+        # A stored answer may be asked for again, with or without secure aggregation.
+        return answer | {
+            "merged_sums" if merges else "sums": sums_of(found, data.held_out_groups, merges) if found else empty
+            for merges in ((True, False) if self.validates else (not self.is_masked,))
+        }
+
+    def answer_once(self, evaluate: Evaluate, net: Any, task: Task) -> dict[str, Any]:
+        if not (answer := read_json(self.answer_file)):
+            answer = {"rows": self.rows, **self.answer(evaluate, net, task)}
+            self.folder.evaluations.mkdir(exist_ok=True)
+            write_file(self.answer_file, json.dumps(answer), is_durable=True)
+        if self.fold and self.settings.compare:
+            keep_fold(self.folder, self.model, self.document, self.reading.digest)
+        return answer

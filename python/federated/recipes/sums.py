@@ -1,0 +1,118 @@
+"""Reduces a model's predictions to sums, from which the coordinator derives pooled metrics and their intervals.
+
+docs/reference/validation.md specifies the slots, and sql/install/validation/ reads them.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Any, NamedTuple
+
+import numpy as np
+
+from .metrics import Array
+
+# The slots before these hold the products of ten features.
+ISLANDS, CLASSES, POSITIVE, MERGED, FIRST_COUNT = range(100, 105)
+MAX_MOMENT, MAX_SLOTS, MAX_CURVES = 1e57, 16384, 100
+# Without secure aggregation, a score bin has at least this many rows.
+MIN_BIN = 5
+
+
+class Predictions(NamedTuple):
+    """Holds a model's results, with a row for each example."""
+
+    losses: Array
+    # The probability of each class and the index of the true one, or numbers in the target's unit.
+    predicted: Array
+    actual: Array
+    positive: int | None = None
+    # A numeric target on the scale of the loss.
+    scaled: Array | None = None
+
+
+def curve_shape(classes: int) -> tuple[int, int, int]:
+    """Return the numbers of ROC curves, of score bins, and of outcomes."""
+    return 1 if classes == 2 else classes * (classes <= MAX_CURVES), min(512, 7900 // max(1, classes)), 2
+
+
+def slot_count(classes: int) -> int:
+    """Return the length of the sums, or 0 if there are too many classes. A regression has no classes."""
+    count = FIRST_COUNT + 3 * classes + int(np.prod(curve_shape(classes)))
+    return count if count <= MAX_SLOTS else 0
+
+
+def bins_of(probabilities: Array, bins: int) -> Array:
+    """Bin the log odds, so that rare outcomes keep their ranks. The bins widen towards both ends."""
+    clipped = probabilities.clip(1e-14, 1 - 1e-14)
+    places: Array = ((np.arcsinh(np.log(clipped / (1 - clipped)) / 2) / 7 + 0.5) * bins).astype(int)
+    return places
+
+
+def merged(probabilities: Array, bins: int) -> Array:
+    """Give the rows of neighbouring small bins their mean probability. Outcomes play no part, which avoids a bias."""
+    places, parts, part, rows, left = bins_of(probabilities, bins), [], 0, 0, len(probabilities)
+    for count in np.bincount(places).tolist():
+        parts.append(part)
+        rows, left = rows + count, left - count
+        if min(rows, left) >= MIN_BIN:
+            part, rows = part + 1, 0
+    of_row = np.array(parts)[places]
+    means: Array = np.bincount(of_row, probabilities) / np.bincount(of_row)
+    return means.take(of_row)
+
+
+def auc_influence(scores: Array, is_positive: Array) -> Array:
+    """Return each row's influence on the AUC (DeLong et al. 1988)."""
+    influence = np.zeros(len(scores))
+    for side, sign in ((is_positive, 1), (~is_positive, -1)) if 0 < is_positive.sum() < len(scores) else ():
+        others = np.sort(scores[~side])
+        below = np.searchsorted(others, scores[side], "left") + np.searchsorted(others, scores[side], "right")
+        influence[side] = sign * (below - below.mean()) / (2 * len(others)) / side.mean()
+    return influence
+
+
+def classification_parts(found: Predictions, merges: bool) -> tuple[list[Array], Array]:
+    """Return a classifier's features of each row, and its counts."""
+    classes, chosen, actual = found.predicted.shape[1], found.predicted.argmax(1), found.actual
+    curves, influence = np.zeros(curve_shape(classes)), np.zeros((2, len(actual)))
+    for curve, label in zip(curves, range(classes) if found.positive is None else [found.positive], strict=False):
+        scores, is_positive = found.predicted[:, label], actual == label
+        places = bins_of(merged(scores, len(curve)) if merges else scores, len(curve))
+        np.add.at(curve, (places, is_positive.astype(int)), 1)
+        influence += auc_influence(scores, is_positive) ** np.array([[1], [2]])
+    binary: list[Array] = [np.zeros(len(actual))] * 4
+    if (one := found.positive) is not None:
+        binary = [actual == one, chosen == one, (actual == one) & (chosen == one), found.predicted[:, one]]
+    confusion = [np.bincount(labels, minlength=classes) for labels in (actual, chosen, actual[chosen == actual])]
+    return [chosen == actual, *binary, *influence], np.concatenate([np.stack(confusion, 1).ravel(), curves.ravel()])
+
+
+def regression_features(found: Predictions) -> list[Array]:
+    errors, scaled = found.predicted - found.actual, found.actual if found.scaled is None else found.scaled
+    return [np.abs(errors), errors**2, found.actual, found.actual**2, errors, scaled, scaled**2]
+
+
+def header(classes: int, positive: int | None) -> dict[str, float]:
+    """Return the sums of no rows."""
+    return {str(ISLANDS): 1, str(CLASSES): classes, str(POSITIVE): positive or 0}
+
+
+def sums_of(found: Predictions, groups: Sequence[Any], merges: bool) -> dict[str, float] | None:
+    """Return the slots that are not zero, or None if the model has diverged. Without groups each row is its own."""
+    if not np.isfinite(found.predicted).all():
+        return None
+    classes = found.predicted.shape[1] if found.predicted.ndim == 2 else 0
+    features, counts = classification_parts(found, merges) if classes else (regression_features(found), np.zeros(0))
+    numbers = np.unique(groups, return_inverse=True)[1] if len(groups) else np.arange(len(found.losses))
+    sizes = np.bincount(numbers)
+    totals = np.stack([np.ones(len(sizes)), sizes, *(np.bincount(numbers, one) for one in (found.losses, *features))])
+    moments = np.triu(totals @ totals.T).ravel()
+    if not np.abs(moments).max() <= MAX_MOMENT:
+        return None
+    return {
+        **{str(slot): float(moments[slot]) for slot in np.flatnonzero(np.abs(moments) > 1e-100)},
+        **header(classes, found.positive),
+        str(MERGED): int(merges),
+        **{str(FIRST_COUNT + place): int(counts[place]) for place in np.flatnonzero(counts)},
+    }
