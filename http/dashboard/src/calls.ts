@@ -11,7 +11,7 @@ import type {
   Contribution,
   Earning,
   EligibleIsland,
-  FedEvent,
+  Estimate, FedEvent,
   IslandMetrics,
   IslandRow,
   ParticipantPrivacy,
@@ -102,6 +102,11 @@ export const getVersion = async (workloadId: number, version: number, signal: Ab
   (await get<Version[]>(`${API}/versions`, { query: { workload_id: `eq.${workloadId}`, version: `eq.${version}` }, signal }))[0];
 
 export const getProvenance = (versionId: number, signal: AbortSignal): Promise<Provenance> => get('/rpc/statement', { query: { version_id: versionId }, signal });
+
+export const getEstimates = async (versionId: number, signal: AbortSignal): Promise<Estimate[]> =>
+  (await get<{ estimates: Estimate[] }>('/rpc/validation', { query: { version_id: versionId }, signal })).estimates;
+
+export const getReport = (versionId: number): Promise<string> => getText(`/rpc/report?version_id=${versionId}`);
 
 const IDS_PER_REQUEST = 50; // which fit into any URL
 

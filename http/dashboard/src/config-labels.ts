@@ -99,6 +99,7 @@ export const LABELS: Record<string, string> = {
   best_metric: 'Metric for the best version',
   best_goal: 'Direction for the best version',
   publish: 'Version to publish',
+  validation: 'Part of a cross-validation',
   make_current: 'Make the result the current version',
   keep_versions: 'Versions to keep',
   keep_every: 'Also keep a version every N rounds',

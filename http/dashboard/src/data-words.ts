@@ -19,10 +19,10 @@ export function declaredWords({ samples, data }: Pick<Accepted, 'samples' | 'dat
 
 const examples = ({ num_examples: count }: Metrics): string | null => (count ? plural(count, 'example') : null);
 
-export function measuredWords({ evaluation, mean, cosine }: Measured): string {
+export function measuredWords({ evaluation, mean, cosine, noisy }: Measured): string {
   const name = sortMetrics(Object.keys(evaluation ?? {})).find((metric) => mean[metric] !== undefined);
   return [
-    name !== undefined && `${name} ${formatMetric(evaluation![name]!)} on its ${examples(evaluation!) ?? 'data'}, ${formatMetric(mean[name]!)} across all Islands${mean.num_examples ? ` (${examples(mean)})` : ''}`,
+    name !== undefined && `${noisy ? 'with noise in all figures: ' : ''}${name} ${formatMetric(evaluation![name]!)} on its ${examples(evaluation!) ?? 'data'}, ${formatMetric(mean[name]!)} across all Islands${mean.num_examples ? ` (${examples(mean)})` : ''}`,
     cosine !== null && `update direction: ${directionWords(cosine)}`,
   ]
     .filter(Boolean)

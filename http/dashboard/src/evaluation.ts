@@ -5,10 +5,12 @@ import type { Metrics } from './types';
 const FIRST = ['loss', 'accuracy'];
 const Z = 1.96;
 
-// num_examples says how much the metrics rest on, and is none itself.
+// These describe the rows, not the model.
+const NOT_METRICS = ['num_examples', 'pooled_cases', 'effective_examples', 'baseline_loss'];
+
 export function sortMetrics(names: string[]): string[] {
   const place = (name: string) => (FIRST.includes(name) ? FIRST.indexOf(name) : FIRST.length);
-  return names.filter((name) => name !== 'num_examples').sort((a, b) => place(a) - place(b) || a.localeCompare(b));
+  return names.filter((name) => !NOT_METRICS.includes(name)).sort((a, b) => place(a) - place(b) || a.localeCompare(b));
 }
 
 // A regression reports its MAE under the older name "error", too.
@@ -19,7 +21,7 @@ const ABBREVIATIONS = new Map([['auc', 'AUC'], ['mae', 'MAE'], ['rmse', 'RMSE'],
 export const metricName = (name: string): string => ABBREVIATIONS.get(name) ?? name;
 
 // The 95% Wilson score interval. Other proportions, such as recall, have denominators that are not reported.
-export function intervalOf({ accuracy: share = NaN, num_examples: examples = NaN }: Metrics): number[] | null {
+export function intervalOf({ accuracy: share = NaN, num_examples = NaN, effective_examples: examples = num_examples }: Metrics): number[] | null {
   if (!(Number.isFinite(share) && share >= 0 && share <= 1 && examples >= 1)) return null;
   const centre = examples * share + (Z * Z) / 2;
   const radius = Z * Math.sqrt(examples * share * (1 - share) + (Z * Z) / 4);
@@ -37,10 +39,16 @@ export function countWords({ num_examples: examples }: Metrics, isNoisy: boolean
   return isNoisy ? ` on about ${formatCount(Math.round(examples))} rows or persons (both noisy)` : ` on ${plural(examples, 'example')}`;
 }
 
+// Says how the Islands' figures were combined. For loss and accuracy, their mean is the pooled figure.
+export function basisWords({ pooled_cases: cases }: Metrics, shown: string[]): string {
+  if (!shown.some((name) => ['auc', 'recall', 'precision', 'r2'].includes(name))) return '';
+  return cases === undefined ? ' (mean over Islands)' : cases < 10 ? ' (pooled; unreliable: fewer than ten cases)' : ' (pooled)';
+}
+
 export function evaluationWords(metrics: Metrics, most: number, isNoisy = false): string {
   const shown = distinctMetrics(metrics).slice(0, most);
   if (shown.length === 0) return '';
-  return shown.map((name) => `${metricName(name)} ${formatMetric(metrics[name]!)}${isNoisy ? '' : intervalWords(metrics, name)}`).join(', ') + countWords(metrics, isNoisy);
+  return shown.map((name) => `${metricName(name)} ${formatMetric(metrics[name]!)}${isNoisy ? '' : intervalWords(metrics, name)}`).join(', ') + countWords(metrics, isNoisy) + basisWords(metrics, shown);
 }
 
 // Islands evaluate the model that they receive, which the round before has made.

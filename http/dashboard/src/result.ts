@@ -5,7 +5,9 @@ import { roundsTrained } from './metrics';
 import { roundsDone } from './phase';
 import { isPrivate } from './privacy-words';
 import { isRecordLevel } from './record-privacy';
-import type { Metrics, Round, Session, SessionPrivacy, Version } from './types';
+import type { Estimate, Metrics, Round, Session, SessionPrivacy, Version } from './types';
+
+const NEGLIGIBLE_SKILL = 0.01;
 
 const isEvaluated = (round: Round): boolean => Object.keys(round.evaluation).length > 0;
 
@@ -104,16 +106,32 @@ export function reasonWords({ status, reason }: Session): string {
   return reason;
 }
 
-export function resultOf(session: Session, version: Version): Result {
+// Nearly anything beats untrained weights, so a first model has to beat a constant prediction by more than chance.
+function firstVerdict({ loss = NaN, baseline_loss: baseline, r2, majority_accuracy }: Metrics, estimate?: Estimate): { tone: Result['tone']; words: string } | null {
+  if ([baseline, r2, majority_accuracy].every((value) => value === undefined)) return null;
+  const constant = `predicting the ${r2 === undefined ? 'class frequencies' : 'mean'}`;
+  const skill = baseline === undefined ? r2 : 1 - loss / baseline;
+  if (skill === undefined) return { tone: 'plain', words: 'is ready' };
+  if (!(skill > NEGLIGIBLE_SKILL)) return { tone: 'warn', words: `is no better than ${constant}` };
+  const low = estimate?.overall.reliable ? estimate.overall.metrics.skill?.low : undefined;
+  if (low === undefined) return { tone: 'plain', words: `appears better than ${constant}` };
+  return low > 0 ? { tone: 'good', words: `is better than ${constant}` } : { tone: 'warn', words: `is not clearly better than ${constant}` };
+}
+
+export function resultOf(session: Session, version: Version, estimate?: Estimate, isFirst = session.base_version === 1): Result {
   const protection = protectionWords(session.privacy, Boolean(session.secure_aggregation));
   const ready = { tone: 'plain', headline: `Version ${version.version} is ready` } as const;
   const round = resultRound(session, version);
   if (!round) return { ...ready, sentence: `No Island reported an evaluation of it. It was trained ${protection}.`, caveats: [] };
 
   const base = session.rounds[0] === round ? undefined : session.rounds[0];
-  const before = base?.evaluation ?? {};
+  const first = isFirst ? firstVerdict(round.evaluation, estimate) : null;
+  const before = first ? {} : (base?.evaluation ?? {});
   const measured = measuredWords(session, before, round);
   const words = { sentence: `${humanize(measured.slice(0, 1))}${measured.slice(1)}, after training ${protection}.`, caveats: caveatsOf(round.evaluation) };
+  // A result can beat its base and still lose to the workload's current version.
+  const isDoubtful = session.reason?.includes('The current version stays') || words.caveats.length > 0;
+  if (first) return { tone: isDoubtful ? 'warn' : first.tone, headline: `Version ${version.version} ${first.words}`, ...words };
   const { name, sign } = watchedMetric(session, round.evaluation);
   const gain = sign * ((round.evaluation[name] ?? NaN) - (before[name] ?? NaN));
   if (Number.isNaN(gain)) return { ...ready, ...words };
@@ -121,8 +139,6 @@ export function resultOf(session: Session, version: Version): Result {
   // If either evaluation lacks some Islands, the two may rest on different data.
   const isPartial = [base!, round].some((one) => (evaluatorCount(one) ?? 0) < session.participants.length);
   const verdict = `${isPartial ? 'appears' : 'is'} ${gain > 0 ? 'better' : gain < 0 ? 'worse' : 'no better'}`;
-  // A result can beat its base and still lose to the workload's current version.
-  const wasRejected = session.reason?.includes('The current version stays');
-  const tone = gain <= 0 || wasRejected || words.caveats.length > 0 ? 'warn' : isPartial ? 'plain' : 'good';
+  const tone = gain <= 0 || isDoubtful ? 'warn' : isPartial ? 'plain' : 'good';
   return { tone, headline: `Version ${version.version} ${verdict} than version ${session.base_version}`, ...words };
 }

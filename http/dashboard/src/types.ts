@@ -353,7 +353,21 @@ export interface Accepted {
 }
 
 // The newest measures of an Island, beside those of all Islands of its session.
+// One estimate of a version's performance, worded and drawn by the coordinator as in the study report.
+export interface Estimate {
+  at: string;
+  session_id?: string;
+  title: string;
+  summary: string | null;
+  method: string;
+  notes: string[];
+  table: string[][];
+  plots: { title: string; svg: string }[];
+  overall: { reliable?: boolean; metrics: Record<string, { value: number; low?: number; high?: number }> };
+}
+
 export interface Measured {
+  noisy?: boolean;
   session_id: string;
   evaluation: Metrics | null;
   mean: Metrics;

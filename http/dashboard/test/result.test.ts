@@ -6,7 +6,7 @@ import { eventText } from '../src/event-words';
 import { listed, membersOf } from '../src/island-list';
 import { earlierRoundWords, reasonWords, resultOf } from '../src/result';
 import { allLabels, labelCounts, ownSites, type Site } from '../src/sites';
-import type { IslandRow, Metrics, Round, Session, Version } from '../src/types';
+import type { Estimate, IslandRow, Metrics, Round, Session, Version } from '../src/types';
 import { absencesOf, secondsLeft, timeLeftWords, waitingFor } from '../src/waiting';
 
 // Round n evaluates version n.
@@ -167,4 +167,18 @@ test('label counts, whatever an Island reports', () => {
   const sites = [{ data: { labels: { yes: 5, no: 1, odd: 'many' } } }, { data: { labels: { no: 9 } } }, { data: { labels: 'none' } }, { data: null }];
   assert.deepEqual(allLabels(sites), ['no', 'yes']);
   assert.equal(labelCounts(sites[2]!).size, 0);
+});
+
+test('a first model is judged against a constant prediction', () => {
+  const verdict = (metrics: Metrics, low?: number, isFirst = true) => {
+    const estimate = { overall: { reliable: true, metrics: { skill: { value: 0, low } } } } as unknown as Estimate;
+    const { tone, headline } = resultOf(session({ rounds: rounds({ loss: 9 }, metrics) }), version(2), estimate, isFirst);
+    return `${tone}: ${headline.replace('Version 2 ', '')}`;
+  };
+  assert.equal(verdict({ loss: 0.06, r2: 0.004 }), 'warn: is no better than predicting the mean');
+  assert.equal(verdict({ loss: 0.06, r2: 0.5 }), 'plain: appears better than predicting the mean');
+  assert.equal(verdict({ loss: 0.5, baseline_loss: 0.6 }, -0.1), 'warn: is not clearly better than predicting the class frequencies');
+  assert.equal(verdict({ loss: 0.5, baseline_loss: 0.6 }, 0.1), 'good: is better than predicting the class frequencies');
+  assert.equal(verdict({ loss: 0.5, majority_accuracy: 0.6 }), 'plain: is ready');
+  assert.equal(verdict({ loss: 0.5, baseline_loss: 0.6 }, 0.1, false), 'good: is better than version 1');
 });

@@ -1,7 +1,7 @@
 // A model card, drawn from the same provenance as the coordinator's card in Markdown.
 import { useState } from 'preact/hooks';
 import { getCard } from '../calls';
-import { intervalWords, countWords, distinctMetrics } from '../evaluation';
+import { basisWords, intervalWords, countWords, distinctMetrics } from '../evaluation';
 import { formatCount, formatMetric, listWords, plural, someNames } from '../format';
 import { metricLabel } from '../metrics';
 import { hasNoisyMetrics } from '../record-privacy';
@@ -43,7 +43,7 @@ function Evaluation({ version, facts }: Props) {
       <h3>Evaluation</h3>
       <Figures metrics={version.metrics} isNoisy={isNoisy} />
       <p class="muted">
-        {Object.keys(version.metrics).length === 0 ? 'This version was published without an evaluation.' : `Evaluated${countWords(version.metrics, isNoisy)} by ${islands ? someNames(islands, 8) : 'the Islands'}.`}
+        {Object.keys(version.metrics).length === 0 ? 'This version was published without an evaluation.' : `Evaluated${countWords(version.metrics, isNoisy)} by ${islands ? someNames(islands, 8) : 'the Islands'}${basisWords(version.metrics, Object.keys(version.metrics))}.`}
       </p>
       {facts.held_out && (
         <p>

@@ -7,6 +7,7 @@ import { Alert } from '../components/alert';
 import { FewerIslands } from '../components/fewer-islands';
 import { Icon } from '../components/icon';
 import { MetricChart } from '../components/metric-chart';
+import { basisWords } from '../evaluation';
 import { MetricWords } from '../components/metric-words';
 import { Notice } from '../components/notice';
 import { PageTitle } from '../components/page-title';
@@ -49,6 +50,7 @@ function Evaluation({ session: { evaluated, participants, privacy } }: { session
   return (
     <>
       <MetricWords metrics={evaluated.evaluation} most={4} isNoisy={isRecordLevel(privacy)} />
+      {basisWords(evaluated.evaluation, Object.keys(evaluated.evaluation))}
       <FewerIslands evaluators={evaluatorCount(evaluated)} participants={participants.length} />
     </>
   );

@@ -10,6 +10,7 @@ import { Marks } from '../components/marks';
 import { ModelCard } from '../components/model-card';
 import { PageTitle } from '../components/page-title';
 import { Panel } from '../components/panel';
+import { Performance } from '../components/performance';
 import { predictionWords } from '../invitation';
 import { SELDOM, usePoll } from '../poll';
 import { Link, workloadPath, workloadsPath } from '../route';
@@ -70,6 +71,7 @@ export function VersionPage({ workloadId, number, who }: { workloadId: number; n
           <ModelCard {...model} />
         </div>
       )}
+      {model && <Performance workloadId={workloadId} workload={model.workload.name} number={number} />}
     </>
   );
 }

@@ -7,10 +7,11 @@ import { Credits } from './credits';
 import { Details } from './details';
 import { Events } from './events';
 import { Lineage } from './lineage';
+import { SessionPerformance } from './performance';
 import { Privacy } from './privacy';
 import { SecureAggregation } from './secure-aggregation';
 import type { SectionProps } from './section';
 import { Versions } from './versions';
 
-export const MAIN_SECTIONS: ComponentType<SectionProps>[] = [Versions, SecureAggregation, Privacy, Credits, Contributions, Lineage, ConfigList];
+export const MAIN_SECTIONS: ComponentType<SectionProps>[] = [SessionPerformance, Versions, SecureAggregation, Privacy, Credits, Contributions, Lineage, ConfigList];
 export const SIDE_SECTIONS: ComponentType<SectionProps>[] = [Details, Events];

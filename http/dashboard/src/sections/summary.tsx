@@ -1,6 +1,6 @@
 // The top of a session's page: its result, or else its progress and what it is waiting for.
 import { account, mayDownload } from '../account';
-import { getVersion, workloadOwner } from '../calls';
+import { getEstimates, getProvenance, getVersion, workloadOwner } from '../calls';
 import { useNow } from '../clock';
 import { Countdown } from '../components/countdown';
 import { Icon } from '../components/icon';
@@ -77,12 +77,13 @@ function Progress({ session }: SectionProps) {
   );
 }
 
-async function loadResult({ workload_id, result_version, rounds }: Session, signal: AbortSignal) {
+async function loadResult({ id, workload_id, result_version, rounds }: Session, signal: AbortSignal) {
   if (result_version === null) return null;
   const [version, owner = ''] = await Promise.all([getVersion(workload_id, result_version, signal), workloadOwner(workload_id, signal)]);
   if (!version) return null;
-  const evaluations = await Promise.all([rounds[0]?.base_version_id, version.version_id].map((id) => loadEvaluations(id, signal)));
-  return { version, owner, evaluations: evaluations.flat() };
+  const evaluations = await Promise.all([rounds[0]?.base_version_id, version.version_id].map((versionId) => loadEvaluations(versionId, signal)));
+  const [estimates, facts] = await Promise.all([getEstimates(version.version_id, signal).catch(() => []), getProvenance(version.version_id, signal).catch(() => null)]);
+  return { version, owner, evaluations: evaluations.flat(), estimate: estimates.find(({ session_id }) => session_id === id), isFirst: facts ? facts.lineage.length === 2 : undefined };
 }
 
 export function Summary({ session }: SectionProps) {
@@ -90,7 +91,7 @@ export function Summary({ session }: SectionProps) {
   const { data } = usePoll(`result ${session.id} ${session.result_version}`, (signal) => loadResult(session, signal), () => SELDOM);
   if (!data || !who) return <Progress session={session} />;
   const { version } = data;
-  const result = resultOf(withEvaluators(session, data.evaluations), version);
+  const result = resultOf(withEvaluators(session, data.evaluations), version, data.estimate, data.isFirst);
   const earlier = earlierRoundWords(session, version);
   const mayUse = version.status === 'ready' && mayDownload(who, version, data);
   return (
@@ -102,6 +103,7 @@ export function Summary({ session }: SectionProps) {
             {result.headline}
           </p>
           <p>{result.sentence}</p>
+          {data.estimate && data.estimate.plots.length > 0 && <p class="muted">{data.estimate.method}</p>}
         </div>
         <Link to={versionPath(session.workload_id, version.version)} class={`button${mayUse && result.tone !== 'warn' ? ' primary' : ''}`}>
           {mayUse ? 'Use this model' : 'Model card'}
