@@ -8,6 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
+#include <unistd.h>
 
 #include "cards.h"
 #include "commands.h"
@@ -162,13 +163,33 @@ unwrap_settings(Request *request, FedError *err)
 	return request->config != NULL || fed_error_set(err, FED_ERR_LOCAL, "out of memory");
 }
 
+/* A plan that fails is ignored, because the start reports the same error. */
+static bool
+warn_of_budget(FedTransport *t, int64_t workload_id, int64_t rounds, const char *config, FedError *err)
+{
+	const FedNamedCall call = {"plan_session", 3, {FED_NUMBER("base_workload_id", workload_id), FED_INTEGER("total_rounds", rounds),
+	FED_JSON("config", config)}};
+	FedError	ignored = {0};
+	char	   *document = NULL;
+	json_t	   *plan = fed_named_call(t, &call, &document, &ignored) && document != NULL ? json_loads(document, 0, NULL) : NULL;
+	bool		spends_all = json_is_true(json_object_get(plan, "spends_all"));
+	bool		waits = spends_all && isatty(STDIN_FILENO) && isatty(STDERR_FILENO);
+
+	if (spends_all)
+		fprintf(stderr, "fed: warning: this session will spend all of the privacy budget that the workload has left."
+				" To keep some, set \"epsilon_budget\" in --config.%s\n", waits ? " It starts in 10 seconds; press Ctrl-C to stop." : "");
+	json_decref(plan);
+	free(document);
+	return !waits || fed_sleep(10) || fed_error_stopped(err);
+}
+
 static bool
 start(FedTransport *t, const Request *request, char **id, FedError *err)
 {
 	int64_t		rounds = fed_option_int("--rounds", request->rounds, 0, 0);
 	int64_t		workload_id;
 
-	if (!fed_need_workload(t, request->workload, &workload_id, err))
+	if (!fed_need_workload(t, request->workload, &workload_id, err) || !warn_of_budget(t, workload_id, rounds, request->config, err))
 		return false;
 	t->heard = pass_on;
 	return fed_start_session(t, request->name != NULL ? request->name : request->workload, workload_id, rounds, request->config, id, err);

@@ -45,6 +45,7 @@ const FedCommand fed_commands[] = {
 	{NULL, "island step", fed_cmd_island_step, "run the tasks that are due and exit, for cron and Slurm"},
 	{NULL, "island keygen", fed_cmd_island_keygen, "create an identity key for secure aggregation"},
 	{NULL, "island trust", fed_cmd_island_trust, "manage the trusted identity keys of other Islands"},
+	{NULL, "island budget", fed_cmd_island_budget, "show the record-level epsilon that a ledger has spent"},
 	{NULL, "island policy", fed_cmd_island_policy, "check a policy file"},
 	{NULL, "install-model", NULL, "install each session's result (for use with --on-version)"},
 

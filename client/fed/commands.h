@@ -33,6 +33,7 @@ extern int	fed_cmd_connection(int argc, char **argv);
 extern int	fed_cmd_island_enroll(int argc, char **argv);
 extern int	fed_cmd_island_keygen(int argc, char **argv);
 extern int	fed_cmd_island_list(int argc, char **argv);
+extern int	fed_cmd_island_budget(int argc, char **argv);
 extern int	fed_cmd_island_policy(int argc, char **argv);
 extern int	fed_cmd_island_run(int argc, char **argv);
 extern int	fed_cmd_island_step(int argc, char **argv);

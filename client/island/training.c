@@ -76,14 +76,17 @@ bool
 fed_training_run(FedTraining *training, const char *document, FedError *err)
 {
 	const FedIsland *island = training->island;
+	FedRecordRound round = {island->record_terms, island->host_id, island->state_dir, training->task, false};
+	const FedStep charge = {fed_record_charge, &round};
 	char	   *private;
 	bool		ok;
 
 	if (island->record_terms == NULL && training->task->record_noise == 0)
 		return run_trainer(training, document, err);
-	private = fed_record_begin(island->record_terms, island->host_id, training->task, document, err);
-	ok = private != NULL && run_trainer(training, private, err) &&
-		fed_record_end(island->record_terms, island->host_id, training->task, private, &training->result, err);
+	private = fed_record_begin(&round, document, err);
+	training->files.charge = &charge;
+	ok = private != NULL && run_trainer(training, private, err) && fed_record_end(&round, private, &training->result, err);
+	training->files.charge = NULL;
 	free(private);
 	return ok;
 }

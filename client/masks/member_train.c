@@ -15,8 +15,11 @@ fed_member_wants_training(const FedMemberStep *step)
 {
 	const FedState *state = &step->state;
 
+	/* Training spends record-level privacy, so it waits until the keys are agreed. */
+	FedProgress needed = step->task->record_noise > 0 ? FED_PROGRESS_INBOX : FED_PROGRESS_ADVERTISED;
+
 	return step->id.round == state->round && step->id.attempt == state->attempt &&
-		state->progress >= FED_PROGRESS_ADVERTISED && state->progress < FED_PROGRESS_MASKED && !step->model_used;
+		state->progress >= needed && state->progress < FED_PROGRESS_MASKED && !step->model_used;
 }
 
 /* A delta as long as the model, or it would be known only when others have relied on it. */

@@ -7,6 +7,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <math.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/file.h>
@@ -18,6 +19,7 @@
 #include "core/privacy/accountant.h"
 
 static const char *const same_session[] = {"host_id", "workload", "session_id", NULL};
+static const char *const same_dataset[] = {"dataset", NULL};
 static const char *const same_cost[] = {"noise_multiplier", "sampling_rate", NULL};
 
 static double
@@ -134,13 +136,60 @@ add_steps(FedAccountant *accountant, const json_t *like, double steps)
 {
 	double		rate = number(like, "sampling_rate");
 
-	fed_accountant_add(accountant, number(like, "noise_multiplier"), rate, rate < 1 ? FED_SAMPLING_POISSON : FED_SAMPLING_NONE, steps);
+	if (steps > 0)
+		fed_accountant_add(accountant, number(like, "noise_multiplier"), rate, rate < 1 ? FED_SAMPLING_POISSON : FED_SAMPLING_NONE, steps);
 }
 
-double
-fed_ledger_epsilon(const FedLedger *ledger, const json_t *next, const char *const *keys, double delta)
+static const char *
+text_of(const json_t *entry, const char *key)
+{
+	const char *text = fed_json_text(entry, key);
+
+	return text == NULL ? "" : text;
+}
+
+static bool
+is_tenant(const json_t *entry)
+{
+	return strncmp(text_of(entry, "dataset"), "tenant ", strlen("tenant ")) == 0;
+}
+
+/* Whether a person of one dataset may belong to any tenant of this entry's division. Version 0.4.0 recorded no column. */
+static bool
+divides_otherwise(const json_t *entry, const json_t *person)
+{
+	const char *by = text_of(entry, "by");
+
+	return is_tenant(entry) && (text_of(person, "dataset")[0] == '\0' ||
+								(is_tenant(person) && by[0] != '\0' && strcmp(by, text_of(person, "by")) != 0));
+}
+
+/* Tenants are disjoint, so a session costs what its busiest tenant has spent. Returns by how much that rises. */
+static double
+further_steps(json_t *totals, const json_t *entry)
+{
+	char		session[300];
+	char		member[512];
+	double		steps;
+	double		most;
+
+	snprintf(session, sizeof(session), "%.40s %a %a %.150s", text_of(entry, "session_id"), number(entry, "noise_multiplier"),
+			 number(entry, "sampling_rate"), text_of(entry, "by"));
+	snprintf(member, sizeof(member), "%s\n%.200s", session, text_of(entry, "dataset"));
+	steps = number(totals, member) + number(entry, "steps");
+	most = number(totals, session);
+	if (json_object_set_new_nocheck(totals, member, json_real(steps)) != 0 ||
+		json_object_set_new_nocheck(totals, session, json_real(fmax(most, steps))) != 0)
+		return number(entry, "steps");
+	return fmax(0, steps - most);
+}
+
+/* The epsilon of somebody who is in the dataset of the entry "person", and in all data without a name. */
+static double
+person_epsilon(const FedLedger *ledger, const json_t *next, const json_t *person, const char *const *keys, double delta)
 {
 	FedAccountant accountant;
+	json_t	   *totals = json_object();
 	const json_t *like = next;
 	double		steps = number(next, "steps");
 
@@ -148,8 +197,10 @@ fed_ledger_epsilon(const FedLedger *ledger, const json_t *next, const char *cons
 	for (size_t i = json_array_size(ledger->entries); i-- > 0;)
 	{
 		const json_t *entry = json_array_get(ledger->entries, i);
+		bool		is_divided = divides_otherwise(entry, person);
 
-		if (!is_round(entry) || !agree(entry, next, keys))
+		if (!is_round(entry) || !agree(entry, next, keys) ||
+			!(is_divided || text_of(entry, "dataset")[0] == '\0' || agree(entry, person, same_dataset)))
 			continue;
 		/* The accountant takes milliseconds for each call, so equal rounds are added together. */
 		if (!agree(entry, like, same_cost))
@@ -158,10 +209,32 @@ fed_ledger_epsilon(const FedLedger *ledger, const json_t *next, const char *cons
 			like = entry;
 			steps = 0;
 		}
-		steps += number(entry, "steps");
+		steps += is_divided ? further_steps(totals, entry) : number(entry, "steps");
 	}
+	json_decref(totals);
 	add_steps(&accountant, like, steps);
-	return fed_accountant_epsilon(&accountant, delta, true).epsilon;
+	return is_round(like) ? fed_accountant_epsilon(&accountant, delta, true).epsilon : 0;
+}
+
+double
+fed_ledger_epsilon(const FedLedger *ledger, const json_t *next, const char *const *keys, double delta)
+{
+	double		epsilon = person_epsilon(ledger, next, next, keys, delta);
+	json_t	   *seen = json_object();
+
+	/* Data without a name may overlap with each dataset, but nobody is in two of those. */
+	for (size_t i = 0; text_of(next, "dataset")[0] == '\0' && i < json_array_size(ledger->entries); i++)
+	{
+		const json_t *entry = json_array_get(ledger->entries, i);
+		const char *dataset = text_of(entry, "dataset");
+
+		if (dataset[0] == '\0' || is_tenant(entry) || json_object_get(seen, dataset) != NULL)
+			continue;
+		json_object_set_new(seen, dataset, json_true());
+		epsilon = fmax(epsilon, person_epsilon(ledger, next, entry, keys, delta));
+	}
+	json_decref(seen);
+	return epsilon;
 }
 
 /*

@@ -4,10 +4,15 @@
  */
 #include "round/record_privacy.h"
 
+#include <inttypes.h>
+#include <limits.h>
 #include <math.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
+#include "common/file.h"
 #include "common/json.h"
 #include "common/log.h"
 #include "core/privacy/accountant.h"
@@ -19,12 +24,9 @@
 /* The site's budget has this delta whatever a workload chooses, and no workload has a larger one. */
 #define SITE_DELTA 1e-5
 
-/*
- * The rounds that count towards each budget. Units of different kinds are never added. Data that
- * have no name may overlap with any dataset.
- */
-static const char *const of_workload[] = {"unit", "host_id", "workload", NULL};
-static const char *const of_dataset[] = {"unit", "dataset", NULL};
+/* The rounds that count towards each budget, if their data may overlap. Units of different kinds are never added. */
+static const char *const of_workload[] = {"unit", "workload", NULL};
+static const char *const of_island[] = {"unit", "workload", "host_id", NULL};
 static const char *const of_site[] = {"unit", NULL};
 
 static double
@@ -37,13 +39,13 @@ static bool
 check_terms(json_t *terms, FedError *err)
 {
 	double		epsilon, site_epsilon, delta, rate, learning_rate, clip_norm;
-	const char *unit, *ledger, *dataset, *workload;
+	const char *unit, *ledger, *dataset, *workload, *by;
 	int			steps;
 	json_error_t why;
 
-	if (json_unpack_ex(terms, &why, JSON_STRICT, "{s:F, s:F, s:s, s:F, s:i, s:F, s:F, s:s, s:F, s:s, s:s}", "epsilon", &epsilon, "delta", &delta,
+	if (json_unpack_ex(terms, &why, JSON_STRICT, "{s:F, s:F, s:s, s:F, s:i, s:F, s:F, s:s, s:F, s:s, s:s, s?s}", "epsilon", &epsilon, "delta", &delta,
 					   "unit", &unit, "sampling_rate", &rate, "steps", &steps, "learning_rate", &learning_rate, "clip_norm", &clip_norm,
-					   "ledger", &ledger, "site_epsilon", &site_epsilon, "dataset", &dataset, "workload", &workload) != 0)
+					   "ledger", &ledger, "site_epsilon", &site_epsilon, "dataset", &dataset, "workload", &workload, "by", &by) != 0)
 		return fed_error_set(err, FED_ERR_USAGE, OPTION " is invalid: %s (required keys: \"ledger\" and all keys of the workload's"
 							 " \"privacy\" object; optional keys: \"site_epsilon\", \"dataset\" and \"workload\")", why.text);
 	return (epsilon > 0 && site_epsilon > 0 && delta > 0 && delta <= SITE_DELTA && rate > 0 && rate <= 1 && steps > 0 && learning_rate > 0 && clip_norm > 0) ||
@@ -90,6 +92,7 @@ new_entry(const json_t *terms, const char *host_id, const FedTask *task, const F
 	entry = json_pack("{s:s, s:s, s:s, s:s, s:I, s:O, s:O}", "time", time, "host_id", host_id, "workload", fed_json_text(terms, "workload"),
 					  "session_id", task->session_id, "round", (json_int_t) task->round, "unit", json_object_get(terms, "unit"),
 					  "dataset", json_object_get(terms, "dataset"));
+	json_object_set(entry, "by", json_object_get(terms, "by"));
 	json_object_set_new(entry, "noise_multiplier", json_real(task->evaluate_only ? fed_ledger_evaluation_noise(ledger, entry) : task->record_noise));
 	if (!task->evaluate_only)
 	{
@@ -102,7 +105,7 @@ new_entry(const json_t *terms, const char *host_id, const FedTask *task, const F
 static bool
 site_affords(const json_t *terms, const FedLedger *ledger, json_t *entry, FedError *err)
 {
-	double		spent = fed_ledger_epsilon(ledger, entry, fed_json_text(terms, "dataset")[0] == '\0' ? of_site : of_dataset, SITE_DELTA);
+	double		spent = fed_ledger_epsilon(ledger, entry, of_site, SITE_DELTA);
 
 	return (spent <= number(terms, "site_epsilon") && json_object_set_new(entry, "site_spent", json_real(spent)) == 0) ||
 		fed_error_set(err, FED_ERR_TRAINER, "this session would exceed the site's budget for all workloads that use this data (epsilon %g)",
@@ -134,13 +137,16 @@ check_budget(const json_t *terms, const FedLedger *ledger, json_t *entry, FedErr
 {
 	double		delta = number(terms, "delta");
 
+	/* Without a name for the workload, only the Island tells two of them apart. */
+	const char *const *keys = fed_json_text(terms, "workload")[0] == '\0' ? of_island : of_workload;
+
 	if (json_object_get(entry, "steps") == NULL)
 		return number(entry, "noise_multiplier") > 0 ||
 			fed_error_set(err, FED_ERR_TRAINER, "record-level privacy allows only one evaluation,"
 						  " after this Island has finished its training rounds");
 	if (number(entry, "noise_multiplier") < FED_LEAST_Z || number(entry, "noise_multiplier") > FED_MOST_Z)
 		return fed_error_set(err, FED_ERR_TRAINER, "the session's noise multiplier %g is out of range", number(entry, "noise_multiplier"));
-	if (json_object_set_new(entry, "workload_spent", json_real(fed_ledger_epsilon(ledger, entry, of_workload, delta))) != 0 ||
+	if (json_object_set_new(entry, "workload_spent", json_real(fed_ledger_epsilon(ledger, entry, keys, delta))) != 0 ||
 		number(entry, "workload_spent") > number(terms, "epsilon"))
 		return fed_error_set(err, FED_ERR_TRAINER, "this round would exceed the privacy budget (epsilon %g) that the site agreed to"
 							 " for this workload", number(terms, "epsilon"));
@@ -183,17 +189,46 @@ with_mechanism(const json_t *terms, const FedTask *task, const char *document, d
 	return text;
 }
 
-char *
-fed_record_begin(const json_t *terms, const char *host_id, const FedTask *task, const char *document, FedError *err)
+/*
+ * This file exists from a round's charge until its result is let out. Noise that was drawn meanwhile
+ * has reached nobody, so training that is repeated after a crash needs no second charge.
+ */
+static void
+unreleased_path(const FedRecordRound *round, char path[PATH_MAX])
 {
-	double		noise;
+	snprintf(path, PATH_MAX, "%s/charged-%s-%" PRId64 "-%a", round->state_dir, round->task->session_id, round->task->round, round->task->record_noise);
+}
 
-	if (terms == NULL)
+bool
+fed_record_charge(void *arg, uint64_t done, uint64_t total, FedError *err)
+{
+	FedRecordRound *round = arg;
+	char		path[PATH_MAX];
+
+	(void) done;
+	(void) total;
+	if (round->is_charged || round->task->evaluate_only)
+		return true;
+	round->is_charged = account(round->terms, round->host_id, round->task, round->task->record_noise, err) > 0;
+	unreleased_path(round, path);
+	return round->is_charged && fed_write_file(path, "", 0, err);
+}
+
+char *
+fed_record_begin(FedRecordRound *round, const char *document, FedError *err)
+{
+	const FedTask *task = round->task;
+	double		noise = task->record_noise;
+	char		path[PATH_MAX];
+
+	unreleased_path(round, path);
+	round->is_charged = !task->evaluate_only && access(path, F_OK) == 0;
+	if (round->terms == NULL)
 		fed_error_set(err, FED_ERR_TRAINER, "the session requires record-level privacy, which this Island's trainer does not implement");
-	else if (task->record_noise == 0)
+	else if (noise == 0)
 		fed_error_set(err, FED_ERR_TRAINER, "the site agreed to train with record-level privacy, but the session does not use it");
-	else if ((noise = account(terms, host_id, task, 0, err)) > 0)
-		return with_mechanism(terms, task, document, noise, err);
+	else if (round->is_charged || (noise = account(round->terms, round->host_id, task, 0, err)) > 0)
+		return with_mechanism(round->terms, task, document, noise, err);
 	return NULL;
 }
 
@@ -227,12 +262,36 @@ withhold(const json_t *terms, const FedTask *task, FedResult *result, FedError *
 }
 
 bool
-fed_record_end(const json_t *terms, const char *host_id, const FedTask *task, const char *document, FedResult *result, FedError *err)
+fed_record_end(FedRecordRound *round, const char *document, FedResult *result, FedError *err)
 {
 	double		applied = confirmed_noise(document, result);
+	char		path[PATH_MAX];
 
 	if (applied == 0)
 		return fed_error_set(err, FED_ERR_TRAINER, "the trainer did not confirm record-level privacy:"
 							 " FED_RESULT must contain a copy of the task's \"record_privacy\"");
-	return withhold(terms, task, result, err) && account(terms, host_id, task, applied, err) > 0;
+	if (!withhold(round->terms, round->task, result, err))
+		return false;
+	if (!round->is_charged)
+		return account(round->terms, round->host_id, round->task, applied, err) > 0;
+	unreleased_path(round, path);
+	return (unlink(path) == 0 || fed_error_errno(err, "could not remove \"%s\"", path)) && fed_sync_parent(path, err);
+}
+
+bool
+fed_record_spent(json_t *terms, double *by_workload, double *by_site, FedError *err)
+{
+	FedLedger	ledger;
+	bool		ok = fed_ledger_open(&ledger, fed_json_text(terms, "ledger"), err);
+	json_t	   *nothing = json_copy(terms);
+
+	json_object_del(nothing, "steps");
+	if (ok)
+	{
+		*by_workload = fed_ledger_epsilon(&ledger, nothing, of_workload, number(terms, "delta"));
+		*by_site = fed_ledger_epsilon(&ledger, nothing, of_site, SITE_DELTA);
+	}
+	json_decref(nothing);
+	fed_ledger_close(&ledger);
+	return ok;
 }

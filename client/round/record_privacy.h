@@ -20,17 +20,31 @@ extern json_t *fed_record_terms(const char *argument, FedError *err);
 /* The same from a value that is parsed already. */
 extern json_t *fed_record_terms_of(const json_t *given, FedError *err);
 
-/*
- * Before the trainer runs: its document, with the mechanism that it must apply. malloc'd.
- * NULL, and err filled, if the task is against the terms or beyond the budget. terms may be NULL.
- */
-extern char *fed_record_begin(const json_t *terms, const char *host_id, const FedTask *task, const char *document, FedError *err);
+typedef struct FedRecordRound
+{
+	const json_t *terms;		/* may be NULL */
+	const char *host_id;
+	const char *state_dir;
+	const FedTask *task;
+	bool		is_charged;
+} FedRecordRound;
 
 /*
- * After it has run on that document: checks that it applied the mechanism, charges the ledger,
- * and removes from the result everything that has no noise.
+ * Before the trainer runs: its document, with the mechanism that it must apply. malloc'd.
+ * NULL, and err filled, if the task is against the terms or beyond the budget.
  */
-extern bool fed_record_end(const json_t *terms, const char *host_id, const FedTask *task, const char *document, FedResult *result,
-						   FedError *err);
+extern char *fed_record_begin(FedRecordRound *round, const char *document, FedError *err);
+
+/* Charges the round once, before the trainer draws noise. This is the function of a FedStep whose argument is the round. */
+extern bool fed_record_charge(void *arg, uint64_t done, uint64_t total, FedError *err);
+
+/*
+ * After the trainer has run on that document: checks that it applied the mechanism, removes from
+ * the result everything that has no noise, and charges the ledger unless that has been done.
+ */
+extern bool fed_record_end(FedRecordRound *round, const char *document, FedResult *result, FedError *err);
+
+/* Reads what the workload of these terms, and all workloads together, have spent on their data. */
+extern bool fed_record_spent(json_t *terms, double *by_workload, double *by_site, FedError *err);
 
 #endif							/* FED_ROUND_RECORD_PRIVACY_H */

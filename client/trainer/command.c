@@ -61,7 +61,7 @@ train(FedTrainer *base, const FedTask *task, const char *document, FedWork *work
 {
 	const Command *command = (const Command *) base;
 	FedContract contract;
-	bool		ok = fed_contract_begin(&contract, task, document, work, err) &&
+	bool		ok = fed_contract_begin(&contract, task, document, work, err) && fed_step(work->charge, 0, 0, err) &&
 		fed_command_run(command->text, (const char *const *) contract.entries, base->timeout, base->quote, step, err);
 
 	fed_contract_end(&contract);

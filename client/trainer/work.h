@@ -20,6 +20,7 @@ typedef struct FedWork
 	char	   *result;
 	FedKept		state;			/* what the trainer keeps from round to round */
 	FedCorrection correction;
+	const FedStep *charge;		/* to take before the trainer draws noise; NULL without record-level privacy */
 } FedWork;
 
 /* Makes the directory, empty. The model is in model_dir. fed_work_end in any case. */

@@ -203,7 +203,7 @@ report_progress(json_t *line)
 
 typedef enum Answer
 {
-	NOT_YET, DONE, FAILED
+	NOT_YET, CHARGE, DONE, FAILED
 } Answer;
 
 /* Whether a text begins as an answer does. */
@@ -277,6 +277,8 @@ understand(const char *text, bool quote, FedError *err)
 		answer = NOT_YET;
 	else if (strcmp(what, "done") == 0)
 		answer = DONE;
+	else if (strcmp(what, "charge") == 0)
+		answer = CHARGE;
 	else if (strcmp(what, "progress") == 0)
 		report_progress(line);
 	else
@@ -360,7 +362,7 @@ hear(FedWorker *worker, FedTerm *term, FedError *err)
 		{
 			Answer		answer = understand(line, worker->base.quote, err);
 
-			if (answer != NOT_YET)
+			if (answer != NOT_YET && !(answer == CHARGE && worker->owes))
 				return answer;
 		}
 		if (!fed_poll(worker->from.fd, POLLIN, FED_LOOK_SECONDS, &ready))
@@ -426,6 +428,28 @@ fed_worker_run(FedWorker *worker, const char *const *entries, const FedStep *ste
 	return say(worker, describe(entries), err) && hear(worker, &term, err) == DONE;
 }
 
+/* The parent may still decline, so it asks for the charge when it accepts. An older one is charged after its answer. */
+static bool
+run_charged(FedWorker *worker, const char *const *entries, const FedStep *charge, const FedStep *step, FedError *err)
+{
+	FedTerm		term = fed_term("the trainer", worker->base.timeout, step);
+	json_t	   *task = describe(entries);
+	Answer		answer;
+
+	json_object_set_new(task, "charge", json_string("on request"));
+	if (!say(worker, task, err))
+		return false;
+	while ((answer = hear(worker, &term, err)) == CHARGE)
+	{
+		if (!fed_step(charge, 0, 0, err) || !say(worker, json_pack("{s:s}", "fed", "charged"), err))
+		{
+			take_back(worker);
+			return false;
+		}
+	}
+	return answer == DONE;
+}
+
 /* The files of a task that was taken from it are not those of the next one. */
 static bool
 train(FedTrainer *base, const FedTask *task, const char *document, FedWork *work, const FedStep *step, FedError *err)
@@ -438,7 +462,10 @@ train(FedTrainer *base, const FedTask *task, const char *document, FedWork *work
 	{
 		(void) unlink(work->update);
 		(void) unlink(work->result);
-		ok = fed_worker_run(worker, (const char *const *) contract.entries, step, err);
+		if (work->charge != NULL && worker->command == NULL)
+			ok = run_charged(worker, (const char *const *) contract.entries, work->charge, step, err);
+		else
+			ok = fed_step(work->charge, 0, 0, err) && fed_worker_run(worker, (const char *const *) contract.entries, step, err);
 	}
 	fed_contract_end(&contract);
 	return ok;

@@ -14,3 +14,4 @@ CREATE TABLE federated.round_sums (
 	round_id	bigint PRIMARY KEY REFERENCES federated.rounds ON DELETE CASCADE,
 	sums		jsonb NOT NULL
 );
+ALTER TABLE federated.record_charges ADD COLUMN last_round integer;

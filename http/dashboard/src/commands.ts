@@ -85,7 +85,8 @@ export const WORKLOAD_KINDS: WorkloadKind[] = [
   },
 ];
 
-export const createCommand = (kind: WorkloadKind, name: string, values: string[], url: string): string => `${kind.command(quoted(name), values.map(quoted))} --url ${url}`;
+export const createCommand = (kind: WorkloadKind, name: string, values: string[], url: string, more: string[] = []): string =>
+  [kind.command(quoted(name), values.map(quoted)), ...more.map(quoted), '--url', url].join(' ');
 
 export interface Use {
   title: string;

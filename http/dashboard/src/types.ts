@@ -131,6 +131,7 @@ export interface SessionPrivacy {
   honest_updates?: number | null; // of a sum, whose noise is counted on
   max_colluding?: number | null;
   secagg_mode?: string | null;
+  calibration?: string;
   outside_epsilon?: string[] | null;
   coordinator_sees?: string;
   // Only in mode "record":
@@ -175,6 +176,7 @@ export interface SessionPlan {
   ready: string[]; // Islands
   unverified?: string[]; // Islands that would decline secure aggregation, because they have not verified the others' keys
   participants: number; // that are counted with: those, but as many as are needed
+  spends_all?: boolean | null; // of the record-level budget that is left
   credits: PlannedCredits | null; // null where it costs nothing
   privacy: PlannedPrivacy | null;
 }

@@ -26,6 +26,10 @@ T = TypeVar("T")
 VISIBLE = (
     "Invited sites will see this description, including its ranges, means and class names, but not the sample file."
 )
+UNPROTECTED = (
+    "Warning: epsilon does not protect the sample, and everybody who gets the model can read what was drafted from it."
+    " Use public or made-up data."
+)
 
 
 def add_options(create: argparse.ArgumentParser) -> None:
@@ -95,10 +99,12 @@ def drafted(args: argparse.Namespace, options: Mapping[str, Any]) -> dict[str, A
             raise FederatedError(f'--missing is "{argument}", but must be COLUMN=CODES, such as chol=0 or age=-1,999')
         missing.setdefault(column, []).extend(code.strip() for code in codes.split(","))
     group = str(options.get("group", ""))
-    wishes = Wishes(str(options["target"]), names, group, parse_maps(args.map), missing, args.ignore)
+    wishes = Wishes(
+        str(options["target"]), names, group, parse_maps(args.map), missing, args.ignore, args.epsilon is not None
+    )
     result = answering(args, partial(draft, args.like, wishes))
     print(f"Columns, drafted from {args.like}:\n{as_json(result.options['columns'])}", end="")
-    print(*map(one_line, result.notes), VISIBLE, sep="\n")
+    print(*map(one_line, result.notes), VISIBLE, *[UNPROTECTED] * wishes.is_private, sep="\n")
     chosen = {name: value for name, value in options.items() if name not in ("target", "group")}
     recipe_of(new_training("table", **{**result.options, **chosen}))
     return {**result.options, **chosen}
@@ -121,10 +127,19 @@ def with_labels(args: argparse.Namespace, options: Mapping[str, Any]) -> dict[st
     counts = answering(args, partial(sample_labels, args.like))
     print(one_line(f"Labels in {args.like}: {', '.join(f'{label} ({count:,})' for label, count in counts.items())}."))
     print("Invited sites will see the labels, but nothing else of the sample.")
+    if args.epsilon is not None:
+        print(UNPROTECTED)
+        if 1 < len(common := {label: count for label, count in counts.items() if count >= 10}) < len(counts):
+            print("Labels with fewer than 10 images are left out. To keep them, use --option labels instead of --like.")
+            return confirmed_labels(args, options, list(common))
+    return confirmed_labels(args, options, list(counts))
+
+
+def confirmed_labels(args: argparse.Namespace, options: Mapping[str, Any], labels: list[str]) -> dict[str, Any] | None:
     # Ask for confirmation, because the subfolders may be named after patients.
     if sys.stdin.isatty() and not args.yes and input("Create the workload? [y/N] ").strip().lower()[:1] != "y":
         return None
-    return {**options, "labels": list(counts)}
+    return {**options, "labels": labels}
 
 
 def answering(args: argparse.Namespace, read_sample: Callable[[dict[str, str]], T]) -> T:

@@ -115,7 +115,7 @@ class Conversation:
         self.on_event = on_event
         self.waiting: queue.SimpleQueue[dict[str, str] | None] = queue.SimpleQueue()
         self.work = Interruptible()
-        self.declined = threading.Event()
+        self.declined, self.charged = threading.Event(), threading.Event()
         # Whether a task that is not done at the end stays the Island's, for when it is back.
         self.keeps_task = False
         self.last_words: collections.deque[str] = collections.deque(maxlen=100)
@@ -133,6 +133,8 @@ class Conversation:
                 self.waiting.put(task)
             elif message.get("fed") == "cancel":
                 self.cancel(task)
+            elif message.get("fed") == "charged":
+                self.charged.set()
             else:
                 if "declined" in message:
                     self.declined.set()
@@ -163,11 +165,21 @@ class Conversation:
     def tasks(self) -> Iterator[dict[str, str]]:
         """Until fed has ended. Raises if it did not end well."""
         while (task := self.next_task()) is not None:
+            if "charge" in task:
+                self.request_charge(task)
             yield task
         status = self.process.wait()
         self.listeners[1].join(5)
         if status != 0:
             raise FederatedError(_program.reason("".join(self.last_words)) or f"fed exited with status {status}")
+
+    def request_charge(self, task: dict[str, str]) -> None:
+        """Have fed charge the privacy ledger, now that the task is accepted. If it cannot, it cancels the task."""
+        self.charged.clear()
+        self.send({"fed": "charge"})
+        while TAKEN_BACK not in task and not self.charged.wait(0.1):
+            if self.process.poll() is not None:
+                task[TAKEN_BACK] = "yes"
 
     def answer(self, failure: str | None = None, reason: str | None = None) -> None:
         """The task is done, or failed. The server gets the words only if the Island's policy shares them.
@@ -176,9 +188,12 @@ class Conversation:
         """
         answer = {"fed": "done"} if failure is None else {"fed": "failed", "message": failure, "reason": reason}
         self.declined.clear()
+        self.send(answer)
+
+    def send(self, message: object) -> None:
         with contextlib.suppress(BrokenPipeError):
             assert self.process.stdin is not None
-            self.process.stdin.write(json.dumps(answer) + "\n")
+            self.process.stdin.write(json.dumps(message) + "\n")
 
     def wait_for_decline(self) -> None:
         """Until the server knows that the task has failed."""

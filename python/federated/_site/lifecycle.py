@@ -14,7 +14,7 @@ from .._data.sheet import GROUP, MAP
 from .._text import one_line, say, warn
 from ..errors import NO_CONNECTION, FederatedError
 from . import enrollment, runner, service
-from .consent import budget, policy, screen
+from .consent import budget, gaps, policy, screen
 from .consent.changes import is_replaced, sharing_changes, source_changes, usable, workload_change
 from .data import SiteData
 from .folder import write_file
@@ -215,6 +215,8 @@ def read(data: SiteData, request: Request) -> None:
         data.recipe.cache_file = None
     data.read(request.settle)
     site, sheet = data.site, data.largest.reading.sheet
+    if request.options.get("--dataset"):
+        gaps.refuse_second_name(site, data.largest.reading)
     # A custom recipe need not ask the sheet for its answers. Saved answers may be about an earlier file.
     if ":" not in site.settings.training["recipe"] or any(
         key == GROUP or key.startswith(MAP) for key in request.answers

@@ -12,7 +12,7 @@ from .._connections.coordinator import Coordinator
 from .._text import one_line
 from ..errors import NO_CONNECTION, FederatedError
 from . import keys, lifecycle
-from .consent import budget
+from .consent import budget, gaps
 from .consent.changes import workload_change
 from .model.compare import Comparison, pending_comparisons
 from .model.follow import NO_TRAINED_VERSION, fetch_version, why_outdated
@@ -173,11 +173,12 @@ class SiteReport:
 
     def member_lines(self) -> Iterator[str]:
         site, members = self.site, self.site.members
+        yield from gaps.stale_ledger(site)
         if isinstance(members, Tenants):
             yield from tenant_report.overview(site, tenant_report.facts_of(members))
             return
         (member,) = members.known()
-        yield from budget.describe(site.settings, member.host_id, member.dataset)
+        yield from budget.describe(site.settings, member.dataset)
         if self.model:
             yield from own_evaluation(self.model, site.settings) if "held_out" in self.model else ()
             yield from Comparison(site, member, self.model).describe()
@@ -197,7 +198,7 @@ class SiteReport:
             "version": model.get("version"),
             "folder": model.get("folder"),
             "comparison": Comparison(site, own, model).shareable() if own and model else None,
-            "privacy": own and budget.account(site.settings, own.host_id, own.dataset),
+            "privacy": own and budget.account(site.settings, own.dataset),
             "messages": self.lines(),
             "name": site.name,
             "alerts": self.alerts,

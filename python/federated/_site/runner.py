@@ -23,7 +23,7 @@ from .._island.conversation import TAKEN_BACK, Conversation
 from .._text import one_line, say
 from ..errors import FederatedError
 from . import keys, service
-from .consent import policy
+from .consent import gaps, policy
 from .consent.changes import workload_change
 from .data import SiteData
 from .model.follow import Follower
@@ -62,6 +62,7 @@ def run(data: SiteData) -> None:
             site.save()
         data.record()
         data.journal(None, data.members.values())
+        gaps.repair_ledger(site)
         keys.enroll_key(site)
         # Downloads of a killed process, and results that fed would otherwise wait for.
         for folder in (*site.folder.path.glob("download-*"), site.folder.fed_state / "awaited"):
@@ -255,6 +256,8 @@ class CheckedTasks(Conversation):
         """Return whether the data can be trained on. If not, the owner is told once, and the next task tries again."""
         before = self.site.status
         try:
+            if session_id:
+                gaps.repair_ledger(self.site)
             self.data.read(in_session=in_session)
             change = next(iter(self.data.changes), None)
             self.data.record(in_session)

@@ -18,6 +18,15 @@ from .examples import ExampleArray, take
 # The share of a round's steps in which the learning rate rises. The optimizer starts anew in each round, and its first
 # steps are erratic.
 WARM_UP = 0.1
+# Config keys with the values under which a round computes the plain mean of the updates.
+EXACT_MEAN = {
+    "aggregation": ("mean",),
+    "server_optimizer": ("fed_avg",),
+    "update_encoding": ("f32", "uint32"),
+    "download_encoding": ("f32",),
+    "dp_sigma": (),
+    "buffer_size": (),
+}
 
 
 class Objective(Protocol):
@@ -36,6 +45,10 @@ class Objective(Protocol):
 
 def batches(examples: Sequence[Any], size: int) -> Iterator[list[Any]]:
     return (list(examples[begin : begin + size]) for begin in range(0, len(examples), size))
+
+
+def is_exact_mean(task: Task) -> bool:
+    return all(task.config.get(key) in (None, *values) for key, values in EXACT_MEAN.items())
 
 
 def round_seed(task: Task) -> int:

@@ -17,7 +17,7 @@ from tqdm.auto import tqdm
 
 from .._models.task import Task
 from ..errors import FederatedError
-from .clipping import Unit, clip_factors, clipped_sum, trainable
+from .clipping import ROWS_AT_ONCE, Unit, clip_factors, clipped_sum, parts, trainable
 from .loop import micro_batches
 from .recipe import Recipe, Statistic
 
@@ -60,17 +60,20 @@ def poisson_sample(count: int, rate: float) -> Tensor:
     return (uniform(count) < rate).nonzero()[:, 0]
 
 
-def noisy_sum(statistic: Statistic, units: Sequence[Unit], mechanism: Mapping[str, Any]) -> Tensor:
+def noisy_sum(
+    statistic: Statistic, units: Sequence[Unit], mechanism: Mapping[str, Any], is_rowwise: bool = False
+) -> Tensor:
     """The mechanism of DP-SGD with other vectors than gradients, so a round costs the same."""
-    vectors = torch.zeros(len(units), statistic.size, dtype=torch.double)
-    with torch.no_grad():
-        for index, unit in enumerate(units):
-            vectors[index] = statistic.contributions(unit).mean(0).cpu()
-    vectors = (vectors * clip_factors(vectors.norm(dim=1, keepdim=True), 1)).nan_to_num()
-    total = torch.zeros(statistic.size, dtype=torch.double)
+    total, draws = torch.zeros(statistic.size, dtype=torch.double), torch.zeros(len(units))
     for _ in range(mechanism["steps"]):
-        total += vectors[poisson_sample(len(units), mechanism["sampling_rate"])].sum(0)
+        draws[poisson_sample(len(units), mechanism["sampling_rate"])] += 1
         total += gaussian(total.shape, mechanism["noise_multiplier"])
+    for part in parts(units, ROWS_AT_ONCE if is_rowwise else 1):
+        with torch.no_grad():
+            rows = statistic.contributions([example for unit in part for example in unit]).cpu().double()
+        vectors = torch.stack([own.mean(0) for own in rows.split(list(map(len, part)))])
+        vectors = (vectors * clip_factors(vectors.norm(dim=1, keepdim=True), 1)).nan_to_num()
+        total, draws = total + draws[: len(part)].double() @ vectors, draws[len(part) :]
     return total
 
 
@@ -115,7 +118,7 @@ class PrivateTrainer:
         buffers = {name: buffer.clone() for name, buffer in net.named_buffers()} if not recipe.is_built_in else {}
         recipe.prepare(net, task.data.trained)
         if statistic := recipe.private_statistic(net, task):
-            statistic.store(noisy_sum(statistic, units, mechanism))
+            statistic.store(noisy_sum(statistic, units, mechanism, recipe.is_rowwise))
             # This round takes no step, so there is nothing to add the term to.
             task.proximal(net)
         else:

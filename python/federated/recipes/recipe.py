@@ -94,7 +94,7 @@ class Recipe(ABC):
             least = self.smallest.get(name, 1)
             if type(self.options[name]) is int and (type(value) is not int or value < least):
                 raise FederatedError(f'option "{name}" is {value!r:.80}, but must be an integer of at least {least}')
-            if name == "load_in_4bit" and type(value) is not bool:
+            if name in ("load_in_4bit", "calibrate") and type(value) is not bool:
                 raise FederatedError(f'option "{name}" is {value!r:.80}, but must be true or false')
             if name == "group" and self.options[name] == "" and not isinstance(value, str):
                 raise FederatedError(f'option "group" is {value!r:.80}, but must be the name of a column')
@@ -269,6 +269,10 @@ class Recipe(ABC):
         keys = dict(zip(examples, self.split_keys(examples.values()), strict=True))
         if column is not None:
             groups = {line: row.get(column) for line, row in sheet.rows if line in keys}
+            if self.privacy:
+                # Repetitions are numbered, and a row of a group must not renumber the equal rows that have none.
+                alone = [line for line, cell in groups.items() if is_missing(cell)]
+                keys.update(zip(alone, self.split_keys(examples[line] for line in alone), strict=True))
             keys.update({line: plain_class(cell).casefold() for line, cell in groups.items() if not is_missing(cell)})
             people = len({keys[line] for line, cell in groups.items() if not is_missing(cell)})
             sheet.notes.append(self._group_note(column, people, sum(map(is_missing, groups.values()))))

@@ -173,7 +173,10 @@ SET search_path = pg_catalog, pg_temp
 AS $$
 	SELECT CASE
 		WHEN (facts -> 'imported')::boolean THEN 'This version was imported, so nothing is known here about its training data.'
-		WHEN jsonb_typeof(facts -> 'privacy') = 'object' THEN facts -> 'privacy' ->> 'statement'
+		WHEN jsonb_typeof(facts -> 'privacy') = 'object' THEN concat_ws(' ', facts #>> '{privacy,statement}',
+			(SELECT 'Outside the guarantee: ' || string_agg(format('(%s) %s.', e.place, e.item), ' ')
+			 FROM jsonb_array_elements_text(facts #> '{privacy,outside_epsilon}') WITH ORDINALITY e (item, place) WHERE federated.has_noisy_metrics(facts)),
+			facts #>> '{privacy,calibration}')
 		ELSE format('No differential privacy: no noise was added%s. The weights can leak information about the training data.',
 					CASE (facts ->> 'secure_aggregation')::boolean
 						WHEN true THEN '. Secure aggregation hid individual updates from the coordinator'
@@ -186,7 +189,7 @@ LANGUAGE sql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
 	SELECT E'## Privacy\n\n' || CASE WHEN jsonb_typeof(facts -> 'privacy') = 'object'
-		THEN federated.markdown(federated.privacy_text(facts)) || E'\n\n```json\n' || jsonb_pretty((facts -> 'privacy') - 'statement') || E'\n```'
+		THEN federated.markdown(federated.privacy_text(facts)) || E'\n\n```json\n' || jsonb_pretty((facts -> 'privacy') - '{statement,outside_epsilon,calibration}'::text[]) || E'\n```'
 		ELSE federated.privacy_text(facts) END
 $$;
 COMMENT ON FUNCTION federated.card_privacy(jsonb) IS

@@ -171,7 +171,7 @@ AS $$
 		'training', federated.stated_training(version), 'metrics', version.metrics,
 		'accuracy_interval', CASE WHEN NOT federated.has_noisy_metrics(version.provenance) THEN federated.accuracy_interval(version.metrics) END,
 		'evaluations', federated.stated_evaluations(version),
-		'held_out', version.held_out, 'privacy', version.provenance -> 'privacy',
+		'held_out', version.held_out, 'privacy', (version.provenance -> 'privacy') || federated.record_caveats(version),
 		'secure_aggregation', (SELECT federated.uses_secagg(s.config) FROM federated.sessions s WHERE s.id = (federated.full_version(version)).session_id))
 	FROM federated.workloads w WHERE w.id = version.workload_id
 $$;

@@ -27,7 +27,7 @@ AS $$
 		(SELECT format('the workload''s record-level privacy overrides %s: a round has %s steps, each on %s %% of a site''s data with learning rate %s, and all Islands have the same weight',
 					   string_agg(k, ', '), plan -> 'steps', trim_scale(100 * (plan -> 'sampling_rate')::numeric), plan -> 'learning_rate')
 		 FROM unnest(federated.overridden_keys()) k WHERE (coalesce(w.training -> 'config', '{}') || session.given) ? k HAVING count(*) > 0),
-		format('the noise will drown the model unless the sites have at least about %s %ss each; a smaller model, a larger epsilon or more sites need fewer',
+		format('with balanced classes, each site needs at least about %s %ss, or the noise will drown the model. A rare outcome needs about half as many cases of it',
 			   to_char(federated.units_needed(plan, islands, v.parameters), 'FM999,999,999,999,999'), plan ->> 'unit')], NULL)
 	FROM (SELECT session.config -> 'dp_record', greatest((session.config -> 'min_participants')::bigint,
 				 least((session.config -> 'max_participants')::bigint, (federated.secagg_unnamed(session.workload_id)).islands))) s (plan, islands),
@@ -42,7 +42,7 @@ LANGUAGE sql IMMUTABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
 	SELECT format('Record-level (epsilon = %1$s, delta = %2$s) differential privacy per %3$s, over all sessions of the workload: adding or removing %4$s '
-				  'at one site changes the odds of any outcome by at most a factor e^%1$s (= %5$s), except with probability %2$s. It covers the updates, '
+				  'at one site changes the odds of any outcome by at most a factor e^%1$s (= %5$s), except with probability %2$s. With the listed exceptions, it covers the updates, '
 				  'the models and the final accuracy, also against the coordinator. It does not hide facts about a site or about groups. '
 				  'The accuracy and its number of examples include noise.',
 				  federated.short_bound(epsilon), federated.short_bound(delta), unit,
@@ -50,6 +50,35 @@ AS $$
 				  federated.short_bound(federated.odds_factor(epsilon)))
 $$;
 COMMENT ON FUNCTION federated.record_statement(text, text, float8, float8) IS 'The guarantee of record-level privacy in words';
+
+-- A site does not take its consent screen from the coordinator, so the Python package has the same list.
+CREATE OR REPLACE FUNCTION federated.record_exceptions(version_id bigint) RETURNS text[]
+LANGUAGE sql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+	SELECT ARRAY[
+		'whether a site joins or declines a task, and how long it takes, which can reveal its size or a person with very many rows',
+		'the workload''s definition, with any ranges, means and class names that were drafted from a sample file',
+		'the data behind the starting weights, if these were pretrained or imported',
+		'what fed infers from a file as a whole, such as its encoding, decimal sign and columns; in an ambiguous file one row can change this',
+		'a person with several rows, unless the unit is a person; and a person at several sites, whose epsilons add up',
+		'any use of the same data without epsilon, such as another workload or a model tuned at a site']
+		|| ARRAY(SELECT format('in particular the imported version %s, from which this model starts', a.version)
+				 FROM federated.ancestry(version_id) a WHERE a.session_id IS NULL AND a.version > 1)
+$$;
+COMMENT ON FUNCTION federated.record_exceptions(bigint) IS
+	'List what record-level privacy does not cover for a version and its descendants';
+
+CREATE OR REPLACE FUNCTION federated.record_caveats(version federated.model_versions) RETURNS jsonb
+LANGUAGE sql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+	SELECT CASE WHEN federated.has_noisy_metrics(version.provenance) THEN jsonb_build_object('outside_epsilon', federated.record_exceptions(version.id),
+		'calibration', 'Clipping makes a model understate rare outcomes. Even after a calibration round, probabilities of very rare outcomes stay uncalibrated.')
+		ELSE '{}' END
+$$;
+COMMENT ON FUNCTION federated.record_caveats(federated.model_versions) IS
+	'Return the exceptions and the note on calibration for a version''s provenance, also for versions of earlier releases';
 
 CREATE OR REPLACE FUNCTION federated.record_provenance(session federated.sessions) RETURNS jsonb
 LANGUAGE sql STABLE
@@ -72,8 +101,7 @@ AS $$
 	SELECT (federated.record_provenance(session) || jsonb_build_object(
 		'planned_epsilon', session.config #> '{dp_record,epsilon_budget}', 'workload_epsilon_left', federated.epsilon_left(w),
 		'warning', federated.privacy_warning((w.training #> '{privacy,epsilon}')::float8, NULL), 'notices', '[]'::jsonb,
-		'outside_epsilon', ARRAY['which sites take part, and whether one declines a task', 'timing: a site with more data takes longer',
-								 'the workload''s definition, such as column ranges that were drafted from a sample'],
+		'outside_epsilon', federated.record_exceptions(session.base_version_id),
 		'coordinator_sees', CASE WHEN federated.uses_secagg(session.config) THEN 'The sum of each round''s updates, with the noise of all sites.'
 								 ELSE 'Each update, with the noise that its site added.' END))::json
 	FROM federated.workloads w WHERE w.id = session.workload_id

@@ -98,11 +98,30 @@ CREATE OR REPLACE FUNCTION federated.charge_records(session federated.sessions, 
 LANGUAGE sql VOLATILE
 SET search_path = pg_catalog, pg_temp
 AS $$
-	INSERT INTO federated.record_charges AS c (session_id, workload_id, plan, rounds)
-	VALUES (session.id, session.workload_id, session.config -> 'dp_record', charge_records.rounds)
+	INSERT INTO federated.record_charges AS c (session_id, workload_id, plan, rounds, last_round)
+	VALUES (session.id, session.workload_id, session.config -> 'dp_record', charge_records.rounds, 0)
 	ON CONFLICT (session_id) DO UPDATE SET rounds = c.rounds + excluded.rounds
 $$;
-COMMENT ON FUNCTION federated.charge_records(federated.sessions, integer) IS 'Charge rounds before Islands get their tasks and draw noise';
+COMMENT ON FUNCTION federated.charge_records(federated.sessions, integer) IS 'Add rounds to a session''s charges';
+
+-- Only a round's first upload locks the row. Version 0.4.0 charged a round when it opened: see at_opening().
+CREATE OR REPLACE FUNCTION federated.charge_upload(round federated.rounds) RETURNS void
+LANGUAGE plpgsql VOLATILE
+SET search_path = pg_catalog, pg_temp
+AS $$
+BEGIN
+	IF round.kind <> 'train' OR NOT federated.withholds_samples(round) THEN
+		RETURN;
+	END IF;
+	UPDATE federated.record_charges c SET rounds = c.rounds + 1, last_round = round.round_no
+	WHERE c.session_id = round.session_id AND c.last_round < round.round_no;
+	IF FOUND THEN
+		PERFORM federated.make_durable();
+	END IF;
+END
+$$;
+COMMENT ON FUNCTION federated.charge_upload(federated.rounds) IS
+	'Charge a round of record-level privacy once, before the first byte of an update is taken';
 
 CREATE OR REPLACE FUNCTION federated.record_budget_problem(session federated.sessions) RETURNS text
 LANGUAGE sql STABLE
@@ -113,7 +132,8 @@ AS $$
 $$;
 COMMENT ON FUNCTION federated.record_budget_problem(federated.sessions) IS 'Why record-level privacy allows a session no further round; NULL if it does';
 
--- Shares are added up, which is easy to plan with. The accountant's total over all sessions is lower.
+-- Shares are added up. A filter for shares that are chosen after seeing results must fix its Renyi order in advance, but the
+-- ledgers of sites choose the best order afterwards.
 CREATE OR REPLACE FUNCTION federated.epsilon_left(workload federated.workloads) RETURNS float8
 LANGUAGE sql STABLE
 SET search_path = pg_catalog, pg_temp
@@ -159,6 +179,7 @@ BEGIN
 	WITH charged AS (
 		SELECT c.plan, c.rounds - (SELECT count(*) FROM federated.rounds r
 								   WHERE spent_on_records.island_id IS NOT NULL AND r.session_id = c.session_id AND r.kind = 'train'
+									 AND r.round_no <= coalesce(c.last_round, r.round_no)
 									 AND NOT EXISTS (SELECT FROM federated.tasks t WHERE t.round_id = r.id AND t.island_id = spent_on_records.island_id)) AS rounds
 		FROM federated.record_charges c
 		WHERE c.workload_id = spent_on_records.workload_id AND c.session_id = coalesce(spent_on_records.session_id, c.session_id)
@@ -193,7 +214,7 @@ BEGIN
 	PERFORM federated.refuse_conflicts('record', config, config);
 	-- Every Island reports one sample, so all updates have the same weight.
 	RETURN (config - federated.overridden_keys() - '{dp_mode,dp_sigma,epsilon_budget}'::text[])
-		|| jsonb_build_object('learning_rate', training #> '{privacy,learning_rate}', 'publish', 'last', 'make_current', 'always')
+		|| jsonb_build_object('learning_rate', training #> '{privacy,learning_rate}', 'publish', 'last', 'make_current', coalesce(config ->> 'make_current', 'always'))
 		|| CASE WHEN NOT federated.uses_secagg(config) THEN '{}'
 				WHEN coalesce(config ->> 'secagg_metrics', 'masked') <> 'masked' THEN '{"secagg_sample_cap": 1}'
 				ELSE '{"secagg_sample_cap": 1, "secagg_metric_bounds": {"evaluation": {"accuracy": 1, "num_examples": 10000}}}' END::jsonb;

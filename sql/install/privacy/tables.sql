@@ -76,12 +76,14 @@ CREATE TABLE federated.record_charges (
 	session_id	uuid PRIMARY KEY,
 	workload_id	bigint NOT NULL,
 	plan		jsonb NOT NULL,
-	rounds		integer NOT NULL CHECK (rounds >= 0)
+	rounds		integer NOT NULL CHECK (rounds >= 0),
+	last_round	integer
 );
 CREATE INDEX ON federated.record_charges (workload_id);
 COMMENT ON TABLE federated.record_charges IS 'What each session has spent of its workload''s record-level epsilon';
 COMMENT ON COLUMN federated.record_charges.plan IS 'dp_record of the session''s config';
-COMMENT ON COLUMN federated.record_charges.rounds IS 'Training rounds that were opened, and those charged as lost';
+COMMENT ON COLUMN federated.record_charges.rounds IS 'Training rounds in which an upload began, and those charged as lost';
+COMMENT ON COLUMN federated.record_charges.last_round IS 'Latest round that was charged; NULL if version 0.4.0 charged it when it was opened';
 
 CREATE TYPE federated.privacy_cost AS (noise_multiplier float8, sampling_rate float8, sampling text, rounds bigint, exact boolean);
 COMMENT ON TYPE federated.privacy_cost IS

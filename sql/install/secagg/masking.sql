@@ -48,6 +48,7 @@ BEGIN
 		RETURN federated.reject(entry.held, me.id, 'secagg_bad_message',
 			format('received %s bytes of auxiliary values, but expected %s', octet_length(aux), expected));
 	END IF;
+	PERFORM federated.charge_upload(entry.held);
 	INSERT INTO federated.secagg_aux VALUES ((entry.current).id, (entry.own).u, aux);
 	RETURN federated.secagg_accepted(false);
 END

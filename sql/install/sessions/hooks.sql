@@ -62,7 +62,8 @@ SET search_path = pg_catalog, pg_temp
 AS $$
 BEGIN
 	IF round.kind = 'train' AND federated.protects_records(session.config) THEN
-		PERFORM federated.charge_records(session, 1);
+		PERFORM federated.charge_records(session, 0);
+		UPDATE federated.record_charges c SET last_round = round.round_no - 1 WHERE c.session_id = session.id AND c.last_round IS NULL;
 	END IF;
 	IF federated.masks_round(session, round.kind) THEN
 		PERFORM federated.begin_attempt(session, round, 1, '{}');

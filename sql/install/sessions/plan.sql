@@ -168,6 +168,8 @@ BEGIN
 		'not_agreed', (SELECT json_object_agg(i.host_id, reason ORDER BY i.host_id COLLATE "C")
 					   FROM federated.consents c JOIN federated.islands i ON i.id = c.island_id, federated.missing_consent(planned, i.id) reason
 					   WHERE c.workload_id = workload.id AND reason IS NOT NULL AND federated.is_wanted(planned.config, i.host_id)),
+		'spends_all', CASE WHEN federated.protects_records(planned.config)
+						   THEN federated.epsilon_left(workload) - (planned.config #> '{dp_record,epsilon_budget}')::float8 < 0.05 END,
 		'credits', federated.planned_credits(planned, participants),
 		'privacy', federated.planned_epsilon(planned, federated.with_recipe_defaults(config, workload.training), participants));
 END

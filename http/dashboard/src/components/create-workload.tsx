@@ -7,20 +7,36 @@ import { Command } from './command';
 import { FedSetup } from './fed-setup';
 import { Field } from './field';
 
+const PROTECTIONS: [string, string][] = [['no', 'No'], ['row', 'Yes, each has one row'], ['person', 'Yes, some have several rows']];
+const PRIVACY_FIELDS = [
+  { label: 'Epsilon for all sessions', example: '3', key: '--epsilon' },
+  { label: 'Column that identifies a patient', example: 'patient_id', key: '--group' },
+];
+
 export function CreateWorkload({ who }: { who: Account }) {
   const [id, choose] = useState(WORKLOAD_KINDS[0]!.id);
   const [typed, setTyped] = useState<Record<string, string>>({});
+  const [protection, protect] = useState('no');
   const kind = WORKLOAD_KINDS.find((one) => one.id === id)!;
   const fields = [['Workload name', 'my-model'] as const, ...kind.fields].map(([label, example], place) => ({ label, example, key: place === 0 ? 'name' : `${id}-${place}` }));
   const [name, ...values] = fields.map(({ key, example }) => typed[key]?.trim() || example);
+  const hasRecipe = kind.command('', []).includes('--recipe');
+  const privacy = PRIVACY_FIELDS.slice(0, hasRecipe ? PROTECTIONS.findIndex(([one]) => one === protection) : 0);
+  const options = privacy.flatMap(({ key, example }) => [key, typed[key]?.trim() || example]);
   return (
     <div class="create">
       <div>
         <Chips legend="What the sites train on" choices={WORKLOAD_KINDS.map((one) => [one.id, one.title])} chosen={id} choose={choose} />
         <p class="muted">{kind.text}</p>
       </div>
+      {hasRecipe && (
+        <div>
+          <Chips legend="Protect each patient?" choices={PROTECTIONS} chosen={protection} choose={protect} />
+          <p class="muted">Record-level differential privacy costs some accuracy, limits the total training, and cannot be added later.{privacy.length > 0 && ' It does not cover a sample file, so use made-up rows.'}</p>
+        </div>
+      )}
       <div class="fields">
-        {fields.map(({ label, example, key }) => (
+        {[...fields, ...privacy].map(({ label, example, key }) => (
           <Field key={key} name={`create-${key}`} label={label}>
             {(control) => <input {...control} type="text" autocomplete="off" autocapitalize="off" placeholder={example} value={typed[key] ?? ''} onInput={(event) => setTyped({ ...typed, [key]: event.currentTarget.value })} />}
           </Field>
@@ -29,7 +45,7 @@ export function CreateWorkload({ who }: { who: Account }) {
       <FedSetup who={who} />
       <div>
         <p>Run this command in a terminal. The workload then appears here.</p>
-        <Command label="Create a workload">{createCommand(kind, name!, values, serverUrl())}</Command>
+        <Command label="Create a workload">{createCommand(kind, name!, values, serverUrl(), options)}</Command>
       </div>
     </div>
   );

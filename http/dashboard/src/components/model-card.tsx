@@ -74,7 +74,13 @@ function Privacy({ facts: { imported, privacy, secure_aggregation } }: Props) {
       <p>
         Trained {secure_aggregation === null && !privacy ? 'without differential privacy' : protectionWords(privacy, secure_aggregation === true)}.{!privacy && ' The weights can leak information about the training data.'}
       </p>
-      {privacy && <p class="muted">{privacy.statement}</p>}
+      {privacy && <p class="muted">{privacy.statement} {privacy.calibration}</p>}
+      {privacy?.outside_epsilon && (
+        <>
+          <p>Outside the guarantee:</p>
+          <ul class="muted">{privacy.outside_epsilon.map((item) => <li key={item}>{item}</li>)}</ul>
+        </>
+      )}
     </>
   );
 }

@@ -11,7 +11,7 @@ import { fieldError, type FieldError } from '../field-errors';
 import { sentence } from '../format';
 import { usePoll } from '../poll';
 import { navigate, sessionPath } from '../route';
-import { numberIn } from '../read-number';
+import { numberIn, writeNumber } from '../read-number';
 import { termsWords } from '../record-privacy';
 import { useSessionPlan } from '../session-plan';
 import { isEffective, type Schema } from '../start-config';
@@ -79,11 +79,26 @@ function Warnings({ form, planned: { plan }, refused }: Parts & { refused: Field
   return (
     <>
       {!form.isOpen && ['noise', 'pay'].map((id) => <Cost key={id} id={id} plan={plan} rounds={rounds} />)}
-      {!form.terms && plan?.privacy && isTooNoisy(plan.privacy) && <Notice>The noise of differential privacy will outweigh the updates. Use more Islands or a lower noise multiplier.</Notice>}
+      {!form.terms && plan?.privacy && isTooNoisy(plan.privacy) && <Notice>The noise of differential privacy will outweigh the updates. Use more Islands or a lower noise multiplier. To protect each patient at a few sites, create a workload with “Protect each patient?” instead.</Notice>}
       {notices.map((notice) => (
         <Notice key={notice}>{sentence(notice)}</Notice>
       ))}
     </>
+  );
+}
+
+// Spent privacy never comes back, so a start that takes all of it has to be confirmed.
+function BudgetQuestion({ form, planned: { plan }, start }: Parts & { start: (event: Event) => void }) {
+  const all = (plan?.config.dp_record as { epsilon_budget: number } | undefined)?.epsilon_budget ?? 0;
+  const share = Number((all / 3).toPrecision(2));
+  return (
+    <div role="alert">
+      <Notice>Spend all of the privacy budget that is left? The workload can then never be trained again.</Notice>
+      <div class="buttons">
+        {share >= 0.05 && <button type="button" class="button" onClick={() => form.set('epsilon_budget', writeNumber(share))}>Use only epsilon {share}</button>}
+        <button type="button" class="button" onClick={start}>Spend all and start</button>
+      </div>
+    </div>
   );
 }
 
@@ -98,8 +113,15 @@ export function StartForm({ schema: complete }: { schema: Schema }) {
   const islands = useEligible(form.texts.base_workload_id ?? '');
   const ready = (islands ?? []).filter((island) => island.eligible).map((island) => island.host_id);
   const parts = { form, planned, ready };
+  const [isAsking, setAsking] = useState(false);
+  // Without a share the default is all, so the question need not wait for the plan.
+  const mayTakeAll = Boolean(terms) && !refused && (planned.plan?.spends_all || !(form.counting.texts.epsilon_budget || form.counting.texts.dp_sigma));
+  const ask = (event: Event) => {
+    event.preventDefault();
+    setAsking(true);
+  };
   return (
-    <form class="panel start" onSubmit={submit} noValidate aria-labelledby="page-title">
+    <form class="panel start" onSubmit={mayTakeAll ? ask : submit} noValidate aria-labelledby="page-title">
       <SessionFields form={form} />
       <fieldset class="choices">
         <legend>Purpose</legend>
@@ -115,6 +137,7 @@ export function StartForm({ schema: complete }: { schema: Schema }) {
           </div>
           {islands && <Eligible islands={islands} plan={planned.plan} />}
           <Warnings refused={refused} {...parts} />
+          {isAsking && mayTakeAll && <BudgetQuestion start={submit} {...parts} />}
         </div>
         <button type="submit" class="button primary large" aria-disabled={busy}>
           {busy ? 'Starting …' : 'Start the session'}

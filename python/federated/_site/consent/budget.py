@@ -2,16 +2,32 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator
+import json
+import math
+from collections.abc import Collection, Iterator, Mapping
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
-from ..._data.sheet import GROUP
+from ... import _program
+from ..._data.sheet import GROUP, plain_name
 from ...errors import FederatedError
 from ..folder import read_json, root, write_json
 from ..settings import Settings
 from . import ledger
+
+# The coordinator has the same list in federated.record_exceptions().
+EXCEPTIONS = (
+    "whether a site joins or declines a task, and how long it takes, which can reveal its size or a person with"
+    " very many rows",
+    "the workload's definition, with any ranges, means and class names that were drafted from a sample file",
+    "the data behind the starting weights, if these were pretrained or imported",
+    "what fed infers from a file as a whole, such as its encoding, decimal sign and columns; in an ambiguous file"
+    " one row can change this",
+    "a person with several rows, unless the unit is a person; and a person at several sites, whose epsilons add up",
+    "any use of the same data without epsilon, such as another workload or a model tuned at a site",
+)
+WEAK_EPSILON = 8
 
 
 def limits_file() -> Path:
@@ -33,6 +49,7 @@ def terms(settings: Settings, dataset: str) -> dict[str, Any] | None:
     # The first workload sets the site's budget. Only the site can change it afterwards.
     saved = limits().get(privacy["unit"], {}).get(settings.budget.dataset, privacy["epsilon"])
     own = {"ledger": str(ledger.path()), "site_epsilon": settings.budget.max_epsilon or saved}
+    own |= {"by": plain_name(settings.tenants.column)} if settings.tenants else {}
     return {**privacy, **own, "dataset": dataset, "workload": settings.workload}
 
 
@@ -49,10 +66,11 @@ def tenants_have_spent(workload: str) -> bool:
     return any(entry["workload"] == workload and entry["dataset"].startswith("tenant ") for entry in ledger.entries())
 
 
-def spent(total: str, **same: Any) -> float:
-    """Return the last value of a running total, among the rounds that have these values."""
-    totals = [entry[total] for entry in ledger.entries() if total in entry and same.items() <= entry.items()]
-    return float(totals[-1]) if totals else 0.0
+def spent(own: Mapping[str, Any]) -> dict[str, float]:
+    """Return what the workload of these terms, and all workloads together, have spent on their data."""
+    names = ledger.names_of(own["dataset"]) if ledger.entries() else []
+    totals = [json.loads(_program.run("island", "budget", json.dumps({**own, "dataset": name}))) for name in names]
+    return {key: max((float(one[key]) for one in totals), default=0.0) for key in ("spent", "site_spent")}
 
 
 def most_spent(datasets: Collection[str]) -> str | None:
@@ -61,20 +79,20 @@ def most_spent(datasets: Collection[str]) -> str | None:
     return max(charges, key=lambda entry: entry["site_spent"])["dataset"] if charges else None
 
 
-def account(settings: Settings, host_id: str, dataset: str) -> dict[str, Any] | None:
+def account(settings: Settings, dataset: str) -> dict[str, Any] | None:
     """Return a member's guarantee and both its budgets, as `fed status --json` shows them."""
     if (own := terms(settings, dataset)) is None:
         return None
     return {
         **{key: own[key] for key in ("unit", "epsilon", "delta", "site_epsilon", "dataset")},
-        "spent": spent("workload_spent", unit=own["unit"], host_id=host_id, workload=settings.workload),
-        "site_spent": max(spent("site_spent", unit=own["unit"], dataset=name) for name in ledger.names_of(dataset)),
+        **spent(own),
+        "outside_epsilon": EXCEPTIONS,
     }
 
 
-def describe(settings: Settings, host_id: str, dataset: str) -> Iterator[str]:
+def describe(settings: Settings, dataset: str) -> Iterator[str]:
     """Describe a member's budgets for the consent screen and for fed status."""
-    if (found := account(settings, host_id, dataset)) is None:
+    if (found := account(settings, dataset)) is None:
         return
     unit, other = found["unit"], "row" if found["unit"] == "person" else "person"
     one = "one conversation" if settings.training["recipe"] == "chat" else "one row"
@@ -82,6 +100,13 @@ def describe(settings: Settings, host_id: str, dataset: str) -> Iterator[str]:
         f"Record-level differential privacy protects {one if unit == 'row' else 'all rows of one person'}: epsilon"
         f" {found['epsilon']:g} over all sessions (delta {found['delta']:g}), of which {found['spent']:.2f} is spent."
     )
+    if found["epsilon"] > WEAK_EPSILON:
+        yield (
+            f"Warning: an epsilon above {WEAK_EPSILON} guarantees next to nothing. It lets the odds that a {unit} is in"
+            f" your data change by a factor of {math.exp(found['epsilon']):.2g}."
+        )
+    yield "Outside the guarantee:"
+    yield from (f"  - {exception}" for exception in EXCEPTIONS)
     if unit == "row" and GROUP in settings.answers:
         yield (
             "Your --group option affects only the held-out split. To protect all rows of one person, the workload"
@@ -92,7 +117,7 @@ def describe(settings: Settings, host_id: str, dataset: str) -> Iterator[str]:
         f"Your budget for all workloads on {data} is epsilon {found['site_epsilon']:g} per {unit}, of which"
         f" {found['site_spent']:.2f} is spent."
     )
-    if apart := spent("site_spent", unit=other, dataset=found["dataset"]):
+    if apart := spent({**(terms(settings, dataset) or {}), "unit": other})["site_spent"]:
         yield f"Other workloads have spent epsilon {apart:.2f} per {other}, which is counted separately."
     # Epsilons of Gaussian noise combine roughly by their squares.
     others = max(0, found["site_spent"] ** 2 - found["spent"] ** 2)

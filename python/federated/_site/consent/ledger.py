@@ -105,3 +105,25 @@ def rename(names: Mapping[str, str]) -> None:
         file.seek(0)
         file.truncate()
         file.write("replaced\n")
+
+
+def round_of(entry: Mapping[str, Any]) -> tuple[Any, ...]:
+    return entry.get("host_id"), entry.get("session_id"), entry.get("round")
+
+
+def lacking(charges: Iterable[dict[str, Any]], known: Iterable[Mapping[str, Any]]) -> list[dict[str, Any]]:
+    rounds = {round_of(entry) for entry in known if "steps" in entry}
+    return list({round_of(charge): charge for charge in charges if round_of(charge) not in rounds}.values())
+
+
+def add_lacking(charges: list[dict[str, Any]]) -> None:
+    path().touch(0o600)
+    with locked("r+") as file:
+        known = parse(file)
+        file.seek(0)
+        # A crash may have left half a line.
+        file.truncate(file.read().encode().rfind(b"\n") + 1)
+        file.seek(0, os.SEEK_END)
+        file.writelines(f"{json.dumps(charge)}\n" for charge in lacking(charges, known))
+        file.flush()
+        os.fsync(file.fileno())

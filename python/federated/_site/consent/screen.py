@@ -15,7 +15,7 @@ from ..data import SiteData
 from ..dataset import Reading, account
 from ..members import Member
 from ..settings import Settings
-from . import budget, policy
+from . import budget, gaps, policy
 
 if TYPE_CHECKING:
     from ...recipes import Recipe
@@ -62,9 +62,9 @@ def show(data: SiteData, is_dry_run: bool, only: Member | None = None) -> float:
     # Each member has a budget of its own, so the screen shows the one that has the least left.
     by_dataset = {one.member.dataset: one.member for one in data.members.values()}
     member = only or by_dataset.get(budget.most_spent(by_dataset) or "") if recipe.privacy else None
-    spender = (member.host_id, member.dataset) if member else (site.host_id, site.settings.budget.dataset)
-    spending = budget.describe(site.settings, *spender)
+    spending = budget.describe(site.settings, member.dataset if member else site.settings.budget.dataset)
     say("Guaranteed in every session:", *indented([*spending, *guarantees(recipe, rules)]))
+    say(*gaps.repeated_people(recipe, reading), *gaps.voided_guarantees(site, reading), *gaps.stale_ledger(site))
     if path := site.settings.policy:
         say(f"Your policy in {path} applies: {json.dumps(policy.read(path), ensure_ascii=False)}")
     say("Your consent covers all later sessions of this workload, with any number of rounds, until you run fed leave.")
@@ -125,6 +125,8 @@ def sent(
     """Describe everything that leaves the site."""
     if recipe.privacy:
         yield f"Sent in each round: {size(found.size)} of weights, trained with noise, and the fixed number of steps."
+        if recipe.given.get("calibrate") and len(recipe.class_names) == 2:
+            yield "Sent in the last round instead: counts by predicted risk and outcome, with noise and within epsilon."
         if recipe.class_names:
             yield "Sent after the last round: the held-out accuracy and the size of the held-out set, both with noise."
         yield "Not sent: the number of examples, the counts of labels, and any other metric."

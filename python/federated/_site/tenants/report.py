@@ -56,7 +56,7 @@ def facts_of(tenants: Tenants, only: Member | None = None) -> list[dict[str, Any
                 "model": comparison and comparison.in_use,
                 "journal": str(member.folder.journal),
                 "comparison": comparison and comparison.shareable(),
-                "privacy": budget.account(site.settings, member.host_id, member.dataset) if only else None,
+                "privacy": budget.account(site.settings, member.dataset) if only else None,
             }
         )
     # Shorter IDs come first, so that numbers are in order.
@@ -101,6 +101,6 @@ def describe(tenants: Tenants, member: Member, facts: Mapping[str, Any]) -> Iter
     )
     if model := installed(tenants.folder.models):
         yield f"It uses version {model['version']}{', tuned on its data' * (facts['model'] == 'tuned')}."
-    yield from budget.describe(tenants.settings, member.host_id, member.dataset)
+    yield from budget.describe(tenants.settings, member.dataset)
     if model and tenants.serves(member):
         yield from Comparison(Site(tenants.folder, tenants.settings), member, model).describe()

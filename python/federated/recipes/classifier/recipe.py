@@ -5,6 +5,7 @@ from __future__ import annotations
 from abc import abstractmethod
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from itertools import groupby
 from typing import Any, ClassVar
 
 import torch
@@ -15,7 +16,7 @@ from transformers import AutoConfig
 from ..._bases.loading import from_files
 from ..._data.classes import classes
 from ..._models.task import Task
-from ..loop import micro_batches
+from ..loop import is_exact_mean, micro_batches
 from ..metrics import classification_report, positive_class
 from ..recipe import Examples, Recipe, Statistic
 from ..sums import Predictions
@@ -24,15 +25,6 @@ from .head import LOGIT_SCALE
 from .network import Network
 
 Example = tuple[Any, int]
-# Config keys with the values under which a round computes the plain mean of the updates.
-EXACT_MEAN = {
-    "aggregation": ("mean",),
-    "server_optimizer": ("fed_avg",),
-    "update_encoding": ("f32", "uint32"),
-    "download_encoding": ("f32",),
-    "dp_sigma": (),
-    "buffer_size": (),
-}
 # So large that the noise of a later differentially private session leaves the statistics intact, yet within float16.
 STATISTICS_FACTOR = 2**15
 # Of the head's learning rate. Whitening amplifies each change of the encoder.
@@ -107,11 +99,18 @@ class Classifier(Recipe):
             found.update(self.run_encoder(net, new))
         return torch.stack([found[given] for given, _ in examples])
 
+    def encoder_batches(self, examples: Sequence[Example]) -> list[Sequence[Example]]:
+        """Return micro-batches. With privacy they have no padding, which changes the embeddings of some encoders."""
+        parts = list(micro_batches(self, examples))
+        return (
+            [list(same) for part in parts for _, same in groupby(part, self.example_length)] if self.privacy else parts
+        )
+
     def run_encoder(self, net: Any, examples: Sequence[Example]) -> Iterator[tuple[Any, Tensor]]:
         """Each input with its embedding. A terminal shows the time that is left."""
         is_quiet = None if self.is_frozen else True
         with tqdm(desc="computing embeddings", total=len(examples), disable=is_quiet, leave=False, delay=1) as bar:
-            for part in micro_batches(self, examples):
+            for part in self.encoder_batches(examples):
                 inputs = [given for given, _ in part]
                 with self.autocast():
                     batch = dict(zip(inputs, net.embed(**self.encode(inputs)), strict=True))
@@ -200,6 +199,5 @@ def report_of(logits: Tensor, examples: Sequence[Example], names: list[str], pos
 
 def can_sum(task: Task) -> bool:
     """Whether the statistics would arrive undistorted. If not, the session trains the head without them."""
-    is_exact = all(task.config.get(key) in (None, *values) for key, values in EXACT_MEAN.items())
     resting = set(getattr(task, "received", ())) - set(getattr(task, "active", ()))
-    return is_exact and not any(name.startswith("head.statistics.") for name in resting)
+    return is_exact_mean(task) and not any(name.startswith("head.statistics.") for name in resting)

@@ -91,9 +91,9 @@ class ImageClassifier(Classifier):
         found = {line: (sheet.pictures[line], label) for line, label in labels.items()}
         notes = [*label_notes(sheet, labels, self.class_names), *duplicate_notes(found.values())]
         if self.privacy and not self.protects_persons:
-            # Each copy would add to the image's epsilon.
-            first = {picture: line for line, (picture, _) in reversed(found.items())}
-            left_out |= {line: "a duplicate" for line, (picture, _) in found.items() if first[picture] != line}
+            # Each copy would add to the image's epsilon. A copy with another label must not replace the original.
+            first = {example: line for line, example in reversed(found.items())}
+            left_out |= {line: "a duplicate" for line, example in found.items() if first[example] != line}
             found = {line: example for line, example in found.items() if line not in left_out}
         # Under record-level privacy no example may change sides because of another one.
         if not self.privacy and (column := self.group_column(sheet)):

@@ -45,6 +45,7 @@ class Wishes:
     maps: Mapping[str, Mapping[str, str]] = field(default_factory=dict)
     missing: Mapping[str, Sequence[Any]] = field(default_factory=dict)
     ignored: Sequence[str] = ()
+    is_private: bool = False
 
 
 def draft(sample: Path, wishes: Wishes, answers: Mapping[str, str]) -> Draft:
@@ -72,6 +73,7 @@ def draft(sample: Path, wishes: Wishes, answers: Mapping[str, str]) -> Draft:
     context = context_of(
         sheet, [column for name, column in columns.items() if name not in excluded], person, added_lines
     )
+    context.is_private = wishes.is_private
     for name, column in columns.items():
         about = {"ignore": excluded[name]} if name in excluded else column.describe(context)
         if "ignore" in about and not column.cells and any(not is_missing(row.get(name)) for _, row in unlabeled):
@@ -83,7 +85,9 @@ def draft(sample: Path, wishes: Wishes, answers: Mapping[str, str]) -> Draft:
             result.notes += column.notes
         elif name not in excluded:
             result.notes.append(f'"{name}" is left out: {about["ignore"]}.')
-    result.notes += advice(result.options, columns, context, None if group else person)
+    result.notes += advice(
+        result.options, columns, context, None if group else person or person_column(list(columns.values()), 1)
+    )
     return result
 
 
@@ -141,15 +145,15 @@ def is_row_of_labels(first: Row, others: Sequence[Row], target: str) -> bool:
     return has_numbers
 
 
-def person_column(columns: Sequence[SampleColumn]) -> SampleColumn | None:
-    """Return the column that identifies people who have several rows, or None."""
+def person_column(columns: Sequence[SampleColumn], rows_each: float = 1.49) -> SampleColumn | None:
+    """Return the column that identifies people with more than so many rows on average, or None."""
     candidates = [
         column
         for column in columns
         if column.personal
         and not column.is_target
         and (column.personal != IDENTIFIER or "person id" in column.hints)
-        and MANY_VALUES < len(column.cells) <= sum(column.counts[text] for text in column.cells) / 1.5
+        and MANY_VALUES < len(column.cells) < sum(column.counts[text] for text in column.cells) / rows_each
     ]
     return max(candidates, key=lambda column: len(column.cells), default=None)
 
@@ -207,4 +211,4 @@ def advice(
         yield (
             f'"{person.name}" has {len(person.cells):,} values in {len(person.texts):,} rows. If these are people, add'
             f" --group {shlex.quote(person.name)}, or the model is evaluated on people it was trained on."
-        )
+        ) + " Without it, epsilon protects only single rows, not a person with several." * context.is_private

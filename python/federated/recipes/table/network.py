@@ -9,6 +9,7 @@ from typing import Any
 import torch
 from torch import nn
 
+from . import calibration
 from .columns import Column
 
 # Each range is cut twice into so many bins: evenly, and on a logarithmic scale for skewed values such as costs.
@@ -19,6 +20,29 @@ GROWTH = 5
 LINEAR_SCALE, HIDDEN_SCALE = 16, 2
 # Divided by a site's rows, these are its weight decay: few rows give an almost linear model, many a flexible one.
 LINEAR_DECAY, HIDDEN_DECAY = 10, 300
+
+
+class Calibration(nn.Module):
+    """Corrects the logits of two classes."""
+
+    running_mean: torch.Tensor
+
+    def __init__(self) -> None:
+        super().__init__()
+        # Secure aggregation does not clamp a tensor with this name.
+        self.register_buffer("running_mean", torch.zeros(calibration.SIZE + 1))
+
+    def forward(self, logits: torch.Tensor) -> torch.Tensor:
+        slope, intercept = calibration.slope_and_intercept(tuple(self.running_mean.tolist()))
+        return slope * logits + logits.new_tensor([0, intercept])
+
+    def cells(self, logits: torch.Tensor, labels: torch.Tensor) -> torch.Tensor:
+        """Return the one-hot cell of each row in the histogram."""
+        bins = (logits[:, 1] - logits[:, 0]).nan_to_num().round().clamp(-calibration.REACH, calibration.REACH)
+        return nn.functional.one_hot(2 * (bins.long() + calibration.REACH) + labels, calibration.SIZE).float()
+
+    def store(self, counts: torch.Tensor) -> None:
+        self.running_mean.copy_(torch.cat([counts.float(), torch.ones(1)]))
 
 
 class TabularNetwork(nn.Module):
@@ -50,6 +74,7 @@ class TabularNetwork(nn.Module):
         self.linear = nn.Linear(features, target.width)
         self.hidden = nn.Linear(features + 2 * BINS * len(numbers), hidden) if hidden else None
         self.output = nn.Linear(hidden, target.width, bias=False) if hidden else None
+        self.calibration: Calibration | None = None
         for parameter in [*self.linear.parameters(), *(self.output.parameters() if self.output else ())]:
             nn.init.zeros_(parameter)
 
@@ -62,6 +87,8 @@ class TabularNetwork(nn.Module):
             filled = ((rows[:, self.numbers, None] - self.bin_starts) / self.bin_widths).clamp(0, 1)
             bins = (filled - 0.5).nan_to_num().flatten(1) / 2
             result = result + HIDDEN_SCALE * self.output(self.hidden(torch.cat([features, bins], 1)).relu())
+        if self.calibration is not None:
+            result = self.calibration(result)
         # A scaled target lies within -1 to 1, which is narrow beside logits.
         return result if self.is_classifier else result / 2
 

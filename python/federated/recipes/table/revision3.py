@@ -6,7 +6,7 @@ import math
 from collections import Counter
 from collections.abc import Collection, Mapping, Sequence
 from functools import reduce
-from typing import Any
+from typing import Any, ClassVar
 
 import numpy as np
 import torch
@@ -18,7 +18,11 @@ from ..._data.numbers import is_missing
 from ..._models.task import Task
 from ...errors import FederatedError
 from ..examples import Examples, require_enough
+from ..loop import is_exact_mean
+from ..recipe import Statistic
+from . import calibration
 from .encoded import EncodedColumn, notes_on
+from .network import Calibration
 from .optimizer import FunctionalAdamW
 from .recipe import Example, Tabular
 from .rows import OneHot, Rows, mixed, row_hashes, split_rows, text_hash
@@ -29,12 +33,16 @@ MAX_STEPS, MAX_BATCH_SIZE = 2500, 512
 SKEWED_MEAN = -0.5
 # With fewer parameters, threads gain next to nothing, and on a busy machine they wait for each other in every step.
 SMALL_NETWORK = 200_000
+# A shorter private session needs all its rounds for training.
+MIN_CALIBRATED_ROUNDS = 3
 
 
 class ColumnarTabular(Tabular):
     """Keeps the examples in arrays. Predictions stay within the target's range, which may be logarithmic."""
 
     recipe_revision = 3
+    options: ClassVar[Mapping[str, Any]] = {**Tabular.options, "calibrate": False}
+    private_options: ClassVar[Mapping[str, Any]] = {**Tabular.private_options, "calibrate": True}
 
     def __init__(self, training: Mapping[str, Any]) -> None:
         super().__init__(training)
@@ -43,6 +51,26 @@ class ColumnarTabular(Tabular):
                 raise FederatedError(f'column "{column.name}" has "scale": "log", which only the target may have')
             column.has_long_tail = column.mean < SKEWED_MEAN
         self.one_hot = OneHot([*self.input_columns, self.target_column])
+
+    def build(self) -> torch.nn.Module:
+        net = super().build()
+        if self.privacy and self.is_built_in and self.given["calibrate"] and len(self.class_names) == 2:
+            net.calibration = Calibration().to(self.device)
+        return net
+
+    def private_statistic(self, net: Any, task: Task) -> Statistic | None:
+        if (layer := getattr(net, "calibration", None)) is None:
+            return None
+        # An earlier session's histogram does not fit the weights that this one changes.
+        layer.running_mean.zero_()
+        if task.round < max(MIN_CALIBRATED_ROUNDS, task.total_rounds) or not is_exact_mean(task):
+            return None
+        mechanism = task.document["record_privacy"]
+        return Statistic(
+            calibration.SIZE,
+            lambda unit: layer.cells(*self.logits_and_labels(net, unit) or ()),
+            lambda counts: layer.store(counts / (mechanism["steps"] * mechanism["sampling_rate"])),
+        )
 
     def examples(self, sheet: Sheet) -> Examples:
         columns, lines = list(self.read(sheet, with_target=True).by_column.values()), sheet.lines

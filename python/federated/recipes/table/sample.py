@@ -58,6 +58,8 @@ class Context:
     persons: Sequence[Any]
     # False for the rows of a large file that were chosen for their unusual values. They would distort a mean.
     is_typical: Sequence[bool]
+    # The description of a workload with epsilon must not name what only a few people have.
+    is_private: bool = False
 
 
 class SampleColumn:
@@ -168,6 +170,12 @@ class SampleColumn:
         is_rare = len(distinct) > MANY_VALUES and 4 * sum(people[key] for key in common) < people.total()
         if is_rare and not self.is_target and not self.hints & {"code", "category"}:
             return {"ignore": PEOPLE}
+        if context.is_private:
+            # Such names say nothing about the sample, and the creator has written the replacements.
+            harmless = {*common, "yes", "no", *map(loose_name, self.replacements.values())}
+            kept = [name for key, name in distinct.items() if key in harmless or len(name) == 1]
+            if len(kept) > 1 or not self.is_target:
+                return self.common_classes(kept, len(distinct))
         return {"values": in_order(distinct.values())}
 
     def common_classes(self, names: Sequence[str], total: int) -> About:

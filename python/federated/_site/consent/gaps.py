@@ -1,0 +1,98 @@
+"""Finds the ways in which a site's ordinary use would weaken record-level privacy without anybody noticing."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import TYPE_CHECKING, Any
+
+import numpy as np
+
+from ..._data.numbers import is_missing
+from ..._data.sheet import GROUP
+from ..._text import say
+from ...errors import FederatedError
+from ..dataset import Reading, is_query
+from ..site import Site, all_sites
+from . import budget, ledger
+
+if TYPE_CHECKING:
+    from ...recipes import Recipe
+
+# So many rows show a repeated identifier even in a shuffled table of millions.
+INSPECTED_ROWS = 100_000
+
+
+def repeated_people(recipe: Recipe, reading: Reading) -> Iterator[str]:
+    """Warn of a column that seems to identify people with several rows, unless it is already handled."""
+    from ...recipes.table.column_names import hints_of
+    from ...recipes.table.people import MANY_VALUES
+
+    sheet, group = reading.sheet, reading.sheet.found.get(GROUP)
+    if recipe.protects_persons or (group and not recipe.privacy):
+        return
+    unused = [name for name in sheet.columns if name not in reading.columns and "person id" in hints_of(name)]
+    for name in [group] if group else unused:
+        cells = sheet.cells(name).factors(np.arange(sheet.row_count) < INSPECTED_ROWS)
+        counts = [count for value, count in cells.counted() if not is_missing(value)]
+        if MANY_VALUES < len(counts) < sum(counts):
+            found = f'Warning: "{name}" repeats, up to {max(counts):,} times. If it identifies people,'
+            yield (
+                f"{found} epsilon does not protect them, only single rows. Ask the owner for a workload with --group."
+                if recipe.privacy
+                else f'{found} add --group "{name}", or the model is evaluated on people it was trained on.'
+            )
+
+
+def has_same_data(site: Site, reading: Reading) -> bool:
+    if site.settings.file == str(reading.file) and not is_query(reading.file):
+        return True
+    return any(line.get("sha256") == reading.digest for line in site.journal.events())
+
+
+def voided_guarantees(site: Site, reading: Reading) -> Iterator[str]:
+    """Warn if one workload of this user has epsilon and another has none."""
+    for other in all_sites():
+        if other.name != site.name and other.settings.has_record_privacy != site.settings.has_record_privacy:
+            plain, private = sorted((site.settings, other.settings), key=lambda one: one.has_record_privacy)
+            overlap = "It uses the same data, so it" if has_same_data(other, reading) else "For anybody in both, it"
+            yield f'Warning: "{plain.workload}" has no epsilon. {overlap} voids the guarantee of "{private.workload}".'
+
+
+def refuse_second_name(site: Site, reading: Reading) -> None:
+    """Refuse a --dataset that would give the same data a second budget."""
+    charged = {entry["dataset"] for entry in ledger.entries()}
+    for other in all_sites():
+        name = other.settings.budget.dataset
+        is_in_use = name not in ("", site.settings.budget.dataset) and (other.name != site.name or name in charged)
+        if is_in_use and has_same_data(other, reading):
+            raise FederatedError(
+                f'{other.name} has the same data as the dataset "{name}", and a second name would double their privacy'
+                f' budget. Use --dataset "{name}", and raise its budget with --max-epsilon if you mean to'
+            )
+
+
+def uncharged_rounds() -> list[dict[str, Any]]:
+    """Return the charges for updates that the journals show, but that a lost or restored ledger lacks."""
+    charges = []
+    for site in (one for one in all_sites() if one.settings.has_record_privacy):
+        for member in site.members.known():
+            terms = budget.terms(site.settings, member.dataset) or {}
+            own = {
+                key: terms[key]
+                for key in terms.keys() & {"workload", "unit", "dataset", "by", "sampling_rate", "steps"}
+            }
+            for line in (one for one in member.journal.events() if "record_noise_multiplier" in one):
+                sent = {key: line[key] for key in ("time", "host_id", "session_id", "round")}
+                charges.append({**own, **sent, "noise_multiplier": line["record_noise_multiplier"]})
+    return ledger.lacking(charges, ledger.entries())
+
+
+def stale_ledger(site: Site) -> Iterator[str]:
+    if site.settings.has_record_privacy and (charges := uncharged_rounds()):
+        yield f"Warning: the privacy ledger lacks {len(charges):,} rounds of the journals. A start charges them again."
+
+
+def repair_ledger(site: Site) -> None:
+    if site.settings.has_record_privacy and (charges := uncharged_rounds()):
+        ledger.add_lacking(charges)
+        say(f"The privacy ledger was older than the journals, so {len(charges):,} rounds were charged again.")
