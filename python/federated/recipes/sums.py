@@ -62,17 +62,24 @@ def merged(probabilities: Array, bins: int) -> Array:
     return means.take(of_row)
 
 
-def auc_influence(scores: Array, is_positive: Array) -> Array:
-    """Return each row's influence on the AUC (DeLong et al. 1988)."""
-    influence = np.zeros(len(scores))
+def auc_influence(scores: Array, is_positive: Array, groups: Array) -> Array:
+    """Return each row's influence on the AUC (DeLong et al. 1988), and its square if rows were independent.
+
+    A large group pulls the mean of its class towards itself, which hides its influence. Dividing by the root of one
+    minus its leverage corrects that (Bell and McCaffrey 2002).
+    """
+    influence = np.zeros((2, len(scores)))
     for side, sign in ((is_positive, 1), (~is_positive, -1)) if 0 < is_positive.sum() < len(scores) else ():
         others = np.sort(scores[~side])
         below = np.searchsorted(others, scores[side], "left") + np.searchsorted(others, scores[side], "right")
-        influence[side] = sign * (below - below.mean()) / (2 * len(others)) / side.mean()
+        residuals = sign * (below - below.mean()) / (2 * len(others)) / side.mean()
+        leverage = np.bincount(groups[side])[groups[side]] / len(below)
+        if leverage.max() < 1:
+            influence[:, side] = residuals / np.sqrt(1 - leverage), residuals**2 / (1 - 1 / len(below))
     return influence
 
 
-def classification_parts(found: Predictions, merges: bool) -> tuple[list[Array], Array]:
+def classification_parts(found: Predictions, groups: Array, merges: bool) -> tuple[list[Array], Array]:
     """Return a classifier's features of each row, and its counts."""
     classes, chosen, actual = found.predicted.shape[1], found.predicted.argmax(1), found.actual
     curves, influence = np.zeros(curve_shape(classes)), np.zeros((2, len(actual)))
@@ -80,7 +87,7 @@ def classification_parts(found: Predictions, merges: bool) -> tuple[list[Array],
         scores, is_positive = found.predicted[:, label], actual == label
         places = bins_of(merged(scores, len(curve)) if merges else scores, len(curve))
         np.add.at(curve, (places, is_positive.astype(int)), 1)
-        influence += auc_influence(scores, is_positive) ** np.array([[1], [2]])
+        influence += auc_influence(scores, is_positive, groups)
     binary: list[Array] = [np.zeros(len(actual))] * 4
     if (one := found.positive) is not None:
         binary = [actual == one, chosen == one, (actual == one) & (chosen == one), found.predicted[:, one]]
@@ -103,8 +110,10 @@ def sums_of(found: Predictions, groups: Sequence[Any], merges: bool) -> dict[str
     if not np.isfinite(found.predicted).all():
         return None
     classes = found.predicted.shape[1] if found.predicted.ndim == 2 else 0
-    features, counts = classification_parts(found, merges) if classes else (regression_features(found), np.zeros(0))
     numbers = np.unique(groups, return_inverse=True)[1] if len(groups) else np.arange(len(found.losses))
+    features, counts = (
+        classification_parts(found, numbers, merges) if classes else (regression_features(found), np.zeros(0))
+    )
     sizes = np.bincount(numbers)
     totals = np.stack([np.ones(len(sizes)), sizes, *(np.bincount(numbers, one) for one in (found.losses, *features))])
     moments = np.triu(totals @ totals.T).ravel()

@@ -59,7 +59,8 @@ BEGIN
 		-- The variance cannot be estimated, but is at most that of a proportion of the rarer cases.
 		RETURN federated.wilson(area, cases);
 	END IF;
-	factor := exp(least(50, federated.t_quantile(cases) * sqrt(variance) / (area * (1 - area))));
+	-- Near 0 or 1 the variance rests on a few misranked cases, which limit the degrees of freedom (Satterthwaite 1946).
+	factor := exp(least(50, federated.t_quantile(least(cases, 1 + 2 * least(area, 1 - area) ^ 2 / variance)) * sqrt(variance) / (area * (1 - area))));
 	RETURN jsonb_build_object('value', area, 'low', area / (area + (1 - area) * factor), 'high', area / (area + (1 - area) / factor));
 END
 $$;

@@ -54,18 +54,23 @@ CREATE OR REPLACE FUNCTION federated.wilson(share float8, size float8) RETURNS j
 LANGUAGE sql IMMUTABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
-	SELECT jsonb_build_object('value', share, 'low', bounds[1], 'high', bounds[2])
-	FROM federated.accuracy_interval(jsonb_build_object('accuracy', share, 'num_examples', size)) bounds WHERE share IS NOT NULL
+	SELECT jsonb_build_object('value', share, 'low', b.low, 'high', b.high)
+	FROM float8div(1.96 ^ 2, nullif(size, 0)) k, sqrt(greatest(0, k * share * (1 - share) + k * k / 4)) radius
+	LEFT JOIN LATERAL (SELECT greatest(0, least(share, (share + k / 2 - radius) / (1 + k))), least(1, greatest(share, (share + k / 2 + radius) / (1 + k)))
+					   WHERE size > 0 AND share BETWEEN 0 AND 1) b (low, high) ON true
+	WHERE share IS NOT NULL
 $$;
 COMMENT ON FUNCTION federated.wilson(float8, float8) IS 'Return a proportion with its Wilson score interval';
 
+-- Residuals of few groups understate the variance. The jackknife's correction (CR3) is taken relative to that of
+-- independent rows, which keep their exact number.
 CREATE OR REPLACE FUNCTION federated.effective_size(sums jsonb, part jsonb, whole jsonb) RETURNS float8
 LANGUAGE sql IMMUTABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
-	SELECT greatest(1, least(r.total, coalesce(r.value * (1 - r.value) / nullif(r.variance, 0), r.groups))
+	SELECT greatest(1, least(r.total, coalesce(shrinkage * r.value * (1 - r.value) / nullif(r.variance, 0), r.groups))
 					   * (federated.t_quantile(r.total) / federated.t_quantile(r.groups)) ^ 2)
-	FROM federated.ratio(sums, part, whole) r WHERE r.total > 0
+	FROM federated.ratio(sums, part, whole) r, power((1 - 1 / r.groups) / nullif(1 - 1 / r.total, 0), 2) shrinkage WHERE r.total > 0
 $$;
 COMMENT ON FUNCTION federated.effective_size(jsonb, jsonb, jsonb) IS
 	'Return how many independent rows would estimate a proportion equally well (Korn and Graubard 1998)';
