@@ -24,7 +24,8 @@ from test_site import COLUMNS, Clinic, clinic, joined, patients  # noqa: F401 - 
 import federated
 from federated import FederatedError
 from federated import _commands as commands
-from federated._comparison.report import advice, comparison, memorisation_note, table, verdict
+from federated._comparison.folds import compare_folds
+from federated._comparison.report import advice, audit, comparison, memorisation_note, table, untested_note, verdict
 from federated._comparison.scores import TEMPERATURES, Scores, recipe_scores
 from federated._comparison.statistics import memorisation
 from federated._comparison.training import Alone, recipe_trainer, weights_of
@@ -38,6 +39,8 @@ from federated._site.site import Site
 torch = pytest.importorskip("torch")
 
 from federated._models.adapters import module_model  # noqa: E402
+from federated._site.model.tune import LocalTraining, MemberTraining  # noqa: E402
+from federated.recipes.examples import fold_of  # noqa: E402
 
 Draw = Callable[[np.random.Generator], dict[str, Any]]
 
@@ -162,6 +165,38 @@ def test_without_logits_a_lower_loss_needs_a_higher_accuracy() -> None:
     assert comparison(Alone({}, {}, [bold, bold], [np.zeros(1)]), modest, modest, range(200))["verdict"] != "paid"
 
 
+def test_a_gain_must_exceed_the_variation_between_trainings() -> None:
+    losses = np.linspace(0.5, 1.5, 400)
+    better = Scores.of_losses(losses - np.resize([0.05, 0.15], 400))
+    for distance, expected in ((0.01, "paid"), (0.1, "cannot tell"), (-0.1, "cannot tell"), (np.inf, "cannot tell")):
+        alone = Alone({}, {}, [Scores.of_losses(losses)] * 2, [np.zeros(1)], {}, [np.array([1 + distance])])
+        report = comparison(alone, better, better, range(400))
+        assert alone.variation == pytest.approx(abs(distance)) and report["verdict"] == expected
+        said = verdict(report)
+        assert ("differ as much by chance" in said) == (expected != "paid") and "are needed" not in said
+        json.dumps(report, allow_nan=False)
+
+
+@pytest.mark.parametrize(("rows", "each", "cases"), [(0, 1, 0), (9, 1, 9), (10, 1, 10), (20, 4, 5)])
+def test_a_verdict_needs_ten_groups_of_the_rarer_class(rows: int, each: int, cases: int) -> None:
+    labels = np.arange(400) < rows
+    guess, good = binary(np.zeros(400), labels), binary(np.where(labels, 3, -3), labels)
+    for own, joint, expected in ((guess, good, "paid"), (good, guess, "did not pay")):
+        report = comparison(Alone({}, {}, [own] * 2, [np.zeros(1)]), joint, joint, np.arange(400) // each)
+        assert report["verdict"] == (expected if cases >= 10 else "cannot tell")
+        assert (f"too few cases outside the most common class ({cases})" in verdict(report)) == (cases < 10)
+
+
+def test_the_alarm_counts_effective_groups() -> None:
+    """Give 60 of 100 held-out rows a high loss, which proves nothing if they belong to one patient."""
+    members, held_out = Scores.of_losses(np.ones(200)), Scores.of_losses([2] * 60 + [1] * 40)
+    trainer: Any = SimpleNamespace(members=lambda: range(200), groups=range(200), scores=lambda *_: members)
+    for groups, alarm in ((range(100), True), ([-1] * 60 + [*range(40)], False)):
+        trainer.held_out_groups = groups
+        found = audit(trainer, {}, held_out)
+        assert (found["auc"], found["alarm"]) == (pytest.approx(0.8), alarm)
+
+
 def test_chance_raises_no_alarm() -> None:
     random = np.random.default_rng(0)
     for rows in (3, 10, 100):
@@ -213,11 +248,36 @@ def test_training_alone_resumes_and_stops_early(ward: Any, tmp_path: Path) -> No
     cut.save(file, "key")
     resumed = Alone.load(file, "key")
     assert resumed is not None and list(resumed.train(trainer, 3, 3)) == [2, 3]
-    np.testing.assert_equal(*([one.validation, *map(vars, one.held_out)] for one in (whole, resumed)))
+    np.testing.assert_equal(*([one.validation, one.variation, *map(vars, one.held_out)] for one in (whole, resumed)))
+    assert whole.variation > 0, "the replica has another seed"
     assert Alone.load(file, "other data") is None
     file.write_bytes(file.read_bytes()[:100])
     assert Alone.load(file, "key") is None
     assert list(Alone.start(trainer, ward.base).train(ward.trainer(learning_rate=0), 10, 2)) == [1, 2, 3]
+
+
+def test_after_cross_validation_the_verdict_uses_all_rows(ward: Any) -> None:
+    def train_alone(trainer: Any, tuning_rounds: int) -> Alone:
+        alone = Alone.start(trainer, ward.base)
+        list(alone.train(trainer, 1 + tuning_rounds, 10))
+        return alone
+
+    trainers = [ward.trainer(fold_of(ward.data, fold, 3)) for fold in (1, 2, 3)]
+    report = compare_folds([(one, one.one_round("joint", ward.base, 1, 1)) for one in trainers], train_alone)
+    assert (report["examples"], report["groups"]) == (300, 60) and report["verdict"] != "paid"
+    assert report["models"]["alone"]["rounds"] == 1 + report["models"]["tuned"]["rounds"]
+    assert "300 cross-validated examples" in next(table("", report))
+
+
+def test_untested_labels_are_named(ward: Any) -> None:
+    recipe, (first, second) = ward.recipe, ward.recipe.class_names
+    rows = np.flatnonzero([recipe.label(one) == first for one in ward.data.held_out])
+    examples = replace(ward.data, held_out=ward.data.held_out.take(rows))
+    reading = SimpleNamespace(examples=examples, labels=lambda recipe: recipe._count_labels(examples.trained))
+    for run, untested in (({}, [second]), ({"folds": 5}, [])):
+        member: Any = SimpleNamespace(data=SimpleNamespace(recipe=recipe, reading=reading), cross_validation=run)
+        assert MemberTraining.untested_labels(member) == untested
+    assert 'no case of "a", so' in untested_note(["a"]) and '"j" and 42 more' in untested_note(list(ascii_letters))
 
 
 def test_a_private_session_lends_no_learning_rate(ward: Any) -> None:
@@ -251,7 +311,8 @@ def test_a_site_compares_and_uses_its_tuned_model(
     assert "Joining paid" not in status and "Memorisation: none detected" in status
     assert [line["event"] for line in clinic.site.journal.events()][-1] == "installed", "nothing is sent afterwards"
     report = json.loads(clinic.fed("status", "--json"))[0]["comparison"]
-    assert (report["version"], report["in_use"], report["models"]["alone"]["rounds"]) == (version, "tuned", 2)
+    assert (report["version"], report["in_use"]) == (version, "tuned")
+    assert report["models"]["alone"]["rounds"] == 2 + report["models"]["tuned"]["rounds"]
     assert str(tmp_path) not in json.dumps(report)
 
     header, *tuned = clinic.ask()[1]
@@ -344,8 +405,6 @@ def test_an_overtrained_chat_model(
     pytest.importorskip("peft")
     from chat_bases import TEMPLATES, chat_on, write_base
 
-    from federated._site.model.tune import LocalTraining
-
     draw, file = random.Random(0), tmp_path / "chats.csv"
     file.write_text(
         "question,answer\n" + "".join(f"{n}?,{''.join(draw.choices(ascii_letters, k=10))}\n" for n in range(40))
@@ -396,7 +455,8 @@ def test_an_overtrained_chat_model(
     with pytest.raises(MemoryError):
         LocalTraining(site).run()
     assert "north: Warning: the joint model has memorised" in capsys.readouterr().out
-    assert "(1 of 2 rounds done)" in " ".join(progress().describe())
+    total = 2 + progress().state["tuning_rounds"]
+    assert f"(1 of {total} rounds done)" in " ".join(progress().describe())
     LocalTraining(site).run()
     report, tuned = progress().shareable() or {}, installed(home.models) or {}
     assert report["memorisation"]["auc"] >= 0.99 and "fewer rounds" in list(progress().describe())[-1]
@@ -407,12 +467,12 @@ def test_an_overtrained_chat_model(
 
     install_version(3)
     LocalTraining(site).run()
-    assert rounds == [1, 2, 2], "only the lost round was repeated"
+    assert rounds == [1, 2, *range(2, total + 1)], "only the lost round was repeated"
     assert sorted(path.name for path in home.models.glob("desk-*")) == ["desk-2-tuned", "desk-3", "desk-3-tuned"]
     file.write_text(file.read_text() + "Where?,today\n")
     install_version(4)
     LocalTraining(site).run()
-    assert rounds == [1, 2, 2, 1, 2]
+    assert rounds[total + 1 :] == [*range(1, 3 + progress().state["tuning_rounds"])]
 
 
 def points(seed: int, centre: float, rows: int) -> Any:

@@ -108,6 +108,11 @@ def verdict(report: Mapping[str, Any], in_use: str = "tuned") -> str:
         return "Cannot tell whether joining paid: the training has diverged. A lower learning_rate may help."
     if report["verdict"] == CANNOT_TELL:
         needed = min(models[one]["examples_needed"] or math.inf for one in ("joint", "tuned"))
+        if needed == math.inf:
+            return (
+                "Cannot tell whether joining paid: two trainings on the same data differ as much by chance."
+                " A lower learning_rate may help."
+            )
         groups = f" in {report['groups']:,} groups" * (report["groups"] < report["examples"])
         few = "are too few" if report["groups"] < MIN_GROUPS else "do not show a clear difference"
         if report["groups"] >= MIN_GROUPS and (cases := report.get("rarer_cases")) is not None and cases < MIN_CASES:

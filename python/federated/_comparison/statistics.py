@@ -100,7 +100,7 @@ def gain(
         found.groups >= MIN_GROUPS and cases >= MIN_CASES and math.isfinite(found.error) and (has_paid or has_not_paid)
     )
     verdict = CANNOT_TELL if not is_decided else PAID if has_paid else NO_GAIN
-    needed = None if is_decided else examples_needed(strict, scale, len(groups), cases)
+    needed = None if is_decided else examples_needed(strict, scale, len(groups), cases, variation)
     return {"verdict": verdict, "gain": found.mean, "interval": [found.low, found.high], "examples_needed": needed}
 
 
@@ -116,11 +116,17 @@ def accuracy_agrees(model: Scores, alone: Scores, groups: Array) -> bool:
     return bool(errors >= (MIN_ERRORS if difference.mean >= 0 else ENOUGH_ERRORS))
 
 
-def examples_needed(found: Difference, scale: float, examples: int, cases: float) -> int:
-    """To detect the observed difference, or a relevant one if that is larger, with a power of 80%. A rough figure."""
+def examples_needed(found: Difference, scale: float, examples: int, cases: float, variation: float) -> int | None:
+    """Estimate the examples that detect the observed difference, or a relevant one if larger, with a power of 80%.
+
+    Return None if the examples suffice, and the variation between trainings hides that difference.
+    """
     effect = max(abs(found.mean), RELEVANT * scale)
     factor = ((Z_95 + Z_POWER) * found.error / effect) ** 2 if effect > 0 and math.isfinite(found.error) else 0
-    needed = examples * max(factor, MIN_GROUPS / found.groups, MIN_CASES / max(1, cases), 1.5)
+    factor = max(factor, MIN_GROUPS / found.groups, MIN_CASES / max(1, cases))
+    if factor <= 1 and Z_95 * variation > effect:
+        return None
+    needed = examples * max(factor, 1.5)
     step = 10 ** max(1, int(math.log10(needed)) - 1)
     return int(math.ceil(needed / step) * step)
 
