@@ -155,6 +155,13 @@ def test_copies_within_a_group_do_not_narrow_intervals(db: Any, found: Predictio
         assert values(copied, end) == pytest.approx(values(once, end), abs=0.001)
 
 
+@pytest.mark.parametrize(("found", "sites"), [(CLASSIFIERS["two classes"], 75), (classified([0.05] * 20, 120, 3), 4)])
+def test_the_interval_allows_for_ranks_lost_by_merging(db: Any, found: Predictions, sites: int) -> None:
+    parts = [sums_of(take(found, slice(site, None, sites)), (), True) for site in range(sites)]
+    auc = figures(db, parts)["metrics"]["auc"]
+    assert auc["low"] < auc_of(found) < auc["high"]
+
+
 def test_merged_bins_have_five_rows() -> None:
     sums = sums_of(CLASSIFIERS["86 rows"], (), True) or {}
     rows = np.reshape([sums.get(str(slot), 0) for slot in range(FIRST_COUNT + 6, slot_count(2))], (-1, 2)).sum(1)

@@ -14,6 +14,8 @@ from .metrics import Array
 
 # The slots before these hold the products of ten features.
 ISLANDS, CLASSES, POSITIVE, MERGED, FIRST_COUNT = range(100, 105)
+# Two slots that no product uses hold the AUC that merging has lost, times its weight, and that weight.
+LOST_AUC, LOST_AUC_WEIGHT = 10, 20
 MAX_MOMENT, MAX_SLOTS, MAX_CURVES = 1e57, 16384, 100
 # Without secure aggregation, a score bin has at least this many rows.
 MIN_BIN = 5
@@ -79,6 +81,22 @@ def auc_influence(scores: Array, is_positive: Array, groups: Array) -> Array:
     return influence
 
 
+def lost_auc(found: Predictions) -> list[float]:
+    """Return how much merging lowers the AUC of each curve that has both outcomes."""
+    (curves, bins, _), losses = curve_shape(found.predicted.shape[1]), []
+    for label in range(curves) if found.positive is None else [found.positive]:
+        scores, is_positive = found.predicted[:, label], found.actual == label
+        if 0 < is_positive.sum() < len(scores):
+            before, after = (binned_auc(bins_of(one, bins), is_positive) for one in (scores, merged(scores, bins)))
+            losses.append(before - after)
+    return losses
+
+
+def binned_auc(places: Array, is_positive: Array) -> float:
+    negatives = np.bincount(places, ~is_positive)
+    return float((negatives.cumsum() - negatives / 2)[places[is_positive]].mean() / negatives.sum())
+
+
 def classification_parts(found: Predictions, groups: Array, merges: bool) -> tuple[list[Array], Array]:
     """Return a classifier's features of each row, and its counts."""
     classes, chosen, actual = found.predicted.shape[1], found.predicted.argmax(1), found.actual
@@ -117,6 +135,8 @@ def sums_of(found: Predictions, groups: Sequence[Any], merges: bool) -> dict[str
     sizes = np.bincount(numbers)
     totals = np.stack([np.ones(len(sizes)), sizes, *(np.bincount(numbers, one) for one in (found.losses, *features))])
     moments = np.triu(totals @ totals.T).ravel()
+    if classes and merges and (lost := lost_auc(found)):
+        moments[[LOST_AUC, LOST_AUC_WEIGHT]] = len(numbers) * np.mean(lost), len(numbers)
     if not np.abs(moments).max() <= MAX_MOMENT:
         return None
     return {

@@ -49,19 +49,28 @@ DECLARE
 	group_size CONSTANT float8 := federated.slot(sums, 11) / federated.slot(sums, 1);
 	design_effect CONSTANT float8 := coalesce(federated.moment(sums, '{"influence": 1}', '{"influence": 1}')
 											  / nullif(federated.moment(sums, '{"influence2": 1}'), 0), group_size);
+	lost CONSTANT float8 := federated.slot(sums, 10) / nullif(federated.slot(sums, 20), 0);
 	area float8;
 	variance float8;
 	factor float8;
+	result jsonb;
 BEGIN
 	SELECT CASE WHEN exact BETWEEN 0 AND 1 THEN exact ELSE avg(a.auc) END, avg(a.variance) / count(*) * greatest(1, design_effect)
 	INTO area, variance FROM federated.curve_areas(sums) a;
 	IF (area > 0 AND area < 1 AND variance > 1e-15 AND cases >= 5) IS NOT TRUE THEN
 		-- The variance cannot be estimated, but is at most that of a proportion of the rarer cases.
-		RETURN federated.wilson(area, cases);
+		result := federated.wilson(area, cases);
+	ELSE
+		-- Near 0 or 1 the variance rests on a few misranked cases, which limit the degrees of freedom (Satterthwaite 1946).
+		factor := exp(least(50, federated.t_quantile(least(cases, 1 + 2 * least(area, 1 - area) ^ 2 / variance)) * sqrt(variance) / (area * (1 - area))));
+		result := jsonb_build_object('value', area, 'low', area / (area + (1 - area) * factor), 'high', area / (area + (1 - area) / factor));
 	END IF;
-	-- Near 0 or 1 the variance rests on a few misranked cases, which limit the degrees of freedom (Satterthwaite 1946).
-	factor := exp(least(50, federated.t_quantile(least(cases, 1 + 2 * least(area, 1 - area) ^ 2 / variance)) * sqrt(variance) / (area * (1 - area))));
-	RETURN jsonb_build_object('value', area, 'low', area / (area + (1 - area) * factor), 'high', area / (area + (1 - area) / factor));
+	IF exact BETWEEN 0 AND 1 OR result ->> 'low' IS NULL THEN
+		RETURN result;
+	END IF;
+	-- Merged bins lose ranks, a bias that more sites do not reduce. The interval grows by the sites' own mean loss.
+	RETURN result || jsonb_build_object('low', greatest(0, (result -> 'low')::float8 + least(0, lost)),
+										'high', least(1, (result -> 'high')::float8 + greatest(0, lost)));
 END
 $$;
 COMMENT ON FUNCTION federated.pooled_auc(jsonb, float8, float8) IS
