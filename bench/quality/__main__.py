@@ -12,7 +12,8 @@ from pathlib import Path
 import numpy as np
 
 from lib.report import table
-from quality import datasets, joining
+from quality import datasets, joining, validation
+from quality.coverage import RUNS, coverage_requirements, measure_coverage
 from quality.images import measure_images
 from quality.language import measure_chat
 from quality.privacy import private_requirements, private_scores
@@ -105,6 +106,13 @@ def main() -> int:
             title = f"{name}, by site"
             results[title] = [joining.measure_joining(name, given.data / name, seed) for seed in range(joining.SEEDS[name][given.quick])]
             met += report(title, source, results[title], partial(joining.joining_requirements, name, is_quick=given.quick))
+        if name in validation.SEEDS and not given.quick:
+            title = f"{name}, validation"
+            results[title] = [validation.measure_validation(name, given.data / name, seed) for seed in range(validation.SEEDS[name])]
+            met += report(title, source, results[title], partial(validation.validation_requirements, name, results[title]))
+    if results and not given.quick:
+        results["coverage"] = [measure_coverage()]
+        met += report("coverage", f"Simulated predictions, {RUNS:,} runs", results["coverage"], coverage_requirements)
     (given.results / "quality.json").write_text(json.dumps(results, indent=2, ensure_ascii=False) + "\n")
     return int(not results or not all(met))
 

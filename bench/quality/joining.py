@@ -42,14 +42,18 @@ def joint_weights(recipe: Any, net: Any, sites: dict[str, Examples], seed: int) 
 def verdict_on(rows: Any, alone: Alone, joint: ExampleScores, tuned: ExampleScores) -> dict[str, Any]:
     """What fed status would report if these were the held-out rows."""
     part = Alone({}, {}, [scores.take(rows) for scores in alone.held_out], alone.validation)
+    # The replica has only mean losses, so its distance from "alone" is taken from all rows.
+    rounds = zip(part.held_out[1:], alone.held_out[1:], alone.replica_losses)
+    part.replica_losses = [own.mean_losses + replica - whole.mean_losses for own, whole, replica in rounds]
     return comparison(part, joint.take(rows), tuned.take(rows), range(len(rows)))
 
 
 def site_scores(trainer: Any, base: Any, joint: Any, held_out: int, random: np.random.Generator) -> dict[str, float]:
     """The trainer's held-out rows are the site's own, followed by its test rows."""
+    tuned, tuning_rounds = trainer.tune(joint)
     alone = Alone.start(trainer, base)
-    list(alone.train(trainer, ROUNDS, ROUNDS))
-    models = alone, trainer.scores(joint), trainer.scores(trainer.tune(joint)[0])
+    list(alone.train(trainer, ROUNDS + tuning_rounds, ROUNDS + tuning_rounds))
+    models = alone, trainer.scores(joint), trainer.scores(tuned)
     own, test = np.split(np.arange(len(trainer.held_out_groups)), [held_out])
     tested, verdict = verdict_on(test, *models)["models"], verdict_on(own, *models)["verdict"]
     scores = {name: tested[name]["accuracy"] for name in ("alone", "joint", "tuned")}
