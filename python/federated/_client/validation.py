@@ -111,6 +111,13 @@ class Validation:
                 self.run_id = run["run"]
                 return
 
+    def earlier_estimate(self) -> dict[str, Any] | None:
+        """Return a finished run of the same kind and size. Its last session may have outlived its command."""
+        part = self.steps[0].config.get("validation", {})
+        wanted = ("folds" if "fold" in part else "leave_one_site_out", part.get("parts"), self.steps[0].rounds)
+        estimates = self.results()["estimates"] if part else []
+        return next((one for one in estimates if (one["kind"], one.get("parts"), one.get("rounds")) == wanted), None)
+
     def config_of(self, step: Step, run_id: str) -> dict[str, Any]:
         part = step.config.get("validation")
         return {**step.config, **({"validation": {**part, "run": run_id}} if part else {})}

@@ -5,6 +5,7 @@ from __future__ import annotations
 from pathlib import Path
 
 from .._text import say
+from ..errors import FederatedError
 from .connection import parser, print_json, server_of
 
 
@@ -14,6 +15,8 @@ def command(arguments: list[str]) -> int:
     cli.add_argument("file", metavar="FILE", type=Path)
     cli.add_argument("--version", metavar="N", type=int, help="version to describe (default: the current one)")
     args = cli.parse_args(arguments)
+    if args.file.is_file() and args.file.stat().st_size and args.file.suffix.lower() not in (".html", ".htm"):
+        raise FederatedError(f"{args.file} exists and is not an HTML file; choose a name such as report.html")
     version = server_of(args).version(args.workload, args.version)
     args.file.write_text(version._way.ask("report", version_id=version.facts["version_id"]), "utf-8")
     if args.json:

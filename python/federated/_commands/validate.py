@@ -7,6 +7,7 @@ import contextlib
 import json
 import shlex
 import sys
+import warnings
 from collections.abc import Mapping
 from typing import Any
 
@@ -59,11 +60,18 @@ def show(estimate: Mapping[str, Any]) -> None:
     header, *rows = estimate["table"]
     say(f"{estimate['title']}: {estimate['summary']}.", estimate["method"])
     # The report has the other columns.
-    say("", *str(Table(dict(zip(header[:6], row, strict=False)) for row in rows)).splitlines(), "", *estimate["notes"])
+    notes = [note for note in estimate["notes"] if "skill" in header[:6] or not note.startswith("Skill ")]
+    say("", *str(Table(dict(zip(header[:6], row, strict=False)) for row in rows)).splitlines(), "", *notes)
 
 
 def command(arguments: list[str]) -> int:
-    args = parse(arguments)
+    with warnings.catch_warnings():
+        # The coordinator's warnings would otherwise be printed with a line of psycopg's source.
+        warnings.showwarning = lambda message, *_, **__: progress(f"fed: warning: {message}")
+        return validate(parse(arguments))
+
+
+def validate(args: argparse.Namespace) -> int:
     version = server_of(args).version(args.workload, args.version)
     validation = Validation(version, args.config)
     if args.at:
@@ -74,6 +82,8 @@ def command(arguments: list[str]) -> int:
     needed = f"{sessions} {'more ' * (sessions < total)}session{'s' * (sessions != 1)}"
     cost = f"up to {credits:,.12g} credits" if credits else "no credits"
     progress(f"Validating version {version.number} needs {needed} and {cost}. The current version does not change.")
+    if sessions == total and (earlier := validation.earlier_estimate()):
+        progress(f"{earlier['title']} already finished on {earlier['at']:.10}, and is in the report. This run is new.")
     if args.dry_run:
         if args.json:
             print_json(sessions=sessions, credits=credits)

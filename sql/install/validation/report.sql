@@ -34,7 +34,7 @@ AS $$
 		federated.html('For new cases of the sites that trained it, quote the cross-validation: '
 					   || (nullif(jsonb_path_query_first(estimates, '$[*] ? (@.kind == "folds")'), best) ->> 'summary') || '.', 'p'),
 		CASE WHEN jsonb_array_length(jsonb_path_query_array(estimates, '$[*] ? (@.kind == $kind)', best)) > 1
-			 THEN '<p>There are several estimates of this kind, at other sites or dates. Report them all.</p>' END, '</section>')
+			 THEN '<p>There are several estimates of this kind, with other sites, dates or settings. Report them all.</p>' END, '</section>')
 	FROM jsonb_array_element(estimates, 0) best
 $$;
 COMMENT ON FUNCTION federated.report_advice(jsonb) IS 'Write the opening of the report: which estimate to quote, and why';
@@ -73,7 +73,8 @@ BEGIN
 			'[["site", "trained this version", "rows", "left out", "outcomes", "missing cells by column"]]'::jsonb || coalesce(jsonb_agg(array_replace(ARRAY[
 				i.host_id, CASE WHEN i.host_id IN (TABLE trainers) THEN 'yes' ELSE 'no' END,
 				federated.count_text(data -> 'examples'), federated.count_text(data -> 'left_out'),
-				federated.counts_text(data -> 'labels'), federated.counts_text(data -> 'missing')], NULL, 'not shared') ORDER BY i.host_id COLLATE "C"), '[]'), 'text')
+				federated.counts_text(data -> 'labels'), federated.counts_text(data -> 'missing')],
+				NULL, CASE WHEN data IS NULL THEN 'not shared' ELSE '-' END) ORDER BY i.host_id COLLATE "C"), '[]'), 'text')
 		FROM federated.islands i
 		LEFT JOIN jsonb_extract_path(federated.full_capabilities(i), 'data', workload.name) data ON data @> '{"terms": {"share": ["cohort"]}}'
 		WHERE i.host_id IN (TABLE trainers UNION SELECT coalesce(m.group_name, m.host_id) FROM federated.consents c JOIN federated.islands m ON m.id = c.island_id
@@ -150,7 +151,7 @@ section { break-inside: avoid } figure { display: flex; margin: .8em 0 } svg { w
 .quote { border-left: 4px solid #0072b2; background: #f1f7fb; padding: .6em 1em } .quote h2 { margin-top: .2em }
 table { border-collapse: collapse; width: 100%; font-size: .9em } tr { break-inside: avoid }
 th, td { border-bottom: 1px solid #ccc; padding: .3em .5em; text-align: left; vertical-align: top }
-.figures :is(th, td):not(:first-child) { text-align: right } small { display: block; white-space: nowrap }
+.figures { font-size: .82em } .figures :is(th, td):not(:first-child) { text-align: right; padding-left: 0 } small { display: block; white-space: nowrap }
 ul { list-style: none; padding: 0; font-size: .85em } small, ul { color: #555 }
 @page { margin: 15mm } @media print { body { font-size: 8.5pt; margin: 0; padding: 0 } } @media screen { section { overflow-x: auto } }
 </style>$head$, federated.html(title, 'title'), '</head><body>', federated.html(title, 'h1'), federated.report_advice(estimates),

@@ -16,7 +16,9 @@ LANGUAGE sql IMMUTABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
 	SELECT round(v, digits) || coalesce(' (' || prefix || round((figure -> 'low')::numeric, digits) || ' to ' || round((figure -> 'high')::numeric, digits) || ')', '')
-	FROM CAST(figure -> 'value' AS numeric) v, greatest(abs(v), abs((figure -> 'low')::numeric), abs((figure -> 'high')::numeric)) size,
+	FROM CAST(figure -> 'value' AS numeric) v,
+		 -- A wide interval must not round the value away.
+		 greatest(abs(v), least(10, greatest(0, abs((figure -> 'low')::numeric), abs((figure -> 'high')::numeric)))) size,
 		 CAST(CASE WHEN size = 0 OR size BETWEEN 0.01 AND 10 THEN 3 ELSE least(12, greatest(0, 2 - floor(log(size)))) END AS integer) digits
 $$;
 COMMENT ON FUNCTION federated.figure_text(jsonb, text) IS 'Format a value and its interval with the same number of decimals';
@@ -65,7 +67,8 @@ AS $$
 				  ' on ', CASE WHEN estimate @> '{"noisy": true}' THEN 'about ' END, coalesce(federated.count_text(estimate #> '{overall,rows}'), 'their'), ' rows',
 				  ' in ' || federated.count_text(nullif(estimate #> '{overall,groups}', estimate #> '{overall,rows}')) || ' groups',
 				  CASE WHEN estimate @> '{"overall": {"reliable": false}}' THEN ' (unreliable: fewer than ten cases)' END)
-	FROM federated.shown_metrics(estimate) m WHERE m.place <= 2
+	FROM (SELECT * FROM federated.shown_metrics(estimate) m
+		  WHERE estimate ->> 'kind' = 'leave_one_site_out' OR estimate #> '{overall,metrics}' ? m.metric ORDER BY m.place LIMIT 2) m
 $$;
 COMMENT ON FUNCTION federated.estimate_summary(jsonb) IS
 	'State the two main figures of an estimate. For left-out sites these are ranges, because sites differ by more than chance';
@@ -86,7 +89,8 @@ AS $$
 		('$.kind == "folds"', 'The intervals ignore the variation between trainings, and can be too narrow.'),
 		('$.overall.merged == true', 'Sites merged small score bins, so the curves, and AUCs over several sites or folds, are approximate.'),
 		('$.pooled == true && exists($.overall.metrics.recall) && !exists($.overall.positive)', 'AUC, recall and precision are means over the classes that occur. The curves pool all classes.'),
-		('$.pooled == true', 'Brackets are 95% confidence intervals. Skill is the share by which the loss is below that of predicting the class frequencies or the mean of the same rows.')
+		('$.pooled == true || exists($.sites[*].cases)', 'Brackets are 95% confidence intervals.'),
+		('exists($.overall.metrics.skill) || exists($.sites[*].metrics.skill)', 'Skill is the share by which the loss is below that of predicting the class frequencies or the mean of the same rows.')
 	) n (condition, note) WHERE estimate @@ n.condition::jsonpath)
 $$;
 COMMENT ON FUNCTION federated.estimate_notes(jsonb) IS 'List the caveats that apply to an estimate';
@@ -96,7 +100,8 @@ LANGUAGE sql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
 	SELECT jsonb_build_object('title', k.title, 'method', k.method, 'summary', federated.estimate_summary(estimate), 'notes', federated.estimate_notes(estimate))
-	FROM format('The training was repeated %s times for %s rounds from version %s', estimate -> 'parts', estimate -> 'rounds', estimate -> 'start') repeated,
+	FROM format('The training was repeated %s times for %s round%s from version %s', estimate -> 'parts', estimate -> 'rounds',
+				CASE WHEN estimate -> 'rounds' <> '1' THEN 's' END, estimate -> 'start') repeated,
 	LATERAL (VALUES
 		('external', 'External validation', 'This very version was tested at sites that did not train it. That is the best evidence of how it does at a new site.'),
 		('leave_one_site_out', 'Leave-one-site-out validation', repeated || ', each time without one site, and tested at that site. This estimates how the model does at a new site.'),
