@@ -10,6 +10,7 @@
 
 #include "check.h"
 #include "common/file.h"
+#include "core/digest.h"
 #include "masks/identity.h"
 #include "masks/plain_update.h"
 #include "masks/revealed.h"
@@ -114,6 +115,34 @@ test_state(void)
 	free(session);
 }
 
+/* The length and the offsets are those of FedState in version 0.4.0, so a change of the layout fails here. */
+static void
+test_released_state(void)
+{
+	struct
+	{
+		char		what[16];
+		uint64_t	len;
+		uint8_t		data[36296];
+		uint8_t		digest[FED_SHA256_BYTES];
+	}			file = {.what = "state", .len = sizeof(file.data), .data = SESSION};
+	FedState	state;
+	FedState	again;
+
+	memcpy(file.data + 72, &(uint32_t) {3}, 4);
+	memset(file.data + 30884, 0xab, 524);
+	memcpy(file.data + 31424, &(uint32_t) {38}, 4);
+	check(fed_sha256(&file, sizeof(file) - sizeof(file.digest), file.digest) && fed_write_file(in_dir("state"), &file, sizeof(file), &err) &&
+		  fed_state_load(dir, SESSION, &state, &err) && state.round == 3 && state.reveal_len == 38, "a state of version 0.4.0 is read");
+	check(memcmp(state.aux, file.data + 30884, 524) == 0 && state.aux[524] == 0, "with its masked auxiliary values");
+	state.aux[0] = 1;
+	check(fed_state_save(dir, &state, &err) && fed_state_load(dir, SESSION, &again, &err) && again.aux[0] == 1,
+		  "which do not replace later ones");
+	file.data[72] ^= 1;
+	check(fed_write_file(in_dir("state"), &file, sizeof(file), &err) && !fed_state_load(dir, SESSION, &state, &err),
+		  "a damaged state of version 0.4.0 is refused");
+}
+
 static bool
 append(const char *text)
 {
@@ -182,6 +211,7 @@ main(void)
 	test_identity();
 	test_trust();
 	test_state();
+	test_released_state();
 	test_revealed();
 	test_plain_drop();
 	fed_remove_tree(dir);

@@ -29,7 +29,20 @@ def command_in(page, start):
     return [HEART / word if word.endswith(".data") else word for word in shlex.split(command, comments=True)]
 
 
-def test_four_hospitals(cluster, url, tmp_path):  # noqa: F811
+def check_validation(folder, capsys, *connection):
+    """Run the commands of the validation guide, with one round for each training."""
+    page = MANUAL.with_name("validation.md")
+    for start in ("model validate heart --folds", "model validate heart(?= --leave-one-site-out)"):
+        assert commands.run([*command_in(page, start), "--rounds", "1", *connection]) == 0
+        assert "on 920 rows." in capsys.readouterr().out
+    *report, file = command_in(page, "model report heart")
+    assert commands.run([*report, str(folder / file), *connection]) == 0
+    html = (folder / file).read_text()
+    assert "<strong>Leave-one-site-out validation: AUC" in html and "<h2>5-fold cross-validation" in html
+    assert "<td>switzerland *</td><td>123</td>" in html and "chol: 123; ca: 118" in html
+
+
+def test_four_hospitals(cluster, url, tmp_path, capsys):  # noqa: F811
     (tmp_path / "token").write_text(token(cluster, "carol", "creator"))
     (tmp_path / "token").chmod(0o600)
     create = command_in(MANUAL, "workload create heart")
@@ -58,6 +71,7 @@ def test_four_hospitals(cluster, url, tmp_path):  # noqa: F811
         while_running(
             sites, lambda: "Cannot tell whether joining paid: " in said(fed(tmp_path, "status", "switzerland"))
         )
+        check_validation(tmp_path, capsys, "--url", url, "--token-file", str(tmp_path / "token"))
     finally:
         for site in sites:
             site.terminate()

@@ -1,6 +1,7 @@
 """Validation with real sites: pooled figures, folds, left-out sites, consent and the report."""
 
 import json
+import os
 import re
 from types import SimpleNamespace
 
@@ -15,10 +16,17 @@ from test_web import token, url  # noqa: F401 - a fixture
 import federated
 from federated import _commands as commands
 from federated._client.validation import Validation
+from federated._site import dataset
+from federated._site.folder import Folder
+from federated._site.settings import SHARES, Settings
 from federated._site.site import open_site
+from federated._site.validation import Declined, Turn
+from federated.recipes import new_training, recipe_of, split
+from federated.recipes.examples import fold_of
 
 NAME = "risk <script>"
 ROWS = {"north": 300, "south": 200, "west": 12, "lake": 150}
+FOLD = {"total_rounds": 2, "config": {"validation": {"fold": 1, "parts": 2}}}
 
 
 @pytest.fixture(scope="module")
@@ -90,6 +98,7 @@ def test_folds_resume_and_give_the_same_figures_with_secure_aggregation(study, f
     command = ("model", "validate", NAME, "--folds", 2)
     assert "needs 1 more session and no credits" in fed(*command, "--dry-run")
     plain = fed(*command, "--json")
+    assert "2-fold cross-validation already finished" in fed(*command, "--dry-run")
     assert plain["run"] == validation.run_id and [site["rows"] for site in plain["sites"]] == [300, 200, 12]
     assert [row[0] for row in plain["table"][1:]] == ["v-north", "v-south", "v-west *", "All, pooled"]
     while_running(study.sites.values(), lambda: "on your 300 cross-validated examples" in fed("status", "v-north"))
@@ -113,6 +122,7 @@ def test_left_out_sites_have_no_pooled_auc_in_the_report(study, fed):
     ]
     assert "auc" not in estimate["overall"]["metrics"] and "roc" not in estimate["overall"]
     fed("model", "report", NAME, file := study.folder / "report.html")
+    assert "is not an HTML file" in fed("model", "report", NAME, study.folder / "north.csv", status=1)
     html = file.read_text()
     assert "risk &lt;script&gt;" in html and not re.search("<script|src=|href=", html)
     assert "<td>v-lake</td><td>no</td><td>150</td>" in html and "<td>yes, predicted above" in html
@@ -135,3 +145,73 @@ def test_a_site_that_has_not_agreed_sends_no_counts(study, fed):
     assert "Counts can reveal single rows" in restart("--share=all", "--yes")
     dry_run = ["model", "validate", NAME, "--at=v-west", "--dry-run", "--dsn", study.creator.dsn]
     while_running(study.sites.values(), lambda: commands.run(dry_run) == 0)
+
+
+@pytest.fixture
+def ask(tmp_path):
+    """Give a site a task that no coordinator has checked, and return its metrics and sums."""
+    recipe, file = recipe_of(new_training("table", columns=COLUMNS, target="ill")), patients(tmp_path / "a.csv", 60)
+    reading = dataset.Reading(file, *dataset.load(recipe, file, {}))
+
+    def run(document, weights="first", loss=1.0, **terms):
+        files = {name: tmp_path / name for name in ("FED_MODEL", "FED_TASK")}
+        usual = {"kind": "evaluate", "round_id": 1, "total_rounds": 0, "sum_slots": 1134, "config": {}}
+        files["FED_TASK"].write_text(json.dumps(usual | document))
+        files["FED_MODEL"].write_text(weights)
+        settings = Settings(url="", workload="w", **{"training": {}, "share": SHARES, **terms})
+        (turn := Turn(settings, Folder(tmp_path), recipe, reading, files)).check()
+        task = SimpleNamespace(data=turn.examples(), _sums=None)
+        return turn.evaluation(lambda *_: {"loss": loss})(recipe.build(), task), task._sums
+
+    return run
+
+
+@pytest.mark.parametrize(
+    ("document", "terms", "reason"),
+    [
+        ({}, {"share": None}, "no_validation"),
+        (FOLD | {"kind": "train"}, {"share": ["counts", "site-results"]}, "no_validation"),
+        ({}, {"training": {"privacy": {"epsilon": 3}}}, "no_validation"),
+        ({"config": {"validation": {"fold": 1, "parts": 21}}}, {}, "no_validation"),
+        ({}, {"share": ["validation"]}, "no_site_results"),
+        ({"config": {"secagg_metrics": "masked"}}, {"share": ["validation"]}, "no_site_results"),
+        ({"kind": "train"}, {"validate_only": True}, "validate_only"),
+        (FOLD, {"validate_only": True}, "validate_only"),
+    ],
+)
+def test_the_site_itself_declines_without_consent(ask, document, terms, reason):
+    with pytest.raises(Declined, match=reason):
+        ask(document, **terms)
+
+
+def test_the_site_itself_withholds_counts_and_training_rows(ask):
+    assert ask({"total_rounds": 2}, share=None)[1] is None and ask({}, share=["validation", "site-results"])[1] is None
+    # Slot 1 has the number of rows.
+    assert ask({"total_rounds": 2, "external": True})[1]["1"] < ask({"external": True}, "second")[1]["1"] == 60
+
+
+def test_the_site_answers_once_and_its_limit_lasts_a_year(ask, tmp_path):
+    assert ask({}) == ask({}, loss=2.0, max_evaluations=1)
+    with pytest.raises(Declined, match="already_evaluated"):
+        ask({"external": True})
+    with pytest.raises(Declined, match="evaluation_limit"):
+        ask({}, "second", max_evaluations=1)
+    os.utime(*Folder(tmp_path).evaluations.iterdir(), (0, 0))
+    assert ask({}, "second", loss=2.0, max_evaluations=1)[0] == {"loss": 2.0}
+
+
+@pytest.mark.parametrize("is_table", [True, False])
+def test_folds_keep_groups_together_and_hold_out_each_row_once(tmp_path, is_table):
+    # A patient's age identifies the group in the examples themselves.
+    rows = [f"{20 + n % 60},{n / 40},{'yes' if n % 7 else 'no'},p{n % 60}" for n in range(300)]
+    data, show = split(rows, {}, [row[:2] for row in rows]), str
+    if is_table:
+        (file := tmp_path / "a.csv").write_text("\n".join(["age,dose,ill,id", *rows]))
+        recipe = recipe_of(new_training("table", columns=COLUMNS, target="ill", group="id"), "salt")
+        data, show = dataset.load(recipe, file, {})[1], recipe.show
+    seen = []
+    for fold in (fold_of(data, number, 5) for number in range(1, 6)):
+        trained, held = ({show(row).split(",")[0] for row in side} for side in (fold.trained, fold.held_out))
+        assert held and not trained & held and len(trained | held) == 60
+        seen += map(show, fold.held_out)
+    assert len(seen) == len(set(seen)) == 300

@@ -1,0 +1,145 @@
+-- Validation: sessions of zero rounds, sums, consent, experiments and the report.
+\pset format unaligned
+\pset footer off
+SELECT test.workload('heart <script>', 0) AS w \gset
+SELECT test.run_as('regress_creator', format('SELECT federated_set_training(%s, %L)', :w, '{"recipe": "table", "options": {"target": "<script>"}}')),
+	   test.accept(:w, 'abcd');
+
+CREATE FUNCTION test.agree(islands text, terms jsonb DEFAULT '{}') RETURNS void
+LANGUAGE sql
+AS $$
+	SELECT test.run_as('regress_' || x, format('SELECT federated_heartbeat(%L)', jsonb_set(
+		'{"data": {"heart <script>": {"examples": 40, "left_out": 0, "labels": {"<script>": 40}, "missing": {"<script>": 2}}}}', '{data,heart <script>,terms}',
+		'{"share": ["counts", "validation", "site-results", "cohort"], "sum_slots": 1134}' || terms)))
+	FROM regexp_split_to_table(islands, '') x
+$$;
+-- Returns the metrics and sums of a confusion matrix. The model predicts 0.2 or 0.8, which are bins 208 and 303.
+CREATE FUNCTION test.result(tp integer, fn integer, fp integer, tn integer) RETURNS jsonb
+LANGUAGE sql
+AS $$
+	SELECT jsonb_build_object('evaluation', jsonb_build_object('loss', 0.5, 'recall', tp::float8 / (tp + fn), 'num_examples', tp + fn + fp + tn),
+		'sums', jsonb_object_agg(slot, total) || jsonb_build_object(100, 1, 101, 2, 102, 1, 104, tn + fp, 105, tn + fn, 106, tn,
+			107, tp + fn, 108, tp + fp, 109, tp, 526, tn, 527, fn, 716, fp, 717, tp))
+	FROM (SELECT 10 * i + j, sum(n * f[i + 1] * f[j + 1])
+		  FROM (VALUES (tp, '{1,1,0.223,1,1,1,1,0.8}'::numeric[]), (fn, '{1,1,1.609,0,1,0,0,0.2}'), (fp, '{1,1,1.609,0,0,1,0,0.8}'), (tn, '{1,1,0.223,1,0,0,0,0.2}')) r (n, f),
+			   generate_series(0, 7) i, generate_series(i, 7) j GROUP BY 1) s (slot, total)
+$$;
+-- Runs a whole session in which Islands a, b and c send these results. An Island without one is excluded.
+CREATE FUNCTION test.run(rounds integer, config jsonb, VARIADIC results jsonb[]) RETURNS text
+LANGUAGE plpgsql
+AS $$
+DECLARE
+	session CONSTANT uuid := test.start('run', (SELECT min(id) FROM federated.workloads), rounds,
+		(SELECT jsonb_build_object('islands', jsonb_agg('island-' || x), 'min_participants', count(*), 'max_participants', count(*), 'publish', 'last')
+		 FROM unnest('{a,b,c}'::text[], results) i (x, r) WHERE r IS NOT NULL) || config);
+BEGIN
+	WHILE test.until_null(session) <> '' AND test.status(session) = 'training'
+	LOOP
+		PERFORM CASE (SELECT kind FROM federated.rounds WHERE id = test.round(session))
+			WHEN 'train' THEN test.submit(x, session, 100, '{1}', r) ELSE test.evaluate(x, session, 100, r) END
+		FROM unnest('{a,b,c}'::text[], results) i (x, r) WHERE r IS NOT NULL;
+	END LOOP;
+	RETURN (SELECT concat_ws(': ', s.status, 'current ' || (federated.get_version(h.version_id)).version, (federated.full_session(s)).reason)
+			FROM federated.sessions s JOIN federated.workload_heads h USING (workload_id) WHERE s.id = session);
+END
+$$;
+-- Returns the current version's estimates without the bounds of their intervals, which need a simulation to be checked.
+CREATE FUNCTION test.estimates() RETURNS SETOF jsonb
+LANGUAGE sql
+AS $$
+	SELECT jsonb_array_elements(regexp_replace(test.run_as('regress_creator',
+		'SELECT federated_validation(federated_find_version(federated_find_workload(''heart <script>'')))'), '[-0-9.]+ to [-0-9.]+[)]', '...)', 'g')::jsonb -> 'estimates')
+$$;
+CREATE FUNCTION test.newest() RETURNS text
+LANGUAGE sql
+AS $$ SELECT concat(e ->> 'kind', ': ', e ->> 'summary') FROM test.estimates() e ORDER BY (e ->> 'at')::timestamptz DESC LIMIT 1 $$;
+SELECT test.agree('abcd'), test.result(27, 3, 2, 8) AS a, test.result(1, 1, 2, 36) AS b \gset
+
+-- Recall is pooled: 28 of 32, where the mean over Islands is 0.7
+SELECT test.run(1, '{}', :'a', :'b');
+SELECT id AS v, (federated.full_version(v)).metrics AS published FROM federated.model_versions v WHERE version = 2 \gset
+SELECT :'published'::jsonb -> 'recall' AS recall, :'published'::jsonb -> 'pooled_cases' AS cases;
+SELECT jsonb_array_elements(e -> 'table') AS line FROM test.estimates() e;
+
+-- Zero rounds cost nothing. Only an Island outside the lineage validates externally, which is the estimate to quote
+BEGIN;
+SELECT test.run(0, '{"price": {"per_round": 1}}', NULL, NULL, :'a'), test.newest();
+SELECT test.run(0, '{}', :'b', NULL, :'b'), test.newest();
+SELECT test.run(0, '{}', '{}');
+SELECT e ->> 'kind' AS kind FROM test.estimates() e;
+SELECT (federated.full_version(v)).metrics = :'published' AS unchanged, (SELECT count(*) FROM federated.model_versions) AS versions,
+	   (SELECT count(*) FROM federated.ledger) AS payments FROM federated.model_versions v WHERE id = :v;
+ROLLBACK;
+
+-- Nothing is pooled if sums are missing, describe another target, or exceed the approved samples
+BEGIN;
+SELECT test.run(0, '{}', :'a', b), test.newest() FROM unnest(ARRAY[:'b'::jsonb - 'sums', jsonb_set(:'b', '{sums,101}', '3')]) b;
+ROLLBACK AND CHAIN;
+SELECT test.run_as('regress_admin', 'SELECT federated_approve_samples(''island-b'', 39)') \gset
+SELECT test.run(0, '{}', :'a', :'b'), test.newest();
+ROLLBACK;
+
+-- An impossible number of rows stops neither the session nor the estimates, and nothing is pooled
+BEGIN;
+SELECT wrong, test.run(0, '{}', jsonb_set(:'a', '{sums}', (:'a'::jsonb -> 'sums') || wrong::jsonb)), test.newest()
+FROM unnest(ARRAY['{"1": 0}', '{"1": -40}', '{"1": 1e57}']) wrong;
+ROLLBACK;
+
+-- Malformed sums are refused
+BEGIN;
+SELECT test.start('malformed', :w, 0) AS s \gset
+SELECT test.until_null(:'s');
+SELECT test.evaluate('a', :'s', 1, '{"sums": []}');
+SELECT wrong, split_part(federated.metrics_problem(jsonb_build_object('sums', '{"100": 1}' || wrong::jsonb)), ':', 1) AS problem
+FROM unnest(ARRAY['{"100": 2}', '{"x": 1}', '{"01": 1}', '{"1": "1"}', '{"1": 1e58}', '{"104": -1}', '{"104": 0.5}', '{"16384": 1}']) wrong;
+ROLLBACK;
+
+-- A site's terms decide which sessions recruit it
+BEGIN;
+SELECT test.agree('b', '{"share": [], "sum_slots": 0}'), test.agree('c', '{"share": ["validation"]}'), test.agree('d', '{"validate_only": true}') \gset
+SELECT rounds, p -> 'ready' AS ready, p -> 'not_agreed' AS not_agreed
+FROM (VALUES (0, '{}'), (1, '{}'), (1, '{"base_version": "1", "validation": {"version": 2, "run": "r", "parts": 2, "fold": 1}}')) c (rounds, config),
+	 CAST(test.run_as('regress_creator', format('SELECT federated_plan_session(%s, %s, %L)', :w, rounds, config)) AS jsonb) p;
+SELECT test.run(0, '{}', :'a', :'b');
+-- Without consent its sums are dropped, and the report has neither its results nor its cohort
+SELECT test.run(1, '{}', :'a', :'b'), test.newest();
+SELECT regexp_matches(test.run_as('regress_creator', format('SELECT federated_report(federated_find_version(%s))', :w)), '<td>island-b.*', 'gn') AS line;
+ROLLBACK;
+
+-- Folds give an estimate only when all are complete
+SELECT test.run(1, format('{"base_version": "1", "validation": {"version": 2, "run": "r", "parts": 2, "fold": %s}}', fold)::jsonb, :'a', :'b'),
+	   substring(test.newest() FROM '^folds.*') AS estimate
+FROM generate_series(1, 2) fold;
+
+-- Held-out rows choose nothing, a start has not seen them, and differential privacy excludes validation
+SELECT test.try('regress_creator', format('SELECT federated_start_session(''s'', %s, %s, %L)', :w, rounds, config)) AS refusal
+FROM CAST('{"validation": {"version": 2, "run": "r", "parts": 2, "fold": 1}}' AS jsonb) fold,
+	 LATERAL (VALUES (0, '{"make_current": "always"}'), (1, fold || '{"patience": 2}'), (1, fold), (1, '{"base_version": "3"}'),
+					 (0, '{"dp_sigma": 1}'), (1, fold || '{"dp_sigma": 1}')) c (rounds, config);
+SELECT test.workload('epsilon', 0) AS epsilon, test.private(1, '{"dp_sigma": 5, "min_participants": 2, "islands": ["island-a", "island-b"]}', 0) AS s \gset
+SELECT test.run_as('regress_creator', format('SELECT federated_set_training(%s, %L)', :epsilon, '{"recipe": "table",
+	"privacy": {"epsilon": 3, "delta": 1e-5, "unit": "row", "sampling_rate": 0.2, "steps": 10, "learning_rate": 0.002, "clip_norm": 1}}')) \gset
+CALL test.finish(:'s');
+SELECT test.try('regress_creator', format('SELECT federated_start_session(''s'', %s, 0)', id)) AS refusal FROM federated.workloads WHERE id <> :w;
+
+-- Islands read no results, and no role reads the sums
+SELECT role, test.outcome(role, format('SELECT federated_validation(%s)', :v)) AS validation, left(html, 9) AS report,
+	   html ~ 'All, pooled' AS figures, html ~ 'missing cells by column' AS cohort,
+	   test.outcome(role, 'TABLE federated.update_sums') AS update_sums, test.outcome(role, 'TABLE federated.round_sums') AS round_sums
+FROM unnest('{admin,creator,other,viewer,auditor,a,nobody}'::text[]) r, concat('regress_', r) role, test.try(role, format('SELECT federated_report(%s)', :v)) html;
+
+-- Names of workloads, targets, labels and columns stay text
+SELECT html ~ '<script' AS has_markup, regexp_count(html, '&lt;script&gt;') AS escaped, federated.html(E'"&\n', 'p')
+FROM test.run_as('regress_creator', format('SELECT federated_report(%s)', :v)) html;
+
+-- make_current: never, and an experiment: another base, fewer Islands, and no make_current
+SELECT test.run(1, '{"make_current": "never"}', :'a', :'b');
+SELECT test.run(1, '{"base_version": "1"}', :'a', NULL, :'b');
+-- The result becomes current if one of the three conditions does not hold
+BEGIN;
+SELECT test.run(1, '{}', :'a', NULL, :'b');
+ROLLBACK AND CHAIN;
+SELECT test.run(1, '{"base_version": "1"}', :'a', :'b');
+ROLLBACK AND CHAIN;
+SELECT test.run(1, '{"base_version": "1", "make_current": "unless_worse"}', :'a', NULL, :'b');
+ROLLBACK;
