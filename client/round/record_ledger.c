@@ -160,8 +160,7 @@ divides_otherwise(const json_t *entry, const json_t *person)
 {
 	const char *by = text_of(entry, "by");
 
-	return is_tenant(entry) && (text_of(person, "dataset")[0] == '\0' ||
-								(is_tenant(person) && by[0] != '\0' && strcmp(by, text_of(person, "by")) != 0));
+	return is_tenant(entry) && (!is_tenant(person) || (by[0] != '\0' && strcmp(by, text_of(person, "by")) != 0));
 }
 
 /* Tenants are disjoint, so a session costs what its busiest tenant has spent. Returns by how much that rises. */
@@ -184,9 +183,9 @@ further_steps(json_t *totals, const json_t *entry)
 	return fmax(0, steps - most);
 }
 
-/* The epsilon of somebody who is in the dataset of the entry "person", and in all data without a name. */
+/* The epsilon of somebody who is in the datasets of the entries "next" and "other", and in all data without a name. */
 static double
-person_epsilon(const FedLedger *ledger, const json_t *next, const json_t *person, const char *const *keys, double delta)
+person_epsilon(const FedLedger *ledger, const json_t *next, const json_t *other, const char *const *keys, double delta)
 {
 	FedAccountant accountant;
 	json_t	   *totals = json_object();
@@ -197,10 +196,10 @@ person_epsilon(const FedLedger *ledger, const json_t *next, const json_t *person
 	for (size_t i = json_array_size(ledger->entries); i-- > 0;)
 	{
 		const json_t *entry = json_array_get(ledger->entries, i);
-		bool		is_divided = divides_otherwise(entry, person);
+		bool		is_divided = divides_otherwise(entry, next);
 
 		if (!is_round(entry) || !agree(entry, next, keys) ||
-			!(is_divided || text_of(entry, "dataset")[0] == '\0' || agree(entry, person, same_dataset)))
+			!(is_divided || text_of(entry, "dataset")[0] == '\0' || agree(entry, next, same_dataset) || agree(entry, other, same_dataset)))
 			continue;
 		/* The accountant takes milliseconds for each call, so equal rounds are added together. */
 		if (!agree(entry, like, same_cost))
@@ -221,9 +220,10 @@ fed_ledger_epsilon(const FedLedger *ledger, const json_t *next, const char *cons
 {
 	double		epsilon = person_epsilon(ledger, next, next, keys, delta);
 	json_t	   *seen = json_object();
+	bool		is_unnamed = text_of(next, "dataset")[0] == '\0' || is_tenant(next);
 
-	/* Data without a name may overlap with each dataset, but nobody is in two of those. */
-	for (size_t i = 0; text_of(next, "dataset")[0] == '\0' && i < json_array_size(ledger->entries); i++)
+	/* Data without a name, such as a tenant's, may overlap with each dataset, but nobody is in two of those. */
+	for (size_t i = 0; is_unnamed && i < json_array_size(ledger->entries); i++)
 	{
 		const json_t *entry = json_array_get(ledger->entries, i);
 		const char *dataset = text_of(entry, "dataset");

@@ -47,7 +47,9 @@ def terms(settings: Settings, dataset: str) -> dict[str, Any] | None:
     if not (privacy := settings.training.get("privacy")):
         return None
     # The first workload sets the site's budget. Only the site can change it afterwards.
-    saved = limits().get(privacy["unit"], {}).get(settings.budget.dataset, privacy["epsilon"])
+    known, name = limits().get(privacy["unit"], {}), settings.budget.dataset
+    overlapping = [limit for other, limit in known.items() if "" in (name, other)]
+    saved = known.get(name, min(overlapping, default=privacy["epsilon"]))
     own = {"ledger": str(ledger.path()), "site_epsilon": settings.budget.max_epsilon or saved}
     own |= {"by": plain_name(settings.tenants.column)} if settings.tenants else {}
     return {**privacy, **own, "dataset": dataset, "workload": settings.workload}
@@ -124,6 +126,6 @@ def describe(settings: Settings, dataset: str) -> Iterator[str]:
     if others + found["epsilon"] ** 2 > 1.001 * found["site_epsilon"] ** 2:
         yield (
             "Your budget may be too small for this workload. Sessions that would exceed the budget are declined."
-            " Raise the budget with --max-epsilon, or pass --dataset NAME if your other workloads have no data"
-            " about the same people."
+            " Raise the budget with --max-epsilon. Workloads on different people have separate budgets only if each"
+            " has trained under its own --dataset NAME from the start."
         )
