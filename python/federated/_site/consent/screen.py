@@ -124,8 +124,13 @@ def sent(
 ) -> Iterator[str]:
     """Describe everything that leaves the site."""
     if recipe.privacy:
-        yield f"Sent in each round: {size(found.size)} of weights, trained with noise, and the fixed number of steps."
-        if recipe.given.get("calibrate") and len(recipe.class_names) == 2:
+        # Secure aggregation adds a 128-bit integer for each cell of the calibration histogram.
+        cells = sum(found.tensors.get("calibration.running_mean", ()))
+        plain, masked = size(found.size), size(found.size + 16 * cells)
+        is_certain = plain == masked or "secure_aggregation" in rules.get("require", ())
+        amount = masked if is_certain else f"{plain} ({masked} with secure aggregation)"
+        yield f"Sent in each round: {amount} of weights, trained with noise, and the fixed number of steps."
+        if cells:
             yield "Sent in the last round instead: counts by predicted risk and outcome, with noise and within epsilon."
         if recipe.class_names:
             yield "Sent after the last round: the held-out accuracy and the size of the held-out set, both with noise."
