@@ -142,8 +142,8 @@ check_budget(const json_t *terms, const FedLedger *ledger, json_t *entry, FedErr
 
 	if (json_object_get(entry, "steps") == NULL)
 		return number(entry, "noise_multiplier") > 0 ||
-			fed_error_set(err, FED_ERR_TRAINER, "record-level privacy allows only one evaluation,"
-						  " after this Island has finished its training rounds");
+			fed_error_set(err, FED_ERR_TRAINER, "this Island has not trained in this session, or has already evaluated;"
+						  " record-level privacy allows only one evaluation, after training");
 	if (number(entry, "noise_multiplier") < FED_LEAST_Z || number(entry, "noise_multiplier") > FED_MOST_Z)
 		return fed_error_set(err, FED_ERR_TRAINER, "the session's noise multiplier %g is out of range", number(entry, "noise_multiplier"));
 	if (json_object_set_new(entry, "workload_spent", json_real(fed_ledger_epsilon(ledger, entry, keys, delta))) != 0 ||

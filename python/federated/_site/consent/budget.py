@@ -105,7 +105,7 @@ def describe(settings: Settings, dataset: str) -> Iterator[str]:
     if found["epsilon"] > WEAK_EPSILON:
         yield (
             f"Warning: an epsilon above {WEAK_EPSILON} guarantees next to nothing. It lets the odds that a {unit} is in"
-            f" your data change by a factor of {math.exp(found['epsilon']):.2g}."
+            f" your data change by a factor of over {math.floor(math.exp(WEAK_EPSILON)):,}."
         )
     yield "Outside the guarantee:"
     yield from (f"  - {exception}" for exception in EXCEPTIONS)
