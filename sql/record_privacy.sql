@@ -34,7 +34,7 @@ SELECT noise, rounds, e >= pld AS not_below, e < 1.15 * pld AS close
 FROM (VALUES (8.3, 10, 0.90899), (3.2, 10, 2.74979), (1.5, 10, 7.55378), (3.2, 1, 0.84940)) v (noise, rounds, pld),
 	 federated.record_epsilon(test.terms(jsonb_build_object('noise_multiplier', noise)) -> 'privacy', rounds) e;
 
--- A session reserves its share, and is charged for a round when it opens
+-- A session reserves its share, and is charged for a round at its first upload
 SELECT test.wake('ab');
 SELECT test.start('first', :workload, 2, '{"epsilon_budget": 1}') AS first \gset
 SELECT test.record_plan('{"epsilon_budget": 2.5}', '{config}');
@@ -64,9 +64,21 @@ WHERE id = :result;
 SELECT line FROM string_to_table(federated_model_card(:result), E'\n') line WHERE line ~ 'accuracy 0';
 SELECT jsonb_path_query_array(federated_statement(:result), 'strict $.**.accuracy_interval') AS intervals;
 
+-- A session that received nothing costs nothing
+SELECT test.start('unused', :workload, 4) AS unused \gset
+CALL test.drive(:'unused');
+SELECT rounds, epsilon, lost FROM federated.privacy_spent WHERE session_id = :'unused';
+BEGIN;
+SELECT federated.charge_lost(s, 2) FROM federated.sessions s WHERE id = :'unused';
+SELECT rounds, lost FROM federated.privacy_spent WHERE session_id = :'unused';
+ROLLBACK;
+SELECT federated_cancel_session(:'unused');
+SELECT federated.charged_rounds(:'unused') AS charged, federated.epsilon_left(w) AS left FROM federated.workloads w WHERE id = :workload;
+
 -- A cancelled session returns what it has not spent. A deleted one returns nothing.
 SELECT test.start('second', :workload, 4) AS second \gset
 CALL test.drive(:'second');
+SELECT test.submit('a', :'second', 1, '{1,1,1,1}');
 SELECT test.record_plan('{}', '{config}');
 SELECT federated_cancel_session(:'second');
 SELECT federated_delete_session(:'second') ->> 'name' AS deleted;

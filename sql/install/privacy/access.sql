@@ -54,8 +54,7 @@ SELECT s.id AS session_id, s.name, s.config ->> 'dp_mode' AS mode, spent.rounds,
 	   p.participants, CASE WHEN record.plan IS NULL THEN federated.most_spent(s.id) END AS most_by_participant,
 	   coalesce(s.config -> 'epsilon_budget', record.plan -> 'epsilon_budget')::float8 AS epsilon_budget,
 	   coalesce(charged.insecure_seed, false) AS insecure_seed,
-	   CASE WHEN record.plan IS NULL THEN coalesce(charged.lost, 0)
-			ELSE spent.rounds - (SELECT count(*) FROM federated.rounds r WHERE r.session_id = s.id AND r.kind = 'train') END AS lost,
+	   CASE WHEN record.plan IS NULL THEN coalesce(charged.lost, 0) ELSE federated.lost_record_rounds(s.id) END AS lost,
 	   coalesce(record.plan ->> 'unit', 'participant') AS unit
 FROM federated.sessions s
 CROSS JOIN LATERAL (SELECT s.config -> 'dp_record') record (plan)

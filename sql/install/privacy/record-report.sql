@@ -1,16 +1,17 @@
 -- Record-level differential privacy: what the creator of a session is told.
 
 -- The coordinator does not know the sites' sizes, so it states the size that is needed. The signal in the mean of all steps
--- grows with the units, and its noise with the root of the parameters. The factor 10 comes from runs on public data.
+-- grows with the units, and its noise with the root of the parameters. With the factor 40, every public data set that
+-- is large enough kept over 90 % of its gain over chance: see docs/reference/record-privacy.md.
 CREATE OR REPLACE FUNCTION federated.units_needed(plan jsonb, islands bigint, parameters bigint) RETURNS bigint
 LANGUAGE sql IMMUTABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
-	SELECT ceil(10 * (plan -> 'noise_multiplier')::float8 / (plan -> 'sampling_rate')::float8
+	SELECT ceil(40 * (plan -> 'noise_multiplier')::float8 / (plan -> 'sampling_rate')::float8
 				* sqrt(parameters / (islands * (plan -> 'rounds')::float8 * (plan -> 'steps')::float8)))
 $$;
 COMMENT ON FUNCTION federated.units_needed(jsonb, bigint, bigint) IS
-	'A rule of thumb for the rows or persons per site below which the noise of a dp_record drowns the model';
+	'A rule of thumb for the rows or persons per site with which the noise of a dp_record costs little, if the classes are balanced';
 
 CREATE OR REPLACE FUNCTION federated.record_notices(session federated.sessions) RETURNS text[]
 LANGUAGE sql STABLE
@@ -27,7 +28,7 @@ AS $$
 		(SELECT format('the workload''s record-level privacy overrides %s: a round has %s steps, each on %s %% of a site''s data with learning rate %s, and all Islands have the same weight',
 					   string_agg(k, ', '), plan -> 'steps', trim_scale(100 * (plan -> 'sampling_rate')::numeric), plan -> 'learning_rate')
 		 FROM unnest(federated.overridden_keys()) k WHERE (coalesce(w.training -> 'config', '{}') || session.given) ? k HAVING count(*) > 0),
-		format('with balanced classes, each site needs at least about %s %ss, or the noise will drown the model. A rare outcome needs about half as many cases of it',
+		format('with balanced classes, the noise costs little if each site has about %s %ss. With a rare outcome, a site needs half that many cases of it',
 			   to_char(federated.units_needed(plan, islands, v.parameters), 'FM999,999,999,999,999'), plan ->> 'unit')], NULL)
 	FROM (SELECT session.config -> 'dp_record', greatest((session.config -> 'min_participants')::bigint,
 				 least((session.config -> 'max_participants')::bigint, (federated.secagg_unnamed(session.workload_id)).islands))) s (plan, islands),
@@ -42,7 +43,7 @@ LANGUAGE sql IMMUTABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
 	SELECT format('Record-level (epsilon = %1$s, delta = %2$s) differential privacy per %3$s, over all sessions of the workload: adding or removing %4$s '
-				  'at one site changes the odds of any outcome by at most a factor e^%1$s (= %5$s), except with probability %2$s. With the listed exceptions, it covers the updates, '
+				  'at one site changes the odds of any outcome by at most a factor e^%1$s (= %5$s), except with probability %2$s. With the exceptions that the model card lists, it covers the updates, '
 				  'the models and the final accuracy, also against the coordinator. It does not hide facts about a site or about groups. '
 				  'The accuracy and its number of examples include noise.',
 				  federated.short_bound(epsilon), federated.short_bound(delta), unit,

@@ -125,6 +125,21 @@ END
 $$;
 COMMENT ON FUNCTION federated.spent_by_session(uuid) IS 'What a session has spent, for those who see it; else NULL';
 
+CREATE OR REPLACE FUNCTION federated.lost_record_rounds(session_id uuid) RETURNS bigint
+LANGUAGE plpgsql STABLE SECURITY DEFINER
+SET search_path = pg_catalog, pg_temp
+AS $$
+BEGIN
+	-- A round is not charged until its first upload.
+	RETURN greatest(0, federated.charged_rounds(session_id) - (
+		SELECT count(*) FROM federated.rounds r JOIN federated.record_charges c ON c.session_id = r.session_id
+		WHERE r.session_id = lost_record_rounds.session_id AND r.kind = 'train' AND r.round_no <= coalesce(c.last_round, r.round_no)))
+	WHERE federated.sees_session(session_id);
+END
+$$;
+COMMENT ON FUNCTION federated.lost_record_rounds(uuid) IS
+	'Count the rounds of record-level privacy that were charged as lost; NULL if the caller cannot see the session';
+
 CREATE OR REPLACE FUNCTION federated.spent_by_participant(session_id uuid, island_id bigint)
 RETURNS federated.spent_privacy
 LANGUAGE plpgsql STABLE SECURITY DEFINER
@@ -190,6 +205,7 @@ $$;
 COMMENT ON FUNCTION federated.spent_by_workload(bigint, bigint, float8) IS
 	'What all sessions of a workload cost an Island, for the Island and administrators; else NULL';
 
-GRANT EXECUTE ON FUNCTION federated.spent_by_session(uuid), federated.spent_by_participant(uuid, bigint), federated.most_spent(uuid)
+GRANT EXECUTE ON FUNCTION federated.spent_by_session(uuid), federated.spent_by_participant(uuid, bigint), federated.most_spent(uuid),
+	federated.lost_record_rounds(uuid)
 	TO federated_admin, federated_creator, federated_viewer, federated_auditor, federated_island;
 GRANT EXECUTE ON FUNCTION federated.spent_by_workload(bigint, bigint, float8) TO federated_admin, federated_island;
