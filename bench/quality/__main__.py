@@ -16,12 +16,13 @@ from quality import datasets, joining
 from quality.images import measure_images
 from quality.language import measure_chat
 from quality.privacy import private_requirements, private_scores
-from quality.sources import SOURCES
+from quality.sources import FOLDERS, SOURCES
 from quality.tables import Scores, measure
 from quality.text import measure_text
 
 # The number of seeds, in full and with --quick.
-SEEDS = {"heart": (10, 3), "adult": (3, 1), "concrete": (5, 1), "banking77": (3, 1), "blood-cells": (3, 1), "medquad": (2, 0)}
+SEEDS = {"heart": (10, 3), "adult": (3, 1), "concrete": (5, 1), "banking77": (3, 1), "blood-cells": (3, 1), "medquad": (2, 0),
+         "gusto": (5, 0), "taiwan": (5, 0), "motorcycle": (5, 0)}
 
 
 def measured(name: str, folder: Path, seed: int, is_quick: bool, results: Path) -> Scores:
@@ -96,14 +97,15 @@ def main() -> int:
     for name, (files, source) in SOURCES.items():
         if not SEEDS[name][given.quick]:
             continue
-        if lacking := [file for file in files if not (given.data / name / file).exists()]:
-            print(f"1..0 # SKIP {name}: {given.data / name} lacks {', '.join(lacking)}\n")
+        folder = given.data / FOLDERS.get(name, name)
+        if lacking := [file for file in files if not (folder / file).exists()]:
+            print(f"1..0 # SKIP {name}: {folder} lacks {', '.join(lacking)}\n")
             continue
-        results[name] = [measured(name, given.data / name, seed, given.quick, given.results) for seed in range(SEEDS[name][given.quick])]
+        results[name] = [measured(name, folder, seed, given.quick, given.results) for seed in range(SEEDS[name][given.quick])]
         met += report(name, source, results[name], partial(requirements, name, is_quick=given.quick))
         if name in joining.SEEDS and joining.SEEDS[name][given.quick]:
             title = f"{name}, by site"
-            results[title] = [joining.measure_joining(name, given.data / name, seed) for seed in range(joining.SEEDS[name][given.quick])]
+            results[title] = [joining.measure_joining(name, folder, seed) for seed in range(joining.SEEDS[name][given.quick])]
             met += report(title, source, results[title], partial(joining.joining_requirements, name, is_quick=given.quick))
     (given.results / "quality.json").write_text(json.dumps(results, indent=2, ensure_ascii=False) + "\n")
     return int(not results or not all(met))

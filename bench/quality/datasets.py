@@ -68,6 +68,35 @@ def concrete(folder: Path, random: np.random.Generator) -> Split:
     return Split(thirds(train.iloc[np.argsort(rank.to_numpy())]), test, str(train.columns[-1]), train.sample(200, random_state=random))
 
 
+def by_site(rows: pd.DataFrame, site: np.ndarray, count: int, target: str, events: str) -> Split:
+    """Train on so many rows, and test on all others, also those of site -1. The first site is the sample.
+
+    The split is fixed, because the required figures belong to it. Runs differ in their noise.
+    """
+    is_trained = np.isin(np.arange(len(rows)), np.random.default_rng(0).permutation(np.flatnonzero(site >= 0))[:count])
+    sites = {f"site-{one}": rows[is_trained & (site == one)] for one in range(site.max() + 1)}
+    return Split(sites, rows[~is_trained], target, sites["site-0"], {target: {"0": "no", **dict.fromkeys(events, "yes")}})
+
+
+def gusto(folder: Path, _: np.random.Generator) -> Split:
+    """Four regions train on 6,000 patients, of whom 7 % die."""
+    rows = read(folder / "gusto.csv.gz").drop(columns=["grpl", "grps"])
+    return by_site(rows, pd.Index(["1", "3", "12", "14"]).get_indexer(pd.Index(rows.pop("regl"))), 6000, "day30", "1")
+
+
+def taiwan(folder: Path, _: np.random.Generator) -> Split:
+    """Three sites with mostly low, medium and high credit limits train on 7,500 customers, of whom 22 % default."""
+    rows = read(folder / "taiwan.csv.gz")
+    rank = rows["X1"].astype(float).rank(pct=True) + np.random.default_rng(0).normal(0, 0.2, len(rows))
+    return by_site(rows, np.searchsorted([0.5, 0.8], rank.rank(pct=True).to_numpy()), 7500, "Y", "1")
+
+
+def motorcycle(folder: Path, _: np.random.Generator) -> Split:
+    """Four zones train on 10,000 policies, of which 1 % have a claim. Its cost would give the target away."""
+    rows = read(folder / "motorcycle.csv.gz").drop(columns="skadkost")
+    return by_site(rows, rows["zon"].astype(int).clip(upper=4).to_numpy() - 1, 10000, "antskad", "12")
+
+
 def banking77(folder: Path, random: np.random.Generator) -> Split:
     return uneven_sites(read(folder / "train.csv"), read(folder / "test.csv"), "category", random)
 

@@ -2,7 +2,7 @@
 
 import json
 import warnings
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from threading import Thread
 from typing import Any
 
@@ -56,13 +56,21 @@ def train_privately(sites: Mapping[str, pd.DataFrame], rounds: int, known: Mappi
         federation.cluster.close()
 
 
-def private_table(split: Split, epsilon: float) -> Scores:
-    recipe, net, _ = train_privately(split.sites, 10, {}, recipe="table", epsilon=epsilon, **drafted(split)["options"])
+def private_table(split: Split, epsilon: float, **options: Any) -> Scores:
+    recipe, net, _ = train_privately(split.sites, 10, {}, recipe="table", epsilon=epsilon, **drafted(split, True)["options"], **options)
     predictor = Predictor(recipe.training)
     predictor.net = net
     baselines = Baselines(split, predictor)
     predicted = [row[f"p({baselines.positive})"] for row in predictor.predict(split.test.to_dict("records"))]
-    return {f"federated, epsilon {epsilon}": baselines.score(np.array(predicted))}
+    # A row that the model refuses gets the prediction that needs no model.
+    filled = np.nan_to_num(np.array(predicted, float), nan=baselines.truth(split.pooled).mean())
+    return {f"federated, epsilon {epsilon}": baselines.score(filled)}
+
+
+def private_risks(split: Split, epsilon: float) -> Scores:
+    """Train with and without the calibration round."""
+    uncalibrated = {f"{way}, uncalibrated": scores for way, scores in private_table(split, epsilon, calibrate=False).items()}
+    return {**private_table(split, epsilon), **uncalibrated}
 
 
 def private_text(split: Split, epsilon: float) -> Scores:
@@ -89,7 +97,9 @@ def private_chat(split: Split, epsilon: float) -> Scores:
 
 
 def private_scores(name: str, split: Split) -> Scores:
-    ways = {"adult": (private_table, [1]), "heart": (private_table, [3]), "banking77": (private_text, [1, 3, 8]), "medquad": (private_chat, [8])}
+    ways: dict[str, tuple[Callable[[Split, float], Scores], list[int]]] = {
+        "adult": (private_table, [1]), "heart": (private_table, [3]), "banking77": (private_text, [1, 3, 8]), "medquad": (private_chat, [8]),
+        "gusto": (private_risks, [3]), "taiwan": (private_risks, [3]), "motorcycle": (private_risks, [3])}
     measure, epsilons = ways.get(name, (private_table, []))
     return {way: scores for epsilon in epsilons for way, scores in measure(split, epsilon).items()}
 
@@ -102,5 +112,12 @@ def private_requirements(name: str, means: Scores) -> Iterator[tuple[str, float,
         if name == "medquad":
             yield "with epsilon 8, 1 - the AUC of telling members by their loss", 1 - scores["membership AUC"], 0.4
             yield "with epsilon 8, the fall of the held-out loss", scores["fall of the loss"], 0.001
+        elif name == "gusto":
+            yield "with epsilon 3, 1 - the distance of observed/expected from 1", 1 - abs(scores["observed/expected"] - 1), 0.85
+            yield "AUC with epsilon 3", scores["AUC"], 0.81
+        elif name == "taiwan":
+            yield "the negative log loss with epsilon 3", -scores["log loss"], -0.518
+        elif name == "motorcycle":
+            yield "AUC with epsilon 3, at most 0.02 below 0.674", scores["AUC"], 0.654
         else:
             yield f"accuracy with epsilon {epsilon}", scores["accuracy"], lowest.get((name, epsilon), means["federated"]["accuracy"] - 0.02)

@@ -13,7 +13,7 @@ from sklearn.compose import make_column_transformer
 from sklearn.ensemble import HistGradientBoostingClassifier, HistGradientBoostingRegressor
 from sklearn.impute import SimpleImputer
 from sklearn.linear_model import LogisticRegression, Ridge
-from sklearn.metrics import mean_absolute_error, r2_score, roc_auc_score
+from sklearn.metrics import log_loss, mean_absolute_error, r2_score, roc_auc_score
 from sklearn.pipeline import make_pipeline
 from sklearn.preprocessing import OneHotEncoder, StandardScaler
 
@@ -24,12 +24,12 @@ from quality.federation import PROMISED, examples_of, train
 Scores = dict[str, dict[str, float]]
 
 
-def drafted(split: Split) -> dict[str, Any]:
+def drafted(split: Split, is_private: bool = False) -> dict[str, Any]:
     """The workload that `fed workload create --like` makes of the sample."""
     with tempfile.TemporaryDirectory() as folder:
         path = Path(folder, "sample.csv")
         split.sample.to_csv(path, index=False)
-        return new_training("table", **draft(path, Wishes(split.target, maps=split.maps), {}).options)
+        return new_training("table", **draft(path, Wishes(split.target, maps=split.maps, is_private=is_private), {}).options)
 
 
 class Baselines:
@@ -57,7 +57,8 @@ class Baselines:
         truth = self.truth(self.split.test)
         if self.positive is None:
             return {"R²": r2_score(truth, predicted), "MAE": mean_absolute_error(truth, predicted)}
-        return {"accuracy": float(np.mean((predicted >= 0.5) == truth)), "AUC": roc_auc_score(truth, predicted)}
+        return {"accuracy": float(np.mean((predicted >= 0.5) == truth)), "AUC": roc_auc_score(truth, predicted),
+                "log loss": log_loss(truth, predicted.clip(1e-6, 1 - 1e-6)), "observed/expected": truth.mean() / max(1e-6, predicted.mean())}
 
     def fit(self, rows: pd.DataFrame, is_boosted: bool) -> dict[str, float]:
         truth, test = self.truth(rows), self.inputs(self.split.test)
