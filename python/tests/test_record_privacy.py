@@ -6,7 +6,9 @@ import os
 import pty
 import random
 import subprocess
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
+from pathlib import Path
 from types import SimpleNamespace
 
 import pytest
@@ -26,6 +28,7 @@ from federated.recipes.memory import transformer_of  # noqa: E402
 from federated.recipes.privacy import PrivateTrainer, new_terms  # noqa: E402
 
 pytestmark = pytest.mark.filterwarnings("ignore::UserWarning")
+PAGE = Path(os.environ.get("FEDERATED_TREE", Path(__file__).parents[2]), "docs/record-privacy.md")
 COLUMNS = {"age": {"range": [0, 100]}, "dose": {"range": [0, 10]}, "ill": {"values": ["yes", "no"]}}
 
 
@@ -218,7 +221,7 @@ def test_only_the_site_raises_its_budget(tmp_path, monkeypatch):
 
     monkeypatch.setenv("XDG_DATA_HOME", str(tmp_path))
     saved_site("north")
-    assert [consent(3, None, None), consent(10, None, None), consent(10, None, "ward")] == [3, 3, 10]
+    assert [consent(3, None, None), consent(10, None, None), consent(10, None, "ward")] == [3, 3, 3]
     assert [consent(10, 5, None), consent(10, None, None)] == [5, 5]
     settings = settings_with(training={"privacy": None}, bounds=Bounds(require=["noise"]))
     assert policy.in_force(settings) == {"require": ["differential_privacy"]}
@@ -262,10 +265,13 @@ class Study:
 
     def run(self, train=None, **config):
         """A session of two rounds. Returns the reason why the Island was dropped from it, if it was."""
+        self.last = self.server.start(self.name, 2, min_participants=1, **config)
+        return self.take_part(train)
+
+    def take_part(self, train=None):
         trainer = self.trainer = PrivateTrainer(self.recipe)
         data = independent(rows(300), rows(100, 1))
         self.island.options["record_privacy"] = json.dumps(self.terms)
-        self.last = self.server.start(self.name, 2, min_participants=1, **config)
         # It raises if the session fails.
         with suppress(FederatedError):
             given = {"samples": data, "evaluate": trainer.evaluate, "until_done": True}
@@ -324,7 +330,74 @@ def test_a_site_has_one_budget_for_each_dataset_and_unit(cluster, server, tmp_pa
     assert "the site's budget" in short.run() and not short.journal.read_text()
     larger = Study(cluster, server, tmp_path, "record-f", site_epsilon=5)
     assert larger.run() is None and 4 < larger.entries()[-2]["site_spent"] < 5
-    assert Study(cluster, server, tmp_path, "record-d", dataset="other people").run() is None
+    assert "the site's budget" in Study(cluster, server, tmp_path, "record-d", dataset="ward").run()
+
+
+def test_every_place_lists_the_same_exceptions(cluster, server, tmp_path):
+    study = Study(cluster, server, tmp_path, "record-exceptions")
+    assert study.run() is None
+    assert study.last.document["privacy"]["outside_epsilon"] == list(budget.EXCEPTIONS)
+    for text in (study.last.last().card.replace("\\", ""), PAGE.read_text()):
+        assert all(exception in text for exception in budget.EXCEPTIONS)
+
+
+def test_the_site_charges_before_it_trains_and_the_coordinator_at_the_upload(cluster, server, tmp_path):
+    study, charged = Study(cluster, server, tmp_path, "record-timing"), []
+
+    def train(net, task):
+        charged.append((len(study.entries()), server.run(study.last.id).document["privacy"]["rounds"]))
+        study.trainer.train(net, task)
+
+    assert study.run(train) is None and charged == [(1, 0), (2, 1)]
+
+
+def test_training_that_a_crash_interrupts_is_charged_once(cluster, server, tmp_path, monkeypatch):
+    study, children, start = Study(cluster, server, tmp_path, "record-crash"), [], subprocess.Popen
+
+    def spawn(*arguments, **options):
+        children.append(start(*arguments, **options))
+        return children[-1]
+
+    def crash(net, task):
+        for child in children:
+            child.kill()
+            child.wait()
+
+    monkeypatch.setattr(subprocess, "Popen", spawn)
+    study.run(crash)
+    assert len(study.entries()) == 1 and not study.journal.read_text()
+    assert study.take_part() is None and [entry["round"] for entry in study.entries() if "steps" in entry] == [1, 2]
+    assert not list(study.island.options["state_dir"].rglob("charged-*")), "a repeated update would be free"
+
+
+@pytest.mark.parametrize("name", ["verified", "unverified"])
+def test_secure_aggregation_sums_the_histogram_and_a_failed_key_agreement_is_free(cluster, server, tmp_path, name):
+    recipe = recipe_of(server.create(name, "table", columns=COLUMNS, target="ill", epsilon=3).training)
+    islands, trust = [], tmp_path / "trust"
+    for host_id in (f"{name}-{number}" for number in range(3)):
+        island, key = add_island(cluster, host_id), _program.run("island", "keygen", str(tmp_path / host_id)).strip()
+        with cluster.connect() as admin:
+            admin.execute("SELECT federated_enroll_identity(%s, %s)", (host_id, bytes.fromhex(key)))
+        if name == "verified" or not islands:
+            _program.run("island", "trust", str(trust), host_id, key)
+        terms = json.dumps({**recipe.privacy, "ledger": str(tmp_path / f"{host_id}.ledger")})
+        island.options.update(identity=tmp_path / host_id, trust=trust, record_privacy=terms)
+        islands.append(island)
+    run = server.start(name, 3, min_participants=3, secure_aggregation=True, secagg_max_attempts=1)
+
+    def take_part(island):
+        trainer, data = PrivateTrainer(recipe), independent(rows(1000), rows(10))
+        with suppress(FederatedError):
+            island.run(name, recipe.build(), trainer.train, samples=data, evaluate=trainer.evaluate, until_done=True)
+
+    with ThreadPoolExecutor() as threads:
+        list(threads.map(take_part, islands))
+    if name == "verified":
+        counts = run.last().load(recipe.build()).calibration.running_mean
+        assert counts[-1] == pytest.approx(1) and counts.sum() == pytest.approx(1000, abs=150) and counts.min() < 0
+    else:
+        assert run.status != "completed" and run.document["privacy"]["rounds"] == 0
+        assert not any(ledger.read_text() for ledger in tmp_path.glob("*.ledger"))
 
 
 @pytest.mark.parametrize(
@@ -344,7 +417,7 @@ def test_it_fails_closed(cluster, server, tmp_path, name, reason):
         study.island.options["policy"] = tmp_path / "policy"
         (tmp_path / "policy").write_text('{"require": ["differential_privacy"]}')
     assert reason in study.run((lambda net, task: None) if name == "unconfirmed" else None)
-    assert not study.journal.read_text()
+    assert not study.journal.read_text() and study.last.document["privacy"]["workload_epsilon_left"] == 3
 
 
 def test_a_new_name_is_no_new_budget(cluster, server, tmp_path):

@@ -161,6 +161,9 @@ def test_a_group_retires_no_tenant_of_its_other_workload() -> None:
     assert coordinator.call.call_args_list[1:] == [mock.call("retire_member", host_id="acme.gone")]
 
 
+CHARGE = {"workload": "w", "unit": "row", "noise_multiplier": 3.205, "sampling_rate": 0.2, "steps": 100}
+
+
 def private_site(name: str) -> TenantData:
     rows = [(tenant, age, 1, "no") for tenant in ("kept", ERASED) for age in range(100)]
     data = provider(write(rows, "age dose ill"), with_privacy(TABLE, 3, {}), name)
@@ -174,16 +177,16 @@ def files_with(text: str) -> list[str]:
 
 def test_the_screen_shows_the_tenant_with_the_least_budget(capsys: pytest.CaptureFixture[str]) -> None:
     data = private_site("acme")
-    charges = [{"unit": "row", "dataset": f"tenant {name}", "site_spent": len(name)} for name in ("kept", "x" * 9)]
+    charges = [{**CHARGE, "dataset": f"tenant {name}", "site_spent": len(name)} for name in ("kept", "x" * 9)]
     ledger.path().write_text("".join(f"{json.dumps(line)}\n" for line in charges))
     screen.show(data, is_dry_run=True)
-    assert 'the dataset "tenant kept" is epsilon 3 per row, of which 4.00 is spent' in capsys.readouterr().out
+    assert 'the dataset "tenant kept" is epsilon 3 per row, of which 3.00 is spent' in capsys.readouterr().out
 
 
 def test_erasing_leaves_only_the_opt_out_and_the_spent_budget(capsys: pytest.CaptureFixture[str]) -> None:
     site, other = private_site("acme").site, private_site("other").site
     member, kept = site.members.get(ERASED), site.members.get("kept")
-    charges = [{"workload": "w", "unit": "row", "dataset": one.dataset, "site_spent": 1.5} for one in (member, kept)]
+    charges = [{**CHARGE, "dataset": one.dataset, "site_spent": 1.5} for one in (member, kept)]
     ledger.path().write_text("".join(f"{json.dumps(line)}\n" for line in charges))
     site.folder.trust.write_text(json.dumps({member.host_id: "aa", kept.host_id: "bb"}))
     site.update_status(comparison_problem=f'1 of 2 tenants, such as tenant "{ERASED}": no memory')
@@ -207,7 +210,7 @@ def test_erasing_leaves_only_the_opt_out_and_the_spent_budget(capsys: pytest.Cap
     assert served(TenantData(site)) == served(TenantData(other)) == ["kept"] and files_with(ERASED) == []
 
     # A tenant that returns has no new budget, and none at all if the key is lost.
-    assert budget.account(site.settings, member.host_id, member.dataset)["site_spent"] == 1.5
+    assert budget.account(site.settings, member.dataset)["site_spent"] == pytest.approx(3, abs=0.01)
     assert commands.run(["join", "--resume", "acme", "--tenant", ERASED, "--yes"]) == 0
     key = ledger.key_file().rename("key")
     with pytest.raises(FederatedError, match="has erased tenants"):

@@ -1,0 +1,107 @@
+"""Adding one unit to a file changes one unit of the examples, and the clipped sum by at most the clip norm."""
+
+import csv
+import random
+from collections import Counter
+
+import pytest
+
+torch = pytest.importorskip("torch")
+
+import chat_bases  # noqa: E402
+import test_image  # noqa: E402
+import test_text  # noqa: E402
+from test_record_privacy import flat  # noqa: E402
+
+from federated._data.sheet import GROUP  # noqa: E402
+from federated._site import dataset  # noqa: E402
+from federated.recipes import new_training, recipe_of, with_privacy  # noqa: E402
+from federated.recipes.clipping import clipped_sum, trainable  # noqa: E402
+from federated.recipes.privacy import units_of  # noqa: E402
+
+# Every gradient is longer, so each unit uses all of its bound.
+CLIP_NORM = 1e-4
+
+
+def table(folder, revision=3, **options):
+    columns = {"age": {"range": [0, 100]}, "sex": {"values": ["f", "m"]}, "ill": {"values": ["yes", "no"]}}
+    training = {**new_training("table", columns=columns, target="ill", **options), "recipe_revision": revision}
+    return training, {"age": [*["40"] * 9, "71.5", "", "120"], "sex": [*"ffffffm", "?"], "ill": ["yes", "no"]}
+
+
+def table_of_0_4_0(folder, **options):
+    return table(folder, 2, **options)
+
+
+def text(folder, **options):
+    with pytest.MonkeyPatch.context() as patch:
+        # Its convolutions read the padding.
+        patch.setitem(
+            test_text.BASES, "convbert", ("ConvBertModel", {"embedding_size": 32, "initializer_range": 0.5}, 0)
+        )
+        recipe = test_text.recipe_on(test_text.write_base(folder / "base", "convbert"), **options)
+    texts = [" ".join([note] * (1 + index % 3)) for index, (note, _) in enumerate(test_text.notes(0, 40))]
+    return recipe.training, {"text": texts, "label": test_text.LABELS}
+
+
+def image(folder, **options):
+    recipe = test_image.recipe_on(test_image.write_base(folder / "base", "resnet"), **options)
+    paths = sorted(str(path.relative_to(folder)) for path in test_image.write_images(folder / "scans", 5).glob("*/*"))
+    return recipe.training, {"path": paths, "label": test_image.LABELS}
+
+
+def chat(folder, **options):
+    recipe = chat_bases.chat_on(chat_bases.write_base(folder / "base", None), **options)
+    return recipe.training, {"question": ["Why?", "How?", "Who?"], "answer": ["No " * n for n in range(1, 9)]}
+
+
+def units_in(recipe, rows, path, answers):
+    """Return the training units and the held-out units of a file with these rows."""
+    with path.open("w", newline="") as file:
+        csv.writer(file).writerows(rows)
+    data, unit = dataset.load(recipe, path, answers)[1], recipe.privacy["unit"]
+    return units_of(data.trained, data.groups, unit), units_of(data.held_out, data.held_out_groups, unit)
+
+
+def counted(sides):
+    return Counter((side, repr(unit)) for side, units in enumerate(sides) for unit in units)
+
+
+def gradient_sum(recipe, net, units):
+    getattr(recipe, "embeddings", {}).clear()
+    recipe.prepare(net, [example for unit in units for example in unit])
+    return flat(clipped_sum(recipe, net, units, CLIP_NORM, recipe.is_rowwise))
+
+
+@pytest.mark.parametrize("unit", ["row", "grouped-row", "person"])
+@pytest.mark.parametrize("workload", [table, table_of_0_4_0, text, image, chat])
+def test_one_unit_changes_one_unit(workload, unit, tmp_path, request):
+    if workload is image and unit == "grouped-row":
+        reason = "another patient's copy replaces the original, and can move it to the other side of the split"
+        request.applymarker(pytest.mark.xfail(reason=reason, raises=AssertionError, strict=True))
+    training, values = workload(tmp_path, **({"group": "patient"} if unit == "person" else {}))
+    recipe, draw = recipe_of(with_privacy(training, 3, {}), "north"), random.Random(0)
+    answers = {GROUP: "patient"} if unit == "grouped-row" else {}
+    torch.manual_seed(0)
+    net = recipe.build().eval()
+    for parameter in trainable(net):
+        torch.nn.init.normal_(parameter, std=0.01)
+
+    def new_row(patient=None):
+        return [patient or draw.choice(["", *[f"p{draw.randrange(25)}"] * 2]), *map(draw.choice, values.values())]
+
+    # The image recipe groups by a column named "patient" without being asked.
+    header = ["remark" if unit == "row" else "patient", *values]
+    rows = [header, *(new_row() for _ in range(200 if training["recipe"] == "table" else 36))]
+    before = units_in(recipe, rows, tmp_path / "rows.csv", answers)
+    total, distances = gradient_sum(recipe, net, before[0]), []
+    for trial in range(30):
+        neighbour = list(rows)
+        spellings = [f"new{trial}", f"NEW{trial}", f" new{trial}"]
+        for row in map(new_row, spellings if unit == "person" else [None]):
+            neighbour.insert(draw.choice([1, draw.randint(1, len(neighbour))]), row)
+        after = units_in(recipe, neighbour, tmp_path / "rows.csv", answers)
+        assert not counted(before) - counted(after) and (counted(after) - counted(before)).total() <= 1, trial
+        if workload is not chat or trial < 3:
+            distances.append(float((gradient_sum(recipe, net, after[0]) - total).norm()) / CLIP_NORM)
+    assert max(distances) == pytest.approx(1, abs=0.001)
