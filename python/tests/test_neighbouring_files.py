@@ -35,11 +35,9 @@ def table_of_0_4_0(folder, **options):
 
 def text(folder, **options):
     with pytest.MonkeyPatch.context() as patch:
-        # Its convolutions read the padding.
-        patch.setitem(
-            test_text.BASES, "convbert", ("ConvBertModel", {"embedding_size": 32, "initializer_range": 0.5}, 0)
-        )
-        recipe = test_text.recipe_on(test_text.write_base(folder / "base", "convbert"), **options)
+        # Its Fourier transform mixes the padding into every token.
+        patch.setitem(test_text.BASES, "fnet", ("FNetModel", {}, False))
+        recipe = test_text.recipe_on(test_text.write_base(folder / "base", "fnet"), **options)
     texts = [" ".join([note] * (1 + index % 3)) for index, (note, _) in enumerate(test_text.notes(0, 40))]
     return recipe.training, {"text": texts, "label": test_text.LABELS}
 
@@ -99,6 +97,9 @@ def test_one_unit_changes_one_unit(workload, unit, tmp_path, request):
         neighbour = list(rows)
         spellings = [f"new{trial}", f"NEW{trial}", f" new{trial}"]
         for row in map(new_row, spellings if unit == "person" else [None]):
+            if workload is text and trial % 3 == 0:
+                # The longest text of a batch decides the padding of all others.
+                row[1] += " again" * 25
             neighbour.insert(draw.choice([1, draw.randint(1, len(neighbour))]), row)
         after = units_in(recipe, neighbour, tmp_path / "rows.csv", answers)
         assert not counted(before) - counted(after) and (counted(after) - counted(before)).total() <= 1, trial
