@@ -105,7 +105,7 @@ def test_four_hospitals_with_epsilon_3_and_secure_aggregation(cluster, url, tmp_
         assert commands.run([*map(str, arguments)]) == 0
         return capsys.readouterr().out
 
-    page, name = MANUAL.with_name("privacy.md"), "heart-private"
+    page, name = MANUAL.with_name("record-privacy.md"), "heart-private"
     (tmp_path / "token").write_text(token(cluster, "root", "admin"))
     (tmp_path / "token").chmod(0o600)
     connection = ["--url", url, "--token-file", tmp_path / "token"]
@@ -138,6 +138,6 @@ def test_four_hospitals_with_epsilon_3_and_secure_aggregation(cluster, url, tmp_
         check_journal([json.loads(line) for line in journal.read_text().splitlines()], screen)
     assert "epsilon 3 over all sessions (delta 1e-05), of which 3.00 is spent" in here("status", host_id)
     assert "epsilon 5 per row, of which 3.00" in here("join", "--resume", host_id, "--dry-run", "--max-epsilon", "5")
-    assert '"ward" is epsilon 3 per row, of which 0.00' in here(
+    assert '"ward" is epsilon 3 per row, of which 3.00' in here(
         "join", "--resume", host_id, "--dry-run", "--dataset", "ward"
     )

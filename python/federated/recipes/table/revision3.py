@@ -33,7 +33,7 @@ MAX_STEPS, MAX_BATCH_SIZE = 2500, 512
 SKEWED_MEAN = -0.5
 # With fewer parameters, threads gain next to nothing, and on a busy machine they wait for each other in every step.
 SMALL_NETWORK = 200_000
-# A shorter private session needs all its rounds for training.
+# A shorter session needs all its rounds for training.
 MIN_CALIBRATED_ROUNDS = 3
 
 
