@@ -73,10 +73,7 @@ def gradient_sum(recipe, net, units):
 
 @pytest.mark.parametrize("unit", ["row", "grouped-row", "person"])
 @pytest.mark.parametrize("workload", [table, table_of_0_4_0, text, image, chat])
-def test_one_unit_changes_one_unit(workload, unit, tmp_path, request):
-    if workload is image and unit == "grouped-row":
-        reason = "another patient's copy replaces the original, and can move it to the other side of the split"
-        request.applymarker(pytest.mark.xfail(reason=reason, raises=AssertionError, strict=True))
+def test_one_unit_changes_one_unit(workload, unit, tmp_path):
     training, values = workload(tmp_path, **({"group": "patient"} if unit == "person" else {}))
     recipe, draw = recipe_of(with_privacy(training, 3, {}), "north"), random.Random(0)
     answers = {GROUP: "patient"} if unit == "grouped-row" else {}

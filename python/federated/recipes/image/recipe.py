@@ -91,9 +91,11 @@ class ImageClassifier(Classifier):
         found = {line: (sheet.pictures[line], label) for line, label in labels.items()}
         notes = [*label_notes(sheet, labels, self.class_names), *duplicate_notes(found.values())]
         if self.privacy and not self.protects_persons:
-            # Each copy would add to the image's epsilon. A copy with another label must not replace the original.
-            first = {example: line for line, example in reversed(found.items())}
-            left_out |= {line: "a duplicate" for line, example in found.items() if first[example] != line}
+            # Each copy would add to the image's epsilon. One with another label or patient must not replace it.
+            column = self.group_column(sheet)
+            keys = {line: (found[line], column and row.get(column)) for line, row in sheet.rows if line in found}
+            first = {key: line for line, key in reversed(keys.items())}
+            left_out |= {line: "a duplicate" for line, key in keys.items() if first[key] != line}
             found = {line: example for line, example in found.items() if line not in left_out}
         # Under record-level privacy no example may change sides because of another one.
         if not self.privacy and (column := self.group_column(sheet)):
