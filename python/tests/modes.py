@@ -12,6 +12,7 @@ IGNORED = "warning: OPTION has no effect"
 REFUSED = r"exit [12]\n(?s:.*)^fed: .*OPTION"
 JSON = r"exit \d\n[\[{]"
 TENANTS = "python/tests/test_tenants.py"
+VALIDATION = "python/tests/test_validation.py"
 
 
 @dataclass
@@ -131,6 +132,10 @@ SITE_DATA = {
     "--require noise": "Noise: yes",
     "--use tuned": "You are using the tuned model",
     "--compare no": "python/tests/test_comparison.py",
+    "--share counts": r"counts: (?!(?s:.*)site-results: )",
+    "--validate-only": "You join only to validate",
+    "--validate-only --no-validate-only --use tuned": "You are using the tuned model",
+    "--max-evaluations 7": r"at\s+most\s+7\s+versions",
     **all_of("exit 1\n.*needs a workload with record-level privacy", "--max-epsilon 5", "--dataset ward"),
 }
 
@@ -170,6 +175,10 @@ MODES = [
             **{option: SITE_DATA[option] for option in (*DIVIDING, "--tenant 7")},
             "--background": "as a service",
             "--address a": "python/tests/test_mishaps.py",
+            "--share none": VALIDATION,
+            "--dry-run --validate-only": SITE_DATA["--validate-only"],
+            "--dry-run --max-evaluations 7": SITE_DATA["--max-evaluations 7"],
+            "--validate-only --no-validate-only --use tuned": SITE_DATA["--use tuned"],
         },
         prepare=INVITE,
         joined=True,
@@ -308,6 +317,17 @@ MODES = [
     Mode("workload list", "", {"--json": JSON}),
     Mode("island list", "", {"--workload toy": "^north\t(yes|no)\t", "--json": JSON}),
     Mode("model list", "toy", {"--json": JSON}),
+    Mode("model report", "risk report.html", {"--version 1": "on version 1", "--json": JSON}),
+    Mode(
+        "model validate",
+        "risk --at nowhere",
+        {
+            **all_of(REFUSED, "--folds 2", "--leave-one-site-out", "--rounds 1", "--start 1"),
+            **all_of(VALIDATION, "--config {}", "--dry-run", "--yes", "--json"),
+            "--version 9": "no version 9",
+        },
+        exit_code=1,
+    ),
     Mode(
         "model rollback",
         "toy 1",
@@ -379,6 +399,7 @@ MODES = [
         ISLAND_PROBE,
         NO_CAPABILITIES + ENDED_SESSION,
     ),
+    Mode("island budget", "{}", exit_code=2),
     Mode("island policy", "columns.json", {"--json": JSON}, exit_code=2),
     Mode("island keygen", "key", {"--json": JSON, **all_of(IGNORED, "--url u", "--dsn d", "--insecure")}),
     Mode("island trust", f"new-trust south {KEY}", {"--json": JSON, **all_of(REFUSED, "--list", "--remove west")}),

@@ -109,7 +109,10 @@ def test_four_hospitals_with_epsilon_3_and_secure_aggregation(cluster, url, tmp_
     (tmp_path / "token").write_text(token(cluster, "root", "admin"))
     (tmp_path / "token").chmod(0o600)
     connection = ["--url", url, "--token-file", tmp_path / "token"]
-    here(*command_in(page, "workload create heart-private"), *connection)
+    with monkeypatch.context() as patch:
+        # The command names a file of the source tree.
+        patch.chdir(page.parents[1])
+        here(*command_in(page, "workload create heart-private"), *connection)
     admin = federated.connect(url=url, token_file=tmp_path / "token")
     # Each hospital has a machine of its own, and so its own ledger.
     folders = {f"dp-{hospital}": tmp_path / hospital for hospital in ROWS}

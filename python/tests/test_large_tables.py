@@ -320,7 +320,7 @@ def site_data(path):
 
 def test_joining_makes_no_object_for_each_cell(tmp_path):
     data = site_data(write(tmp_path / "a.csv", plain_lines(1500)))
-    lifecycle.read(data, SimpleNamespace(dry_run=True, settle=None, answers={}))
+    lifecycle.read(data, SimpleNamespace(dry_run=True, settle=None, answers={}, options={}))
     summary, reading = data.summary(data.dry_run().seconds), data.largest.reading
     assert summary["examples"] == 1500 and reading.missing and reading.digest and reading.sheet._stored
 

@@ -350,7 +350,7 @@ def test_yes_accepts_changes_unless_the_site_joined_with_0_3_0(joined: Clinic) -
 
 
 def test_an_old_folder_is_migrated_once_and_only_by_a_start(joined: Clinic) -> None:
-    resume, summary = ["join", "--resume", joined.name], joined.site.settings.summary
+    resume, summary = ["join", "--resume", joined.name], joined.events("agreed")[-1]["told"]
     keep_only(joined.home, *SETTINGS_OF_0_3_0)
     joined.home.status.unlink()
     joined.redefine(dose={"unit": "g"})
@@ -421,7 +421,7 @@ def test_a_new_file_has_a_new_summary(joined: Clinic, tmp_path: Path) -> None:
     assert "consent" not in joined.fed("join", "--resume", joined.name, patients(tmp_path / "new.csv", 300, 290))
     told = joined.events("agreed")[-1]["told"]
     assert (told["examples"], told["left_out"], sum(told["labels"].values())) == (300, 10, 290)
-    assert told == joined.site.settings.summary
+    assert told == joined.site.settings.shared_summary
 
 
 def test_a_policy_is_checked_and_shown(joined: Clinic, tmp_path: Path) -> None:

@@ -264,6 +264,7 @@ def test_a_model_that_always_says_no_is_shown_as_such():
         "Version 4 on your 20 held-out rows: accuracy 0.95 (95% CI 0.764 to 0.991), majority-class baseline 0.95,"
         " AUC 0.5, recall 0,"
         " precision 0.",
+        "A class has fewer than ten of these rows, so AUC, recall and precision are unreliable.",
         "                predicted no  predicted yes",
         "    actual no   19            0",
         "    actual yes  1             0",

@@ -319,4 +319,7 @@ def test_a_site_evaluates_the_model_that_it_keeps(bert, tmp_path):
 def test_status_lists_the_commonest_errors_of_many_labels():
     confusion = [[5 * (row == column) + 2 * ((row, column) == (3, 7)) for column in range(9)] for row in range(9)]
     report = {"examples": 47, "metrics": {}, "classes": list("abcdefghi"), "confusion": confusion, "positive": None}
-    assert list(held_out(2, report))[1:] == ['    "d" was predicted as "h": 2 of 7']
+    assert list(held_out(2, report))[1:] == [
+        "A class has fewer than ten of these rows, so AUC, recall and precision are unreliable.",
+        '    "d" was predicted as "h": 2 of 7',
+    ]

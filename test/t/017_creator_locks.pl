@@ -134,6 +134,7 @@ my @calls = (
 		federated_site_data(:workload), federated_find_workload('of bob'), federated_find_version(:workload), federated_find_tag(:workload, 'first'),
 		federated_model(:version), federated_model_header(:version), federated_model_slice(:version, 0), federated_export_model(:workload),
 		federated_model_card(:version), federated_statement(:version), federated_lineage(:version), federated_diff(:version, :base),
+		federated_validation(:version), federated_report(:version),
 		federated_version_pages(:version), federated_epsilon(1, 1, 1, 1e-5), federated_noise_multiplier(1, 1, 1, 1e-5),
 		federated_plan_privacy(10, 10, 1), federated_norm(:vector), federated_dot(:vector, :vector), federated_cosine(:vector, :vector),
 		(SELECT federated_mean(v) || federated_sum(v, 1) FROM (VALUES (:vector)) one (v))});

@@ -116,6 +116,8 @@ my %function = (
 	lineage => [ 404, { version_id => 0 }, @without_island ],
 	diff => [ 404, { version_id => 0, other_version_id => 0 }, qw(admin creator island) ],
 	model_card => [ 404, { version_id => 0 }, @everybody ],
+	validation => [ 404, { version_id => 0 }, @without_island ],
+	report => [ 404, { version_id => 0 }, @without_island ],
 	set_held_out => [ 404, { version_id => 0, metrics => {} }, qw(admin creator) ],
 	statement => [ 404, { version_id => 0 }, @everybody ],
 	find_tag => [ 404, { workload_id => 0, tag => 'x' }, qw(admin creator viewer island) ],
@@ -203,7 +205,7 @@ my %function = (
 	metrics => [ 200, {}, qw(admin viewer) ]
 );
 my @in_get = qw(session find_version model model_data model_header model_slice export_model eligible_islands site_data lineage diff model_card statement find_tag audit_ledger
-	ledger_anchor verify_events event_anchors health worker_status metrics island_states invited_sites public_address openapi);
+	validation report ledger_anchor verify_events event_anchors health worker_status metrics island_states invited_sites public_address openapi);
 
 is_deeply([ split /\n/, $fed->sql(q{SELECT proname FROM pg_proc WHERE pronamespace = 'federated_api'::regnamespace
 		GROUP BY proname ORDER BY proname COLLATE "C"}) ], [ sort keys %function ], 'every function of the interface is in the table');

@@ -75,7 +75,7 @@ for my $case ([ qr/^fed: --accept requires a workload name, not ""$/m, '--accept
 }
 like((run_command([ 'fed', 'session', 'list', '--all' ]))[1], qr/^fed: unknown option --all\nusage: fed session list\nfed session list --help shows all options\.$/,
 	'so is an option of a command that has none');
-like((run_command([ 'fed', 'session', 'start', 'x', '--workload', 'x', '--rounds', '9' x 20 ]))[1], qr/^fed: --rounds must be an integer of at least 1, not "9{20}"$/,
+like((run_command([ 'fed', 'session', 'start', 'x', '--workload', 'x', '--rounds', '9' x 20 ]))[1], qr/^fed: --rounds must be an integer of at least 0, not "9{20}"$/,
 	'and a number that no computer takes');
 {
 	local @ENV{qw(PGHOST PGPORT PGDATABASE PGUSER)} = ($fed->node->host, $fed->node->port, 'postgres', 'postgres');

@@ -52,7 +52,7 @@ async function invite(page: Page, site: string): Promise<{ message: string; comm
   return { message, code: commands.pop()!, commands: commands.filter((command) => !command.includes('pip install')) };
 }
 
-async function train(page: Page): Promise<void> {
+async function train(page: Page, baseline: string): Promise<void> {
   await expect(step(page)).toContainText('Start a session');
   await expect(page.getByText('2 of 2 Islands ready')).toBeVisible();
   await step(page).getByRole('button').click();
@@ -60,7 +60,7 @@ async function train(page: Page): Promise<void> {
   await expect(page.getByLabel('Rounds', { exact: true })).toHaveValue('10');
   await page.getByLabel('Rounds', { exact: true }).fill('2');
   await page.getByRole('button', { name: 'Start the session' }).click();
-  await expect(result(page)).toContainText('Version 3 is better than version 1');
+  await expect(result(page)).toContainText(`Version 3 is better than ${baseline}`);
 }
 
 async function download(page: Page, workload: string): Promise<void> {
@@ -100,8 +100,8 @@ test('on a desktop, a creator trains on the tables of two sites', async ({ page,
     await expect(page.getByRole('row', { name: 'south' })).toContainText(/Ready.*200 examples.*no 140.*yes 60/);
     await expectGoodLooks(page, 'checklist');
 
-    await train(page);
-    await expect(result(page)).toContainText(/Loss fell from [\d.]+ to [\d.]+ and accuracy .* on \d+ examples at 2 Islands, after training without differential privacy/);
+    await train(page, 'predicting the class frequencies');
+    await expect(result(page)).toContainText(/Loss is [\d.]+ and accuracy .* on \d+ examples at 2 Islands, after training without differential privacy/);
     for (const part of [charts(page), cards(page).last()]) await expect(part).toBeInViewport({ ratio: 1 });
     await expectGoodLooks(page, 'result');
     await download(page, 'returns');
@@ -135,7 +135,7 @@ test.describe('on a phone', () => {
       for (const command of commands) await site.run(command, code);
       site.start(run);
     }
-    await train(page);
+    await train(page, 'version 1');
     await download(page, 'my-model');
     await lead.run(await copy(page, 'Export the weights'));
     expect(readFileSync(path.join(lead.home, 'my-model-3.safetensors')).length).toBeGreaterThan(19_000);

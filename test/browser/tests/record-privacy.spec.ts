@@ -63,9 +63,10 @@ test('a session takes a share of the budget, shows its epsilon per person, and g
   for (const n of [1, 2, 3]) sql(`SET SESSION AUTHORIZATION unattended_${n}; SELECT federated_heartbeat()`);
 
   const panel = page.getByRole('region', { name: 'Record-level differential privacy' });
-  await expect(panel.locator('dl.facts > div').filter({ hasText: 'Epsilon' })).toHaveText([
-    /^Epsilon per person, this session(0\.\d+|1) of 1$/, // round 1 is charged when it opens
-    /^Epsilon per person, all sessions(0\.\d+|1) of 3$/,
+  const epsilons = panel.locator('dl.facts > div').filter({ hasText: 'Epsilon' });
+  await expect(epsilons).toHaveText([
+    'Epsilon per person, this session0 of 1', // a round is charged with its first update
+    'Epsilon per person, all sessions0 of 3',
     'Epsilon per person, left for new sessions2',
   ]);
   await expect(panel).toContainText('all rows of one person');
@@ -73,6 +74,7 @@ test('a session takes a share of the budget, shows its epsilon per person, and g
 
   const id = openedSession(page);
   await answerRound(id, 'train', (round) => `federated_submit_update(${round}, '\\x0000003f0000003f', 1)`);
+  await expect(epsilons).toHaveText([/this session(0\.9\d+|1) of 1$/, /all sessions(0\.9\d+|1) of 3$/, /new sessions2$/]);
   await answerRound(id, 'evaluate', (round) => `federated_submit_evaluation(${round}, 1, '{"evaluation": {"accuracy": 0.8, "num_examples": 40}}')`);
   await expect(result(page)).toContainText(/Accuracy is 80% on about 120 rows or persons \(both noisy\) at 3 Islands, after training with record-level differential privacy \(epsilon [\d.]+ per person\)/);
   await expect(page.getByRole('region', { name: 'Metrics' })).toContainText('about 80% accuracy');
