@@ -312,7 +312,7 @@ def test_a_wrong_scale_is_refused(change, target, message):
 
 def site_data(path):
     recipe, member = table(), SimpleNamespace(host_id="north", baseline=None)
-    settings = SimpleNamespace(file=path, answers={}, training=recipe.training)
+    settings = SimpleNamespace(file=path, answers={}, training=recipe.training, validate_only=False)
     data = SiteData(SimpleNamespace(name="north", settings=settings, members=SimpleNamespace(known=lambda: [member])))
     data.recipe = recipe
     return data
