@@ -16,9 +16,10 @@ from .._moved import Aliased
 from .._results.cards import card_of, libraries
 from .._results.forms import FORMS, open_model, unpack
 from .._results.origins import FACTS, refuse_strangers, replace_export, write_origin
-from .._results.predictor import RECIPE, write_training
+from .._results.predictor import RECIPE, Predictor, write_training
 from .._values import whole
 from ..errors import FederatedError
+from ..recipes import TABULAR
 
 M = TypeVar("M")
 
@@ -89,6 +90,16 @@ class Version(Aliased):
             adapt(model).restore(path)
         return model
 
+    def _predictor(self) -> Predictor:
+        """Return the predictor of a tabular recipe's version."""
+        predictor = Predictor(self.training)
+        with tempfile.TemporaryDirectory() as folder:
+            self._export(path := Path(folder, "model.safetensors"))
+            predictor._restore(path)
+        # An imported file is exported unchanged, so its metadata may describe another version.
+        predictor._origin = {name: str(self.facts[name]) for name in FACTS}
+        return predictor
+
     def save(
         self, path: str | Path, form: str | None = None, base: str | None = None, *, format: str | None = None
     ) -> Path:
@@ -157,7 +168,7 @@ class Version(Aliased):
         if path.suffix in (*FILES, ".safetensors"):
             raise FederatedError(f'the export format "{form}" writes a folder, but "{path}" is a file name')
         refuse_strangers(path)
-        if self.training.get("recipe") == "table":
+        if self.training.get("recipe") in TABULAR:
             if form != "merged" or base is not None:
                 raise FederatedError(
                     f'workload "{self.workload}" is a table model, which has no base model;'

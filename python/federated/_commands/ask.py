@@ -29,6 +29,7 @@ from .._site.model.lookup import model_in_use, tenant_model
 from .._site.site import all_sites
 from .._text import one_line
 from ..errors import FederatedError, with_exit_code
+from ..recipes import TABULAR
 from .connection import CONNECTION, add_answers, add_maps, answers_of, parser, print_json, server_of, settle
 from .options import given_options, warn_ignored
 
@@ -160,7 +161,7 @@ class Asked:
 
     def answer(self) -> None:
         recipe = self.training.get("recipe")
-        is_table = recipe == "table"
+        is_table = recipe in TABULAR
         if recipe == "image":
             self.take_images()
         if self.args.file is None:
@@ -184,8 +185,8 @@ class Asked:
                 else:
                     print(f"{name}: {predictor.meaning}", *map(one_line, str(coefficients).splitlines()), sep="\n")
         elif self.args.file is not None:
-            ways = {"table": self.predict, "text": self.classify_texts, "image": self.classify_images}
-            self.answer_file(ways.get(recipe or "", self.answer_questions))
+            ways = {"text": self.classify_texts, "image": self.classify_images}
+            self.answer_file(self.predict if is_table else ways.get(recipe or "", self.answer_questions))
         elif is_table:
             raise FederatedError(
                 f'"{self.args.workload}" is a table model and cannot answer a question; pass rows with --file'
@@ -294,16 +295,12 @@ class Asked:
             raise FederatedError(f'"{self.args.workload}" has no base model, so --compare needs a version number')
         if self.folder is not None:
             return {self.folder.resolve().name: load(self.folder)}
-        predictors = {}
-        for version in self.versions():
-            predictors[named(version)] = Predictor(version.training)
-            version.load(predictors[named(version)].net)
-        return predictors
+        return {named(version): version._predictor() for version in self.versions()}
 
     def predict(self) -> tuple[Sheet, Columns]:
         """Predict each row with the recipe "table"."""
         predictors = self.predictors()
-        recipe = next(iter(predictors.values()))._recipe
+        recipe = next(iter(predictors.values()))._schema
         sheet = read(self.args.file, recipe.columns, self.answers)
         sheet.answers = {**site_answers(self.folder, sheet), **self.answers}
         results = {name: one._predictions(sheet, self.args.threshold) for name, one in predictors.items()}

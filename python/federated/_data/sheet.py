@@ -102,6 +102,8 @@ class Sheet:
     digest: str = ""
     # The code behind each value label of an SPSS, Stata or SAS file, by column. The cells have the labels.
     codes: dict[str, dict[str, Any]] = field(default_factory=dict)
+    # The faults that the caller of a prediction accepts with a warning.
+    allowed: Collection[str] = ()
 
     def _store(self, table: ArrowTable) -> None:
         """Replace the rows by columns."""

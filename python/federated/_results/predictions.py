@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import warnings
 from abc import ABC, abstractmethod
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field
+from functools import cached_property
 from pathlib import Path
 from typing import Any
 
@@ -14,6 +15,10 @@ from .._data import Row, Sheet, read
 from .._models.model import is_a
 from .._tables import Table
 from ..errors import FederatedError
+from ..recipes import recipe_of
+
+# The faults of a whole table that a caller can allow.
+ALLOWANCES = ("absent-columns", "wrong-units")
 
 
 @dataclass
@@ -27,6 +32,20 @@ class Prediction:
     note: str = ""
 
 
+def sheet_of_records(records: Sequence[Any], answers: Mapping[str, str]) -> Sheet:
+    """Build a sheet from dicts, and reject the records that are something else."""
+    sheet = Sheet([], [], answers)
+    for line, record in enumerate(records, 1):
+        if isinstance(record, Mapping):
+            sheet.rows.append(Row(line, {str(name): cell for name, cell in record.items()}))
+        else:
+            sheet.rejected.append((Row(line, {}), "the row is not a dict"))
+    if records and not sheet.rows:
+        raise FederatedError("rows must be the path of a file, a pandas DataFrame or a list of dicts")
+    sheet.columns = list(dict.fromkeys(name for row in sheet.rows for name in row.values))
+    return sheet
+
+
 class BasePredictor(ABC):
     """Predicts a target for rows. `target` names the prediction, and `class_names` is empty for a regression."""
 
@@ -34,10 +53,16 @@ class BasePredictor(ABC):
     class_names: list[str]
 
     def __init__(self, training: Mapping[str, Any]) -> None:
-        # PyTorch takes seconds to load.
-        from ..recipes import recipe_of
+        self._training = training
 
-        self._recipe: Any = recipe_of(training)
+    @cached_property
+    def _recipe(self) -> Any:
+        return recipe_of(self._training)
+
+    @cached_property
+    def _schema(self) -> Any:
+        """The object that has the recipe's `columns` and its `positive` class."""
+        return self._recipe
 
     @abstractmethod
     def _predictions(self, sheet: Sheet, threshold: float | None = None) -> dict[int, Prediction]:
@@ -47,7 +72,13 @@ class BasePredictor(ABC):
     def _report(self, examples: Sequence[Any]) -> dict[str, Any]:
         """Return the metrics on the recipe's examples, and a classifier's confusion matrix."""
 
-    def predict(self, rows: Any, threshold: float | None = None, answers: Mapping[str, str] | None = None) -> Any:
+    def predict(
+        self,
+        rows: Any,
+        threshold: float | None = None,
+        answers: Mapping[str, str] | None = None,
+        allow: Collection[str] = (),
+    ) -> Any:
         """Predict the target for each row.
 
         Args:
@@ -56,20 +87,22 @@ class BasePredictor(ABC):
                 each row of the result.
             threshold: With two classes, predict the positive one if its probability is at least this value.
             answers: Answers to questions about the file's format, as for `fed ask --answer`.
+            allow: Faults of a table that give a warning instead of an error. With "absent-columns", such a column
+                counts as missing. With "wrong-units", a column that is mostly out of range is read row by row.
 
         Returns:
             A row for each input row, with the prediction, the probability `p(CLASS)` of each class and a `note`. For
             a DataFrame the result is a DataFrame with the same index, and otherwise a list of dicts.
         """
+        allow = [allow] if isinstance(allow, str) else allow
+        if not set(allow) <= set(ALLOWANCES):
+            raise FederatedError(f"allow is {allow!r:.80}, but may contain only {' and '.join(ALLOWANCES)}")
         is_frame = is_a(rows, "pandas", "DataFrame")
         if isinstance(rows, (str, Path)):
             sheet = self._read(Path(rows), answers or {})
         else:
-            records = self._records(rows)
-            if not all(isinstance(record, Mapping) for record in records):
-                raise FederatedError("rows must be the path of a file, a pandas DataFrame or a list of dicts")
-            columns = list(dict.fromkeys(name for record in records for name in record))
-            sheet = Sheet(columns, [Row(line, dict(record)) for line, record in enumerate(records, 1)], answers or {})
+            sheet = sheet_of_records(self._records(rows), answers or {})
+        sheet.allowed = allow
         predictions = self._predictions(sheet, threshold) if sheet.rows else {}
         identifiers = self._identifiers(sheet)
         result = Table(
@@ -86,7 +119,7 @@ class BasePredictor(ABC):
         return result.frame().set_axis(rows.index) if is_frame else result
 
     def _read(self, path: Path, answers: Mapping[str, str]) -> Sheet:
-        return read(path, self._recipe.columns, answers)
+        return read(path, self._schema.columns, answers)
 
     def _identifiers(self, sheet: Sheet) -> dict[int, dict[str, Any]]:
         """Return, by line, the cells with which each row of the result begins."""
@@ -97,13 +130,13 @@ class BasePredictor(ABC):
 
     def _check_threshold(self, threshold: float | None, description: str) -> None:
         """Raise if the threshold is invalid. `description` describes the target for the error message."""
-        if threshold is not None and self._recipe.positive is None:
+        if threshold is not None and self._schema.positive is None:
             raise FederatedError(f"a threshold needs a target with two classes, but {description}")
         if threshold is not None and (isinstance(threshold, str) or not 0 <= threshold <= 1):
             raise FederatedError(f"the threshold must be a number between 0 and 1, but is {threshold!r}")
 
     def _classify(self, probabilities: list[float], threshold: float | None, values: Sequence[Any]) -> Prediction:
-        index, positive = probabilities.index(max(probabilities)), self._recipe.positive
+        index, positive = probabilities.index(max(probabilities)), self._schema.positive
         if threshold is not None:
             index = positive if probabilities[positive] >= threshold else 1 - positive
         return Prediction(
@@ -142,4 +175,4 @@ class ClassifierPredictor(BasePredictor):
         from ..recipes.classifier.recipe import report_of
 
         logits = self._logits([value for value, _ in examples])
-        return report_of(logits, examples, self.class_names, self._recipe.positive)
+        return report_of(logits, examples, self.class_names, self._schema.positive)

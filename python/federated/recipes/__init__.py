@@ -6,13 +6,24 @@ import importlib
 import logging
 import warnings
 from collections.abc import Mapping
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from .._bases import describe
 from .._data.sheet import FileLine, Row, Sheet
 from ..errors import NEEDED, FederatedError
-from .privacy import new_terms
-from .recipe import Examples, Recipe, renamed, split, steps
+from .examples import Examples, split
+
+if TYPE_CHECKING:
+    from .recipe import Recipe, steps
+    from .table.schema import Schema
+else:
+
+    def __getattr__(name):
+        # These import PyTorch, which a table's predictions do without.
+        if name not in ("Recipe", "renamed", "steps"):
+            raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
+        return getattr(importlib.import_module(".recipe", __name__), name)
+
 
 __all__ = [
     "RECIPES",
@@ -45,6 +56,10 @@ SUPERSEDED = {
     ("table", 2): ".table:Tabular",
     ("text", 1): ".text:Text",
 }
+# The recipes whose models predict from a table's columns, with the schema of each revision.
+TABULAR = {
+    "table": (".table.schema:SchemaRevision1", ".table.schema:Schema", ".table.schema:SchemaRevision3"),
+}
 OPTIONS_OF_0_3_0 = {
     "chat": {"rank", "longest"},
     "table": {"columns", "target", "hidden"},
@@ -54,6 +69,8 @@ OPTIONS_OF_0_3_0 = {
 
 def recipe_class(name: str, revision: int | None = None) -> type[Recipe]:
     """One of the recipes here, by default its newest revision, or a `module:class` of your own."""
+    from .recipe import Recipe
+
     if name not in RECIPES and ":" not in name:
         raise FederatedError(f'there is no recipe "{name}"; use {", ".join(RECIPES)} or MODULE:CLASS')
     module, _, kind = SUPERSEDED.get((name, revision or 0), RECIPES.get(name, name)).partition(":")
@@ -86,8 +103,23 @@ def recipe_of(training: Mapping[str, Any], split_salt: str | None = None) -> Rec
     return recipe
 
 
+def schema_of(training: Mapping[str, Any]) -> Schema:
+    """Return the part of a tabular recipe that predictions need."""
+    name, revision = training["recipe"], training.get("recipe_revision", 1)
+    if revision > len(TABULAR[name]):
+        raise FederatedError(
+            f'the model needs revision {revision} of the recipe "{name}", but revision {len(TABULAR[name])} is'
+            " installed: update fed"
+        )
+    module, _, kind = TABULAR[name][revision - 1].partition(":")
+    schema: Schema = getattr(importlib.import_module(module, __name__), kind)(training)
+    return schema
+
+
 def new_training(recipe: str, **options: Any) -> dict[str, Any]:
     """The `training` of a new workload with the newest revision of a recipe. A base model is added as "base"."""
+    from .recipe import Recipe
+
     found = recipe_class(recipe)
     training = {"recipe": recipe, "recipe_revision": found.recipe_revision, "options": found.stored_options(options)}
     needs_loop = recipe not in RECIPES and found.train is Recipe.train
@@ -109,6 +141,8 @@ def add_evaluation(training: dict[str, Any], recipe: Recipe) -> None:
 
 def first_revision(training: Mapping[str, Any], options: Mapping[str, Any], reason: str) -> dict[str, Any]:
     """The `training` as version 0.3.0 stores it."""
+    from .recipe import renamed
+
     name = training["recipe"]
     options = renamed(options, recipe_class(name, 1).options)
     if name in RECIPES and name not in OPTIONS_OF_0_3_0:
@@ -138,6 +172,8 @@ def is_of_0_3_0(recipe: str, options: Mapping[str, Any]) -> bool:
 
 def with_privacy(training: Mapping[str, Any], epsilon: Any, privacy: Mapping[str, Any]) -> dict[str, Any]:
     """The `training` of a new workload with record-level differential privacy."""
+    from .privacy import new_terms
+
     recipe = recipe_of(training)
     return {
         **training,

@@ -283,7 +283,7 @@ class ColumnReader:
                 f"{len(outside):,} of {len(outside) + len(inside):,} values of {column.name} are out of range, for"
                 f" example in line {self.sheet.lines[outside[0]]}: {cells[outside[0]].remark}. Is the unit wrong?"
             )
-            if len(outside) > len(inside):
+            if len(outside) > len(inside) and "wrong-units" not in self.sheet.allowed:
                 raise FederatedError(
                     f"{problem} Most rows would be clamped or left out."
                     f' If a special value means "not measured", add --map {column.name}:CODE=?. If the values are'

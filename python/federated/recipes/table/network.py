@@ -11,13 +11,8 @@ from torch import nn
 
 from . import calibration
 from .columns import Column
+from .formula import BINS, GROWTH, HIDDEN_SCALE, LINEAR_SCALE
 
-# Each range is cut twice into so many bins: evenly, and on a logarithmic scale for skewed values such as costs.
-BINS = 32
-# The last logarithmic bin is about e**GROWTH times as wide as the first.
-GROWTH = 5
-# Factors on the outputs. With them the usual learning rate of 0.001 moves far enough in a few hundred steps.
-LINEAR_SCALE, HIDDEN_SCALE = 16, 2
 # Divided by a site's rows, these are its weight decay: few rows give an almost linear model, many a flexible one.
 LINEAR_DECAY, HIDDEN_DECAY = 10, 300
 

@@ -12,23 +12,22 @@ import torch
 from torch import nn
 
 from ..._data import Sheet
-from ..._data.sheet import text_of_cell
 from ..._models.task import Task
-from ...errors import FederatedError
 from ..loop import batches
-from ..metrics import Array, classification_report, positive_class, regression_metrics
+from ..metrics import Array, classification_report, regression_metrics
 from ..recipe import Examples, Recipe
 from ..sums import Predictions
-from .cells import EncodedTable, name_columns, read_cells
-from .columns import Column, as_list, checked
-from .encoded import Cell, notes_on
-from .network import LINEAR_SCALE, TabularNetwork
+from .columns import as_list
+from .encoded import notes_on
+from .formula import LINEAR_SCALE
+from .network import TabularNetwork
+from .schema import Schema
 
 # The encoded inputs of a row, and its encoded target.
 Example = tuple[list[float], list[float]]
 
 
-class Tabular(Recipe):
+class Tabular(Schema, Recipe):
     """A small network, or with `hidden` 0 a linear model. Ranges scale the columns, so no site tells its own."""
 
     recipe_revision = 2
@@ -42,32 +41,14 @@ class Tabular(Recipe):
     private_training: ClassVar[Mapping[str, float]] = {"learning_rate": 0.002, "clip_norm": 2 * LINEAR_SCALE}
     # The noise grows with the number of parameters.
     private_options: ClassVar[Mapping[str, Any]] = {"hidden": 0}
-    # Whether a row is used although a cell is an unknown class or somewhat outside its range.
-    is_tolerant = True
 
     @classmethod
     def stored_options(cls, options: Mapping[str, Any]) -> dict[str, Any]:
         return {name: as_list(value) if name == "columns" else value for name, value in options.items()}
 
     def __init__(self, training: Mapping[str, Any]) -> None:
-        super().__init__(training)
-        described = self.described()
-        self.columns = [about["name"] for about in described]
-        used = [Column(about) for about in described if "ignore" not in about]
-        self.target = self.given["target"]
-        if self.target not in [column.name for column in used]:
-            names = ", ".join(column.name for column in used)
-            raise FederatedError(f'the target "{self.target}" is not one of the columns: {names}')
-        self.input_columns = [column for column in used if column.name != self.target]
-        self.target_column = next(column for column in used if column.name == self.target)
-        if not self.input_columns:
-            raise FederatedError(f'the table needs a column besides the target "{self.target}"')
-        self.inputs = [column.name for column in self.input_columns]
-        self.class_names = [text_of_cell(value) for value in self.target_column.values]
-        target = self.target_column
-        self.positive = positive_class(
-            self.given.get("positive", ""), target.values, f"{target.name} has {target.allowed}"
-        )
+        Recipe.__init__(self, training)
+        self._set_columns()
 
     @property
     def is_rowwise(self) -> bool:
@@ -78,40 +59,11 @@ class Tabular(Recipe):
             return {}
         return dict.fromkeys(("mae", "error"), min(1e9, self.target_column.high - self.target_column.low))
 
-    def described(self) -> list[dict[str, Any]]:
-        return checked(as_list(self.given["columns"]))
-
     def build(self) -> nn.Module:
         return TabularNetwork(self.input_columns, self.target_column, self.given["hidden"]).to(self.device)
 
     def make_optimizer(self, net: Any, learning_rate: float, examples: int) -> torch.optim.Optimizer:
         return net.make_optimizer(learning_rate, examples)
-
-    def column_orders(self, with_target: bool) -> list[list[str]]:
-        """The orders in which a file without a header may have the columns."""
-        used = [name for name in self.columns if name in (*self.inputs, self.target)]
-        orders = [list(self.columns), used]
-        if not with_target:
-            orders[1:1] = [[name for name in order if name != self.target] for order in orders]
-        return orders
-
-    def read(self, sheet: Sheet, with_target: bool) -> EncodedTable:
-        name_columns(sheet, self.column_orders(with_target))
-        columns = [*self.input_columns, self.target_column] if with_target else self.input_columns
-        return read_cells(sheet, columns, clamps=self.is_tolerant)
-
-    def problem(self, inputs: Sequence[Cell]) -> str | None:
-        """Why the model cannot take a row."""
-        unreadable = next((cell.remark for cell in inputs if not cell.values), None)
-        return unreadable or ("all inputs are missing" if all(cell.is_missing for cell in inputs) else None)
-
-    def prediction_problem(self, inputs: Sequence[Cell]) -> str | None:
-        return self.problem(inputs)
-
-    def row_problem(self, row: Sequence[Cell]) -> str | None:
-        """Return why a row, which ends with its target, is left out."""
-        *inputs, target = row
-        return target.remark if target.is_missing or not target.values else self.problem(inputs)
 
     def examples(self, sheet: Sheet) -> Examples:
         sheet._require_memory_by_cell()

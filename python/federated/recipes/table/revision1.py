@@ -11,14 +11,12 @@ import torch
 from torch import nn
 
 from ..._data import Sheet
-from ...errors import FederatedError
 from ..recipe import Examples
-from .columns import checked
-from .encoded import Cell
 from .recipe import Example, Tabular
+from .schema import SchemaRevision1
 
 
-class Numbers(Tabular):
+class Numbers(Tabular, SchemaRevision1):
     """A plain network over the scaled columns. It has no input that marks a cell as missing."""
 
     recipe_revision = 1
@@ -26,27 +24,10 @@ class Numbers(Tabular):
     config: ClassVar[Mapping[str, Any]] = {"local_epochs": 5, "learning_rate": 0.01, "batch_size": 32}
     max_grad_norm = 1.0
     anneals = False
-    is_tolerant = False
 
     @classmethod
     def stored_options(cls, options: Mapping[str, Any]) -> dict[str, Any]:
         return dict(options)
-
-    def described(self) -> list[dict[str, Any]]:
-        """Sorted by name, as the coordinator keeps no order of an object's keys."""
-        columns = self.given["columns"]
-        if not isinstance(columns, dict) or not all(isinstance(about, dict) for about in columns.values()):
-            raise FederatedError(
-                'option "columns" must be an object of column descriptions in revision 1 of the recipe, but is'
-                f" {columns!r:.80}"
-            )
-        keys = ("range", "values", "unit")
-        return checked(
-            [{"name": name, **{k: columns[name][k] for k in keys if k in columns[name]}} for name in sorted(columns)]
-        )
-
-    def column_orders(self, with_target: bool) -> list[list[str]]:
-        return []
 
     def build(self) -> nn.Module:
         width, hidden = sum(column.width for column in self.input_columns), self.given["hidden"]
@@ -56,18 +37,6 @@ class Numbers(Tabular):
     def make_optimizer(self, net: Any, learning_rate: float, examples: int) -> torch.optim.Optimizer:
         """The weight decay that suits a few dozen rows ruins a model of thousands, so it falls with their number."""
         return torch.optim.AdamW(net.parameters(), learning_rate, weight_decay=min(0.5, 30 / examples))
-
-    def problem(self, inputs: Sequence[Cell]) -> str | None:
-        return next((cell.remark for cell in inputs if cell.is_outside), None) or super().problem(inputs)
-
-    def prediction_problem(self, inputs: Sequence[Cell]) -> str | None:
-        """A saved model has no medians to fill gaps with, and a made-up value would give a misleading answer."""
-        gaps = (
-            column
-            for column, cell in zip(self.input_columns, inputs, strict=True)
-            if cell.is_missing and not cell.is_outside
-        )
-        return next((f"no {column.name}" for column in gaps), None) or self.problem(inputs)
 
     def examples(self, sheet: Sheet) -> Examples:
         """Missing cells get the median of the site's training rows."""

@@ -16,7 +16,6 @@ from ..._data.cells import Array
 from ..._data.classes import plain_class
 from ..._data.numbers import is_missing
 from ..._models.task import Task
-from ...errors import FederatedError
 from ..examples import Examples, require_enough
 from ..loop import is_exact_mean
 from ..recipe import Statistic
@@ -26,18 +25,17 @@ from .network import Calibration
 from .optimizer import FunctionalAdamW
 from .recipe import Example, Tabular
 from .rows import OneHot, Rows, mixed, row_hashes, split_rows, text_hash
+from .schema import SchemaRevision3
 
 # A large site takes larger batches, and then fewer epochs, until a round has at most this many steps.
 MAX_STEPS, MAX_BATCH_SIZE = 2500, 512
-# A column whose mean lies in the lowest quarter of its range has a long tail.
-SKEWED_MEAN = -0.5
 # With fewer parameters, threads gain next to nothing, and on a busy machine they wait for each other in every step.
 SMALL_NETWORK = 200_000
 # A shorter session needs all its rounds for training.
 MIN_CALIBRATED_ROUNDS = 3
 
 
-class ColumnarTabular(Tabular):
+class ColumnarTabular(Tabular, SchemaRevision3):
     """Keeps the examples in arrays. Predictions stay within the target's range, which may be logarithmic."""
 
     recipe_revision = 3
@@ -46,10 +44,6 @@ class ColumnarTabular(Tabular):
 
     def __init__(self, training: Mapping[str, Any]) -> None:
         super().__init__(training)
-        for column in self.input_columns:
-            if column.is_logarithmic:
-                raise FederatedError(f'column "{column.name}" has "scale": "log", which only the target may have')
-            column.has_long_tail = column.mean < SKEWED_MEAN
         self.one_hot = OneHot([*self.input_columns, self.target_column])
 
     def build(self) -> torch.nn.Module:
