@@ -132,7 +132,7 @@ def test_embeddings_are_cached_by_content_and_dropped_with_their_images(base, sc
         recipe.cache_file = tmp_path / "cache"
         with monkeypatch.context() as patch:
             patch.setattr(
-                image_sheet, "describe", lambda path, own=image_sheet.describe: decoded.append(1) or own(path)
+                image_sheet, "describe", lambda *given, own=image_sheet.describe: decoded.append(1) or own(*given)
             )
             data = dataset.load(recipe, scans, {})[1]
         net = recipe.build()
@@ -275,6 +275,11 @@ def test_three_commands(clinic, base, scans, tmp_path, monkeypatch):  # noqa: F8
         patch.setattr("builtins.input", lambda _: "n")
         assert "No workload was created" in clinic.fed(*create)
         assert "blue (1), green (1), red (1)" in clinic.fed(*create, "--yes")
+    older = clinic.creator.create("older", "image", base=str(base), labels=LABELS).training | {"recipe_revision": 1}
+    clinic.creator._way.call("set_training", workload_id=clinic.creator._workload("older"), training=older)
+    for options, revision in (({}, 1), ({"pixel_range": [0, 4095]}, 2)):
+        again = clinic.creator.create("older", "image", base=str(base), labels=LABELS, **options)
+        assert again.training["recipe_revision"] == revision
     (scans / "red/smith.txt").write_text("text")
     invitation = clinic.invitation()
     said = clinic.fed("join", *invitation, "--dry-run")

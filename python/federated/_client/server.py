@@ -192,6 +192,7 @@ class Server(Aliased):
             privacy: With `epsilon`, other values for `delta`, `sampling_rate`, `steps`, `learning_rate` or `clip_norm`.
             **options: Options of the recipe, such as `max_length=512`.
         """
+        from .._data.intensity import RANGE_OPTIONS
         from ..recipes import add_evaluation, describe, first_revision, new_training, recipe_of, with_privacy
 
         known = self._way.rows("workloads", name=workload)
@@ -199,6 +200,11 @@ class Server(Aliased):
             # An untrained version would take the place of the current one.
             raise FederatedError(f'workload "{workload}" already has a trained model; choose another name')
         training = new_training(recipe, **plain(options))
+        before = (known[0].get("training") if known else None) or {}
+        if recipe == before.get("recipe") == "image" and not options.keys() & set(RANGE_OPTIONS):
+            # The sites have agreed to the preprocessing of this revision.
+            training["recipe_revision"] = before.get("recipe_revision", 1)
+            training["requires_fed"] = before.get("requires_fed", training["requires_fed"])
         if reason := self._why_revision_1(known[0] if known else {}, training):
             training = first_revision(training, plain(options), reason)
         if base is not None:
@@ -225,7 +231,7 @@ class Server(Aliased):
         """Why a workload has to be defined as version 0.3.0 did; None if it does not."""
         before = existing.get("training") or {}
         if (
-            before.get("recipe") == training["recipe"]
+            before.get("recipe") == training["recipe"] != "image"
             and before.get("recipe_revision", 1) == 1 < training["recipe_revision"]
         ):
             # A workload's tensors never change.

@@ -122,11 +122,15 @@ def with_labels(args: argparse.Namespace, options: Mapping[str, Any]) -> dict[st
 
     # This raises an error that says what to install if a library is missing.
     recipe_class("image")
-    from ..recipes.image.labels import sample_labels
+    from ..recipes.image.labels import read_sample
 
-    counts = answering(args, partial(sample_labels, args.like))
+    counts, ranges = answering(args, partial(read_sample, args.like))
     print(one_line(f"Labels in {args.like}: {', '.join(f'{label} ({count:,})' for label, count in counts.items())}."))
-    print("Invited sites will see the labels, but nothing else of the sample.")
+    ranges = {name: bounds for name, bounds in ranges.items() if name not in options}
+    for name, (low, high) in ranges.items():
+        print(f"Drafted --option {name}={low:.10g},{high:.10g}: these values become black and white at all sites.")
+    options = {**options, **ranges}
+    print(f"Invited sites will see the labels{' and ranges' if ranges else ''}, but nothing else of the sample.")
     if args.epsilon is not None:
         print(UNPROTECTED)
         if 1 < len(common := {label: count for label, count in counts.items() if count >= 10}) < len(counts):

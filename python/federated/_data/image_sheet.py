@@ -6,7 +6,9 @@ import hashlib
 import json
 import os
 import re
+import unicodedata
 from collections.abc import Mapping
+from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 
@@ -17,7 +19,9 @@ from ..errors import FederatedError
 from .cache import Cache
 from .classes import LABEL_COLUMNS, plain_class
 from .folders import files_in
+from .image_checks import image_warnings, why_no_example
 from .images import Unusable, decode, format_of, is_named_image
+from .intensity import Facts, Scale
 from .numbers import is_missing
 from .reader import read
 from .sheet import FileLine, Row, Sheet, text_of_cell
@@ -35,10 +39,11 @@ class Picture:
     digest: str
     path: Path = field(compare=False, repr=False)
     name: str = field(compare=False, repr=False)
+    scale: Scale | None = field(default=None, compare=False, repr=False)
 
     def open(self) -> Image.Image:
         """Decode the image. Raise Unusable if the file has changed since it was scanned."""
-        image = decode(self.path).image
+        image = decode(self.path, self.scale).image
         if pixel_digest(image) != self.digest:
             raise Unusable("it has changed")
         return image
@@ -50,6 +55,8 @@ class ImageSheet(Sheet):
 
     paths: dict[int, Path] = field(default_factory=dict)
     pictures: dict[int, Picture] = field(default_factory=dict)
+    facts: dict[int, Facts] = field(default_factory=dict)
+    is_folder: bool = False
 
     def add(self, number: int, name: str, values: dict[str, object], path: Path, problem: str = "") -> None:
         line = FileLine(number)
@@ -81,14 +88,14 @@ def images_to_classify(path: Path, answers: Mapping[str, str]) -> ImageSheet:
 def is_image(path: Path) -> bool:
     """Return whether the path is an image file, even if its format or size is unsupported."""
     try:
-        return bool(format_of(path))
+        return bool(format_of(path, Scale()))
     except Unusable:
         return path.is_file() and is_named_image(path)
 
 
 def of_folder(folder: Path, answers: Mapping[str, str]) -> ImageSheet:
     """List a folder's images. The outermost subfolder is the label, and the next one may identify a patient."""
-    sheet = ImageSheet(["path"], [], answers, found={"path": "path"})
+    sheet = ImageSheet(["path"], [], answers, found={"path": "path"}, is_folder=True)
     for number, path in enumerate(files_in(folder), 1):
         # A file name need not be valid UTF-8.
         name = os.fsencode(path.relative_to(folder)).decode(errors="replace")
@@ -119,44 +126,67 @@ def of_table(table: Sheet, folder: Path) -> ImageSheet:
     return sheet
 
 
-def scan(sheet: ImageSheet, cache: Cache) -> dict[int, str]:
+def scan(sheet: ImageSheet, cache: Cache, scale: Scale | None = None) -> dict[int, str]:
     """Decode each uncached file, one at a time. Return a patient pseudonym for each line whose file has an ID."""
     cached, patients = cache.load(), {}
     seen: dict[str, str] = {}
+    listings: dict[Path, dict[str, str]] = {}
     for row in tqdm(sheet.rows, "reading images", unit=" files", disable=None, leave=False, delay=2):
         path = sheet.paths[row.line]
         try:
-            key = file_digest(path)
-            seen[key] = cached.get(key) or seen.get(key) or describe(path)
+            key = file_digest(path, scale) + (json.dumps(scale) if scale else "")
+            seen[key] = cached.get(key) or seen.get(key) or describe(path, scale)
         except Unusable as problem:
-            sheet.rejected.append((row, str(problem)))
+            sheet.rejected.append((row, f"{problem}{near_match(path, listings)}"))
             continue
-        digest, _, patient = seen[key].partition(" ")
-        sheet.pictures[row.line] = Picture(digest, path, getattr(row.line, "name", path.name))
+        digest, patient, *observed = seen[key].split(" ", 2)
+        name, facts = getattr(row.line, "name", path.name), Facts(**json.loads(observed[0])) if scale else Facts()
+        if scale and sheet.is_folder and (reason := why_no_example(name, facts)):
+            sheet.rejected.append((row, reason))
+            continue
+        sheet.pictures[row.line], sheet.facts[row.line] = Picture(digest, path, name, scale), facts
         if patient:
             patients[row.line] = patient
     cache.add({key: value for key, value in seen.items() if key not in cached})
     cache.retain(seen)
     sheet.rows = [row for row in sheet.rows if row.line in sheet.pictures]
+    sheet.notes += image_warnings([(sheet.pictures[line].name, facts) for line, facts in sheet.facts.items()])
     content = [[values, sheet.pictures[line].digest, patients.get(line)] for line, values in sheet.rows]
     sheet.digest = hashlib.sha256(json.dumps(content, default=str).encode()).hexdigest()
     return patients
 
 
-def describe(path: Path) -> str:
-    image, patient = decode(path)
+def near_match(path: Path, listings: dict[Path, dict[str, str]]) -> str:
+    """Return a hint if a missing file exists under a similar name. `listings` caches the names in each folder."""
+
+    def plain(name: str) -> str:
+        return unicodedata.normalize("NFC", name).casefold()
+
+    with suppress(OSError, ValueError):
+        if not os.path.lexists(path):
+            if path.parent not in listings:
+                files = sorted(path.parent.iterdir())
+                listings[path.parent] = {plain(name): file.name for file in files for name in (file.stem, file.name)}
+            if found := listings[path.parent].get(plain(path.name)):
+                return f'; the file "{found}" differs only in its extension, case or Unicode form'
+    return ""
+
+
+def describe(path: Path, scale: Scale | None) -> str:
+    image, facts, patient = decode(path, scale)
     # Normalize the ID in the same way as the cells of a group column.
     patient = plain_class(patient).casefold()
-    return f"{pixel_digest(image)} {patient and hashlib.sha256(patient.encode(errors='replace')).hexdigest()[:16]}"
+    pseudonym = patient and hashlib.sha256(patient.encode(errors="replace")).hexdigest()[:16]
+    return f"{pixel_digest(image)} {pseudonym}" + (f" {json.dumps(vars(facts))}" if scale else "")
 
 
 def pixel_digest(image: Image.Image) -> str:
     return hashlib.sha256(f"{image.size}".encode() + image.tobytes()).hexdigest()
 
 
-def file_digest(path: Path) -> str:
+def file_digest(path: Path, scale: Scale | None) -> str:
     """Return the file's SHA-256. Raise Unusable for an unsupported or oversized file without reading all of it."""
-    format_of(path)
+    format_of(path, scale)
     hasher = hashlib.sha256()
     with path.open("rb") as file:
         while chunk := file.read(1 << 20):

@@ -50,5 +50,5 @@ class ImagePredictor(ClassifierPredictor):
     def _predictions(self, sheet: Sheet, threshold: float | None = None) -> dict[int, Prediction]:
         images = sheet if isinstance(sheet, ImageSheet) else of_table(sheet, Path())
         if not images.digest:
-            scan(images, Cache(None, "files"))
+            scan(images, Cache(None, "files"), self._recipe.pixel_scale)
         return self._classify_all(images.pictures, {row.line: reason for row, reason in images.rejected}, threshold)

@@ -45,13 +45,14 @@ logging.getLogger("bitsandbytes.backends.cpu.ops").setLevel(logging.ERROR)
 
 RECIPES = {
     "chat": ".chat:ChatRevision2",
-    "image": ".image:ImageClassifier",
+    "image": ".image:ImageRevision2",
     "table": ".table:ColumnarTabular",
     "text": ".text:TextClassifier",
 }
 # Earlier revisions, which existing workloads and saved models still use.
 SUPERSEDED = {
     ("chat", 1): ".chat:Chat",
+    ("image", 1): ".image:ImageClassifier",
     ("table", 1): ".table:Numbers",
     ("table", 2): ".table:Tabular",
     ("text", 1): ".text:Text",
@@ -126,7 +127,7 @@ def new_training(recipe: str, **options: Any) -> dict[str, Any]:
     is_new = recipe in RECIPES and (recipe not in OPTIONS_OF_0_3_0 or "group" in options)
     if found.recipe_revision > 1 or needs_loop or is_new:
         # Version 0.3.0 ignores the revision, and has neither the shared training loop nor groups.
-        training["requires_fed"] = "0.5.0" if recipe == "table" else "0.4.0"
+        training["requires_fed"] = "0.5.0" if recipe in ("image", *TABULAR) else "0.4.0"
     return training
 
 

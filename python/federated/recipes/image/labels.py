@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import shlex
 from collections import Counter
 from collections.abc import Collection, Iterator, Mapping, Sequence
@@ -9,45 +10,56 @@ from difflib import get_close_matches
 from pathlib import Path
 from typing import Any
 
+from ..._data.cache import Cache
 from ..._data.classes import LABEL_COLUMNS, class_name, plain_class
-from ..._data.image_sheet import PATIENT_COLUMNS, ImageSheet, Picture, is_image, list_images
+from ..._data.image_sheet import PATIENT_COLUMNS, ImageSheet, Picture, list_images, scan
+from ..._data.intensity import Scale, draft_ranges
 from ..._data.numbers import is_missing
-from ..._data.sheet import GROUP, text_of_cell
+from ..._data.sheet import GROUP, MAP, text_of_cell
 from ...errors import FederatedError
 
 # Names of folders that divide a data set, and are no classes.
-SPLITS = {"train", "training", "test", "testing", "val", "valid", "validation"}
+SPLIT = re.compile(
+    r"(seg|data|images)?(train(ing)?|test(ing)?|val(id(ation)?)?|dev|eval(uation)?|h[eo]ldout|fold(?=\d)|split(?=\d))"
+    r"(data|set|dataset|images|split)?\d*"
+)
 # Of one kind.
 MAX_NOTES = 10
 LAYOUT = "Put the images in a subfolder for each class, or give a table with the columns path and label"
 
 
-def check_layout(sheet: ImageSheet, path: Path) -> None:
+def check_layout(sheet: ImageSheet, path: Path, labels: Collection[str] = ()) -> None:
+    """Refuse a folder whose subfolders are not classes. The workload's `labels` are classes whatever their names."""
     if not path.is_dir():
         return
     names = {row["label"].casefold() for _, row in sheet.rows if "label" in row}
     if not names:
         raise FederatedError(f'the folder "{path}" has no subfolders with images. {LAYOUT}')
-    if names <= SPLITS and "subfolder" in sheet.columns:
-        raise FederatedError(
-            f'the subfolders of "{path}" are {", ".join(sorted(names))}, which are not classes; give one of them'
-        )
+    known = {label.casefold() for label in labels}
+    splits = sorted(name for name in names - known if SPLIT.fullmatch(re.sub(r"[\W_]", "", name)))
+    is_mapped = any(key.startswith(MAP) for key in sheet.answers)
+    # One such name can be a class, such as "train" among vehicles.
+    if (len(splits) == len(names) or (len(splits) > 1 and not labels)) and not is_mapped:
+        advice = "; give one of them" if "subfolder" in sheet.columns else f". {LAYOUT}"
+        raise FederatedError(f'the subfolders of "{path}" are {", ".join(splits)}, which are not classes{advice}')
 
 
-def sample_labels(path: Path, answers: Mapping[str, str]) -> dict[str, int]:
-    """The labels of a sample, each with its number of images."""
+def read_sample(path: Path, answers: Mapping[str, str]) -> tuple[dict[str, int], dict[str, list[float]]]:
+    """Return the number of images of each label in a sample, and the range options that suit its images."""
     sheet = list_images(path, answers)
     check_layout(sheet, path)
     column = sheet.need("label", "the labels", *LABEL_COLUMNS)
     sheet.refuse_unused_answers()
+    listed_rows = sheet.rows
+    scan(sheet, Cache(None, "files"), Scale())
     # The images of a table need not be at hand.
-    cells = [row.get(column) for line, row in sheet.rows if not path.is_dir() or is_image(sheet.paths[line])]
+    cells = [row.get(column) for _, row in (sheet.rows if path.is_dir() else listed_rows)]
     spellings: dict[str, str] = {}
     names = (plain_class(cell) for cell in cells if cell is not None and str(cell).strip())
     counts = Counter(spellings.setdefault(class_name(name), name) for name in names)
     if len(counts) < 2:
         raise FederatedError(f'"{path}" has images of fewer than two classes. {LAYOUT}')
-    return dict(sorted(counts.items()))
+    return dict(sorted(counts.items())), draft_ranges(list(sheet.facts.values()))
 
 
 def label_notes(sheet: ImageSheet, labels: Mapping[int, int], names: Sequence[str]) -> Iterator[str]:

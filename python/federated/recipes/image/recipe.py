@@ -7,6 +7,7 @@ import json
 import math
 import os
 import sys
+from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from functools import cached_property, partial
 from pathlib import Path
@@ -22,7 +23,8 @@ from ..._data import Sheet
 from ..._data.cache import Cache
 from ..._data.image_sheet import COLUMNS, PATIENT_COLUMNS, ImageSheet, Picture, list_images, scan
 from ..._data.images import Unusable
-from ..._data.sheet import GROUP, FileLine
+from ..._data.intensity import RANGE_OPTIONS, Scale, parse_range
+from ..._data.sheet import GROUP, WARNING, FileLine
 from ..._data.summary import NAMED_FILES
 from ..._text import one_line
 from ...errors import FederatedError
@@ -47,6 +49,8 @@ class ImageClassifier(Classifier):
     options: ClassVar[Mapping[str, Any]] = {"labels": None, "rank": 0, "positive": "", "group": "", "scale": 0.0}
     # The noisy estimate of the embeddings' spread is too high rather than too low, which makes gradients smaller.
     private_training: ClassVar[Mapping[str, float]] = {**Classifier.private_training, "clip_norm": LOGIT_SCALE / 2}
+    # Revision 1 scales each image by itself.
+    pixel_scale: Scale | None = None
 
     def __init__(self, training: Mapping[str, Any]) -> None:
         super().__init__(training)
@@ -81,8 +85,10 @@ class ImageClassifier(Classifier):
 
     def read_data(self, path: Path, answers: Mapping[str, str]) -> Sheet:
         sheet = list_images(path, answers)
-        check_layout(sheet, path)
-        add_dicom_patients(sheet, scan(sheet, Cache(self.cache_file, "files")))
+        check_layout(sheet, path, self.class_names)
+        add_dicom_patients(sheet, scan(sheet, Cache(self.cache_file, "files"), self.pixel_scale))
+        if len(sheet.pictures) > 1 and len(set(sheet.pictures.values())) == 1 and self.pixel_scale:
+            raise FederatedError(" ".join(["all images look the same to the model.", *map(one_line, sheet.notes)]))
         return sheet
 
     def examples(self, sheet: Sheet) -> Examples:
@@ -112,6 +118,13 @@ class ImageClassifier(Classifier):
     def advice(self, sheet: Sheet, examples: Examples) -> Iterator[str]:
         if "subfolder" in sheet.columns and GROUP not in sheet.answers and not self.protects_persons:
             yield "If the folders inside each class are patients, add --group subfolder."
+        sizes = Counter([*examples.groups, *examples.held_out_groups])
+        if 2 * (largest := max(sizes.values(), default=0)) > sizes.total():
+            yield (
+                f"{WARNING}{largest:,} of {sizes.total():,} images have the same patient or pixels, and stay on one"
+                " side of the split. If an anonymiser has replaced the IDs, list the true ones in a table of paths"
+                + ("." if self.protects_persons else ", or add --group none.")
+            )
         if len(examples.held_out) < FEW_HELD_OUT:
             yield f"Held-out images: only {len(examples.held_out)}, so this site's metrics will say little."
         yield "Images, file names and metadata are not sent. With --dry-run, a contact sheet shows what the model sees."
@@ -174,6 +187,22 @@ class ImageClassifier(Classifier):
             yield f"The contact sheet {path} cannot be written ({error.strerror}); run this in another folder."
         else:
             yield f"The contact sheet {path} shows images as the model will see them. It is not sent."
+
+
+class ImageRevision2(ImageClassifier):
+    """Scales all images alike, reads more formats, and leaves out files that are not examples."""
+
+    recipe_revision = 2
+    options: ClassVar[Mapping[str, Any]] = {**ImageClassifier.options, **dict.fromkeys(RANGE_OPTIONS, ())}
+
+    @classmethod
+    def stored_options(cls, options: Mapping[str, Any]) -> dict[str, Any]:
+        ranges = {name: list(parse_range(name, options[name]) or ()) for name in RANGE_OPTIONS if name in options}
+        return super().stored_options(options) | ranges
+
+    def __init__(self, training: Mapping[str, Any]) -> None:
+        super().__init__(training)
+        self.pixel_scale = Scale(*(parse_range(name, self.given[name]) for name in RANGE_OPTIONS))
 
 
 def pixel_values(processor: Any, pictures: Sequence[Picture]) -> Tensor:
