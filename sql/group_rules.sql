@@ -123,6 +123,8 @@ INSERT INTO test.rules (entries, for_group, for_member, probe) VALUES
 (ARRAY['put_slice(%s, 0, sha256(test.f32(1)), test.f32(1))', 'commit_update(%s, sha256(''''), 1, ''{}'') ->> ''reason''', 'update_nodes(%s)'],
 	'refused: the update is its member''s', NULL, $$
 	SELECT test.call($who, $quoted, test.call($it, 'begin_update($round, sha256(''''))')::json ->> 'update_id') $$),
+(ARRAY['device_token(''acme.3'', ''w'', 10) ->> ''host_id'''], 'adds a phone or browser as a member, and gives a token for it alone',
+	'allowed if the caller is its group; refused with the member''s own token', $$ SELECT test.call($who, $quoted) $$),
 (ARRAY['act_as(''acme.2'')', 'add_member(''acme.3'')', 'retire_member(''acme.2'')', 'heartbeat_members(''{acme.2}'')', 'members() -> 1 ->> ''host_id''',
 	   'member_tasks() -> 0 ->> ''session_id'' IS NOT NULL'], 'only for groups. `add_member` refuses the prefix of another group',
 	'allowed, because the caller is its group', $$ SELECT test.call($who, $quoted) $$),

@@ -55,6 +55,7 @@ INSERT INTO test.calls VALUES
 ('federated_register_island', 'SELECT federated_register_island(NULL)'),
 ('federated_register_group', 'SELECT federated_register_group(NULL, NULL)'),
 ('federated_act_as', 'SELECT federated_act_as(''island-b'')'),
+('federated_device_token', 'SELECT federated_device_token(NULL, NULL, NULL)'),
 ('federated_add_member', 'SELECT federated_add_member(NULL)'),
 ('federated_retire_member', 'SELECT federated_retire_member(NULL)'),
 ('federated_members', 'SELECT federated_members()'),

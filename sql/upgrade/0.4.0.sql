@@ -15,3 +15,9 @@ CREATE TABLE federated.round_sums (
 	sums		jsonb NOT NULL
 );
 ALTER TABLE federated.record_charges ADD COLUMN last_round integer;
+ALTER TABLE federated.tokens ADD COLUMN for_device boolean NOT NULL DEFAULT false, ADD COLUMN parent_jti uuid;
+CREATE TABLE federated.devices (
+	island_id	bigint PRIMARY KEY REFERENCES federated.islands ON DELETE CASCADE,
+	workload_id	bigint NOT NULL,
+	max_samples	bigint NOT NULL CHECK (max_samples > 0)
+);

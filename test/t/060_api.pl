@@ -156,6 +156,7 @@ my %function = (
 	enroll => [ 201, {}, 'invited' ],
 	register_group => [ 409, { host_id => 'island-1', max_islands => 2 }, 'admin' ],
 	# This Island is not a group.
+	device_token => [ '403 42501', { host_id => 'island-1.a', workload => 'w', max_samples => 1 }, 'island' ],
 	add_member => [ '403 42501', { host_id => 'island-1.a' }, 'island' ],
 	retire_member => [ '403 42501', { host_id => 'island-2' }, 'island' ],
 	members => [ '403 42501', {}, 'island' ],

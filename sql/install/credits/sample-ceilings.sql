@@ -8,13 +8,13 @@ LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
 BEGIN
-	-- A member gets the lower of its own cap and its group's.
-	RETURN (
+	-- A member gets the lower of its own cap and its group's. A device also has the cap of its token.
+	RETURN least((SELECT d.max_samples FROM federated.devices d WHERE d.island_id = approved_samples.island_id), (
 		SELECT min((SELECT c.max_samples FROM federated.sample_ceilings c
 					WHERE c.island_id = holder.id AND (c.workload_id = approved_samples.workload_id OR c.workload_id IS NULL)
 					ORDER BY c.workload_id LIMIT 1)) -- NULL sorts last
 		FROM federated.islands i JOIN federated.islands holder ON holder.host_id IN (i.host_id, i.group_name)
-		WHERE i.id = approved_samples.island_id);
+		WHERE i.id = approved_samples.island_id));
 END
 $$;
 COMMENT ON FUNCTION federated.approved_samples(bigint, bigint) IS 'Most samples of an Island that count in a workload; NULL: any number';

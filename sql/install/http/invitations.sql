@@ -321,8 +321,8 @@ LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
 BEGIN
-	IF EXISTS (SELECT FROM federated.tokens t WHERE t.jti = federated.caller_jti() AND t.workload_id <> workload.id)
-		AND workload.id NOT IN (SELECT federated.invited_workloads(island)) THEN
+	IF EXISTS (SELECT FROM federated.tokens t WHERE t.jti = federated.caller_jti() AND t.workload_id <> workload.id
+			   AND (t.for_device OR workload.id NOT IN (SELECT federated.invited_workloads(island)))) THEN
 		RAISE EXCEPTION USING
 			ERRCODE = 'insufficient_privilege',
 			MESSAGE = format('Island "%s" was not invited to workload "%s"', island.host_id, workload.name),

@@ -21,7 +21,9 @@ CREATE TABLE federated.tokens (
 	issued_by	text NOT NULL,
 	request_key	bytea,
 	workload_id	bigint,
-	own_workloads_only boolean NOT NULL DEFAULT false
+	own_workloads_only boolean NOT NULL DEFAULT false,
+	for_device	boolean NOT NULL DEFAULT false,
+	parent_jti	uuid
 );
 CREATE INDEX ON federated.tokens (family);
 CREATE INDEX ON federated.tokens (expires_at);
@@ -35,6 +37,8 @@ COMMENT ON COLUMN federated.tokens.secret_id IS 'Key that it was signed with';
 COMMENT ON COLUMN federated.tokens.request_key IS 'Of a used invitation: digest of the key with which its caller may ask for the lost answer again';
 COMMENT ON COLUMN federated.tokens.workload_id IS 'Workload of the invitation code that it comes from; NULL: it may accept any. No foreign key: the limit outlasts the workload';
 COMMENT ON COLUMN federated.tokens.own_workloads_only IS 'Whether it reads only its Island''s workloads. True if it comes from an invitation code of version 0.5.0 or later';
+COMMENT ON COLUMN federated.tokens.for_device IS 'Whether it comes from federated_device_token(), and reaches only the calls of a device';
+COMMENT ON COLUMN federated.tokens.parent_jti IS 'Token with which a group issued this device token. Revoking that one also ends this one';
 GRANT USAGE ON SCHEMA federated TO federated_authenticator;
 
 -- Errors. PostgreSQL's codes stay what they are; the status is ours, since
@@ -67,3 +71,12 @@ CREATE INDEX ON federated.invitations (workload_id);
 COMMENT ON TABLE federated.invitations IS 'Invitations with a short code. Never dumped: the tokens behind them would not count elsewhere';
 COMMENT ON COLUMN federated.invitations.place IS 'Digest of the code, under which it is found';
 COMMENT ON COLUMN federated.invitations.ca_mac IS 'HMAC-SHA-256 of ca under another digest of the code: proves it before the server can be verified';
+
+CREATE TABLE federated.devices (
+	island_id	bigint PRIMARY KEY REFERENCES federated.islands ON DELETE CASCADE,
+	workload_id	bigint NOT NULL,
+	max_samples	bigint NOT NULL CHECK (max_samples > 0)
+);
+COMMENT ON TABLE federated.devices IS 'Members of groups that are phones or browsers';
+COMMENT ON COLUMN federated.devices.workload_id IS 'The only workload that the device trains. No foreign key: the limit outlasts the workload';
+COMMENT ON COLUMN federated.devices.max_samples IS 'Sample cap that the group gave with the device''s latest token';

@@ -40,6 +40,8 @@ AS $$
 						 'iss', 'federated', 'aud', 'federated', 'sub', token.subject, 'role', token.role, 'host_id', token.host_id,
 						 'jti', token.jti, 'iat', floor(extract(epoch FROM token.issued_at))::bigint,
 						 'exp', floor(extract(epoch FROM token.expires_at))::bigint)
+						 || CASE WHEN token.for_device THEN jsonb_build_object('workload_id', token.workload_id, 'workload',
+								 (SELECT w.name FROM federated.workloads w WHERE w.id = token.workload_id)) ELSE '{}' END
 						 || CASE token.role WHEN 'federated_invited' THEN federated.public_address() ELSE '{}' END) AS claims) part
 	) m(text)
 	WHERE s.id = token.secret_id

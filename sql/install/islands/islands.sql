@@ -220,6 +220,7 @@ BEGIN
 	UPDATE federated.islands i SET suspended_at = now(), suspend_reason = reason
 	WHERE i.id = island.id AND i.suspended_at IS NULL;
 	IF FOUND THEN
+		PERFORM federated.revoke_device_tokens(island);
 		PERFORM federated.log_event(NULL, 'island_suspended', jsonb_build_object('host_id', host_id, 'reason', reason));
 		PERFORM federated.wake_worker();
 	END IF;

@@ -8,7 +8,7 @@ DECLARE
 	name text;
 BEGIN
 	FOREACH name IN ARRAY '{events,event_chains,event_queue,vectors,slices,small_pages,small_updates_1,small_updates_2,retired_tables,workloads,tensors,model_versions,workload_heads,head_moves,
-							version_tags,trash,logins,islands,heartbeats,consents,sessions,session_requests,participants,rounds,tasks,updates,rejections,tokens,
+							version_tags,trash,logins,islands,heartbeats,consents,sessions,session_requests,participants,rounds,tasks,updates,rejections,tokens,devices,
 							optimizer_states,upper_rounds,deleted_totals,accounts,ledger,sample_ceilings,webhooks,webhook_deliveries,
 							island_identities,secagg_tasks,island_details,session_details,round_details,version_details,
 							session_privacy,privacy_charges,privacy_participants,record_charges,update_sums,round_sums}'::text[]

@@ -87,6 +87,7 @@ BEGIN
 		'ready', (SELECT count(*) FROM federated.ready_participants(session)),
 		'missing', (SELECT coalesce(json_agg(json_build_object('host_id', m.host_id, 'reason', m.reason) ORDER BY m.host_id COLLATE "C"), '[]')
 					FROM (SELECT e.host_id, coalesce(e.reason, federated.outdated_fed(session, e.island_id), federated.missing_consent(session, e.island_id),
+													 federated.unfit_device(session, e.island_id),
 													 CASE WHEN NOT federated.accepts_island(session, e.island_id)
 														  THEN 'has no identity key, which secure aggregation requires in'
 														  	' mode active' END) AS reason
@@ -150,6 +151,8 @@ AS $$
 		  SELECT federated.lacking_notice(session) WHERE federated.is_intermittent(session.config)
 		  UNION ALL
 		  SELECT federated.experiment_notice(session) || ', so its result will not become current unless make_current is given' WHERE session.finished_at IS NULL
+		  UNION ALL
+		  SELECT federated.device_notice(session) WHERE session.finished_at IS NULL
 		  UNION ALL
 		  SELECT federated.weaker_mode(session)
 		  UNION ALL

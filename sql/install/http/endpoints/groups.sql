@@ -27,3 +27,7 @@ SELECT federated.define_endpoint('heartbeat_members', 'host_ids text[]', 'json',
 SELECT federated.define_endpoint('member_tasks', 'workload text DEFAULT NULL', 'json', 'STABLE', '{island}',
 	'List the Islands of the calling group that have work to do', $$
 	RETURN @extschema@.federated_member_tasks(workload);$$);
+
+SELECT federated.define_endpoint('device_token', 'host_id text, workload text, max_samples bigint, ttl interval DEFAULT ''1 hour''', 'json', 'VOLATILE', '{island}',
+	'Issue a short-lived token with which a phone or browser trains one workload, as a member of the calling group', $$
+	RETURN @extschema@.federated_device_token(host_id, workload, max_samples, ttl);$$);

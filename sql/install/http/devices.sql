@@ -1,0 +1,150 @@
+-- Devices: phones and browsers that run the package federated-island.
+--
+-- A device is a member of a group that trains one workload. Anybody who uses the app can read its token, so the token is
+-- short-lived and reaches only the calls that training needs.
+
+CREATE OR REPLACE FUNCTION federated.add_device(host_id text, workload federated.workloads, max_samples bigint) RETURNS void
+LANGUAGE plpgsql VOLATILE
+SET search_path = pg_catalog, pg_temp
+AS $$
+DECLARE
+	own CONSTANT federated.islands := federated.require_group();
+	is_new boolean;
+	member federated.islands;
+BEGIN
+	-- Two tabs may ask at once. The lock also makes a suspension of the group wait, and then revoke this token.
+	PERFORM FROM federated.islands i WHERE i.id = own.id FOR NO KEY UPDATE;
+	is_new := NOT EXISTS (SELECT FROM federated.islands i WHERE i.host_id = add_device.host_id);
+	PERFORM @extschema@.federated_add_member(host_id);
+	member := federated.get_island(host_id);
+	PERFORM federated.refuse_suspended(member);
+	IF is_new THEN
+		INSERT INTO federated.devices VALUES (member.id, workload.id, max_samples);
+	ELSE
+		UPDATE federated.devices d SET max_samples = add_device.max_samples WHERE d.island_id = member.id AND d.workload_id = workload.id;
+	END IF;
+	-- The token would otherwise reach the tasks and models of the member's other workloads.
+	IF NOT FOUND THEN
+		RAISE EXCEPTION USING
+			ERRCODE = 'object_not_in_prerequisite_state',
+			MESSAGE = format('Island "%s" already exists and is not a device of workload "%s"', host_id, workload.name),
+			HINT = 'Give a device a separate name for each workload.';
+	END IF;
+END
+$$;
+COMMENT ON FUNCTION federated.add_device(text, federated.workloads, bigint) IS 'Add a device to the calling group, or change its sample cap';
+
+CREATE OR REPLACE FUNCTION @extschema@.federated_device_token(host_id text, workload text, max_samples bigint, ttl interval DEFAULT '1 hour')
+RETURNS json
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER
+SET search_path = pg_catalog, pg_temp
+AS $$
+DECLARE
+	own CONSTANT federated.islands := federated.require_group();
+	covered federated.workloads;
+	issued federated.tokens;
+BEGIN
+	PERFORM federated.require_argument('workload', workload), federated.require_argument('max_samples', max_samples);
+	IF max_samples NOT BETWEEN 1 AND 1e12 THEN
+		RAISE EXCEPTION USING
+			ERRCODE = 'invalid_parameter_value',
+			MESSAGE = 'argument "max_samples" is out of range',
+			DETAIL = format('The value must be between 1 and 1000000000000, but is %s.', max_samples);
+	ELSIF ttl NOT BETWEEN interval '1 second' AND interval '1 day' THEN
+		RAISE EXCEPTION USING
+			ERRCODE = 'invalid_parameter_value',
+			MESSAGE = 'argument "ttl" is out of range',
+			DETAIL = format('The value must be between 1 second and 1 day, but is %s.', ttl);
+	END IF;
+	SELECT * INTO covered FROM federated.workloads w WHERE w.name = workload;
+	IF NOT FOUND THEN
+		RAISE EXCEPTION USING
+			ERRCODE = 'no_data_found',
+			MESSAGE = format('workload "%s" does not exist', federated.one_line(workload, 100));
+	END IF;
+	PERFORM federated.require_invited(own, covered);
+	IF covered.training IS NOT NULL THEN
+		RAISE EXCEPTION USING
+			ERRCODE = 'object_not_in_prerequisite_state',
+			MESSAGE = format('workload "%s" has a recipe, which devices cannot run', workload),
+			HINT = 'Create a workload for the app''s own model with "fed model import NAME FILE --create".';
+	END IF;
+	PERFORM federated.add_device(host_id, covered, max_samples);
+	issued := federated.add_token(host_id, 'federated_island', host_id, ttl);
+	UPDATE federated.tokens t SET for_device = true, parent_jti = federated.caller_jti(), workload_id = covered.id, own_workloads_only = true
+	WHERE t.jti = issued.jti RETURNING * INTO issued;
+	RETURN federated.token_document(issued);
+END
+$$;
+COMMENT ON FUNCTION @extschema@.federated_device_token(text, text, bigint, interval) IS
+	'Issue a short-lived token with which a phone or browser trains one workload, as a member of the calling group. Adds'
+	' the member if it is new. At most max_samples of its samples count';
+GRANT EXECUTE ON FUNCTION @extschema@.federated_device_token(text, text, bigint, interval) TO federated_island;
+
+-- nginx-site.conf opens the same calls to other origins.
+CREATE OR REPLACE FUNCTION federated.check_device_token(token federated.tokens) RETURNS void
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+DECLARE
+	calls CONSTANT text[] := '{accept_workload,heartbeat,next_task,decline_task,model,model_slice,begin_update,put_slice,commit_update,submit_evaluation}';
+BEGIN
+	IF EXISTS (SELECT FROM federated.tokens t WHERE t.jti = token.parent_jti AND t.revoked_at IS NOT NULL) THEN
+		PERFORM federated.refuse_token('The group''s token that issued it has been revoked.');
+	ELSIF (substring(current_setting('request.path', true) FROM '^/rpc/(.*)') = ANY (calls)) IS NOT TRUE THEN
+		PERFORM federated.raise_http(ROW('42501', 'permission denied for a device token',
+										 format('It may only call %s.', array_to_string(calls, ', ')), NULL)::federated.failure);
+	END IF;
+END
+$$;
+COMMENT ON FUNCTION federated.check_device_token(federated.tokens) IS
+	'Answer 401 if the issuer of a device token is revoked, and 403 if the request is not a call of a device';
+
+CREATE OR REPLACE FUNCTION federated.revoke_device_tokens(island federated.islands) RETURNS void
+LANGUAGE sql VOLATILE
+SET search_path = pg_catalog, pg_temp
+AS $$
+	UPDATE federated.tokens t SET revoked_at = now() FROM federated.islands i
+	WHERE island.host_id IN (i.host_id, i.group_name) AND t.host_id = i.host_id AND t.for_device AND t.revoked_at IS NULL AND t.expires_at > now()
+$$;
+COMMENT ON FUNCTION federated.revoke_device_tokens(federated.islands) IS 'Revoke the tokens of a device, or of all devices of a group';
+
+CREATE OR REPLACE FUNCTION federated.devices_lack(session federated.sessions) RETURNS text
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+BEGIN
+	RETURN CASE
+		WHEN federated.uses_secagg(session.config) THEN 'secure aggregation'
+		WHEN session.config ->> 'dp_mode' <> 'central' OR federated.protects_records(session.config) THEN 'local noise'
+		WHEN EXISTS (SELECT FROM federated.server_optimizers o WHERE o.name = session.config ->> 'server_optimizer' AND o.correction IS NOT NULL)
+			THEN 'drift correction'
+		WHEN session.config -> 'validation' ? 'fold' THEN 'cross-validation by folds'
+		WHEN EXISTS (SELECT FROM federated.workloads w WHERE w.id = session.workload_id AND w.training IS NOT NULL) THEN 'recipes' END;
+END
+$$;
+COMMENT ON FUNCTION federated.devices_lack(federated.sessions) IS 'Return a feature that a session needs and devices do not support, or NULL';
+
+CREATE OR REPLACE FUNCTION federated.unfit_device(session federated.sessions, island_id bigint) RETURNS text
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+BEGIN
+	RETURN (SELECT CASE WHEN d.workload_id <> session.workload_id THEN 'is a device of another workload'
+						ELSE 'is a phone or browser, which does not support ' || federated.devices_lack(session) END
+			FROM federated.devices d WHERE d.island_id = unfit_device.island_id);
+END
+$$;
+COMMENT ON FUNCTION federated.unfit_device(federated.sessions, bigint) IS 'Return why a device cannot join a session; NULL if it can, or is no device';
+
+CREATE OR REPLACE FUNCTION federated.device_notice(session federated.sessions) RETURNS SETOF text
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+BEGIN
+	RETURN QUERY
+	SELECT format('phones and browsers cannot take part, because they do not support %s', feature) FROM federated.devices_lack(session) feature
+	WHERE feature IS NOT NULL AND EXISTS (SELECT FROM federated.devices d WHERE d.workload_id = session.workload_id);
+END
+$$;
+COMMENT ON FUNCTION federated.device_notice(federated.sessions) IS 'Return a notice if a session excludes the devices of its workload';
