@@ -11,7 +11,7 @@ import pandas as pd
 import torch
 from federated._comparison.folds import compare_folds
 from federated._comparison.report import comparison
-from federated._comparison.training import Alone, LocalTrainer, recipe_trainer, weights_of
+from federated._comparison.training import Alone, LocalTrainer, recipe_trainer, replica_start, weights_of
 from federated._models.adapters import module_model
 from federated._models.model import Arrays
 from federated.recipes import Examples, recipe_of
@@ -37,7 +37,7 @@ class Study:
     def __init__(self, recipe: Any, config: Mapping[str, Any], seed: int, folder: Path) -> None:
         # Training alone uses the seeds 0 and 1.
         self.recipe, self.config, self.seed, self.folder = recipe, config, seed + 2, folder
-        self.start, self.base = self.initialise(self.seed), self.initialise(0)
+        self.replica, self.start, self.base = replica_start(recipe), self.initialise(self.seed), self.initialise(0)
         self.checkpoints: dict[int, Alone] = {}
 
     def initialise(self, seed: int) -> Arrays:
@@ -62,7 +62,7 @@ class Study:
 
     def train_alone(self, trainer: LocalTrainer, rounds: int) -> Alone:
         """Continue the trainer's earlier rounds, as a site does from its checkpoint."""
-        alone = self.checkpoints.setdefault(id(trainer), Alone.start(trainer, self.base))
+        alone = self.checkpoints.setdefault(id(trainer), Alone.start(trainer, self.base, self.replica))
         list(alone.train(trainer, rounds, rounds))
         return alone
 

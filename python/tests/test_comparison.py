@@ -28,7 +28,7 @@ from federated._comparison.folds import compare_folds
 from federated._comparison.report import advice, audit, comparison, memorisation_note, table, untested_note, verdict
 from federated._comparison.scores import TEMPERATURES, Scores, recipe_scores
 from federated._comparison.statistics import memorisation
-from federated._comparison.training import Alone, recipe_trainer, weights_of
+from federated._comparison.training import Alone, recipe_trainer, replica_start, weights_of
 from federated._simulation.datasets import split, take
 from federated._site import dataset
 from federated._site.model import compare
@@ -254,6 +254,15 @@ def test_training_alone_resumes_and_stops_early(ward: Any, tmp_path: Path) -> No
     file.write_bytes(file.read_bytes()[:100])
     assert Alone.load(file, "key") is None
     assert list(Alone.start(trainer, ward.base).train(ward.trainer(learning_rate=0), 10, 2)) == [1, 2, 3]
+
+
+def test_the_variation_includes_that_of_the_initial_weights(ward: Any) -> None:
+    # One batch has all rows, so their order makes no difference.
+    trainer = ward.trainer(batch_size=1000)
+    shared, drawn = (Alone.start(trainer, ward.base, replica) for replica in (None, replica_start(ward.recipe)))
+    for alone in (shared, drawn):
+        list(alone.train(trainer, 3, 3))
+    assert drawn.variation > 10 * shared.variation
 
 
 def test_after_cross_validation_the_verdict_uses_all_rows(ward: Any) -> None:

@@ -12,6 +12,7 @@ from typing import Any
 
 import numpy as np
 
+from .._models.adapters import module_model
 from .._models.model import Arrays, Model
 from ..errors import FederatedError
 from .scores import TEMPERATURES, Array, Scores, recipe_scores
@@ -177,6 +178,17 @@ def weights_of(model: Model, names: Any) -> Arrays:
     return {name: np.array(value) for name, value in model.read(names).items()}
 
 
+def replica_start(recipe: Any) -> Arrays | None:
+    """Draw other initial weights, as the joint model had. A pretrained base is too large to load a second time."""
+    import torch
+
+    if "base" in recipe.training:
+        return None
+    torch.manual_seed(1)
+    model = module_model(recipe.build())
+    return weights_of(model, model.travels())
+
+
 @dataclass
 class Alone:
     """The model that a site would have without joining.
@@ -197,8 +209,8 @@ class Alone:
     replica_losses: list[Array] = field(default_factory=list)
 
     @classmethod
-    def start(cls, trainer: LocalTrainer, base: Arrays) -> Alone:
-        return cls(base, base, [trainer.scores(base)], [], base)
+    def start(cls, trainer: LocalTrainer, base: Arrays, replica: Arrays | None = None) -> Alone:
+        return cls(base, base, [trainer.scores(base)], [], replica or base)
 
     @classmethod
     def joined(cls, folds: Sequence[Alone]) -> Alone:

@@ -20,7 +20,7 @@ from safetensors.numpy import load_file
 
 from ..._comparison.folds import compare_folds
 from ..._comparison.report import audit, comparison, memorisation_note, shortfall, verdict
-from ..._comparison.training import Alone, LocalTrainer, recipe_trainer, weights_of
+from ..._comparison.training import Alone, LocalTrainer, recipe_trainer, replica_start, weights_of
 from ..._connections.coordinator import Coordinator
 from ..._models.adapters import module_model
 from ..._models.model import Arrays
@@ -59,6 +59,7 @@ class LocalTraining:
             raise FederatedError("the recipe does not define example_losses; join with --compare no --use joint")
         self.file = site.folder.comparison / "joint.safetensors"
         self.config, self.rounds, self.earlier_rounds = self.download()
+        self.replica = replica_start(self.data.recipe)
         torch.manual_seed(0)
         self.model = module_model(self.data.shared.net)
         self.base = weights_of(self.model, self.model.travels())
@@ -184,7 +185,7 @@ class MemberTraining:
     def train_alone(self, trainer: LocalTrainer, rounds: int, patience: int) -> Alone:
         """Continue from the checkpoint, so that a later session on the same data only adds its rounds."""
         file = trainer.folder / "alone.npz"
-        alone = Alone.load(file, self.key) or Alone.start(trainer, self.local.base)
+        alone = Alone.load(file, self.key) or Alone.start(trainer, self.local.base, self.local.replica)
         for done in alone.train(trainer, rounds, patience):
             alone.save(file, self.key)
             self.save(progress=[done, rounds])
