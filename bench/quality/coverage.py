@@ -13,6 +13,8 @@ from sklearn import metrics
 from quality.tables import Scores
 
 RUNS, SITES, POPULATION = 2000, 3, 1_000_000
+# The intervals were developed on the seeds 1 and 100, so another one tests them.
+SEED = 2
 # Group sizes are geometric with this mean. A row repeats its group's outcome, and its noise, with this probability.
 GROUP_SIZE, SHARED = 4, 0.8
 
@@ -66,7 +68,7 @@ def true_values(scenario: Scenario) -> dict[str, float]:
 
 def coverage(connection: Any, scenario: Scenario, is_grouped: bool) -> dict[str, float]:
     """Return each metric's coverage. A missing interval counts as a miss."""
-    truth, random, hits = true_values(scenario), np.random.default_rng(1), Counter[str]()
+    truth, random, hits = true_values(scenario), np.random.default_rng(SEED), Counter[str]()
     for _ in range(RUNS):
         parts = [Jsonb(sums_of(*draw(scenario, scenario.units, is_grouped, random), scenario.merges)) for _ in range(SITES)]
         found = connection.execute("SELECT federated.figures(federated.add_sums(%s)) -> 'metrics'", [parts]).fetchone()[0]

@@ -30,7 +30,8 @@ append_interval(double share, double examples, char *out, size_t size)
 static bool
 is_count(const char *name)
 {
-	return strcmp(name, FED_NUM_EXAMPLES) == 0 || strcmp(name, "pooled_cases") == 0 || strcmp(name, "effective_examples") == 0;
+	return strcmp(name, FED_NUM_EXAMPLES) == 0 || strcmp(name, "pooled_cases") == 0 || strcmp(name, "effective_examples") == 0 ||
+		strcmp(name, "auc_is_mean") == 0;
 }
 
 /* Loss and accuracy need no label, because their mean by examples is the pooled figure. */
@@ -45,7 +46,7 @@ fed_describe_evaluation(const json_t *metrics, bool is_noisy, char *out, size_t 
 	else if (json_object_get(metrics, "auc") || json_object_get(metrics, "recall") || json_object_get(metrics, "precision") ||
 			 json_object_get(metrics, "r2"))
 		basis = "mean over Islands: ";
-	snprintf(out, size, "%s", basis);
+	snprintf(out, size, "%s%s", json_object_get(metrics, "auc_is_mean") ? "mean AUC, others " : "", basis);
 	fed_describe_metrics(metrics, is_noisy, out + strlen(out), size - strlen(out));
 }
 

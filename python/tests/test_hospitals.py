@@ -38,7 +38,8 @@ def check_validation(folder, capsys, *connection):
     *report, file = command_in(page, "model report heart")
     assert commands.run([*report, str(folder / file), *connection]) == 0
     html = (folder / file).read_text()
-    assert "<strong>Leave-one-site-out validation: AUC" in html and "<h2>5-fold cross-validation" in html
+    assert "<h2>Leave-one-site-out validation with changed training" in html and "<h2>5-fold cross-validation" in html
+    assert "<strong>Held-out rows of the training session: AUC" in html and "quote the cross-validation" not in html
     assert "<td>switzerland *</td><td>123</td>" in html and "chol: 123; ca: 118" in html
 
 

@@ -156,10 +156,35 @@ def test_copies_within_a_group_do_not_narrow_intervals(db: Any, found: Predictio
 
 
 @pytest.mark.parametrize(("found", "sites"), [(CLASSIFIERS["two classes"], 75), (classified([0.05] * 20, 120, 3), 4)])
-def test_the_interval_allows_for_ranks_lost_by_merging(db: Any, found: Predictions, sites: int) -> None:
-    parts = [sums_of(take(found, slice(site, None, sites)), (), True) for site in range(sites)]
-    auc = figures(db, parts)["metrics"]["auc"]
+def test_coarse_bins_give_the_labelled_mean_of_the_aucs(db: Any, found: Predictions, sites: int) -> None:
+    parts = [take(found, slice(site, None, sites)) for site in range(sites)]
+    auc = figures(db, [sums_of(part, (), True) for part in parts])["metrics"]["auc"]
+    assert auc["value"] == pytest.approx(np.mean(list(map(auc_of, parts))))
     assert auc["low"] < auc_of(found) < auc["high"]
+    assert db.execute("SELECT federated.figure_text(%s)", [Jsonb(auc)]).fetchone()[0].startswith("mean 0.")
+    assert "is_mean" not in figures(db, [sums_of(part, (), False) for part in parts])["metrics"]["auc"]
+
+
+@pytest.mark.parametrize("slot", [0, 1, 3, 4, 5, 6, 7, 20, 30, 104, 105, 106, 500])
+def test_impossible_sums_give_no_figures(db: Any, slot: int) -> None:
+    sums = sums_of(CLASSIFIERS["86 rows"], (), True) or {}
+    assert figures(db, [sums]) and figures(db, [sums | {str(slot): 860}]) is None
+
+
+@pytest.mark.parametrize("cases", [0, 1, 2, 9])
+def test_few_cases_have_a_poisson_interval(db: Any, cases: int) -> None:
+    gamma = pytest.importorskip("scipy.stats").gamma
+    found = Predictions(np.ones(200), np.tile([0.98, 0.02], (200, 1)), (np.arange(200) < cases).astype(int), 1)
+    ratio = figures(db, site_sums(found))["metrics"]["observed_over_expected"]
+    exact = (gamma.ppf(0.025, cases) if cases else 0, gamma.ppf(0.975, cases + 1))
+    assert (4 * ratio["low"], 4 * ratio["high"]) == pytest.approx(exact, abs=0.03)
+
+
+def test_a_point_of_a_multi_class_calibration_has_twenty_scores(db: Any) -> None:
+    predicted = np.repeat([[0.96, 0.02, 0.02], [0.64, 0.18, 0.18]], [1, 31], 0)
+    sums = sums_of(Predictions(np.ones(32), predicted, np.repeat([1, 0], 16)), (), False)
+    points = db.execute("SELECT federated.calibration_curve(%s)", [Jsonb(sums)]).fetchone()[0]
+    np.testing.assert_allclose(points, [[0.175, 0.25], [0.65, 0.5]], atol=0.005)
 
 
 def test_merged_bins_have_five_rows() -> None:

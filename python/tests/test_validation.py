@@ -85,6 +85,8 @@ def test_an_external_site_evaluates_all_rows_once_and_within_its_limit(study, fe
     assert "reached its limit of evaluations" in fed(*command, status=1)
     assert study.creator.version(NAME).facts["metrics"] == study.version.facts["metrics"]
     assert open_site("v-lake").journal.updates_sent() == 0
+    screen = study.sites["lake"].log.read_text()
+    assert "Training: none." in screen and not re.search("round takes|round time|epochs", screen)
 
 
 def test_folds_resume_and_give_the_same_figures_with_secure_aggregation(study, fed):
@@ -98,7 +100,11 @@ def test_folds_resume_and_give_the_same_figures_with_secure_aggregation(study, f
     command = ("model", "validate", NAME, "--folds", 2)
     assert "needs 1 more session and no credits" in fed(*command, "--dry-run")
     plain = fed(*command, "--json")
+    sessions = len(study.creator.runs())
+    assert fed(*command, "--rounds", 2, "--json") == plain and len(study.creator.runs()) == sessions
     assert "2-fold cross-validation already finished" in fed(*command, "--dry-run")
+    assert "needs 2 sessions" in fed(*command, "--again", "--dry-run")
+    assert "differs in: batch_size." in fed(*command, "--config", '{"batch_size": 3, "seed": 1}', "--dry-run")
     assert plain["run"] == validation.run_id and [site["rows"] for site in plain["sites"]] == [300, 200, 12]
     assert [row[0] for row in plain["table"][1:]] == ["v-north", "v-south", "v-west *", "All, pooled"]
     while_running(study.sites.values(), lambda: "on your 300 cross-validated examples" in fed("status", "v-north"))
@@ -107,6 +113,7 @@ def test_folds_resume_and_give_the_same_figures_with_secure_aggregation(study, f
         fed("keys", f"v-{name}", "--words", fed("keys", f"v-{name}").splitlines()[1])
     masks = ("--config", '{"secure_aggregation": true}', "--json")
     masked = fed(*command, *masks)
+    assert "changed" not in plain | masked
     assert masked["sites"] == [] and masked["overall"]["rows"] == 512 and not masked["overall"]["merged"]
     assert values(masked["overall"]) == pytest.approx(values(plain["overall"]), abs=0.01)
     later = values(fed("model", "validate", NAME, "--at=v-north", "--at=v-south", "--at=v-west", *masks)["overall"])
@@ -124,6 +131,7 @@ def test_left_out_sites_have_no_pooled_auc_in_the_report(study, fed):
     fed("model", "report", NAME, file := study.folder / "report.html")
     assert "is not an HTML file" in fed("model", "report", NAME, study.folder / "north.csv", status=1)
     html = file.read_text()
+    assert html.index("<h2>Held-out rows") < html.index("<h2>Leave-one-site-out validation with changed training")
     assert "risk &lt;script&gt;" in html and not re.search("<script|src=|href=", html)
     assert "<td>v-lake</td><td>no</td><td>150</td>" in html and "<td>yes, predicted above" in html
 
@@ -139,9 +147,10 @@ def test_a_site_that_has_not_agreed_sends_no_counts(study, fed):
     assert "needs new consent" not in restart("--share=none")
     run = study.creator.start(NAME, 1, min_participants=3, make_current="never").wait(show=False)
     assert "pooled_cases" in study.run.rounds[-1] and "pooled_cases" not in run.rounds[-1]
+    assert all("auc_is_mean" in row for row in study.run.rounds), "the sites hold out too few rows"
     sent = [line for line in open_site("v-west").journal.events() if line["event"] == "sending"]
     assert "sums" in sent[0]["metrics"] and "sums" not in sent[-1]["metrics"]
-    assert "v-west has not agreed to validation" in fed("model", "validate", NAME, "--folds=2", status=1)
+    assert "v-west has not agreed to validation" in fed("model", "validate", NAME, "--folds=3", status=1)
     assert "Counts can reveal single rows" in restart("--share=all", "--yes")
     dry_run = ["model", "validate", NAME, "--at=v-west", "--dry-run", "--dsn", study.creator.dsn]
     while_running(study.sites.values(), lambda: commands.run(dry_run) == 0)

@@ -6,7 +6,7 @@ const FIRST = ['loss', 'accuracy'];
 const Z = 1.96;
 
 // These describe the rows, not the model.
-const NOT_METRICS = ['num_examples', 'pooled_cases', 'effective_examples', 'baseline_loss'];
+const NOT_METRICS = ['num_examples', 'pooled_cases', 'auc_is_mean', 'effective_examples', 'baseline_loss'];
 
 export function sortMetrics(names: string[]): string[] {
   const place = (name: string) => (FIRST.includes(name) ? FIRST.indexOf(name) : FIRST.length);
@@ -40,9 +40,10 @@ export function countWords({ num_examples: examples }: Metrics, isNoisy: boolean
 }
 
 // Says how the Islands' figures were combined. For loss and accuracy, their mean is the pooled figure.
-export function basisWords({ pooled_cases: cases }: Metrics, shown: string[]): string {
+export function basisWords({ pooled_cases: cases, auc_is_mean: isMean }: Metrics, shown: string[]): string {
   if (!shown.some((name) => ['auc', 'recall', 'precision', 'r2'].includes(name))) return '';
-  return cases === undefined ? ' (mean over Islands)' : cases < 10 ? ' (pooled; unreliable: fewer than ten cases)' : ' (pooled)';
+  if (cases === undefined) return ' (mean over Islands)';
+  return ` (pooled${isMean && shown.includes('auc') ? ', but the AUC is a mean over Islands' : ''}${cases < 10 ? '; unreliable: fewer than ten cases' : ''})`;
 }
 
 export function evaluationWords(metrics: Metrics, most: number, isNoisy = false): string {

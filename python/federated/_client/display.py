@@ -15,7 +15,7 @@ from .._text import one_line
 
 WIDTH, HEIGHT, MARGIN = 560, 180, 36
 COLOURS = ("#2563eb", "#d97706", "#059669", "#db2777", "#7c3aed")
-COUNTS = ("num_examples", "pooled_cases", "effective_examples")
+COUNTS = ("num_examples", "pooled_cases", "auc_is_mean", "effective_examples")
 NOT_METRICS = ("round", "version_id", "updates", "samples", *COUNTS)
 BORDER = "border:1px solid #8884;border-radius:6px;padding:4px 10px;margin:3px;display:inline-block"
 
@@ -57,7 +57,8 @@ def metric_words(metrics: Mapping[str, Any], separator: str = ", ", is_noisy: bo
 def basis_words(metrics: Mapping[str, Any]) -> str:
     """Say how several Islands' metrics were combined. For loss and accuracy, the mean is the pooled figure."""
     if "pooled_cases" in metrics:
-        return " (pooled; unreliable: fewer than ten cases)" if metrics["pooled_cases"] < 10 else " (pooled)"
+        exception = ", but the AUC is a mean over Islands" * ("auc_is_mean" in metrics)
+        return f" (pooled{exception}{'; unreliable: fewer than ten cases' * (metrics['pooled_cases'] < 10)})"
     return " (mean over Islands)" if metrics.keys() & {"auc", "recall", "precision", "r2"} else ""
 
 

@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+import hashlib
+import json
+import re
 import secrets
 import time
 from collections.abc import Callable, Mapping, Sequence
@@ -17,6 +20,8 @@ NOT_REPEATED = (
     *("best_metric", "best_goal", "patience", "target", "publish", "make_current", "keep_every", "keep_versions"),
     *("base_version", "islands", "min_participants", "max_participants", "allow_join", "recruit_timeout", "validation"),
 )
+# Overriding these keys leaves the trained model as it is.
+OPERATIONAL = re.compile(r"secure_aggregation|secagg_mode|secagg_metrics|price|budget|keep_\w+|\w+_timeout")
 # Seconds that a session waits for a site that has gone offline since the plan.
 RECRUIT_TIMEOUT = 600
 
@@ -44,10 +49,13 @@ class Validation:
     def __init__(self, version: Version, config: Mapping[str, Any]) -> None:
         self.version, self.config, self.coordinator = version, config, version._way
         self.steps: list[Step] = []
-        self.run_id = secrets.token_hex(8)
+        self.run_id = ""
+        self.results: Mapping[str, Any] = {"estimates": [], "unfinished": []}
+        # The estimate of an earlier run of the same sessions, whose last one may have outlived its command.
+        self.finished: dict[str, Any] | None = None
 
-    def results(self) -> dict[str, Any]:
-        return dict(self.coordinator.ask("validation", version_id=self.version.facts["version_id"]))
+    def refresh(self) -> None:
+        self.results = self.coordinator.ask("validation", version_id=self.version.facts["version_id"])
 
     def plan_evaluation(self, sites: Sequence[str]) -> None:
         step = Step("evaluation", 0, {"base_version": str(self.version.number), **self.config, "islands": list(sites)})
@@ -60,14 +68,17 @@ class Validation:
         """Plan so many folds, or without `folds` leave out each site in turn."""
         # This gives the coordinator's reason for a version with differential privacy.
         self.plan(Step("", 0, {"base_version": str(self.version.number)}))
-        config, sites, planned_rounds = self.training(start)
-        sites, rounds = self.config.get("islands", sites), rounds or planned_rounds
+        config, original = self.training(start)
+        sites, rounds = sorted(self.config.get("islands", original["islands"])), rounds or original["rounds"]
         if not folds and len(sites) < (needed := 4 if config.get("secure_aggregation") else 2):
             how = " with secure aggregation" * (needed > 2)
             raise FederatedError(
                 f"leaving a site out{how} needs {needed} sites, but there are {len(sites)}; use --folds"
             )
-        run = {"version": self.version.number, "parts": folds or len(sites)}
+        run: dict[str, Any] = {"version": self.version.number, "parts": folds or len(sites)}
+        chosen = {**self.config, "islands": sites, "rounds": rounds, "base_version": config["base_version"]}
+        if changed := [key for key in chosen if chosen[key] != original.get(key) and not OPERATIONAL.fullmatch(key)]:
+            run["changed"] = ", ".join(sorted(changed))
         for fold in range(1, (folds or 0) + 1):
             part: dict[str, Any] = {"validation": {**run, "fold": fold}}
             self.steps.append(Step(f"fold {fold} of {folds}", rounds, with_islands(config, sites) | part))
@@ -78,8 +89,8 @@ class Validation:
             self.steps.append(Step(f"evaluation at {site}", 0, alone | part))
         self.resume()
 
-    def training(self, start: int | None) -> tuple[dict[str, Any], list[str], int]:
-        """Return the config of the version's session, and the Islands and planned rounds of its whole lineage."""
+    def training(self, start: int | None) -> tuple[dict[str, Any], dict[str, Any]]:
+        """Return the config to repeat, and the original one with the start, Islands and rounds of the lineage."""
         root, *trained = self.version.provenance["lineage"]
         if not trained:
             raise FederatedError(
@@ -102,38 +113,36 @@ class Validation:
         config = {key: value for key, value in config.items() if key not in NOT_REPEATED}
         config |= {"base_version": str(start or 1), "keep_versions": "last", **self.config}
         sites = {one["host_id"] for session in sessions for one in session["participants"] if one["rounds_completed"]}
-        return config, sorted(sites), sum(session["total_rounds"] for session in sessions)
+        lineage = {"islands": sorted(sites), "rounds": sum(session["total_rounds"] for session in sessions)}
+        return config, {**last["config"], **lineage, "base_version": str(root["version"])}
 
     def resume(self) -> None:
-        """Continue the latest unfinished run that began with the same session."""
-        for run in self.results()["unfinished"]:
-            if self.is_session_of(self.steps[0], run["sessions"][0], run["run"]):
-                self.run_id = run["run"]
-                return
+        """Find the latest run of the same steps. A run's ID begins with their digest."""
+        digest = hashlib.sha256(json.dumps(list(map(vars, self.steps)), sort_keys=True).encode()).hexdigest()[:12]
+        self.refresh()
+        unfinished, finished = (
+            [one for one in self.results[key] if one.get("run", "").startswith(digest)]
+            for key in ("unfinished", "estimates")
+        )
+        self.run_id = unfinished[0]["run"] if unfinished else digest + secrets.token_hex(6)
+        self.finished = finished[0] if finished and not unfinished else None
 
-    def earlier_estimate(self) -> dict[str, Any] | None:
-        """Return a finished run of the same kind and size. Its last session may have outlived its command."""
-        part = self.steps[0].config.get("validation", {})
-        wanted = ("folds" if "fold" in part else "leave_one_site_out", part.get("parts"), self.steps[0].rounds)
-        estimates = self.results()["estimates"] if part else []
-        return next((one for one in estimates if (one["kind"], one.get("parts"), one.get("rounds")) == wanted), None)
-
-    def config_of(self, step: Step, run_id: str) -> dict[str, Any]:
+    def config_of(self, step: Step) -> dict[str, Any]:
         part = step.config.get("validation")
-        return {**step.config, **({"validation": {**part, "run": run_id}} if part else {})}
+        return {**step.config, **({"validation": {**part, "run": self.run_id}} if part else {})}
 
-    def is_session_of(self, step: Step, session: Mapping[str, Any], run_id: str) -> bool:
-        wanted = {"base_version": session["given"].get("base_version"), **self.config_of(step, run_id)}
+    def is_session_of(self, step: Step, session: Mapping[str, Any]) -> bool:
+        wanted = {"base_version": session["given"].get("base_version"), **self.config_of(step)}
         return (session["total_rounds"], session["given"]) == (step.rounds, wanted)
 
     def started(self) -> dict[str, str]:
         """Return the sessions of this run that are whole or still running, by the name of their step."""
-        sessions = [one for run in self.results()["unfinished"] if run["run"] == self.run_id for one in run["sessions"]]
+        sessions = [one for run in self.results["unfinished"] if run["run"] == self.run_id for one in run["sessions"]]
         usable = [one for one in sessions if one["whole"] or one["status"] not in OVER]
-        return {s.name: one["id"] for s in self.steps for one in usable if self.is_session_of(s, one, self.run_id)}
+        return {s.name: one["id"] for s in self.steps for one in usable if self.is_session_of(s, one)}
 
     def arguments(self, step: Step, base: int) -> dict[str, Any]:
-        config = {"base_version": str(base), **self.config_of(step, self.run_id)}
+        config = {"base_version": str(base), **self.config_of(step)}
         return {"base_workload_id": self.version.facts["workload_id"], "total_rounds": step.rounds, "config": config}
 
     def plan(self, step: Step) -> dict[str, Any]:
@@ -163,7 +172,8 @@ class Validation:
             known = started.get(step.name)
             session = str(known or self.coordinator.call("start_session", name=name, **self.arguments(step, base)))
             document = self.wait(session)
-            for estimate in self.results()["estimates"]:
+            self.refresh()
+            for estimate in self.results["estimates"]:
                 if estimate.get("run") == self.run_id or estimate.get("session_id") == session:
                     return dict(estimate)
             if step.name not in self.started():

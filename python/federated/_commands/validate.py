@@ -32,6 +32,7 @@ def parse(arguments: list[str]) -> argparse.Namespace:
     add("--rounds", metavar="N", type=int, help="rounds of each training (default: as planned for the version)")
     add("--start", metavar="N", type=int, help="imported version that has seen no site's rows (default: 1)")
     add("--config", metavar="JSON", type=config, default={}, help='keys to override, such as {"islands": […]}')
+    add("--again", action="store_true", help="repeat a finished cross-validation, for example on new data")
     add("--dry-run", action="store_true", help="only say how many sessions and credits are needed")
     add("--yes", action="store_true", help="spend credits without being asked")
     args: argparse.Namespace = cli.parse_args(arguments)
@@ -40,7 +41,7 @@ def parse(arguments: list[str]) -> argparse.Namespace:
     for name, low, high in (("folds", 2, 20), ("rounds", 1, 1_000_000), ("start", 1, 999_999_999)):
         if (value := getattr(args, name)) is not None and not low <= value <= high:
             cli.error(f"--{name} must be between {low} and {high:,}, but is {value}")
-    if args.at and (unused := given_options(args, "--rounds", "--start")):
+    if args.at and (unused := given_options(args, "--rounds", "--start", "--again")):
         cli.error(f"{unused[0]} cannot be used with --at, which trains nothing")
     return args
 
@@ -71,6 +72,17 @@ def command(arguments: list[str]) -> int:
         return validate(parse(arguments))
 
 
+def announce(validation: Validation) -> tuple[int, float]:
+    """Print and return the sessions and credits that are needed."""
+    (sessions, credits), number = validation.needs(), validation.version.number
+    needed = f"{sessions} {'more ' * (sessions < len(validation.steps))}session{'s' * (sessions != 1)}"
+    cost = f"up to {credits:,.12g} credits" if credits else "no credits"
+    progress(f"Validating version {number} needs {needed} and {cost}. The current version does not change.")
+    if changed := validation.steps[0].config.get("validation", {}).get("changed"):
+        progress(f"The report will not quote this run, because the version's training differs in: {changed}.")
+    return sessions, credits
+
+
 def validate(args: argparse.Namespace) -> int:
     version = server_of(args).version(args.workload, args.version)
     validation = Validation(version, args.config)
@@ -78,12 +90,9 @@ def validate(args: argparse.Namespace) -> int:
         validation.plan_evaluation(args.at)
     else:
         validation.plan_cross_validation(args.folds, args.rounds, args.start)
-    (sessions, credits), total = validation.needs(), len(validation.steps)
-    needed = f"{sessions} {'more ' * (sessions < total)}session{'s' * (sessions != 1)}"
-    cost = f"up to {credits:,.12g} credits" if credits else "no credits"
-    progress(f"Validating version {version.number} needs {needed} and {cost}. The current version does not change.")
-    if sessions == total and (earlier := validation.earlier_estimate()):
-        progress(f"{earlier['title']} already finished on {earlier['at']:.10}, and is in the report. This run is new.")
+    if finished := None if args.again else validation.finished:
+        progress(f"{finished['title']} already finished on {finished['at']:.10}. To repeat it, add --again.")
+    sessions, credits = (0, 0.0) if finished else announce(validation)
     if args.dry_run:
         if args.json:
             print_json(sessions=sessions, credits=credits)
@@ -91,9 +100,11 @@ def validate(args: argparse.Namespace) -> int:
     if credits and not args.yes and not (sys.stdin.isatty() and ask_yes_or_no("Start?")):
         raise FederatedError("nothing was started; add --yes to spend these credits")
     try:
-        estimate = validation.run(lambda number, step: progress(f"{number}/{total} {step.name}"))
+        total = len(validation.steps)
+        estimate = finished or validation.run(lambda number, step: progress(f"{number}/{total} {step.name}"))
     except KeyboardInterrupt:
-        progress("The session that has started continues. Run the same command again to resume.")
+        how = "without --again" if args.again else "again"
+        progress(f"The session that has started continues. Run the same command {how} to resume.")
         raise
     if args.json:
         print_json(**{key: value for key, value in estimate.items() if key != "plots"})

@@ -12,6 +12,8 @@ from typing import Any
 from .forms import CLASSES
 from .predictor import RECIPE
 
+# These keys of an evaluation describe its rows or its method.
+NOT_METRICS = {"num_examples", "pooled_cases", "auc_is_mean", "effective_examples", "baseline_loss"}
 # The pipeline tag for each suffix of a model's class name, and for each task type of an adapter.
 PIPELINES = {
     "CausalLM": "text-generation",
@@ -69,7 +71,7 @@ def card_of(folder: Path, text: str, statement: Mapping[str, Any]) -> str:
     if kind in PIPELINES:
         header["pipeline_tag"] = PIPELINES[kind]
     if statement.get("metrics"):
-        header["metrics"] = sorted(statement["metrics"].keys() - {"num_examples"})
+        header["metrics"] = sorted(statement["metrics"].keys() - NOT_METRICS)
     lines = [f"{key}: {json.dumps(value, ensure_ascii=False)}" for key, value in header.items()]
     if statement.get("libraries"):
         used = ", ".join(f"{module} {version}" for module, version in statement["libraries"].items())

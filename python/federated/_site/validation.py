@@ -120,6 +120,7 @@ class Turn:
             answer = {"rows": self.rows, **self.answer(evaluate, net, task)}
             self.folder.evaluations.mkdir(exist_ok=True)
             write_file(self.answer_file, json.dumps(answer), is_durable=True)
-        if self.fold and self.settings.compare:
+        # The folds of a changed training say nothing about the version that the site uses.
+        if self.fold and self.settings.compare and "changed" not in self.document["config"]["validation"]:
             keep_fold(self.folder, self.model, self.document, self.reading.digest)
         return answer

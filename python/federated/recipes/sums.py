@@ -14,8 +14,8 @@ from .metrics import Array
 
 # The slots before these hold the products of ten features.
 ISLANDS, CLASSES, POSITIVE, MERGED, FIRST_COUNT = range(100, 105)
-# Two slots that no product uses hold the AUC that merging has lost, times its weight, and that weight.
-LOST_AUC, LOST_AUC_WEIGHT = 10, 20
+# With merged bins, slots that no product uses hold the rows, and the rows times the lost and the exact AUC.
+LOST_AUC, AUC_ROWS, EXACT_AUC = 10, 20, 30
 MAX_MOMENT, MAX_SLOTS, MAX_CURVES = 1e57, 16384, 100
 # Without secure aggregation, a score bin has at least this many rows.
 MIN_BIN = 5
@@ -81,15 +81,15 @@ def auc_influence(scores: Array, is_positive: Array, groups: Array) -> Array:
     return influence
 
 
-def lost_auc(found: Predictions) -> list[float]:
-    """Return how much merging lowers the AUC of each curve that has both outcomes."""
-    (curves, bins, _), losses = curve_shape(found.predicted.shape[1]), []
+def curve_aucs(found: Predictions) -> list[tuple[float, float]]:
+    """Return the AUC before and after merging, for each curve that has both outcomes."""
+    (curves, bins, _), aucs = curve_shape(found.predicted.shape[1]), []
     for label in range(curves) if found.positive is None else [found.positive]:
         scores, is_positive = found.predicted[:, label], found.actual == label
         if 0 < is_positive.sum() < len(scores):
-            before, after = (binned_auc(bins_of(one, bins), is_positive) for one in (scores, merged(scores, bins)))
-            losses.append(before - after)
-    return losses
+            ranks, places = np.unique(scores, return_inverse=True)[1], bins_of(merged(scores, bins), bins)
+            aucs.append((binned_auc(ranks, is_positive), binned_auc(places, is_positive)))
+    return aucs
 
 
 def binned_auc(places: Array, is_positive: Array) -> float:
@@ -106,6 +106,8 @@ def classification_parts(found: Predictions, groups: Array, merges: bool) -> tup
         places = bins_of(merged(scores, len(curve)) if merges else scores, len(curve))
         np.add.at(curve, (places, is_positive.astype(int)), 1)
         influence += auc_influence(scores, is_positive, groups)
+    # The site's AUC is the mean over its curves that have both outcomes.
+    influence /= max(1, int(np.count_nonzero(curves.sum(1).min(1)))) ** np.array([[1], [2]])
     binary: list[Array] = [np.zeros(len(actual))] * 4
     if (one := found.positive) is not None:
         binary = [actual == one, chosen == one, (actual == one) & (chosen == one), found.predicted[:, one]]
@@ -135,8 +137,9 @@ def sums_of(found: Predictions, groups: Sequence[Any], merges: bool) -> dict[str
     sizes = np.bincount(numbers)
     totals = np.stack([np.ones(len(sizes)), sizes, *(np.bincount(numbers, one) for one in (found.losses, *features))])
     moments = np.triu(totals @ totals.T).ravel()
-    if classes and merges and (lost := lost_auc(found)):
-        moments[[LOST_AUC, LOST_AUC_WEIGHT]] = len(numbers) * np.mean(lost), len(numbers)
+    if classes and merges and (aucs := curve_aucs(found)):
+        exact, coarse = len(numbers) * np.mean(aucs, 0)
+        moments[[LOST_AUC, AUC_ROWS, EXACT_AUC]] = exact - coarse, len(numbers), exact
     if not np.abs(moments).max() <= MAX_MOMENT:
         return None
     return {

@@ -17,7 +17,7 @@ AS $$
 	SELECT jsonb_object_agg(t.key, t.value)
 	FROM (SELECT m.key, CASE m.key WHEN 'num_examples' THEN sum(weight) ELSE (sum(m.value::numeric * weight) / sum(weight))::float8 END
 		  FROM unnest(evaluations) e, coalesce(federated.evaluated_examples(e), 1) weight,
-			   jsonb_each(e - '{pooled_cases,effective_examples,baseline_loss}'::text[]) m GROUP BY m.key) t (key, value)
+			   jsonb_each(e - '{pooled_cases,auc_is_mean,effective_examples,baseline_loss}'::text[]) m GROUP BY m.key) t (key, value)
 $$;
 COMMENT ON FUNCTION federated.mean_evaluation(jsonb[]) IS 'Average evaluations by their examples, and add up num_examples';
 
@@ -134,7 +134,7 @@ BEGIN
 			SELECT e || federated.estimate_words(e) || jsonb_build_object('table', federated.estimate_table(e), 'plots', federated.estimate_plots(e))
 			FROM (SELECT jsonb_strip_nulls(d) FROM federated.direct_estimates(version) d
 				  UNION ALL SELECT jsonb_strip_nulls(jsonb_path_query(runs, '$[*].estimate ? (@ != null)'))) estimates (e)
-			ORDER BY e ->> 'kind' IN ('evaluation', 'held_out'), e @> '{"overall": {"reliable": false}}',
+			ORDER BY e ? 'changed', e ->> 'kind' IN ('evaluation', 'held_out'), e @> '{"overall": {"reliable": false}}',
 					 array_position('{external,leave_one_site_out,folds,evaluation,held_out}', e ->> 'kind'), (e ->> 'at')::timestamptz DESC));
 END
 $$;

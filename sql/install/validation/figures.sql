@@ -40,6 +40,31 @@ $$;
 COMMENT ON FUNCTION federated.curve_areas(jsonb) IS
 	'Return the AUC of each curve that has both outcomes, with DeLong''s variance for independent rows';
 
+CREATE OR REPLACE FUNCTION federated.auc_interval(sums jsonb, area float8, variance float8, cases float8) RETURNS jsonb
+LANGUAGE plpgsql IMMUTABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+DECLARE
+	contributors CONSTANT float8 := (federated.ratio(sums, '{"rows": 1}', '{"influence2": 1}')).groups;
+	case_rows CONSTANT float8 := (SELECT sum(c.actual) - max(c.actual) FROM federated.class_counts(sums) c);
+	degrees float8;
+	error float8;
+	factor float8;
+BEGIN
+	IF (area > 0 AND area < 1 AND variance > 1e-15 AND cases >= 5) IS NOT TRUE THEN
+		-- The variance cannot be estimated, but is at most that of a proportion of the rarer cases.
+		RETURN federated.wilson(area, cases);
+	END IF;
+	-- Few groups understate the variance, so it gets the same jackknife correction as that of a proportion.
+	error := sqrt(variance) * (1 - 1 / case_rows) / (1 - 1 / cases);
+	-- The variance often rests on a few misranked groups, which limit the degrees of freedom (Satterthwaite 1946).
+	degrees := least(cases - 1, 2 * contributors, 2 * (least(area, 1 - area) / error) ^ 2);
+	factor := exp(least(50, federated.t_quantile(degrees + 1) * error / (area * (1 - area))));
+	RETURN jsonb_build_object('value', area, 'low', area / (area + (1 - area) * factor), 'high', area / (area + (1 - area) / factor));
+END
+$$;
+COMMENT ON FUNCTION federated.auc_interval(jsonb, float8, float8, float8) IS 'Return an AUC with its interval on the logit scale';
+
 -- Bins do not know groups, so the Islands measure the design effect on their own ranks. Without one, a group counts once.
 CREATE OR REPLACE FUNCTION federated.pooled_auc(sums jsonb, exact float8, cases float8) RETURNS jsonb
 LANGUAGE plpgsql IMMUTABLE
@@ -47,34 +72,52 @@ SET search_path = pg_catalog, pg_temp
 AS $$
 DECLARE
 	group_size CONSTANT float8 := federated.slot(sums, 11) / federated.slot(sums, 1);
-	design_effect CONSTANT float8 := coalesce(federated.moment(sums, '{"influence": 1}', '{"influence": 1}')
-											  / nullif(federated.moment(sums, '{"influence2": 1}'), 0), group_size);
-	lost CONSTANT float8 := federated.slot(sums, 10) / nullif(federated.slot(sums, 20), 0);
+	influence CONSTANT float8 := federated.moment(sums, '{"influence": 1}', '{"influence": 1}');
+	design_effect CONSTANT float8 := coalesce(influence / nullif(federated.moment(sums, '{"influence2": 1}'), 0), group_size);
+	ranked_rows CONSTANT float8 := nullif(federated.slot(sums, 20), 0);
+	lost CONSTANT float8 := federated.slot(sums, 10) / ranked_rows;
+	mean CONSTANT float8 := federated.slot(sums, 30) / ranked_rows;
 	area float8;
 	variance float8;
-	factor float8;
 	result jsonb;
 BEGIN
-	SELECT CASE WHEN exact BETWEEN 0 AND 1 THEN exact ELSE avg(a.auc) END, avg(a.variance) / count(*) * greatest(1, design_effect)
-	INTO area, variance FROM federated.curve_areas(sums) a;
-	IF (area > 0 AND area < 1 AND variance > 1e-15 AND cases >= 5) IS NOT TRUE THEN
-		-- The variance cannot be estimated, but is at most that of a proportion of the rarer cases.
-		result := federated.wilson(area, cases);
-	ELSE
-		-- Near 0 or 1 the variance rests on a few misranked cases, which limit the degrees of freedom (Satterthwaite 1946).
-		factor := exp(least(50, federated.t_quantile(least(cases, 1 + 2 * least(area, 1 - area) ^ 2 / variance)) * sqrt(variance) / (area * (1 - area))));
-		result := jsonb_build_object('value', area, 'low', area / (area + (1 - area) * factor), 'high', area / (area + (1 - area) / factor));
+	SELECT avg(a.auc), avg(a.variance) / count(*) * greatest(1, design_effect) INTO area, variance FROM federated.curve_areas(sums) a;
+	exact := CASE WHEN exact BETWEEN 0 AND 1 THEN exact WHEN federated.slot(sums, 100) = 1 THEN mean END;
+	-- Merged bins lose ranks, a bias that more sites do not reduce. A small loss only widens the interval.
+	IF exact IS NULL AND abs(lost) > 0.01 THEN
+		RETURN federated.auc_interval(sums, mean, greatest(variance, influence / ranked_rows ^ 2), cases) || '{"is_mean": true}';
 	END IF;
-	IF exact BETWEEN 0 AND 1 OR result ->> 'low' IS NULL THEN
+	result := federated.auc_interval(sums, coalesce(exact, area), variance, cases);
+	IF exact IS NOT NULL OR result ->> 'low' IS NULL THEN
 		RETURN result;
 	END IF;
-	-- Merged bins lose ranks, a bias that more sites do not reduce. The interval grows by the sites' own mean loss.
 	RETURN result || jsonb_build_object('low', greatest(0, (result -> 'low')::float8 + least(0, lost)),
 										'high', least(1, (result -> 'high')::float8 + greatest(0, lost)));
 END
 $$;
 COMMENT ON FUNCTION federated.pooled_auc(jsonb, float8, float8) IS
-	'Return the mean AUC of the curves, or the exact one if it is known, with an interval on the logit scale';
+	'Return the exact AUC of one Island, the AUC of the pooled bins, or the mean over Islands if those bins are too coarse';
+
+-- A few cases cannot estimate their own variance, so they are taken as a Poisson count of equal groups (Byar's interval).
+CREATE OR REPLACE FUNCTION federated.observed_over_expected(sums jsonb) RETURNS jsonb
+LANGUAGE plpgsql IMMUTABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+DECLARE
+	result CONSTANT jsonb := federated.positive_ratio(sums, '{"positive": 1}', '{"probability": 1}');
+	cases CONSTANT float8 := coalesce((federated.ratio(sums, '{"rows": 1}', '{"positive": 1}')).groups, 0);
+	per_case float8;
+BEGIN
+	IF cases >= 10 OR result IS NULL THEN
+		RETURN result;
+	END IF;
+	per_case := coalesce(federated.moment(sums, '{"positive": 1}') / nullif(cases, 0), federated.slot(sums, 11) / federated.slot(sums, 1))
+		/ federated.moment(sums, '{"probability": 1}');
+	RETURN result || (SELECT jsonb_object_agg(bound, CASE k WHEN 0 THEN 0 ELSE per_case * k * (1 - 1 / (9 * k) + z / (3 * sqrt(k))) ^ 3 END)
+					  FROM (VALUES ('low', cases, -1.96), ('high', cases + 1, 1.96)) b (bound, k, z));
+END
+$$;
+COMMENT ON FUNCTION federated.observed_over_expected(jsonb) IS 'Return the ratio of positive cases to their predicted number, with its interval';
 
 CREATE OR REPLACE FUNCTION federated.macro_average(sums jsonb, is_recall boolean, design_effect float8) RETURNS jsonb
 LANGUAGE sql IMMUTABLE
@@ -110,7 +153,7 @@ BEGIN
 		cases := round(independent);
 		metrics := jsonb_build_object('recall', federated.proportion(sums, '{"found": 1}', '{"positive": 1}'),
 			'precision', federated.proportion(sums, '{"found": 1}', '{"predicted": 1}'),
-			'observed_over_expected', federated.positive_ratio(sums, '{"positive": 1}', '{"probability": 1}'));
+			'observed_over_expected', federated.observed_over_expected(sums));
 	ELSE
 		independent := independent * n / federated.slot(sums, 11);
 		baseline := jsonb_build_object('rows', entropy);
@@ -139,6 +182,32 @@ AS $$
 $$;
 COMMENT ON FUNCTION federated.regression_figures(jsonb) IS 'Return the figures of a regression';
 
+CREATE OR REPLACE FUNCTION federated.sums_are_consistent(sums jsonb) RETURNS boolean
+LANGUAGE plpgsql IMMUTABLE STRICT
+SET search_path = pg_catalog, pg_temp
+AS $$
+DECLARE
+	header CONSTANT record := federated.sums_header(sums);
+	n CONSTANT numeric := federated.slot(sums, 1);
+BEGIN
+	IF federated.slot(sums, 0) NOT BETWEEN least(1, abs(n)) AND n OR federated.slot(sums, 11) NOT BETWEEN n AND n * n
+		OR EXISTS (SELECT FROM generate_series(22, 99, 11) square WHERE federated.slot(sums, square) < 0) THEN
+		RETURN false;
+	ELSIF header.classes = 0 THEN
+		RETURN federated.moment(sums, '{"absolute_error": 1}') >= 0 AND federated.moment(sums, '{"error2": 1}') >= 0;
+	END IF;
+	RETURN federated.moment(sums, '{"loss": 1}') >= 0 AND federated.moment(sums, '{"probability": 1}') BETWEEN 0 AND n
+		AND federated.slot(sums, 20) <= n AND federated.slot(sums, 30) BETWEEN 0 AND federated.slot(sums, 20)
+		AND (SELECT (sum(c.actual), sum(c.predicted), sum(c.found)) = (n, n, federated.moment(sums, '{"correct": 1}'))
+				AND bool_and(c.found <= least(c.actual, c.predicted))
+				AND bool_and(header.classes > 2 OR c.class <> header.positive OR (c.actual, c.predicted, c.found)
+					= (federated.moment(sums, '{"positive": 1}'), federated.moment(sums, '{"predicted": 1}'), federated.moment(sums, '{"found": 1}')))
+			 FROM federated.class_counts(sums) c)
+		AND NOT EXISTS (SELECT FROM federated.score_bins(sums) b GROUP BY b.curve HAVING sum(b.negatives + b.positives) <> n);
+END
+$$;
+COMMENT ON FUNCTION federated.sums_are_consistent(jsonb) IS 'Return whether the totals of sums are in range and agree with their counts';
+
 CREATE OR REPLACE FUNCTION federated.figures(sums jsonb, reported jsonb DEFAULT '{}') RETURNS jsonb
 LANGUAGE plpgsql IMMUTABLE STRICT
 SET search_path = pg_catalog, pg_temp
@@ -146,6 +215,9 @@ AS $$
 DECLARE
 	figures jsonb;
 BEGIN
+	IF NOT federated.sums_are_consistent(sums) THEN
+		RETURN NULL;
+	END IF;
 	figures := CASE (federated.sums_header(sums)).classes WHEN 0 THEN federated.regression_figures(sums)
 					ELSE federated.classification_figures(sums, CASE federated.slot(sums, 100) WHEN 1 THEN (reported -> 'auc')::float8 END) END;
 	RETURN jsonb_strip_nulls(figures || jsonb_build_object('rows', federated.slot(sums, 1)::bigint, 'groups', federated.slot(sums, 0)::bigint,
@@ -157,7 +229,7 @@ EXCEPTION WHEN data_exception THEN
 END
 $$;
 COMMENT ON FUNCTION federated.figures(jsonb, jsonb) IS
-	'Derive metrics with intervals from sums; NULL if there are no rows. A single Island''s reported AUC is exact, and is kept';
+	'Derive metrics with intervals from sums; NULL if they are inconsistent or have no rows. A single Island''s reported AUC is exact, and is kept';
 
 CREATE OR REPLACE FUNCTION federated.roc_curve(sums jsonb) RETURNS jsonb
 LANGUAGE sql IMMUTABLE
@@ -171,17 +243,34 @@ $$;
 COMMENT ON FUNCTION federated.roc_curve(jsonb) IS
 	'Return the points [false positive rate, true positive rate], micro-averaged for more than two classes';
 
--- Two classes get up to ten quantile groups of about 20 rows or more. With more classes nearly all scores are close to 0.
+-- Two classes get up to ten quantile groups of about 20 rows or more. With more classes nearly all scores are close to 0,
+-- so they get tenths of the scale, and a tenth with fewer than 20 scores joins its neighbour.
 CREATE OR REPLACE FUNCTION federated.calibration_curve(sums jsonb) RETURNS jsonb
-LANGUAGE sql IMMUTABLE
+LANGUAGE plpgsql IMMUTABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
-	WITH bins AS (
-		SELECT risk, positives, n, floor(CASE WHEN (SELECT (federated.sums_header(sums)).classes) > 2 THEN 10 * risk
-			ELSE least(10, ceil(sum(n) OVER () / 20)) * (sum(n) OVER (ORDER BY risk) - n / 2) / sum(n) OVER () END) AS part
-		FROM federated.score_bins(sums), float8pl(negatives, positives) n
-	)
-	SELECT jsonb_agg(jsonb_build_array(round(p.x::numeric, 5), round(p.y::numeric, 5)) ORDER BY p.x)
-	FROM (SELECT sum(risk * n) / sum(n), sum(positives) / sum(n) FROM bins GROUP BY part) p (x, y)
+DECLARE
+	is_binary CONSTANT boolean := (federated.sums_header(sums)).classes = 2;
+	part record;
+	scores float8 := 0;
+	expected float8 := 0;
+	observed float8 := 0;
+	points jsonb[];
+BEGIN
+	FOR part IN
+		SELECT sum(n) AS n, sum(risk * n) AS risks, sum(positives) AS positives, sum(sum(n)) OVER (ORDER BY place) - sum(n) AS below
+		FROM (SELECT risk, positives, n, floor(CASE WHEN NOT is_binary THEN 10 * risk
+				ELSE least(10, ceil(sum(n) OVER () / 20)) * (sum(n) OVER (ORDER BY risk) - n / 2) / sum(n) OVER () END) AS place
+			  FROM federated.score_bins(sums), float8pl(negatives, positives) n) bins
+		GROUP BY place ORDER BY place DESC
+	LOOP
+		SELECT scores + part.n, expected + part.risks, observed + part.positives INTO scores, expected, observed;
+		IF is_binary OR least(scores, part.below) >= 20 OR part.below = 0 THEN
+			points := array_prepend(jsonb_build_array(round((expected / scores)::numeric, 5), round((observed / scores)::numeric, 5)), points);
+			SELECT 0, 0, 0 INTO scores, expected, observed;
+		END IF;
+	END LOOP;
+	RETURN to_jsonb(points);
+END
 $$;
 COMMENT ON FUNCTION federated.calibration_curve(jsonb) IS 'Return the points [predicted probability, observed share]';

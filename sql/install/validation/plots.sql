@@ -58,8 +58,9 @@ LANGUAGE sql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
 	WITH lines AS (
-		SELECT l.name, round(26 + 235 * (row_number() OVER (ORDER BY l.place) - 0.5) / count(*) OVER ()) AS y, v.*
-		FROM federated.estimate_lines(estimate) l, jsonb_to_record(l.figures -> 'metrics' -> metric) v (value numeric, low numeric, high numeric) WHERE v.low < v.high
+		SELECT CASE WHEN v.is_mean THEN replace(l.name, ', pooled', '') || ', mean' ELSE l.name END AS name,
+			   round(26 + 235 * (row_number() OVER (ORDER BY l.place) - 0.5) / count(*) OVER ()) AS y, v.*
+		FROM federated.estimate_lines(estimate) l, jsonb_to_record(l.figures -> 'metrics' -> metric) v (value numeric, low numeric, high numeric, is_mean boolean) WHERE v.low < v.high
 	), axis AS (
 		SELECT first, ceil(r.high / step) * step - first AS span
 		FROM (SELECT min(low), max(high) FROM lines HAVING count(*) BETWEEN 2 AND 18) r (low, high),

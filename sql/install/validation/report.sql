@@ -30,9 +30,9 @@ AS $$
 		federated.html(best ->> 'method', 'p'),
 		CASE WHEN best @@ '$.overall.metrics.skill.low <= 0' THEN federated.html(best #>> '{notes,0}', 'p') END,
 		CASE WHEN best @@ '($.kind == "held_out" || $.kind == "evaluation")'
-			 THEN '<p>This version has had no cross-validation or external validation. Quote these figures only as preliminary.</p>' END,
+			 THEN '<p>This version has had no cross-validation of its own training, and no external validation. Quote these figures only as preliminary.</p>' END,
 		federated.html('For new cases of the sites that trained it, quote the cross-validation: '
-					   || (nullif(jsonb_path_query_first(estimates, '$[*] ? (@.kind == "folds")'), best) ->> 'summary') || '.', 'p'),
+					   || (nullif(jsonb_path_query_first(estimates, '$[*] ? (@.kind == "folds" && !exists(@.changed))'), best) ->> 'summary') || '.', 'p'),
 		CASE WHEN jsonb_array_length(jsonb_path_query_array(estimates, '$[*] ? (@.kind == $kind)', best)) > 1
 			 THEN '<p>There are several estimates of this kind, with other sites, dates or settings. Report them all.</p>' END, '</section>')
 	FROM jsonb_array_element(estimates, 0) best

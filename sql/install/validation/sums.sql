@@ -119,7 +119,8 @@ BEGIN
 	END IF;
 	-- Counts cannot be scaled down to an Island's approved cap, and must not give it more weight than that.
 	RETURN federated.add_sums(ARRAY(
-		SELECT CASE WHEN (federated.slot(s.sums, 1) > federated.approved_samples(u.island_id, session.workload_id)) IS NOT TRUE THEN s.sums END
+		SELECT CASE WHEN (federated.slot(s.sums, 1) > federated.approved_samples(u.island_id, session.workload_id)) IS NOT TRUE
+						 AND federated.sums_are_consistent(s.sums) THEN s.sums END
 		FROM federated.updates u LEFT JOIN federated.update_sums s ON s.update_id = u.id
 		WHERE u.round_id = round.id AND u.state = 'accepted' AND federated.staleness(u.round_id, u.island_id) = 0));
 END
@@ -132,8 +133,10 @@ LANGUAGE plpgsql VOLATILE
 SET search_path = pg_catalog, pg_temp
 AS $$
 DECLARE
-	sums CONSTANT jsonb := (SELECT federated.total_sums(s, round) FROM federated.sessions s WHERE s.id = round.session_id);
+	session CONSTANT federated.sessions := (SELECT s FROM federated.sessions s WHERE s.id = round.session_id);
+	sums CONSTANT jsonb := federated.total_sums(session, round);
 	figures CONSTANT jsonb := federated.figures(sums, means);
+	keeps_mean_auc boolean;
 BEGIN
 	IF sums IS NOT NULL THEN
 		INSERT INTO federated.round_sums VALUES (round.id, sums);
@@ -141,12 +144,16 @@ BEGIN
 	IF figures IS NULL THEN
 		RETURN means;
 	END IF;
-	-- With many classes the AUC has no sums. Its mean stays, because a session may watch it, and so nothing is marked as pooled.
-	RETURN means || jsonb_strip_nulls(jsonb_build_object('baseline_loss', figures -> 'baseline_loss',
-			'pooled_cases', CASE WHEN figures -> 'metrics' ? 'auc' OR NOT means ? 'auc' THEN figures -> 'cases' END,
+	-- With many classes the AUC has no sums. With merged bins it could alternate between pooled and mean from round to
+	-- round, so it stays a mean where that is likely, and where it chooses the best round.
+	keeps_mean_auc := NOT figures -> 'metrics' ? 'auc' OR figures #> '{metrics,auc}' ? 'is_mean'
+		OR figures @> '{"merged": true}' AND federated.slot(sums, 100) > 1
+			AND (federated.slot(sums, 1) < 50 * federated.slot(sums, 100) OR session.config @@ '$.best_metric == "auc" || $.target.metric == "auc"');
+	RETURN means || jsonb_strip_nulls(jsonb_build_object('baseline_loss', figures -> 'baseline_loss', 'pooled_cases', figures -> 'cases',
+			'auc_is_mean', CASE WHEN keeps_mean_auc AND means ? 'auc' THEN 1 END,
 			'effective_examples', nullif(figures -> 'effective_rows', figures -> 'rows')))
 		|| (SELECT coalesce(jsonb_object_agg(m.key, m.value -> 'value'), '{}') FROM jsonb_each(figures -> 'metrics') m
-			WHERE m.key IN ('accuracy', 'auc', 'recall', 'precision', 'r2'));
+			WHERE m.key IN ('accuracy', 'recall', 'precision', 'r2') OR m.key = 'auc' AND NOT keeps_mean_auc);
 END
 $$;
 COMMENT ON FUNCTION federated.pool_evaluation(federated.rounds, jsonb) IS

@@ -15,7 +15,9 @@ CREATE OR REPLACE FUNCTION federated.figure_text(figure jsonb, prefix text DEFAU
 LANGUAGE sql IMMUTABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
-	SELECT round(v, digits) || coalesce(' (' || prefix || round((figure -> 'low')::numeric, digits) || ' to ' || round((figure -> 'high')::numeric, digits) || ')', '')
+	SELECT CASE WHEN figure ? 'is_mean' AND prefix = '' THEN 'mean ' ELSE '' END || round(v, digits)
+		|| coalesce(' (' || prefix || round((figure -> 'low')::numeric, digits) || ' to ' || round((figure -> 'high')::numeric, digits) || ')', '')
+		|| CASE WHEN figure ? 'is_mean' AND prefix <> '' THEN ' as a mean over sites,' ELSE '' END
 	FROM CAST(figure -> 'value' AS numeric) v,
 		 -- A wide interval must not round the value away.
 		 greatest(abs(v), least(10, greatest(0, abs((figure -> 'low')::numeric), abs((figure -> 'high')::numeric)))) size,
@@ -87,7 +89,10 @@ AS $$
 		('$.kind == "leave_one_site_out" && exists($.sites[*].metrics.auc)', 'AUCs are not pooled, because each site was scored by a different model.'),
 		('$.kind == "leave_one_site_out"', 'The overall line describes these sites. Its intervals do not predict the result at a further site.'),
 		('$.kind == "folds"', 'The intervals ignore the variation between trainings, and can be too narrow.'),
-		('$.overall.merged == true', 'Sites merged small score bins, so the curves, and AUCs over several sites or folds, are approximate.'),
+		('$.overall.merged == true', 'Sites merged small score bins, so the curves and pooled AUCs are approximate.'),
+		('exists($.overall.metrics.auc.is_mean) || exists($.sites[*].metrics.auc.is_mean)',
+		 'An AUC marked "mean" is the mean over sites or folds, because the merged bins are too coarse to pool it.'),
+		('exists($.overall.metrics.auc.is_mean)', 'The ROC curve uses those bins, and can lie far too low.'),
 		('$.pooled == true && exists($.overall.metrics.recall) && !exists($.overall.positive)', 'AUC, recall and precision are means over the classes that occur. The curves pool all classes.'),
 		('$.pooled == true || exists($.sites[*].cases)', 'Brackets are 95% confidence intervals.'),
 		('exists($.overall.metrics.skill) || exists($.sites[*].metrics.skill)', 'Skill is the share by which the loss is below that of predicting the class frequencies or the mean of the same rows.')
@@ -99,7 +104,9 @@ CREATE OR REPLACE FUNCTION federated.estimate_words(estimate jsonb) RETURNS json
 LANGUAGE sql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
-	SELECT jsonb_build_object('title', k.title, 'method', k.method, 'summary', federated.estimate_summary(estimate), 'notes', federated.estimate_notes(estimate))
+	SELECT jsonb_build_object('title', k.title || CASE WHEN estimate ? 'changed' THEN ' with changed training' ELSE '' END,
+		'method', concat('Do not quote this for the version, whose training differs in: ' || (estimate ->> 'changed') || '. ', k.method),
+		'summary', federated.estimate_summary(estimate), 'notes', federated.estimate_notes(estimate))
 	FROM format('The training was repeated %s times for %s round%s from version %s', estimate -> 'parts', estimate -> 'rounds',
 				CASE WHEN estimate -> 'rounds' <> '1' THEN 's' END, estimate -> 'start') repeated,
 	LATERAL (VALUES

@@ -53,8 +53,10 @@ def show(data: SiteData, is_dry_run: bool, only: Member | None = None) -> float:
     # The indent keeps the creator's and the data's text apart from ours.
     say("The model will see:", *indented(recipe.show(reading.examples.trained[0]).split("\n")))
     found = data.dry_run()
-    say(f"A round takes {duration(found.seconds)} on this machine and uses {found.memory / 1e9:.1f} GB of memory.")
-    say(*found.notes, *sent(site.settings, recipe, reading, found, rules))
+    if not site.settings.validate_only:
+        say(f"A round takes {duration(found.seconds)} on this machine and uses {found.memory / 1e9:.1f} GB of memory.")
+        say(*found.notes)
+    say(*sent(site.settings, recipe, reading, found, rules))
     if not site.settings.validate_only:
         say("Your rows are not sent, but the weights are computed from them:", *indented(exposure(recipe, rules)))
     if shared := list(sharing(site.settings, recipe)):
@@ -63,11 +65,12 @@ def show(data: SiteData, is_dry_run: bool, only: Member | None = None) -> float:
     by_dataset = {one.member.dataset: one.member for one in data.members.values()}
     member = only or by_dataset.get(budget.most_spent(by_dataset) or "") if recipe.privacy else None
     spending = budget.describe(site.settings, member.dataset if member else site.settings.budget.dataset)
-    say("Guaranteed in every session:", *indented([*spending, *guarantees(recipe, rules)]))
+    say("Guaranteed in every session:", *indented([*spending, *guarantees(recipe, rules, site.settings)]))
     say(*gaps.repeated_people(recipe, reading), *gaps.voided_guarantees(site, reading), *gaps.stale_ledger(site))
     if path := site.settings.policy:
         say(f"Your policy in {path} applies: {json.dumps(policy.read(path), ensure_ascii=False)}")
-    say("Your consent covers all later sessions of this workload, with any number of rounds, until you run fed leave.")
+    scope = "if they train nothing" if site.settings.validate_only else "with any number of rounds"
+    say(f"Your consent covers all later sessions of this workload, {scope}, until you run fed leave.")
     if is_dry_run:
         say("Tensors:", *indented(f"{name}  {' x '.join(map(str, shape))}" for name, shape in found.tensors.items()))
         say(*recipe.preview(reading.examples, site.host_id))
@@ -155,7 +158,7 @@ def sent_without_noise(
     of_labels = " of each label" if has_labels else ""
     yield (
         f"Sent when you agree or switch to another file: the number of examples{of_labels}, how many were left out,"
-        " and the round time shown above."
+        f" and {'the speed of this machine' if settings.validate_only else 'the round time shown above'}."
     )
 
 
@@ -165,6 +168,7 @@ def sharing(settings: Settings, recipe: Recipe) -> Iterator[str]:
         yield (
             "counts: each evaluation sends counts by outcome and predicted risk, or sums of targets and errors. Counts"
             " can reveal single rows. Without secure aggregation small bins are merged, which guarantees nothing."
+            " They also give your accuracy, AUC and other metrics, even those that your policy does not list."
         )
     if settings.shares("validation"):
         yield (
@@ -203,8 +207,14 @@ def exposure(recipe: Recipe, rules: Mapping[str, Any]) -> Iterator[str]:
         yield "Models can memorise: anyone who has the model may be able to extract training examples from it."
 
 
-def guarantees(recipe: Recipe, rules: Mapping[str, Any]) -> Iterator[str]:
+def guarantees(recipe: Recipe, rules: Mapping[str, Any], settings: Settings) -> Iterator[str]:
     """Describe the protections that fed enforces on this machine, and how to get those that it does not."""
+    if settings.validate_only:
+        yield "Training: none. This machine declines every round that trains."
+        masks = "secure_aggregation" in rules.get("require", ()) or not settings.shares("site-results")
+        yield f"Secure aggregation: {'yes' if masks else 'not guaranteed; each session decides'}."
+        yield "Noise: no. Your figures are exact."
+        return
     if recipe.privacy:
         yield "Noise: yes. This machine adds the noise and declines any round that would exceed your budget."
     elif limit := rules.get("max_local_epochs"):
