@@ -12,7 +12,6 @@ from typing import Any
 
 import numpy as np
 
-from .._models.adapters import module_model
 from .._models.model import Arrays, Model
 from ..errors import FederatedError
 from .scores import TEMPERATURES, Array, Scores, recipe_scores
@@ -181,6 +180,8 @@ def weights_of(model: Model, names: Any) -> Arrays:
 def replica_start(recipe: Any) -> Arrays | None:
     """Draw other initial weights, as the joint model had. A pretrained base is too large to load a second time."""
     import torch
+
+    from .._models.adapters import module_model
 
     if "base" in recipe.training:
         return None
