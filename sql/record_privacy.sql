@@ -96,3 +96,15 @@ DELETE FROM federated.tasks t USING federated.rounds r, federated.islands i
 WHERE r.id = t.round_id AND r.session_id = :'first' AND r.round_no = 1 AND i.id = t.island_id AND i.host_id = 'island-b';
 SELECT host_id, unit, rounds, round(epsilon::numeric, 2) AS epsilon, epsilon = federated.workload_epsilon(:workload, NULL) AS of_workload
 FROM federated.workload_privacy ORDER BY host_id;
+
+-- An Island that has not trained must decline the evaluation too, and keeps its first reason
+SELECT test.workload('declined', 0, 0, 0, 0) AS workload \gset
+SELECT test.try('regress_creator', format('SELECT federated_set_training(%s, %L)', :workload, test.terms('{}')));
+SELECT test.try(role, format('SELECT federated_accept_workload(%s, NULL, ''person'')', :workload)) FROM unnest('{regress_a,regress_b}'::name[]) role;
+SELECT test.start('declined', :workload, 1) AS declined \gset
+CALL test.drive(:'declined');
+SELECT test.submit('a', :'declined', 1, '{1,1,1,1}'), test.run_as('regress_b', format('SELECT federated_decline_task(%s, ''no budget'')', test.round(:'declined')));
+CALL test.drive(:'declined');
+SELECT test.run_as(role, format('SELECT federated_decline_task(%s, ''no evaluation'')', test.round(:'declined'))) FROM unnest('{regress_a,regress_b}'::name[]) role;
+CALL test.drive(:'declined');
+SELECT p ->> 'host_id' AS island, p ->> 'reason' AS reason FROM json_array_elements(federated_session(:'declined') -> 'participants') p;

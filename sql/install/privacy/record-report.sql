@@ -108,3 +108,18 @@ AS $$
 	FROM federated.workloads w WHERE w.id = session.workload_id
 $$;
 COMMENT ON FUNCTION federated.record_report(federated.sessions) IS 'The part on privacy in the document of a session with record-level privacy';
+
+-- A site must decline the evaluation if it has not trained. That reason would hide the one that people need to know.
+CREATE OR REPLACE FUNCTION federated.why_untrained(round federated.rounds, island_id bigint) RETURNS text
+LANGUAGE sql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+	SELECT t.reason
+	FROM federated.rounds r JOIN federated.tasks t ON t.round_id = r.id
+	JOIN federated.participants p ON p.session_id = r.session_id AND p.island_id = t.island_id
+	WHERE round.kind = 'evaluate' AND federated.withholds_samples(round) AND r.session_id = round.session_id AND r.kind = 'train'
+	  AND t.island_id = why_untrained.island_id AND t.state = 'declined' AND p.rounds_completed = 0
+	ORDER BY r.id DESC LIMIT 1
+$$;
+COMMENT ON FUNCTION federated.why_untrained(federated.rounds, bigint) IS
+	'In an evaluation under record-level privacy, return why an Island without any update last declined to train; otherwise NULL';

@@ -209,6 +209,7 @@ BEGIN
 	PERFORM federated.require_argument('round_id', round_id);
 	PERFORM federated.require_argument('reason', reason);
 	round := federated.share_current_round(round_id, me.id);
+	reason := coalesce(federated.why_untrained(round, me.id), reason);
 	-- Between two buffered rounds a task is still assigned, and would go on to the next one.
 	IF round.state IN ('open', 'aggregating')
 		AND federated.drop_participant(round.session_id, round.id, me.id, 'declined', federated.one_line(reason)) THEN
