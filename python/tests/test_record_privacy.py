@@ -19,8 +19,10 @@ from federated import FederatedError, _program
 
 torch = pytest.importorskip("torch")
 
+from federated._connections.coordinator import Database  # noqa: E402
 from federated._data import read  # noqa: E402
 from federated._site.consent import budget, policy  # noqa: E402
+from federated._site.report import outlook  # noqa: E402
 from federated._site.settings import Bounds, Budget  # noqa: E402
 from federated.recipes import Examples, Recipe, new_training, privacy, recipe_of, split, with_privacy  # noqa: E402
 from federated.recipes.clipping import clipped_sum, trainable  # noqa: E402
@@ -331,6 +333,15 @@ def test_a_site_has_one_budget_for_each_dataset_and_unit(cluster, server, tmp_pa
     larger = Study(cluster, server, tmp_path, "record-f", site_epsilon=5)
     assert larger.run() is None and 4 < larger.entries()[-2]["site_spent"] < 5
     assert "the site's budget" in Study(cluster, server, tmp_path, "record-d", dataset="ward").run()
+
+
+def test_status_promises_no_session_when_the_shares_are_used_up(cluster, server, tmp_path):
+    study = Study(cluster, server, tmp_path, "record-shares")
+    coordinator = Database(cluster.dsn("record_shares"))
+    for share, expected in ((1, "if its privacy budget allows"), (2, "no other can start")):
+        assert study.run(epsilon_budget=share) is None
+        assert expected in outlook(coordinator, coordinator.rows("sessions"), has_budget=True)
+    assert study.entries()[-2]["workload_spent"] < 2.5, "the site's ledger alone would leave room"
 
 
 def test_every_place_lists_the_same_exceptions(cluster, server, tmp_path):

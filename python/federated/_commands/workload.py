@@ -100,6 +100,8 @@ def create(args: argparse.Namespace, recipe_args: dict[str, Any]) -> dict[str, A
         **recipe_args,
     )
     number = server._workload(args.name)
+    if args.epsilon and not recipe_args.get("group"):
+        print("Epsilon protects each example separately. If a person can have several, use a workload with --group.")
     print(
         f'Workload "{args.name}" (ID {number}) now has version {version.number}.'
         f" To invite a site: fed workload invite {shlex.quote(args.name)} SITE"

@@ -24,6 +24,8 @@ from .tenants import report as tenant_report
 from .tenants.members import Tenants
 
 OVER = {"completed": "completed", "failed": "failed", "cancelled": "was cancelled"}
+# federated.record_share() refuses a session with less.
+MIN_EPSILON_SHARE = 0.05
 # This advice in a session's reason is only for the workload's creator.
 ROLLBACK = re.compile(r"[.;] (SELECT )?federated_rollback\(.*?\) makes version \d+ current( again)?")
 
@@ -92,7 +94,8 @@ class SiteReport:
                 reason = None
             continues = bool(workload) and self.is_running and not (change or reason or self.has_data_problem)
             version = fetch_version(coordinator, workload, model["version"]) if workload and model else {}
-            yield f"{self.state(change or reason)} {self.last_session(sessions, version.get('session_id'), continues)}"
+            upcoming = outlook(coordinator, sessions, site.settings.has_record_privacy) if continues else ""
+            yield f"{self.state(change or reason)} {self.last_session(sessions, version.get('session_id'), upcoming)}"
             yield from [] if site.settings.tenants else exclusions(coordinator, sessions)
             if workload is None:
                 yield self.alert(f'The workload "{site.settings.workload}" no longer exists on the coordinator.')
@@ -126,17 +129,14 @@ class SiteReport:
             return f'{name} takes part in "{workload}" and is training.'
         return f'{name} takes part in "{workload}" and is running.'
 
-    def last_session(self, sessions: list[dict[str, Any]], source: str | None, continues: bool) -> str:
+    def last_session(self, sessions: list[dict[str, Any]], source: str | None, upcoming: str) -> str:
         """Describe the newest session. `source` is the one whose result the site uses."""
-        latest = max(sessions, key=lambda row: str(row["created_at"]), default=None)
-        outlook = " The Island joins the next one automatically." * (
-            continues and (not latest or latest["status"] in OVER)
-        )
+        latest = newest(sessions)
         if latest is None:
-            return f"No session has started yet.{outlook}"
+            return f"No session has started yet.{upcoming}"
         sent = sum(member.journal.updates_sent() for member in self.site.members.known())
         is_noisy = self.site.settings.has_record_privacy
-        return f"{progress(latest, latest['id'] == source, is_noisy)}{outlook} Updates sent so far: {sent}."
+        return f"{progress(latest, latest['id'] == source, is_noisy)}{upcoming} Updates sent so far: {sent}."
 
     def key_status(self, coordinator: Coordinator, workload: Mapping[str, Any]) -> Iterator[str]:
         """Say whether the site is ready for secure aggregation, once it has peers."""
@@ -205,9 +205,27 @@ class SiteReport:
         }
 
 
+def newest(sessions: list[dict[str, Any]]) -> dict[str, Any] | None:
+    return max(sessions, key=lambda row: str(row["created_at"]), default=None)
+
+
+def outlook(coordinator: Coordinator, sessions: list[dict[str, Any]], has_budget: bool) -> str:
+    """Say whether a running Island can expect another session."""
+    latest = newest(sessions)
+    if latest and latest["status"] not in OVER:
+        return ""
+    if not has_budget:
+        return " The Island joins the next one automatically."
+    # The site's ledger cannot tell: the coordinator adds the sessions' shares, which gives a higher total.
+    privacy = coordinator.ask("session", id=latest["id"])["privacy"] if latest else None
+    if privacy and privacy["workload_epsilon_left"] < MIN_EPSILON_SHARE:
+        return " Sessions have taken the workload's whole privacy budget, so no other can start."
+    return " The Island joins the next one if its privacy budget allows."
+
+
 def exclusions(coordinator: Coordinator, sessions: list[dict[str, Any]]) -> Iterator[str]:
     """Say why the Island is out of the running sessions, or was out of the last one."""
-    latest = max(sessions, key=lambda row: str(row["created_at"]), default=None)
+    latest = newest(sessions)
     for session in (row for row in sessions if row["status"] not in OVER or row is latest):
         # An Island sees no other participant.
         for own in lost(coordinator.ask("session", id=session["id"])):
