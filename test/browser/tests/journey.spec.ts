@@ -117,6 +117,23 @@ test('on a desktop, a creator trains on the tables of two sites', async ({ page,
   }
 });
 
+test('a creator protects each patient', async ({ page, machine }) => {
+  const lead = machine('lead');
+  lead.write('sample.csv', patients(80).trimEnd().split('\n').map((row, n) => `${n ? `P${n >> 1}` : 'case no'},${row}\n`).join(''));
+  await openAs(page, 'creator', '/training/');
+  await page.getByLabel('Column to predict').fill('returned');
+  const question = page.getByRole('group', { name: 'Protect each patient?' });
+  await question.getByRole('radio', { name: 'Yes, each has one row' }).check();
+  await expect(step(page)).toContainText('--epsilon 3');
+  await expect(step(page)).not.toContainText('--group');
+  await question.getByRole('radio', { name: 'Yes, some have several rows' }).check();
+  await page.getByLabel('Epsilon for all sessions').fill('2');
+  await page.getByLabel('Column that identifies a patient').fill('case no');
+  await expectGoodLooks(page, 'protect-patients');
+  await createWorkload(page, lead);
+  expect(JSON.parse(sql('SELECT training FROM federated.workloads'))).toMatchObject({ options: { group: 'case no' }, privacy: { epsilon: 2, unit: 'person' } });
+});
+
 test.describe('on a phone', () => {
   test.use({ viewport: PHONE, isMobile: true, hasTouch: true });
 

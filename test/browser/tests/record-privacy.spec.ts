@@ -52,6 +52,33 @@ test('the start form offers nothing that the coordinator refuses or overrides', 
   expect(refused.split('\n').map((line) => JSON.parse(line) as unknown)).toEqual(controls);
 });
 
+test('a start that would take the whole budget asks first, and offers a share', async ({ page }) => {
+  const shares = () => sql(`SELECT config #>> '{dp_record,epsilon_budget}' FROM federated.sessions WHERE workload_id = ${workload} AND finished_at IS NULL`);
+  const start = page.getByRole('button', { name: 'Start the session' });
+  const question = page.getByText('Spend all of the privacy budget that is left?');
+  for (const share of ['1', '3']) {
+    await page.getByLabel('Name').fill(`Share of ${share}`);
+    await start.click();
+    await expect(question).toBeInViewport();
+    expect(shares()).toBe('');
+    if (share === '1') {
+      await expectGoodLooks(page, 'budget-question');
+      await page.getByRole('button', { name: 'Use only epsilon 1' }).click();
+      await expect(question).toBeHidden();
+      await expect(page.getByLabel('Epsilon budget')).toHaveValue('1');
+      await start.click();
+    } else {
+      await page.getByRole('button', { name: 'Spend all and start' }).click();
+    }
+    await expect(page.getByRole('heading', { level: 1 })).toContainText(`Share of ${share}`);
+    expect(shares()).toBe(share);
+    // No update was sent, so the whole budget is available again.
+    sql(`SELECT federated_cancel_session('${openedSession(page)}')`);
+    await page.getByRole('link', { name: 'patients', exact: true }).first().click();
+    await page.getByRole('button', { name: 'Start a session' }).first().click();
+  }
+});
+
 test('a session takes a share of the budget, shows its epsilon per person, and gives a noisy accuracy no interval', async ({ page }) => {
   await page.getByLabel('Name').fill('Per person');
   await page.getByLabel('Rounds', { exact: true }).fill('1');
@@ -69,12 +96,13 @@ test('a session takes a share of the budget, shows its epsilon per person, and g
     'Epsilon per person, all sessions0 of 3',
     'Epsilon per person, left for new sessions2',
   ]);
-  await expect(panel).toContainText('all rows of one person');
+  await expect(panel).toContainText('Nothing has been released yet');
   await expect(page.getByRole('main')).not.toContainText(/participant-level/i);
 
   const id = openedSession(page);
   await answerRound(id, 'train', (round) => `federated_submit_update(${round}, '\\x0000003f0000003f', 1)`);
   await expect(epsilons).toHaveText([/this session(0\.9\d+|1) of 1$/, /all sessions(0\.9\d+|1) of 3$/, /new sessions2$/]);
+  await expect(panel).toContainText('all rows of one person');
   await answerRound(id, 'evaluate', (round) => `federated_submit_evaluation(${round}, 1, '{"evaluation": {"accuracy": 0.8, "num_examples": 40}}')`);
   await expect(result(page)).toContainText(/Accuracy is 80% on about 120 rows or persons \(both noisy\) at 3 Islands, after training with record-level differential privacy \(epsilon [\d.]+ per person\)/);
   await expect(page.getByRole('region', { name: 'Metrics' })).toContainText('about 80% accuracy');
