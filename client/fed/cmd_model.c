@@ -31,9 +31,11 @@ FED_COMMON_USAGE;
 static const char export_usage[] =
 "usage: fed model export WORKLOAD FILE [--version N]\n"
 "       fed model export WORKLOAD DIR --as FORMAT [--version N] [--base MODEL] [--tenant ID]\n"
+"       fed model export WORKLOAD FILE --as sql [OPTION]...\n"
 "  Exports a model version as a safetensors file, preserving each tensor's dtype.\n"
 "  --version N           version to export (default: the current one)\n"
 "  --as FORMAT           write a folder instead: peft, merged or ollama; requires the Python package\n"
+"  --as sql              write a table model as a function for PostgreSQL; add --help for its options\n"
 "  --base MODEL          with --as: the base model, if the workload does not name it\n"
 "  --tenant ID           with --as: export the model that is tuned on this tenant's data\n"
 FED_COMMON_USAGE;

@@ -17,7 +17,7 @@ _PUBLIC = {
     "Server": "_client.server",
     "Run": "_client.run",
     "Version": "_client.versions",
-    "load": "_results.predictor",
+    "load": "_site.model.loading",
     "Predictor": "_results.predictor",
     "FederatedError": "errors",
     "ModelError": "errors",
@@ -39,8 +39,8 @@ if _typing.TYPE_CHECKING:
     from ._island.island import Island as Island
     from ._models.task import Task as Task
     from ._results.predictor import Predictor as Predictor
-    from ._results.predictor import load as load
     from ._simulation.simulate import simulate as simulate
+    from ._site.model.loading import load as load
     from .errors import FederatedError as FederatedError
     from .errors import ModelError as ModelError
     from .errors import SessionError as SessionError

@@ -92,6 +92,8 @@ IN_A_FOLDER = {
 }
 ROWS = {
     "--out other.csv": "file other.csv",
+    "--format jsonl": "file rows-answers.jsonl",
+    "--file questions.csv --allow absent-columns": "there is no column age, so it counts as missing",
     "--threshold 0.999": "^60,yes,no,",
     "--map age:60=20": "^60,yes,no,",
     "--answer header=no": "has no header",
@@ -132,6 +134,7 @@ SITE_DATA = {
     "--require noise": "Noise: yes",
     "--use tuned": "You are using the tuned model",
     "--compare no": "python/tests/test_comparison.py",
+    "--on-version true": "python/tests/test_predict_guide.py",
     "--share counts": r"counts: (?!(?s:.*)site-results: )",
     "--validate-only": "You join only to validate",
     "--validate-only --no-validate-only --use tuned": "You are using the tuned model",
@@ -224,6 +227,7 @@ MODES = [
             "--out other.csv": "file other.csv",
             "--max-new-tokens 1": r"^Fever,\w+$",
             "--answer colour=red": '"colour" does not apply',
+            "--format csv": ",prediction,note$",
             **TABLE_ONLY,
             **IN_A_FOLDER,
         },
@@ -354,6 +358,18 @@ MODES = [
     ),
     Mode("model export", "chat out --as peft", {"--version 9": "exit 1", "--base project": "exit 1", "--json": JSON}),
     Mode("model export", "risk out --as merged", {"--version 9": "exit 1", "--base base": "exit 1", "--json": JSON}),
+    Mode(
+        "model export",
+        "risk - --as sql",
+        {
+            "--version 1": "version 1, digest",
+            "--name score": 'FUNCTION "score"',
+            "--schema models": 'FUNCTION "models"."risk_predict"',
+            "--answer age=years": '"years"',
+            "--map age:old=77": "WHEN 'old' THEN '77.0'",
+            **all_of(REFUSED, "--base base", "--json"),
+        },
+    ),
     Mode("trace", "merged", {"--json": JSON}),
     Mode(
         "session start",
@@ -436,3 +452,11 @@ MODES = [
 for mode in MODES:
     if mode.command in ("ask", "model export"):
         mode.effects["--tenant 7"] = REFUSED
+    if mode.command == "ask":
+        mode.effects["--fallback"] = REFUSED
+        if "--file" not in mode.words:
+            mode.effects["--format csv"] = IGNORED
+        if "rows.csv" not in mode.words:
+            mode.effects["--allow wrong-units"] = IGNORED
+    if "--as" in mode.words and "sql" not in mode.words:
+        mode.effects.update(all_of(REFUSED, "--name a", "--schema a", "--answer a=b", "--map a:1=2"))

@@ -3,11 +3,10 @@
 from __future__ import annotations
 
 import argparse
-import csv
 import os
-import re
 import sys
 from collections.abc import Callable, Iterator, Sequence
+from contextlib import ExitStack, nullcontext
 from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
@@ -15,31 +14,34 @@ from typing import Any
 from .._bases.base import has_head
 from .._client.versions import Version, find_version
 from .._data import Question, Sheet, read
-from .._data.numbers import currency_of, is_number
 from .._data.questions import TITLES, question_column
-from .._data.reader import WORKBOOKS
-from .._data.sheet import MAP, Row, text_of_cell
+from .._data.sheet import Row, text_of_cell
 from .._data.summary import by_cause
 from .._results.answers import Answerer
 from .._results.forms import open_folder
-from .._results.predictions import ClassifierPredictor, Prediction
-from .._results.predictor import PREDICTING, RECIPE, Predictor, classifier_of, load, training_of
-from .._site.model.install import installed
-from .._site.model.lookup import model_in_use, tenant_model
+from .._results.predictions import ALLOWANCES, ClassifierPredictor, Prediction
+from .._results.predictor import PREDICTING, RECIPE, Predictor, classifier_of, training_of
+from .._site.model.loading import load_folder, local_model
+from .._site.model.lookup import site_of
 from .._site.site import all_sites
 from .._text import one_line
 from ..errors import FederatedError, with_exit_code
 from ..recipes import TABULAR
+from .answer_files import (
+    STREAM,
+    Columns,
+    fixed_columns,
+    prediction_columns,
+    probability_columns,
+    refuse_unwritable,
+    standard_input,
+    write_answers,
+)
 from .connection import CONNECTION, add_answers, add_maps, answers_of, parser, print_json, server_of, settle
 from .options import given_options, warn_ignored
 
 BASE = "base"
 MAX_NEW_TOKENS = 200
-# A spreadsheet runs a cell that begins with one of these as a formula.
-FORMULA = re.compile(r"[\t\r]|\s*[=+@-].", re.DOTALL)
-
-# The added columns by their titles, each with its cells by line.
-Columns = dict[str, dict[int, str]]
 
 
 def command(arguments: list[str]) -> int:
@@ -53,14 +55,20 @@ def command(arguments: list[str]) -> int:
         "ask", "Gets answers or predictions from a trained model, optionally compared with another model.", *forms
     )
     add = cli.add_argument
-    add("workload", metavar="WORKLOAD", help="a workload, or a folder from fed model export --as or fed install-model")
+    add("workload", metavar="WORKLOAD", help="a workload, a model's folder or a downloaded file")
     add("question", metavar="QUESTION", nargs="?")
-    add("--file", type=Path, help="CSV or Excel file with the questions, texts, rows or paths of images")
+    add("--file", type=Path, help="file with the questions, texts, rows or paths of images; - is standard input")
     add(
         "--out",
         type=Path,
         metavar="FILE",
         help="with --file or a folder: CSV file for the answers (default: FILE-answers.csv)",
+    )
+    add(
+        "--format",
+        choices=("csv", "jsonl"),
+        metavar="csv|jsonl",
+        help="write columns whose names are the same for all versions (default with --file - or --out -: csv)",
     )
     add("--version", type=int, metavar="N", help="model version to ask (default: the current one)")
     add("--compare", nargs="?", const=BASE, metavar="N", help="also ask the base model, or version N")
@@ -73,6 +81,7 @@ def command(arguments: list[str]) -> int:
         help=f"maximum length of an answer, in tokens (default {MAX_NEW_TOKENS})",
     )
     add("--tenant", metavar="ID", help="use the model that is tuned on this tenant's data")
+    add("--fallback", action="store_true", help="use the joint model for a tenant that the site has not seen")
     add_answers(cli)
     table = cli.add_argument_group("For the recipes table, text and image")
     table.add_argument(
@@ -82,19 +91,32 @@ def command(arguments: list[str]) -> int:
         help="probability at or above which the positive class is predicted (default 0.5)",
     )
     table.add_argument("--coefficients", action="store_true", help="print the coefficients of a linear model")
+    table.add_argument(
+        "--allow",
+        action="append",
+        choices=ALLOWANCES,
+        metavar="FAULT",
+        help="predict despite absent-columns or wrong-units; repeatable",
+    )
     add_maps(table, "replace values in the file, such as smoker:WAHR=yes")
     args = cli.parse_args(arguments)
     if (args.question is not None) + (args.file is not None) + args.coefficients != 1:
         cli.error("exactly one of QUESTION, --file and --coefficients is required")
     if args.coefficients and (unused := given_options(args, "--out", "--threshold", "--map", "--answer")):
         cli.error(f"{unused[0]} needs --file, and cannot be used with --coefficients")
-    if args.tenant is None:
-        ask_model(args, place_of(args))
-        return 0
-    if remote := given_options(args, "--dsn", "--url", "--compare", "--version"):
+    if args.tenant is not None and (remote := given_options(args, "--dsn", "--url", "--compare", "--version")):
         cli.error(f"--tenant cannot be used with {remote[0]}, because a tuned model exists only at its site")
-    with tenant_model(args.workload, args.tenant) as folder:
-        ask_model(args, folder)
+    if args.fallback and args.tenant is None:
+        cli.error("--fallback needs --tenant")
+    if STREAM in (args.file, args.out):
+        args.out, args.format = args.out or STREAM, args.format or ("jsonl" if args.json else "csv")
+    if args.format and args.compare:
+        cli.error("--compare names its columns by version, so it cannot be used with --format, --file - or --out -")
+    with ExitStack() as stack:
+        if args.file == STREAM:
+            args.file = stack.enter_context(standard_input())
+        model = nullcontext() if args.dsn or args.url else local_model(args.workload, args.tenant, args.fallback)
+        ask_model(args, stack.enter_context(model))
     return 0
 
 
@@ -165,7 +187,9 @@ class Asked:
         if recipe == "image":
             self.take_images()
         if self.args.file is None:
-            warn_ignored(self.args, "without --file", "--out", "--answer")
+            warn_ignored(self.args, "without --file", "--out", "--answer", "--format", "--allow")
+        elif not is_table:
+            warn_ignored(self.args, "on a model that does not read columns", "--allow")
         if self.folder is not None and (self.folder / RECIPE).exists() and recipe not in PREDICTING:
             raise FederatedError(
                 f'"{self.folder / RECIPE}" does not describe a table, text or image model; copy the folder again'
@@ -224,34 +248,30 @@ class Asked:
 
     def answer_file(self, ask: Callable[[], tuple[Sheet, Columns]]) -> None:
         """Write the input table with an added column for each model."""
-        out = self.args.out or self.args.file.with_name(f"{self.args.file.stem}-answers.csv")
-        refuse_unwritable(out)
-        if out.exists() and self.args.file.exists() and out.samefile(self.args.file):
-            raise FederatedError(f'--out "{out}" would overwrite the input file; choose another name')
+        args = self.args
+        out = args.out or args.file.with_name(f"{args.file.stem}-answers.{args.format or 'csv'}")
+        if out != STREAM:
+            refuse_unwritable(out, args.file)
         while True:
             try:
                 sheet, answers = ask()
                 break
             except Question as question:
                 settle(question, self.answers)
-        rows = sorted([*sheet.rows, *(row for row, _ in sheet.rejected)], key=lambda row: row.line)
-        with out.open("w", newline="", encoding="utf-8-sig") as file:
-            lines = csv.writer(file, delimiter=sheet.separator)
-            lines.writerow(map(as_text, [*sheet.columns, *answers]))
-            for line, row in rows:
-                own = [cell_for(sheet, row.get(column)) for column in sheet.columns]
-                lines.writerow(map(as_text, [*own, *(cells.get(line, "") for cells in answers.values())]))
-        if self.args.json:
-            print_json(out=str(out), rows=len(rows), notes=sheet.notes)
+        write_answers(out, args.format, sheet, answers)
+        if args.json and out != STREAM:
+            print_json(out=str(out), rows=sheet.row_count + len(sheet.rejected), notes=sheet.notes)
             return
         for note in sheet.notes:
-            print(one_line(note))
-        print(f"the answers are in {out}")
+            print(one_line(note), file=sys.stderr if out == STREAM else sys.stdout)
+        if out != STREAM:
+            print(f"the answers are in {out}")
 
     def read_questions(self) -> tuple[Sheet, str]:
         """Return the file and its column with the questions: at a site, the one that the model was trained on."""
         sheet = with_header(read(self.args.file, TITLES, self.answers))
-        own = {key: value for key, value in site_answers(self.folder, sheet).items() if key in TITLES}
+        given = site.settings.answers if self.folder and (site := site_of(self.folder)) else {}
+        own = {key: value for key, value in given.items() if key in TITLES and value in sheet.columns}
         if not self.answers.keys() & set(TITLES):
             sheet.answers = {**own, **self.answers}
         column = question_column(sheet, asks=has_head(self.training))
@@ -270,8 +290,12 @@ class Asked:
 
     def classify(self, sheet: Sheet) -> tuple[Sheet, Columns]:
         """Return the probabilities of each model, then their labels. Revision 1 of `text` has the labels alone."""
-        results = {name: one._predictions(sheet, self.args.threshold) for name, one in self.classifiers()}
-        sheet.notes += failures(next(iter(results.values())))
+        results = {}
+        for name, classifier in self.classifiers():
+            results[name], classes = classifier._predictions(sheet, self.args.threshold), classifier.class_names
+        sheet.notes += failures(first := next(iter(results.values())))
+        if self.args.format:
+            return sheet, fixed_columns(classes, first)
         labels = {name: {line: one.text for line, one in result.items()} for name, result in results.items()}
         return sheet, {**(probability_columns(sheet, results) if has_head(self.training) else {}), **labels}
 
@@ -287,6 +311,9 @@ class Asked:
                     end = "\n" if done == len(questions) else ""
                     print(f"\r{name}: {done} of {len(questions)}", end=end, file=sys.stderr)
         sheet.notes += [f"No answer for {cause}" for cause in by_cause((row.line, why) for row, why in sheet.rejected)]
+        if self.args.format:
+            (texts,), notes = answers.values(), {row.line: reason for row, reason in sheet.rejected}
+            return sheet, {"prediction": {**texts, **dict.fromkeys(notes)}, "note": notes}
         return sheet, answers
 
     def predictors(self) -> dict[str, Predictor]:
@@ -294,7 +321,7 @@ class Asked:
         if self.args.compare == BASE:
             raise FederatedError(f'"{self.args.workload}" has no base model, so --compare needs a version number')
         if self.folder is not None:
-            return {self.folder.resolve().name: load(self.folder)}
+            return {self.folder.resolve().name: load_folder(self.folder)}
         return {named(version): version._predictor() for version in self.versions()}
 
     def predict(self) -> tuple[Sheet, Columns]:
@@ -302,7 +329,7 @@ class Asked:
         predictors = self.predictors()
         recipe = next(iter(predictors.values()))._schema
         sheet = read(self.args.file, recipe.columns, self.answers)
-        sheet.answers = {**site_answers(self.folder, sheet), **self.answers}
+        sheet.allowed = self.args.allow or ()
         results = {name: one._predictions(sheet, self.args.threshold) for name, one in predictors.items()}
         replace(sheet, answers=self.answers).refuse_unused_answers()
         first = next(iter(results.values()))
@@ -311,53 +338,14 @@ class Asked:
             sheet.notes.append(
                 f'{noted:,} of {len(first):,} rows have missing or clamped cells; see the column "note".'
             )
+        if self.args.format:
+            return sheet, fixed_columns(recipe.class_names, first)
         return sheet, prediction_columns(sheet, recipe, results)
-
-
-def prediction_columns(sheet: Sheet, recipe: Any, results: dict[str, dict[int, Prediction]]) -> Columns:
-    """Return the answers of all models, then their probabilities, then the notes if there are any."""
-    columns = {
-        f"{recipe.target} ({name})": {line: one.text for line, one in result.items()}
-        for name, result in results.items()
-    }
-    columns.update(probability_columns(sheet, results))
-    notes = {line: one.note for line, one in next(iter(results.values())).items() if one.value is not None and one.note}
-    return {**columns, "note": notes} if notes else columns
-
-
-def probability_columns(sheet: Sheet, results: dict[str, dict[int, Prediction]]) -> Columns:
-    columns: Columns = {}
-    for name, result in results.items():
-        for line, prediction in result.items():
-            for label, probability in prediction.probabilities.items():
-                columns.setdefault(f"p({label}) ({name})", {})[line] = cell_for(sheet, round(probability, 4))
-    return columns
 
 
 def failures(predictions: dict[int, Prediction]) -> list[str]:
     causes = by_cause((line, one.note) for line, one in predictions.items() if one.value is None)
     return [f"No answer for {cause}" for cause in causes]
-
-
-def as_text(cell: str) -> str:
-    """Put an apostrophe before what a spreadsheet would run as a formula. Numbers stay as they are."""
-    # To a spreadsheet, -USD5 refers to a cell.
-    return f"'{cell}" if FORMULA.match(cell) and (not is_number(cell) or currency_of(cell).isalpha()) else cell
-
-
-def cell_for(sheet: Sheet, value: Any) -> str:
-    """Format a cell. Spreadsheets that separate by semicolons expect a decimal comma."""
-    text = text_of_cell(value)
-    return text.replace(".", ",") if isinstance(value, float) and sheet.separator == ";" else text
-
-
-def site_answers(folder: Path | None, sheet: Sheet) -> dict[str, str]:
-    """Return the replacements and column names that a site gave when it joined, for the model that it keeps."""
-    for site in all_sites():
-        if folder is not None and site.folder.models.resolve() in folder.resolve().parents:
-            answers = site.settings.answers.items()
-            return {key: value for key, value in answers if key.startswith(MAP) or value in sheet.columns}
-    return {}
 
 
 def version_of(args: argparse.Namespace) -> Version:
@@ -371,29 +359,6 @@ def version_of(args: argparse.Namespace) -> Version:
             message = f'there is no model "{args.workload}" here; this machine has joined {", ".join(joined)}'
         raise with_exit_code(message, error.exit_code) from None
     return server.version(args.workload, args.version)
-
-
-def place_of(args: argparse.Namespace) -> Path | None:
-    """Return the model folder that the argument names, or the one that a site on this machine uses."""
-    if args.dsn or args.url:
-        return None
-    place = Path(args.workload)
-    if found := installed(place):
-        return Path(found["folder"])
-    if (place / "config.json").exists() or (place / RECIPE).exists():
-        return place
-    # A table model that version 0.3.0 installed has neither file.
-    if (place / "model.safetensors").exists() and training_of(place):
-        return place
-    return model_in_use(args.workload)
-
-
-def refuse_unwritable(out: Path) -> None:
-    """Check the output file in advance, because the answers may take hours."""
-    if out.suffix.lower() in WORKBOOKS:
-        raise FederatedError(f'the answers are written as CSV, but "{out}" has an Excel file extension')
-    if not os.access(out if out.exists() else out.parent, os.W_OK):
-        raise FederatedError(f'"{out}" cannot be written')
 
 
 def with_header(sheet: Sheet) -> Sheet:

@@ -4,21 +4,30 @@ from __future__ import annotations
 
 import argparse
 import shlex
+import sys
+from collections.abc import Mapping, Sequence
 from contextlib import ExitStack
 from datetime import datetime, timezone
 from pathlib import Path
+from typing import Any
 
 from .._client.server import Server
 from .._client.versions import Version
 from .._results.forms import FORMS
 from .._results.ollama import model_name
-from .._site.model.install import export_tuned
+from .._results.predictor import training_of, write_training
+from .._results.sql.script import TITLE, default_name, sql_script
+from .._results.table_predictor import SITE_ANSWERS, Predictor
+from .._site.model.install import export_tuned, site_answers
+from .._site.model.loading import load_folder, local_model
 from .._site.model.lookup import tuned_model
-from .._site.site import all_sites
+from .._site.site import Site, all_sites
 from .._site.status import State
 from .._text import warn
 from ..errors import FederatedError
-from .connection import CONNECTION, parser, print_json, server_of
+from ..recipes import TABULAR
+from .answer_files import STREAM
+from .connection import CONNECTION, add_answers, add_maps, answers_of, parser, print_json, server_of
 from .options import given_options
 
 NEXT = {
@@ -26,7 +35,9 @@ NEXT = {
     "merged": "load it with from_pretrained(), like any other transformers model",
     "ollama": "next: ollama create {name} -f {folder}/Modelfile && ollama run {name}",
     "table": "next: fed ask {folder} --file NEW.csv",
+    "sql": "next: psql -v ON_ERROR_STOP=1 -f {folder} DATABASE, then SELECT r.* FROM your_table t, {name}(t) r",
 }
+TUNED = "this model has no privacy guarantee; do not share it. For the joint model, add --version {version}"
 
 
 def joint_version(args: argparse.Namespace, stack: ExitStack) -> Version:
@@ -43,35 +54,109 @@ def joint_version(args: argparse.Namespace, stack: ExitStack) -> Version:
     return Server(way=coordinator).version(args.workload, args.version)
 
 
-def command(arguments: list[str]) -> int:
-    cli = parser("model export", "Exports a model version as a folder that other programs can load.")
-    cli.add_argument("workload", metavar="WORKLOAD")
-    cli.add_argument("folder", metavar="DIR")
-    cli.add_argument("--as", dest="form", metavar="FORMAT", choices=FORMS, required=True, help=", ".join(FORMS))
-    cli.add_argument("--version", type=int, metavar="N", help="version to export (default: the current one)")
-    cli.add_argument("--base", metavar="MODEL", help="the base model, if the workload does not specify one")
-    cli.add_argument("--tenant", metavar="ID", help="export the model that is tuned on this tenant's data")
-    args = cli.parse_args(arguments)
-    if (remote := given_options(args, "--version", *CONNECTION)) and args.tenant is not None:
-        cli.error(f"--tenant cannot be used with {remote[0]}, because a tuned model exists only at its site")
-    if remote or (tuning := tuned_model(args.workload, args.tenant)) is None:
+def include_site_answers(args: argparse.Namespace, sites: Sequence[Site]) -> None:
+    """Add the maps of the site at which a table model is exported."""
+    folder = Path(args.folder)
+    if sites and (training := training_of(folder)).get("recipe") in TABULAR:
+        write_training(folder, {**training, SITE_ANSWERS: shared_answers(training, sites)})
+
+
+def shared_answers(training: Mapping[str, Any], sites: Sequence[Site]) -> dict[str, str]:
+    first, *others = [site_answers(training, site.settings) for site in sites] or [{}]
+    if all(other == first for other in others):
+        return first
+    warn(f"the sites {', '.join(site.name for site in sites)} have different maps, so the export includes none")
+    return {}
+
+
+def local_sites(args: argparse.Namespace) -> list[Site]:
+    """Return the sites whose maps apply. With --dsn or --url the model is the coordinator's, as for fed ask."""
+    return [] if args.dsn or args.url else all_sites(args.workload)
+
+
+def export_folder(args: argparse.Namespace, is_remote: bool) -> tuple[str, str]:
+    """Write the folder, and return the model's name and what to do next."""
+    if is_remote or (tuning := tuned_model(args.workload, args.tenant)) is None:
         with ExitStack() as stack:
             version = joint_version(args, stack)
             version.save(args.folder, args.form, args.base)
             training, name = version.training, f"version {version.number} of {args.workload}"
+        include_site_answers(args, local_sites(args))
     else:
         model, member = tuning.model, tuning.member
         export_tuned(member.folder.tuned_weights, model, Path(args.folder), args.form, args.base)
+        include_site_answers(args, [tuning.site])
         training, name = model["training"], f"version {model['version']} of {args.workload}, tuned at {member.host_id},"
-        hint = f"For the joint model, add --version {model['version']}"
-        warn(f"this model has no privacy guarantee; do not share it. {hint}")
+        warn(TUNED.format(**model))
+    advice = NEXT["table" if training.get("recipe") in TABULAR else args.form]
+    return name, advice.format(folder=shlex.quote(args.folder), name=model_name(args.workload))
+
+
+def table_model(args: argparse.Namespace, is_remote: bool) -> Predictor:
+    """Return the model that this machine uses, or else the coordinator's."""
+    with ExitStack() as stack:
+        folder = None if is_remote else stack.enter_context(local_model(args.workload, args.tenant))
+        training = training_of(folder) if folder else (version := joint_version(args, stack)).training
+        if (recipe := training.get("recipe")) not in TABULAR:
+            used = f'the recipe "{recipe}"' if recipe else "no recipe"
+            raise FederatedError(f'--as sql needs the recipe {" or ".join(TABULAR)}, but "{args.workload}" uses {used}')
+        predictor: Predictor = load_folder(folder) if folder else version._predictor()
+    if not folder:
+        predictor._site_answers = shared_answers(training, local_sites(args))
+    elif not predictor._origin:
+        raise FederatedError(f'"{folder}" does not record its workload and version; export it with --version')
+    return predictor
+
+
+def export_function(args: argparse.Namespace, is_remote: bool) -> tuple[str, str]:
+    """Write the SQL file, and return the model's name and what to do next."""
+    predictor, file = table_model(args, is_remote), Path(args.folder)
+    origin = predictor._origin
+    name = default_name(origin["workload"]) if args.name is None else args.name
+    script = sql_script(predictor, name, args.schema, answers_of(args)).encode()
+    if origin["digest"] == "tuned":
+        warn(TUNED.format(**origin))
+    # A site's query is an SQL file too, and may well be named after the workload.
+    if file.is_file() and file.read_bytes()[: len(TITLE)] not in (b"", TITLE.encode()):
+        raise FederatedError(f'"{file}" exists and is not an earlier export; choose another name')
+    if file == STREAM:
+        sys.stdout.buffer.write(script)
+    else:
+        file.write_bytes(script)
+    advice = NEXT["sql"].format(folder=shlex.quote(args.folder), name=".".join(filter(None, (args.schema, name))))
+    return "version {version} of {workload}".format(**origin), advice
+
+
+def command(arguments: list[str]) -> int:
+    cli = parser("model export", "Exports a model version as a folder that other programs can load, or as SQL.")
+    add, formats = cli.add_argument, [*FORMS, "sql"]
+    add("workload", metavar="WORKLOAD")
+    add("folder", metavar="DIR", help="with --as sql: a file, or - for standard output")
+    add("--as", dest="form", metavar="FORMAT", choices=formats, required=True, help=", ".join(formats))
+    add("--version", type=int, metavar="N", help="version to export (default: the current one)")
+    add("--base", metavar="MODEL", help="the base model, if the workload does not specify one")
+    add("--tenant", metavar="ID", help="export the model that is tuned on this tenant's data")
+    sql = cli.add_argument_group("With --as sql")
+    sql.add_argument("--name", help="name of the function (default: WORKLOAD_predict)")
+    sql.add_argument("--schema", help="its schema (default: the first in the search path)")
+    add_answers(sql)
+    add_maps(sql, "replace values of a column, such as smoker:Y=yes")
+    args = cli.parse_args(arguments)
+    if (remote := given_options(args, "--version", *CONNECTION)) and args.tenant is not None:
+        cli.error(f"--tenant cannot be used with {remote[0]}, because a tuned model exists only at its site")
+    is_sql = args.form == "sql"
+    if unused := given_options(args, *(["--base"] if is_sql else ["--name", "--schema", "--answer", "--map"])):
+        cli.error(f"{unused[0]} cannot be used with --as {args.form}")
+    if (is_piped := is_sql and Path(args.folder) == STREAM) and args.json:
+        cli.error("--json needs a file name, because the SQL would go to standard output too")
+    name, advice = (export_function if is_sql else export_folder)(args, bool(remote))
+    if is_piped:
+        return 0
     message = f"{name} was exported to {args.folder}"
     if args.json:
         # The same keys as without --as.
         now = datetime.now(timezone.utc).isoformat(timespec="milliseconds").replace("+00:00", "Z")
         print_json(time=now, level="info", event="exported", message=message)
-        return 0
-    print(message)
-    advice = NEXT["table" if training.get("recipe") == "table" else args.form]
-    print(advice.format(folder=shlex.quote(args.folder), name=model_name(args.workload)))
+    else:
+        print(message, advice, sep="\n")
     return 0

@@ -52,6 +52,7 @@ def make_parser() -> Parser:
     )
     add("--compare", choices=("yes", "no"), metavar="yes|no", help="also train alone, to show whether joining paid")
     add("--use", choices=("joint", "tuned"), metavar="joint|tuned", help="use the joint model, or tune it on your data")
+    add("--on-version", metavar="COMMAND", help="shell command to run after each installation and rollback")
     add("--share", metavar="LIST", type=shares, help=f"all (the default), none, or some of {','.join(SHARES)}")
     add("--validate-only", action="store_true", default=None, help="only evaluate finished models, and never train")
     add(
@@ -172,6 +173,7 @@ def request_of(args: argparse.Namespace, url: str) -> lifecycle.Request:
     converted = {
         **{name: os.path.realpath(path) for name, path in paths.items() if path},
         "--require": args.require and tuple(sorted(required - {"none"})),
+        "DIRECTORY": args.on_version and os.getcwd(),
         "--compare": args.compare and args.compare == "yes",
     }
     return lifecycle.Request(

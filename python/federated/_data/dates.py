@@ -80,9 +80,8 @@ def first_part(sheet: Sheet, columns: Iterable[str]) -> str:
     if answer not in (None, "day", "month"):
         raise FederatedError(f'the answer to date-order must be day or month, but got "{answer}"')
     if answer is None and len(evidence) == 2:
-        raise FederatedError(
-            f"the dates mix day-first and month-first order: line {evidence['day']}, but line {evidence['month']}"
-        )
+        text = f"the dates mix day-first and month-first order: line {evidence['day']}, but line {evidence['month']}."
+        raise Question("date-order", text, ["day", "month"])
     if answer is None and ambiguous and not evidence:
         raise Question("date-order", f"Line {ambiguous}. Does the day or the month come first?", ["day", "month"])
     return answer or next(iter(evidence), "day")

@@ -15,7 +15,8 @@ class ValueMap:
     """A mapping that replaces known values, in any spelling, and leaves other values unchanged."""
 
     def __init__(self, replacements: Mapping[Any, Any]) -> None:
-        self.lookup, self.replacements = Lookup(list(replacements)), list(replacements.values())
+        self.known = list(replacements)
+        self.lookup, self.replacements = Lookup(self.known), list(replacements.values())
         # Any cell that is replaced and looks like a number has one of these absolute values.
         self.magnitudes = [magnitude for value in replacements for magnitude in magnitudes_of(value)]
 

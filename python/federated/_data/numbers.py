@@ -133,7 +133,9 @@ def number(value: Any, decimal: str, whole: float = 100) -> float | None:
     if isinstance(value, Percent):
         return round(value * whole, 12)
     if isinstance(value, (Real, Decimal)):
-        return None if math.isnan(value) else float(value)
+        # float() refuses a huge integer, but turns a huge Decimal into infinity.
+        found = float(Decimal(value) if isinstance(value, int) else value)
+        return None if math.isnan(found) else found
     if is_missing(value):
         return None
     text = numeral(value)

@@ -64,7 +64,7 @@ def text_of_cell(cell: Any) -> str:
     """Return a cell's text as a spreadsheet displays it, such as "1" for a stored 1.0."""
     if isinstance(cell, Percent):
         return f"{100 * cell:.12g}%"
-    if isinstance(cell, (float, Decimal)) and math.isfinite(cell) and cell == int(cell):
+    if isinstance(cell, (float, Decimal)) and Decimal(cell).is_finite() and math.isfinite(cell) and cell == int(cell):
         return str(int(cell))
     return "" if cell is None else str(cell)
 

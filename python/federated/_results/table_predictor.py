@@ -35,6 +35,12 @@ AMBIGUITIES = {
     "date-order": "a date is ambiguous, because it may begin with the day or the month",
     "date-epoch": "a date is a count of days from an unknown epoch",
 }
+# Dates in the other order are stray ones if this many times as many prove the file's order.
+STRAY_RATIO = 5
+
+
+def count_refusals(predictions: Mapping[int, Prediction]) -> int:
+    return sum(one.value is None for one in predictions.values())
 
 
 class Predictor(BasePredictor):
@@ -116,6 +122,9 @@ class Predictor(BasePredictor):
             result, *others = (self._predictions(reading, threshold) for reading in readings)
         except FederatedError:
             raise question from None
+        best, second = sorted([result, *others], key=count_refusals)[:2]
+        if question.key == "date-order" and 0 < STRAY_RATIO * count_refusals(best) <= count_refusals(second):
+            return best
         unclear = {
             line for other in others for line, one in result.items() if replace(other[line], text=one.text) != one
         }

@@ -83,6 +83,9 @@ class Settings(Baseline):
     budget: Budget = Budget()
     compare: bool = option("--compare", True)
     use: str = option("--use", "joint")
+    on_version: str | None = option("--on-version")
+    # Where fed join was run with that option. A service starts somewhere else.
+    on_version_directory: str | None = option("DIRECTORY")
     # None if the site agreed before version 0.5.0, and has not seen a consent screen since.
     share: Sequence[str] | None = option("--share")
     validate_only: bool = option("--validate-only", False)

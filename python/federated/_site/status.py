@@ -29,6 +29,7 @@ class Status:
     reason: str | None = None
     problem: str | None = None
     install_problem: str | None = None
+    hook_problem: str | None = None
     comparison_problem: str | None = None
     # Why the model is not the current version.
     outdated: str | None = None

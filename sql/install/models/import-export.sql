@@ -376,10 +376,11 @@ SET search_path = pg_catalog, pg_temp
 AS $$
 	SELECT CASE WHEN version.source_id IS NULL THEN version.header
 		ELSE federated.safetensors_describe(s.header, 'federated.',
-			'{workload,version,digest,import_version,base_version,session,rounds,algorithm,participants,updates,samples,privacy}',
+			'{workload,version,digest,import_version,base_version,session,rounds,algorithm,participants,updates,samples,privacy,training}',
 			ARRAY[w.name, version.version::text, encode(version.digest, 'hex'), s.version::text, version.provenance ->> 'base_version',
 				  version.session_id::text, version.round_no::text, version.provenance ->> 'algorithm', version.provenance ->> 'participants',
-				  version.provenance ->> 'updates', version.provenance ->> 'samples', version.provenance ->> 'privacy']) END
+				  version.provenance ->> 'updates', version.provenance ->> 'samples', version.provenance ->> 'privacy',
+				  federated.training_of(w, version.version)::text]) END
 	FROM federated.workloads w JOIN federated.model_versions s ON s.id = coalesce(version.source_id, version.id)
 	WHERE w.id = version.workload_id
 $$;

@@ -20,7 +20,8 @@ from ..consent.changes import definition
 from ..settings import write_settings
 from ..site import Site
 from .compare import BackgroundTraining
-from .install import installed
+from .hook import VersionHook
+from .install import installed, refresh
 
 # Seconds before a failed installation is repeated. The pause doubles, because each attempt may load the base model.
 FIRST_PAUSE, LONGEST_PAUSE = 30, 6 * 3600
@@ -71,15 +72,22 @@ class Follower:
         self.failed: int | None = None
         self.pause = self.retry_at = 0.0
         self.background = BackgroundTraining(site)
+        self.hook = VersionHook(site)
 
     def follow(self, coordinator: Coordinator, workload: Mapping[str, Any]) -> None:
+        version = fetch_version(coordinator, workload, workload["current_version"])
+        if self.background.process is None:
+            refresh(self.site.folder.models, self.site.settings)
+        self.keep_current(coordinator, workload, version)
+        self.hook.poll(version)
+
+    def keep_current(self, coordinator: Coordinator, workload: Mapping[str, Any], version: Mapping[str, Any]) -> None:
         site, model = self.site, installed(self.site.folder.models)
         site.update_status(outdated=(outdated := why_outdated(coordinator, workload, model) if model else None))
         if outdated == NO_TRAINED_VERSION:
             # Tuning would need the version from the coordinator.
             site.update_status(install_problem=None, comparison_problem=None)
             return
-        version = fetch_version(coordinator, workload, workload["current_version"])
         if not version or not self.is_wanted(version, model):
             site.update_status(install_problem=None)
             self.background.resume(coordinator)

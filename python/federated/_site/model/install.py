@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import shlex
 import shutil
 import tempfile
@@ -11,12 +12,18 @@ from pathlib import Path
 from typing import Any
 
 from ..._bases import base_of
+from ..._data import Sheet
+from ..._data.sheet import MAP, PERCENT
 from ..._results.cards import card_of
 from ..._results.forms import FORMS, unpack
 from ..._results.ollama import into_ollama, model_names
 from ..._results.origins import origin_of, refuse_strangers, replace_export, write_origin
-from ..._results.predictor import PREDICTING, write_training
+from ..._results.predictor import PREDICTING, RECIPE, training_of, write_training
+from ..._results.table_predictor import SITE_ANSWERS
+from ..._text import warn
 from ...errors import FederatedError
+from ...recipes import TABULAR, schema_of
+from ..dataset import is_query
 from ..folder import Folder, read_json, write_json
 from ..settings import Settings
 from .evaluate import held_out_report
@@ -25,6 +32,8 @@ from .evaluate import held_out_report
 NEWEST = "newest.json"
 # The folder of an incomplete model. No model has this name.
 NEW = ".new"
+# The symbolic link to the model in use.
+CURRENT = "current"
 # Begins the name of the folder in which fed ask merges a tenant's tuned model.
 TENANT_PREFIX = ".tenant-"
 TUNED_CARD = """# {workload}, version {version}, tuned at one site
@@ -59,6 +68,8 @@ def install(
     before, new = installed(folder) or {}, folder / NEW
     folders, ollama = before.get("folders", {}), before.get("ollama", {})
     has_base = write_model(file.path, new, base, training)
+    if settings:
+        write_site_answers(new, settings)
     model: dict[str, Any] = {"workload": workload, "version": file.version, "training": training}
     if (training or {}).get("recipe") in PREDICTING and settings and settings.file and not settings.tenants:
         model["held_out"] = held_out_report(new, settings)
@@ -79,8 +90,7 @@ def install(
         model |= {"digest": file.digest, "previous": previous_of(before, joint)}
         model |= {"joint": str(joint)} if file.is_tuned else {}
         ours -= earlier_folders(model)
-    shutil.rmtree(place, ignore_errors=True)
-    new.rename(place)
+    move_into_use(new, place)
     model |= {"folder": str(place), "use": use, "folders": {**folders, workload: place.name}, "ollama": ollama}
     # Other users may read the folder of fed install-model.
     write_json(folder / NEWEST, model, mode=0o666)
@@ -89,12 +99,70 @@ def install(
     return model
 
 
+def move_into_use(new: Path, place: Path) -> None:
+    """Move a complete model to its place. The link names a complete model at every moment."""
+    link, spare = place.with_name(CURRENT), place.with_name(".replaced")
+    if place.exists() and link.resolve() == place.resolve():
+        shutil.rmtree(spare, ignore_errors=True)
+        shutil.copytree(place, spare)
+        link_current(spare)
+    shutil.rmtree(place, ignore_errors=True)
+    new.rename(place)
+    link_current(place)
+    shutil.rmtree(spare, ignore_errors=True)
+
+
+def link_current(place: Path) -> None:
+    link, new = place.with_name(CURRENT), place.with_name(f".{CURRENT}")
+    # The folder of fed install-model may hold a user's own "current", or be on a file system without links.
+    if (link.exists() and link.resolve().parent != place.resolve().parent) or (link.exists() and not link.is_symlink()):
+        return
+    if link.resolve() != place.resolve():
+        new.unlink(missing_ok=True)
+        try:
+            new.symlink_to(place.name)
+        except OSError as error:
+            warn(f'the link "{link}" cannot be created: {error.strerror}')
+        else:
+            new.replace(link)
+
+
+def refresh(folder: Path, settings: Settings) -> None:
+    """Give the model in use its link and the site's maps, after an upgrade, a crash or a change of the maps."""
+    if (model := installed(folder)) and (place := folder / Path(model["folder"]).name).is_dir():
+        # A damaged model is reported when it is used, and must not stop the training.
+        with contextlib.suppress(FederatedError, OSError):
+            link_current(place)
+            write_site_answers(place, settings)
+
+
+def site_answers(training: Mapping[str, Any], settings: Settings) -> dict[str, str]:
+    """Return the maps, units and column names with which a site reads the inputs of a table model."""
+    inputs = schema_of(training).inputs
+    # The reader matches names loosely, but SQL needs the exact ones.
+    table = Sheet(list(settings.columns or ()) if is_query(settings.file) else [], [])
+    return {name: found for name in inputs for found in table.matches(name) if found != name} | {
+        key: value
+        for key, value in settings.answers.items()
+        if key.startswith((MAP, PERCENT)) or key in (*inputs, "decimal")
+    }
+
+
+def write_site_answers(model: Path, settings: Settings) -> None:
+    """Store a site's answers in the folder of a table model, so that it reads the same rows wherever it goes."""
+    training = training_of(model)
+    if training.get("recipe") in TABULAR and (own := site_answers(training, settings)) != training.get(
+        SITE_ANSWERS, {}
+    ):
+        write_json(model / RECIPE, {**training, SITE_ANSWERS: own}, mode=0o666)
+
+
 def usage(place: Path, workload: str, training: Mapping[str, Any] | None, has_base: bool) -> str:
     """Say how to use a model. At a site that has joined, fed ask finds it by its workload."""
     recipe, ask = (training or {}).get("recipe"), f"fed ask {shlex.quote(workload if training else str(place))}"
     if recipe == "image" or has_base:
         return f"the model is in {place}; try it with {ask} " + ("FOLDER" if recipe == "image" else '"TEXT"')
-    return f"{ask} --file NEW.csv" if recipe == "table" else f"the model is in {place}"
+    return f"{ask} --file NEW.csv" if recipe in TABULAR else f"the model is in {place}"
 
 
 def earlier_folders(model: Mapping[str, Any]) -> set[str]:
@@ -106,7 +174,7 @@ def previous_of(before: Mapping[str, Any], place: Path) -> dict[str, Any]:
     """Describe the model that was in use before the joint model at `place`, if there was one."""
     if Path(before.get("joint") or before.get("folder", place)).name == place.name:
         return dict(before.get("previous", {}))
-    if Path(before["folder"]).exists():
+    if Path(before["folder"]).exists() and not Path(before["folder"], RECIPE).exists():
         # Once newest.json describes another model, only the folder can say how this one was trained.
         write_training(Path(before["folder"]), before["training"])
     accuracy = before.get("held_out", {}).get("metrics", {}).get("accuracy")

@@ -10,10 +10,10 @@ from pathlib import Path
 
 from ..._text import one_line, warn
 from ...errors import FederatedError
-from ..folder import Folder
+from ..folder import Folder, joined_folders
 from ..site import Site, all_sites
 from ..status import State
-from ..tenants.members import find_tenant
+from ..tenants.members import find_tenant, groups_among
 from .compare import Comparison
 from .evaluate import current_report, weakness
 from .install import TENANT_PREFIX, installed, write_model
@@ -54,6 +54,12 @@ def model_in_use(workload: str) -> Path | None:
     return None
 
 
+def site_of(model: Path) -> Site | None:
+    """Return the site that keeps a model's folder."""
+    parents = model.resolve().parents
+    return next((Site(folder) for folder in joined_folders() if folder.models.resolve() in parents), None)
+
+
 def tuned_model(workload: str, tenant: str | None) -> Comparison | None:
     """Return the tuning of a tenant, or else of a site, that uses its tuned model."""
     if tenant is not None:
@@ -81,9 +87,11 @@ def tuned_tenant(workload: str, tenant: str) -> Comparison | None:
 
 
 @contextlib.contextmanager
-def tenant_model(workload: str, tenant: str) -> Iterator[Path | None]:
+def tenant_model(workload: str, tenant: str, fallback: bool = False) -> Iterator[Path | None]:
     """Provide the folder of a tenant's model. That of a tuned model exists only within the block."""
-    if (tuning := tuned_tenant(workload, tenant)) is None:
+    groups = groups_among([site.members for site in all_sites(workload)], "--tenant")
+    is_unknown = not any(group.has_seen(tenant) for group in groups)
+    if (fallback and is_unknown) or (tuning := tuned_tenant(workload, tenant)) is None:
         yield model_in_use(workload)
         return
     models = tuning.site.folder.models

@@ -1,0 +1,121 @@
+"""Writes the answers of fed ask beside their rows: for a spreadsheet, or with fixed column names for a program."""
+
+from __future__ import annotations
+
+import contextlib
+import csv
+import json
+import os
+import re
+import shutil
+import sys
+from collections.abc import Iterator, Mapping, Sequence
+from pathlib import Path
+from typing import Any
+
+from .._data import Sheet
+from .._data.numbers import currency_of, is_number
+from .._data.reader import WORKBOOKS
+from .._data.sheet import text_of_cell
+from .._results.predictions import Prediction
+from ..errors import FederatedError, with_exit_code
+
+# The name of standard input or output.
+STREAM = Path("-")
+# A spreadsheet runs a cell that begins with one of these as a formula.
+FORMULA = re.compile(r"[\t\r]|\s*[=+@-].", re.DOTALL)
+
+# The added columns by their titles, each with its cells by line.
+Columns = dict[str, dict[int, Any]]
+
+
+@contextlib.contextmanager
+def standard_input() -> Iterator[Path]:
+    """Provide standard input as a file in memory, so that no copy of the rows reaches the disk."""
+    with open(os.memfd_create("input"), "wb") as file:
+        shutil.copyfileobj(sys.stdin.buffer, file)
+        file.flush()
+        path = Path(f"/proc/self/fd/{file.fileno()}")
+        try:
+            yield path
+        except FederatedError as error:
+            raise with_exit_code(str(error).replace(f'"{path}"', "standard input"), error.exit_code) from None
+
+
+def refuse_unwritable(out: Path, source: Path) -> None:
+    """Check the output file in advance, because the answers may take hours."""
+    if out.suffix.lower() in WORKBOOKS:
+        raise FederatedError(f'the answers are written as CSV, but "{out}" has an Excel file extension')
+    if not os.access(out if out.exists() else out.parent, os.W_OK):
+        raise FederatedError(f'"{out}" cannot be written')
+    if out.exists() and source.exists() and out.samefile(source):
+        raise FederatedError(f'--out "{out}" would overwrite the input file; choose another name')
+
+
+def write_answers(out: Path, form: str | None, sheet: Sheet, answers: Columns) -> None:
+    """Write each row with its answers. Without a format, the file is for the spreadsheet that the input came from."""
+    titles = list(sheet.columns)
+    for index, title in enumerate(titles):
+        while form and title in answers and titles[index] in (*answers, *sheet.columns):
+            titles[index] = f"input_{titles[index]}"
+    titles += answers
+    rows = (
+        [*map(row.get, sheet.columns), *(cells.get(line) for cells in answers.values())]
+        for line, row in sorted([*sheet.rows, *(row for row, _ in sheet.rejected)], key=lambda row: row.line)
+    )
+    target, encoding = os.dup(1) if out == STREAM else out, "utf-8" if form else "utf-8-sig"
+    with open(target, "w", newline="", encoding=encoding, errors="backslashreplace") as file:
+        if form == "jsonl":
+            file.writelines(json_line(dict(zip(titles, row, strict=True))) for row in rows)
+            return
+        lines = csv.writer(file, delimiter=sheet.separator, lineterminator="\n" if form else "\r\n")
+        lines.writerow(map(as_text, titles))
+        lines.writerows([as_text(cell_for(sheet, cell)) for cell in row] for row in rows)
+
+
+def json_line(record: Mapping[str, Any]) -> str:
+    # JSON has neither NaN nor infinity.
+    strict = json.loads(json.dumps(record, default=str), parse_constant=lambda _: None)
+    return json.dumps(strict, ensure_ascii=False) + "\n"
+
+
+def fixed_columns(class_names: Sequence[str], predictions: Mapping[int, Prediction]) -> Columns:
+    """Return columns that depend neither on the version nor on the rows."""
+    rows = predictions.items()
+    columns: Columns = {"prediction": {line: one.value for line, one in rows}}
+    if class_names:
+        columns["probability"] = {line: one.probabilities.get(one.text) for line, one in rows}
+    columns |= {f"p({name})": {line: one.probabilities.get(name) for line, one in rows} for name in class_names}
+    return columns | {"note": {line: one.note or None for line, one in rows}}
+
+
+def prediction_columns(sheet: Sheet, recipe: Any, results: dict[str, dict[int, Prediction]]) -> Columns:
+    """Return the answers of all models, then their probabilities, then the notes if there are any."""
+    columns = {
+        f"{recipe.target} ({name})": {line: one.text for line, one in result.items()}
+        for name, result in results.items()
+    }
+    columns.update(probability_columns(sheet, results))
+    notes = {line: one.note for line, one in next(iter(results.values())).items() if one.value is not None and one.note}
+    return {**columns, "note": notes} if notes else columns
+
+
+def probability_columns(sheet: Sheet, results: dict[str, dict[int, Prediction]]) -> Columns:
+    columns: Columns = {}
+    for name, result in results.items():
+        for line, prediction in result.items():
+            for label, probability in prediction.probabilities.items():
+                columns.setdefault(f"p({label}) ({name})", {})[line] = cell_for(sheet, round(probability, 4))
+    return columns
+
+
+def as_text(cell: str) -> str:
+    """Put an apostrophe before what a spreadsheet would run as a formula. Numbers stay as they are."""
+    # To a spreadsheet, -USD5 refers to a cell.
+    return f"'{cell}" if FORMULA.match(cell) and (not is_number(cell) or currency_of(cell).isalpha()) else cell
+
+
+def cell_for(sheet: Sheet, value: Any) -> str:
+    """Format a cell. Spreadsheets that separate by semicolons expect a decimal comma."""
+    text = text_of_cell(value)
+    return text.replace(".", ",") if isinstance(value, float) and sheet.separator == ";" else text

@@ -1,0 +1,1 @@
+"""Exports a table model as a function for stock PostgreSQL."""

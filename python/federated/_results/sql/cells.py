@@ -1,0 +1,232 @@
+"""Writes the SQL that reads a cell as `predict()` does. The column's type is unknown, and no value may raise an error.
+
+Each known spelling is resolved here, by the reader of files, so the SQL only looks it up.
+"""
+
+from __future__ import annotations
+
+import math
+import re
+import unicodedata
+from abc import ABC, abstractmethod
+from collections.abc import Iterable, Iterator, Mapping
+from typing import Any
+
+from ..._data import Sheet, numbers
+from ..._data.classes import SYNONYMS
+from ..._data.dates import day_number
+from ..._data.mapping import site_mapping
+from ..._data.sheet import PERCENT, text_of_cell, yes_or_no
+from ...recipes.table.columns import Column
+from ...recipes.table.schema import Schema
+from .syntax import case, literal, number
+
+# These patterns mean the same in Python and in PostgreSQL, whatever the locale.
+WORD, PUNCTUATION = r"[^\s!-/:-@\[-`{-~]", r"[\s!-*,./:;?@\[-`{-~]"
+NORMALIZATION = (
+    (r"^\s+|\s+$", ""),
+    (r"^([+-]?[0-9]+)[.,](?!000$)0+$|(.)\.$", r"\1\2"),
+    (rf"(?<={WORD})(-+|[\s_]+-+[\s_]+|{PUNCTUATION}+)(?={WORD})", " "),
+    (rf"(?<={WORD})\s*([+<>=]+)\s*(?={WORD})", r"\1"),
+)
+NUMERAL = r"[+-]?([0-9]{1,99}\.?[0-9]{0,99}|\.[0-9]{1,99})([eE][+-]?[0-9]{1,2})?"
+ISO_DATE = r"^(?!0000)[0-9]{4}-(0[1-9]|1[0-2])-[0-3][0-9]([T ][0-9:.Z+-]*)?$"
+# Larger numbers are refused or clamped, because a product with them could overflow.
+HUGE = 1e100
+# A class is read as its position from 1, or as one of these.
+MISSING, UNKNOWN = 0, -1
+# A number is read as itself, as NULL, or as this.
+UNREADABLE = -math.inf
+
+# A condition and the message for it.
+Remark = tuple[str, str]
+
+
+def normalized(text: str) -> str:
+    for pattern, replacement in NORMALIZATION:
+        text = re.sub(pattern, replacement, text)
+    return text.lower()
+
+
+def normalized_in_sql(text: str) -> str:
+    for pattern, replacement in NORMALIZATION:
+        text = f"regexp_replace({text}, {literal(pattern)}, {literal(replacement)}, 'g')"
+    return f"lower({text})"
+
+
+def lookup(text: str, results: Mapping[str, str], otherwise: object) -> str:
+    """Look a text up as it is, and then in a normal form if that is unambiguous."""
+    loose: dict[str, set[str]] = {}
+    for key, result in results.items():
+        loose.setdefault(normalized(key), set()).add(result)
+    branches = ((literal(key), min(found)) for key, found in loose.items() if len(found) == 1)
+    otherwise = case(branches, otherwise, normalized_in_sql(text))
+    return case(((literal(key), result) for key, result in results.items()), otherwise, text)
+
+
+def spellings(values: Iterable[Any]) -> Iterator[str]:
+    for text in map(text_of_cell, values):
+        yield text
+        if not text.isascii():
+            # SQL's lower() depends on the locale, and normalize() on the encoding.
+            yield from (text.lower(), text.upper(), *(unicodedata.normalize(form, text) for form in ("NFKC", "NFD")))
+
+
+class Input(ABC):
+    """Reads the expression `cell` into the variable `name`. The sheet has the site's answers, and no rows."""
+
+    type: str
+    is_missing: str
+
+    def __init__(self, schema: Schema, column: Column, sheet: Sheet, cell: str, name: str) -> None:
+        self.schema, self.column, self.cell, self.name = schema, column, cell, name
+        self.text = f'({cell}::text COLLATE "default")'
+        self.sheet, self.answers, self.site_map = sheet, sheet.answers, site_mapping(sheet, column.name)
+        self.mapped_values = [*self.site_map.known, *column.mapping.known]
+
+    def mapped(self, value: Any) -> Any:
+        return self.column.mapping(self.site_map(value))
+
+    def message(self, complaint: str) -> str:
+        before, after = literal(f'{self.column.name} is "'), literal(f'", {complaint}')
+        return f"concat({before}, left({self.text}, 40), {after})"
+
+    @abstractmethod
+    def value(self) -> str: ...
+
+    def gaps(self) -> list[Remark]:
+        """Return the cases that count as missing."""
+        return [(self.is_missing, literal(f"{self.column.name} is missing"))]
+
+    def refusals(self) -> list[Remark]:
+        """Return the cases in which the row gets no prediction."""
+        return [] if self.schema.is_tolerant else self.gaps()
+
+    def remarks(self) -> list[Remark]:
+        """Return the cases that a prediction's note mentions."""
+        return self.gaps()
+
+
+class ClassInput(Input):
+    type = "integer"
+
+    def __init__(self, *arguments: Any) -> None:
+        super().__init__(*arguments)
+        self.is_missing = f"{self.name} <= {MISSING}"
+
+    def position(self, value: Any) -> int:
+        value = self.mapped(value)
+        if self.column.classes and (index := self.column.classes.index(value)) is not None:
+            return index + 1
+        return MISSING if numbers.is_missing(value) else UNKNOWN
+
+    def value(self) -> str:
+        known = [*self.column.values, *self.mapped_values, *SYNONYMS, *SYNONYMS.values(), *sorted(numbers.MISSING)]
+        positions = {text: str(self.position(text)) for text in spellings(known)}
+        return case([(f"{self.cell} IS NULL", self.position(None))], lookup(self.text, positions, UNKNOWN))
+
+    def gaps(self) -> list[Remark]:
+        return [
+            (f"{self.name} = {UNKNOWN}", self.message(f"but must be one of {self.column.allowed}")),
+            *super().gaps(),
+        ]
+
+
+class NumberInput(Input):
+    """Reads a number in the site's unit, which for percentages may be a fraction."""
+
+    type, expected = "float8", "a plain number"
+
+    def __init__(self, *arguments: Any) -> None:
+        super().__init__(*arguments)
+        self.is_missing = f"{self.name} IS NULL"
+        self.decimal = self.answers.get("decimal", ".")
+        factor = 100 if yes_or_no(self.answers, PERCENT + self.column.name) else 1
+        self.low, self.high = self.column.low / factor, self.column.high / factor
+        self.sheet.found[PERCENT + self.column.name] = self.sheet.found[self.column.name]
+        self.accepted = [bound / factor for bound in self.schema.accepted_range(self.column)]
+        self.accepted[0] = max(self.accepted[0], -HUGE)
+        if not self.schema.clamps:
+            self.accepted[1] = min(self.accepted[1], HUGE)
+
+    def parse(self, value: Any) -> float | None:
+        return numbers.number(value, self.decimal)
+
+    def constant(self, value: Any) -> str:
+        try:
+            found = self.parse(self.mapped(value))
+        except ValueError:
+            found = UNREADABLE
+        return number(math.nan if found is None else found)
+
+    def known_text(self, text: str, otherwise: str) -> str:
+        known = spellings([*self.mapped_values, *sorted(numbers.MISSING)])
+        return lookup(text, {key: self.constant(key) for key in known}, otherwise)
+
+    def replaced(self, value: str) -> str:
+        """Apply the maps to a number, such as the code 999 for a missing value."""
+        codes = {key: numbers.reading(key, self.decimal) for key in map(text_of_cell, self.mapped_values)}
+        branches = [(number(code), self.constant(key)) for key, code in codes.items() if code is not None]
+        return case(branches, f"nullif({value}, 'NaN')", value)
+
+    def value(self) -> str:
+        cell, kind = self.cell, f"pg_typeof({self.cell})"
+        text = self.text if self.decimal == "." else f"translate({self.text}, ',.', '.,')"
+        # A laboratory's "<0.5" is read as the limit.
+        limit = (f"{text} ~ {literal(f'^ *[<>]=? *{NUMERAL} *$')}", f"ltrim({text}, '<>= ')::float8")
+        branches = [
+            (f"{cell} IS NULL", self.constant(None)),
+            (f"{kind} = ANY ('{{float8,int4,int8,int2}}'::regtype[])", self.replaced(f"{cell}::float8")),
+            # A direct cast would turn the real 99.9 into 99.9000015.
+            (
+                f"{kind} = ANY ('{{numeric,float4}}'::regtype[]) AND octet_length({cell}::text) < 200",
+                self.replaced(f"{cell}::text::float8"),
+            ),
+            (f"{text} ~ {literal(f'^ *{NUMERAL} *$')}", self.replaced(f"{text}::float8")),
+        ]
+        return case(branches, self.known_text(self.text, case([limit] * self.schema.clamps, number(UNREADABLE))))
+
+    def outside(self, low: float, high: float) -> Remark:
+        condition = f"{self.name} NOT BETWEEN {number(low)} AND {number(high)}"
+        return condition, self.message(f"outside the range {self.column.allowed}")
+
+    def refusals(self) -> list[Remark]:
+        condition, message = self.outside(*self.accepted)
+        unreadable = (f"{self.name} = {number(UNREADABLE)}", self.message(f"which is not {self.expected}"))
+        return [(condition, case([unreadable], message)), *super().refusals()]
+
+    def remarks(self) -> list[Remark]:
+        limit = (f"{self.text} ~ '^ *[<>]'", self.message("which is read as the limit itself"))
+        return [*self.gaps(), self.outside(self.low, self.high), limit]
+
+    def clamped(self) -> str:
+        """Return a finite number, also in a row that is refused."""
+        low, high = (self.low, self.high) if self.schema.clamps else self.accepted
+        return f"least(greatest({self.name}, {number(low)}), {number(high)})"
+
+
+class DateInput(NumberInput):
+    """Reads a date as its ordinal."""
+
+    expected = "a date such as 2025-04-30"
+
+    def parse(self, value: Any) -> float | None:
+        return day_number(value, self.answers.get("date-order", "day"))
+
+    def value(self) -> str:
+        # JSON has dates in ISO format with any DateStyle.
+        text = f"btrim(to_json({self.cell}) #>> '{{}}' COLLATE \"default\")"
+        year, month, day = (f"substr({text}, {part})::integer" for part in ("1, 4", "6, 2", "9, 2"))
+        # A cast would raise an error on 30 February.
+        date = f"(make_date({year}, {month}, 1) + ({day} - 1))"
+        ordinal = case([(f"date_part('day', {date}) = {day}", f"{date} - date '0001-01-01' + 1")], number(UNREADABLE))
+        codes = ((literal(key), self.constant(key)) for key in spellings(self.mapped_values))
+        branches = [
+            (f"{self.cell} IS NULL", self.constant(None)),
+            (f"{text} ~ {literal(ISO_DATE)}", case(codes, ordinal, f"replace({text}, 'T', ' ')")),
+        ]
+        return case(branches, self.known_text(text, number(UNREADABLE)))
+
+
+def input_class(column: Column) -> type[Input]:
+    return ClassInput if column.classes else DateInput if column.is_date else NumberInput

@@ -1,0 +1,85 @@
+"""Opens a model by its folder, its downloaded file or the name of a workload that this machine has joined."""
+
+from __future__ import annotations
+
+import contextlib
+import json
+import tempfile
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
+
+from safetensors import safe_open
+
+from ..._results import predictor
+from ..._results.origins import PREFIX, origin_of
+from ...errors import FederatedError
+from ...recipes import RECIPES
+from ..site import all_sites
+from .install import installed, site_answers, write_model
+from .lookup import model_in_use, site_of, tenant_model
+
+
+def load(folder: str | Path, tenant: str | None = None, *, fallback: bool = False) -> Any:
+    """Load a model that predicts from a table, a text or an image, and return its predictor. Needs no coordinator.
+
+    Every predictor has `predict()`, `target`, `class_names` and `net`. See `Predictor`.
+
+    Args:
+        folder: A model's folder, a downloaded file, or the name of a workload that a site on this machine has joined.
+        tenant: With a workload's name, load the model that is tuned on this tenant's data.
+        fallback: Load the joint model if the site has not seen the tenant, instead of raising an error.
+    """
+    with local_model(str(folder), None if tenant is None else str(tenant), fallback) as found:
+        if found is None and not Path(folder).exists() and (sites := all_sites()):
+            joined = ", ".join(sorted({site.settings.workload for site in sites}))
+            raise FederatedError(f'there is no model "{folder}" here; this machine has joined {joined}')
+        return load_folder(found or Path(folder))
+
+
+def load_folder(folder: Path) -> Any:
+    """Return a folder's predictor. A site's own table model gets the maps that the site has now."""
+    loaded = predictor.load(folder)
+    if isinstance(loaded, predictor.Predictor) and (site := site_of(folder)):
+        loaded._site_answers = site_answers(loaded._training, site.settings)
+    return loaded
+
+
+@contextlib.contextmanager
+def local_model(name: str, tenant: str | None = None, fallback: bool = False) -> Iterator[Path | None]:
+    """Provide a model's folder, which may exist only within the block, or None if this machine has no such model."""
+    path = Path(name)
+    if tenant is not None:
+        with tenant_model(name, tenant, fallback) as folder:
+            yield folder
+    elif path.is_file() and path.suffix == ".safetensors":
+        with tempfile.TemporaryDirectory() as temporary:
+            write_model(path, folder := Path(temporary, path.stem), None, training_in(path))
+            yield folder
+    else:
+        yield saved_model(path) or model_in_use(name)
+
+
+def saved_model(path: Path) -> Path | None:
+    if not path.is_dir():
+        return None
+    if found := installed(path):
+        return Path(found["folder"])
+    # The link to the model in use may change between the reading of two files.
+    path = path.resolve() if path.is_symlink() else path
+    if (path / "config.json").exists() or (path / predictor.RECIPE).exists():
+        return path
+    # A table model that version 0.3.0 installed has neither file.
+    return path if (path / "model.safetensors").exists() and predictor.training_of(path) else None
+
+
+def training_in(file: Path) -> dict[str, Any]:
+    """Return the training settings that the coordinator has written into a downloaded file."""
+    if origin_of(file):
+        with safe_open(file, "np") as weights, contextlib.suppress(KeyError, TypeError, ValueError):
+            if (training := dict(json.loads(weights.metadata()[PREFIX + "training"])))["recipe"] in RECIPES:
+                return training
+    raise FederatedError(
+        f'"{file}" has weights, but does not name a built-in recipe; export the model with'
+        " fed model export WORKLOAD DIR --as merged"
+    )
