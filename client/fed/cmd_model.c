@@ -35,7 +35,7 @@ static const char export_usage[] =
 "  Exports a model version as a safetensors file, preserving each tensor's dtype.\n"
 "  --version N           version to export (default: the current one)\n"
 "  --as FORMAT           write a folder instead: peft, merged or ollama; requires the Python package\n"
-"  --as sql              write a table model as a function for PostgreSQL; add --help for its options\n"
+"                        sql writes a table model as a function for PostgreSQL, and has options of its own\n"
 "  --base MODEL          with --as: the base model, if the workload does not name it\n"
 "  --tenant ID           with --as: export the model that is tuned on this tenant's data\n"
 FED_COMMON_USAGE;

@@ -141,7 +141,11 @@ class Clinic:
         assert own == self.ask("--dsn", self.cluster.dsn("alice"), "--version", str(version))[1][1:]
 
     def folders(self) -> set[int]:
-        return {int(path.name.rpartition("-")[2]) for path in self.home.models.iterdir() if path.is_dir()}
+        return {
+            int(path.name.rpartition("-")[2])
+            for path in self.home.models.iterdir()
+            if path.is_dir() and "-" in path.name
+        }
 
     def make_folder_old(self) -> None:
         """As version 0.3.0 would have left it. test/upgrade has folders that the release itself made."""

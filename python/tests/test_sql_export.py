@@ -242,3 +242,11 @@ def test_names_that_postgresql_cannot_tell_apart_are_refused(tmp_path, capsys):
     model = saved_model(tmp_path / "m", columns=[{"name": "x" * 63 + end, "range": [0, 1]} for end in "ab"])
     assert commands.run(["export", str(model), "-", "--as", "sql"]) == 1
     assert "would be the same column" in capsys.readouterr().err
+
+
+def test_standard_output_has_either_the_script_or_the_event(tmp_path, capsys):
+    model = str(saved_model(tmp_path / "m"))
+    assert commands.run(["export", model, "-", "--as", "sql"]) == 0
+    assert capsys.readouterr().out.endswith("COMMIT;\n")
+    assert commands.run(["export", model, str(tmp_path / "a.sql"), "--as", "sql", "--json"]) == 0
+    assert '"event": "exported"' in capsys.readouterr().out
