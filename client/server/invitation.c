@@ -59,7 +59,7 @@ fed_print_invitation(FILE *out, const FedInvitation *invitation)
 	const char *place = starts_with(url, "https://") || starts_with(url, "postgresql://") ? strstr(url, "://") + 3 : url;
 	bool		is_image = strcmp(invitation->recipe, "image") == 0;
 	const char *path = is_image ? "images/" : "data.csv";
-	bool		is_table = strcmp(invitation->recipe, "table") == 0;
+	bool		is_table = strcmp(invitation->recipe, "table") == 0 || strcmp(invitation->recipe, "regression") == 0;
 	int			step = 1;
 
 	if (invitation->url == NULL)

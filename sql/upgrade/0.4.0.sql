@@ -1,4 +1,5 @@
 -- After 0.4.0: changes of tables, and functions whose name, arguments or result changed.
+DROP FUNCTION IF EXISTS federated.announce_idle_keys(jsonb);
 ALTER TABLE federated.island_identities ADD COLUMN replaceable boolean NOT NULL DEFAULT false;
 ALTER TABLE federated.sessions ADD COLUMN best_value_screened boolean NOT NULL DEFAULT false;
 CREATE INDEX ON federated.sessions (id) WHERE NOT best_value_screened;

@@ -11,7 +11,7 @@ import type {
   Contribution,
   Earning,
   EligibleIsland,
-  Estimate, FedEvent,
+  Estimate, Fit, FedEvent,
   IslandMetrics,
   IslandRow,
   ParticipantPrivacy,
@@ -103,8 +103,10 @@ export const getVersion = async (workloadId: number, version: number, signal: Ab
 
 export const getProvenance = (versionId: number, signal: AbortSignal): Promise<Provenance> => get('/rpc/statement', { query: { version_id: versionId }, signal });
 
-export const getEstimates = async (versionId: number, signal: AbortSignal): Promise<Estimate[]> =>
-  (await get<{ estimates: Estimate[] }>('/rpc/validation', { query: { version_id: versionId }, signal })).estimates;
+export const getValidation = (versionId: number, signal: AbortSignal): Promise<{ estimates: Estimate[]; regression: Fit | null }> =>
+  get('/rpc/validation', { query: { version_id: versionId }, signal });
+
+export const getEstimates = async (versionId: number, signal: AbortSignal): Promise<Estimate[]> => (await getValidation(versionId, signal)).estimates;
 
 export const getReport = (versionId: number): Promise<string> => getText(`/rpc/report?version_id=${versionId}`);
 

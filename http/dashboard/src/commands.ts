@@ -56,6 +56,13 @@ export const WORKLOAD_KINDS: WorkloadKind[] = [
     command: (name, [sample, target]) => `fed workload create ${name} --recipe table --like ${sample} --target ${target}`,
   },
   {
+    id: 'regression',
+    title: 'Odds ratios',
+    text: 'Fits a regression with confidence intervals, as if the sites had pooled their rows. For survival, add --time COLUMN. Every invited site sees the sample’s column names, ranges and classes.',
+    fields: [['Sample file', 'sample.csv'], ['Outcome column', 'outcome']],
+    command: (name, [sample, target]) => `fed workload create ${name} --recipe regression --like ${sample} --target ${target}`,
+  },
+  {
     id: 'text',
     title: 'Labelled texts',
     text: 'Classifies texts with a pretrained encoder.',

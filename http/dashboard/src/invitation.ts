@@ -10,6 +10,8 @@ interface Column {
   values?: unknown[];
 }
 
+const isTabular = ({ recipe }: Training): boolean => ['table', 'regression'].includes(recipe);
+
 // Workloads of earlier releases have an object of columns by name.
 function columnsOf({ options }: Training): Column[] {
   const columns = options?.columns ?? [];
@@ -19,14 +21,15 @@ function columnsOf({ options }: Training): Column[] {
 
 function targetWords(training: Training): string {
   const target = training.options?.target;
+  if (training.options?.time) return `The model predicts the relative hazard of ${String(target)}.`;
   const classes = columnsOf(training).find(({ name }) => name === target)?.values;
   return target ? `The model predicts ${String(target)}${Array.isArray(classes) ? ` (${classes.join(', ')})` : ''}.` : '';
 }
 
 // For those who use a table's model.
 export function predictionWords(training: Training): string {
-  const inputs = columnsOf(training).map(({ name }) => name).filter((name) => name !== training.options?.target);
-  return training.recipe === 'table' && inputs.length > 0 ? `${targetWords(training)} It reads these columns: ${inputs.join(', ')}.`.trim() : '';
+  const inputs = columnsOf(training).map(({ name }) => name).filter((name) => !['target', 'time', 'exposure'].some((key) => training.options?.[key] === name));
+  return isTabular(training) && inputs.length > 0 ? `${targetWords(training)} It reads these columns: ${inputs.join(', ')}.`.trim() : '';
 }
 
 function dataWords(training: Training): string {
@@ -37,6 +40,7 @@ function dataWords(training: Training): string {
   const columns = columnsOf(training).map(({ name }) => name);
   switch (training.recipe) {
     case 'table':
+    case 'regression':
       return `${file}${columns.length > 0 ? ` with these columns: ${columns.join(', ')}` : ''}.${target ? ` ${targetWords(training)}` : ''}${grouped}`;
     case 'text':
       return `${file} with the columns text and label.${labelled}${grouped}`;
@@ -59,7 +63,7 @@ function joinSteps(reach: Reach, training: Training): Step[] {
   const recipe = training.recipe.includes(':') ? ` --recipe ${quoted(training.recipe)}` : '';
   const [what, path] = training.recipe === 'image' ? ['folder', 'images/'] : ['file', 'data.csv'];
   return [
-    ...installSteps(reach, reach.hasInstaller, training.recipe === 'table'),
+    ...installSteps(reach, reach.hasInstaller, isTabular(training)),
     // The workload's owner chose these names, and must not be able to add a step with a line break.
     [dataWords(training).replace(/[\p{Cc}\p{Cf}\p{Zl}\p{Zp}]+/gu, ' ')],
     [`Join with your ${what} in place of ${path}, and leave the command running. It shows what would be sent, and asks before it sends anything:`, `fed join ${reach.url.replace(/^https:\/\//, '')} ${path}${recipe}`],

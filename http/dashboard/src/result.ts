@@ -68,7 +68,7 @@ function caveatsOf({ accuracy, majority_accuracy: baseline }: Metrics): string[]
 function measuredWords(session: Session, before: Metrics, round: Round): string {
   const after = round.evaluation;
   const isNoisy = isRecordLevel(session.privacy);
-  const wanted = [...new Set([watchedMetric(session, after).name, 'mae', 'accuracy'])].filter((name) => name in after);
+  const wanted = [...new Set([watchedMetric(session, after).name, 'concordance', 'mae', 'accuracy'])].filter((name) => name in after);
   const names = wanted.length > 0 ? wanted : sortMetrics(Object.keys(after)).slice(0, 1);
   const interval = names.at(-1) === 'accuracy' && !isNoisy ? intervalOf(after) : null;
   const islands = evaluatorWords(round, session);
@@ -125,7 +125,7 @@ export function resultOf(session: Session, version: Version, estimate?: Estimate
   if (!round) return { ...ready, sentence: `No Island reported an evaluation of it. It was trained ${protection}.`, caveats: [] };
 
   const base = session.rounds[0] === round ? undefined : session.rounds[0];
-  const first = isFirst ? firstVerdict(round.evaluation, estimate) : null;
+  const first = isFirst && !estimate?.apparent ? firstVerdict(round.evaluation, estimate) : null;
   const before = first ? {} : (base?.evaluation ?? {});
   const measured = measuredWords(session, before, round);
   const words = { sentence: `${humanize(measured.slice(0, 1))}${measured.slice(1)}, after training ${protection}.`, caveats: caveatsOf(round.evaluation) };

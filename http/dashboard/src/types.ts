@@ -356,7 +356,16 @@ export interface Accepted {
 
 // The newest measures of an Island, beside those of all Islands of its session.
 // One estimate of a version's performance, worded and drawn by the coordinator as in the study report.
+export interface Fit {
+  title: string;
+  summary: string;
+  notes: string[];
+  table: string[][];
+  plot: string | null;
+}
+
 export interface Estimate {
+  apparent?: boolean;
   at: string;
   session_id?: string;
   title: string;

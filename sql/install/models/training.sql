@@ -43,6 +43,7 @@ DECLARE
 		WHEN jsonb_typeof(training -> 'options') <> 'object' THEN '"options" must be an object.'
 		WHEN jsonb_typeof(training -> 'config') <> 'object' THEN '"config" must be an object.'
 		WHEN jsonb_typeof(training -> 'metric_bounds') <> 'object' THEN '"metric_bounds" must be an object.'
+		WHEN training ? 'privacy' AND training ->> 'recipe' = 'regression' THEN 'A regression must be exact, so it cannot have "privacy".'
 		WHEN training ? 'privacy' THEN federated.record_terms_problem(training -> 'privacy')
 	END;
 BEGIN
@@ -63,7 +64,7 @@ LANGUAGE plpgsql IMMUTABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
 DECLARE
-	built_in CONSTANT text[] := '{chat,image,table,text}';
+	built_in CONSTANT text[] := '{chat,image,regression,table,text}';
 BEGIN
 	IF recipe NOT LIKE '%:%' AND recipe <> ALL (built_in) THEN
 		RAISE EXCEPTION USING

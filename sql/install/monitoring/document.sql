@@ -141,7 +141,7 @@ AS $$
 		  WHERE r.id = (SELECT max(c.id) FROM federated.rounds c WHERE c.session_id = session.id AND c.state = 'closed')
 			AND (SELECT federated.caller_island()) IS NULL -- it lists all names
 		  UNION ALL
-		  SELECT federated.idle_keys(session.config)
+		  SELECT federated.session_idle_keys(session)
 		  UNION ALL
 		  SELECT federated.unverified_notice(session) WHERE session.finished_at IS NULL AND federated.caller_island() IS NULL
 		  UNION ALL

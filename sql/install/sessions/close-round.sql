@@ -183,7 +183,10 @@ BEGIN
 	PERFORM federated.log_event(session.id, 'round_closed',
 		jsonb_build_object('round', closed.round_no, 'version_id', closed.result_version_id, 'samples', closed.total_samples,
 						   'evaluation', closed.evaluation, 'evaluated_round', closed.round_no - 1, 'training', closed.training));
-	next_step := federated.open_round(session);
+	IF federated.is_regression(session.workload_id) THEN
+		session := federated.follow_fit(session, closed);
+	END IF;
+	next_step := CASE WHEN session.status = 'failed' THEN 'session_failed' ELSE federated.open_round(session) END;
 	PERFORM federated.count_round(closed.id);
 	PERFORM federated.screen_best_value(session.id) WHERE NOT session.best_value_screened;
 	-- Whoever is to hand the result on waits for it.
@@ -258,6 +261,7 @@ BEGIN
 	worse := coalesce(federated.objection_by_base(session), federated.objection_by_current(session));
 	overtaken := CASE session.config ->> 'make_current' WHEN 'never' THEN 'make_current is never'
 					  ELSE coalesce(federated.overtaken_by(session), federated.experiment_notice(session)) END;
+	overtaken := coalesce(federated.unconverged_fit(session), overtaken);
 	stays := overtaken IS NOT NULL
 		OR worse IS NOT NULL AND coalesce(session.config ->> 'make_current', 'unless_worse') = 'unless_worse';
 	UPDATE federated.sessions s SET current_version_id = session.current_version_id, result_version_id = session.current_version_id

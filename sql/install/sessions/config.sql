@@ -74,20 +74,20 @@ AS $$
 $$;
 COMMENT ON FUNCTION federated.idle_keys(jsonb) IS 'What a completed config sets in vain, in words';
 
-CREATE OR REPLACE FUNCTION federated.announce_idle_keys(config jsonb) RETURNS void
+CREATE OR REPLACE FUNCTION federated.announce_idle_keys(session federated.sessions) RETURNS void
 LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
 DECLARE
 	notice text;
 BEGIN
-	FOR notice IN SELECT federated.idle_keys(config)
+	FOR notice IN SELECT federated.session_idle_keys(session)
 	LOOP
 		RAISE NOTICE '%', notice;
 	END LOOP;
 END
 $$;
-COMMENT ON FUNCTION federated.announce_idle_keys(jsonb) IS 'As a session is created: say what its config sets in vain';
+COMMENT ON FUNCTION federated.announce_idle_keys(federated.sessions) IS 'As a session is created: say what its config sets in vain';
 
 CREATE OR REPLACE FUNCTION federated.allowed_config(rule federated.config_keys) RETURNS text
 LANGUAGE sql IMMUTABLE

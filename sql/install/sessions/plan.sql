@@ -5,7 +5,8 @@ LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
 DECLARE
-	with_defaults CONSTANT jsonb := federated.with_recipe_defaults(federated.with_validation_defaults(config, workload, total_rounds), workload.training);
+	with_defaults CONSTANT jsonb := federated.with_recipe_defaults(
+		federated.with_regression_defaults(federated.with_validation_defaults(config, workload, total_rounds), workload), workload.training);
 	given CONSTANT jsonb := federated.without_record_keys(with_defaults, workload.training);
 	resolved jsonb := federated.resolve_config(given);
 BEGIN
@@ -163,7 +164,7 @@ BEGIN
 	participants := greatest(least(cardinality(ready), federated.most_participants(planned.config)),
 							 (planned.config -> 'min_participants')::bigint);
 	RETURN json_build_object(
-		'config', planned.config, 'notices', federated.record_notices(planned) || ARRAY(SELECT federated.idle_keys(planned.config) UNION ALL SELECT federated.unverified_notice(planned)
+		'config', planned.config, 'notices', federated.record_notices(planned) || ARRAY(SELECT federated.session_idle_keys(planned) UNION ALL SELECT federated.unverified_notice(planned)
 			UNION ALL SELECT federated.device_notice(planned)),
 		'ready', ready, 'unverified', federated.unverified_islands(planned), 'participants', participants,
 		'not_agreed', (SELECT json_object_agg(i.host_id, reason ORDER BY i.host_id COLLATE "C")

@@ -167,7 +167,7 @@ BEGIN
 	PERFORM federated.check_task_text(new_session) WHERE federated.uses_secagg(resolved);
 	PERFORM federated.reserve_credits(new_session) WHERE total_rounds > 0;
 	PERFORM federated.announce_privacy(new_session);
-	PERFORM federated.announce_idle_keys(resolved);
+	PERFORM federated.announce_idle_keys(new_session);
 	PERFORM federated.announce_unverified(new_session);
 	PERFORM federated.announce_missing_islands(new_session);
 	IF NOT federated.worker_enabled() THEN

@@ -68,7 +68,8 @@ CREATE OR REPLACE FUNCTION federated.is_whole_part(session federated.sessions) R
 LANGUAGE sql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
-	SELECT session.status = 'completed' AND session.stop_reason IS NULL AND (federated.result_evaluation(session)).id IS NOT NULL
+	SELECT session.status = 'completed' AND federated.unconverged_fit(session) IS NULL AND (session.stop_reason IS NULL OR federated.is_regression(session.workload_id))
+		AND (federated.result_evaluation(session)).id IS NOT NULL
 		AND (session.total_rounds > 0 OR (SELECT bool_and(p.is_external) FROM federated.participants p WHERE p.session_id = session.id))
 		AND (federated.is_intermittent(session.config) OR NOT EXISTS (
 			SELECT FROM federated.participants p JOIN federated.rounds r ON r.session_id = p.session_id
@@ -107,7 +108,8 @@ LANGUAGE sql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
 	SELECT federated.estimate(CASE WHEN s.total_rounds > 0 THEN 'held_out' WHEN p.external = p.islands THEN 'external' ELSE 'evaluation' END, ARRAY[r.id])
-		|| jsonb_build_object('session_id', s.id, 'noisy', federated.protects_records(s.config),
+		|| jsonb_build_object('session_id', s.id, 'apparent', nullif(federated.is_regression(s.workload_id) AND (s.total_rounds > 0 OR p.external < p.islands), false),
+							  'noisy', federated.protects_records(s.config),
 							  'selected', s.config ->> 'publish' = 'best' OR s.config ?| '{target,patience}')
 	FROM federated.sessions s, federated.result_evaluation(s) r,
 		 LATERAL (SELECT count(*), count(*) FILTER (WHERE p.is_external) FROM federated.participants p WHERE p.session_id = s.id) p (islands, external)
@@ -128,7 +130,7 @@ BEGIN
 		RAISE EXCEPTION USING ERRCODE = 'insufficient_privilege', MESSAGE = 'permission denied for an Island to read results by site';
 	END IF;
 	runs := to_jsonb(ARRAY(SELECT federated.cross_validations(version)));
-	RETURN jsonb_build_object('version', version.version,
+	RETURN jsonb_build_object('version', version.version, 'regression', federated.fit_summary(version),
 		'unfinished', jsonb_path_query_array(runs, '$[*] ? (@.estimate == null)'),
 		'estimates', ARRAY(
 			SELECT e || federated.estimate_words(e) || jsonb_build_object('table', federated.estimate_table(e), 'plots', federated.estimate_plots(e))

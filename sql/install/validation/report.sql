@@ -102,13 +102,14 @@ AS $$
 	SELECT federated.html_table(to_jsonb(ARRAY[['item', 'value'], ['Recipe', facts ->> 'recipe'], ['Base model', facts #>> '{base,name}'],
 		['Outcome', options ->> 'target'], ['Classes', (SELECT string_agg(c #>> '{}', ', ') FROM jsonb_path_query(classes, '$[*]') c)],
 		['Positive class', (classes ->> positive) || ', predicted above a probability of 0.5'],
-		['Predictors', (SELECT string_agg(c ->> 'name', ', ') FROM federated.described_columns(options) c WHERE NOT c ? 'ignore' AND c -> 'name' <> options -> 'target')],
-		['Trained parameters', federated.count_text(facts -> 'parameters')],
+		['Predictors', (SELECT string_agg(c ->> 'name', ', ') FROM federated.described_columns(options) c WHERE NOT c ? 'ignore' AND NOT jsonb_build_array(options -> 'target', options -> 'time', options -> 'exposure') ? (c ->> 'name'))],
+		['Trained parameters', federated.count_text(coalesce(jsonb_path_query_first(options, '$.design.terms.size()'), facts -> 'parameters'))],
 		['Lineage', (SELECT string_agg(format('version %s: %s', l -> 'version', coalesce('round ' || (l ->> 'rounds') || ' of a session with ' || (l ->> 'participants') || ' Islands', 'the starting weights')), '; ')
 					 FROM jsonb_array_elements(facts -> 'lineage') l)],
 		['Training rows', federated.count_text(facts #> '{training,samples}')],
 		['Training settings', (SELECT string_agg(k || ' ' || (facts #>> ARRAY['training', 'session', 'config', k]), ', ')
-							   FROM unnest('{algorithm,aggregation,local_epochs,learning_rate,batch_size,seed,publish,best_metric,patience}'::text[]) k)],
+							   FROM unnest('{algorithm,aggregation,local_epochs,learning_rate,batch_size,seed,publish,best_metric,patience}'::text[]) k
+							   WHERE facts ->> 'recipe' IS DISTINCT FROM 'regression')],
 		['Published', federated.card_time(facts ->> 'published_at')], ['Owner', facts ->> 'owner'],
 		['Software', 'federated ' || (facts #>> '{software,federated}')], ['Digest', facts ->> 'digest']]), 'text')
 	FROM coalesce(options -> 'labels', (SELECT c -> 'values' FROM federated.described_columns(options) c WHERE c -> 'name' = options -> 'target' LIMIT 1)) classes
@@ -147,14 +148,15 @@ BEGIN
 <style>
 body { font: 15px/1.45 system-ui, sans-serif; color: #222; max-width: 62em; margin: 1.5em auto; padding: 0 1em; overflow-wrap: break-word }
 h1 { font-size: 1.6em } h2 { font-size: 1.15em; margin: 1.5em 0 .4em; break-after: avoid } p { margin: .4em 0 }
-section { break-inside: avoid } figure { display: flex; margin: .8em 0 } svg { width: 33.3% }
+section { break-inside: avoid } figure { display: flex; margin: .8em 0 } svg { width: 33.3% } .wide svg { width: 100% }
 .quote { border-left: 4px solid #0072b2; background: #f1f7fb; padding: .6em 1em } .quote h2 { margin-top: .2em }
 table { border-collapse: collapse; width: 100%; font-size: .9em } tr { break-inside: avoid }
 th, td { border-bottom: 1px solid #ccc; padding: .3em .5em; text-align: left; vertical-align: top }
 .figures { font-size: .82em } .figures :is(th, td):not(:first-child) { text-align: right; padding-left: 0 } small { display: block; white-space: nowrap }
 ul { list-style: none; padding: 0; font-size: .85em } small, ul { color: #555 }
 @page { margin: 15mm } @media print { body { font-size: 8.5pt; margin: 0; padding: 0 } } @media screen { section { overflow-x: auto } }
-</style>$head$, federated.html(title, 'title'), '</head><body>', federated.html(title, 'h1'), federated.report_advice(estimates),
+</style>$head$, federated.html(title, 'title'), '</head><body>', federated.html(title, 'h1'),
+		federated.report_fit(federated.fit_summary(version)), federated.report_advice(estimates),
 		(SELECT string_agg(federated.report_estimate(e), E'\n') FROM jsonb_array_elements(estimates) e),
 		'<section><h2>Cohort</h2>', federated.report_cohort(workload, version.id), '</section><section><h2>Model and training</h2>',
 		federated.report_model(facts, federated.training_of(workload, version.version) -> 'options', jsonb_path_query_first(estimates, '$[*].overall.positive')::integer),

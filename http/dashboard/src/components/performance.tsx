@@ -1,15 +1,15 @@
 // The estimates of a version's performance, and its study report.
 import { useState } from 'preact/hooks';
-import { getEstimates, getReport, getVersion } from '../calls';
+import { getReport, getValidation, getVersion } from '../calls';
 import { SELDOM, usePoll } from '../poll';
 import { fileName, save } from '../save';
-import type { Estimate } from '../types';
+import type { Estimate, Fit } from '../types';
 import { Alert } from './alert';
 import { Icon } from './icon';
 import { Panel } from './panel';
 import { Time } from './time';
 
-function Figures({ estimate: { title, method, plots, notes, table } }: { estimate: Estimate }) {
+function Figures({ estimate: { title, method, plots, notes, table } }: { estimate: Pick<Estimate, 'title' | 'method' | 'plots' | 'notes' | 'table'> }) {
   const [header = [], ...rows] = table;
   return (
     <>
@@ -32,17 +32,27 @@ function Figures({ estimate: { title, method, plots, notes, table } }: { estimat
   );
 }
 
+function Coefficients({ fit }: { fit: Fit }) {
+  return (
+    <Panel id="coefficients" title="Coefficients" note={fit.summary}>
+      <div class="coefficients">
+        <Figures estimate={{ ...fit, method: `${fit.title}.`, plots: fit.plot ? [{ title: 'Forest plot', svg: fit.plot }] : [] }} />
+      </div>
+    </Panel>
+  );
+}
+
 async function load(workloadId: number, number: number, signal: AbortSignal) {
   const version = await getVersion(workloadId, number, signal);
-  return version && { versionId: version.version_id, estimates: await getEstimates(version.version_id, signal) };
+  return version && { versionId: version.version_id, ...(await getValidation(version.version_id, signal)) };
 }
 
 export function Performance({ workloadId, workload, number }: { workloadId: number; workload: string; number: number }) {
   const { data } = usePoll(`performance ${workloadId} ${number}`, (signal) => load(workloadId, number, signal), () => SELDOM);
   const [error, setError] = useState<unknown>();
-  if (!data?.estimates.length) return null;
+  if (!data) return null;
   const saveReport = () => getReport(data.versionId).then((html) => save(new Blob([html], { type: 'text/html' }), `${fileName(workload)}-${number}-report.html`), setError);
-  return (
+  const performance = (
     <Panel id="performance" title="Performance" note={`Of version ${number}. Quote the first estimate; “fed model validate” adds better ones`}>
       {data.estimates.map((estimate, place) => (
         <details key={estimate.at} class="estimate" open={place === 0}>
@@ -58,5 +68,11 @@ export function Performance({ workloadId, workload, number }: { workloadId: numb
       </button>
       <Alert error={error} />
     </Panel>
+  );
+  return (
+    <>
+      {data.regression && <Coefficients fit={data.regression} />}
+      {data.estimates.length > 0 && performance}
+    </>
   );
 }

@@ -41,7 +41,7 @@ function Curves({ session }: SectionProps) {
   useRefreshed(String(roundsDone(session)), refresh);
   const curvesOf = (name: string) => (isSplit && rows ? islandCurves(session.rounds, [...rows, ...finalEvaluations(session)], hosts, name) : metricCurves(session.rounds, name));
   return (
-    <Panel id="metrics" title="Metrics" note={names.length > 0 && 'Weighted means across Islands. Evaluation uses held-out data'}>
+    <Panel id="metrics" title="Metrics" note={names.length > 0 && 'Weighted means across Islands. Evaluation uses held-out data, except with the recipe “regression”'}>
       {names.length === 0 ? (
         <p class="empty no-chart">{withoutMetrics(session)}</p>
       ) : (

@@ -103,7 +103,7 @@ export function Summary({ session }: SectionProps) {
             {result.headline}
           </p>
           <p>{result.sentence}</p>
-          {data.estimate && data.estimate.plots.length > 0 && <p class="muted">{data.estimate.method}</p>}
+          {data.estimate && (data.estimate.plots.length > 0 || data.estimate.apparent) && <p class="muted">{data.estimate.method}</p>}
         </div>
         <Link to={versionPath(session.workload_id, version.version)} class={`button${mayUse && result.tone !== 'warn' ? ' primary' : ''}`}>
           {mayUse ? 'Use this model' : 'Model card'}

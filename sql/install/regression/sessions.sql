@@ -1,0 +1,104 @@
+-- Sessions of the recipe "regression". The sites take the Newton steps; the coordinator keeps their sums exact.
+
+CREATE OR REPLACE FUNCTION federated.is_regression(workload_id bigint) RETURNS boolean
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$ BEGIN RETURN EXISTS (SELECT FROM federated.workloads w WHERE w.id = workload_id AND w.training ->> 'recipe' = 'regression'); END $$;
+COMMENT ON FUNCTION federated.is_regression(bigint) IS 'Return whether a workload uses the recipe "regression"';
+
+CREATE OR REPLACE FUNCTION federated.with_regression_defaults(given jsonb, workload federated.workloads) RETURNS jsonb
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+DECLARE
+	config CONSTANT jsonb := coalesce(workload.training -> 'config', '{}') || given;
+	-- The values with which every round adds up the sums of all sites, and only convergence ends the fit.
+	exact CONSTANT jsonb := '{"algorithm": ["fed_avg"], "aggregation": ["mean"], "weighting": ["uniform"], "server_optimizer": ["fed_avg"],
+		"server_learning_rate": [1], "proximal_mu": [0], "update_encoding": ["f32", "uint32"], "download_encoding": ["f32"],
+		"participation_fraction": [1], "intermittent": [false], "secagg_sample_cap": [1], "publish": ["last"], "sample_cap": [], "norm_bound": [],
+		"dp_sigma": [], "dp_clip_norm": [], "epsilon_budget": [], "buffer_size": [], "grace": [], "train_turns": [], "target": [], "patience": []}';
+BEGIN
+	IF NOT federated.is_regression(workload.id) OR jsonb_typeof(given) IS DISTINCT FROM 'object' THEN
+		RETURN given;
+	END IF;
+	PERFORM federated.refuse_config(e.key, config -> e.key, coalesce('only ' || (e.value ->> 0), 'no value') || ', because a regression must be exact')
+	FROM jsonb_each(exact) e WHERE NOT e.value @> (config -> e.key);
+	IF config -> 'validation' ? 'left_out' AND config @> '{"secure_aggregation": true}' THEN
+		PERFORM federated.refuse_under_secagg('validation', config -> 'validation', 'only folds, because a regression without one site reveals that site''s Hessian');
+	END IF;
+	-- No rows are held out, so no evaluation could tell that a fit is worse than an earlier one.
+	RETURN '{"weighting": "uniform", "publish": "last", "make_current": "always", "contribution": false}' || config;
+END
+$$;
+COMMENT ON FUNCTION federated.with_regression_defaults(jsonb, federated.workloads) IS
+	'Refuse (22023) a config that would make a regression inexact, and add its defaults. Other workloads'' configs are returned unchanged';
+
+CREATE OR REPLACE FUNCTION federated.session_idle_keys(session federated.sessions) RETURNS SETOF text
+LANGUAGE sql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+	SELECT federated.idle_keys(session.config)
+	UNION ALL
+	SELECT 'these config keys do not apply to a regression, which takes one Newton step in each round: ' || string_agg(k, ', ')
+	FROM federated.workloads w,
+		 unnest('{local_epochs,learning_rate,learning_rate_schedule,min_learning_rate,warmup_rounds,batch_size,hyperparameters,evaluate_every,secagg_range}'::text[]) k
+	WHERE w.id = session.workload_id AND federated.is_regression(w.id) AND (session.given ? k OR w.training -> 'config' ? k) HAVING count(*) > 0
+$$;
+COMMENT ON FUNCTION federated.session_idle_keys(federated.sessions) IS 'List the notices about config keys that have no effect with a session''s other keys or its recipe';
+
+CREATE OR REPLACE FUNCTION federated.summed_islands(session_id uuid, round_no integer) RETURNS bigint[]
+LANGUAGE sql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+	SELECT ARRAY(SELECT t.island_id FROM federated.rounds r JOIN federated.tasks t ON t.round_id = r.id
+				 WHERE r.session_id = summed_islands.session_id AND r.round_no = summed_islands.round_no AND r.kind = 'train' AND t.state = 'done' ORDER BY 1)
+$$;
+COMMENT ON FUNCTION federated.summed_islands(uuid, integer) IS 'Return the Islands that have delivered in a round of training, in the order of their ids';
+
+CREATE OR REPLACE FUNCTION federated.guard_masked_fit(session federated.sessions, round federated.rounds) RETURNS text
+LANGUAGE sql VOLATILE
+SET search_path = pg_catalog, pg_temp
+AS $$
+	SELECT federated.fail_session(session, format('round %s was not unmasked: its sites differ from those of the round before, and the difference'
+		' of the sums would be a site''s Hessian. Start again when the same sites are ready; a session with other sites would reveal it too', round.round_no))
+	WHERE round.kind = 'train' AND round.round_no > 1 AND federated.is_regression(session.workload_id)
+	  AND federated.summed_islands(session.id, round.round_no) <> federated.summed_islands(session.id, round.round_no - 1)
+$$;
+COMMENT ON FUNCTION federated.guard_masked_fit(federated.sessions, federated.rounds) IS
+	'Fail a regression before it unmasks a sum over other sites than before. Return that step, or NULL';
+
+CREATE OR REPLACE FUNCTION federated.follow_fit(session federated.sessions, round federated.rounds) RETURNS federated.sessions
+LANGUAGE plpgsql VOLATILE
+SET search_path = pg_catalog, pg_temp
+AS $$
+DECLARE
+	fit CONSTANT record := federated.fit_state(round.result_version_id);
+	-- A round's result is derived from the sums of the round before.
+	summed CONSTANT integer := cardinality(federated.summed_islands(session.id, round.round_no - 1));
+	absent CONSTANT integer := (SELECT count(*) FROM federated.participants p WHERE p.session_id = session.id) - summed;
+	problem CONSTANT text := CASE
+		WHEN EXISTS (SELECT FROM federated.secagg_attempts a WHERE a.round_id = round.id AND a.aux_sum[3] > 0) THEN 'secure aggregation clamped a sum, so the fit would not be exact'
+		WHEN session.upper_session IS NOT NULL OR fit.steps IS DISTINCT FROM round.round_no OR fit.status IS NULL OR fit.status = 'converged' AND fit.sites <> summed
+			THEN 'the fit would not be exact: every Island must run the recipe "regression" itself, and none may be a region'
+		WHEN fit.status = 'overflow' THEN 'a site''s sums are too large to be added exactly: its values are far outside the described ranges'
+		WHEN fit.status = 'no_information' THEN 'there is nothing to fit: the rows have no events, only events, or are no more than the terms' END;
+BEGIN
+	IF problem IS NOT NULL THEN
+		PERFORM federated.end_session(session.id, 'failed', problem);
+	ELSIF fit.status = 'converged' THEN
+		PERFORM federated.stop_training(session, format('the fit converged in %s rounds', round.round_no)
+			|| CASE WHEN absent > 0 THEN format(', without the rows of %s of the %s sites', absent, absent + summed) ELSE '' END);
+	END IF;
+	RETURN (SELECT s FROM federated.sessions s WHERE s.id = session.id);
+END
+$$;
+COMMENT ON FUNCTION federated.follow_fit(federated.sessions, federated.rounds) IS 'After a round of a regression, stop the session if it has converged, and fail it if it cannot be exact';
+
+CREATE OR REPLACE FUNCTION federated.unconverged_fit(session federated.sessions) RETURNS text
+LANGUAGE sql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+	SELECT format('the fit has not converged by round %s: start a session with more rounds, or use a ridge penalty', session.current_round)
+	WHERE federated.is_regression(session.workload_id) AND session.total_rounds > 0 AND coalesce(session.stop_reason, '') NOT LIKE 'the fit converged %'
+$$;
+COMMENT ON FUNCTION federated.unconverged_fit(federated.sessions) IS 'Return why the result of a regression is provisional, or NULL';
