@@ -12,7 +12,7 @@ from pathlib import Path
 import numpy as np
 
 from lib.report import table
-from quality import datasets, joining, validation
+from quality import datasets, joining, regression, validation
 from quality.coverage import RUNS, coverage_requirements, measure_coverage
 from quality.images import measure_images
 from quality.language import measure_chat
@@ -112,6 +112,11 @@ def main() -> int:
             title = f"{name}, validation"
             results[title] = [validation.measure_validation(name, given.data / name, seed) for seed in range(validation.SEEDS[name])]
             met += report(title, source, results[title], partial(validation.validation_requirements, name, results[title]))
+    if not given.quick and all((given.data / "tables" / file).exists() for file in regression.FILES):
+        results["regression"] = [regression.measure_regression(given.data / "tables")]
+        met += report("regression", regression.SOURCE, results["regression"], regression.regression_requirements)
+    elif not given.quick:
+        print(f"1..0 # SKIP regression: {given.data / 'tables'} needs {', '.join(regression.FILES)}\n")
     if results and not given.quick:
         results["coverage"] = [measure_coverage()]
         met += report("coverage", f"Simulated predictions, {RUNS:,} runs", results["coverage"], coverage_requirements)

@@ -183,7 +183,7 @@ class Server(Aliased):
 
         Args:
             workload: The name of the workload.
-            recipe: "chat", "text", "image" or "table".
+            recipe: "chat", "text", "image", "table" or "regression".
             base: The base model: a name on the Hugging Face Hub, or a folder.
             revision: The branch, tag or commit of the base model on the Hub.
             config: Defaults for the config of the workload's sessions. They override the recipe's defaults.

@@ -16,7 +16,7 @@ from .._moved import Aliased
 from .._results.cards import card_of, libraries
 from .._results.forms import FORMS, open_model, unpack
 from .._results.origins import FACTS, refuse_strangers, replace_export, write_origin
-from .._results.predictor import RECIPE, Predictor, write_training
+from .._results.predictor import RECIPE, Predictor, table_predictor, write_training
 from .._values import whole
 from ..errors import FederatedError
 from ..recipes import TABULAR
@@ -92,7 +92,7 @@ class Version(Aliased):
 
     def _predictor(self) -> Predictor:
         """Return the predictor of a tabular recipe's version."""
-        predictor = Predictor(self.training)
+        predictor = table_predictor(self.training)
         with tempfile.TemporaryDirectory() as folder:
             self._export(path := Path(folder, "model.safetensors"))
             predictor._restore(path)

@@ -19,6 +19,7 @@ from .._data import Question
 from .._data.mapping import parse_maps
 from .._text import one_line
 from ..errors import FederatedError
+from ..recipes import TABULAR
 from .connection import add_answers, add_maps, connection_options, settle
 from .options import given_options
 
@@ -41,6 +42,8 @@ def add_options(create: argparse.ArgumentParser) -> None:
         help="sample from which to infer a table's columns, or the labels of a folder of images",
     )
     table.add_argument("--target", metavar="COLUMN", help="the column to predict")
+    table.add_argument("--time", metavar="COLUMN", help="for Cox regression: the time until the event or censoring")
+    table.add_argument("--exposure", metavar="COLUMN", help="for Poisson regression: the time at risk")
     table.add_argument("--columns", metavar="A,B,…", help="column names, if the sample file has no header")
     add_maps(table, "replace values at every site, such as num:1,2,3,4=yes")
     table.add_argument(
@@ -73,14 +76,14 @@ def unused_option(args: argparse.Namespace, options: Mapping[str, Any]) -> str |
             if "labels" in options
             else None
         )
-    if args.recipe != "table":
-        return f'--like works only with the recipes "table" and "image", but the recipe is "{args.recipe}"'
+    if args.recipe not in TABULAR:
+        return f'--like works only with the recipes "table", "regression" and "image", not with "{args.recipe}"'
     if "columns" in options:
         return "--like cannot be used with --option columns, because both define the columns"
     if "target" not in options:
         return "--like needs the column to predict: add --target COLUMN"
     if unused := given_options(args, "--base", "--revision"):
-        return f'{unused[0]} cannot be used with --like: the recipe "table" has no base model'
+        return f'{unused[0]} cannot be used with --like: the recipe "{args.recipe}" has no base model'
     if args.draft and args.yes:
         return "--yes cannot be used with --draft, which creates no workload"
     return None
@@ -89,6 +92,7 @@ def unused_option(args: argparse.Namespace, options: Mapping[str, Any]) -> str |
 def drafted(args: argparse.Namespace, options: Mapping[str, Any]) -> dict[str, Any]:
     """Draft and print the columns, and return the recipe's options with them."""
     from ..recipes import new_training, recipe_of
+    from ..recipes.regression.draft import draft as regression_draft
     from ..recipes.table.draft import Wishes, draft
 
     names = [name.strip() for name in args.columns.split(",")] if args.columns else []
@@ -102,18 +106,21 @@ def drafted(args: argparse.Namespace, options: Mapping[str, Any]) -> dict[str, A
     wishes = Wishes(
         str(options["target"]), names, group, parse_maps(args.map), missing, args.ignore, args.epsilon is not None
     )
-    result = answering(args, partial(draft, args.like, wishes))
+    if args.recipe == "regression":
+        result = answering(args, partial(regression_draft, args.like, wishes, options))
+    else:
+        result = answering(args, partial(draft, args.like, wishes))
+        result.options |= {name: value for name, value in options.items() if name not in ("target", "group")}
     print(f"Columns, drafted from {args.like}:\n{as_json(result.options['columns'])}", end="")
     print(*map(one_line, result.notes), VISIBLE, *[UNPROTECTED] * wishes.is_private, sep="\n")
-    chosen = {name: value for name, value in options.items() if name not in ("target", "group")}
-    recipe_of(new_training("table", **{**result.options, **chosen}))
-    return {**result.options, **chosen}
+    recipe_of(new_training(args.recipe, **result.options))
+    return result.options
 
 
 def with_columns(args: argparse.Namespace, options: Mapping[str, Any]) -> dict[str, Any] | None:
     """Return the options of the recipe `table` after the user's edits, or None if the user declines."""
     draft = drafted(args, options)
-    return reviewed(draft) if sys.stdin.isatty() and not args.yes else draft
+    return reviewed(args.recipe, draft) if sys.stdin.isatty() and not args.yes else draft
 
 
 def with_labels(args: argparse.Namespace, options: Mapping[str, Any]) -> dict[str, Any] | None:
@@ -169,18 +176,19 @@ def write_draft(args: argparse.Namespace, recipe_options: Mapping[str, Any]) -> 
         )
     args.draft.write_text(as_json(options["columns"]), "utf-8")
     settings = {**options, "columns": f"@{args.draft}"}
+    settings |= {name: json.dumps(value) for name, value in settings.items() if isinstance(value, dict)}
     words = [word for name, value in settings.items() for word in ("--option", f"{name}={value}")]
     words += [word for setting in args.config for word in ("--config", setting)]
     words += [] if args.epsilon is None else ["--epsilon", f"{args.epsilon:g}"]
     words += ["--option", f"privacy={json.dumps(args.privacy)}"] if args.privacy else []
     command = shlex.join(
-        ["fed", "workload", "create", args.name, "--recipe", "table", *words, *connection_options(args)]
+        ["fed", "workload", "create", args.name, "--recipe", args.recipe, *words, *connection_options(args)]
     )
     print(f"Edit {args.draft}, then run:\n    {command}")
     return {"draft": str(args.draft), "command": command}
 
 
-def reviewed(options: dict[str, Any]) -> dict[str, Any] | None:
+def reviewed(recipe: str, options: dict[str, Any]) -> dict[str, Any] | None:
     """Let the user review and edit the columns. Return the options, or None if the user declines."""
     with tempfile.TemporaryDirectory() as folder:
         path = Path(folder, "columns.json")
@@ -190,7 +198,7 @@ def reviewed(options: dict[str, Any]) -> dict[str, Any] | None:
                 if answer == "e":
                     edit(path)
                 if answer in ("e", "y"):
-                    options = validated(options, path)
+                    options = validated(recipe, options, path)
                     if answer == "y":
                         return options
                     print(as_json(options["columns"]), end="")
@@ -206,12 +214,12 @@ def edit(path: Path) -> None:
     subprocess.run([*shlex.split(editor), str(path)], check=False)
 
 
-def validated(options: Mapping[str, Any], path: Path) -> dict[str, Any]:
+def validated(recipe: str, options: Mapping[str, Any], path: Path) -> dict[str, Any]:
     from ..recipes import new_training, recipe_of
 
     try:
         edited = {**options, "columns": json.loads(path.read_text("utf-8-sig"))}
     except ValueError as error:
         raise FederatedError(f"the edited columns are not valid JSON: {error}") from None
-    recipe_of(new_training("table", **edited))
+    recipe_of(new_training(recipe, **edited))
     return edited

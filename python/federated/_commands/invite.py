@@ -12,6 +12,7 @@ from urllib.error import HTTPError
 from .._client.invitations import create_invitation
 from .._connections.trial import is_trial
 from .._connections.web import Web
+from ..recipes import TABULAR
 from .connection import parser, print_json, server_of, text_of
 
 CA_FILE = "federated-ca.pem"
@@ -101,7 +102,7 @@ class Invitation:
     def install_steps(self, url: str) -> list[str]:
         """Return the steps that install fed. Only they need the CA, because the code proves it to fed join."""
         if not self.has_installer:
-            condition, extra = ("", "table") if self.recipe == "table" else (UNLESS_GPU, "recipes")
+            condition, extra = ("", "table") if self.recipe in TABULAR else (UNLESS_GPU, "recipes")
             return [INSTALL_WHEEL.format(condition=condition, extra=extra)]
         path = 'export PATH="$HOME/.local/bin:$PATH"'
         if not self.ca:

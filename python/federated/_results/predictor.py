@@ -11,6 +11,7 @@ from ..errors import FederatedError
 from ..recipes import TABULAR
 from .forms import open_folder
 from .predictions import ClassifierPredictor
+from .regression_predictor import RegressionPredictor
 from .table_predictor import Predictor as Predictor
 from .text_predictor import TextPredictor
 
@@ -28,9 +29,14 @@ def load(folder: str | Path) -> Any:
         raise FederatedError(f'"{folder}" does not contain a saved "table", "text" or "image" model')
     if training["recipe"] not in TABULAR:
         return classifier_of(training, *open_folder(folder))
-    predictor = Predictor(training)
+    predictor = table_predictor(training)
     predictor._restore(folder / "model.safetensors")
     return predictor
+
+
+def table_predictor(training: Mapping[str, Any]) -> Predictor:
+    """Return the predictor of a tabular recipe, without its weights."""
+    return (RegressionPredictor if training["recipe"] == "regression" else Predictor)(training)
 
 
 def classifier_of(training: Mapping[str, Any], net: Any, preprocessor: Any) -> ClassifierPredictor:

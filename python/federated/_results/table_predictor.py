@@ -193,6 +193,13 @@ class Predictor(BasePredictor):
                 rows.append({"predicts": name, "term": term, "coefficient": coefficient, **odds})
         return rows
 
+    def summary(self) -> dict[str, Any]:
+        """Return the `coefficients` of a linear model. The recipe `regression` adds its counts and notes."""
+        return {"coefficients": list(self.coefficients())}
+
+    def _coefficient_lines(self, name: str) -> list[str]:
+        return [f"{name}: {self.meaning}", *str(self.coefficients()).splitlines()]
+
     def _probes(self) -> Iterable[tuple[tuple[str, float], list[float]]]:
         """Yield each term, its step size, and an encoded row that differs from a reference row by that step."""
         columns = self._schema.input_columns

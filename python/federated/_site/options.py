@@ -32,6 +32,9 @@ def apply_options(settings: Settings, options: Mapping[str, Any], answers: Mappi
             f"{names[0]} needs a workload with record-level privacy, but this one has none."
             " To decline sessions without noise, use --require noise"
         )
+    for name in ("--min-class-rows", "--min-rows-per-term"):
+        if name in given and new.training["recipe"] != "regression":
+            raise FederatedError(f'{name} needs the recipe "regression", but the recipe is "{new.training["recipe"]}"')
     check_sharing(new, options)
     return new
 

@@ -46,6 +46,7 @@ logging.getLogger("bitsandbytes.backends.cpu.ops").setLevel(logging.ERROR)
 RECIPES = {
     "chat": ".chat:ChatRevision2",
     "image": ".image:ImageRevision2",
+    "regression": ".regression.recipe:Regression",
     "table": ".table:ColumnarTabular",
     "text": ".text:TextClassifier",
 }
@@ -59,6 +60,7 @@ SUPERSEDED = {
 }
 # The recipes whose models predict from a table's columns, with the schema of each revision.
 TABULAR = {
+    "regression": (".regression.design:Design",),
     "table": (".table.schema:SchemaRevision1", ".table.schema:Schema", ".table.schema:SchemaRevision3"),
 }
 OPTIONS_OF_0_3_0 = {

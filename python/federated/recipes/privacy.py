@@ -38,6 +38,8 @@ def new_terms(recipe: Recipe, epsilon: Any, given: Mapping[str, Any]) -> dict[st
 
 
 def refuse_own_loop(recipe: Recipe) -> None:
+    if recipe._fits_all_rows:
+        raise FederatedError('a regression must be exact, so it cannot be used with epsilon; use the recipe "table"')
     if not recipe.has_example_losses or not type(recipe).train.__module__.startswith(f"{__package__}."):
         raise FederatedError(
             f'recipe "{recipe.training["recipe"]}" cannot be used with epsilon, because it has its own train().'

@@ -72,6 +72,10 @@ class Recipe(ABC):
     split_salt: str | None = None
     # Where a site lets the recipe keep what it has computed from the data. Its folder exists once the site has joined.
     cache_file: Path | None = None
+    # Whether the recipe is an exact fit, which holds out no rows and is evaluated on those that it has fitted.
+    _fits_all_rows: ClassVar[bool] = False
+    # The fewest rows that a site accepts in a class, and for each term of such a fit.
+    _small_cells = (3, 3)
     # The length of the longest example that prepare() has measured, and the tokens that fit the memory at that length.
     _measured_length = 0
     _tokens_that_fit = math.inf
@@ -159,6 +163,10 @@ class Recipe(ABC):
 
     def preview(self, examples: Examples, name: str) -> Iterable[str]:
         """More lines for the dry run. Files that it writes to the current folder begin with `name`."""
+        return ()
+
+    def _disclosures(self) -> Iterable[str]:
+        """Return the lines of the consent screen on what the updates of this recipe reveal."""
         return ()
 
     def label(self, example: Any) -> str | None:

@@ -12,6 +12,7 @@ from typing import Any
 from ..._data.folders import files_in
 from ..._results.predictor import load
 from ...errors import FederatedError
+from ...recipes import TABULAR
 from .. import dataset
 from ..settings import Settings
 
@@ -40,13 +41,14 @@ def held_out_report(model: Path, settings: Settings) -> dict[str, Any]:
     data = fingerprint(settings)
     try:
         predictor = load(model)
-        predictor._recipe.split_salt = settings.split_salt
+        predictor._recipe.split_salt, predictor._recipe._small_cells = settings.split_salt, (0, 0)
         _, examples = dataset.load(predictor._recipe, Path(settings.file), settings.answers)
     except (FederatedError, OSError) as error:
         return {"error": str(error), "data": data}
-    report: dict[str, Any] = predictor._report(examples.held_out)
+    report: dict[str, Any] = predictor._report(examples.held_out or examples.trained)
+    report |= {} if examples.held_out else {"all_rows": True}
     report["metrics"] = {name: value for name, value in report["metrics"].items() if math.isfinite(value)}
-    return {**report, "groups": len(set(examples.held_out_groups)) or len(examples.held_out), "data": data}
+    return {**report, "groups": len(set(examples.held_out_groups)) or report["examples"], "data": data}
 
 
 def current_report(model: Mapping[str, Any], settings: Settings, renew: bool = False) -> dict[str, Any] | None:
@@ -57,7 +59,7 @@ def current_report(model: Mapping[str, Any], settings: Settings, renew: bool = F
     """
     if "held_out" in model and model["held_out"].get("data") == fingerprint(settings):
         return dict(model["held_out"])
-    is_cheap = renew and model["training"]["recipe"] == "table" and not dataset.is_query(settings.file)
+    is_cheap = renew and model["training"]["recipe"] in TABULAR and not dataset.is_query(settings.file)
     return held_out_report(Path(model["folder"]), settings) if is_cheap else None
 
 
@@ -68,7 +70,7 @@ def weakness(report: Mapping[str, Any], previous: Mapping[str, Any]) -> str | No
         return None
     # The largest standard error that a proportion of so many rows can have.
     accuracy, error = metrics["accuracy"], 0.5 / math.sqrt(rows)
-    measured = f"the model's accuracy on your {rows:,} held-out rows is {accuracy:.3g}"
+    measured = f"the model's accuracy on your {rows:,} {'held-out ' * ('all_rows' not in report)}rows is {accuracy:.3g}"
     if accuracy < metrics["majority_accuracy"] - error:
         return f"{measured}, below the majority-class baseline of {metrics['majority_accuracy']:.3g}"
     if accuracy < (previous.get("accuracy") or 0) - max(0.1, 2 * error):

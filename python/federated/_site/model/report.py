@@ -17,6 +17,7 @@ LABELS = {
     "auc": "AUC",
     "recall": "recall",
     "precision": "precision",
+    "concordance": "concordance",
     "mae": "MAE",
     "r2": "R²",
 }
@@ -46,7 +47,8 @@ def held_out(version: int, report: Mapping[str, Any]) -> Iterator[str]:
         f"{label} {metrics[name]:.3g}{confidence(metrics, name)}" for name, label in LABELS.items() if name in metrics
     )
     grouped = f" in {groups:,} group{'s' * (groups != 1)}" * (groups < count)
-    yield f"Version {version} on your {count:,} held-out row{'s' * (count != 1)}{grouped}: {shown}."
+    rows = "rows, none of them held out" if "all_rows" in report else f"held-out row{'s' * (count != 1)}"
+    yield f"Version {version} on your {count:,} {rows}{grouped}: {shown}."
     if "confusion" not in report:
         return
     names = report["classes"]

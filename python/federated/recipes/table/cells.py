@@ -133,7 +133,7 @@ class ColumnReader:
         formats = raw.formats()
         readable = np.unique(formats.codes[encoded.where(lambda cell: bool(cell.values))])
         self.check_currency(str(formats.values[index]) for index in readable)
-        if self.clamps:
+        if self.clamps or column.is_unbounded:
             self.check_unit(encoded)
         return encoded
 
@@ -210,6 +210,8 @@ class ColumnReader:
         if column.low <= value <= column.high:
             return Cell([scaled])
         remark = f"{column.name} is {column.shown(value)}, outside the range {column.allowed}"
+        if column.is_unbounded:
+            return Cell([scaled], remark, True)
         is_clamped = self.clamps and (abs(scaled) <= 3 or (column.has_long_tail and value > column.high))
         return Cell([math.copysign(1, scaled)] if is_clamped else [], remark, True)
 
@@ -285,7 +287,7 @@ class ColumnReader:
             )
             if len(outside) > len(inside) and "wrong-units" not in self.sheet.allowed:
                 raise FederatedError(
-                    f"{problem} Most rows would be clamped or left out."
+                    f"{problem}{' Most rows would be clamped or left out.' * self.clamps}"
                     f' If a special value means "not measured", add --map {column.name}:CODE=?. If the values are'
                     " right, the workload needs a wider range"
                 )

@@ -38,6 +38,8 @@ class Column:
         self.is_logarithmic = self.has_log_scale(about)
         # Whether any value above the range is plausible, as for amounts. The recipe decides.
         self.has_long_tail = False
+        # Whether a value outside the range is used as it is.
+        self.is_unbounded = False
         self.mean, self.sd = self.moments(about)
         self.has_moments = "mean" in about and "sd" in about
         self.mapping = self.value_map(about.get("map", {}), about.get("missing", []))

@@ -33,6 +33,7 @@ class Draft:
 
     options: dict[str, Any]
     notes: list[str] = field(default_factory=list)
+    outcomes: dict[str, SampleColumn] = field(default_factory=dict)
 
 
 @dataclass
@@ -46,6 +47,8 @@ class Wishes:
     missing: Mapping[str, Sequence[Any]] = field(default_factory=dict)
     ignored: Sequence[str] = ()
     is_private: bool = False
+    # A regression's target and its time or exposure, each with the most distinct integers that count as classes.
+    outcomes: Mapping[str, int] = field(default_factory=dict)
 
 
 def draft(sample: Path, wishes: Wishes, answers: Mapping[str, str]) -> Draft:
@@ -69,6 +72,9 @@ def draft(sample: Path, wishes: Wishes, answers: Mapping[str, str]) -> Draft:
         name: SampleColumn(sheet, name, maps.get(name, {}), missing.get(name, ()), name == target)
         for name in sheet.columns
     }
+    for name, max_classes in wishes.outcomes.items():
+        result.outcomes[name] = column = columns[column_of(sheet, name)]
+        column.is_target, column.max_classes = True, max_classes
     person = columns[group] if group else person_column(list(columns.values()))
     context = context_of(
         sheet, [column for name, column in columns.items() if name not in excluded], person, added_lines
@@ -179,7 +185,7 @@ def describe_target(result: Draft, column: SampleColumn, about: About) -> None:
         result.notes.append(
             f'Warning: the classes of the target "{column.name}" may identify people. Replace them with --map.'
         )
-    if len(values) == 2 and not any(loose_name(value) in AFFIRMATIVE for value in values):
+    if len(values) == 2 and not result.outcomes and not any(loose_name(value) in AFFIRMATIVE for value in values):
         counts = Counter(map(column.values.get, column.texts))
         result.options["positive"] = min(reversed(values), key=lambda value: counts[loose_name(value)])
         result.notes.append(f'Recall and precision refer to the rarer class, "{result.options["positive"]}".')
@@ -197,7 +203,7 @@ def advice(
     """Yield the notes that concern several columns. `person` identifies people, but is not the workload's group."""
     target = columns[options["target"]]
     inputs = [columns[about["name"]] for about in options["columns"] if "ignore" not in about]
-    for column in (column for column in inputs if column is not target):
+    for column in (column for column in inputs if not column.is_target):
         # A person's equal rows are one observation.
         rows = dict.fromkeys(zip(context.persons, column.texts, target.texts, strict=True))
         if gives_away(

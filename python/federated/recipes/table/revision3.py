@@ -13,8 +13,6 @@ import torch
 
 from ..._data import Sheet
 from ..._data.cells import Array
-from ..._data.classes import plain_class
-from ..._data.numbers import is_missing
 from ..._models.task import Task
 from ..examples import Examples, require_enough
 from ..loop import is_exact_mean
@@ -24,7 +22,7 @@ from .encoded import EncodedColumn, notes_on
 from .network import Calibration
 from .optimizer import FunctionalAdamW
 from .recipe import Example, Tabular
-from .rows import OneHot, Rows, mixed, row_hashes, split_rows, text_hash
+from .rows import OneHot, Rows, group_hashes, mixed, row_hashes, split_rows
 from .schema import SchemaRevision3
 
 # A large site takes larger batches, and then fewer epochs, until a round has at most this many steps.
@@ -70,7 +68,7 @@ class ColumnarTabular(Tabular, SchemaRevision3):
         columns, lines = list(self.read(sheet, with_target=True).by_column.values()), sheet.lines
         problems = self.problems(columns)
         group_column = self.group_column(sheet)
-        groups = self.group_hashes(sheet, group_column)
+        groups = group_hashes(sheet, group_column, self.split_salt)
         if self.protects_persons:
             # Such rows could belong to anybody.
             problems = {**dict.fromkeys(np.flatnonzero(groups == 0).tolist(), f"{group_column} is missing"), **problems}
@@ -96,16 +94,6 @@ class ColumnarTabular(Tabular, SchemaRevision3):
         is_empty = reduce(np.logical_and, (column.where(lambda cell: cell.is_missing) for column in columns[:-1]))
         rows = np.flatnonzero(is_unreadable | is_empty | columns[-1].where(lambda cell: cell.is_missing))
         return {row: self.row_problem([column[row] for column in columns]) or "" for row in rows.tolist()}
-
-    def group_hashes(self, sheet: Sheet, column: str | None) -> Array:
-        """Return the hash of each row's group, or 0 if it has none."""
-
-        def group_hash(cell: Any) -> int:
-            return 0 if is_missing(cell) else text_hash(f"{self.split_salt}\n{plain_class(cell).casefold()}")
-
-        if column is None:
-            return np.zeros(sheet.row_count, np.uint64)
-        return sheet.cells(column).factors().map(group_hash, np.uint64)
 
     def hashes(self, matrix: Array, groups: Array) -> Array:
         """Return the hash that places each row. The rows of a group play no part in placing the others."""

@@ -10,7 +10,10 @@ from typing import Any
 
 import numpy as np
 
+from ..._data import Sheet
 from ..._data.cells import Array
+from ..._data.classes import plain_class
+from ..._data.numbers import is_missing
 from ..examples import HELD_OUT, ExampleArray, Examples, held_out_count
 from .columns import Column
 
@@ -65,6 +68,17 @@ def mixed(values: Array) -> Array:
 
 def text_hash(text: str) -> int:
     return int.from_bytes(hashlib.sha256(text.encode(errors="replace")).digest()[:8], "big")
+
+
+def group_hashes(sheet: Sheet, column: str | None, salt: str | None) -> Array:
+    """Return the hash of each row's group, or 0 if it has none."""
+
+    def group_hash(cell: Any) -> int:
+        return 0 if is_missing(cell) else text_hash(f"{salt}\n{plain_class(cell).casefold()}")
+
+    if column is None:
+        return np.zeros(sheet.row_count, np.uint64)
+    return sheet.cells(column).factors().map(group_hash, np.uint64)
 
 
 def row_hashes(matrix: Array, salt: str) -> Array:

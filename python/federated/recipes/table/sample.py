@@ -70,6 +70,8 @@ class SampleColumn:
     ) -> None:
         self.name, self.is_target, self.hints = name, is_target, hints_of(name)
         self.notes: list[str] = []
+        # Set for the outcomes of a regression, whose scale the draft must not change.
+        self.max_classes: int | None = None
         # A replacement such as "?" declares a missing code.
         self.missing = [*missing, *(old for old, new in replacements.items() if is_missing(new))]
         self.replacements = {old: new for old, new in replacements.items() if not is_missing(new)}
@@ -230,7 +232,8 @@ class SampleColumn:
         if is_integer and not self.is_target and "quantity" not in self.hints and is_counter(values):
             return {"ignore": IDENTIFIER}
         few = FEW_TARGET_VALUES if self.is_target else FEW_INPUT_VALUES
-        is_few = is_integer and len(set(values)) <= max(2, min(few, len(values) // 4))
+        few = max(2, min(few, len(values) // 4)) if self.max_classes is None else self.max_classes
+        is_few = is_integer and len(set(values)) <= few
         if len(set(values)) < 2 or (is_few and not self.is_count(values)):
             return self.integer_classes(by_text, context)
         codes = [] if self.is_target else missing_codes(values)
@@ -255,7 +258,7 @@ class SampleColumn:
                 )
             return {**about, **rounded_moments(typical, bounds)}
         # A count that begins at 1 here may be 0 at another site.
-        if min(measured) > int(is_integer) and unit != "%" and is_log_normal(typical):
+        if self.max_classes is None and min(measured) > int(is_integer) and unit != "%" and is_log_normal(typical):
             self.notes.append(
                 f'The target "{self.name}" is skewed, so it gets a logarithmic scale, which predicts typical values'
                 ' rather than means. Remove "scale" if it can be 0, or if you will add predictions up.'

@@ -1,0 +1,118 @@
+"""Does a site's part of one round: the step that all sites agree on, and then its own sums at the new point."""
+
+from __future__ import annotations
+
+import math
+
+import numpy as np
+
+from ..._data.cells import Array
+from .design import Design
+from .families import derivatives
+from .newton import ALIASED, LEAP, Newton, independent_terms
+from .state import MAX_SUM, Flag, State, Status, marks_of, pack, preconditioner, read_state, unpack, write_state
+
+
+def fit_round(design: Design, tensor: Array, rows: Array, host_id: str, restarts: bool) -> float | None:
+    """Update the tensor in place. Return the site's mean loss, or None if it has added no sums."""
+    terms = len(design.terms)
+    old, new = read_state(tensor * (not restarts), terms), read_state(np.zeros_like(tensor), terms)
+    new["round"] = round(old["round"]) + 1
+    if round(old.status) != Status.RUNNING:
+        return None
+    factors = [np.eye(terms)] * 2 if new["round"] == 1 else advance(design, old, new)
+    if new.status == Status.RUNNING:
+        new.point, new.marks = new.point.astype(np.float32), marks_of(host_id)
+        add_sums(design, new, rows, *factors)
+    write_state(tensor, new)
+    return float(new.loss / len(rows)) if new.status == Status.RUNNING and not new.overflow else None
+
+
+def add_sums(design: Design, state: State, rows: Array, factor: Array, gram_factor: Array) -> None:
+    for sample in design.samples(rows):
+        loss, score, hessian = derivatives(design.family, sample, state.point)
+        state.own_rows += len(sample.y)
+        state.own_events += 0 if design.family == "linear" else sample.y.sum()
+        state.loss += loss
+        with np.errstate(all="ignore"):
+            state.score += np.linalg.solve(factor, score)
+            state.hessian[0] += pack(hessian, factor)
+            state.gram[0] += pack(derivatives(design.family, sample, 0 * state.point).hessian, gram_factor)
+    if not np.abs(np.frombuffer(state.tobytes())).max() < MAX_SUM:
+        state.overflow = 1
+        state.loss = state.score = state.hessian = state.gram = state.own_events = 0
+    state.hessian[1], state.gram[1] = (one[np.tril_indices(len(one))] for one in (factor, gram_factor))
+
+
+def advance(design: Design, old: State, new: State) -> list[Array]:
+    """Write the result so far and the next point. Return the preconditioners of the Hessian and the Gram matrix."""
+    newton = None if old.overflow > 1e-6 else Newton(design, old)
+    if newton is not None and not newton.is_informative:
+        new.status = Status.NO_INFORMATION
+    elif newton is None and round(old["round"]) == 1:
+        new.status = Status.OVERFLOW
+    elif newton is None or (newton.has_overshot and not newton.has_converged):
+        for name in old.dtype.names[1 : old.dtype.names.index("own_rows")]:
+            new[name] = old[name]
+        new.status, new.point, new.fallback = Status.RUNNING, old.fallback, (old.origin + old.fallback) / 2
+    else:
+        step, leap = newton.damped_step(), LEAP * newton.divergent_step(max_gain=1)
+        new.origin, new.origin_loss, new.cohort = newton.point, newton.loss, newton.cohort
+        new.point, new.fallback = newton.point + step + leap, newton.point + (step if leap.any() else step / 2)
+        write_result(design, newton, new)
+        return [preconditioner(newton.hessian), preconditioner(newton.gram)]
+    return [unpack(packed, len(design.terms))[1] for packed in (old.hessian, old.gram)]
+
+
+def write_result(design: Design, newton: Newton, state: State) -> None:
+    state.sites, state.rows, state.events = newton.sites, newton.rows, newton.events
+    state.most_sites = max(newton.sites, round(newton.state.most_sites))
+    estimate = design.uncentered @ (newton.point + newton.step * newton.has_converged) + design.offset
+    state.estimate = estimate.astype(np.float32)
+    state.estimate_rest, state["flags"] = estimate - state.estimate, flags_of(design, newton)
+    if not newton.has_converged:
+        return
+    variances = newton.dispersion * (design.uncentered @ newton.covariance @ design.uncentered.T).diagonal()
+    freedom = newton.degrees_of_freedom
+    state.status, state.quantile = Status.CONVERGED, critical_value(freedom)
+    for term in np.flatnonzero(state["flags"] == Flag.NONE):
+        state.error[term] = math.sqrt(variances[term])
+        state.log_p[term] = max(-700, log_p_value(abs(estimate[term]) / state.error[term], freedom))
+
+
+def flags_of(design: Design, newton: Newton) -> Array:
+    flags = np.zeros(len(design.terms))
+    if not newton.has_converged:
+        flags[np.abs(newton.divergent_step(math.inf)) > 0.3] = Flag.GROWING
+    # A term is separated if the flat directions, however little it has of them, would dominate its variance.
+    flat = design.uncentered @ newton.directions[:, newton.is_flat]
+    finite = (design.uncentered @ newton.covariance @ design.uncentered.T).diagonal()
+    flags[(flat**2 / np.maximum(newton.information[newton.is_flat], 1e-9)).sum(1) > finite] = Flag.SEPARATED
+    for contrast in () if design.ridge else design.reference_indicators():
+        if contrast @ newton.gram @ contrast < ALIASED * (contrast**2 @ newton.gram.diagonal()):
+            flags[contrast != 0] = Flag.EMPTY_REFERENCE
+    if design.ridge:
+        flags[~independent_terms(newton.gram, ALIASED)] = Flag.SET_BY_PENALTY
+    flags[~newton.is_kept] = Flag.ALIASED
+    return flags
+
+
+def log_p_value(statistic: float, freedom: float) -> float:
+    """Return the logarithm of both tails of Student's t distribution, by the trapezoidal rule on a log scale."""
+    grid = np.arange(-40, 40, 0.2)
+
+    def log_tail(start: float) -> float:
+        squares = (start + np.exp(grid)) ** 2
+        density = -squares / 2 if math.isinf(freedom) else -(freedom + 1) / 2 * np.log1p(squares / freedom)
+        return float(np.logaddexp.reduce(density + grid))
+
+    return log_tail(statistic) - log_tail(0)
+
+
+def critical_value(freedom: float) -> float:
+    """Return the half-width of a 95% confidence interval in standard errors, by bisection."""
+    low, high = 1.0, 13.0
+    while high - low > 1e-8:
+        middle = (low + high) / 2
+        low, high = (middle, high) if log_p_value(middle, freedom) > math.log(0.05) else (low, middle)
+    return low

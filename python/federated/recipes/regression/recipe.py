@@ -1,0 +1,175 @@
+"""Reads a site's rows for the recipe `regression`, guards its small cells, and evaluates a fit."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Any, ClassVar
+
+import numpy as np
+import torch
+
+from ..._data import Sheet
+from ..._data.cells import Array
+from ..._data.sheet import text_of_cell
+from ..._data.summary import by_cause
+from ..._models.task import Task
+from ...errors import FederatedError
+from ..examples import require_enough
+from ..metrics import classification_report, regression_metrics
+from ..recipe import Examples, Recipe
+from ..sums import Predictions
+from ..table.columns import as_list
+from ..table.encoded import EncodedColumn
+from ..table.rows import OneHot, Rows, group_hashes, row_hashes
+from .design import Design
+from .families import Sample, concordance, derivatives
+from .fit import fit_round
+from .state import TENSOR, empty_tensor
+
+
+class Regression(Design, Recipe):
+    """Fits all complete rows by Newton's method, with one step in each round."""
+
+    options: ClassVar[Mapping[str, Any]] = {
+        **dict.fromkeys(("columns", "target")),
+        **dict.fromkeys(("family", "time", "exposure", "positive", "group"), ""),
+        "ridge": 0.0,
+        "reference": {},
+        "design": {},
+    }
+    needs_base = False
+    _fits_all_rows = True
+
+    @classmethod
+    def stored_options(cls, options: Mapping[str, Any]) -> dict[str, Any]:
+        return {key: as_list(value) if key == "columns" else value for key, value in options.items() if key != "design"}
+
+    def __init__(self, training: Mapping[str, Any]) -> None:
+        Recipe.__init__(self, training)
+        self._set_columns()
+        self.row_columns = [*self.input_columns, *self.outcomes]
+        if self.given["design"] not in ({}, self.description()):
+            raise FederatedError("the columns or options of a regression cannot be edited; create a new workload")
+
+    def resolved_options(self) -> dict[str, Any]:
+        return {"family": self.family, "design": self.description()}
+
+    def build(self) -> torch.nn.Module:
+        net = torch.nn.Module()
+        net.register_buffer(TENSOR, torch.from_numpy(empty_tensor(len(self.terms))))
+        return net
+
+    def examples(self, sheet: Sheet) -> Examples:
+        columns, lines = list(self.read(sheet, with_target=True).by_column.values()), sheet.lines
+        matrix = np.column_stack([column.numbers() for column in columns])
+        left_out = {row.line: reason for row, reason in sheet.rejected}
+        left_out |= {int(lines[row]): reason for row, reason in self.problems(columns, matrix)}
+        is_used = ~np.isin(lines, list(left_out))
+        matrix = matrix[is_used]
+        require_enough(len(matrix), left_out)
+        self.check_small_cells(matrix)
+        groups = group_hashes(sheet, self.group_column(sheet), self.split_salt)[is_used]
+        groups = np.where(groups, groups, row_hashes(matrix.astype(np.float32), self.split_salt or ""))
+        remarks = [remark for column in columns for remark in column.remarks(lines, is_used)]
+        causes = by_cause(((line, cell.remark) for line, _, cell in remarks), {c.remark: n for _, n, c in remarks})
+        note = "\n    ".join(["Used as they are, so check that they are real:", *causes]) if causes else ""
+        rows = Rows(matrix, OneHot(self.row_columns))
+        return Examples(rows, rows[:0], dict(sorted(left_out.items())), note, groups.tolist())
+
+    def problems(self, columns: Sequence[EncodedColumn], matrix: Array) -> Iterator[tuple[int, str]]:
+        """Yield the index of each row that is left out, with the reason."""
+        (y, time), name = self.outcome(matrix), self.outcomes[0].name
+        if self.family == "poisson":
+            for row in np.flatnonzero((y < 0) | (y % 1 > 0)).tolist():
+                yield row, f"{self.target} is {y[row]:g}, which is not a count"
+        if self.time_column:
+            zero, is_cox = self.time_column.scaled(0), self.family == "cox"
+            for row in np.flatnonzero(matrix[:, -2] < zero if is_cox else matrix[:, -2] <= zero).tolist():
+                yield row, f"{name} is {round(time[row], 9):g}, but must be {'at least' if is_cox else 'above'} 0"
+        for row in np.flatnonzero(np.isnan(matrix).any(1)).tolist():
+            yield row, self.problem([column[row] for column in columns]) or ""
+
+    def check_small_cells(self, matrix: Array) -> None:
+        least, per_term = self._small_cells
+        rare = [
+            f"{column.name} is {text_of_cell(column.values[index])} in {count}"
+            for column, cells in zip(self.row_columns, matrix.T, strict=True)
+            if column.classes
+            for index, count in enumerate(np.bincount(cells.astype(int)))
+            if 0 < count < least
+        ]
+        problems = {}
+        if rare:
+            listed = "; ".join(rare[:5]) + f"; and {len(rare) - 5} more" * (len(rare) > 5)
+            problems["--min-class-rows"] = f"some classes occur in fewer than {least} rows ({listed})"
+        if len(matrix) < per_term * len(self.terms):
+            problems["--min-rows-per-term"] = (
+                f"{len(matrix):,} complete rows are fewer than {per_term} for each of the {len(self.terms)} terms"
+            )
+        if problems:
+            raise FederatedError(
+                f"your sums could reveal single rows: {', and '.join(problems.values())}. Ask the workload's owner"
+                f" for fewer columns or classes, or accept the risk with a lower {' and '.join(problems)}"
+            )
+
+    def _disclosures(self) -> Iterator[str]:
+        yield "They hold your gradient and Hessian. The Hessian is a cross-table of your rows by each pair of terms."
+        yield "All sites see the summed Hessian. Without secure aggregation, the coordinator also sees yours."
+        yield "The difference of two fits, with and without your site or some of its rows, reveals that part's Hessian."
+        yield (
+            "You decline if a class occurs in fewer than {} rows (--min-class-rows), or if you have fewer than {} rows"
+            " for each term (--min-rows-per-term). A pair of classes can still be rarer."
+        ).format(*self._small_cells)
+        if self.family == "cox":
+            yield "Your event times and your baseline hazard are not sent, but your number of events is."
+
+    def show(self, example: Any) -> str:
+        parts = np.split(np.concatenate(example), np.cumsum([column.width for column in self.row_columns[:-1]]))
+        cells = [f"{c.name} {c.decoded(part.tolist())}" for c, part in zip(self.row_columns, parts, strict=True)]
+        return f"{', '.join(cells[: len(self.inputs)])}  →  {', '.join(cells[len(self.inputs) :])}"
+
+    def _count_labels(self, examples: Any) -> Counter[str]:
+        classes = enumerate(self.target_column.values)
+        return +Counter({text_of_cell(value): int((examples.matrix[:, -1] == index).sum()) for index, value in classes})
+
+    def train(self, net: Any, task: Task) -> None:
+        tensor, host_id = net.get_buffer(TENSOR).numpy(), getattr(task, "host_id", "")
+        if (loss := fit_round(self, tensor, task.data.trained.matrix, host_id, task.round <= 1)) is not None:
+            task.log(loss=loss)
+
+    @property
+    def _has_sums(self) -> bool:
+        return self.family != "cox"
+
+    def metric_bounds(self) -> dict[str, float]:
+        width = min(1e9, self.target_column.high - self.target_column.low)
+        return {} if self.class_names else {"concordance": 1} if self.family == "cox" else {"mae": width}
+
+    def predict(self, net: Any, rows: Array) -> Array:
+        return self.formula({TENSOR: net.get_buffer(TENSOR).numpy()})(rows[:, : len(self.inputs)])
+
+    def _predictions(self, net: Any, examples: Any) -> Predictions:
+        predicted, truth, target = self.predict(net, examples.matrix), examples.matrix[:, -1], self.target_column
+        if self.class_names:
+            labels = truth.astype(int)
+            return Predictions(-np.log(np.choose(labels, predicted.T).clip(1e-300)), predicted, labels, self.positive)
+        predicted = predicted * self.outcome(examples.matrix)[1]
+        # Fourth powers of numbers far from the origin would lose their variance.
+        losses, origin = (target.scaled(predicted) - truth) ** 2, min(max(0, target.low), target.high)
+        return Predictions(losses, predicted - origin, target.unscaled(truth) - origin, scaled=truth)
+
+    def report(self, net: Any, examples: Any) -> dict[str, Any]:
+        """Return the metrics on these examples, and a logistic regression's confusion matrix."""
+        if self.family == "cox":
+            risks, outcome = np.log(self.predict(net, examples.matrix)), self.outcome(examples.matrix)
+            loss = derivatives("cox", Sample(risks[:, None], *outcome), np.ones(1)).loss / len(examples)
+            return {"examples": len(examples), "metrics": {"loss": loss, "concordance": concordance(risks, *outcome)}}
+        losses, predicted, actual, *_ = self._predictions(net, examples)
+        if self.class_names:
+            return classification_report(float(losses.mean()), predicted, actual, self.class_names, self.positive)
+        return {"examples": len(examples), "metrics": {"loss": losses.mean(), **regression_metrics(predicted, actual)}}
+
+    def evaluate(self, net: Any, task: Task) -> dict[str, float]:
+        examples = task.data.held_out or task.data.trained
+        return {**self.report(net, examples)["metrics"], "num_examples": len(examples)}

@@ -1,0 +1,250 @@
+"""Compares the recipe regression with a pooled fit that differentiates the textbook likelihood automatically."""
+
+import math
+
+import numpy as np
+import pandas as pd
+import pytest
+import torch
+from scipy import stats
+
+from federated._site import dataset
+from federated.errors import FederatedError
+from federated.recipes import new_training, recipe_of, with_privacy
+from federated.recipes.regression.draft import draft
+from federated.recipes.regression.families import concordance
+from federated.recipes.regression.fit import critical_value, fit_round, log_p_value
+from federated.recipes.regression.newton import Newton
+from federated.recipes.regression.state import TENSOR, Status, count_sites, empty_tensor, marks_of, read_state
+from federated.recipes.regression.summary import summary_of
+from federated.recipes.table.draft import Wishes
+
+OUTCOMES = {
+    "linear": {"target": "cost"},
+    "logistic": {"target": "died"},
+    "poisson": {"target": "visits", "exposure": "days"},
+    "cox": {"target": "died", "time": "days"},
+}
+COLUMNS = {
+    "age": {"range": [40, 80], "mean": 60, "sd": 10},
+    "stage": {"values": ["a", "b", "c"]},
+    "days": {"range": [0, 10]},
+    "died": {"values": ["no", "yes"]},
+    "visits": {"range": [0, 50]},
+    "cost": {"range": [-1e7, 1e7]},
+}
+
+
+def patients(count=300):
+    """Return rows whose index is one of four sites of unequal size. Some ages are out of range, and times are tied."""
+    random = np.random.default_rng(1)
+    age, stage = random.normal(60, 10, count).round(), random.choice(list("abc"), count)
+    risk = np.exp((age - 60) / 20 + (stage == "b") - 1)
+    days, died = np.ceil(random.exponential(1 / risk)).clip(1, 6), random.random(count) < risk / (1 + risk)
+    rows = {"age": age, "stage": stage, "days": days, "died": np.where(died, "yes", "no")}
+    rows |= {"visits": random.poisson(risk * days), "cost": random.normal(1e5 * risk, 1e5)}
+    return pd.DataFrame(rows, random.choice(4, count, p=[0.4, 0.25, 0.2, 0.15]))
+
+
+def options_of(family, columns=None, /, **options):
+    used = {name: COLUMNS[name] for name in ("age", "stage", *OUTCOMES[family].values())}
+    return {"columns": used | (columns or {}), **OUTCOMES[family], **options}
+
+
+def pooled(family, rows, stages="bc", penalty=0, extra=()):
+    """Return the estimates, their standard errors and the linear predictors."""
+    parts = [*[rows.age * 0 + 1] * (family != "cox"), rows.age, *(rows.stage == stage for stage in stages), *extra]
+    x, days, died = map(torch.tensor, (np.column_stack(parts), rows.days.values, (rows.died == "yes").values))
+    if family == "linear":
+        inverse = np.linalg.pinv(x.numpy())
+        fitted = x.numpy() @ (beta := inverse @ rows.cost.values)
+        return beta, np.linalg.norm(inverse, axis=1) * (rows.cost - fitted).std(ddof=len(beta)), fitted
+    site, events = torch.tensor(rows.index.values), rows[rows.died == "yes"]
+    ties = events.groupby([events.index, "days"]).days
+    removed = torch.tensor(ties.cumcount().values / ties.transform("size").values)[:, None]
+    at_risk = (site[died, None] == site) * (
+        1.0 * (days >= days[died, None]) - removed * (days == days[died, None]) * died
+    )
+
+    def loss(beta):
+        eta, ridge = x @ beta, (torch.tensor(penalty) * beta**2).sum() / 2
+        if family == "poisson":
+            return (days * eta.exp() - torch.tensor(rows.visits.values) * eta).sum() + ridge
+        return (at_risk @ eta.exp() if family == "cox" else 1 + eta.exp()).log().sum() - eta[died].sum() + ridge
+
+    beta = torch.zeros(len(parts), dtype=torch.float64)
+    for _ in range(12):
+        covariance = torch.autograd.functional.hessian(loss, beta).inverse()
+        beta = beta - covariance @ torch.autograd.functional.jacobian(loss, beta)
+    return beta.numpy(), covariance.diag().sqrt().numpy(), (x @ beta).numpy()
+
+
+def assert_pooled(summary, expected):
+    found = np.array([(row["estimate"], row["std_error"]) for row in summary["coefficients"] if not row["note"]])
+    assert summary["converged"] and np.abs((found.T - expected[:2]) / expected[1]).max() < 1e-3
+
+
+@pytest.fixture
+def read(tmp_path):
+    def examples(recipe, rows):
+        rows.to_csv(tmp_path / "rows.csv", index=False)
+        return dataset.load(recipe, tmp_path / "rows.csv", {})[1]
+
+    return examples
+
+
+@pytest.fixture
+def fit(read):
+    def run(rows, options, rounds=12, drop_after=math.inf):
+        recipe = recipe_of(new_training("regression", **options))
+        sites = [read(recipe, own).trained.matrix for _, own in rows.groupby(level=0)]
+        tensor = empty_tensor(len(recipe.terms))
+        for number in range(1, rounds + 1):
+            updates = np.stack([tensor] * (len(sites) - (number > drop_after)))
+            for site, update in enumerate(updates):
+                fit_round(recipe, update, sites[site], str(site), number == 1)
+            tensor += (updates - tensor).mean(0, float)
+        predictions = recipe.formula({TENSOR: tensor})(np.concatenate(sites)[:, : len(recipe.inputs)])
+        status = read_state(tensor, len(recipe.terms)).status
+        return summary_of(recipe, tensor) | {"predictions": predictions, "status": status}
+
+    return run
+
+
+def notes(summary):
+    return {row["term"]: row["note"] for row in summary["coefficients"] if row["note"]}
+
+
+@pytest.mark.parametrize("family", OUTCOMES)
+def test_coefficients_and_predictions_are_those_of_the_pooled_rows(fit, family):
+    rows = patients().sort_index(kind="stable")
+    summary = fit(rows, options_of(family, reference={"stage": "b"}), rounds=8)
+    assert_pooled(summary, expected := pooled(family, rows, "ac"))
+    (*_, beta), (*_, error), linear = expected
+    law, effect = (stats.t(296), np.array) if family == "linear" else (stats.norm, np.exp)
+    last = summary["coefficients"][-1]
+    assert (last["term"], summary["rows"], summary["sites"]) == ("stage: c vs b", 300, 4)
+    assert [last["low"], last["high"]] == pytest.approx(effect(beta + error * np.array(law.interval(0.95))), rel=1e-4)
+    assert last["p_value"] == pytest.approx(2 * law.sf(abs(beta) / error), rel=1e-2, abs=0)
+    found = summary["predictions"]
+    found = found[:, 1] / found[:, 0] if family == "logistic" else found
+    assert found == pytest.approx(effect(linear - 60 * expected[0][0] * (family == "cox")), rel=1e-4)
+
+
+def test_nearly_collinear_columns_keep_their_precision(fit):
+    rows = patients().assign(twin=lambda rows: rows.age + np.random.default_rng(0).normal(0, 0.003, 300))
+    summary = fit(rows, options_of("linear", {"twin": COLUMNS["age"]}))
+    assert_pooled(summary, pooled("linear", rows, extra=[rows.twin]))
+
+
+@pytest.mark.parametrize("family", ["logistic", "poisson", "cox"])
+def test_aliased_and_separated_terms_are_named_and_leave_the_others_exact(fit, family):
+    rows = patients().assign(months=lambda rows: 12 * rows.age)
+    rows.loc[rows.stage == "c", ["died", "visits"]] = "no", 0
+    summary = fit(rows, options_of(family, {"months": {"range": [0, 1500]}}))
+    assert notes(summary) == {"stage: c vs a": "separation", "months": "aliased"}
+    assert all(set(row.values()) == {row["term"], row["note"], None} for row in summary["coefficients"][-2:])
+    assert_pooled(summary, pooled(family, rows[rows.stage != "c"], "b"))
+
+
+@pytest.mark.parametrize("rounds", [12, 40])
+def test_complete_separation_gives_no_interval(fit, rounds):
+    rows = patients().assign(died=lambda rows: np.where(rows.age > 60, "yes", "no"))
+    summary = fit(rows, options_of("logistic"), rounds)
+    assert notes(summary)["age"] in ("separation", "still growing")
+    assert not any(row["std_error"] for row in summary["coefficients"])
+
+
+def test_an_empty_reference_class_is_not_silently_replaced(fit):
+    assert notes(fit(patients().query("stage != 'a'"), options_of("linear")))["stage: b vs a"] == "empty reference"
+
+
+def test_a_ridge_penalty_is_per_standard_deviation_and_gives_no_p_values(fit):
+    summary = fit(patients(), options_of("logistic", ridge=5))
+    assert_pooled(summary, pooled("logistic", patients(), penalty=[0, 500, 5, 5]))
+    assert {row["p_value"] for row in summary["coefficients"]} == {None}
+
+
+def test_a_step_that_overflows_or_raises_the_loss_is_halved(fit, monkeypatch):
+    monkeypatch.setattr(Newton, "damped_step", lambda self: self.step * (64 if self.is_first else 1))
+    assert_pooled(fit(patients(), options_of("poisson"), rounds=14), pooled("poisson", patients()))
+
+
+def test_a_fit_converges_without_a_lost_site_whose_class_is_then_aliased(fit):
+    rows = patients().query("stage != 'c' or index == 3")
+    summary = fit(rows, options_of("logistic"), drop_after=3)
+    assert_pooled(summary, pooled("logistic", rows.drop(3), "b"))
+    assert summary["sites"] == 3 and "dropped out" in summary["notes"][0]
+
+
+def test_rows_without_events_and_absurd_values_end_the_fit(fit):
+    assert fit(patients().assign(died="no"), options_of("cox"))["status"] == Status.NO_INFORMATION
+    (rows := patients()).iloc[0, 0] = 1e14
+    assert fit(rows, options_of("linear"))["status"] == Status.OVERFLOW
+
+
+def test_rows_are_left_out_by_cause_and_small_cells_are_declined(read):
+    recipe, rows = recipe_of(new_training("regression", **options_of("poisson"))), patients(60).reset_index()
+    rows = rows.astype(object)
+    for row, (name, cell) in enumerate([("age", ""), ("stage", "z"), ("days", 0), ("visits", 0.5), ("age", 500)]):
+        rows.loc[row, name] = cell
+    examples = read(recipe, rows)
+    assert list(examples.left_out.values()) == [
+        "age is missing",
+        'stage is "z", but must be one of a, b, c',
+        "days is 0, but must be above 0",
+        "visits is 0.5, which is not a count",
+    ]
+    assert len(examples) == 56 and "age is 500" in examples.note and "age 500," in recipe.show(examples.trained[0])
+    few = patients(11).assign(stage=list("aaaaaabbbcc"))
+    with pytest.raises(FederatedError, match=r"\(stage is c in 2\), and 11 complete rows are fewer than 3 for each"):
+        read(recipe, few)
+    recipe._small_cells = (2, 2)
+    assert len(read(recipe, few)) == 11
+
+
+@pytest.mark.parametrize(
+    ("options", "message"),
+    [
+        ({"family": "probit"}, "one of linear, logistic"),
+        ({"family": "cox"}, "--time"),
+        ({"family": "poisson"}, "needs a range of numbers"),
+        ({"target": "stage"}, "needs two classes"),
+        ({"time": "stage"}, "must be a numeric column: age"),
+        ({"ridge": -1}, '"ridge" is -1'),
+        ({"reference": {"age": 1}}, "with classes are: stage"),
+        ({"reference": {"stage": "z"}}, "it has a, b, c"),
+        ({}, "cannot be used with epsilon"),
+    ],
+)
+def test_wrong_options_are_refused(options, message):
+    with pytest.raises(FederatedError, match=message):
+        with_privacy(new_training("regression", **options_of("logistic", **options)), 3, {})
+
+
+def test_the_target_suggests_the_family_and_the_event(tmp_path):
+    rows = patients().assign(status=[1, 2, 2] * 100, price=lambda rows: np.exp(rows.age / 10))
+    rows.to_csv(file := tmp_path / "sample.csv", index=False)
+    for target, family in {"price": "linear", "age": "linear", "died": "logistic", "visits": "poisson"}.items():
+        options = draft(file, Wishes(target), {}, {}).options
+        assert options["family"] == family and not any("scale" in about for about in options["columns"])
+    options = draft(file, Wishes("status"), {"time": "Days"}, {}).options
+    assert (options["family"], options["time"], options["positive"]) == ("cox", "days", 2)
+
+
+@pytest.mark.parametrize("freedom", [1, 7.5, 1e7])
+def test_the_t_distribution_matches_scipy(freedom):
+    assert critical_value(freedom) == pytest.approx(stats.t.isf(0.025, freedom))
+    assert log_p_value(20, freedom) == pytest.approx(math.log(2 * stats.t.sf(20, freedom)))
+
+
+def test_sites_are_counted_from_the_mean_of_their_marks():
+    marks = np.array([marks_of(f"site-{number}") for number in range(5000)])
+    assert all(count_sites(marks[:n].mean(0).astype("f4").astype(float)) == n for n in (1, 2, 3, 6, 128, 5000))
+
+
+def test_concordance_counts_tied_risks_half_and_skips_tied_events():
+    rows = patients()
+    age, days, died = rows.age.values, rows.days.values, (rows.died == "yes").values
+    pairs = died[:, None] & ((days[:, None] < days) | ((days[:, None] == days) & ~died))
+    assert concordance(age, 1.0 * died, days) == pytest.approx(np.sign(age[:, None] - age)[pairs].mean() / 2 + 0.5)
