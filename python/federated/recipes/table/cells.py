@@ -10,7 +10,6 @@ from itertools import islice
 from typing import Any
 
 import numpy as np
-from tqdm.auto import tqdm
 
 from ..._data import Question, Sheet
 from ..._data.cells import Array, Cells, Factors
@@ -92,6 +91,13 @@ def locate(sheet: Sheet, columns: Sequence[Column]) -> dict[str, str]:
     return places
 
 
+def with_progress(columns: Sequence[Column]) -> Iterable[Column]:
+    # Small tables can be read without this optional package.
+    from tqdm.auto import tqdm
+
+    yield from tqdm(columns, "encoding", leave=False, unit=" columns", disable=None, delay=2)
+
+
 def read_cells(sheet: Sheet, columns: Sequence[Column], clamps: bool) -> EncodedTable:
     places = locate(sheet, columns)
     numbers = [column for column in columns if not column.classes and not column.is_date]
@@ -99,7 +105,7 @@ def read_cells(sheet: Sheet, columns: Sequence[Column], clamps: bool) -> Encoded
     date_order = first_part(sheet, [places[column.name] for column in columns if column.is_date])
     encoded = {
         column.name: ColumnReader(sheet, column, decimal, date_order, clamps).read(sheet.cells(places[column.name]))
-        for column in tqdm(columns, "encoding", leave=False, unit=" columns", disable=None, delay=2)
+        for column in (with_progress(columns) if sheet._stored else columns)
     }
     return EncodedTable(encoded, decimal)
 
