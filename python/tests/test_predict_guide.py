@@ -81,3 +81,4 @@ def test_a_view_follows_sessions_and_a_rollback(cluster, server, url, practice, 
     expected = federated.load("cardio").predict("new.csv")
     assert federated.load("exported").predict("new.csv") == expected
     assert federated.load("download.safetensors").predict([{"Age": 22, "sex": "f"}]) == expected
+    assert "| Recipe | table |\n| Target | num |\n| Inputs | Age, sex |" in server.version("cardio").card

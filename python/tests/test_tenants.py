@@ -162,6 +162,12 @@ def test_the_manual(page: Page) -> None:
     for model, is_same in (("shop-7", True), ("escalation", False), ("escalation --tenant shop-2", False)):
         page.run(f"fed ask {model} --file new.csv")
         assert ([[*row.values()] for row in answers()] == [[*row.values()] for row in tuned]) == is_same
+    own, joint = (federated.load(model).predict("new.csv") for model in ("shop-7", "escalation"))
+    assert federated.load("escalation", "shop-7", fallback=True).predict("new.csv") == own != joint
+    assert federated.load("escalation", "unseen", fallback=True).predict("new.csv") == joint
+    with pytest.raises(federated.FederatedError, match='has no tenant "unseen"'):
+        federated.load("escalation", "unseen")
+    assert "digest tuned" in page.run("fed model export escalation - --as sql --tenant shop-7")
     said = page.run_next_block()
     assert all(part in said for part in ("Updates: 3.", "tuned on its data", "has opted out", "takes part again")), said
     assert not page.blocks

@@ -67,7 +67,8 @@ class SiteReport:
             problem = None
         self.has_data_problem = problem is not None
         of_comparison = self.status.comparison_problem if pending_comparisons(self.site) else None
-        return [f"Problem: {one.rstrip('.')}." for one in (problem, self.status.install_problem, of_comparison) if one]
+        problems = (problem, self.status.install_problem, self.status.hook_problem, of_comparison)
+        return [f"Problem: {one.rstrip('.')}." for one in problems if one]
 
     def leaving(self) -> Iterator[str]:
         name = self.site.name

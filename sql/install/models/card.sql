@@ -57,6 +57,9 @@ AS $$
 			WHEN (facts -> 'current')::boolean THEN ', current'
 			WHEN facts ->> 'published_at' IS NULL AND NOT (facts -> 'imported')::boolean THEN ', an unpublished'
 				' intermediate version' ELSE '' END),
+		'| Recipe | ' || federated.markdown(facts ->> 'recipe') || ' |',
+		'| Target | ' || federated.markdown(facts ->> 'target') || ' |',
+		'| Inputs | ' || (SELECT federated.markdown(string_agg(name, ', ')) FROM jsonb_array_elements_text(facts -> 'inputs') name) || ' |',
 		'| Base model | ' || federated.markdown(facts -> 'base' ->> 'name') || coalesce(', revision ' || federated.markdown(facts -> 'base' ->> 'revision'), '') || ' |',
 		'| License of the base model | ' || federated.markdown(coalesce(facts -> 'base' ->> 'license_name', facts -> 'base' ->> 'license')) || ' |',
 		'| Languages of the base model | ' || (SELECT federated.markdown(string_agg(language, ', '))

@@ -153,6 +153,18 @@ $$;
 COMMENT ON FUNCTION federated.stated_evaluations(federated.model_versions) IS
 	'Up to 100 evaluations of a version in sessions that the caller may see: the original one, which is its metrics, and the newest others';
 
+CREATE OR REPLACE FUNCTION federated.stated_columns(options jsonb) RETURNS jsonb
+LANGUAGE sql IMMUTABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+	SELECT jsonb_strip_nulls(jsonb_build_object('target', options -> 'target', 'inputs', jsonb_agg(name ORDER BY place)))
+	-- Revision 1 of the recipe table has an object of columns, and later ones a list.
+	FROM jsonb_path_query(options, CASE jsonb_typeof(options -> 'columns') WHEN 'object' THEN '$.columns.keyvalue().key'
+								   ELSE '$.columns[*] ? (!exists(@.ignore)).name' END::jsonpath) WITH ORDINALITY c (name, place)
+	WHERE name <> options -> 'target' AND name IS DISTINCT FROM options -> 'time'
+$$;
+COMMENT ON FUNCTION federated.stated_columns(jsonb) IS 'The target and the inputs of a model that reads a table; empty for other models';
+
 CREATE OR REPLACE FUNCTION federated.statement(version federated.model_versions) RETURNS jsonb
 LANGUAGE sql STABLE
 SET search_path = pg_catalog, pg_temp
@@ -173,6 +185,7 @@ AS $$
 		'evaluations', federated.stated_evaluations(version),
 		'held_out', version.held_out, 'privacy', (version.provenance -> 'privacy') || federated.record_caveats(version),
 		'secure_aggregation', (SELECT federated.uses_secagg(s.config) FROM federated.sessions s WHERE s.id = (federated.full_version(version)).session_id))
+		|| federated.stated_columns(federated.training_of(w, version.version) -> 'options')
 	FROM federated.workloads w WHERE w.id = version.workload_id
 $$;
 COMMENT ON FUNCTION federated.statement(federated.model_versions) IS 'All facts about a version that the caller may know';
