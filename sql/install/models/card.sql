@@ -156,7 +156,8 @@ AS $$
 			   (SELECT string_agg(federated.markdown(i #>> '{}'), ', ') FROM jsonb_path_query(e, '$.islands[*] ? (@ != null)') i) AS islands
 		FROM jsonb_array_elements(facts -> 'evaluations') WITH ORDINALITY evaluations (e, place))
 	SELECT concat_ws(E'\n\n', '## Evaluation',
-		coalesce(CASE WHEN facts -> 'metrics' ? 'pooled_cases' THEN 'On the Islands'' held-out rows: ' ELSE
+		coalesce(CASE WHEN facts ->> 'recipe' = 'regression' THEN 'On the rows of the fit: '
+					  WHEN facts -> 'metrics' ? 'pooled_cases' THEN 'On the Islands'' held-out rows: ' ELSE
 					  format('Means over the Islands, weighted by %s: ', CASE WHEN facts -> 'metrics' ? 'num_examples' THEN 'evaluated examples' ELSE 'samples' END) END
 					 || federated.evaluation_text(facts -> 'metrics', federated.has_noisy_metrics(facts)),
 				 CASE WHEN EXISTS (TABLE measured) THEN 'This version has not been evaluated.' ELSE 'No evaluation is'

@@ -161,7 +161,7 @@ AS $$
 	-- Revision 1 of the recipe table has an object of columns, and later ones a list.
 	FROM jsonb_path_query(options, CASE jsonb_typeof(options -> 'columns') WHEN 'object' THEN '$.columns.keyvalue().key'
 								   ELSE '$.columns[*] ? (!exists(@.ignore)).name' END::jsonpath) WITH ORDINALITY c (name, place)
-	WHERE name <> options -> 'target' AND name IS DISTINCT FROM options -> 'time'
+	WHERE name <> options -> 'target' AND name IS DISTINCT FROM coalesce(options -> 'time', options -> 'exposure')
 $$;
 COMMENT ON FUNCTION federated.stated_columns(jsonb) IS 'The target and the inputs of a model that reads a table; empty for other models';
 
