@@ -7,11 +7,12 @@ import contextlib
 import io
 import json
 import re
+from collections.abc import Collection
 from itertools import chain, filterfalse
 from pathlib import Path
 
 from ..errors import FederatedError
-from .sheet import Row, Sheet
+from .sheet import Row, Sheet, plain_name
 
 UTF16 = ["utf_16", "utf_16_le", "utf_16_be"]
 # The encodings that spreadsheet programs use instead of UTF-8, most common first.
@@ -23,6 +24,8 @@ ENCODINGS = [
 GARBLED = re.compile(r"[^\W\d_][\u00a1-\u00bf\u00d7\u00f7\u02c6-\u02dd\u2030-\u25ff][^\W\d_]|[\u00c0-\u017f]{5}")
 # Bytes that are not valid UTF-8, as the error handler "surrogateescape" decodes them.
 INVALID = re.compile("[\udc80-\udcff]")
+SURROGATE = re.compile("[\ud800-\udfff]")
+HALF_PAIR = "invalid Unicode: half of a surrogate pair, such as an emoji that was cut off"
 CONTEXT = re.compile("[^\n]{0,20}[^\0-\x7f][^\n]{0,40}")
 # The number of bytes that decide on the code page.
 SAMPLE_BYTES = 2**23
@@ -111,9 +114,28 @@ def without_stray_bytes(sheet: Sheet, rows: list[Row]) -> list[Row]:
     return [row for row in rows if row.line not in lines]
 
 
+def remove_half_pairs(sheet: Sheet, wanted: Collection[str]) -> None:
+    """Remove lone surrogates. JSON can express one, but no tokenizer or UTF-8 file accepts it.
+
+    A row is rejected if a wanted column has one. In other columns it becomes the replacement character.
+    """
+    used, rows = set(map(plain_name, wanted)), []
+    for row in sheet.rows:
+        damaged = {plain_name(item[0]) for item in row.values.items() if has_half_pair(item)}
+        if damaged & used:
+            sheet.rejected.append((printable(row), HALF_PAIR))
+        else:
+            rows.append(printable(row) if damaged else row)
+    sheet.rows, sheet.columns = rows, [SURROGATE.sub("\ufffd", column) for column in sheet.columns]
+
+
+def has_half_pair(value: object) -> bool:
+    return bool(SURROGATE.search(json.dumps(value, ensure_ascii=False, default=str)))
+
+
 def printable(row: Row) -> Row:
-    """Return the row with a replacement character for each invalid byte."""
-    return Row(row.line, json.loads(INVALID.sub("\ufffd", json.dumps(row.values, ensure_ascii=False))))
+    """Return the row with a replacement character for each invalid byte or lone surrogate."""
+    return Row(row.line, json.loads(SURROGATE.sub("\ufffd", json.dumps(row.values, ensure_ascii=False))))
 
 
 def refuse_stray_bytes(text: str, path: Path) -> None:

@@ -14,7 +14,7 @@ from typing import Any
 from ..errors import FederatedError
 from .archives import OLE, PARQUET, TYPED_FORMATS, ZIP, detected_format, unpacked
 from .database import query
-from .encodings import INVALID, printable, refuse_stray_bytes, text_of, without_stray_bytes
+from .encodings import INVALID, printable, refuse_stray_bytes, remove_half_pairs, text_of, without_stray_bytes
 from .header import table_of
 from .memory import memory_errors_explained
 from .separated import separated
@@ -98,6 +98,8 @@ def sheet_of(text: str, path: Path, suffix: str, wanted: Sequence[str], answers:
     sheet = sheet_of_documents(documents_of(text, path), path, answers)
     if INVALID.search(text):
         sheet.rows = without_stray_bytes(sheet, sheet.rows)
+    if "\\ud" in text or "\\uD" in text:
+        remove_half_pairs(sheet, [*wanted, *answers.values()])
     return sheet
 
 

@@ -11,6 +11,7 @@ from typing import Any
 
 from ..._data import Question, Row, Sheet
 from ..._data.dates import first_part, seconds_of
+from ..._data.lists import parsed
 from ..._data.sheet import plain_name, text_of_cell
 from .messages import (
     CONTENT_FIELDS,
@@ -20,7 +21,6 @@ from .messages import (
     content_of,
     has_messages,
     is_empty,
-    parsed,
     role_of,
     spoken,
     text_of,
@@ -79,7 +79,7 @@ def conversations(
 def reader(sheet: Sheet) -> Reader:
     """Reads a row's messages, with its system prompt and history. Its tools are a field of the first message."""
     read = main_reader(sheet)
-    if set(sheet.found) == {"text"}:
+    if set(sheet.found) == {"text"} and not any(has_messages(row.get(sheet.found["text"])) for _, row in sheet.rows):
         return read
     system = optional(sheet, "system", "system prompt", "system message", "system instruction", "systemInstruction")
     history = optional(sheet, "history", fits=lambda cell: isinstance(parsed(cell), list))
@@ -88,6 +88,8 @@ def reader(sheet: Sheet) -> Reader:
 
     def whole(row: dict[str, Any]) -> list[Any]:
         messages = read(row)
+        if "text" in sheet.found and not has_messages(row.get(sheet.found["text"])):
+            return messages
         if not is_empty(row.get(history)):
             messages = earlier_turns(row[history]) + messages
         if not all(isinstance(part, dict) for part in messages):
@@ -129,7 +131,7 @@ def main_reader(sheet: Sheet) -> Reader:
         not answered and sheet.named("completion", ("completion", *ANSWERS))
     )
     if not is_pair and (text := sheet.find("text")):
-        return lambda row: [{"role": "text", "content": text_of(row.get(text))}]
+        return lambda row: spoken(row.get(text), "text")
     return pair_reader(sheet)
 
 

@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-import ast
 import json
 import re
 from collections.abc import Mapping
-from contextlib import suppress
 from typing import Any
 
+from ..._data.encodings import HALF_PAIR, has_half_pair
+from ..._data.lists import parsed
 from ..._data.sheet import plain_name, text_of_cell
 
 Message = dict[str, Any]
@@ -35,7 +35,6 @@ OTHER_PARTS = re.compile(
     "|thinking|refusal",
     re.IGNORECASE,
 )
-SURROGATE = re.compile("[\ud800-\udfff]")
 
 
 def text_of(cell: Any) -> str:
@@ -52,19 +51,6 @@ def is_empty(cell: Any) -> bool:
         return not cell
     text = text_of_cell(cell).strip()
     return not text or text in NULLS
-
-
-def parsed(cell: Any) -> Any:
-    """The list or object in a table's cell: JSON, or Python's notation as pandas writes it. Other cells as they are."""
-    if not isinstance(cell, str) or not cell.lstrip().startswith(("[", "{")):
-        return cell
-    with suppress(ValueError, RecursionError):
-        return json.loads(cell, strict=False)
-    with suppress(ValueError, SyntaxError, TypeError, RecursionError, MemoryError):
-        # NumPy prints no commas between the items of an array.
-        value = ast.literal_eval(cell.strip().replace("}\n {", "}, {"))
-        return json.loads(json.dumps(value))
-    return cell
 
 
 def first_field(given: Mapping[str, Any], names: tuple[str, ...]) -> str | None:
@@ -175,8 +161,8 @@ def problem(messages: Any) -> str | None:
     """Why a conversation cannot be learned."""
     if not all(isinstance(part, dict) and part.get("role") for part in messages):
         return "not a list of messages with role and content"
-    if SURROGATE.search(json.dumps(messages, ensure_ascii=False, default=str)):
-        return "invalid Unicode: half of a surrogate pair, such as an emoji that was cut off"
+    if has_half_pair(messages):
+        return HALF_PAIR
     if found := next(filter(None, map(message_problem, messages)), None):
         return found
     roles = [part["role"] for part in messages]

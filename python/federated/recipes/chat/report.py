@@ -8,8 +8,9 @@ from itertools import islice
 from typing import Any
 
 from ..._data import Sheet
+from ..._data.lists import parsed
 from .mask import Encoder, Unlearnable
-from .messages import CONTENT_FIELDS, ROLE_FIELDS, WEIGHT_FIELDS, Message, first_field, has_messages, learned, parsed
+from .messages import CONTENT_FIELDS, ROLE_FIELDS, WEIGHT_FIELDS, Message, first_field, has_messages, learned
 
 # How many conversations with a field are rendered to find out whether the chat template reads it.
 SAMPLE = 20
