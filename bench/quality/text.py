@@ -37,8 +37,8 @@ def embeddings(folder: Any, texts: tuple[str, ...]) -> dict[str, Any]:
     return vectors
 
 
-def federated_scores(recipe: Any, sites: dict[str, Examples], test: list[Any], seed: int, rounds: int = ROUNDS, **config: Any) -> dict[str, float]:
-    """Of the version that a workload publishes: the one with the lowest loss on the sites' held-out examples."""
+def published(recipe: Any, sites: dict[str, Examples], seed: int, rounds: int = ROUNDS, **config: Any) -> tuple[Any, float]:
+    """Return the version that a workload publishes, which has the lowest held-out loss, and the seconds of a round."""
     net = recipe.build()
     recipe.prepare(net, [example for site in sites.values() for example in (*site.trained, *site.held_out)])
     config = {**recipe.config, "best_metric": "loss", "publish": "best", **config}
@@ -49,10 +49,15 @@ def federated_scores(recipe: Any, sites: dict[str, Examples], test: list[Any], s
         if run.status != "completed":
             raise RuntimeError(f"the session is {run.status}")
         seconds = (time.monotonic() - began) / rounds
-        metrics = recipe.report(run.best().load(net).eval(), test)["metrics"]
-        return {"accuracy": metrics["accuracy"], "AUC": metrics["auc"], "seconds a round": seconds}
+        return (run.best() if config["publish"] == "best" else run.last()).load(net).eval(), seconds
     finally:
         server.cluster.close()
+
+
+def federated_scores(recipe: Any, sites: dict[str, Examples], test: list[Any], seed: int, rounds: int = ROUNDS, **config: Any) -> dict[str, float]:
+    net, seconds = published(recipe, sites, seed, rounds, **config)
+    metrics = recipe.report(net, test)["metrics"]
+    return {"accuracy": metrics["accuracy"], "AUC": metrics["auc"], "seconds a round": seconds}
 
 
 def measure_text(split: Split, seed: int, is_quick: bool) -> Scores:
@@ -65,6 +70,8 @@ def measure_text(split: Split, seed: int, is_quick: bool) -> Scores:
         ways["federated, secure aggregation"] = {"secure_aggregation": True, "secagg_metric_bounds": {"evaluation": {"loss": 10}}}
         ways["federated, server momentum (no statistics)"] = {"algorithm": "fed_avgm"}
     scores = {name: federated_scores(recipe, sites, test, seed, **config) for name, config in ways.items()}
+    if not is_quick:
+        scores["federated, no base"] = federated_scores(recipe_of(new_training("text", labels=recipe.class_names)), sites, test, seed)
     return scores if is_quick else {**scores, **baselines(split, recipe.folder)}
 
 

@@ -51,7 +51,7 @@ def camera(tmp_path):
 
 
 def test_the_drafted_range_reaches_training_and_the_saved_model(base, camera, tmp_path):  # noqa: F811
-    _, ranges = read_sample(camera, {})
+    ranges = read_sample(camera, {}, {}).ranges
     assert ranges == {"pixel_range": [0, 4095]}
     recipe = recipe_on(base, **ranges)
     sheet, data = dataset.load(recipe, camera, {})
@@ -92,7 +92,7 @@ def test_drafted_ranges_ignore_hot_pixels_and_offsets(camera):
     pixels = np.full((64, 64), 900, np.uint16)
     pixels[0, 0] = 65535
     saved(camera / "blue/hot.png", pixels)
-    assert read_sample(camera, {})[1] == {"pixel_range": [0, 4095]}
+    assert read_sample(camera, {}, {}).ranges == {"pixel_range": [0, 4095]}
     assert covering_range([(31744.0, 34100.0)]) == [31000, 35000]
     assert covering_range([(0.1, 0.9)]) == [0, 1] and covering_range([(-0.25, 0.21)]) == [-0.3, 0.3]
 
@@ -138,9 +138,9 @@ def test_the_scale_of_dicom(tmp_path):
         assert abs(pixels - np.interp(STORED - 1024, expected, [0, 255])).max() <= 1.5, attributes
     assert "window misses their values, and is ignored: a/1." in scanned(tmp_path)[1]
     edited(place(tmp_path, "b/1"), **window)
-    assert read_sample(tmp_path, {})[1] == {"dicom_range": [-160, 240]}
+    assert read_sample(tmp_path, {}, {}).ranges == {"dicom_range": [-160, 240]}
     edited(tmp_path / "b/1", **window, Modality="MR")
-    assert read_sample(tmp_path, {})[1] == {}
+    assert read_sample(tmp_path, {}, {}).ranges == {}
 
 
 @pytest.mark.parametrize("padding", [-32768, 30000])
@@ -168,7 +168,7 @@ def test_by_products_are_left_out(tmp_path):
         "a/dose": "a dose report",
         "a/scout": "a localizer",
     }
-    assert "burned-in text" in notes and list(read_sample(tmp_path, {})[0]) == ["a", "no_mask", "thumbs_up"]
+    assert "burned-in text" in notes and list(read_sample(tmp_path, {}, {}).counts) == ["a", "no_mask", "thumbs_up"]
     (tmp_path / "list.csv").write_text("path,label\na/1_mask.png,a\na/Drawing,a\n")
     (reason,) = scanned(tmp_path / "list.csv")[0].values()
     assert 'the file "drawing.png" differs only' in reason
@@ -181,8 +181,8 @@ def test_splits_are_not_labels(names, tmp_path):
     for name in (*(f"split/{name}/a" for name in names), "vehicles/train", "vehicles/bus"):
         Image.fromarray(RAMP).save(place(tmp_path, f"{name}/1.png"))
     with pytest.raises(FederatedError, match="which are not classes; give one of them"):
-        read_sample(tmp_path / "split", {})
-    assert read_sample(tmp_path / "vehicles", {})[0] == {"bus": 1, "train": 1}
+        read_sample(tmp_path / "split", {}, {})
+    assert read_sample(tmp_path / "vehicles", {}, {}).counts == {"bus": 1, "train": 1}
 
 
 def test_a_placeholder_for_most_patients_is_pointed_out(base, tmp_path):  # noqa: F811

@@ -9,6 +9,7 @@ from functools import cached_property
 from pathlib import Path
 from typing import Any
 
+from ..errors import FederatedError
 from .files import fetch, is_of_hub
 
 # The chat template for a base model that has none.
@@ -22,6 +23,11 @@ def has_head(training: Mapping[str, Any]) -> bool:
     """Return whether the workload's file includes the head of a classifier recipe, which only that recipe can load."""
     recipe = training.get("recipe")
     return bool(recipe == "image" or (recipe == "text" and training.get("recipe_revision", 1) > 1))
+
+
+def uses_ngrams(training: Mapping[str, Any]) -> bool:
+    """Return whether the workload is of the recipe `text` without a base."""
+    return training.get("recipe") == "text" and training.get("recipe_revision", 1) > 2 and "base" not in training
 
 
 @dataclass(frozen=True)
@@ -55,6 +61,8 @@ class Base:
 
 def base_of(base_name: str | None, training: Mapping[str, Any] | None, adapter: Path) -> Base | None:
     """Return the base that the user names, or else the workload's, or else the one in the adapter's config."""
+    if base_name is not None and uses_ngrams(training or {}):
+        raise FederatedError(f'the base "{base_name}" cannot be used, because the workload was trained without a base')
     spec = (training or {}).get("base") or {}
     labels = (training or {}).get("options", {}).get("labels", ())
     template = PLAIN if (training or {}).get("recipe") == "chat" else None

@@ -201,8 +201,12 @@ class Server(Aliased):
             raise FederatedError(f'workload "{workload}" already has a trained model; choose another name')
         training = new_training(recipe, **plain(options))
         before = (known[0].get("training") if known else None) or {}
-        if recipe == before.get("recipe") == "image" and not options.keys() & set(RANGE_OPTIONS):
-            # The sites have agreed to the preprocessing of this revision.
+        is_of_0_4_0 = before.get("recipe") == recipe and (recipe, before.get("recipe_revision", 1)) in (
+            ("image", 1),
+            ("text", 2),
+        )
+        if is_of_0_4_0 and base and not options.keys() & {*RANGE_OPTIONS, "multi_label"}:
+            # The workload has the tensors of this revision, and its sites have agreed to its preprocessing.
             training["recipe_revision"] = before.get("recipe_revision", 1)
             training["requires_fed"] = before.get("requires_fed", training["requires_fed"])
         if reason := self._why_revision_1(known[0] if known else {}, training):

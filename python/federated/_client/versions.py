@@ -10,13 +10,15 @@ from pathlib import Path
 from typing import Any, SupportsIndex, TypeVar
 
 from .._bases import Base, base_of, terms
+from .._bases.base import uses_ngrams
 from .._connections.coordinator import Coordinator
 from .._models import adapt
 from .._moved import Aliased
 from .._results.cards import card_of, libraries
 from .._results.forms import FORMS, open_model, unpack
 from .._results.origins import FACTS, refuse_strangers, replace_export, write_origin
-from .._results.predictor import RECIPE, Predictor, table_predictor, write_training
+from .._results.predictor import RECIPE, table_predictor, write_training
+from .._results.text_predictor import NgramPredictor
 from .._values import whole
 from ..errors import FederatedError
 from ..recipes import TABULAR
@@ -90,11 +92,13 @@ class Version(Aliased):
             adapt(model).restore(path)
         return model
 
-    def _predictor(self) -> Predictor:
-        """Return the predictor of a tabular recipe's version."""
-        predictor = table_predictor(self.training)
+    def _predictor(self) -> Any:
+        """Return the predictor of a version that has no base."""
         with tempfile.TemporaryDirectory() as folder:
             self._export(path := Path(folder, "model.safetensors"))
+            if uses_ngrams(self.training):
+                return NgramPredictor(self.training, path)
+            predictor = table_predictor(self.training)
             predictor._restore(path)
         # An imported file is exported unchanged, so its metadata may describe another version.
         predictor._origin = {name: str(self.facts[name]) for name in FACTS}
@@ -168,10 +172,10 @@ class Version(Aliased):
         if path.suffix in (*FILES, ".safetensors"):
             raise FederatedError(f'the export format "{form}" writes a folder, but "{path}" is a file name')
         refuse_strangers(path)
-        if self.training.get("recipe") in TABULAR:
+        if self.training.get("recipe") in TABULAR or uses_ngrams(self.training):
             if form != "merged" or base is not None:
                 raise FederatedError(
-                    f'workload "{self.workload}" is a table model, which has no base model;'
+                    f'workload "{self.workload}" is a {self.training["recipe"]} model, which has no base model;'
                     ' export it in the format "merged"'
                 )
             return self.save(path)

@@ -14,6 +14,7 @@ from pathlib import Path
 from typing import Any
 
 from .._data import Sheet
+from .._data.lists import label_list
 from .._data.numbers import currency_of, is_number
 from .._data.reader import WORKBOOKS
 from .._data.sheet import text_of_cell
@@ -59,6 +60,9 @@ def write_answers(out: Path, form: str | None, sheet: Sheet, answers: Columns) -
         while form and title in answers and titles[index] in (*answers, *sheet.columns):
             titles[index] = f"input_{titles[index]}"
     titles += answers
+    if form == "csv":
+        cells = answers["prediction"].items()
+        answers = answers | {"prediction": {at: label_list(one) if isinstance(one, list) else one for at, one in cells}}
     rows = (
         [*map(row.get, sheet.columns), *(cells.get(line) for cells in answers.values())]
         for line, row in sorted([*sheet.rows, *(row for row, _ in sheet.rejected)], key=lambda row: row.line)
@@ -84,7 +88,9 @@ def fixed_columns(class_names: Sequence[str], predictions: Mapping[int, Predicti
     rows = predictions.items()
     columns: Columns = {"prediction": {line: one.value for line, one in rows}}
     if class_names:
-        columns["probability"] = {line: one.probabilities.get(one.text) for line, one in rows}
+        columns["probability"] = {
+            line: one.probabilities.get(one.text) for line, one in rows if not isinstance(one.value, list)
+        }
     columns |= {f"p({name})": {line: one.probabilities.get(name) for line, one in rows} for name in class_names}
     return columns | {"note": {line: one.note or None for line, one in rows}}
 

@@ -1,4 +1,4 @@
-"""fed workload create --like FILE: drafts a table's columns, or the labels of images, from a sample."""
+"""fed workload create --like FILE: drafts a table's columns, or the labels of texts or images, from a sample."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ import tempfile
 from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import TYPE_CHECKING, Any, TypeVar
 
 from .._data import Question
 from .._data.mapping import parse_maps
@@ -22,6 +22,9 @@ from ..errors import FederatedError
 from ..recipes import TABULAR
 from .connection import add_answers, add_maps, connection_options, settle
 from .options import given_options
+
+if TYPE_CHECKING:
+    from ..recipes.classifier.sample import LabelDraft
 
 T = TypeVar("T")
 VISIBLE = (
@@ -39,7 +42,7 @@ def add_options(create: argparse.ArgumentParser) -> None:
         "--like",
         type=Path,
         metavar="FILE",
-        help="sample from which to infer a table's columns, or the labels of a folder of images",
+        help="sample from which to infer a table's columns, or the labels of texts or images",
     )
     table.add_argument("--target", metavar="COLUMN", help="the column to predict")
     table.add_argument("--time", metavar="COLUMN", help="for Cox regression: the time until the event or censoring")
@@ -68,7 +71,7 @@ def unused_option(args: argparse.Namespace, options: Mapping[str, Any]) -> str |
     if args.like is None:
         unused = given_options(args, "--columns", "--map", "--missing", "--ignore", "--answer", "--draft", "--yes")
         return f"{unused[0]} needs a sample file: add --like FILE" if unused else None
-    if args.recipe == "image":
+    if args.recipe in ("image", "text"):
         if unused := given_options(args, "--target", "--columns", "--map", "--missing", "--ignore", "--draft"):
             return f'{unused[0]} works only with the recipe "table"'
         return (
@@ -77,7 +80,7 @@ def unused_option(args: argparse.Namespace, options: Mapping[str, Any]) -> str |
             else None
         )
     if args.recipe not in TABULAR:
-        return f'--like works only with the recipes "table", "regression" and "image", not with "{args.recipe}"'
+        return f'--like works only with the recipes "table", "regression", "text" and "image", not with "{args.recipe}"'
     if "columns" in options:
         return "--like cannot be used with --option columns, because both define the columns"
     if "target" not in options:
@@ -124,16 +127,20 @@ def with_columns(args: argparse.Namespace, options: Mapping[str, Any]) -> dict[s
 
 
 def with_labels(args: argparse.Namespace, options: Mapping[str, Any]) -> dict[str, Any] | None:
-    """Print the sample's labels and return the `image` recipe's options with them, or None if the user declines."""
+    """Print the sample's labels and return a classifier's options with them, or None if the user declines."""
     from ..recipes import recipe_class
 
     # This raises an error that says what to install if a library is missing.
-    recipe_class("image")
-    from ..recipes.image.labels import read_sample
-
-    counts, ranges = answering(args, partial(read_sample, args.like))
+    recipe_class(args.recipe)
+    sample = (image_sample if args.recipe == "image" else text_sample)(args, options)
+    counts = sample.counts
     print(one_line(f"Labels in {args.like}: {', '.join(f'{label} ({count:,})' for label, count in counts.items())}."))
-    ranges = {name: bounds for name, bounds in ranges.items() if name not in options}
+    if sample.is_multi_label:
+        print("An example can have several of these labels (--option multi_label=true).")
+        options = {**options, "multi_label": True}
+    for note in filter(None, sample.notes):
+        print(one_line(note))
+    ranges = {name: bounds for name, bounds in sample.ranges.items() if name not in options}
     for name, (low, high) in ranges.items():
         print(f"Drafted --option {name}={low:.10g},{high:.10g}: these values become black and white at all sites.")
     options = {**options, **ranges}
@@ -141,9 +148,33 @@ def with_labels(args: argparse.Namespace, options: Mapping[str, Any]) -> dict[st
     if args.epsilon is not None:
         print(UNPROTECTED)
         if 1 < len(common := {label: count for label, count in counts.items() if count >= 10}) < len(counts):
-            print("Labels with fewer than 10 images are left out. To keep them, use --option labels instead of --like.")
+            print(
+                f"Labels with fewer than 10 {args.recipe}s are left out."
+                " To keep them, use --option labels instead of --like."
+            )
             return confirmed_labels(args, options, list(common))
     return confirmed_labels(args, options, list(counts))
+
+
+def image_sample(args: argparse.Namespace, options: Mapping[str, Any]) -> LabelDraft:
+    from ..recipes.image.labels import read_sample
+
+    return answering(args, partial(read_sample, args.like, options))
+
+
+def text_sample(args: argparse.Namespace, options: Mapping[str, Any]) -> LabelDraft:
+    """Read the sample, and add a note on how much of its text the model will read."""
+    from ..recipes import describe, new_training, recipe_of
+    from ..recipes.text.texts import length_note, read_sample
+
+    sample, texts = answering(args, partial(read_sample, args.like, options))
+    if args.base is None:
+        sample.notes.append("Without --base, the model reads whole texts as counts of words and word pairs.")
+    else:
+        training = new_training("text", **options, labels=list(sample.counts))
+        recipe: Any = recipe_of({**training, "base": describe(args.base, args.revision)})
+        sample.notes.append(length_note(recipe.tokenizer, texts, recipe.tokenizer.model_max_length))
+    return sample
 
 
 def confirmed_labels(args: argparse.Namespace, options: Mapping[str, Any], labels: list[str]) -> dict[str, Any] | None:

@@ -84,7 +84,7 @@ def create(args: argparse.Namespace, recipe_args: dict[str, Any]) -> dict[str, A
     # Connect first, so that a connection error does not discard the user's edits to a draft.
     server = server_of(args)
     if args.like:
-        draft = drafting.with_labels if args.recipe == "image" else drafting.with_columns
+        draft = drafting.with_labels if args.recipe in ("image", "text") else drafting.with_columns
         if (accepted := draft(args, recipe_args)) is None:
             print("No workload was created.")
             return None

@@ -5,7 +5,6 @@ from __future__ import annotations
 import hashlib
 import json
 import os
-import re
 import unicodedata
 from collections.abc import Mapping
 from contextlib import suppress
@@ -18,18 +17,16 @@ from tqdm.auto import tqdm
 from ..errors import FederatedError
 from .cache import Cache
 from .classes import LABEL_COLUMNS, plain_class
-from .folders import files_in
+from .file_sheet import FILE_COLUMNS, FileSheet
 from .image_checks import image_warnings, why_no_example
 from .images import Unusable, decode, format_of, is_named_image
 from .intensity import Facts, Scale
-from .numbers import is_missing
 from .reader import read
-from .sheet import FileLine, Row, Sheet, text_of_cell
+from .sheet import Row, Sheet
 
-PATH_COLUMNS = ("path", "file", "filename", "file name", "filepath", "file path", "image", "image path")
+PATH_COLUMNS = (*FILE_COLUMNS, "image", "image path")
 PATIENT_COLUMNS = ("patient", "patient id", "patientid", "subject", "subject id")
 COLUMNS = (*PATH_COLUMNS, *LABEL_COLUMNS)
-DRIVE = re.compile(r"[A-Za-z]:[\\/]")
 
 
 @dataclass(frozen=True)
@@ -50,28 +47,17 @@ class Picture:
 
 
 @dataclass
-class ImageSheet(Sheet):
+class ImageSheet(FileSheet):
     """A sheet with each row's file in `paths`. scan() fills `pictures`, and rejects rows without a usable image."""
 
-    paths: dict[int, Path] = field(default_factory=dict)
     pictures: dict[int, Picture] = field(default_factory=dict)
     facts: dict[int, Facts] = field(default_factory=dict)
-    is_folder: bool = False
-
-    def add(self, number: int, name: str, values: dict[str, object], path: Path, problem: str = "") -> None:
-        line = FileLine(number)
-        line.name = name
-        if problem:
-            self.rejected.append((Row(line, values), problem))
-        else:
-            self.rows.append(Row(line, values))
-            self.paths[line] = path
 
 
 def list_images(path: Path, answers: Mapping[str, str]) -> ImageSheet:
     """List the images of a folder or a table without opening them."""
     if path.is_dir():
-        return of_folder(path, answers)
+        return ImageSheet.of_folder(path, answers, "images")
     if is_image(path):
         raise FederatedError(f'"{path}" is a single image; give a folder of images, or a table of their paths')
     return of_table(read(path, COLUMNS, answers), path.parent)
@@ -93,37 +79,10 @@ def is_image(path: Path) -> bool:
         return path.is_file() and is_named_image(path)
 
 
-def of_folder(folder: Path, answers: Mapping[str, str]) -> ImageSheet:
-    """List a folder's images. The outermost subfolder is the label, and the next one may identify a patient."""
-    sheet = ImageSheet(["path"], [], answers, found={"path": "path"}, is_folder=True)
-    for number, path in enumerate(files_in(folder), 1):
-        # A file name need not be valid UTF-8.
-        name = os.fsencode(path.relative_to(folder)).decode(errors="replace")
-        values: dict[str, object] = {
-            "path": name,
-            **dict(zip(("label", "subfolder"), name.split("/")[:-1], strict=False)),
-        }
-        sheet.columns += [column for column in values if column not in sheet.columns]
-        problem = "an unreadable folder, or a link to a folder that contains it" if os.path.isdir(path) else ""
-        sheet.add(number, name, values, path, "hidden" if path.name.startswith(".") else problem)
-    if not sheet.rows:
-        raise FederatedError(f'the folder "{folder}" has no images')
-    return sheet
-
-
 def of_table(table: Sheet, folder: Path) -> ImageSheet:
     """List the images that a table names, resolving relative paths against `folder`."""
     column = table.need("path", "the paths of the images", *PATH_COLUMNS)
-    sheet = ImageSheet(**{**vars(table), "rows": []})
-    for line, row in table.rows:
-        name = text_of_cell(row.get(column)).strip()
-        if is_missing(name):
-            sheet.rejected.append((Row(line, row), "no path"))
-        else:
-            # The table may have been written on Windows.
-            problem = "a path on a Windows drive; make it relative to the table's folder" * bool(DRIVE.match(name))
-            sheet.add(line, f"{name} (line {line})", row, folder / name.replace("\\", "/"), problem)
-    return sheet
+    return ImageSheet.of_table(table, column, folder)
 
 
 def scan(sheet: ImageSheet, cache: Cache, scale: Scale | None = None) -> dict[int, str]:

@@ -12,6 +12,7 @@ from typing import Any
 
 from .._bases import device
 from .._data import Row, Sheet, read
+from .._data.lists import label_list
 from .._models.model import is_a
 from .._tables import Table
 from ..errors import FederatedError
@@ -51,6 +52,7 @@ class BasePredictor(ABC):
 
     target: str
     class_names: list[str]
+    _is_multi_label = False
 
     def __init__(self, training: Mapping[str, Any]) -> None:
         self._training = training
@@ -83,9 +85,10 @@ class BasePredictor(ABC):
 
         Args:
             rows: The path of a data file, a list of dicts or a pandas DataFrame. A text model also accepts a list of
-                strings. An image model also accepts a folder, an image file or a list of paths, and adds the `path` to
-                each row of the result.
-            threshold: With two classes, predict the positive one if its probability is at least this value.
+                strings or a folder. An image model also accepts a folder, an image file or a list of paths. For files,
+                each row of the result has the `path`.
+            threshold: With two classes, predict the positive one if its probability is at least this value. A
+                multi-label model predicts a list of all labels that reach it, by default 0.5.
             answers: Answers to questions about the file's format, as for `fed ask --answer`.
             allow: Faults of a table that give a warning instead of an error. With "absent-columns", such a column
                 counts as missing. With "wrong-units", a column that is mostly out of range is read row by row.
@@ -130,7 +133,7 @@ class BasePredictor(ABC):
 
     def _check_threshold(self, threshold: float | None, description: str) -> None:
         """Raise if the threshold is invalid. `description` describes the target for the error message."""
-        if threshold is not None and self._schema.positive is None:
+        if threshold is not None and self._schema.positive is None and not self._is_multi_label:
             raise FederatedError(f"a threshold needs a target with two classes, but {description}")
         if threshold is not None and (isinstance(threshold, str) or not 0 <= threshold <= 1):
             raise FederatedError(f"the threshold must be a number between 0 and 1, but is {threshold!r}")
@@ -145,14 +148,16 @@ class BasePredictor(ABC):
 
 
 class ClassifierPredictor(BasePredictor):
-    """Predicts labels with a transformers model."""
+    """Predicts labels with a PyTorch model."""
 
     target = "label"
 
     def __init__(self, training: Mapping[str, Any], net: Any) -> None:
         super().__init__(training)
         self.net = net.eval().to(device())
-        self.class_names = [str(net.config.id2label[index]) for index in range(net.config.num_labels)]
+        names = net.config.id2label if hasattr(net, "config") else self._recipe.class_names
+        self.class_names = [str(names[index]) for index in range(len(names))]
+        self._is_multi_label = self._recipe._is_multi_label
         # Labels that are numbers stay numbers.
         labels = {str(label): label for label in self._recipe.given["labels"]}
         self._labels = [labels.get(name, name) for name in self.class_names]
@@ -161,18 +166,27 @@ class ClassifierPredictor(BasePredictor):
     def _logits(self, inputs: Sequence[Any]) -> Any:
         """Return a row of logits for each input, on the CPU."""
 
+    def _classify(self, probabilities: list[float], threshold: float | None, values: Sequence[Any]) -> Prediction:
+        if not self._is_multi_label:
+            return super()._classify(probabilities, threshold, values)
+        least = 0.5 if threshold is None else threshold
+        chosen = [value for value, probability in zip(values, probabilities, strict=True) if probability >= least]
+        return Prediction(chosen, label_list(chosen), dict(zip(self.class_names, probabilities, strict=True)))
+
     def _classify_all(
         self, inputs: Mapping[int, Any], problems: Mapping[int, str], threshold: float | None
     ) -> dict[int, Prediction]:
         """Classify the inputs. `inputs`, `problems` and the result are keyed by line."""
         self._check_threshold(threshold, f"the labels are {', '.join(self.class_names):.200}")
         result = {line: Prediction(None, problem, note=problem) for line, problem in problems.items()}
-        for line, row in zip(inputs, self._logits(list(inputs.values())).double().softmax(1).tolist(), strict=True):
+        logits = self._logits(list(inputs.values())).double()
+        probabilities = logits.sigmoid() if self._is_multi_label else logits.softmax(1)
+        for line, row in zip(inputs, probabilities.tolist(), strict=True):
             result[line] = self._classify(row, threshold, self._labels)
         return dict(sorted(result.items()))
 
     def _report(self, examples: Sequence[Any]) -> dict[str, Any]:
-        from ..recipes.classifier.recipe import report_of
+        from ..recipes.classifier.base import report_of
 
         logits = self._logits([value for value, _ in examples])
         return report_of(logits, examples, self.class_names, self._schema.positive)

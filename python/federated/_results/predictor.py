@@ -7,13 +7,14 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
+from .._bases.base import uses_ngrams
 from ..errors import FederatedError
 from ..recipes import TABULAR
 from .forms import open_folder
 from .predictions import ClassifierPredictor
 from .regression_predictor import RegressionPredictor
 from .table_predictor import Predictor as Predictor
-from .text_predictor import TextPredictor
+from .text_predictor import NgramPredictor, TextPredictor
 
 # The file in a saved model's folder that holds the workload's `training`, which specifies how rows are encoded.
 RECIPE = "recipe.json"
@@ -27,6 +28,8 @@ def load(folder: str | Path) -> Any:
     training = training_of(folder)
     if training.get("recipe") not in PREDICTING:
         raise FederatedError(f'"{folder}" does not contain a saved "table", "text" or "image" model')
+    if uses_ngrams(training):
+        return NgramPredictor(training, folder / "model.safetensors")
     if training["recipe"] not in TABULAR:
         return classifier_of(training, *open_folder(folder))
     predictor = table_predictor(training)

@@ -3,28 +3,77 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from pathlib import Path
 from typing import Any
 
+from safetensors import SafetensorError
+
 from .._data import Sheet
-from .._data.numbers import is_missing
+from .._data.file_sheet import FileSheet
 from .._data.questions import question_column
-from .._data.sheet import text_of_cell
+from .._data.text_files import texts_to_classify
+from .._models import adapt
+from ..errors import FederatedError
+from ..recipes import recipe_of
 from .predictions import ClassifierPredictor, Prediction
 
 BATCH_SIZE = 32
 
 
-class TextPredictor(ClassifierPredictor):
+class BaseTextPredictor(ClassifierPredictor):
+    """Classifies the texts of a table, or text files."""
+
+    def _read(self, path: Path, answers: Mapping[str, str]) -> Sheet:
+        return texts_to_classify(path, self._recipe.columns, answers)
+
+    def _records(self, rows: Any) -> list[Any]:
+        """Convert the rows to records, also accepting plain strings."""
+        return [row if isinstance(row, Mapping) else {"text": row} for row in super()._records(rows)]
+
+    def _identifiers(self, sheet: Sheet) -> dict[int, dict[str, Any]]:
+        rows = (*sheet.rows, *(row for row, _ in sheet.rejected)) if isinstance(sheet, FileSheet) else ()
+        return {line: {"path": row.get(sheet.found["path"])} for line, row in rows}
+
+    def _length_note(self, texts: Sequence[str]) -> str:
+        return ""
+
+    def _predictions(self, sheet: Sheet, threshold: float | None = None) -> dict[int, Prediction]:
+        from ..recipes.text.texts import texts_of
+
+        column = None if isinstance(sheet, FileSheet) else question_column(sheet, self._recipe.recipe_revision > 1)
+        texts, empty = texts_of(sheet, column)
+        if (note := self._length_note(list(texts.values()))) and note not in sheet.notes:
+            sheet.notes.append(note)
+        return self._classify_all(texts, {row.line: why for row, why in sheet.rejected} | empty, threshold)
+
+
+class NgramPredictor(BaseTextPredictor):
+    """Classifies whole texts with the model that has no base."""
+
+    def __init__(self, training: Mapping[str, Any], file: Path) -> None:
+        super().__init__(training, recipe_of(training).build())
+        try:
+            adapt(self.net).restore(file)
+        except (OSError, SafetensorError) as error:
+            raise FederatedError(f'"{file}" cannot be read: {error}. Copy the folder again') from None
+
+    def _logits(self, texts: Sequence[str]) -> Any:
+        import torch
+
+        from ..recipes.text.linear import sparse_logits
+        from ..recipes.text.ngrams import hashed_ngrams
+
+        with torch.no_grad():
+            return sparse_logits(self.net, list(map(hashed_ngrams, texts))).cpu()
+
+
+class TextPredictor(BaseTextPredictor):
     """Classifies texts. `net` is a transformers model, and `tokenizer` is its tokenizer."""
 
     def __init__(self, training: Mapping[str, Any], net: Any, tokenizer: Any) -> None:
         super().__init__(training, net)
         self.tokenizer, options = tokenizer, self._recipe.given
         self._max_length = min(tokenizer.model_max_length, options.get("max_length") or options["longest"])
-
-    def _records(self, rows: Any) -> list[Any]:
-        """Convert the rows to records, also accepting plain strings."""
-        return [row if isinstance(row, Mapping) else {"text": row} for row in super()._records(rows)]
 
     def _logits(self, texts: Sequence[str]) -> Any:
         import torch
@@ -47,9 +96,7 @@ class TextPredictor(ClassifierPredictor):
                 logits[batch] = self.net(**tokens.to(self.net.device)).logits.float().cpu()
         return logits
 
-    def _predictions(self, sheet: Sheet, threshold: float | None = None) -> dict[int, Prediction]:
-        column = question_column(sheet, asks=self._recipe.recipe_revision > 1)
-        cells = {line: row.get(column) for line, row in sheet.rows}
-        texts = {line: text_of_cell(cell) for line, cell in cells.items() if not is_missing(cell)}
-        problems = {row.line: why for row, why in sheet.rejected} | dict.fromkeys(cells.keys() - texts, "no text")
-        return self._classify_all(texts, problems, threshold)
+    def _length_note(self, texts: Sequence[str]) -> str:
+        from ..recipes.text.texts import length_note
+
+        return length_note(self.tokenizer, texts, self._max_length)

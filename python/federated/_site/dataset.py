@@ -126,7 +126,7 @@ def summary_of(readings: Iterable[Reading], recipe: Recipe, seconds: float) -> d
             missing.update(recipe._count_missing(examples))
     summary: dict[str, Any] = {**counts, "seconds_a_round": round(seconds)}
     summary |= {"labels": dict(sorted(labels.items()))} if labels else {}
-    summary |= {"sum_slots": slot_count(len(recipe.class_names))} if recipe._has_sums else {}
+    summary |= {"sum_slots": slot_count(len(recipe.class_names), recipe._is_multi_label)} if recipe._has_sums else {}
     # Revision 1 of the recipe `table` has filled its gaps. The coordinator limits the size of a summary.
     is_known = recipe._has_sums and recipe.training["recipe"] == "table" and recipe.recipe_revision > 1
     return summary | ({"missing": dict(missing.most_common(MAX_MISSING_COLUMNS))} if is_known else {})

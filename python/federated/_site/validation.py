@@ -108,7 +108,7 @@ class Turn:
         if not recipe._has_sums:
             return answer
         found = recipe._predictions(net, data.held_out) if len(data.held_out) else None
-        empty = header(len(recipe.class_names), getattr(recipe, "positive", None))
+        empty = header(len(recipe.class_names), getattr(recipe, "positive", None), recipe._is_multi_label)
         # A stored answer may be asked for again, with or without secure aggregation.
         return answer | {
             "merged_sums" if merges else "sums": sums_of(found, data.held_out_groups, merges) if found else empty

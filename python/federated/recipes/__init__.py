@@ -9,6 +9,7 @@ from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 
 from .._bases import describe
+from .._bases.base import uses_ngrams
 from .._data.sheet import FileLine, Row, Sheet
 from ..errors import NEEDED, FederatedError
 from .examples import Examples, split
@@ -48,7 +49,7 @@ RECIPES = {
     "image": ".image:ImageRevision2",
     "regression": ".regression.recipe:Regression",
     "table": ".table:ColumnarTabular",
-    "text": ".text:TextClassifier",
+    "text": ".text:TextRevision3",
 }
 # Earlier revisions, which existing workloads and saved models still use.
 SUPERSEDED = {
@@ -57,6 +58,7 @@ SUPERSEDED = {
     ("table", 1): ".table:Numbers",
     ("table", 2): ".table:Tabular",
     ("text", 1): ".text:Text",
+    ("text", 2): ".text:TextClassifier",
 }
 # The recipes whose models predict from a table's columns, with the schema of each revision.
 TABULAR = {
@@ -101,7 +103,8 @@ def recipe_class(name: str, revision: int | None = None) -> type[Recipe]:
 
 def recipe_of(training: Mapping[str, Any], split_salt: str | None = None) -> Recipe:
     """The recipe that a workload's `training` names. Without a `recipe_revision` it is revision 1."""
-    recipe = recipe_class(training["recipe"], training.get("recipe_revision", 1))(training)
+    kind = recipe_class(training["recipe"], training.get("recipe_revision", 1))
+    recipe = (recipe_class(".text:NgramClassifier") if uses_ngrams(training) else kind)(training)
     recipe.split_salt = split_salt
     return recipe
 
@@ -129,7 +132,7 @@ def new_training(recipe: str, **options: Any) -> dict[str, Any]:
     is_new = recipe in RECIPES and (recipe not in OPTIONS_OF_0_3_0 or "group" in options)
     if found.recipe_revision > 1 or needs_loop or is_new:
         # Version 0.3.0 ignores the revision, and has neither the shared training loop nor groups.
-        training["requires_fed"] = "0.5.0" if recipe in ("image", *TABULAR) else "0.4.0"
+        training["requires_fed"] = "0.5.0" if recipe in ("image", "text", *TABULAR) else "0.4.0"
     return training
 
 

@@ -15,6 +15,8 @@ from ..errors import FederatedError
 Array = NDArray[Any]
 # Names that mark the positive one of two classes.
 AFFIRMATIVE = ("yes", "y", "1", "positive", "pos", "+")
+# The states of each label of an example that can have several.
+YES, NO, UNKNOWN = 1, 0, -1
 
 
 def positive_class(given: Any, classes: Sequence[Any], found: str) -> int | None:
@@ -81,6 +83,35 @@ def classification_report(
         "confusion": confusion_matrix(probabilities, labels).tolist(),
         "positive": None if positive is None else classes[positive],
     }
+
+
+def label_accuracies(is_predicted: Array, labels: Array) -> Array:
+    """Return the share of each example's known labels that is predicted correctly."""
+    shares: Array = (is_predicted == labels).sum(1) / (labels != UNKNOWN).sum(1)
+    return shares
+
+
+def label_metrics(probabilities: Array, marks: Array) -> dict[str, float]:
+    """Return the defined metrics of one of several labels, on the examples for which it is known."""
+    scores, is_positive = probabilities[marks != UNKNOWN], marks[marks != UNKNOWN] == YES
+    metrics: dict[str, float] = {"yes": int(is_positive.sum()), "no": int((~is_positive).sum())}
+    if metrics["yes"]:
+        hits = is_positive[scores >= 0.5]
+        metrics |= {"recall": ratio(hits.sum(), metrics["yes"]), "precision": ratio(hits.sum(), max(1, len(hits)))}
+    return metrics | ({"auc": auc(scores, is_positive)} if metrics["yes"] and metrics["no"] else {})
+
+
+def multi_label_report(loss: float, probabilities: Array, labels: Array, names: list[str]) -> dict[str, Any]:
+    """Return the metrics of each label, and their means over the labels that occur."""
+    by_label = list(map(label_metrics, probabilities.T, labels.T))
+    majority = np.array([one["yes"] > one["no"] for one in by_label])
+    metrics = {
+        "loss": loss,
+        "accuracy": float(label_accuracies(probabilities >= 0.5, labels).mean()),
+        "majority_accuracy": float(label_accuracies(majority, labels).mean()),
+        **{key: mean_of_defined(one.get(key, math.nan) for one in by_label) for key in ("auc", "recall", "precision")},
+    }
+    return {"examples": len(labels), "metrics": metrics, "labels": dict(zip(names, by_label, strict=True))}
 
 
 def regression_metrics(predicted: Array, actual: Array) -> dict[str, float]:

@@ -20,6 +20,7 @@ from ..errors import FederatedError
 from .clipping import ROWS_AT_ONCE, Unit, clip_factors, clipped_sum, parts, trainable
 from .loop import micro_batches
 from .recipe import Recipe, Statistic
+from .targets import correct_shares
 
 DEFAULTS = {"delta": 1e-5, "sampling_rate": 0.2, "steps": 10}
 # Divides the noisy sum in place of the batch size, which is secret. With Adam it only scales the proximal term.
@@ -169,9 +170,9 @@ class PrivateTrainer:
         return {"accuracy": min(1.0, max(0.0, float(counts[0]) / count)), "num_examples": count}
 
     def accuracy(self, net: Any, unit: Unit) -> float:
-        right = 0
+        right = 0.0
         with torch.no_grad():
             for part in micro_batches(self.recipe, unit):
                 found = self.recipe.logits_and_labels(net, part)
-                right += 0 if found is None else int((found[0].argmax(1) == found[1]).sum())
+                right += 0 if found is None else float(correct_shares(*found).sum())
         return min(1.0, right / len(unit))

@@ -76,6 +76,8 @@ class Recipe(ABC):
     _fits_all_rows: ClassVar[bool] = False
     # The fewest rows that a site accepts in a class, and for each term of such a fit.
     _small_cells = (3, 3)
+    # Whether an example has any number of the classes instead of one.
+    _is_multi_label = False
     # The length of the longest example that prepare() has measured, and the tokens that fit the memory at that length.
     _measured_length = 0
     _tokens_that_fit = math.inf
@@ -151,6 +153,10 @@ class Recipe(ABC):
 
     def read_data(self, path: Path, answers: Mapping[str, str]) -> Sheet:
         """The rows of a site's data. `answers` are those to earlier questions."""
+        return self._read_rows(path, answers)
+
+    def _read_rows(self, path: Path, answers: Mapping[str, str]) -> Sheet:
+        """Read a table. A recipe that overrides only this method still accepts the plain rows of a tenant."""
         return read(path, self.columns, answers)
 
     @abstractmethod

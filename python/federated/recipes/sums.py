@@ -5,17 +5,19 @@ docs/reference/validation.md specifies the slots, and sql/install/validation/ re
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from typing import Any, NamedTuple
 
 import numpy as np
 
-from .metrics import Array
+from .metrics import UNKNOWN, YES, Array, label_accuracies
 
 # The slots before these hold the products of ten features.
 ISLANDS, CLASSES, POSITIVE, MERGED, FIRST_COUNT = range(100, 105)
 # With merged bins, slots that no product uses hold the rows, and the rows times the lost and the exact AUC.
 LOST_AUC, AUC_ROWS, EXACT_AUC = 10, 20, 30
+# Takes the place of the positive class if an example can have several labels.
+MULTI_LABEL = 2
 MAX_MOMENT, MAX_SLOTS, MAX_CURVES = 1e57, 16384, 100
 # Without secure aggregation, a score bin has at least this many rows.
 MIN_BIN = 5
@@ -27,20 +29,22 @@ class Predictions(NamedTuple):
     losses: Array
     # The probability of each class and the index of the true one, or numbers in the target's unit.
     predicted: Array
+    # With several labels for one example, this has a column for each label.
     actual: Array
     positive: int | None = None
     # A numeric target on the scale of the loss.
     scaled: Array | None = None
 
 
-def curve_shape(classes: int) -> tuple[int, int, int]:
+def curve_shape(classes: int, is_multi_label: bool = False) -> tuple[int, int, int]:
     """Return the numbers of ROC curves, of score bins, and of outcomes."""
-    return 1 if classes == 2 else classes * (classes <= MAX_CURVES), min(512, 7900 // max(1, classes)), 2
+    curves = 1 if classes == 2 and not is_multi_label else classes * (classes <= MAX_CURVES)
+    return curves, min(512, 7900 // max(1, classes)), 2
 
 
-def slot_count(classes: int) -> int:
+def slot_count(classes: int, is_multi_label: bool = False) -> int:
     """Return the length of the sums, or 0 if there are too many classes. A regression has no classes."""
-    count = FIRST_COUNT + 3 * classes + int(np.prod(curve_shape(classes)))
+    count = FIRST_COUNT + 3 * classes + int(np.prod(curve_shape(classes, is_multi_label)))
     return count if count <= MAX_SLOTS else 0
 
 
@@ -81,11 +85,20 @@ def auc_influence(scores: Array, is_positive: Array, groups: Array) -> Array:
     return influence
 
 
+def curve_rows(found: Predictions) -> Iterator[tuple[Array, Array, Array]]:
+    """Yield for each ROC curve the mask of the rows whose outcome is known, and their scores and outcomes."""
+    is_multi_label = found.actual.ndim == 2
+    curves = curve_shape(found.predicted.shape[1], is_multi_label)[0]
+    for label in range(curves) if found.positive is None else [found.positive]:
+        marks = found.actual[:, label] if is_multi_label else (found.actual == label).astype(int)
+        known = marks != UNKNOWN
+        yield known, found.predicted[known, label], marks[known] == YES
+
+
 def curve_aucs(found: Predictions) -> list[tuple[float, float]]:
     """Return the AUC before and after merging, for each curve that has both outcomes."""
-    (curves, bins, _), aucs = curve_shape(found.predicted.shape[1]), []
-    for label in range(curves) if found.positive is None else [found.positive]:
-        scores, is_positive = found.predicted[:, label], found.actual == label
+    bins, aucs = curve_shape(found.predicted.shape[1])[1], []
+    for _, scores, is_positive in curve_rows(found):
         if 0 < is_positive.sum() < len(scores):
             ranks, places = np.unique(scores, return_inverse=True)[1], bins_of(merged(scores, bins), bins)
             aucs.append((binned_auc(ranks, is_positive), binned_auc(places, is_positive)))
@@ -100,19 +113,31 @@ def binned_auc(places: Array, is_positive: Array) -> float:
 def classification_parts(found: Predictions, groups: Array, merges: bool) -> tuple[list[Array], Array]:
     """Return a classifier's features of each row, and its counts."""
     classes, chosen, actual = found.predicted.shape[1], found.predicted.argmax(1), found.actual
-    curves, influence = np.zeros(curve_shape(classes)), np.zeros((2, len(actual)))
-    for curve, label in zip(curves, range(classes) if found.positive is None else [found.positive], strict=False):
-        scores, is_positive = found.predicted[:, label], actual == label
+    curves, influence = np.zeros(curve_shape(classes, actual.ndim == 2)), np.zeros((2, len(actual)))
+    for curve, (known, scores, is_positive) in zip(curves, curve_rows(found), strict=True):
+        if not known.any():
+            continue
         places = bins_of(merged(scores, len(curve)) if merges else scores, len(curve))
         np.add.at(curve, (places, is_positive.astype(int)), 1)
-        influence += auc_influence(scores, is_positive, groups)
+        influence[:, known] += auc_influence(scores, is_positive, groups[known]) / known.mean() ** np.array([[1], [2]])
     # The site's AUC is the mean over its curves that have both outcomes.
     influence /= max(1, int(np.count_nonzero(curves.sum(1).min(1)))) ** np.array([[1], [2]])
     binary: list[Array] = [np.zeros(len(actual))] * 4
     if (one := found.positive) is not None:
         binary = [actual == one, chosen == one, (actual == one) & (chosen == one), found.predicted[:, one]]
-    confusion = [np.bincount(labels, minlength=classes) for labels in (actual, chosen, actual[chosen == actual])]
-    return [chosen == actual, *binary, *influence], np.concatenate([np.stack(confusion, 1).ravel(), curves.ravel()])
+    correct, confusion = confusion_counts(found)
+    return [correct, *binary, *influence], np.concatenate([np.stack(confusion, 1).ravel(), curves.ravel()])
+
+
+def confusion_counts(found: Predictions) -> tuple[Array, list[Array]]:
+    """Return each row's accuracy, and the actual, predicted and correctly predicted rows of each class."""
+    classes, chosen, actual = found.predicted.shape[1], found.predicted.argmax(1), found.actual
+    if actual.ndim == 2:
+        is_actual, is_chosen = actual == YES, (found.predicted >= 0.5) & (actual != UNKNOWN)
+        return label_accuracies(is_chosen, actual), [
+            one.sum(0) for one in (is_actual, is_chosen, is_actual & is_chosen)
+        ]
+    return chosen == actual, [np.bincount(one, minlength=classes) for one in (actual, chosen, actual[chosen == actual])]
 
 
 def regression_features(found: Predictions) -> list[Array]:
@@ -120,9 +145,9 @@ def regression_features(found: Predictions) -> list[Array]:
     return [np.abs(errors), errors**2, found.actual, found.actual**2, errors, scaled, scaled**2]
 
 
-def header(classes: int, positive: int | None) -> dict[str, float]:
+def header(classes: int, positive: int | None, is_multi_label: bool = False) -> dict[str, float]:
     """Return the sums of no rows."""
-    return {str(ISLANDS): 1, str(CLASSES): classes, str(POSITIVE): positive or 0}
+    return {str(ISLANDS): 1, str(CLASSES): classes, str(POSITIVE): MULTI_LABEL if is_multi_label else positive or 0}
 
 
 def sums_of(found: Predictions, groups: Sequence[Any], merges: bool) -> dict[str, float] | None:
@@ -144,7 +169,7 @@ def sums_of(found: Predictions, groups: Sequence[Any], merges: bool) -> dict[str
         return None
     return {
         **{str(slot): float(moments[slot]) for slot in np.flatnonzero(np.abs(moments) > 1e-100)},
-        **header(classes, found.positive),
+        **header(classes, found.positive, found.actual.ndim == 2),
         str(MERGED): int(merges),
         **{str(FIRST_COUNT + place): int(counts[place]) for place in np.flatnonzero(counts)},
     }

@@ -46,7 +46,7 @@ SET search_path = pg_catalog, pg_temp
 AS $$
 DECLARE
 	contributors CONSTANT float8 := (federated.ratio(sums, '{"rows": 1}', '{"influence2": 1}')).groups;
-	case_rows CONSTANT float8 := (SELECT sum(c.actual) - max(c.actual) FROM federated.class_counts(sums) c);
+	case_rows CONSTANT float8 := (SELECT greatest(cases, sum(c.actual) - max(c.actual)) FROM federated.class_counts(sums) c);
 	degrees float8;
 	error float8;
 	factor float8;
@@ -145,6 +145,9 @@ DECLARE
 	baseline jsonb;
 	metrics jsonb;
 BEGIN
+	IF federated.is_multi_label(sums) THEN
+		RETURN federated.multi_label_figures(sums, exact_auc);
+	END IF;
 	SELECT -sum(c.actual / n * ln(nullif(c.actual, 0) / n)), min(c.actual), n - max(c.actual) INTO entropy, cases, independent FROM federated.class_counts(sums) c;
 	IF (federated.sums_header(sums)).classes = 2 THEN
 		independent := least((federated.ratio(sums, '{"rows": 1}', '{"positive": 1}')).groups, cases,
@@ -198,12 +201,13 @@ BEGIN
 	END IF;
 	RETURN federated.moment(sums, '{"loss": 1}') >= 0 AND federated.moment(sums, '{"probability": 1}') BETWEEN 0 AND n
 		AND federated.slot(sums, 20) <= n AND federated.slot(sums, 30) BETWEEN 0 AND federated.slot(sums, 20)
-		AND (SELECT (sum(c.actual), sum(c.predicted), sum(c.found)) = (n, n, federated.moment(sums, '{"correct": 1}'))
+		AND CASE WHEN federated.is_multi_label(sums) THEN federated.label_sums_are_consistent(sums)
+		ELSE (SELECT (sum(c.actual), sum(c.predicted), sum(c.found)) = (n, n, federated.moment(sums, '{"correct": 1}'))
 				AND bool_and(c.found <= least(c.actual, c.predicted))
 				AND bool_and(header.classes > 2 OR c.class <> header.positive OR (c.actual, c.predicted, c.found)
 					= (federated.moment(sums, '{"positive": 1}'), federated.moment(sums, '{"predicted": 1}'), federated.moment(sums, '{"found": 1}')))
 			 FROM federated.class_counts(sums) c)
-		AND NOT EXISTS (SELECT FROM federated.score_bins(sums) b GROUP BY b.curve HAVING sum(b.negatives + b.positives) <> n);
+		AND NOT EXISTS (SELECT FROM federated.score_bins(sums) b GROUP BY b.curve HAVING sum(b.negatives + b.positives) <> n) END;
 END
 $$;
 COMMENT ON FUNCTION federated.sums_are_consistent(jsonb) IS 'Return whether the totals of sums are in range and agree with their counts';

@@ -94,6 +94,7 @@ AS $$
 		 'An AUC marked "mean" is the mean over sites or folds, because the merged bins are too coarse to pool it.'),
 		('exists($.overall.metrics.auc.is_mean)', 'The ROC curve uses those bins, and can lie far too low.'),
 		('$.pooled == true && exists($.overall.metrics.recall) && !exists($.overall.positive)', 'AUC, recall and precision are means over the classes that occur. The curves pool all classes.'),
+		('$.overall.multi_label == true', 'A row can have several labels, and each counts only where it is annotated. Accuracy is the share of a row''s annotated labels that are right.'),
 		('$.pooled == true || exists($.sites[*].cases)', 'Brackets are 95% confidence intervals.'),
 		('exists($.overall.metrics.skill) || exists($.sites[*].metrics.skill)', 'Skill is the share by which the loss is below that of predicting the class frequencies or the mean of the same rows.')
 	) n (condition, note) WHERE estimate @@ n.condition::jsonpath)

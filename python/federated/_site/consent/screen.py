@@ -27,7 +27,8 @@ USUAL_ROUNDS = 10
 def offer(invitation: Mapping[str, Any]) -> str:
     """Return the first line of the consent screen, which precedes the download of the base model."""
     training = invitation["training"]
-    small = "a linear model" if training.get("options", {}).get("hidden") == 0 else "a small network"
+    is_linear = training["recipe"] == "text" or training.get("options", {}).get("hidden") == 0
+    small = "a linear model" if is_linear else "a small network"
     task = f'fine-tunes "{training["base"]["name"]}"' if "base" in training else f"trains {small}"
     return screen_line(
         f'Workload "{invitation["workload"]}" (owner: {invitation["owner"]}) {task}.'
@@ -48,7 +49,7 @@ def show(data: SiteData, is_dry_run: bool, only: Member | None = None) -> float:
     if "base" in recipe.training:
         say(base_line(recipe.training["base"], recipe.folder))
     say(*account(reading.sheet, reading.examples))
-    if len(labels) == 1:
+    if len(labels) == 1 and not recipe._is_multi_label:
         say(f'All examples have the label "{min(labels)}". The model can learn the other labels only from other sites.')
     # The indent keeps the creator's and the data's text apart from ours.
     say("The model will see:", *indented(recipe.show(reading.examples.trained[0]).split("\n")))

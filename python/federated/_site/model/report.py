@@ -49,6 +49,8 @@ def held_out(version: int, report: Mapping[str, Any]) -> Iterator[str]:
     grouped = f" in {groups:,} group{'s' * (groups != 1)}" * (groups < count)
     rows = "rows, none of them held out" if "all_rows" in report else f"held-out row{'s' * (count != 1)}"
     yield f"Version {version} on your {count:,} {rows}{grouped}: {shown}."
+    if "labels" in report:
+        yield from label_table(report["labels"])
     if "confusion" not in report:
         return
     names = report["classes"]
@@ -63,6 +65,18 @@ def held_out(version: int, report: Mapping[str, Any]) -> Iterator[str]:
             f'The model misses most cases of "{report["positive"]}".'
             " To raise recall, use fed ask --threshold with a value below 0.5."
         )
+
+
+def label_table(labels: Mapping[str, Mapping[str, float]]) -> Iterator[str]:
+    """Yield the results of a multi-label model for each label."""
+    rows = Table(
+        {"label": name, "yes": one["yes"], "no": one["no"]}
+        | {LABELS[key]: f"{one[key]:.2f}" if key in one else "-" for key in ("auc", "recall", "precision")}
+        for name, one in labels.items()
+    )
+    yield from (f"    {line}" for line in str(rows).splitlines())
+    if any(min(one["yes"], one["no"]) < 10 for one in labels.values()):
+        yield "The figures of a label are unreliable if it has fewer than ten rows of either kind."
 
 
 def confusion_matrix(names: list[str], confusion: list[list[int]]) -> list[str]:

@@ -60,7 +60,7 @@ class Centre(nn.Module):
         sums = NORM * noisy_sum / noisy_sum.new_tensor([1] * (len(noisy_sum) - 2) + list(WEIGHTS))
         self.sums[self.rounds] = sums / max(FULL_COUNT, float(sums[-1]))
 
-    def measure(self, embeddings: Tensor, labels: Tensor, factor: float) -> None:
+    def measure(self, embeddings: Tensor, labels: Tensor, factor: float, seed: int = 0) -> None:
         """Without noise, for the model that a site trains alone and never sends."""
         for _ in RADII:
             self.store(FULL_COUNT * self.contributions(embeddings).mean(0))

@@ -32,6 +32,21 @@ class Start(NamedTuple):
     constant: Tensor
 
 
+class Whitened(NamedTuple):
+    """Holds the statistics in coordinates in which the embeddings have mean 0 and a total variance of 1."""
+
+    centre: Tensor
+    whitening: Tensor
+    constant: Tensor
+    shares: Tensor
+    means: Tensor
+    # The covariance within the classes.
+    within: Tensor
+    # The total variance before it was scaled to 1, and the whitening's effective degrees of freedom.
+    variance: float
+    freedom: float
+
+
 class Statistics(nn.Module):
     """Means over the examples, all multiplied by one factor, which cancels out."""
 
@@ -47,7 +62,7 @@ class Statistics(nn.Module):
         for name, shape in shapes.items():
             self.register_buffer(name, torch.zeros(shape))
 
-    def measure(self, embeddings: Tensor, labels: Tensor, factor: float) -> None:
+    def measure(self, embeddings: Tensor, labels: Tensor, factor: float, seed: int = 0) -> None:
         embeddings = embeddings.cpu().double()
         members = nn.functional.one_hot(labels.cpu(), len(self.shares)).double()
         factor /= len(labels)
@@ -64,7 +79,7 @@ class Statistics(nn.Module):
         """False for zeros, and for noise alone."""
         return float(self.shares.sum()) > 10 * self.noise() * math.sqrt(len(self.shares))
 
-    def start(self, max_shrinkage: float) -> Start:
+    def whitened(self, max_shrinkage: float) -> Whitened:
         total = float(self.shares.sum())
         shares, sums, products = (part.cpu().double() / total for part in (self.shares, self.sums, self.products))
         width, centre = len(products), sums.sum(0)
@@ -76,12 +91,21 @@ class Statistics(nn.Module):
         whitening = inverse_root(products - means.T @ sums, shrinkage)
         variance = float((whitening @ (products - torch.outer(centre, centre)) @ whitening).trace().clamp(min=1))
         whitening /= math.sqrt(variance)
-        means = (means - centre) @ whitening
-        # Classes that overlap get less confidence: half that of linear discriminant analysis, which overrates it.
-        confidence = min(1.0, variance * float(shares.clamp(min=0) @ means.norm(dim=1)) / 2 / LOGIT_SCALE)
-        prior = (shares.clamp(min=0) + 0.1 / len(shares)).log() / LOGIT_SCALE
+        within = whitening @ (products - means.T @ sums) @ whitening
+        freedom = (1 - shrinkage) * variance * float(within.trace())
         constant = torch.linalg.solve(products + 1e-6 * products.trace() * torch.eye(width), centre)
-        parts = (centre, whitening, confidence * nn.functional.normalize(means), prior, constant)
+        means = (means - centre) @ whitening
+        return Whitened(centre, whitening, constant, shares.clamp(min=0), means, within, variance, freedom)
+
+    def confidence(self, whitened: Whitened) -> float:
+        # Classes that overlap get less confidence: half that of linear discriminant analysis, which overrates it.
+        return min(1.0, whitened.variance * float(whitened.shares @ whitened.means.norm(dim=1)) / 2 / LOGIT_SCALE)
+
+    def start(self, max_shrinkage: float) -> Start:
+        whitened = self.whitened(max_shrinkage)
+        weight = self.confidence(whitened) * nn.functional.normalize(whitened.means)
+        prior = (whitened.shares + 0.1 / len(weight)).log() / LOGIT_SCALE
+        parts = (whitened.centre, whitened.whitening, weight, prior, whitened.constant)
         return Start(*(part.to(self.sums) for part in parts))
 
 
@@ -98,10 +122,17 @@ def inverse_root(covariance: Tensor, shrinkage: float) -> Tensor:
 class Head(nn.Module):
     """An affine map from embeddings to logits, or without `has_bias` a linear one."""
 
-    def __init__(self, classes: int, width: int, has_bias: bool = True, max_shrinkage: float = 1.0) -> None:
+    def __init__(
+        self,
+        classes: int,
+        width: int,
+        has_bias: bool = True,
+        max_shrinkage: float = 1.0,
+        statistics: type[Statistics] = Statistics,
+    ) -> None:
         super().__init__()
         self.max_shrinkage = max_shrinkage
-        self.statistics = Statistics(classes, width)
+        self.statistics = statistics(classes, width)
         self.weight = nn.Parameter(torch.zeros(classes, width))
         self.bias = nn.Parameter(torch.zeros(classes))
         self.has_bias = has_bias

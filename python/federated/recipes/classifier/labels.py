@@ -29,3 +29,7 @@ def row_labels(sheet: Sheet, labels: Lookup, names: Sequence[Any]) -> tuple[dict
         cells = Counter(text_of_cell(mapping(row.get(column))) for _, row in sheet.rows)
         sheet.warn(shift_warning("label", cells, names))
     return found, left_out
+
+
+def listed(items: Sequence[str], limit: int) -> str:
+    return ", ".join(items[:limit]) + (f" and {len(items) - limit:,} more" if len(items) > limit else "")

@@ -6,7 +6,6 @@ import re
 from typing import Any
 
 import torch
-from peft import LoraConfig, get_peft_model
 from torch import Tensor, nn
 
 # PEFT puts an adapter's name into the names of its tensors, and leaves it out of files.
@@ -50,11 +49,15 @@ class Network(nn.Module):
         self.offset, self.scale = offset, scale
         self.has_adapter = rank > 0
         if self.has_adapter:
+            from peft import get_peft_model
+
             self.encoder = get_peft_model(self.encoder, self.lora_config(rank))
         self.register_state_dict_post_hook(keep_trained)
         self.register_load_state_dict_pre_hook(name_adapter)
 
     def lora_config(self, rank: int, **options: Any) -> Any:
+        from peft import LoraConfig
+
         return LoraConfig(
             r=rank, lora_alpha=2 * rank, target_modules=self.base_layers, fan_in_fan_out=self.is_transposed, **options
         )

@@ -1,30 +1,27 @@
-"""What the recipes that classify on a pretrained encoder share. An example is an input and the index of its label."""
+"""What the recipes that classify on a pretrained encoder share."""
 
 from __future__ import annotations
 
 from abc import abstractmethod
-from collections import Counter
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from itertools import groupby
 from typing import Any, ClassVar
 
 import torch
 from torch import Tensor
 from tqdm.auto import tqdm
-from transformers import AutoConfig
 
 from ..._bases.loading import from_files
-from ..._data.classes import classes
 from ..._models.task import Task
-from ..loop import is_exact_mean, micro_batches
-from ..metrics import classification_report, positive_class
-from ..recipe import Examples, Recipe, Statistic
-from ..sums import Predictions
+from ..loop import is_exact_mean, micro_batches, round_seed
+from ..recipe import Examples, Statistic
+from ..targets import label_losses
+from .base import BaseClassifier, Example
+from .calibration import CountedStatistics, LabelSetStatistics
 from .centring import RADII, CentredHead
-from .head import LOGIT_SCALE
+from .head import LOGIT_SCALE, Statistics
 from .network import Network
 
-Example = tuple[Any, int]
 # So large that the noise of a later differentially private session leaves the statistics intact, yet within float16.
 STATISTICS_FACTOR = 2**15
 # Of the head's learning rate. Whitening amplifies each change of the encoder.
@@ -33,19 +30,17 @@ ADAPTER_RATE = 0.1
 FEW = 5
 
 
-class Classifier(Recipe):
+class Classifier(BaseClassifier):
     """Trains a head on embeddings, which are computed once. With the option `rank` it also trains LoRA."""
 
     smallest: ClassVar[Mapping[str, int]] = {"rank": 0}
     config: ClassVar[Mapping[str, Any]] = {"local_epochs": 2, "learning_rate": 1e-3, "batch_size": 32}
     private_training: ClassVar[Mapping[str, float]] = {"learning_rate": 0.005, "clip_norm": LOGIT_SCALE}
+    # The start is derived whenever a model is loaded, so the revisions of version 0.4.0 keep theirs.
+    calibrates_start: ClassVar[bool] = False
 
     def __init__(self, training: Mapping[str, Any]) -> None:
         super().__init__(training)
-        self.labels = classes("labels", self.given["labels"])
-        self.class_names = [str(name) for name in self.given["labels"]]
-        found = f"the labels are {', '.join(self.class_names):.200}"
-        self.positive = positive_class(self.given["positive"], self.given["labels"], found)
         self.is_frozen = self.given["rank"] == 0
         # Of the frozen encoder, by input.
         self.embeddings: dict[Any, Tensor] = {}
@@ -53,6 +48,12 @@ class Classifier(Recipe):
     @property
     def is_rowwise(self) -> bool:
         return self.is_frozen and self.is_built_in
+
+    @property
+    def statistics(self) -> type[Statistics]:
+        return (
+            LabelSetStatistics if self._is_multi_label else CountedStatistics if self.calibrates_start else Statistics
+        )
 
     @abstractmethod
     def network(self, for_export: bool) -> Network:
@@ -72,21 +73,16 @@ class Classifier(Recipe):
 
     def labelled_config(self) -> Any:
         """The base's config with the workload's labels."""
+        from transformers import AutoConfig
+
         config = from_files(AutoConfig, self.folder)
         config.id2label = dict(enumerate(self.class_names))
         config.label2id = {name: index for index, name in config.id2label.items()}
-        config.problem_type = "single_label_classification"
+        config.problem_type = f"{'multi' if self._is_multi_label else 'single'}_label_classification"
         return config
 
     def save_embeddings(self, embeddings: Mapping[Any, Tensor]) -> None:
         """Gets each new batch of the frozen encoder. A recipe with a slow encoder keeps them on the disk."""
-
-    def split_keys(self, examples: Iterable[Any]) -> Iterable[Any]:
-        """An input stays on one side, even if it occurs with several labels."""
-        return (given for given, _ in examples)
-
-    def label(self, example: Example) -> str:
-        return self.class_names[example[1]]
 
     def example_length(self, example: Example) -> int:
         return 1 if example[0] in self.embeddings else self.input_length(example[0])
@@ -119,14 +115,9 @@ class Classifier(Recipe):
                 yield from batch.items()
                 bar.update(len(part))
 
-    def truth(self, examples: Sequence[Example]) -> Tensor:
-        return torch.tensor([label for _, label in examples], device=self.device)
-
-    def example_losses(self, net: Any, examples: Sequence[Example]) -> Tensor:
-        return torch.nn.functional.cross_entropy(*self.logits_and_labels(net, examples), reduction="none")
-
-    def logits_and_labels(self, net: Any, examples: Sequence[Example]) -> tuple[Tensor, Tensor]:
-        return net.head(self.embed(net, examples)), self.truth(examples)
+    def logits(self, net: Any, examples: Sequence[Example]) -> Tensor:
+        logits: Tensor = net.head(self.embed(net, examples))
+        return logits
 
     def prepare(self, net: Any, examples: Sequence[Example]) -> None:
         if self.is_frozen:
@@ -157,44 +148,24 @@ class Classifier(Recipe):
         self.prepare(net, examples)
         with torch.no_grad():
             embeddings, truth = self.embed(net, examples), self.truth(examples)
-            loss = torch.nn.functional.cross_entropy(net.head(embeddings), truth)
+            loss = label_losses(net.head(embeddings), truth).mean()
             # Secure aggregation clamps what is larger than its range.
             factor = task.config.get("secagg_range", 1) if task.config.get("secure_aggregation") else STATISTICS_FACTOR
-            net.head.statistics.measure(embeddings, truth, min(factor, STATISTICS_FACTOR))
+            net.head.statistics.measure(embeddings, truth, min(factor, STATISTICS_FACTOR), round_seed(task))
         # This round takes no step, so there is nothing to add the term to.
         task.proximal(net)
         task.log(loss=float(loss))
-
-    def evaluate(self, net: Any, task: Task) -> dict[str, float]:
-        metrics: dict[str, float] = self.report(net, task.data.held_out)["metrics"]
-        return metrics
-
-    def report(self, net: Any, examples: Sequence[Example]) -> dict[str, Any]:
-        """Return the metrics on these examples, and the confusion matrix."""
-        with torch.no_grad():
-            return report_of(net.head(self.embed(net, examples)), examples, self.class_names, self.positive)
-
-    def _predictions(self, net: Any, examples: Sequence[Example]) -> Predictions:
-        logits, truth = (part.detach().cpu() for part in self.logits_and_labels(net, examples))
-        losses = torch.nn.functional.cross_entropy(logits.double(), truth, reduction="none")
-        return Predictions(losses.numpy(), logits.double().softmax(1).numpy(), truth.numpy(), self.positive)
 
     def notes_on_statistics(self, examples: Examples) -> Iterator[str]:
         """What the first round reveals, for the consent screen."""
         if self.privacy:
             return
         yield "The first round sends the proportion and mean embedding of each label, and the embeddings' covariance."
-        if few := sum(count < FEW for count in Counter(label for _, label in examples.trained).values()):
+        if few := sum(count < FEW for count in self._count_labels(examples.trained).values()):
             yield (
                 f"{few:,} of your labels {'has' if few == 1 else 'have'} fewer than {FEW} examples. Without secure"
                 " aggregation, the coordinator can infer much of the content of these examples."
             )
-
-
-def report_of(logits: Tensor, examples: Sequence[Example], names: list[str], positive: int | None) -> dict[str, Any]:
-    logits, truth = logits.cpu().double(), torch.tensor([label for _, label in examples])
-    loss = float(torch.nn.functional.cross_entropy(logits, truth))
-    return classification_report(loss, logits.softmax(1).numpy(), truth.numpy(), names, positive)
 
 
 def can_sum(task: Task) -> bool:

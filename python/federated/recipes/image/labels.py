@@ -11,12 +11,14 @@ from pathlib import Path
 from typing import Any
 
 from ..._data.cache import Cache
-from ..._data.classes import LABEL_COLUMNS, class_name, plain_class
+from ..._data.classes import plain_class
 from ..._data.image_sheet import PATIENT_COLUMNS, ImageSheet, Picture, list_images, scan
 from ..._data.intensity import Scale, draft_ranges
 from ..._data.numbers import is_missing
 from ..._data.sheet import GROUP, MAP, text_of_cell
 from ...errors import FederatedError
+from ..classifier.labels import listed
+from ..classifier.sample import LabelDraft, draft_labels
 
 # Names of folders that divide a data set, and are no classes.
 SPLIT = re.compile(
@@ -44,22 +46,19 @@ def check_layout(sheet: ImageSheet, path: Path, labels: Collection[str] = ()) ->
         raise FederatedError(f'the subfolders of "{path}" are {", ".join(splits)}, which are not classes{advice}')
 
 
-def read_sample(path: Path, answers: Mapping[str, str]) -> tuple[dict[str, int], dict[str, list[float]]]:
-    """Return the number of images of each label in a sample, and the range options that suit its images."""
+def read_sample(path: Path, options: Mapping[str, Any], answers: Mapping[str, str]) -> LabelDraft:
+    """Draft the labels of a sample, and the range options that suit its images."""
     sheet = list_images(path, answers)
     check_layout(sheet, path)
-    column = sheet.need("label", "the labels", *LABEL_COLUMNS)
-    sheet.refuse_unused_answers()
-    listed_rows = sheet.rows
-    scan(sheet, Cache(None, "files"), Scale())
     # The images of a table need not be at hand.
-    cells = [row.get(column) for _, row in (sheet.rows if path.is_dir() else listed_rows)]
-    spellings: dict[str, str] = {}
-    names = (plain_class(cell) for cell in cells if cell is not None and str(cell).strip())
-    counts = Counter(spellings.setdefault(class_name(name), name) for name in names)
-    if len(counts) < 2:
+    sample = draft_labels(sheet, options)
+    sheet.refuse_unused_answers()
+    scan(sheet, Cache(None, "files"), Scale())
+    sample = draft_labels(sheet, options) if path.is_dir() else sample
+    if len(sample.counts) < 2:
         raise FederatedError(f'"{path}" has images of fewer than two classes. {LAYOUT}')
-    return dict(sorted(counts.items())), draft_ranges(list(sheet.facts.values()))
+    sample.ranges = draft_ranges(list(sheet.facts.values()))
+    return sample
 
 
 def label_notes(sheet: ImageSheet, labels: Mapping[int, int], names: Sequence[str]) -> Iterator[str]:
@@ -84,10 +83,6 @@ def duplicate_notes(examples: Collection[tuple[Picture, int]]) -> Iterator[str]:
         yield f"Warning: the same image has different labels: {listed([name for name, _ in files], 5)}."
     if len(conflicts) > MAX_NOTES:
         yield f"Other images with different labels: {len(conflicts) - MAX_NOTES:,}."
-
-
-def listed(items: Sequence[str], limit: int) -> str:
-    return ", ".join(items[:limit]) + (f" and {len(items) - limit:,} more" if len(items) > limit else "")
 
 
 def add_dicom_patients(sheet: ImageSheet, patients: Mapping[int, str]) -> None:

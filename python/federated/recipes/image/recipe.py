@@ -31,7 +31,6 @@ from ...errors import FederatedError
 from ..classifier import Classifier, Network
 from ..classifier.centring import CentredHead
 from ..classifier.head import LOGIT_SCALE, Head
-from ..classifier.labels import row_labels
 from ..recipe import Examples
 from .contact_sheet import as_seen, contact_sheet
 from .encoder import check_encoder, embedding_norm, is_last_layer
@@ -80,7 +79,7 @@ class ImageClassifier(Classifier):
         return classifier
 
     def network(self, for_export: bool) -> Network:
-        head = CentredHead if self.privacy else partial(Head, max_shrinkage=MAX_SHRINKAGE)
+        head = CentredHead if self.privacy else partial(Head, max_shrinkage=MAX_SHRINKAGE, statistics=self.statistics)
         return Network(self.load_classifier(for_export), 0.0, self.scale, ["classifier"], head, self.given["rank"])
 
     def read_data(self, path: Path, answers: Mapping[str, str]) -> Sheet:
@@ -93,9 +92,10 @@ class ImageClassifier(Classifier):
 
     def examples(self, sheet: Sheet) -> Examples:
         assert isinstance(sheet, ImageSheet)
-        labels, left_out = row_labels(sheet, self.labels, self.class_names)
-        found = {line: (sheet.pictures[line], label) for line, label in labels.items()}
-        notes = [*label_notes(sheet, labels, self.class_names), *duplicate_notes(found.values())]
+        found, left_out = self.labelled(sheet, sheet.pictures)
+        labels = {line: label for line, (_, label) in found.items()}
+        notes = [] if self._is_multi_label else list(label_notes(sheet, labels, self.class_names))
+        notes += duplicate_notes(found.values())
         if self.privacy and not self.protects_persons:
             # Each copy would add to the image's epsilon. One with another label or patient must not replace it.
             column = self.group_column(sheet)
@@ -177,7 +177,8 @@ class ImageClassifier(Classifier):
             yield from (f"    {line.name}: {examples.left_out[line]}" for line in files)
         by_label: dict[str, list[Picture]] = {}
         for example in sorted([*examples.trained, *examples.held_out], key=lambda example: example[1]):
-            by_label.setdefault(self.label(example), []).append(example[0])
+            for label in self.label_names(example) or ["none"]:
+                by_label.setdefault(label, []).append(example[0])
         sheet = contact_sheet(by_label, lambda picture: as_seen(self.preprocessor, opened(picture)))
         path = Path(f"{name}-contact-sheet.png").absolute()
         try:
@@ -193,7 +194,12 @@ class ImageRevision2(ImageClassifier):
     """Scales all images alike, reads more formats, and leaves out files that are not examples."""
 
     recipe_revision = 2
-    options: ClassVar[Mapping[str, Any]] = {**ImageClassifier.options, **dict.fromkeys(RANGE_OPTIONS, ())}
+    calibrates_start = True
+    options: ClassVar[Mapping[str, Any]] = {
+        **ImageClassifier.options,
+        "multi_label": False,
+        **dict.fromkeys(RANGE_OPTIONS, ()),
+    }
 
     @classmethod
     def stored_options(cls, options: Mapping[str, Any]) -> dict[str, Any]:

@@ -1,6 +1,7 @@
 """The recipe `text`: classifies texts."""
 
-from .recipe import TextClassifier
+from .linear import NgramClassifier
+from .recipe import TextClassifier, TextRevision3
 from .revision1 import Text
 
-__all__ = ["Text", "TextClassifier"]
+__all__ = ["NgramClassifier", "Text", "TextClassifier", "TextRevision3"]

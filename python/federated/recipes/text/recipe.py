@@ -2,29 +2,26 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
-from functools import cached_property
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from functools import cached_property, partial
 from typing import Any, ClassVar
 
 from torch import Tensor
-from transformers import AutoConfig, AutoModelForSequenceClassification
 
 from ..._bases import load, load_tokenizer
 from ..._bases.loading import from_files
-from ..._data import Sheet
 from ...errors import FederatedError
 from ..classifier import Classifier, Network
 from ..classifier.head import Head, PlainHead
 from ..recipe import Examples
 from .encoder import added_modules, added_patterns, is_added, own_pooling, pass_embedding, set_pooling
-from .texts import COLUMNS, labelled_texts, length_note
+from .texts import TextRecipe, length_note
 
 
-class TextClassifier(Classifier):
+class TextClassifier(TextRecipe, Classifier):
     """A head on the embeddings of a text encoder."""
 
     recipe_revision = 2
-    columns = COLUMNS
     options: ClassVar[Mapping[str, Any]] = {
         "labels": None,
         "rank": 0,
@@ -46,6 +43,9 @@ class TextClassifier(Classifier):
 
     @cached_property
     def base_config(self) -> Any:
+        # The model without a base needs no transformers, which takes seconds to import.
+        from transformers import AutoConfig
+
         return from_files(AutoConfig, self.folder)
 
     @cached_property
@@ -73,6 +73,8 @@ class TextClassifier(Classifier):
         return self.tokenizer
 
     def network(self, for_export: bool) -> Network:
+        from transformers import AutoModelForSequenceClassification
+
         config = self.labelled_config()
         config.pad_token_id = self.tokenizer.pad_token_id
         mean_layer = set_pooling(config, self.resolved_options()["pooling"] == "mean")
@@ -85,23 +87,17 @@ class TextClassifier(Classifier):
         kind = AutoModelForSequenceClassification
         classifier = load(kind, self.folder, **options) if for_export else self.load_base(kind, True, **options)
         offset, scale = pass_embedding(classifier, mean_layer)
-        head = PlainHead if self.privacy else Head
+        head = PlainHead if self.privacy else partial(Head, statistics=self.statistics)
         return Network(classifier, offset, scale, added_modules(classifier, mean_layer), head, self.given["rank"])
 
-    def examples(self, sheet: Sheet) -> Examples:
-        found, left_out = labelled_texts(sheet, self.labels, self.class_names)
-        examples = self.hold_out(sheet, found, left_out)
-        texts = {text for text, _ in found.values()}
-        # What has left the file since it was last read also leaves the memory.
+    def retain(self, texts: Collection[str]) -> None:
         self.embeddings = {text: known for text, known in self.embeddings.items() if text in texts}
         self.lengths.clear()
-        note = length_note(self.tokenizer, [text for text, _ in found.values()], self.tokenizer.model_max_length)
-        examples.note = "\n".join(filter(None, [note, *self.notes_on_statistics(examples)]))
-        return examples
 
-    def show(self, example: Any) -> str:
-        text = example[0] if len(example[0]) <= 400 else f"{example[0][:400]} …"
-        return f"{text}  →  {self.label(example)}"
+    def notes(self, examples: Examples) -> Iterator[str]:
+        texts = [text for text, _ in (*examples.trained, *examples.held_out)]
+        yield length_note(self.tokenizer, texts, self.tokenizer.model_max_length)
+        yield from self.notes_on_statistics(examples)
 
     def encode(self, inputs: Sequence[str]) -> Mapping[str, Tensor]:
         tokens = self.tokenizer(list(inputs), truncation=True, padding=True, return_tensors="pt")
@@ -111,3 +107,11 @@ class TextClassifier(Classifier):
         if given not in self.lengths:
             self.lengths[given] = max(1, len(self.tokenizer(given, truncation=True)["input_ids"]))
         return self.lengths[given]
+
+
+class TextRevision3(TextClassifier):
+    """Calibrates the head's start, and allows several labels for one text."""
+
+    recipe_revision = 3
+    calibrates_start = True
+    options: ClassVar[Mapping[str, Any]] = {**TextClassifier.options, "multi_label": False}

@@ -7,17 +7,16 @@ from functools import cached_property
 from typing import Any
 
 import torch
-from peft import LoraConfig, get_peft_model
-from transformers import AutoModelForSequenceClassification
 
 from ..._bases import load, load_tokenizer
 from ..._data import Sheet
 from ..._data.classes import classes
 from ..._models.task import Task
+from ..classifier.labels import row_labels
 from ..loop import micro_batches
 from ..metrics import positive_class
 from ..recipe import Examples, Recipe
-from .texts import COLUMNS, labelled_texts, length_note
+from .texts import COLUMNS, conflict_warning, length_note, texts_of
 
 
 class Text(Recipe):
@@ -37,6 +36,9 @@ class Text(Recipe):
         return load_tokenizer(self.folder)
 
     def build(self) -> torch.nn.Module:
+        from peft import LoraConfig, get_peft_model
+        from transformers import AutoModelForSequenceClassification
+
         assert self.tokenizer, "a base without one fails here, before there are sites"
         labels = dict(enumerate(self.given["labels"]))
         net = load(AutoModelForSequenceClassification, self.folder, id2label=labels, ignore_mismatched_sizes=True)
@@ -46,8 +48,11 @@ class Text(Recipe):
         return adapted.to(self.device)
 
     def examples(self, sheet: Sheet) -> Examples:
-        found, left_out = labelled_texts(sheet, self.labels, self.given["labels"])
-        examples = self.hold_out(sheet, found, left_out)
+        texts, empty = texts_of(sheet)
+        labels, left_out = row_labels(sheet, self.labels, self.given["labels"])
+        found = {line: (text, labels[line]) for line, text in texts.items() if line in labels}
+        sheet.warn(conflict_warning(found))
+        examples = self.hold_out(sheet, found, left_out | empty)
         examples.note = self.length_note([text for text, _ in found.values()])
         return examples
 

@@ -2,31 +2,119 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from abc import abstractmethod
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from pathlib import Path
 from typing import Any
 
 from ..._data import Sheet
-from ..._data.classes import LABEL_COLUMNS, Lookup
+from ..._data.classes import LABEL_COLUMNS, class_name
+from ..._data.encodings import SURROGATE
+from ..._data.file_sheet import FileSheet
 from ..._data.numbers import is_missing
 from ..._data.sheet import text_of_cell
-from ..classifier.labels import row_labels
+from ..._data.summary import by_cause
+from ..._data.text_files import CONTENT, TEXT_COLUMNS, has_file_names, read_texts
+from ...errors import FederatedError
+from ..classifier.base import BaseClassifier, Example
+from ..classifier.sample import LabelDraft, draft_labels
+from ..loop import batches
+from ..recipe import Examples
 
-TEXT_COLUMNS = ("text", "message", "note")
 COLUMNS = (*TEXT_COLUMNS, *LABEL_COLUMNS)
+LAYOUT = "Put the text files in a subfolder for each label, or give a table with the columns path and label"
 
 
-def labelled_texts(
-    sheet: Sheet, labels: Lookup, names: Sequence[Any]
-) -> tuple[dict[int, tuple[str, int]], dict[int, str]]:
-    """The examples by line, and the reason for each other line."""
-    text = sheet.need("text", "the texts", *TEXT_COLUMNS)
-    indexes, left_out = row_labels(sheet, labels, names)
-    left_out |= {line: "no text" for line, row in sheet.rows if is_missing(row.get(text))}
-    found = {line: (text_of_cell(row[text]), indexes[line]) for line, row in sheet.rows if line not in left_out}
-    return found, left_out
+class TextRecipe(BaseClassifier):
+    """Reads the examples of a text classifier, with or without a base."""
+
+    columns = COLUMNS
+
+    @abstractmethod
+    def retain(self, texts: Collection[str]) -> None:
+        """Forget what was computed from other texts, which have left the data."""
+
+    @abstractmethod
+    def notes(self, examples: Examples) -> Iterator[str]:
+        """Say how much of the texts the model reads, and what its updates reveal."""
+
+    def _read_rows(self, path: Path, answers: Mapping[str, str]) -> Sheet:
+        return read_labelled(path, self.columns, answers)
+
+    def examples(self, sheet: Sheet) -> Examples:
+        texts, empty = texts_of(sheet)
+        found, left_out = self.labelled(sheet, texts)
+        sheet.warn(conflict_warning(found, self._is_multi_label))
+        examples = self.hold_out(sheet, found, left_out | empty)
+        self.retain({text for text, _ in found.values()})
+        examples.note = "\n".join(filter(None, self.notes(examples)))
+        return examples
+
+    def show(self, example: Any) -> str:
+        text = example[0] if len(example[0]) <= 400 else f"{example[0][:400]} …"
+        return f"{text}  →  {self.label(example)}"
 
 
-def length_note(tokenizer: Any, texts: list[str], max_length: int) -> str:
-    long = sum(len(ids) > max_length for ids in tokenizer(texts, verbose=False)["input_ids"])
-    about = f"The model reads only the first {max_length} tokens (words or word pieces) of each text."
-    return f"{about} Texts in your file that are truncated: {long:,}." if long else ""
+def read_labelled(path: Path, wanted: Sequence[str], answers: Mapping[str, str]) -> Sheet:
+    sheet = read_texts(path, wanted, answers)
+    if path.is_dir() and "label" not in sheet.columns:
+        raise FederatedError(f'the folder "{path}" has no subfolders with files. {LAYOUT}')
+    if not sheet.row_count:
+        reason = by_cause((row.line, why) for row, why in sheet.rejected)[0]
+        raise FederatedError(f'no text file of "{path}" can be read: {reason}')
+    return sheet
+
+
+def texts_of(sheet: Sheet, column: str | None = None) -> tuple[dict[int, str], dict[int, str]]:
+    """Return the texts by line, and the reason for each other line."""
+    column = CONTENT if isinstance(sheet, FileSheet) else column or sheet.need("text", "the texts", *TEXT_COLUMNS)
+    if column != CONTENT and has_file_names(sheet, column):
+        sheet.warn(f'the texts in "{column}" look like file names. To read the files, add --answer path={column}.')
+    cells = {line: row.get(column) for line, row in sheet.rows}
+    # Rows that a program passes have not been through the reader.
+    texts = {line: SURROGATE.sub("\ufffd", text_of_cell(cell)) for line, cell in cells.items() if not is_missing(cell)}
+    return texts, {line: "no text" for line in cells if line not in texts}
+
+
+def conflict_warning(examples: Mapping[int, Example], is_multi_label: bool = False) -> str | None:
+    lines: dict[str, dict[Any, int]] = {}
+    for line, (text, label) in examples.items():
+        lines.setdefault(text, {}).setdefault(label, line)
+    if not (conflicts := [list(own.values()) for own in lines.values() if len(own) > 1]):
+        return None
+    places = " and ".join(getattr(line, "name", f"line {line}") for line in conflicts[0][:2])
+    advice = (
+        "They are separate examples, so put all labels of a text in one row."
+        if is_multi_label
+        else "If several labels can apply, the workload needs --option multi_label=true."
+    )
+    return f"texts that occur with different labels: {len(conflicts):,}, such as {places}. {advice}"
+
+
+def length_note(tokenizer: Any, texts: Sequence[str], max_length: int) -> str:
+    """Say what share of the text an encoder does not read, if any."""
+    lengths = [len(ids) for part in batches(texts, 64) for ids in tokenizer(part, verbose=False)["input_ids"]]
+    if not (excess := [length - max_length for length in lengths if length > max_length]):
+        return ""
+    lost: float = sum(excess) / (sum(lengths) - len(lengths) * tokenizer.num_special_tokens_to_add())
+    note = (
+        f"The model reads only the first {max_length} tokens (words or word pieces) of each text."
+        f" Texts that are truncated: {len(excess):,} of {len(texts):,}, so {lost:.1%} of the text is lost."
+    )
+    return note + " For such texts, a workload without --base is recommended: it reads them whole." * (lost > 0.5)
+
+
+def read_sample(path: Path, options: Mapping[str, Any], answers: Mapping[str, str]) -> tuple[LabelDraft, list[str]]:
+    """Return the labels and the texts of a sample."""
+    sheet = read_labelled(path, COLUMNS, answers)
+    texts, _ = texts_of(sheet)
+    sample = draft_labels(sheet, options)
+    sheet.refuse_unused_answers()
+    if len(sample.counts) < 2:
+        raise FederatedError(f'"{path}" has texts of fewer than two labels; name them with --option labels=A,B')
+    if not sample.is_multi_label:
+        labels = {line: class_name(row.get(sheet.found["label"])) for line, row in sheet.rows}
+        sheet.warn(conflict_warning({line: (text, labels[line]) for line, text in texts.items() if labels[line]}))
+    causes = by_cause((row.line, why) for row, why in sheet.rejected)
+    sample.notes += [*sheet.notes, *(f"Left out: {cause}" for cause in causes)]
+    return sample, list(texts.values())

@@ -1,0 +1,151 @@
+"""Implements the recipe `text` without a base: logistic regression on the hashed n-grams of whole texts."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from typing import Any, ClassVar
+
+import numpy as np
+import torch
+from torch import Tensor, nn
+
+from ..._models.task import Task
+from ...errors import FederatedError
+from ..classifier.base import Example
+from ..classifier.head import BIAS_INPUT
+from ..clipping import ROWS_AT_ONCE
+from ..loop import batches
+from ..metrics import Array
+from ..recipe import Examples
+from .ngrams import BUCKETS, hashed_ngrams
+from .texts import TextRecipe
+
+# Plain gradient descent on vectors of length 1 needs large steps. This makes the usual learning rates give them.
+LOGIT_SCALE = 200
+# The intercept's share of the learning rate. A faster one would absorb the differences between the sites' texts.
+INTERCEPT_RATE = 0.05
+PRIVATE_RATE = 0.001
+ENCODER_OPTIONS = ("rank", "max_length", "longest", "pooling", "load_in_4bit")
+
+
+class NgramNetwork(nn.Module):
+    """Maps vectors to logits. `centre`, the sites' mean vector, guides the optimizer and changes no prediction."""
+
+    centre: Tensor | None
+
+    def __init__(self, labels: int, scale: float, is_private: bool) -> None:
+        super().__init__()
+        self.scale, self.bias_input = scale, BIAS_INPUT if is_private else 1.0
+        self.linear = nn.Linear(BUCKETS, labels)
+        for parameter in self.parameters():
+            nn.init.zeros_(parameter)
+        self.register_buffer("centre", None if is_private else torch.zeros(BUCKETS))
+
+    def forward(self, vectors: Tensor) -> Tensor:
+        logits: Tensor = self.scale * self.bias_input * self.linear(vectors / self.bias_input)
+        return logits
+
+
+class CentredSGD:
+    """Takes the steps that SGD would take on centred vectors.
+
+    Long texts share most of their words. Without centring, these words would learn a site's label frequencies.
+    """
+
+    def __init__(self, net: NgramNetwork, centre: Tensor, learning_rate: float) -> None:
+        self.net, self.centre, self.param_groups = net, centre, [{"lr": learning_rate}]
+
+    def zero_grad(self) -> None:
+        self.net.zero_grad()
+
+    def step(self) -> None:
+        weight, bias, rate = self.net.linear.weight, self.net.linear.bias, self.param_groups[0]["lr"]
+        assert weight.grad is not None and bias.grad is not None
+        with torch.no_grad():
+            errors = bias.grad / self.net.bias_input
+            centred = weight.grad.addr_(errors, self.centre, alpha=-1)
+            weight.sub_(centred, alpha=rate)
+            bias.sub_(INTERCEPT_RATE * errors - centred @ self.centre, alpha=rate / self.net.bias_input)
+
+
+class NgramClassifier(TextRecipe):
+    """Reads texts of any length, and needs no download and no vocabulary."""
+
+    recipe_revision = 3
+    needs_base = False
+    options: ClassVar[Mapping[str, Any]] = {"labels": None, "multi_label": False, "positive": "", "group": ""}
+    config: ClassVar[Mapping[str, Any]] = {"local_epochs": 3, "learning_rate": 1e-3, "batch_size": 32}
+    # The vectors' length already bounds the gradient.
+    max_grad_norm = math.inf
+    anneals = True
+
+    def __init__(self, training: Mapping[str, Any]) -> None:
+        if unused := [name for name in ENCODER_OPTIONS if name in training.get("options", {})]:
+            raise FederatedError(f'option "{unused[0]}" needs a base model; without one, "text" reads whole texts')
+        super().__init__(training)
+        rate = round(PRIVATE_RATE / self.gain, 6)
+        vars(self)["private_training"] = {"learning_rate": rate, "clip_norm": LOGIT_SCALE / 2}
+        self.vectors: dict[str, tuple[Array, Array]] = {}
+        self.own_centre = torch.zeros(BUCKETS)
+
+    @property
+    def is_rowwise(self) -> bool:
+        return self.is_built_in
+
+    @property
+    def gain(self) -> float:
+        """Make a step move each label's log odds equally far, whatever the number of labels."""
+        labels = len(self.class_names)
+        return math.sqrt(labels if self._is_multi_label else 1 - 1 / labels)
+
+    def build(self) -> nn.Module:
+        return NgramNetwork(len(self.class_names), LOGIT_SCALE * self.gain, bool(self.privacy)).to(self.device)
+
+    def retain(self, texts: Collection[str]) -> None:
+        self.vectors = {text: vector for text, vector in self.vectors.items() if text in texts}
+
+    def notes(self, examples: Examples) -> Iterator[str]:
+        yield "The model reads the whole of each text, as counts of words and word pairs."
+        if not self.privacy:
+            yield (
+                "Each round also sends the mean of these counts. Hashing does not hide words: anyone who has an update"
+                " or the model can test whether a word, such as a name, is likely to occur, and with which label."
+            )
+
+    def vector(self, text: str) -> tuple[Array, Array]:
+        if text not in self.vectors:
+            self.vectors[text] = hashed_ngrams(text)
+        return self.vectors[text]
+
+    def logits(self, net: Any, examples: Sequence[Example]) -> Tensor:
+        return sparse_logits(net, [self.vector(text) for text, _ in examples])
+
+    def prepare(self, net: Any, examples: Sequence[Example]) -> None:
+        total = np.zeros(BUCKETS)
+        for text, _ in examples:
+            np.add.at(total, *self.vector(text))
+        self.own_centre = torch.from_numpy(total / len(examples)).float().to(self.device)
+
+    def make_optimizer(self, net: Any, learning_rate: float, examples: int) -> Any:
+        own = self.own_centre
+        # The shared centre is zero at first, and noise or a server optimizer can distort it.
+        is_shared = net.centre is not None and (net.centre - own).norm() < own.norm()
+        return CentredSGD(net, net.centre if is_shared else own, learning_rate)
+
+    def train(self, net: Any, task: Task) -> None:
+        super().train(net, task)
+        # With dp_sigma the centre would use up the norm to which the update is clipped.
+        if net.centre is not None and not task.config.get("dp_sigma"):
+            net.centre.copy_(self.own_centre)
+
+
+def sparse_logits(net: NgramNetwork, vectors: Sequence[tuple[Array, Array]]) -> Tensor:
+    logits = [net.linear.bias.new_zeros(0, net.linear.out_features)]
+    # Clipping relies on a single call of the layer for up to so many rows.
+    for part in batches(vectors, ROWS_AT_ONCE):
+        dense = np.zeros((len(part), BUCKETS), np.float32)
+        for row, (indexes, values) in zip(dense, part, strict=True):
+            row[indexes] = values
+        logits.append(net(torch.from_numpy(dense).to(net.linear.weight.device)))
+    return torch.cat(logits)
