@@ -12,6 +12,7 @@ from typing import Any
 
 from .._text import warn
 from ..errors import FederatedError
+from ..recipes import TABULAR
 from . import drafting
 from .connection import add_server, print_json, server_of, text_of
 from .options import Parser, warn_ignored
@@ -21,7 +22,7 @@ def parser() -> Parser:
     cli = Parser("workload create", "Creates a workload and its first model version. Sites then need only data.")
     add = cli.add_argument
     add("name", metavar="NAME")
-    add("--recipe", required=True, help="chat, text, image, table, or MODULE:CLASS")
+    add("--recipe", required=True, help="chat, text, image, table, regression, or MODULE:CLASS")
     add("--base", metavar="MODEL", help="base model: a name on the Hugging Face Hub, or a folder")
     add("--revision", help="revision of the base model (default: the newest)")
     add("--option", action="append", default=[], metavar="KEY=VALUE", help="option of the recipe: text, JSON or @FILE")
@@ -32,6 +33,8 @@ def parser() -> Parser:
         help="column that identifies the patient or customer, so that their rows are not split up",
     )
     add("--epsilon", type=epsilon, metavar="E", help="total differential privacy budget for each row or group")
+    # Version 0.4.0 took this prefix for --epsilon.
+    add("--e", dest="epsilon", type=epsilon, help=argparse.SUPPRESS)
     drafting.add_options(cli)
     add_server(cli)
     return cli
@@ -53,8 +56,8 @@ def command(arguments: list[str]) -> int:
         cli.error('--option privacy needs --epsilon and a JSON object, such as {"delta": 1e-7}')
     if problem := drafting.unused_option(args, recipe_args):
         cli.error(problem)
-    if args.recipe == "table":
-        warn_ignored(args, 'with the recipe "table", which has no base model', "--base", "--revision")
+    if args.recipe in TABULAR:
+        warn_ignored(args, f'with the recipe "{args.recipe}", which has no base model', "--base", "--revision")
         args.base = None
     elif args.base is None or Path(args.base).is_dir():
         warn_ignored(args, "unless --base names a model on the Hugging Face Hub", "--revision")
@@ -68,7 +71,7 @@ def command(arguments: list[str]) -> int:
 
 def recipe_options(args: argparse.Namespace) -> dict[str, Any]:
     values = pairs("--option", args.option)
-    for name in ("target", "group"):
+    for name in ("target", "group", "time", "exposure"):
         if (value := getattr(args, name)) is not None and values.setdefault(name, value) != value:
             raise FederatedError(f'--{name} "{value}" conflicts with --option {name}="{values[name]}"')
     for name in ("workload", "recipe", "base", "revision", "config", "epsilon"):

@@ -82,7 +82,8 @@ class Turn:
         from ..recipes.examples import all_held_out, fold_of
 
         data = self.reading.examples
-        data = fold_of(data, *self.fold) if self.fold else all_held_out(data) if self.is_external else data
+        uses_all_rows = self.is_external or (self.recipe._fits_all_rows and not self.trains)
+        data = fold_of(data, *self.fold) if self.fold else all_held_out(data) if uses_all_rows else data
         if not len(data):
             raise Declined("data")
         return data
@@ -98,7 +99,7 @@ class Turn:
             task._sums = answer.get("sums" if self.is_masked else "merged_sums") if sends_sums else None
             return answer["metrics"]
 
-        return None if self.fold and self.trains else evaluate_with_sums
+        return None if (self.fold or self.recipe._fits_all_rows) and self.trains else evaluate_with_sums
 
     def answer(self, evaluate: Evaluate, net: Any, task: Task) -> dict[str, Any]:
         from ..recipes.sums import header, sums_of

@@ -6,8 +6,8 @@ SET search_path = pg_catalog, pg_temp
 AS $$
 	SELECT row_number() OVER (ORDER BY known.place, m.name COLLATE "C"), m.name, coalesce(known.label, m.name)
 	FROM (SELECT DISTINCT jsonb_object_keys(f -> 'metrics') FROM jsonb_array_elements((estimate -> 'sites') || (estimate -> 'overall')) f) m (name)
-	LEFT JOIN unnest('{auc,accuracy,mae,r2,recall,precision,observed_over_expected,mean_error,loss,skill}'::text[],
-					 '{AUC,accuracy,MAE,R-squared,recall,precision,observed/expected,mean error,loss,skill}'::text[]) WITH ORDINALITY known (name, label, place) USING (name)
+	LEFT JOIN unnest('{concordance,auc,accuracy,mae,r2,recall,precision,observed_over_expected,mean_error,loss,skill}'::text[],
+					 '{concordance,AUC,accuracy,MAE,R-squared,recall,precision,observed/expected,mean error,loss,skill}'::text[]) WITH ORDINALITY known (name, label, place) USING (name)
 $$;
 COMMENT ON FUNCTION federated.shown_metrics(jsonb) IS 'List the metrics of an estimate with their labels, the most important first';
 
@@ -84,7 +84,8 @@ AS $$
 		('$.absent > 0', format('Participants that sent no evaluation, and whose rows are missing here: %s.', estimate -> 'absent')),
 		('$.overall.reliable == false || $.sites[*].reliable == false', '* Unreliable: fewer than ten independent cases of a class, or of a numeric target.'),
 		('$.noisy == true', 'These figures have differential privacy noise, so they have no intervals.'),
-		('$.pooled == false && !($.noisy == true)', 'Nothing is pooled, because not every site sent usable counts. A mean of recall, precision, AUC or R-squared over sites can be far from the pooled figure.'),
+		('exists($.overall.metrics.concordance)', 'The concordance index compares rows of the same site only, and has no interval.'),
+		('$.pooled == false && !($.noisy == true) && !exists($.overall.metrics.concordance)', 'Nothing is pooled, because not every site sent usable counts. A mean of recall, precision, AUC or R-squared over sites can be far from the pooled figure.'),
 		('$.sites.size() == 0', 'There are no results by site: privacy protections hid them, or the sites have not agreed to them.'),
 		('$.kind == "leave_one_site_out" && exists($.sites[*].metrics.auc)', 'AUCs are not pooled, because each site was scored by a different model.'),
 		('$.kind == "leave_one_site_out"', 'The overall line describes these sites. Its intervals do not predict the result at a further site.'),
@@ -117,9 +118,10 @@ AS $$
 			' This estimates how the model does on new cases of these sites, but not at other sites.'),
 		('evaluation', 'Later evaluation', 'The sites evaluated this version on their data of that day. Those that trained it used their held-out rows,'
 			' which may have chosen its round, so the figures can be too good.'),
+		('apparent', 'Apparent performance', 'A regression holds out no rows. The sites that fitted it evaluated it on all their rows, so the figures tend to be too good.'),
 		('held_out', 'Held-out rows of the training session', 'This is a single split, which can be lucky.'
 			|| CASE WHEN estimate @> '{"selected": true}' THEN ' The same rows chose the published round, so the figures tend to be too good.' ELSE '' END)
 	) k (kind, title, method)
-	WHERE k.kind = estimate ->> 'kind'
+	WHERE k.kind = CASE WHEN estimate ? 'apparent' THEN 'apparent' ELSE estimate ->> 'kind' END
 $$;
 COMMENT ON FUNCTION federated.estimate_words(jsonb) IS 'Return the title, method, summary and notes of an estimate';

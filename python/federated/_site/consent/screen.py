@@ -29,6 +29,7 @@ def offer(invitation: Mapping[str, Any]) -> str:
     training = invitation["training"]
     is_linear = training["recipe"] == "text" or training.get("options", {}).get("hidden") == 0
     small = "a linear model" if is_linear else "a small network"
+    small = "a regression on all complete rows" if training.get("recipe") == "regression" else small
     task = f'fine-tunes "{training["base"]["name"]}"' if "base" in training else f"trains {small}"
     return screen_line(
         f'Workload "{invitation["workload"]}" (owner: {invitation["owner"]}) {task}.'
@@ -151,6 +152,10 @@ def sent_without_noise(
     if settings.validate_only:
         metrics = sent_metrics(found.metrics, rules, len(data) + len(data.held_out))
         yield f"You join only to validate, and send neither rows nor weights. Sent for each version: {metrics}."
+    elif not data.held_out:
+        yield f"Sent in each round: {size(found.size)} of weights, the number of rows ({len(data):,}), and their loss."
+        metrics = sent_metrics([name for name in found.metrics if name != "num_examples"], rules, 0)
+        yield f"Sent after the last round, for the same rows: {metrics}."
     else:
         yield (
             f"Sent in each round: {size(found.size)} of weights, the number of training examples ({len(data):,}), the"
@@ -192,6 +197,7 @@ def sent_metrics(names: list[str], rules: Mapping[str, Any], held_out: int) -> s
 
 def exposure(recipe: Recipe, rules: Mapping[str, Any]) -> Iterator[str]:
     """Describe who can learn what from the things that are sent."""
+    yield from recipe._disclosures()
     if "secure_aggregation" in rules.get("require", ()):
         yield "The coordinator's administrators can read the sum of the sites' updates, but not yours alone."
     else:
