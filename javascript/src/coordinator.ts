@@ -1,0 +1,75 @@
+import { CoordinatorError, Paused, UsageError } from './errors.js';
+import type { Credentials } from './token.js';
+
+// One slice takes this long at 70 kbit/s. Without a limit, a dead connection would hang the Island.
+const TRANSFER_TIMEOUT_MS = 120_000;
+const CALL_TIMEOUT_MS = 30_000;
+
+/** Returns the URL below which the coordinator has its functions. */
+export function rpcUrl(address: string): string {
+  const url = URL.canParse(address) ? new URL(address) : undefined;
+  const isLoopback = url?.protocol === 'http:' && ['localhost', '127.0.0.1', '[::1]'].includes(url.hostname);
+  if (!url || (url.protocol !== 'https:' && !isLoopback)) {
+    throw new UsageError(`option "url" must begin with https:// (or http:// on loopback), but is "${address}"`);
+  }
+  return `${url.origin}${url.pathname.replace(/\/+$/, '')}/api/v1/federated/rpc/`;
+}
+
+const parseJson = <T>(body: ArrayBuffer): T => JSON.parse(new TextDecoder().decode(body));
+
+export function requestInit(token: string, body?: BodyInit, headers?: Record<string, string>): RequestInit {
+  return {
+    method: body === undefined ? 'GET' : 'POST',
+    body: body ?? null,
+    headers: { Authorization: `Bearer ${token}`, 'Content-Type': 'application/json', ...headers },
+    credentials: 'omit',
+    referrerPolicy: 'no-referrer',
+    redirect: 'error',
+  };
+}
+
+function responseError(path: string, response: Response, body: ArrayBuffer): CoordinatorError {
+  let problem: Record<string, string | null> = {};
+  try {
+    problem = { ...parseJson<typeof problem>(body) };
+  } catch {
+    // A proxy's error page has only its status to offer.
+  }
+  const message = [`${path} failed with status ${response.status}`, problem.message, problem.details].filter(Boolean).join(': ');
+  return new CoordinatorError(message, response.status, problem.code ?? '', Number(response.headers.get('Retry-After')) || 0);
+}
+
+/** Makes the HTTP requests of one turn, until its signal aborts. */
+export class Coordinator {
+  constructor(readonly url: string, readonly credentials: Credentials, readonly signal: AbortSignal) {}
+
+  async call<T>(name: string, args: object = {}): Promise<T> {
+    return parseJson(await this.request(name, JSON.stringify(args)));
+  }
+
+  async request(path: string, body?: BodyInit, headers?: Record<string, string>): Promise<ArrayBuffer> {
+    const token = await this.credentials.get();
+    this.signal.throwIfAborted();
+    const controller = new AbortController();
+    const abort = () => controller.abort();
+    const timer = setTimeout(abort, typeof body === 'string' ? CALL_TIMEOUT_MS : TRANSFER_TIMEOUT_MS);
+    this.signal.addEventListener('abort', abort);
+    let response: Response, content: ArrayBuffer;
+    try {
+      response = await fetch(this.url + path, { ...requestInit(token.text, body, headers), signal: controller.signal });
+      content = await response.arrayBuffer();
+    } catch (error) {
+      // Browsers do not tell a script which of these it was.
+      const hint = "Check the network, the certificate, and that the coordinator lists this page's origin";
+      throw new Paused('offline', `could not reach ${new URL(this.url).origin}. ${hint}`, error);
+    } finally {
+      clearTimeout(timer);
+      this.signal.removeEventListener('abort', abort);
+    }
+    if (response.ok) return content;
+    const error = responseError(path, response, content);
+    if (response.status !== 401) throw error;
+    this.credentials.invalidate();
+    throw new Paused('token', error.message);
+  }
+}

@@ -1,0 +1,94 @@
+// Tasks, downloads and uploads of the Island protocol. Typed arrays are little-endian on every platform with a current browser.
+import type { Coordinator } from './coordinator.js';
+import { Declined } from './errors.js';
+import type { Task, Update } from './types.js';
+
+const SLICE_BYTES = 1_048_320;
+
+export interface TaskDocument extends Omit<Task, 'shapes' | 'signal'> {
+  round_id: number;
+  host_id: string;
+  workload: string;
+  version_id: number;
+  parameters: number;
+  model_digest: string;
+  evaluate: boolean;
+  correction: unknown;
+  secagg: unknown;
+}
+
+export interface Model {
+  values: Float32Array;
+  tensors: { name: string; shape: number[]; start: number; end: number }[];
+}
+
+/** Declines a task that needs a missing feature. A safeguard must not rely on the coordinator's own check. */
+export function requireSupported({ kind, config, secagg, correction }: TaskDocument): void {
+  const needs = {
+    'secure aggregation': secagg || config.secure_aggregation,
+    'local noise': (config.dp_mode ?? 'central') !== 'central' || config.dp_record,
+    'drift correction': correction,
+    'cross-validation by folds': 'fold' in Object(config.validation),
+    [`tasks of kind "${kind}"`]: kind !== 'train' && kind !== 'evaluate',
+  };
+  const missing = Object.keys(needs).find((feature) => needs[feature]);
+  if (missing) throw new Declined(`the device does not support ${missing}`);
+}
+
+const sha256 = async (bytes: BufferSource) => new Uint8Array(await crypto.subtle.digest('SHA-256', bytes));
+const toHex = (bytes: Uint8Array) => Array.from(bytes, (byte) => byte.toString(16).padStart(2, '0')).join('');
+
+function slicesOf(values: Float32Array<ArrayBuffer>): Uint8Array<ArrayBuffer>[] {
+  const bytes = new Uint8Array(values.buffer, values.byteOffset, values.byteLength);
+  return Array.from({ length: Math.ceil(bytes.length / SLICE_BYTES) }, (_, n) => bytes.subarray(n * SLICE_BYTES, (n + 1) * SLICE_BYTES));
+}
+
+async function digestOf(slices: BufferSource[]): Promise<string> {
+  const hashes = new Uint8Array(32 * slices.length);
+  for (const [n, slice] of slices.entries()) hashes.set(await sha256(slice), 32 * n);
+  return toHex(await sha256(hashes));
+}
+
+/** Downloads the trainable tensors, and verifies them against the task's digest. */
+export async function downloadModel(coordinator: Coordinator, task: TaskDocument): Promise<Model> {
+  type Manifest = { tensors: { name: string; shape: number[]; trainable: boolean }[] };
+  const manifest = await coordinator.call<Manifest>('model', { version_id: task.version_id });
+  let end = 0;
+  const tensors = manifest.tensors.filter((tensor) => tensor.trainable).map(({ name, shape }) => {
+    const start = end;
+    end += shape.reduce((product, size) => product * size, 1);
+    return { name, shape, start, end };
+  });
+  if (end !== task.parameters) throw new Error(`version ${task.version} has ${end} parameters, but its task says ${task.parameters}`);
+
+  const values = new Float32Array(end);
+  const slices = slicesOf(values);
+  for (const [n, slice] of slices.entries()) {
+    const bytes = new Uint8Array(await coordinator.request(`model_slice?version_id=${task.version_id}&slice=${n}`));
+    slice.set(bytes.subarray(0, slice.length));
+  }
+  if ((await digestOf(slices)) !== task.model_digest) throw new Error(`the download of version ${task.version} does not match its digest`);
+  return { values, tensors };
+}
+
+/** Sends what the coordinator lacks of an update. Repeating it is safe, because the digest identifies the update. */
+export async function uploadUpdate(coordinator: Coordinator, { round_id }: TaskDocument, update: Update): Promise<void> {
+  const report = { num_samples: update.numSamples, metrics: update.metrics };
+  if (!update.delta) return coordinator.call('submit_evaluation', { round_id, ...report });
+
+  type Upload = { status: 'accepted' } | { status: 'uploading'; update_id: number; present: number[] };
+  const slices = slicesOf(update.delta);
+  const digest = await digestOf(slices);
+  const upload = await coordinator.call<Upload>('begin_update', { round_id, digest });
+  if (upload.status === 'accepted') return;
+  for (const [n, slice] of slices.entries()) {
+    if (upload.present.includes(n)) continue;
+    await coordinator.request('put_slice', slice, {
+      'Content-Type': 'application/octet-stream',
+      'X-Federated-Update': String(upload.update_id),
+      'X-Federated-Slice': String(n),
+      'X-Federated-Digest': toHex(await sha256(slice)),
+    });
+  }
+  await coordinator.call('commit_update', { update_id: upload.update_id, digest, ...report });
+}
