@@ -82,7 +82,7 @@ install_nginx() {
 	as_root update-rc.d nginx disable
 }
 
-# install_packages [bench] [http] [test] [browser] [torch] [slow] [containers]: everything that the named kinds of work need.
+# install_packages [bench] [http] [standin] [test] [browser] [torch] [slow] [containers]: everything that the named kinds of work need.
 install_packages() {
 	local wanted=$base_packages kind major updated=no missing
 	for kind in "$@"; do
@@ -91,6 +91,7 @@ install_packages() {
 				wanted+=" $http_packages"
 				nginx_installed || wanted+=" nginx"
 				;;
+			standin) wanted+=" python3-psycopg python3-jwt" ;;
 			test) wanted+=" $test_packages" ;;
 			browser)
 				wanted+=" $browser_packages"
