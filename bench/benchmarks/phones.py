@@ -1,0 +1,109 @@
+"""Devices that one coordinator holds: Node clients poll every 20 s, and 100 of them train 5,000 parameters in each of 20 rounds.
+
+The fleet doubles from 1,000 until a device is dropped or a request fails. FEDERATED_FLEETS names other sizes.
+"""
+
+import json
+import os
+import shutil
+import subprocess
+import time
+from pathlib import Path
+
+import numpy
+
+from lib.cluster import Cluster
+from lib.federation import Federation
+from lib.main import Bench
+from lib.report import Report, table
+from lib.site import Site
+
+TOP = Path(__file__).resolve().parents[2]
+DROPPED = "SELECT count(*) FROM federated.tasks WHERE state NOT IN ('assigned', 'done')"
+PHASES = """SELECT count(*), avg(extract(epoch FROM frozen_at - opened_at)), avg(extract(epoch FROM closed_at - frozen_at)),
+                   extract(epoch FROM max(closed_at) - min(opened_at)) / count(*)
+            FROM federated.rounds WHERE kind = 'train' AND state = 'closed'"""
+WORKERS = "SELECT pid FROM pg_stat_activity WHERE backend_type LIKE 'federated%'"
+
+
+def install_client(folder: Path) -> Path:
+    """Build and install the package as an app does, and return the fleet's script beside it."""
+    subprocess.run([TOP / "scripts/get", folder, "npm"], check=True, stdout=subprocess.DEVNULL)
+    subprocess.run(["npm", "install", "--silent", "--no-audit", "--prefix", folder, *folder.glob("*.tgz")], check=True)
+    return Path(shutil.copy(TOP / "bench/fleet.mjs", folder))
+
+
+def cpu_seconds(pids: list[int]) -> float:
+    """Return the CPU time of these processes and their children, including those that have exited."""
+    ticks = 0
+    for path in Path("/proc").glob("[0-9]*/stat"):
+        try:
+            fields = path.read_text().rpartition(")")[2].split()
+        except OSError:
+            continue
+        if int(path.parent.name) in pids or int(fields[1]) in pids:
+            ticks += sum(map(int, fields[11:15]))
+    return ticks / os.sysconf("SC_CLK_TCK")
+
+
+def processes(fed: Federation, site: Site, clients: int) -> dict[str, list[int]]:
+    return {
+        "PostgreSQL": [int((fed.cluster.directory / "data/postmaster.pid").read_text().split()[0])],
+        "of which background workers": [pid for (pid,) in fed.admin.execute(WORKERS)],
+        "API server": [int((site.directory / "postgrest.group").read_text())],
+        "nginx": [int((site.directory / "nginx.group").read_text())],
+        "Node clients": [clients],
+    }
+
+
+def train(bench: Bench, fed: Federation, devices: int, watched: dict[str, list[int]]) -> str:
+    """Run the session until it ends, drops a device or has taken two minutes per round, and describe its cost."""
+    rounds, cohort = bench.size(20, 2), bench.size(100, 5)
+    config = {"intermittent": True, "min_participants": devices, "min_updates": cohort, "participation_fraction": 1e-6}
+    before = {name: cpu_seconds(pids) for name, pids in watched.items()}
+    began, loads = time.monotonic(), [os.getloadavg()[0]]
+    fed.value("SELECT federated_start_session('bench', id, %s, %s) FROM federated.workloads", rounds, json.dumps(config))
+    while fed.value(f"SELECT finished_at IS NULL AND ({DROPPED}) = 0 FROM federated.sessions") and len(loads) < 120 * rounds:
+        time.sleep(1)
+        loads.append(os.getloadavg()[0])
+    cpu = ", ".join(f"{name} {cpu_seconds(pids) - before[name]:.0f}" for name, pids in watched.items())
+    closed, collecting, aggregating, period = (value or 0 for value in fed.admin.execute(PHASES).fetchone())
+    return (f"{closed} rounds in {time.monotonic() - began:.0f} s. A round takes {period:.1f} s: {collecting:.1f} s collecting, "
+            f"{aggregating:.2f} s aggregating. CPU seconds: {cpu}. Load average {numpy.mean(loads):.1f}, at most {max(loads):.1f}")
+
+
+def holds(bench: Bench, report: Report, script: Path, fed: Federation, site: Site, devices: int) -> bool:
+    """Measure one fleet, and return whether its session completed without a dropped device or a failed request."""
+    workload = fed.value("SELECT name FROM federated.workloads WHERE id = %s", fed.workload(5000))
+    fed.value("SELECT federated_register_group('fleet', %s)", devices)
+    token = site.directory / "group-token"
+    token.touch(0o600)
+    token.write_text(fed.value("SELECT federated_issue_token('fleet', 'island')"))
+    command = ["node", script, f"https://127.0.0.1:{site.port}", token, workload, str(devices), str(bench.size(20, 1))]
+    environment = {**os.environ, "NODE_EXTRA_CA_CERTS": str(site.ca_file)}
+    with subprocess.Popen(command, env=environment, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as fleet:
+        try:
+            if not fleet.stdout or fleet.stdout.readline() != "ready\n":
+                raise RuntimeError("the devices could not join")
+            cost = train(bench, fed, devices, processes(fed, site, fleet.pid))
+            dropped = fed.value(DROPPED)
+            seen = json.loads(fleet.communicate()[0])
+        finally:
+            fleet.kill()
+    rows = [[call, len(times), *numpy.percentile(times, [50, 99, 100]).round().astype(int)] for call, times in seen["milliseconds"].items()]
+    report.note(f"{devices} devices with {site.version()}: {dropped} dropped, {seen['failures']} failed requests. {cost}.\n\n"
+                + table(["request", "count", "median ms", "99th percentile", "most"], rows))
+    return not dropped and not seen["failures"] and fed.value("SELECT status FROM federated.sessions") == "completed"
+
+
+def run(bench: Bench, report: Report) -> None:
+    script = install_client(bench.work / "fleet")
+    held = 0
+    for devices in map(int, os.environ.get("FEDERATED_FLEETS", bench.size("1000 2000 4000 8000 16000", "20")).split()):
+        with Cluster(bench.work / f"phones-{devices}") as cluster:
+            fed = Federation(cluster, bench.work, 0)
+            with Site(fed) as site:
+                if not holds(bench, report, script, fed, site, devices):
+                    break
+        held = devices
+    report.ratio("devices held", held, bench.size(1000, 20))

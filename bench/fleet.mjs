@@ -1,0 +1,51 @@
+// The devices of benchmarks/phones.py: node fleet.mjs URL TOKEN_FILE WORKLOAD DEVICES POLL_SECONDS.
+// Prints "ready" when all have joined. Prints the times of all later requests as JSON when standard input closes.
+import { once } from 'node:events';
+import { readFileSync } from 'node:fs';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { Island } from 'federated-island';
+
+const [url, tokenFile, workload, devices, poll] = process.argv.slice(2);
+const headers = { Authorization: `Bearer ${readFileSync(tokenFile, 'utf8').trim()}` };
+const pollSeconds = Number(poll);
+/** @type {Record<string, number[]>} */
+let milliseconds = {};
+let failures = 0;
+
+const plainFetch = fetch;
+/** @type {typeof plainFetch} */
+const timedFetch = async (input, init) => {
+  const began = performance.now();
+  const response = await plainFetch(input, init);
+  (milliseconds[String(input).replace(/.*\/|\?.*/g, '')] ??= []).push(performance.now() - began);
+  return response;
+};
+
+Object.assign(globalThis, { fetch: timedFetch });
+
+const tokens = [];
+for (let n = 0; n < Number(devices); n++) {
+  const body = JSON.stringify({ host_id: `fleet.${n}`, workload, max_samples: 100, ttl: '1 day' });
+  const response = await fetch(`${url}/api/v1/federated/rpc/device_token`, { method: 'POST', headers, body });
+  if (response.ok) tokens.push((await response.json()).token);
+  else if (response.status === 429) await sleep(1000, n--);
+  else throw new Error(await response.text());
+}
+
+await Promise.all(tokens.map(async (token, n) => {
+  // Joining costs more than a poll, so it is spread over three intervals.
+  await sleep((3000 * pollSeconds * n) / tokens.length);
+  await new Promise((joined) => new Island({
+    url, token, workload, pollSeconds,
+    train: ({ w }) => ({ numSamples: 100, weights: { w: w.map((value) => value + 0.01 * (Math.random() - 0.5)) } }),
+    evaluate: () => ({ numSamples: 10, metrics: { loss: 1 } }),
+    onEvent(event) {
+      if (event.type === 'waiting') joined(null);
+      if ('error' in event) failures++;
+    },
+  }).run());
+}));
+[milliseconds, failures] = [{}, 0];
+console.log('ready');
+await once(process.stdin.resume(), 'end');
+process.stdout.write(JSON.stringify({ milliseconds, failures }), () => process.exit());
