@@ -1,8 +1,8 @@
 """Runs the commands that a page prints, as they are printed, in one shell: run.py PAGE.
 
 Blocks of sh and sql run in their order, as superuser of the server that PG* name. A block of Python that begins with
-"# NAME.py" becomes that file. test/docs/before/PAGE.sh makes what the page takes as given. A line before a block says
-what is different about it:
+"# NAME.py" becomes that file, and so does JavaScript with "// NAME.mjs". test/docs/before/PAGE.sh makes what the page
+takes as given. A line before a block says what is different about it:
 
     <!-- not run: REASON -->    it cannot run here
     <!-- runs until stopped --> it is stopped after ten seconds, once the server has heard from it
@@ -23,7 +23,8 @@ HERE = Path(__file__).resolve().parent
 
 BLOCK = re.compile(
     r"(?:^ *<!-- (?P<note>.*?) -->\n)?"
-    r"^(?P<indent> *)```(?P<language>sh|sql|python(?=\n *# \w+\.py\n))\n(?P<text>.*?)^(?P=indent)```",
+    r"^(?P<indent> *)```(?P<language>sh|sql|python(?=\n *# \w+\.py\n)|js(?=\n *// \w+\.mjs\n))\n"
+    r"(?P<text>.*?)^(?P=indent)```",
     re.S | re.M,
 )
 
@@ -45,7 +46,7 @@ class Block:
         text = self.text
         if self.language == "sql":
             text = f"psql -X -v ON_ERROR_STOP=1 <<'END OF BLOCK'\n{text}END OF BLOCK\n"
-        if self.language == "python":
+        if self.language in ("python", "js"):
             name = text.split()[1]
             return f"cat >{name} <<'END OF BLOCK'\n{text}END OF BLOCK\n"
         if self.note == "runs until stopped":

@@ -18,9 +18,10 @@ parts_table() {
 		client     | quick |                        | client/test/*_test.c         | the client library
 		secagg     | quick | installed              | test/secagg/test_*.py        | secure aggregation: the server against scripted Islands
 		demo       | ci    | installed              |                              | scripts/demo, also with psql, with secure aggregation, and with another trainer
+		phones     | ci    | installed http browser | test/browser/phones/*.spec.ts | the package federated-island and its example, in Node and in Chromium
 		layers     | ci    |                        |                              | which file includes what (scripts/check-layers)
 		lint       | ci    |                        |                              | shellcheck, ruff, mypy, actionlint, banned phrases, and that CI tests every guarantee
-		docs       | ci    | installed              |                              | tables of docs/reference, links, and the commands that README.md and docs/ print
+		docs       | ci    | installed http browser |                              | tables of docs/reference, links, and the commands that README.md and docs/ print
 		regress    | quick | installed              | sql/*.sql                    | pg_regress
 		upgrade    | ci    | installed              | test/upgrade/*.pl            | used databases of each released version: updated, restored from a dump, moved to another PostgreSQL
 		sites      | ci    | installed http torch   | test/upgrade/test_*.py       | folders and saved models of 0.3.0 and 0.4.0, with this server and package; each release's Python names
@@ -44,6 +45,7 @@ parts_table() {
 		fuzz       | slow  | slow                   | test/fuzz/*_fuzz.c           | what reads bytes from outside, under libFuzzer, a minute each
 		torch      | slow  | installed torch        |                              | scripts/demo with the PyTorch trainer, and its drift
 		slow-tap   | slow  | installed http         |                              | the long forms of the TAP tests
+		slow-phones | slow | installed http browser |                              | scripts/demo --phones, and a session of twenty browsers and two fed Islands
 		slow-chaos | slow  | installed http         |                              | 1,000 runs like those of the part chaos
 		examples   | slow  | installed torch        |                              | the Python package's examples, models from the Hub, servers for users who are not root, the oldest supported Flower
 		oldest     | slow  | installed torch        |                              | the recipes with each library at the lower bound that the Python package declares

@@ -24,6 +24,7 @@ part_dashboard() {
 	if [ $# = 0 ]; then
 		npm run lint
 		(lint_browser_tests)
+		(lint_phones)
 	fi
 	TESTS=$(stems "$@" | sed 's|[^ ][^ ]*|build/test/&.test.mjs|g') npm test
 }
