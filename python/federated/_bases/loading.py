@@ -21,26 +21,48 @@ from .files import PREPROCESSING, weights_of
 
 # Attention implementations that need only PyTorch. A base's config could otherwise name a kernel on the Hub.
 BUILT_IN_ATTENTION = (None, "eager", "sdpa")
+DEVICES = ("auto", "cpu", "cuda", "mps")
 
 
-def device() -> str:
-    """Return the fastest available device."""
+def choose_device(choice: str | None, is_default: bool = False) -> None:
+    """Apply the option --device to this process and its children. A default does not replace an earlier choice."""
+    if choice and not (is_default and os.environ.get("FEDERATED_DEVICE")):
+        os.environ["FEDERATED_DEVICE"] = choice
+
+
+def available_devices() -> list[str]:
+    """Return the devices that PyTorch can use, fastest first."""
     import torch
 
-    return "cuda" if torch.cuda.is_available() else "mps" if torch.backends.mps.is_available() else "cpu"
+    return ["cuda"] * torch.cuda.is_available() + ["mps"] * torch.backends.mps.is_available() + ["cpu"]
 
 
-def device_name() -> str:
+def device(prefers_cpu: bool = False) -> str:
+    """Return the device that the user has chosen, or else the fastest one."""
+    choice = os.environ.get("FEDERATED_DEVICE") or "auto"
+    if choice == "auto":
+        return "cpu" if prefers_cpu else available_devices()[0]
+    if choice not in (available := available_devices()):
+        raise FederatedError(
+            f'the device "{choice}" is not available to PyTorch here;'
+            f" set --device or FEDERATED_DEVICE to one of: auto, {', '.join(available)}"
+        )
+    return choice
+
+
+def device_name(kind: str | None = None) -> str:
     import torch
 
-    return {"cpu": "the CPU", "mps": "the Apple GPU"}.get(device()) or f"the GPU {torch.cuda.get_device_name()}"
+    return {"cpu": "the CPU", "mps": "the Apple GPU"}.get(kind or device()) or f"the GPU {torch.cuda.get_device_name()}"
 
 
-def device_memory() -> int:
+def device_memory(kind: str | None = None) -> int:
     """Return the device's memory in bytes, respecting a container's memory limit."""
     import torch
 
-    if device() == "cuda":
+    if (kind := kind or device()) == "mps":
+        return int(torch.mps.recommended_max_memory())
+    if kind == "cuda":
         return int(torch.cuda.get_device_properties(0).total_memory)
     memory = os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE")
     for limit in ("/sys/fs/cgroup/memory.max", "/sys/fs/cgroup/memory/memory.limit_in_bytes"):
@@ -174,6 +196,10 @@ def load(
             f"the model in {folder} lacks {len(missing)} of the weights that {type(net).__name__} needs, such as"
             f" {missing[0]}. They would be initialized randomly; choose a base model that was trained for this task"
         )
+    for layer in net.modules():
+        # On some CPUs the first evaluation would repack 4-bit weights for a kernel that has no backward pass.
+        if hasattr(layer, "support_avx512bf16_for_cpu"):
+            layer.support_avx512bf16_for_cpu = False
     return net
 
 

@@ -12,6 +12,7 @@ from pathlib import Path
 from typing import Any
 
 from .._bases.base import has_head
+from .._bases.loading import DEVICES, choose_device
 from .._client.versions import Version, find_version
 from .._data import Question, Sheet, read
 from .._data.questions import TITLES, question_column
@@ -80,6 +81,9 @@ def command(arguments: list[str]) -> int:
         metavar="N",
         help=f"maximum length of an answer, in tokens (default {MAX_NEW_TOKENS})",
     )
+    add("--device", choices=DEVICES, metavar="DEVICE", help="auto, cpu, cuda or mps (default: as for fed join)")
+    # Releases took this prefix for --dsn.
+    add("--d", dest="dsn", default=argparse.SUPPRESS, help=argparse.SUPPRESS)
     add("--tenant", metavar="ID", help="use the model that is tuned on this tenant's data")
     add("--fallback", action="store_true", help="use the joint model for a tenant that the site has not seen")
     add_answers(cli)
@@ -112,6 +116,7 @@ def command(arguments: list[str]) -> int:
         args.out, args.format = args.out or STREAM, args.format or ("jsonl" if args.json else "csv")
     if args.format and args.compare:
         cli.error("--compare names its columns by version, so it cannot be used with --format, --file - or --out -")
+    choose_device(args.device)
     with ExitStack() as stack:
         if args.file == STREAM:
             args.file = stack.enter_context(standard_input())

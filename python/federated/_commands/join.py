@@ -11,6 +11,7 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
+from .._bases.loading import DEVICES
 from .._connections.trial import is_trial
 from .._connections.web import trusting
 from .._data.sheet import GROUP
@@ -53,6 +54,7 @@ def make_parser() -> Parser:
     add("--compare", choices=("yes", "no"), metavar="yes|no", help="also train alone, to show whether joining paid")
     add("--use", choices=("joint", "tuned"), metavar="joint|tuned", help="use the joint model, or tune it on your data")
     add("--on-version", metavar="COMMAND", help="shell command to run after each installation and rollback")
+    add("--device", choices=DEVICES, metavar="DEVICE", help="auto (the default), cpu, cuda or mps")
     add("--share", metavar="LIST", type=shares, help=f"all (the default), none, or some of {','.join(SHARES)}")
     add("--validate-only", action="store_true", default=None, help="only evaluate finished models, and never train")
     add(

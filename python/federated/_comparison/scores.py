@@ -61,6 +61,12 @@ class Scores:
 
 def recipe_scores(recipe: Any, net: Any, examples: Sequence[Any]) -> Scores:
     """In the order of the examples."""
+    from ..recipes.loop import within_memory
+
+    return within_memory(recipe, examples, lambda: score_micro_batches(recipe, net, examples))
+
+
+def score_micro_batches(recipe: Any, net: Any, examples: Sequence[Any]) -> Scores:
     from ..recipes.loop import lengths_of, micro_batches, weights_of
 
     # This is the order of micro_batches(), which is undone at the end.

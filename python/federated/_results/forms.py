@@ -18,6 +18,7 @@ from .._bases.loading import from_files, load_image_processor
 from ..errors import FederatedError
 from .classifiers import open_classifier, write_classifier, write_classifier_adapter
 from .ollama import write_modelfile
+from .unmerged import UNMERGED, open_unmerged
 
 ADAPTER, CONFIG = "adapter_config.json", "config.json"
 # The base's files that an export includes: the tokenizer, the generation settings and the license.
@@ -110,10 +111,12 @@ def open_model(source: Path, base: Base, trained: bool = True) -> tuple[Any, Any
 
 
 def open_folder(folder: Path) -> tuple[Any, Any]:
-    """Load the model and preprocessor from a folder that write_merged() wrote."""
+    """Load the model and preprocessor from a folder that write_merged() or write_unmerged() wrote."""
     import transformers
 
     quiet()
+    if (folder / UNMERGED).exists():
+        return open_unmerged(folder)
     if not (folder / CONFIG).exists():
         raise FederatedError(f'"{folder}" does not contain a full model; export one with fed model export --as merged')
     (kind, *_) = json.loads((folder / CONFIG).read_text())["architectures"]

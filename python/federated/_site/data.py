@@ -12,6 +12,8 @@ from functools import cached_property, partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
+from .._bases.loading import choose_device
+from .._bases.memory import free_memory
 from .._connections.coordinator import Coordinator
 from .._data import Question
 from .._island.island import show_event
@@ -76,15 +78,17 @@ class SiteData:
         # The state of the file and the answers at the last reading.
         self.last_source: object = None
         self.declared_samples: int | None = None
+        self.is_released = False
         # By host id. The final evaluation depends on all of a member's turns, whatever was read in between.
         self.paid: defaultdict[str, Paid] = defaultdict(dict)
 
     @cached_property
     def recipe(self) -> Recipe:
-        """The recipe, which holds the base model for as long as this object lasts."""
+        """The recipe, on the site's device."""
         # PyTorch takes seconds to load.
         from ..recipes import recipe_of
 
+        choose_device(self.site.settings.device)
         recipe = recipe_of(self.site.settings.training, self.site.settings.split_salt)
         recipe.cache_file = self.site.folder.cache
         return recipe
@@ -146,7 +150,7 @@ class SiteData:
     def dry_run(self) -> DryRun:
         from .consent.dry_run import dry_run
 
-        return dry_run(self.recipe, self.largest.reading.examples)
+        return dry_run(self.recipe, self.largest.reading.examples, settings=self.site.settings)
 
     def screen_header(self) -> Iterator[str]:
         return iter(())
@@ -215,8 +219,28 @@ class SiteData:
         trainer = PrivateTrainer(data.recipe, self.paid[data.member.host_id])
         return trainer.train, trainer.evaluate
 
+    def load_net(self) -> Any:
+        from ..recipes.memory import build
+
+        return build(self.recipe)
+
+    @property
+    def holds_base(self) -> bool:
+        return "base" in self.recipe.training and not self.is_released
+
+    def release(self, worker: Worker) -> None:
+        """Free the base model until the next turn, so that another process can load it."""
+        if self.holds_base:
+            del worker.model
+            self.is_released = True
+            free_memory()
+
+    def reload(self, worker: Worker) -> None:
+        if self.is_released:
+            worker.model, worker.completed, self.is_released = adapt(self.load_net()), "", False
+
     def make_worker(self) -> Worker:
-        model: Model = adapt(self.recipe.build())
+        model: Model = adapt(self.load_net())
         worker = Worker(self.site.host_id, model, *self.functions(self.largest), self.largest.reading.examples)
         self.declared_samples = worker.samples
         return worker
@@ -229,6 +253,7 @@ class SiteData:
         self.journal(task["FED_SESSION"], [data])
         turn = Turn(self.site.settings, data.member.folder, data.recipe, data.reading, task)
         turn.check()
+        self.reload(worker)
         worker.train, evaluate = self.functions(data)
         worker.host_id, worker.evaluate = data.member.host_id, turn.evaluation(with_count(evaluate) or evaluate)
         worker.data = turn.examples()

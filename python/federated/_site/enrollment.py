@@ -42,7 +42,7 @@ def invited_site(url: str, invitation: Mapping[str, Any], file: str) -> Site:
     if (site := next((one for one in joined if one.settings.workload == workload), None)) is None:
         new = Settings(url=url, workload=workload, training=training, bounds=Bounds(limit), tenants=tenancy)
         # Tenants get the joint model too, from fed ask without --tenant.
-        new = replace(new, split_salt=f"{workload}/{host_id}", use="tuned" if cap else "joint")
+        new = replace(new, split_salt=f"{workload}/{host_id}", use="tuned" if cap else "joint", merges_4bit=False)
         return Site(folder_of(full_name(host_id, workload)) if joined else folder, new)
     saved = site.settings
     if saved.url != url and not trial.is_trial(saved.url):

@@ -125,7 +125,8 @@ class CheckedTasks(Conversation):
         files = {"state_dir": site.folder.fed_state, "trust": site.folder.trust}
         rules = policy.file_for(site.folder, site.settings)
         self.island = site.connection.island(site.host_id, policy=rules, **files, **data.fed_options())
-        self.worker, self.follower = data.make_worker(), Follower(site)
+        self.worker = data.make_worker()
+        self.follower = Follower(site, partial(data.release, self.worker))
         self.checked_sessions: set[str] = set()
         self.current_task: dict[str, str] | None = None
         self.has_sent_summary = self.has_declared = False
@@ -196,7 +197,7 @@ class CheckedTasks(Conversation):
         try:
             if not is_checked or not self.data.begin_turn(self.worker, task):
                 return False
-        except OSError as error:
+        except (FederatedError, OSError) as error:
             self.update_status(problem=one_line(f"tasks are declined: {error}"))
             return False
         member = None if task["FED_HOST_ID"] == self.site.host_id else task["FED_HOST_ID"]
@@ -224,7 +225,10 @@ class CheckedTasks(Conversation):
             with site.members.acting(coordinator):
                 workload = self.check_workload(coordinator)
                 is_due = data.is_due()
-                in_session = is_due and site.is_in_session(coordinator)
+                in_session = (is_due or data.holds_base) and site.is_in_session(coordinator)
+            if not in_session:
+                # This leaves the device to fed ask.
+                data.release(self.worker)
             if workload is None:
                 return
             if not self.has_sent_summary:

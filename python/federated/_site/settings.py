@@ -12,6 +12,7 @@ from pathlib import Path
 from types import UnionType
 from typing import Any, get_args, get_origin, get_type_hints
 
+from .._results.unmerged import can_stay_unmerged
 from ..errors import FederatedError
 from .folder import write_json
 from .journal import Journal
@@ -90,6 +91,9 @@ class Settings(Baseline):
     share: Sequence[str] | None = option("--share")
     validate_only: bool = option("--validate-only", False)
     max_evaluations: int = option("--max-evaluations", 100)
+    device: str | None = option("--device")
+    # Sites that joined before version 0.5.0 may have programs that read the merged model.
+    merges_4bit: bool = True
     tenants: Tenancy | None = None
     # A random token that changes with each consent, and so outdates the members' own baselines.
     consent: str | None = None
@@ -99,6 +103,11 @@ class Settings(Baseline):
     @property
     def has_record_privacy(self) -> bool:
         return bool(self.training.get("privacy"))
+
+    @property
+    def keeps_adapter(self) -> bool:
+        """Whether the site answers with the adapter on its quantized base, instead of merging them."""
+        return not self.merges_4bit and can_stay_unmerged(self.training)
 
     def shares(self, what: str) -> bool:
         return what in (self.share or ()) and not self.has_record_privacy

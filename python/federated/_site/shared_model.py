@@ -4,19 +4,29 @@ from __future__ import annotations
 
 import copy
 import random
+from typing import Any
 
 import numpy as np
 import torch
 
 from ..recipes import Recipe
-from ..recipes.memory import has_checkpointing, transformer_of
+from ..recipes.loop import MemoryBudget
+from ..recipes.memory import build, has_checkpointing, transformer_of
 
 
 class SharedModel:
     """One model for all members. Each member gets a copy of the recipe, and so has caches of its own."""
 
     def __init__(self, recipe: Recipe) -> None:
-        self.recipe, self.net = recipe, recipe.build()
+        self.recipe = recipe
+        self.net: Any = None
+        self.load()
+
+    def load(self) -> Any:
+        """Return the model, building it again if it was released."""
+        if self.net is not None:
+            return self.net
+        self.net = build(self.recipe)
         self.transformer = transformer_of(self.net)
         self.had_checkpointing = self.transformer is not None and has_checkpointing(self.transformer)
         # These are all tensors that training can change. A task overwrites only the tensors that the workload has.
@@ -26,6 +36,10 @@ class SharedModel:
             for name, tensor in (*module.named_parameters(recurse=False), *module.named_buffers(recurse=False))
             if tensor.requires_grad or not isinstance(tensor, torch.nn.Parameter)
         ]
+        return self.net
+
+    def release(self) -> None:
+        self.net, self.transformer, self.initial = None, None, []
 
     def recipe_for(self, split_salt: str | None) -> Recipe:
         """Return a copy of the recipe that shares the objects that build() has loaded, such as the tokenizer."""
@@ -48,7 +62,7 @@ class SharedModel:
             # Another Island's longest example has needed it. The name changed within transformers 5.
             base = self.transformer
             (getattr(base, "activation_checkpointing_disable", None) or base.gradient_checkpointing_disable)()
-        recipe._measured_length = 0
+        recipe._memory_budget = MemoryBudget()
         random.seed(seed)
         np.random.seed(random.getrandbits(32))
         torch.manual_seed(random.getrandbits(63))

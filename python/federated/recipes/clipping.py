@@ -9,11 +9,14 @@ from typing import Any
 import torch
 from torch import Tensor, nn
 
-from .loop import Objective, weighted_losses
+from .loop import Objective, backward
 
 Unit = Sequence[Any]
 # The rows whose gradients are found in one pass. The norms take time that grows with the square of this.
 ROWS_AT_ONCE = 256
+WITHOUT_FLOAT64 = ("mps",)
+# Norms in float32 are raised by this factor, so that rounding does not understate them.
+ROUNDING_MARGIN = 1.001
 
 
 def clipped_sum(recipe: Objective, net: Any, units: Sequence[Unit], clip_norm: float, is_rowwise: bool) -> list[Tensor]:
@@ -59,16 +62,20 @@ def clip_factors(norms: Tensor, clip_norm: float) -> Tensor:
 
 
 def by_autograd(recipe: Objective, net: Any, unit: Unit, clip_norm: float) -> dict[Tensor, Tensor]:
-    net.zero_grad()
-    weight = sum(map(recipe.example_weight, unit))
-    for loss in weighted_losses(recipe, net, unit):
-        (loss / weight).backward()
+    backward(recipe, net, unit, sum(map(recipe.example_weight, unit)), net.zero_grad)
     found = {parameter: parameter.grad.float() for parameter in trainable(net) if parameter.grad is not None}
-    norm = (
-        torch.stack([gradient.cpu().double().norm() for gradient in found.values()]).norm() if found else torch.ones(())
-    )
-    factor = float(clip_factors(norm, clip_norm))
-    return {parameter: factor * gradient for parameter, gradient in found.items() if factor}
+    if not found:
+        return {}
+    factor = clip_factors(total_norm(list(found.values())), clip_norm).float()
+    return {parameter: factor * gradient.nan_to_num() for parameter, gradient in found.items()}
+
+
+def total_norm(gradients: Sequence[Tensor]) -> Tensor:
+    """Return the norm on the gradients' device, because each transfer to the host stalls a GPU."""
+    if gradients[0].device.type in WITHOUT_FLOAT64:
+        return torch.stack([gradient.square().sum() for gradient in gradients]).sum().sqrt() * ROUNDING_MARGIN
+    norm: Tensor = torch.stack([gradient.double().norm() for gradient in gradients]).norm()
+    return norm
 
 
 def by_hooks(recipe: Objective, net: Any, units: Sequence[Unit], clip_norm: float) -> dict[Tensor, Tensor]:
@@ -90,14 +97,14 @@ def by_hooks(recipe: Objective, net: Any, units: Sequence[Unit], clip_norm: floa
     owner = torch.repeat_interleave(sizes)
     at_outputs = torch.autograd.grad((losses / sizes[owner]).sum(), [calls[layer][1] for layer in layers])
 
-    # A bias is a weight whose input is always 1. Not every GPU has float64.
-    owner = owner.cpu()
+    # A bias is a weight whose input is always 1. Rows that cancel need float64, which not every GPU has.
+    owner = owner.cpu() if owner.device.type in WITHOUT_FLOAT64 else owner
     pairs = {}
     for layer, gradient in zip(layers, at_outputs, strict=True):
         for parameter, given in ((layer.weight, calls[layer][0]), (layer.bias, gradient.new_ones(len(owner), 1))):
             if parameter is not None and parameter.requires_grad:
-                pairs[parameter] = (gradient.cpu().double(), given.cpu().double())
-    squares = sum(row_squares(gradient, given, owner) for gradient, given in pairs.values())
+                pairs[parameter] = (gradient.to(owner.device).double(), given.to(owner.device).double())
+    squares = sum(row_squares(gradient, given, owner, len(units)) for gradient, given in pairs.values())
     norms = owner.new_zeros(len(units), dtype=torch.double).index_add(0, owner, squares).clamp(min=0).sqrt()
     factors = clip_factors(norms, clip_norm)[owner, None]
     return {
@@ -109,10 +116,10 @@ def by_hooks(recipe: Objective, net: Any, units: Sequence[Unit], clip_norm: floa
     }
 
 
-def row_squares(gradient: Tensor, given: Tensor, owner: Tensor) -> Tensor:
+def row_squares(gradient: Tensor, given: Tensor, owner: Tensor, units: int) -> Tensor:
     """The inner product of each row's gradient with the gradient of its whole unit."""
     own = gradient.square().sum(1) * given.square().sum(1)
-    if int(owner[-1]) + 1 == len(owner):
+    if units == len(owner):
         return own
     products = torch.where(owner[:, None] == owner, (gradient @ gradient.T) * (given @ given.T), 0)
     # Where a unit's rows cancel, rounding must not understate its norm.

@@ -4,17 +4,20 @@ from __future__ import annotations
 
 import math
 import zlib
-from collections.abc import Iterator, Sequence
-from typing import Any, Protocol
+from collections.abc import Callable, Iterator, Sequence
+from typing import Any, NamedTuple, Protocol, TypeVar
 
 import numpy as np
 import torch
 from tqdm.auto import tqdm
 
+from .._bases.memory import free_memory, is_out_of_memory
 from .._data.cells import Array
 from .._models.task import Task
+from .._text import warn
 from .examples import ExampleArray, take
 
+T = TypeVar("T")
 # The share of a round's steps in which the learning rate rises. The optimizer starts anew in each round, and its first
 # steps are erratic.
 WARM_UP = 0.1
@@ -29,11 +32,23 @@ EXACT_MEAN = {
 }
 
 
+class MemoryBudget(NamedTuple):
+    """The memory that a micro-batch may take, in tokens."""
+
+    tokens: float = math.inf
+    # The logits of one token of an answer take as much memory as this many tokens.
+    answer_cost: float = 0
+    # The budget holds for examples up to this length, and up to these bytes of logits.
+    longest: int = 0
+    largest_logits: float = 0
+
+
 class Objective(Protocol):
     """What the loop needs of a recipe."""
 
     max_grad_norm: float
     anneals: bool
+    _memory_budget: MemoryBudget
 
     @property
     def micro_batch_tokens(self) -> int: ...
@@ -93,11 +108,51 @@ def micro_batches(recipe: Objective, examples: Sequence[Any]) -> Iterator[Sequen
     """Parts with examples of similar length, which need little padding and a bounded amount of memory."""
     lengths = lengths_of(recipe, examples)
     order = np.argsort(-lengths, kind="stable")
-    begin = 0
+    begin, budget = 0, recipe._memory_budget
     while begin < len(order):
-        size = max(1, recipe.micro_batch_tokens // lengths[order[begin]])
+        size = max(1, int(min(recipe.micro_batch_tokens, budget.tokens)) // lengths[order[begin]])
+        if budget.answer_cost:
+            costs = token_costs(recipe, take(examples, order[begin : begin + size]))
+            size = max(1, int((costs.cumsum() <= budget.tokens).sum()))
         yield take(examples, order[begin : begin + size])
         begin += size
+
+
+def token_costs(recipe: Objective, part: Sequence[Any]) -> Array:
+    """Return the share of the budget that each example of a micro-batch takes, with its padding and logits."""
+    return np.asarray(lengths_of(recipe, part).max() + recipe._memory_budget.answer_cost * weights_of(recipe, part))
+
+
+def within_memory(recipe: Objective, examples: Sequence[Any], compute: Callable[[], T]) -> T:
+    """Return `compute()`, repeating it with smaller micro-batches of these examples while it runs out of memory."""
+    while True:
+        try:
+            return compute()
+        except RuntimeError as error:
+            parts = micro_batches(recipe, examples) if is_out_of_memory(error) else iter(())
+            if not (costs := [token_costs(recipe, part).sum() for part in parts if len(part) > 1]):
+                raise
+        # Within the handler, the traceback would keep the failed attempt's tensors.
+        free_memory()
+        recipe._memory_budget = recipe._memory_budget._replace(tokens=max(costs) // 2)
+        warn("the device ran out of memory, so the step is repeated with smaller micro-batches")
+
+
+def backward(
+    recipe: Objective, net: Any, examples: Sequence[Any], divisor: float, zero_grad: Callable[[], None]
+) -> list[torch.Tensor]:
+    """Compute the gradient of the weighted losses over `divisor`, and return the loss of each micro-batch."""
+
+    def attempt() -> list[torch.Tensor]:
+        # This also discards the gradients of a failed attempt, and of a round that was interrupted.
+        zero_grad()
+        losses = []
+        for loss in weighted_losses(recipe, net, examples):
+            (loss / divisor).backward()
+            losses.append(loss.detach())
+        return losses
+
+    return within_memory(recipe, examples, attempt)
 
 
 def weighted_losses(recipe: Objective, net: Any, examples: Sequence[Any]) -> Iterator[torch.Tensor]:
@@ -110,7 +165,7 @@ def weighted_losses(recipe: Objective, net: Any, examples: Sequence[Any]) -> Ite
 
 
 def mean_loss(recipe: Objective, net: Any, examples: Sequence[Any]) -> float:
-    total = sum(loss.item() for loss in weighted_losses(recipe, net, examples))
+    total = within_memory(recipe, examples, lambda: sum(loss.item() for loss in weighted_losses(recipe, net, examples)))
     return float(total / float(weights_of(recipe, examples).sum()))
 
 
@@ -133,10 +188,7 @@ def train_round(recipe: Objective, net: Any, task: Task) -> float:
         # For dropout.
         torch.manual_seed(round_seed(task) + 1)
         for step, batch in enumerate(steps(task)):
-            # Also discards the gradients of a round that was interrupted.
-            optimizer.zero_grad()
-            for loss in weighted_losses(recipe, net, batch):
-                (loss / divisor).backward()
+            for loss in backward(recipe, net, batch, divisor, optimizer.zero_grad):
                 loss_sum += loss.item()
             torch.nn.utils.clip_grad_norm_(parameters, recipe.max_grad_norm)
             # After clipping, which would weaken the term whenever the data's gradient is large.

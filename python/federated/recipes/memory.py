@@ -2,16 +2,36 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import Any
 
 import torch
 
+from .._bases.loading import device_name
+from .._bases.memory import free_memory, is_out_of_memory
 from .._models.model import is_a
 from ..errors import FederatedError
-from .loop import Objective
+from .loop import MemoryBudget, Objective, lengths_of, weights_of
 
 # Of the memory that the weights leave. The rest is for the backward pass, the optimizer and other programs.
 ACTIVATION_SHARE = 0.5
+
+
+def build(recipe: Any) -> Any:
+    """Build a recipe's model, after freeing what is left of an earlier one."""
+    if "base" in recipe.training:
+        free_memory()
+    # The new model has no gradient checkpointing yet.
+    recipe._memory_budget = MemoryBudget()
+    try:
+        return recipe.build()
+    except RuntimeError as error:
+        if not is_out_of_memory(error):
+            raise
+    raise FederatedError(
+        f"the model does not fit in the free memory of {device_name(recipe.device)}. Stop other programs that use it,"
+        " choose another --device, or ask the workload's owner for load_in_4bit or a smaller base model"
+    )
 
 
 def activation_bytes(recipe: Objective, net: Any, example: Any) -> int:
@@ -28,17 +48,27 @@ def activation_bytes(recipe: Objective, net: Any, example: Any) -> int:
     return max(1, sum(sizes))
 
 
-def tokens_that_fit(recipe: Objective, net: Any, longest: Any, memory: int) -> int:
-    """The most tokens of a micro-batch. Turns checkpointing on if the longest example does not fit without it.
+def fitted_budget(recipe: Objective, net: Any, examples: Sequence[Any], memory: int, logit_bytes: int) -> MemoryBudget:
+    """Return the budget of a micro-batch, and turn checkpointing on if an example does not fit without it.
 
+    `logit_bytes` is the memory that each token of an answer takes in addition.
     This goes by the device's total memory, not by what is free, so that a machine always computes the same update.
     """
-    length = recipe.example_length(longest)
+    lengths, logits = lengths_of(recipe, examples), weights_of(recipe, examples) * logit_bytes
+    if lengths.max() <= recipe._memory_budget.longest and logits.max() <= recipe._memory_budget.largest_logits:
+        return recipe._memory_budget
+    index = int(lengths.argmax())
+    longest, length = examples[index], int(lengths[index])
+
+    def token_bytes(needed: int) -> float:
+        return max(1, needed - float(logits[index])) / length
+
     weights = sum(parameter.nbytes for parameter in net.parameters())
     available = (memory - weights) * ACTIVATION_SHARE
     needed = activation_bytes(recipe, net, longest)
     base = transformer_of(net)
-    if needed > available and base.supports_gradient_checkpointing and not has_checkpointing(base):
+    largest = (lengths * token_bytes(needed) + logits).max()
+    if largest > available and base.supports_gradient_checkpointing and not has_checkpointing(base):
         # The name changed within transformers 5.
         enable = getattr(base, "activation_checkpointing_enable", None) or base.gradient_checkpointing_enable
         enable({"use_reentrant": False})
@@ -50,7 +80,7 @@ def tokens_that_fit(recipe: Objective, net: Any, longest: Any, memory: int) -> i
             f" {(weights + needed / ACTIVATION_SHARE) / 1e9:.1f} GB, but the device has {memory / 1e9:.1f} GB."
             " Ask the workload's owner to set load_in_4bit, lower max_length or use a smaller base model"
         )
-    return int(length * available / needed)
+    return MemoryBudget(round(available / token_bytes(needed)), logit_bytes / token_bytes(needed), length, logits.max())
 
 
 def transformer_of(net: Any) -> Any:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import math
 from abc import ABC, abstractmethod
 from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
@@ -21,8 +20,8 @@ from .._data.sheet import GROUP
 from .._models.task import Task
 from ..errors import FederatedError
 from .examples import Examples, split
-from .loop import batches, mean_loss, steps, train_round
-from .memory import tokens_that_fit, transformer_of
+from .loop import MemoryBudget, batches, mean_loss, steps, train_round
+from .memory import fitted_budget, transformer_of
 from .sums import Predictions
 
 # Version 0.3.0 defined all of these here.
@@ -78,9 +77,7 @@ class Recipe(ABC):
     _small_cells = (3, 3)
     # Whether an example has any number of the classes instead of one.
     _is_multi_label = False
-    # The length of the longest example that prepare() has measured, and the tokens that fit the memory at that length.
-    _measured_length = 0
-    _tokens_that_fit = math.inf
+    _memory_budget = MemoryBudget()
 
     @classmethod
     def stored_options(cls, options: Mapping[str, Any]) -> dict[str, Any]:
@@ -112,7 +109,8 @@ class Recipe(ABC):
         self.privacy: Mapping[str, Any] | None = training.get("privacy")
         # A classifier sets the names of its classes.
         self.class_names: list[str] = []
-        self.device = device()
+        # A GPU would wait for the host at each step of a small model.
+        self.device = device(prefers_cpu=self.is_built_in and "base" not in training)
 
     @property
     def is_built_in(self) -> bool:
@@ -205,16 +203,16 @@ class Recipe(ABC):
     @property
     def micro_batch_tokens(self) -> int:
         """The most tokens of a micro-batch, padding included. Only a GPU gains from many at once."""
-        return int(min(512 if self.device == "cpu" else 4096, self._tokens_that_fit))
+        return int(min(512 if self.device == "cpu" else 4096, self._memory_budget.tokens))
 
     def prepare(self, net: Any, examples: Sequence[Any]) -> None:
         """Does before a round what need not be repeated in later ones: here, fits a transformer into the memory."""
-        if transformer_of(net) is None:
-            return
-        longest = max(examples, key=self.example_length)
-        if self.example_length(longest) > self._measured_length:
-            self._tokens_that_fit = tokens_that_fit(self, net, longest, self.memory)
-            self._measured_length = self.example_length(longest)
+        if transformer_of(net) is not None:
+            self._memory_budget = fitted_budget(self, net, examples, self.memory, self._logit_bytes(net))
+
+    def _logit_bytes(self, net: Any) -> int:
+        """Return the memory of the logits for each unit of `example_weight`."""
+        return 0
 
     def make_optimizer(self, net: Any, learning_rate: float, examples: int) -> torch.optim.Optimizer:
         """A new optimizer for one round on so many examples."""

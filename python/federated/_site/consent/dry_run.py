@@ -10,14 +10,15 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
 from typing import Any
 
-import torch
-
 from ..._bases.loading import device_name
+from ..._bases.memory import recording_peak, resident_memory
 from ..._models.adapters import module_model
 from ...recipes import Examples, Recipe
 from ...recipes.examples import ExampleArray
 from ...recipes.loop import micro_batches
-from ...recipes.memory import has_checkpointing, transformer_of
+from ...recipes.memory import build, has_checkpointing, transformer_of
+from ..settings import Settings
+from .phases import memory_notes
 
 # The coordinator's defaults, for keys that neither the recipe nor the workload sets.
 DEFAULTS: dict[str, Any] = {"local_epochs": 1, "learning_rate": 0.01, "batch_size": 32, "round_timeout": 3600}
@@ -67,29 +68,49 @@ class DryRun:
         return 4 * sum(map(math.prod, self.tensors.values()))
 
 
-def dry_run(recipe: Recipe, data: Examples, net: Any = None, examples: int | None = None) -> DryRun:
+def dry_run(
+    recipe: Recipe, data: Examples, net: Any = None, examples: int | None = None, settings: Settings | None = None
+) -> DryRun:
     """Train `net`, by default a new model. The times are for this number of `examples`, by default that of `data`."""
     config = {**DEFAULTS, **recipe.config, **recipe.training.get("config", {})}
     config = recipe._scaled_config(config, examples or len(data))
     if recipe.privacy:
         config["local_epochs"] = recipe.privacy["sampling_rate"] * recipe.privacy["steps"]
-    model = module_model(recipe.build() if net is None else net)
+    peaks: dict[str, int] = {}
+    idle = resident_memory() - (0 if net is None else sum(one.nbytes for one in net.parameters() if one.is_cpu))
+    with recording_peak(recipe.device, peaks, "loading"):
+        model = module_model(build(recipe) if net is None else net)
     model.begin_training()
-    one_epoch = {**config, "local_epochs": 1}
-    # The longest examples need the most memory. The first step also loads what the later ones need.
-    longest = next(micro_batches(recipe, data.trained))[: config["batch_size"]]
-    task: Any = DryRunTask(Examples(longest, data.held_out[:2], {}), one_epoch)
-    recipe.train(model.target, task)
-    timed_examples = config["batch_size"] * (QUICK_STEPS if isinstance(data.trained, ExampleArray) else 1)
-    task = DryRunTask(Examples(data.trained[-timed_examples:], data.held_out[:2], {}), one_epoch)
-    scale = (examples or len(data)) / len(task.data)
-    first_seconds = scale * timed(recipe.prepare, model.target, task.data.trained)
-    seconds = scale * timed(recipe.train, model.target, task) * config["local_epochs"]
-    evaluated = model.measure(recipe.session_metrics, task)
+    with recording_peak(recipe.device, peaks, "training"):
+        task, first_seconds, seconds = time_round(recipe, model.target, data, config, examples or len(data))
+    with recording_peak(recipe.device, peaks, "evaluating"):
+        evaluated = model.measure(recipe.session_metrics, task)
     tensors = model.tensors()
     sent = {name: tuple(tensors[name].shape) for name in sorted(model.travels())}
-    notes = [device_note(model.target), *timing_notes(seconds, first_seconds, config["round_timeout"])]
-    return DryRun(seconds, peak_memory(recipe), sent, sorted({*task.logged, *evaluated}), first_seconds, notes)
+    notes = [device_note(model.target, recipe.device), *timing_notes(seconds, first_seconds, config["round_timeout"])]
+    memory = peak_ram() if recipe.device == "cpu" else max(peaks.values())
+    result = DryRun(seconds, memory, sent, sorted({*task.logged, *evaluated}), first_seconds, notes)
+    if settings and "base" in recipe.training:
+        result.notes += memory_notes(recipe, settings, peaks, result.size, idle)
+    return result
+
+
+def time_round(
+    recipe: Recipe, net: Any, data: Examples, config: dict[str, Any], examples: int
+) -> tuple[Any, float, float]:
+    """Train a few steps. Return the last task, the extra seconds of a first round, and the seconds of any round."""
+    one_epoch = {**config, "local_epochs": 1}
+    # The longest examples and answers need the most memory. The first step also loads what the later ones need.
+    longest = next(micro_batches(recipe, data.trained))[: config["batch_size"]]
+    if recipe._logit_bytes(net) and (wordiest := max(data.trained, key=recipe.example_weight)) not in longest:
+        longest = [*longest, wordiest]
+    task: Any = DryRunTask(Examples(longest, data.held_out[:2], {}), one_epoch)
+    recipe.train(net, task)
+    timed_examples = config["batch_size"] * (QUICK_STEPS if isinstance(data.trained, ExampleArray) else 1)
+    task = DryRunTask(Examples(data.trained[-timed_examples:], data.held_out[:2], {}), one_epoch)
+    scale = examples / len(task.data)
+    first_seconds = scale * timed(recipe.prepare, net, task.data.trained)
+    return task, first_seconds, scale * timed(recipe.train, net, task) * config["local_epochs"]
 
 
 def timed(function: Callable[..., Any], *arguments: Any) -> float:
@@ -98,20 +119,18 @@ def timed(function: Callable[..., Any], *arguments: Any) -> float:
     return time.monotonic() - start
 
 
-def peak_memory(recipe: Recipe) -> int:
-    if recipe.device == "cuda":
-        return int(torch.cuda.max_memory_reserved())
+def peak_ram() -> int:
     # Linux reports KiB, and macOS bytes.
     return resource.getrusage(resource.RUSAGE_SELF).ru_maxrss * (1 if sys.platform == "darwin" else 1024)
 
 
-def device_note(net: Any) -> str:
+def device_note(net: Any, device: str) -> str:
     base = transformer_of(net)
     if base is None:
-        return f"Training runs on {device_name()}."
+        return f"Training runs on {device_name(device)}."
     precision = "4 bits" if getattr(base, "is_loaded_in_4bit", False) else str(base.dtype).removeprefix("torch.")
     checkpointing = " and gradient checkpointing" if has_checkpointing(base) else ""
-    return f"Training runs on {device_name()}, with the base model in {precision}{checkpointing}."
+    return f"Training runs on {device_name(device)}, with the base model in {precision}{checkpointing}."
 
 
 def timing_notes(seconds: float, first_seconds: float, timeout: float) -> Iterator[str]:

@@ -8,7 +8,7 @@ import signal
 import subprocess
 import sys
 import time
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass
 from functools import cached_property
 from typing import Any
@@ -120,8 +120,8 @@ def pending_comparisons(site: Site) -> list[Comparison]:
 class BackgroundTraining:
     """Runs `tune` in a process of its own. A task ends that process, which frees its memory at once."""
 
-    def __init__(self, site: Site) -> None:
-        self.site = site
+    def __init__(self, site: Site, release_base: Callable[[], None] = lambda: None) -> None:
+        self.site, self.release_base = site, release_base
         self.process: subprocess.Popen[bytes] | None = None
         self.log = site.folder.comparison / "log"
         self.pause = self.retry_at = 0.0
@@ -140,6 +140,7 @@ class BackgroundTraining:
             return
         if time.monotonic() < self.retry_at or self.site.is_in_session(coordinator):
             return
+        self.release_base()
         self.log.parent.mkdir(exist_ok=True)
         command = [sys.executable, "-m", f"{__package__}.tune", self.site.name]
         with self.log.open("wb") as log:

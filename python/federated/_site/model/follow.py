@@ -7,7 +7,7 @@ import subprocess
 import sys
 import tempfile
 import time
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
@@ -66,12 +66,12 @@ def fetch_version(coordinator: Coordinator, workload: Mapping[str, Any], number:
 class Follower:
     """Installs the current version whenever it is not the site's."""
 
-    def __init__(self, site: Site) -> None:
-        self.site = site
+    def __init__(self, site: Site, release_base: Callable[[], None] = lambda: None) -> None:
+        self.site, self.release_base = site, release_base
         # The version whose installation failed last, and when it is repeated.
         self.failed: int | None = None
         self.pause = self.retry_at = 0.0
-        self.background = BackgroundTraining(site)
+        self.background = BackgroundTraining(site, release_base)
         self.hook = VersionHook(site)
 
     def follow(self, coordinator: Coordinator, workload: Mapping[str, Any]) -> None:
@@ -96,6 +96,7 @@ class Follower:
         if number == self.failed and time.monotonic() < self.retry_at:
             return
         self.background.stop()
+        self.release_base()
         try:
             use = self.install(coordinator, version, training_at(workload, number))
         except (FederatedError, OSError) as error:

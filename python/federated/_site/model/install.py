@@ -7,11 +7,12 @@ import shlex
 import shutil
 import tempfile
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
 
 from ..._bases import base_of
+from ..._bases.memory import free_memory
 from ..._data import Sheet
 from ..._data.sheet import MAP, PERCENT
 from ..._results.cards import card_of
@@ -20,6 +21,7 @@ from ..._results.ollama import into_ollama, model_names
 from ..._results.origins import origin_of, refuse_strangers, replace_export, write_origin
 from ..._results.predictor import PREDICTING, RECIPE, training_of, write_training
 from ..._results.table_predictor import SITE_ANSWERS
+from ..._results.unmerged import write_unmerged
 from ..._text import warn
 from ...errors import FederatedError
 from ...recipes import TABULAR, schema_of
@@ -67,11 +69,14 @@ def install(
     folder, workload = folder.absolute(), file.workload
     before, new = installed(folder) or {}, folder / NEW
     folders, ollama = before.get("folders", {}), before.get("ollama", {})
-    has_base = write_model(file.path, new, base, training)
+    form = form_in_use(settings, training)
+    has_base = write_model(file.path, new, base, training, form)
     if settings:
         write_site_answers(new, settings)
     model: dict[str, Any] = {"workload": workload, "version": file.version, "training": training}
     if (training or {}).get("recipe") in PREDICTING and settings and settings.file and not settings.tenants:
+        if has_base:
+            free_memory()
         model["held_out"] = held_out_report(new, settings)
     if file.is_tuned:
         write_tuned_card(new, model)
@@ -79,7 +84,8 @@ def install(
     ours = {folders.get(workload), *earlier_folders(before)} - {None}
     place = next(place for place in places if not place.exists() or place.name in ours or file.is_tuned)
     use = usage(place, workload, training, has_base)
-    if has_base and "Classification" not in (new / "config.json").read_text() and shutil.which("ollama"):
+    is_merged = has_base and form == "merged"
+    if is_merged and "Classification" not in (new / "config.json").read_text() and shutil.which("ollama"):
         try:
             ollama = {**ollama, workload: into_ollama(new, workload, ollama.get(workload))}
             use = f"ollama run {ollama[workload][0]}"
@@ -157,6 +163,10 @@ def write_site_answers(model: Path, settings: Settings) -> None:
         write_json(model / RECIPE, {**training, SITE_ANSWERS: own}, mode=0o666)
 
 
+def form_in_use(settings: Settings | None, training: Mapping[str, Any] | None) -> str:
+    return "unmerged" if settings and replace(settings, training=training or {}).keeps_adapter else "merged"
+
+
 def usage(place: Path, workload: str, training: Mapping[str, Any] | None, has_base: bool) -> str:
     """Say how to use a model. At a site that has joined, fed ask finds it by its workload."""
     recipe, ask = (training or {}).get("recipe"), f"fed ask {shlex.quote(workload if training else str(place))}"
@@ -216,6 +226,10 @@ def write_model(
     """Write a model as a folder, and return whether it has a known base model."""
     # An interrupted run may have left it.
     shutil.rmtree(folder, ignore_errors=True)
+    if training and form == "unmerged":
+        write_unmerged(model, folder, training)
+        write_training(folder, training)
+        return True
     # If this process is killed, the copy of a tenant's weights must be where remove_leftovers() finds it.
     is_of_tenant = folder.parent.name.startswith(TENANT_PREFIX)
     with tempfile.TemporaryDirectory(dir=folder.parent if is_of_tenant else None) as temporary:

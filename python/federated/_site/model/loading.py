@@ -13,6 +13,7 @@ from safetensors import safe_open
 
 from ..._results import predictor
 from ..._results.origins import PREFIX, origin_of
+from ..._results.unmerged import UNMERGED
 from ...errors import FederatedError
 from ...recipes import RECIPES
 from ..site import all_sites
@@ -67,7 +68,7 @@ def saved_model(path: Path) -> Path | None:
         return Path(found["folder"])
     # The link to the model in use may change between the reading of two files.
     path = path.resolve() if path.is_symlink() else path
-    if (path / "config.json").exists() or (path / predictor.RECIPE).exists():
+    if any((path / name).exists() for name in ("config.json", predictor.RECIPE, UNMERGED)):
         return path
     # A table model that version 0.3.0 installed has neither file.
     return path if (path / "model.safetensors").exists() and predictor.training_of(path) else None

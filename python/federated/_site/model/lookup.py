@@ -8,6 +8,7 @@ import tempfile
 from collections.abc import Iterator
 from pathlib import Path
 
+from ..._bases.loading import choose_device
 from ..._text import one_line, warn
 from ...errors import FederatedError
 from ..folder import Folder, joined_folders
@@ -16,7 +17,7 @@ from ..status import State
 from ..tenants.members import find_tenant, groups_among
 from .compare import Comparison
 from .evaluate import current_report, weakness
-from .install import TENANT_PREFIX, installed, write_model
+from .install import TENANT_PREFIX, form_in_use, installed, write_model
 
 
 def staleness(site: Site) -> str | None:
@@ -38,6 +39,7 @@ def model_in_use(workload: str) -> Path | None:
     sites = all_sites(workload)
     for site in sorted(sites, key=lambda site: staleness(site) is not None):
         if model := installed(site.folder.models):
+            choose_device(site.settings.device, is_default=True)
             if len(sites) > 1:
                 print(f"fed: using the model of {site.name}, version {model['version']}", file=sys.stderr)
             weak = weakness(current_report(model, site.settings) or {}, model.get("previous", {}))
@@ -94,8 +96,12 @@ def tenant_model(workload: str, tenant: str, fallback: bool = False) -> Iterator
     if (fallback and is_unknown) or (tuning := tuned_tenant(workload, tenant)) is None:
         yield model_in_use(workload)
         return
+    choose_device(tuning.site.settings.device, is_default=True)
     models = tuning.site.folder.models
     with tempfile.TemporaryDirectory(prefix=TENANT_PREFIX, dir=models) as temporary, Folder(Path(temporary)).lock():
         folder = Path(temporary, f"{Path(tuning.model['folder']).name}-tuned")
-        write_model(tuning.member.folder.tuned_weights, folder, None, tuning.model["training"])
+        training = tuning.model["training"]
+        write_model(
+            tuning.member.folder.tuned_weights, folder, None, training, form_in_use(tuning.site.settings, training)
+        )
         yield folder

@@ -18,6 +18,7 @@ from typing import Any
 import torch
 from safetensors.numpy import load_file
 
+from ..._bases.memory import free_memory
 from ..._comparison.folds import compare_folds
 from ..._comparison.report import audit, comparison, memorisation_note, shortfall, verdict
 from ..._comparison.training import Alone, LocalTrainer, recipe_trainer, replica_start, weights_of
@@ -60,8 +61,12 @@ class LocalTraining:
         self.file = site.folder.comparison / "joint.safetensors"
         self.config, self.rounds, self.earlier_rounds = self.download()
         self.replica = replica_start(self.data.recipe)
+        self.to_install: ModelFile | None = None
+        self.load()
+
+    def load(self) -> None:
         torch.manual_seed(0)
-        self.model = module_model(self.data.shared.net)
+        self.model = module_model(self.data.shared.load())
         self.base = weights_of(self.model, self.model.travels())
         self.model.restore(self.file)
         self.joint = weights_of(self.model, self.base)
@@ -78,6 +83,24 @@ class LocalTraining:
 
     def run(self) -> None:
         self.data.read()
+        self.train_pending()
+        if self.to_install:
+            self.install_tuned(self.to_install)
+            if pending_comparisons(self.site):
+                self.load()
+                self.train_pending()
+
+    def install_tuned(self, file: ModelFile) -> None:
+        """Install the tuned model. That may load the base, so the copy for training is freed first."""
+        site, self.to_install = self.site, None
+        del self.model
+        self.data.shared.release()
+        free_memory()
+        self.installed = install(site.folder.models, file, None, self.installed["training"], site.settings)
+        use = self.installed["use"]
+        say(f"{site.name}: version {file.version} was fine-tuned on this site's data and is now in use: {use}")
+
+    def train_pending(self) -> None:
         pending = pending_comparisons(self.site)
         self.data.for_each([one.member for one in pending], lambda data: MemberTraining(self, data).run())
 
@@ -119,6 +142,8 @@ class MemberTraining:
     def run(self) -> None:
         must_compare = self.settings.compare and self.state.get("basis") != self.basis
         work = "tuning and training alone" if must_compare else "tuning"
+        if must_compare and "tuning_rounds" in self.state:
+            work = "training alone"
         rounds = (self.local.earlier_rounds + self.local.rounds) * self.cross_validation.get("folds", 1)
         time_needed = extra_time(self.settings, rounds if must_compare else 0)
         self.say(f"{work} for version {self.installed['version']} ({time_needed}). Sessions take priority.")
@@ -127,14 +152,14 @@ class MemberTraining:
             if self.state["memorisation"]["alarm"]:
                 self.say(memorisation_note(self.state["memorisation"]))
         tuned = self.tune()
-        if must_compare:
+        if must_compare and not self.local.to_install:
             result = self.compare_folds() if self.cross_validation else self.compare_held_out(tuned)
             self.save(result=result, basis=self.basis, untested=self.untested_labels(), progress=None)
             in_use = self.settings.use
             self.say(" ".join(filter(None, (verdict(result, in_use), shortfall(result, in_use), "See fed status."))))
 
     def tune(self) -> Arrays:
-        """Return the tuned weights, and install them if the site uses them."""
+        """Return the tuned weights, and have them installed if the site uses them."""
         file, model = self.member.folder.tuned_weights, self.installed
         is_new = "tuning_rounds" not in self.state or not file.exists()
         if is_new:
@@ -146,9 +171,9 @@ class MemberTraining:
             new.replace(file)
             self.save(tuning_rounds=rounds)
         if self.settings.use == "tuned" and self.member.owns_site_model and (is_new or "joint" not in model):
-            tuned = ModelFile(file, model["workload"], model["version"], model.get("digest"), is_tuned=True)
-            use = install(self.local.site.folder.models, tuned, None, model["training"], self.settings)["use"]
-            self.say(f"version {model['version']} was fine-tuned on this site's data and is now in use: {use}")
+            self.local.to_install = ModelFile(
+                file, model["workload"], model["version"], model.get("digest"), is_tuned=True
+            )
         self.model.restore(file)
         return weights_of(self.model, self.local.base)
 

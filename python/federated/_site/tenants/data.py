@@ -156,7 +156,7 @@ class TenantData(SiteData):
         recipe = self.shared.recipe_for(self.largest.member.split_salt)
         total = sum(len(data.reading.examples) for data in self.members.values())
         examples = dataset.examples_of(recipe, self.largest.reading.sheet)
-        return dry_run(recipe, examples, self.shared.net, total)
+        return dry_run(recipe, examples, self.load_net(), total, self.site.settings)
 
     def screen_header(self) -> Iterator[str]:
         examples = sum(usable(data.reading.counts) for data in self.members.values())
@@ -242,9 +242,17 @@ class TenantData(SiteData):
     def fed_options(self) -> dict[str, Any]:
         return {"members": self.tenants.file}
 
+    def load_net(self) -> Any:
+        return self.shared.load()
+
+    def release(self, worker: workers.Worker) -> None:
+        if self.holds_base:
+            self.shared.release()
+        super().release(worker)
+
     def make_worker(self) -> workers.Worker:
         data = self.largest
-        worker = SharedWorker(self.site.host_id, adapt(self.shared.net), *self.functions(data), data.reading.examples)
+        worker = SharedWorker(self.site.host_id, adapt(self.load_net()), *self.functions(data), data.reading.examples)
         # A first task that fails would end the worker. Here it says nothing about the other tenants.
         worker.has_worked = True
         return worker
@@ -254,6 +262,7 @@ class TenantData(SiteData):
         if data is None or self.tenants.has_opted_out(name_of(data)):
             return False
         seed = json.loads(Path(task["FED_TASK"]).read_text())["config"].get("seed", task["FED_SESSION"])
+        self.reload(worker)
         # Keyed, because the coordinator knows the session's seed, and a recipe may draw noise.
         self.shared.begin_turn(data.recipe, self.tenants.keyed_hash([seed, task["FED_ROUND"], data.member.host_id]))
         return super().begin_turn(worker, task)

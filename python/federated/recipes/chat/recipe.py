@@ -153,6 +153,10 @@ class Chat(Recipe):
         """The number of tokens that are learned, so that each token counts the same."""
         return sum(len(labels) - 1 - labels[1:].count(IGNORED) for _, labels in self.sequences(example))
 
+    def _logit_bytes(self, net: Any) -> int:
+        # The logits and their log-softmax, both in float32.
+        return 8 * len(net.get_output_embeddings().weight)
+
     def loss(self, net: Any, conversations: list[Any]) -> torch.Tensor:
         """The mean over all learned tokens."""
         losses = self.conversation_losses(net, conversations)

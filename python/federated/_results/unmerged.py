@@ -1,0 +1,50 @@
+"""Keeps a trained adapter apart from its 4-bit base. Merging would take seven times the memory of that base."""
+
+from __future__ import annotations
+
+import json
+import shutil
+from collections.abc import Mapping
+from pathlib import Path
+from typing import Any
+
+from .._bases.base import has_head
+from .._models import adapt
+from ..errors import FederatedError
+
+UNMERGED = "unmerged.json"
+
+
+def can_stay_unmerged(training: Mapping[str, Any]) -> bool:
+    return training.get("recipe") in ("chat", "text") and bool(training.get("options", {}).get("load_in_4bit"))
+
+
+def write_unmerged(model: Path, folder: Path, training: Mapping[str, Any]) -> None:
+    """Store a version's file with the workload's definition, which names the base and its digests."""
+    folder.mkdir(parents=True)
+    shutil.copy(model, folder / "model.safetensors")
+    (folder / UNMERGED).write_text(json.dumps(training, indent=2))
+
+
+def open_unmerged(folder: Path) -> tuple[Any, Any]:
+    """Return the model as it was trained, and its tokenizer."""
+    from ..recipes import recipe_of
+    from ..recipes.memory import build
+
+    try:
+        training = dict(json.loads((folder / UNMERGED).read_text()))
+    except (TypeError, ValueError):
+        training = {}
+    # A folder must not make this process import a custom recipe.
+    if not can_stay_unmerged(training):
+        raise FederatedError(f'"{folder / UNMERGED}" does not describe a 4-bit chat or text model; copy it again')
+    recipe: Any = recipe_of(training)
+    net = build(recipe)
+    adapt(net).restore(folder / "model.safetensors")
+    if not has_head(training):
+        return net, recipe.tokenizer
+    classifier, last = net.encoder.get_base_model() if net.has_adapter else net.encoder, net.last_layer()
+    # The head stays in float32, because its whitening amplifies rounding.
+    last.register_forward_pre_hook(lambda _, inputs: inputs[0].float())
+    classifier.set_submodule(net.last_name, last)
+    return classifier, recipe.tokenizer

@@ -1,0 +1,52 @@
+"""States the peak memory of each phase of a site's work, and warns of those that will not fit."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from typing import NamedTuple
+
+from ..._bases.base import has_head
+from ..._bases.loading import device_memory, stored_weights
+from ..._data.memory import size_text
+from ...recipes import Recipe
+from ..settings import Settings
+
+# A comparison keeps the initial, joint and tuned weights, and the last and the best of training alone, in RAM.
+COMPARED_COPIES = 5
+SMALLER = "Ask the workload's owner for a smaller base model, or for load_in_4bit"
+
+
+class Phase(NamedTuple):
+    name: str
+    size: int
+    device: str
+    advice: str = SMALLER
+
+
+def later_phases(recipe: Recipe, settings: Settings, peaks: Mapping[str, int], update: int, idle: int) -> list[Phase]:
+    """Estimate the phases after a session. `update` is the size of an update, and `idle` the RAM of the libraries."""
+    counts, device, phases = stored_weights(recipe.folder), recipe.device, []
+    in_float32 = 4 * sum(counts.values())
+    if (settings.compare or settings.use == "tuned") and not settings.validate_only:
+        size = max(peaks.values()) + COMPARED_COPIES * update * (device == "cpu")
+        phases.append(Phase("tuning and comparing", size, device, "Join with --compare no --use joint"))
+    if settings.keeps_adapter:
+        export = Phase("an optional merged export", idle + in_float32, "cpu", "Export it on a larger machine")
+        return [*phases, Phase("answering", max(peaks["loading"], peaks["evaluating"]), device), export]
+    stored = sum(count * (2 if "16" in dtype else 4) for dtype, count in counts.items())
+    answering = (in_float32 if has_head(recipe.training) else stored) + idle * (device == "cpu")
+    return [*phases, Phase("installing", idle + in_float32, "cpu"), Phase("answering", answering, device)]
+
+
+def memory_notes(recipe: Recipe, settings: Settings, peaks: Mapping[str, int], update: int, idle: int) -> Iterator[str]:
+    def amount(phase: Phase) -> str:
+        return size_text(phase.size) + " of RAM" * (phase.device != recipe.device)
+
+    measured = [Phase(name, size, recipe.device) for name, size in peaks.items()]
+    estimated = later_phases(recipe, settings, peaks, update, idle)
+    for how, phases in (("measured", measured), ("estimated", estimated)):
+        yield f"Peak memory, {how}: {'; '.join(f'{phase.name} {amount(phase)}' for phase in phases)}."
+    for phase in (*measured, *estimated):
+        if phase.size > (total := device_memory(phase.device)):
+            owner = "this machine" if phase.device == "cpu" else "the GPU"
+            yield f"Warning: {phase.name} needs {amount(phase)}, but {owner} has {size_text(total)}. {phase.advice}."
