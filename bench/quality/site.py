@@ -73,7 +73,7 @@ class Consortium:
         self.stack, self.folder, self.trial = stack, folder, TrialCoordinator(folder / "trial", "127.0.0.1", port, "127.0.0.1")
         stack.callback(self.trial.close)
         self.creator: Any = federated.connect(self.trial.user_dsn())
-        self.creator.create("bench", "table", **training["options"])
+        self.creator.create("bench", training["recipe"], **training["options"])
         # The benchmark's own limit on threads is not a site's.
         self.environment = {name: value for name, value in os.environ.items() if name != "OMP_NUM_THREADS"} | {"XDG_DATA_HOME": str(folder)}
 
