@@ -123,6 +123,7 @@ test('a creator protects each patient', async ({ page, machine }) => {
   await openAs(page, 'creator', '/training/');
   await page.getByLabel('Column to predict').fill('returned');
   const question = page.getByRole('group', { name: 'Protect each patient?' });
+  await expect(question.locator('legend')).not.toHaveClass('visually-hidden');
   await question.getByRole('radio', { name: 'Yes, each has one row' }).check();
   await expect(step(page)).toContainText('--epsilon 3');
   await expect(step(page)).not.toContainText('--group');

@@ -55,7 +55,7 @@ test('the start form offers nothing that the coordinator refuses or overrides', 
 test('a start that would take the whole budget asks first, and offers a share', async ({ page }) => {
   const shares = () => sql(`SELECT config #>> '{dp_record,epsilon_budget}' FROM federated.sessions WHERE workload_id = ${workload} AND finished_at IS NULL`);
   const start = page.getByRole('button', { name: 'Start the session' });
-  const question = page.getByText('Spend all of the privacy budget that is left?');
+  const question = page.getByRole('dialog', { name: 'Spend all of the privacy budget that is left?' });
   for (const share of ['1', '3']) {
     await page.getByLabel('Name').fill(`Share of ${share}`);
     await start.click();
@@ -68,6 +68,8 @@ test('a start that would take the whole budget asks first, and offers a share', 
       await expect(page.getByLabel('Epsilon budget')).toHaveValue('1');
       await start.click();
     } else {
+      await question.getByRole('button', { name: 'Go back' }).click();
+      await start.click();
       await page.getByRole('button', { name: 'Spend all and start' }).click();
     }
     await expect(page.getByRole('heading', { level: 1 })).toContainText(`Share of ${share}`);

@@ -3,16 +3,17 @@ import { useId } from 'preact/hooks';
 
 interface Props {
   legend: string;
+  showsLegend?: boolean;
   choices: [value: string, label: string][];
   chosen: string;
   choose: (value: string) => void;
 }
 
-export function Chips({ legend, choices, chosen, choose }: Props) {
+export function Chips({ legend, showsLegend, choices, chosen, choose }: Props) {
   const name = useId();
   return (
     <fieldset class="filter">
-      <legend class="visually-hidden">{legend}</legend>
+      <legend class={showsLegend ? undefined : 'visually-hidden'}>{legend}</legend>
       {choices.map(([value, label]) => (
         <label key={value} class="chip">
           <input type="radio" name={name} checked={value === chosen} onChange={() => choose(value)} />

@@ -31,7 +31,7 @@ export function CreateWorkload({ who }: { who: Account }) {
       </div>
       {hasRecipe && (
         <div>
-          <Chips legend="Protect each patient?" choices={PROTECTIONS} chosen={protection} choose={protect} />
+          <Chips legend="Protect each patient?" showsLegend choices={PROTECTIONS} chosen={protection} choose={protect} />
           <p class="muted">Record-level differential privacy costs some accuracy, limits the total training, and cannot be added later.{privacy.length > 0 && ' It does not cover a sample file, so use made-up rows.'}</p>
         </div>
       )}
