@@ -68,7 +68,7 @@ def function_entry(name: str, function: ast.FunctionDef) -> list[str]:
 
 def class_entry(module: str, node: ast.ClassDef) -> list[str]:
     docstring, found = ast.get_docstring(node) or "", members(module, node.name)
-    properties = [one for one in found if "property" in map(ast.unparse, one.decorator_list)]
+    properties = [one for one in found if {"property", "cached_property"} & {*map(ast.unparse, one.decorator_list)}]
     # They continue the table of attributes, which ends the docstring.
     docstring += "".join(f"\n    {one.name}: {ast.get_docstring(one)}" for one in properties)
     entry = [f"### {node.name}"]

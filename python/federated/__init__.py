@@ -18,7 +18,7 @@ _PUBLIC = {
     "Run": "_client.run",
     "Version": "_client.versions",
     "load": "_site.model.loading",
-    "Predictor": "_results.predictor",
+    "Predictor": "_results.table_predictor",
     "FederatedError": "errors",
     "ModelError": "errors",
     "SessionError": "errors",
@@ -38,7 +38,7 @@ if _typing.TYPE_CHECKING:
     from ._client.versions import Version as Version
     from ._island.island import Island as Island
     from ._models.task import Task as Task
-    from ._results.predictor import Predictor as Predictor
+    from ._results.table_predictor import Predictor as Predictor
     from ._simulation.simulate import simulate as simulate
     from ._site.model.loading import load as load
     from .errors import FederatedError as FederatedError
