@@ -8,6 +8,7 @@ from types import SimpleNamespace
 import pytest
 import test_bases
 import test_image
+import test_tenants
 import test_text
 import torch
 import transformers
@@ -96,7 +97,8 @@ def test_the_simulation_refuses_what_a_gpu_refuses(gpu):
 
 @pytest.mark.parametrize("epsilon", [None, 3])
 @pytest.mark.parametrize(
-    ("name", "options"), [("table", {}), ("chat", {}), ("text", {}), ("text", {"rank": 2}), ("image", {})]
+    ("name", "options"),
+    [("table", {}), ("chat", {}), ("text", {}), ("text", {"rank": 2}), ("text", {"has_base": False}), ("image", {})],
 )
 def test_every_recipe_runs_on_a_gpu(name, options, epsilon, workload, gpu, tmp_path):
     recipe, data, _ = workload(name, epsilon, **options)
@@ -225,6 +227,25 @@ def test_a_new_4_bit_site_answers_with_the_model_that_it_trained(name, workload,
             loaded.eval()(**tokens).logits, getattr(expected, "logits", expected), atol=0.01, rtol=0
         )
     assert commands.run(["ask", model["folder"], "1?", "--max-new-tokens", "2"]) == 0
+
+
+def test_tenants_send_the_same_updates_after_the_base_was_freed(tmp_path, monkeypatch):
+    monkeypatch.setenv("XDG_DATA_HOME", str(tmp_path))
+    monkeypatch.chdir(tmp_path)
+    training, rows_of, header = test_tenants.case("text with LoRA", tmp_path / "base")
+    site = test_tenants.provider(test_tenants.write(rows_of("a", False), header), training)
+    expected, begin_turn = test_tenants.two_rounds(site, tmp_path), site.begin_turn
+
+    def after_release(worker, files):
+        base = weakref.ref(site.shared.transformer)
+        site.release(worker)
+        site.read()
+        assert base() is None and site.shared.net is None
+        return begin_turn(worker, files)
+
+    site.shared.begin_turn(site.recipe, b"")
+    site.begin_turn = after_release
+    assert test_tenants.two_rounds(site, tmp_path) == expected
 
 
 @pytest.mark.parametrize("in_4bit", [False, True])

@@ -224,6 +224,7 @@ def test_no_option_is_ignored(
         folder = shutil.copytree(files, tmp_path / str(number))
         monkeypatch.chdir(folder)
         monkeypatch.setenv("HOME", str(folder))
+        monkeypatch.setenv("FEDERATED_DEVICE", "")
         with cluster.connect() as admin:
             prepared = admin.execute(mode.prepare or NO_WORKLOAD)
             if "AS invitation" in mode.prepare:
