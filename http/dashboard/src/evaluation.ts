@@ -46,6 +46,15 @@ export function basisWords({ pooled_cases: cases, auc_is_mean: isMean }: Metrics
   return ` (pooled${isMean && shown.includes('auc') ? ', but the AUC is a mean over Islands' : ''}${cases < 10 ? '; unreliable: fewer than ten cases' : ''})`;
 }
 
+export function curveBasis(evaluations: Metrics[]): string {
+  const reported = evaluations.filter((metrics) => Object.keys(metrics).length > 0);
+  const pooled = reported.filter((metrics) => 'pooled_cases' in metrics);
+  if (pooled.length === 0) return 'Weighted means across Islands';
+  if (pooled.length < reported.length) return 'Pooled across Islands in some rounds, and weighted means in others';
+  const means = pooled.filter((metrics) => metrics.auc_is_mean).length;
+  return means === 0 ? 'Pooled across Islands' : `Pooled across Islands, but the AUC is a mean${means < pooled.length ? ' in some rounds' : ''}`;
+}
+
 export function evaluationWords(metrics: Metrics, most: number, isNoisy = false): string {
   const shown = distinctMetrics(metrics).slice(0, most);
   if (shown.length === 0) return '';

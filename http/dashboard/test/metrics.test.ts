@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { evaluationWords } from '../src/evaluation';
+import { curveBasis, evaluationWords } from '../src/evaluation';
 import { comparedCurves, describeChart, fewerReportsWords, finalEvaluations, islandCurves, metricCurves, metricNames, tellingIslands } from '../src/metrics';
 import type { Participant, Round, Session } from '../src/types';
 
@@ -75,4 +75,15 @@ test('the curve of an Island ends with its final evaluation', () => {
   const session = { rounds: rounds.map((one) => ({ ...one, state: 'closed' })), participants } as unknown as Session;
   assert.deepEqual(islandCurves(rounds, finalEvaluations(session), ['a', 'b'], 'loss').curves.map(({ values }) => values), [[4, 2, 1], [null, null, 0.9]]);
   assert.deepEqual(finalEvaluations({ ...session, rounds: session.rounds.slice(0, 2) }), []);
+});
+
+test('curves and figures say whether they are pooled', () => {
+  const mean = { auc: 0.8 };
+  const pooled = { ...mean, pooled_cases: 20 };
+  const coarse = { ...pooled, auc_is_mean: 1 };
+  assert.equal(curveBasis([mean]), 'Weighted means across Islands');
+  assert.equal(curveBasis([pooled, {}]), 'Pooled across Islands');
+  assert.match(curveBasis([pooled, mean]), /weighted means in others$/);
+  assert.match(curveBasis([coarse]), /the AUC is a mean$/);
+  assert.equal(evaluationWords(coarse, 3), 'AUC 0.8 (pooled, but the AUC is a mean over Islands)');
 });

@@ -58,7 +58,7 @@ LANGUAGE sql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
 	WITH lines AS (
-		SELECT CASE WHEN v.is_mean THEN replace(l.name, ', pooled', '') || ', mean' ELSE l.name END AS name,
+		SELECT CASE WHEN v.is_mean THEN replace(l.name, 'All, pooled', 'Mean over sites') ELSE l.name END AS name,
 			   round(26 + 235 * (row_number() OVER (ORDER BY l.place) - 0.5) / count(*) OVER ()) AS y, v.*
 		FROM federated.estimate_lines(estimate) l, jsonb_to_record(l.figures -> 'metrics' -> metric) v (value numeric, low numeric, high numeric, is_mean boolean) WHERE v.low < v.high
 	), axis AS (

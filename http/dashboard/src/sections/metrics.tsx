@@ -3,6 +3,7 @@ import { useState } from 'preact/hooks';
 import { listIslandMetrics } from '../calls';
 import { MetricChart } from '../components/metric-chart';
 import { Panel } from '../components/panel';
+import { curveBasis } from '../evaluation';
 import { formatShare } from '../format';
 import { fewerReportsWords, finalEvaluations, islandCurves, metricCurves, metricNames, tellingIslands, withoutMetrics } from '../metrics';
 import { SELDOM, useKept, usePoll, useRefreshed } from '../poll';
@@ -41,7 +42,7 @@ function Curves({ session }: SectionProps) {
   useRefreshed(String(roundsDone(session)), refresh);
   const curvesOf = (name: string) => (isSplit && rows ? islandCurves(session.rounds, [...rows, ...finalEvaluations(session)], hosts, name) : metricCurves(session.rounds, name));
   return (
-    <Panel id="metrics" title="Metrics" note={names.length > 0 && 'Weighted means across Islands. Evaluation uses held-out data, except with the recipe “regression”'}>
+    <Panel id="metrics" title="Metrics" note={names.length > 0 && `${curveBasis(session.rounds.map((round) => round.evaluation))}. Evaluation uses held-out data, except with the recipe “regression”`}>
       {names.length === 0 ? (
         <p class="empty no-chart">{withoutMetrics(session)}</p>
       ) : (
