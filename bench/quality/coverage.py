@@ -13,8 +13,8 @@ from sklearn import metrics
 from quality.tables import Scores
 
 RUNS, SITES, POPULATION = 2000, 3, 1_000_000
-# The intervals were developed on the seeds 1 and 100, so another one tests them.
-SEED = 2
+# The intervals were developed on the seeds 1, 2 and 100, so another one tests them.
+SEED = 3
 # Group sizes are geometric with this mean. A row repeats its group's outcome, and its noise, with this probability.
 GROUP_SIZE, SHARED = 4, 0.8
 

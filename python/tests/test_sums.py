@@ -131,6 +131,16 @@ def test_small_sites_measure_the_design_effect_of_the_auc() -> None:
     assert totals[0] / totals[1] == pytest.approx(1, abs=0.1)
 
 
+def test_the_groups_with_errors_set_the_degrees_of_freedom(db: Any) -> None:
+    """Misclassify two rows in each of 6 groups, among 100 groups of five rows."""
+    student, errors = pytest.importorskip("scipy.stats").t, np.zeros((100, 5), int)
+    errors[:6, :2] = 1
+    found = Predictions(np.ones(500), np.tile([0.9, 0.1], (500, 1)), errors.ravel(), 1)
+    size = errors.var() / (errors.mean(1).var() / 100) * (0.99 / 0.998) ** 2
+    ours = figures(db, [sums_of(found, np.repeat(range(100), 5).tolist(), False)])["effective_rows"]
+    assert ours == round(size * (student.ppf(0.975, 11) / student.ppf(0.975, 5)) ** 2)
+
+
 def test_undefined_figures_are_omitted(db: Any) -> None:
     for rows in (1, 50):
         one_class = figures(db, [sums_of(take(CLASSIFIERS["two classes"], range(rows)), (), True)])

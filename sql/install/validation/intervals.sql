@@ -63,14 +63,23 @@ $$;
 COMMENT ON FUNCTION federated.wilson(float8, float8) IS 'Return a proportion with its Wilson score interval';
 
 -- Residuals of few groups understate the variance. The jackknife's correction (CR3) is taken relative to that of
--- independent rows, which keep their exact number.
+-- independent rows, which keep their exact number. The variance rests on the groups with the rarer result, so these
+-- set the degrees of freedom, but cannot make a group count as less than one row.
 CREATE OR REPLACE FUNCTION federated.effective_size(sums jsonb, part jsonb, whole jsonb) RETURNS float8
-LANGUAGE sql IMMUTABLE
+LANGUAGE plpgsql IMMUTABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
-	SELECT greatest(1, least(r.total, coalesce(shrinkage * r.value * (1 - r.value) / nullif(r.variance, 0), r.groups))
-					   * (federated.t_quantile(r.total) / federated.t_quantile(r.groups)) ^ 2)
-	FROM federated.ratio(sums, part, whole) r, power((1 - 1 / r.groups) / nullif(1 - 1 / r.total, 0), 2) shrinkage WHERE r.total > 0
+DECLARE
+	r CONSTANT record := federated.ratio(sums, part, whole);
+	rest CONSTANT jsonb := whole || (SELECT jsonb_object_agg(p.key, -p.value::numeric) FROM jsonb_each(part) p);
+	shrinkage CONSTANT float8 := ((1 - 1 / r.groups) / nullif(1 - 1 / r.total, 0)) ^ 2;
+	size CONSTANT float8 := least(r.total, coalesce(shrinkage * r.value * (1 - r.value) / nullif(r.variance, 0), r.groups));
+	of_all CONSTANT float8 := federated.t_quantile(r.total) / federated.t_quantile(r.groups);
+	of_rarer CONSTANT float8 := (SELECT min(federated.t_quantile(s.total) / federated.t_quantile(s.groups))
+								 FROM unnest(ARRAY[part, rest]) side, federated.ratio(sums, whole, side) s WHERE r.groups < r.total);
+BEGIN
+	RETURN CASE WHEN r.total > 0 THEN greatest(1, size * least(of_all, of_rarer) ^ 2, least(size, r.groups) * of_all ^ 2) END;
+END
 $$;
 COMMENT ON FUNCTION federated.effective_size(jsonb, jsonb, jsonb) IS
 	'Return how many independent rows would estimate a proportion equally well (Korn and Graubard 1998)';
