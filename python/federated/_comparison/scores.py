@@ -41,12 +41,16 @@ class Scores:
         """From tensors of PyTorch. With `weights`, an example has that many rows, such as the tokens of an answer."""
         import torch
 
+        from ..recipes.targets import correct_shares, label_losses
+
         logits = logits.float()
-        columns = [torch.nn.functional.cross_entropy(logits / one, labels, reduction="none") for one in TEMPERATURES]
+        columns = [label_losses(logits / one, labels) for one in TEMPERATURES]
         losses = torch.stack(columns, 1).cpu().double().numpy()
         if weights is None:
-            correct = (logits.argmax(1) == labels).cpu().double().numpy()
-            return cls(losses, np.ones(len(losses)), correct, labels.cpu().double().numpy())
+            correct = correct_shares(logits, labels).cpu().double().numpy()
+            # An example with several labels belongs to no single class.
+            classes = labels.cpu().double().numpy() if labels.ndim == 1 else np.full(len(losses), np.nan)
+            return cls(losses, np.ones(len(losses)), correct, classes)
         parts = np.split(losses, np.cumsum(weights, dtype=int)[:-1])
         means = np.stack([part.sum(0) / max(1, len(part)) for part in parts])
         return cls(means, np.asarray(weights, float), *np.full((2, len(means)), np.nan))

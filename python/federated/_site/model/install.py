@@ -170,7 +170,7 @@ def form_in_use(settings: Settings | None, training: Mapping[str, Any] | None) -
 def usage(place: Path, workload: str, training: Mapping[str, Any] | None, has_base: bool) -> str:
     """Say how to use a model. At a site that has joined, fed ask finds it by its workload."""
     recipe, ask = (training or {}).get("recipe"), f"fed ask {shlex.quote(workload if training else str(place))}"
-    if recipe == "image" or has_base:
+    if recipe in ("image", "text") or has_base:
         return f"the model is in {place}; try it with {ask} " + ("FOLDER" if recipe == "image" else '"TEXT"')
     return f"{ask} --file NEW.csv" if recipe in TABULAR else f"the model is in {place}"
 
