@@ -64,7 +64,8 @@ def pooled_model(rows: pd.DataFrame, x: Any, options: dict[str, Any]) -> Any:
 
 
 def compared(name: str, rows: pd.DataFrame, **options: Any) -> Iterator[tuple[str, dict[str, float]]]:
-    for way, model, rounds in fitted(rows, options):
+    fits, rows = fitted(rows, options), rows.dropna()
+    for way, model, rounds in fits:
         ours = model.coefficients().frame()
         rank = np.linalg.matrix_rank(design(rows, ours["term"]))
         ours = ours[ours["note"] != "aliased"]
@@ -99,7 +100,7 @@ def measure_regression(folder: Path) -> Scores:
     # One of these sites has more than 10,000 rows.
     houses = houses.set_index(np.digitize(houses["lat"], [47.35, 47.45, 47.7])).drop(columns=["id", "date"])
     return dict([
-        *compared("GUSTO", gusto.set_index("regl").drop(columns=["grpl", "grps"]), target="day30"),
+        *compared("GUSTO", gusto.set_index("regl").drop(columns=["grpl", "grps", "tpa"]), target="day30"),
         *compared("motorcycle", motorcycle[motorcycle["duration"] > 0].set_index("zon").drop(columns="skadkost"), target="antskad", exposure="duration"),
         *compared("houses", houses, target="price"),
         *compared("TCGA-BRCA", brca.filter(regex="^(age|ajcc_pathologic_stage|treatment|race_b|E$|T$)"), target="E", time="T"),

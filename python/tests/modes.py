@@ -84,6 +84,8 @@ AS_NORTH = f"--host-id north --train {shlex.quote(TRAINER)} --dsn user=north"
 ISLAND_PROBE = "SELECT capabilities FROM federated_api.islands WHERE host_id = 'north'"
 NO_CAPABILITIES = "SET SESSION AUTHORIZATION north; SELECT federated_heartbeat('{}'); RESET SESSION AUTHORIZATION;"
 
+REGRESSION_ONLY = all_of('needs the recipe "regression"', "--min-class-rows 1", "--min-rows-per-term 1")
+NO_TIME = {"--time age": 'has no option "time"', "--exposure age": 'has no option "exposure"'}
 TABLE_ONLY = all_of(REFUSED, "--threshold 0.1", "--map a:1=2", "--coefficients")
 IN_A_FOLDER = {
     **all_of("has only one model", "--version 1", "--compare"),
@@ -101,6 +103,7 @@ ROWS = {
     "--coefficients": REFUSED,
 }
 DRAFTING = {
+    **NO_TIME,
     "--group site": '"group": "site"|group=site',
     "--epsilon 3": '"epsilon": 3|--epsilon 3',
     """--epsilon 3 --option 'privacy={"steps": 77}'""": '"steps": 77',
@@ -114,7 +117,7 @@ DRAFTING = {
     **all_of(REFUSED, "--base base", "--revision main"),
     "--json": JSON,
 }
-NEEDS_SAMPLE = all_of(
+NEEDS_SAMPLE = NO_TIME | all_of(
     REFUSED, "--columns a", "--map a:1=2", "--missing a=1", "--ignore a", "--answer a=b", "--draft d", "--yes"
 )
 
@@ -139,6 +142,7 @@ SITE_DATA = {
     "--validate-only": "You join only to validate",
     "--validate-only --no-validate-only --use tuned": "You are using the tuned model",
     "--max-evaluations 7": r"at\s+most\s+7\s+versions",
+    **REGRESSION_ONLY,
     **all_of("exit 1\n.*needs a workload with record-level privacy", "--max-epsilon 5", "--dataset ward"),
 }
 
@@ -179,6 +183,7 @@ MODES = [
             "--background": "as a service",
             "--address a": "python/tests/test_mishaps.py",
             "--share none": VALIDATION,
+            **REGRESSION_ONLY,
             "--dry-run --validate-only": SITE_DATA["--validate-only"],
             "--dry-run --max-evaluations 7": SITE_DATA["--max-evaluations 7"],
             "--validate-only --no-validate-only --use tuned": SITE_DATA["--use tuned"],
@@ -255,7 +260,9 @@ MODES = [
         "ask",
         "risk --coefficients",
         {
-            **all_of(REFUSED, "--threshold 0.1", "--out other.csv", "--map a:1=2", "--answer a=b", "--file rows.csv"),
+            **all_of(REFUSED, "--threshold 0.1", "--map a:1=2", "--answer a=b", "--file rows.csv"),
+            "--out other.csv": "file other.csv",
+            "--format csv": "predicts,term,coefficient",
             **all_of("version 1", "--version 1", "--compare 1"),
             **all_of(IGNORED, "--base base", "--max-new-tokens 1"),
             "--json": JSON,
@@ -456,7 +463,7 @@ for mode in MODES:
     if mode.command == "ask":
         mode.effects["--fallback"] = REFUSED
         if "--file" not in mode.words:
-            mode.effects["--format csv"] = IGNORED
+            mode.effects.setdefault("--format csv", IGNORED)
         if "rows.csv" not in mode.words:
             mode.effects["--allow wrong-units"] = IGNORED
     if "--as" in mode.words and "sql" not in mode.words:

@@ -1,13 +1,17 @@
 """Compares the recipe regression with a pooled fit that differentiates the textbook likelihood automatically."""
 
+import json
 import math
 
 import numpy as np
 import pandas as pd
 import pytest
 import torch
+from safetensors.numpy import save_file
 from scipy import stats
+from test_sql_export import assert_agree, clinic, database  # noqa: F401 - fixtures
 
+import federated
 from federated._site import dataset
 from federated.errors import FederatedError
 from federated.recipes import new_training, recipe_of, with_privacy
@@ -15,7 +19,7 @@ from federated.recipes.regression.draft import draft
 from federated.recipes.regression.families import concordance
 from federated.recipes.regression.fit import critical_value, fit_round, log_p_value
 from federated.recipes.regression.newton import Newton
-from federated.recipes.regression.state import TENSOR, Status, count_sites, empty_tensor, marks_of, read_state
+from federated.recipes.regression.state import TENSOR, FitStatus, count_sites, empty_tensor, marks_of, read_state
 from federated.recipes.regression.summary import summary_of
 from federated.recipes.table.draft import Wishes
 
@@ -97,16 +101,17 @@ def read(tmp_path):
 def fit(read):
     def run(rows, options, rounds=12, drop_after=math.inf):
         recipe = recipe_of(new_training("regression", **options))
-        sites = [read(recipe, own).trained.matrix for _, own in rows.groupby(level=0)]
+        sites = [read(recipe, own) for _, own in rows.groupby(level=0)]
         tensor = empty_tensor(len(recipe.terms))
         for number in range(1, rounds + 1):
             updates = np.stack([tensor] * (len(sites) - (number > drop_after)))
             for site, update in enumerate(updates):
                 fit_round(recipe, update, sites[site], str(site), number == 1)
             tensor += (updates - tensor).mean(0, float)
-        predictions = recipe.formula({TENSOR: tensor})(np.concatenate(sites)[:, : len(recipe.inputs)])
+        matrix = np.concatenate([site.trained.matrix for site in sites])
+        predictions = recipe.formula({TENSOR: tensor})(matrix[:, : len(recipe.inputs)])
         status = read_state(tensor, len(recipe.terms)).status
-        return summary_of(recipe, tensor) | {"predictions": predictions, "status": status}
+        return summary_of(recipe, tensor) | {"predictions": predictions, "status": status, "tensor": tensor}
 
     return run
 
@@ -129,6 +134,22 @@ def test_coefficients_and_predictions_are_those_of_the_pooled_rows(fit, family):
     found = summary["predictions"]
     found = found[:, 1] / found[:, 0] if family == "logistic" else found
     assert found == pytest.approx(effect(linear - 60 * expected[0][0] * (family == "cox")), rel=1e-4)
+
+
+@pytest.mark.parametrize("family", OUTCOMES)
+def test_the_sql_export_gives_the_answers_of_predict(fit, clinic, tmp_path, family):  # noqa: F811
+    weights, origin = (
+        {TENSOR: fit(patients(), options_of(family))["tensor"]},
+        {"workload": "risk", "version": "1", "digest": "abc"},
+    )
+    save_file(weights, tmp_path / "model.safetensors", {f"federated.{key}": value for key, value in origin.items()})
+    (tmp_path / "recipe.json").write_text(json.dumps(new_training("regression", **options_of(family))))
+    rows = [{"age": age, "stage": stage} for age in (55, 61, 70, 130, None) for stage in ("a", "c", "z")]
+    assert clinic.load(tmp_path) == ""
+    clinic.fill({"age": "float8", "stage": "text"}, rows)
+    model = federated.load(tmp_path)
+    assert_agree(found := clinic.predict(), [{**row, "y": row[model.target]} for row in model.predict(rows)], rows)
+    assert sum(row["prediction"] is not None for row in found) == 8
 
 
 def test_nearly_collinear_columns_keep_their_precision(fit):
@@ -178,9 +199,9 @@ def test_a_fit_converges_without_a_lost_site_whose_class_is_then_aliased(fit):
 
 
 def test_rows_without_events_and_absurd_values_end_the_fit(fit):
-    assert fit(patients().assign(died="no"), options_of("cox"))["status"] == Status.NO_INFORMATION
+    assert fit(patients().assign(died="no"), options_of("cox"))["status"] == FitStatus.NO_INFORMATION
     (rows := patients()).iloc[0, 0] = 1e14
-    assert fit(rows, options_of("linear"))["status"] == Status.OVERFLOW
+    assert fit(rows, options_of("linear"))["status"] == FitStatus.OVERFLOW
 
 
 def test_rows_are_left_out_by_cause_and_small_cells_are_declined(read):

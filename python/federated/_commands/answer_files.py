@@ -60,7 +60,7 @@ def write_answers(out: Path, form: str | None, sheet: Sheet, answers: Columns) -
         while form and title in answers and titles[index] in (*answers, *sheet.columns):
             titles[index] = f"input_{titles[index]}"
     titles += answers
-    if form == "csv":
+    if form == "csv" and answers:
         cells = answers["prediction"].items()
         answers = answers | {"prediction": {at: label_list(one) if isinstance(one, list) else one for at, one in cells}}
     rows = (

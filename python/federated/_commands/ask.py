@@ -20,7 +20,7 @@ from .._data.sheet import Row, text_of_cell
 from .._data.summary import by_cause
 from .._results.answers import Answerer
 from .._results.forms import open_folder
-from .._results.predictions import ALLOWANCES, ClassifierPredictor, Prediction
+from .._results.predictions import ALLOWANCES, ClassifierPredictor, Prediction, sheet_of_records
 from .._results.predictor import PREDICTING, RECIPE, Predictor, classifier_of, training_of
 from .._site.model.loading import load_folder, local_model
 from .._site.model.lookup import site_of
@@ -94,7 +94,9 @@ def command(arguments: list[str]) -> int:
         metavar="P",
         help="probability at or above which the positive class is predicted (default 0.5)",
     )
-    table.add_argument("--coefficients", action="store_true", help="print the coefficients of a linear model")
+    table.add_argument(
+        "--coefficients", action="store_true", help="print the coefficients of a linear model; --out saves them"
+    )
     table.add_argument(
         "--allow",
         action="append",
@@ -106,7 +108,9 @@ def command(arguments: list[str]) -> int:
     args = cli.parse_args(arguments)
     if (args.question is not None) + (args.file is not None) + args.coefficients != 1:
         cli.error("exactly one of QUESTION, --file and --coefficients is required")
-    if args.coefficients and (unused := given_options(args, "--out", "--threshold", "--map", "--answer")):
+    if args.coefficients and args.out and args.compare:
+        cli.error("--out holds the coefficients of one version, so it cannot be used with --compare")
+    if args.coefficients and (unused := given_options(args, "--threshold", "--map", "--answer")):
         cli.error(f"{unused[0]} needs --file, and cannot be used with --coefficients")
     if args.tenant is not None and (remote := given_options(args, "--dsn", "--url", "--compare", "--version")):
         cli.error(f"--tenant cannot be used with {remote[0]}, because a tuned model exists only at its site")
@@ -192,7 +196,13 @@ class Asked:
         if recipe == "image":
             self.take_images()
         if self.args.file is None:
-            warn_ignored(self.args, "without --file", "--out", "--answer", "--format", "--allow")
+            warn_ignored(
+                self.args,
+                "without --file",
+                *["--out", "--format"] * (not self.args.coefficients),
+                "--answer",
+                "--allow",
+            )
         elif not is_table:
             warn_ignored(self.args, "on a model that does not read columns", "--allow")
         if self.folder is not None and (self.folder / RECIPE).exists() and recipe not in PREDICTING:
@@ -208,11 +218,7 @@ class Asked:
             warn_ignored(self.args, f'on a model of the recipe "{recipe}"', *unused)
         if self.args.coefficients:
             for name, predictor in self.predictors().items():
-                coefficients = predictor.coefficients()
-                if self.args.json:
-                    print_json(model=name, meaning=predictor.meaning, coefficients=list(coefficients))
-                else:
-                    print(f"{name}: {predictor.meaning}", *map(one_line, str(coefficients).splitlines()), sep="\n")
+                self.show_coefficients(name, predictor)
         elif self.args.file is not None:
             ways = {"text": self.classify_texts, "image": self.classify_images}
             self.answer_file(self.predict if is_table else ways.get(recipe or "", self.answer_questions))
@@ -244,6 +250,17 @@ class Asked:
                 args.file = path
         if args.file is not None and args.file.is_dir() and args.out is None:
             args.out = Path(os.path.relpath(f"{os.path.abspath(args.file)}-answers.csv"))
+
+    def show_coefficients(self, name: str, predictor: Predictor) -> None:
+        summary, out = predictor.summary(), self.args.out or (self.args.format and STREAM)
+        if out:
+            write_answers(out, self.args.format or "csv", sheet_of_records(summary["coefficients"], {}), {})
+        if out == STREAM:
+            sys.stderr.writelines(f"{note}\n" for note in summary.get("notes", ()))
+        elif self.args.json:
+            print_json(model=name, meaning=predictor.meaning, **summary)
+        else:
+            print(*map(one_line, predictor._coefficient_lines(name)), sep="\n")
 
     def print_answer(self, model: str, answer: str, **more: Any) -> None:
         if self.args.json:
@@ -345,7 +362,7 @@ class Asked:
             )
         if self.args.format:
             return sheet, fixed_columns(recipe.class_names, first)
-        return sheet, prediction_columns(sheet, recipe, results)
+        return sheet, prediction_columns(sheet, next(iter(predictors.values())), results)
 
 
 def failures(predictions: dict[int, Prediction]) -> list[str]:

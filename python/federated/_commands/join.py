@@ -61,6 +61,8 @@ def make_parser() -> Parser:
         "--no-validate-only", dest="validate_only", action="store_false", default=None, help="take part in training too"
     )
     add("--max-evaluations", metavar="N", type=epochs, help="validate at most N versions a year (default: 100)")
+    add("--min-class-rows", metavar="N", type=row_count, help="regression: decline if a class is rarer (default: 3)")
+    add("--min-rows-per-term", metavar="N", type=row_count, help="regression: decline with fewer rows (default: 3)")
     add("--code-file", metavar="FILE", type=Path, help="file with the invitation code (default: ask for it)")
     add("--ca-file", metavar="FILE", type=Path, help="CA bundle for a private CA or a proxy that intercepts TLS")
     add("--max-epochs", metavar="N", type=epochs, help="decline sessions that ask for more local epochs per round")
@@ -93,6 +95,12 @@ def make_parser() -> Parser:
 def epochs(text: str) -> int:
     if not text.isdecimal() or not 1 <= int(text) <= 10000:
         raise argparse.ArgumentTypeError(f'must be an integer between 1 and 10000, but is "{text}"')
+    return int(text)
+
+
+def row_count(text: str) -> int:
+    if not text.isdecimal():
+        raise argparse.ArgumentTypeError(f'must be an integer of at least 0, but is "{text}"')
     return int(text)
 
 

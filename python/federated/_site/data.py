@@ -22,6 +22,7 @@ from .._models import Model, adapt
 from .._models.task import Task
 from .._text import say
 from ..errors import FederatedError
+from ..recipes import TABULAR
 from . import dataset
 from .consent import budget
 from .consent.changes import data_changes, usable
@@ -90,7 +91,7 @@ class SiteData:
 
         choose_device(self.site.settings.device)
         recipe = recipe_of(self.site.settings.training, self.site.settings.split_salt)
-        recipe.cache_file = self.site.folder.cache
+        recipe.cache_file, recipe._small_cells = self.site.folder.cache, self.site.settings.small_cells
         return recipe
 
     @cached_property
@@ -130,7 +131,7 @@ class SiteData:
         (member,) = self.site.members.known()
         answers = self.site.settings.answers
         # Other recipes may read further files.
-        stamp = dataset.stamp_of(file) if self.recipe.training["recipe"] == "table" else None
+        stamp = dataset.stamp_of(file) if self.recipe.training["recipe"] in TABULAR else None
         if stamp and self.last_source == (stamp, answers):
             reading = self.largest.reading
         else:

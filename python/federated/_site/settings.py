@@ -94,6 +94,8 @@ class Settings(Baseline):
     device: str | None = option("--device")
     # Sites that joined before version 0.5.0 may have programs that read the merged model.
     merges_4bit: bool = True
+    min_class_rows: int = option("--min-class-rows", 3)
+    min_rows_per_term: int = option("--min-rows-per-term", 3)
     tenants: Tenancy | None = None
     # A random token that changes with each consent, and so outdates the members' own baselines.
     consent: str | None = None
@@ -108,6 +110,11 @@ class Settings(Baseline):
     def keeps_adapter(self) -> bool:
         """Whether the site answers with the adapter on its quantized base, instead of merging them."""
         return not self.merges_4bit and can_stay_unmerged(self.training)
+
+    @property
+    def small_cells(self) -> tuple[int, int]:
+        """The bounds that guard the Hessian of a regression. A site that only validates sends none."""
+        return (0, 0) if self.validate_only else (self.min_class_rows, self.min_rows_per_term)
 
     def shares(self, what: str) -> bool:
         return what in (self.share or ()) and not self.has_record_privacy

@@ -2,7 +2,7 @@
 
 -- One of the tensor's two rows is empty. The results of up to 500 terms are within the first three pages of the other.
 CREATE OR REPLACE FUNCTION federated.fit_state(version_id bigint, OUT steps numeric, OUT status text, OUT sites bigint, OUT most_sites bigint,
-											   OUT rows bigint, OUT events numeric, OUT quantile float8, OUT results float8[])
+											   OUT rows bigint, OUT events numeric, OUT left_out numeric, OUT quantile float8, OUT results float8[])
 LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
@@ -15,8 +15,9 @@ BEGIN
 				   (SELECT (federated.pages_query(v)).query FROM federated.vectors v WHERE v.id = version.vector_id))
 	INTO fields USING ARRAY[0, version.parameters / 2];
 	IF fields[2] BETWEEN -0.5 AND 3.5 AND abs(fields[2] - round(fields[2])) < 1e-6 AND -1 < ALL (fields[3:5]) AND 1e15 > ALL (fields[3:5]) THEN
-		SELECT round(fields[1]::numeric, 5), ('{running,converged,overflow,no_information}'::text[])[fields[2] + 1], fields[3], fields[4], fields[5], round(fields[6]), fields[7], fields[8:]
-		INTO steps, status, sites, most_sites, rows, events, quantile, results;
+		SELECT round(fields[1]::numeric, 5), ('{running,converged,overflow,no_information}'::text[])[fields[2] + 1],
+			   fields[3], fields[4], fields[5], round(fields[6]), round(fields[7]), fields[8], fields[9:]
+		INTO steps, status, sites, most_sites, rows, events, left_out, quantile, results;
 	END IF;
 END
 $$;
@@ -98,10 +99,11 @@ BEGIN
 	RETURN jsonb_build_object('title', options #> '{design,title}', 'converged', fit.status = 'converged', 'rows', fit.rows, 'events', fit.events, 'sites', fit.sites,
 		'summary', concat(federated.count_text(to_jsonb(fit.rows)), ' rows', ' with ' || federated.count_text(to_jsonb(fit.events)) || ' events',
 						  ' at ', federated.count_text(to_jsonb(fit.sites)), CASE fit.sites WHEN 1 THEN ' site' ELSE ' sites' END),
-		'coefficients', coefficients, 'table', federated.coefficient_table(coefficients, ratio),
+		'left_out', fit.left_out, 'coefficients', coefficients, 'table', federated.coefficient_table(coefficients, ratio),
 		'plot', federated.coefficient_plot(CASE options ->> 'family' WHEN 'cox' THEN coefficients ELSE coefficients - 0 END, ratio),
 		'notes', ARRAY(SELECT n.note FROM (VALUES
 			(fit.status <> 'converged', 'The fit has NOT converged, so its estimates are provisional. Start a session with more rounds, or use a ridge penalty.'),
+			(fit.left_out > 0, format('Incomplete or invalid rows that were left out: %s. Each site sees its causes.', federated.count_text(to_jsonb(fit.left_out)))),
 			(fit.sites < fit.most_sites, 'Some sites dropped out, and the fit has none of their rows.'),
 			(options @? '$.ridge ? (@ > 0)', format('The ridge penalty of %s shrinks the estimates, so there are no p values, and the intervals are approximate.', (options ->> 'ridge')::float8)),
 			(options ->> 'group' <> '', 'The standard errors treat the rows of a group as independent, and can be too small.')) n (applies, note) WHERE n.applies)
@@ -116,7 +118,7 @@ CREATE OR REPLACE FUNCTION federated.report_fit(fit jsonb) RETURNS text
 LANGUAGE sql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
-	SELECT concat('<section>', federated.html(fit ->> 'title', 'h2'), federated.html((fit ->> 'summary') || '. Incomplete rows are left out.', 'p'),
+	SELECT concat('<section>', federated.html(fit ->> 'title', 'h2'), federated.html((fit ->> 'summary') || '.', 'p'),
 		(SELECT string_agg(federated.html(note, 'p'), '') FROM jsonb_array_elements_text(fit -> 'notes') note),
 		'<figure class="wide">' || (fit ->> 'plot') || '</figure>', federated.html_table(fit -> 'table', 'figures'), '</section>')
 	WHERE fit IS NOT NULL

@@ -27,7 +27,8 @@ BEGIN
 		PERFORM federated.refuse_under_secagg('validation', config -> 'validation', 'only folds, because a regression without one site reveals that site''s Hessian');
 	END IF;
 	-- No rows are held out, so no evaluation could tell that a fit is worse than an earlier one.
-	RETURN '{"weighting": "uniform", "publish": "last", "make_current": "always", "contribution": false}' || config;
+	RETURN '{"publish": "last", "make_current": "always", "contribution": false}'
+		|| CASE WHEN config @> '{"secure_aggregation": true}' THEN '{"secagg_sample_cap": 1}' ELSE '{"weighting": "uniform"}' END::jsonb || config;
 END
 $$;
 COMMENT ON FUNCTION federated.with_regression_defaults(jsonb, federated.workloads) IS

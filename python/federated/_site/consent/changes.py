@@ -91,6 +91,8 @@ def sharing_changes(saved: Settings, now: Settings) -> list[str]:
     added = [what for what in now.share or () if not saved.shares(what) and now.shares(what)]
     added += ["validation"] * (now.validate_only and now.share is None)
     added += ["weight updates"] * (saved.validate_only and not now.validate_only)
+    has_lower_bound = now.min_class_rows < saved.min_class_rows or now.min_rows_per_term < saved.min_rows_per_term
+    added += ["sums over fewer rows"] * has_lower_bound
     return [f"it would share more ({', '.join(added)})"] if added else []
 
 

@@ -24,7 +24,7 @@ FAMILIES = ("linear", "logistic", "poisson", "cox")
 MAX_TERMS, ROWS_AT_ONCE = 500, 2**16
 
 
-class Term(NamedTuple):
+class Regressor(NamedTuple):
     """Describes one column of the design matrix. Its stored coefficient is `scale` times the one that is shown."""
 
     name: str
@@ -93,7 +93,7 @@ class Design(Schema):
             raise FederatedError(f'option "{option}" is "{name}", but must be a numeric column: {", ".join(numeric)}')
         return numeric.get(name)
 
-    def list_terms(self) -> Iterator[Term]:
+    def list_terms(self) -> Iterator[Regressor]:
         references = self.given.get("reference", {})
         categorical = [column.name for column in self.input_columns if column.classes]
         if not isinstance(references, dict) or references.keys() - categorical:
@@ -103,17 +103,17 @@ class Design(Schema):
             )
         unit = self.target_scale[1]
         if self.family != "cox":
-            yield Term("intercept", 1 / unit)
+            yield Regressor("intercept", 1 / unit)
         for position, column in enumerate(self.input_columns):
             if column.classes is None:
                 per = "day" if column.is_date else column.unit
-                yield Term(f"{column.name}, per {per}" if per else column.name, deviation(column) / unit, position)
+                yield Regressor(f"{column.name}, per {per}" if per else column.name, deviation(column) / unit, position)
                 continue
             given, names = references.get(column.name, column.values[0]), list(map(text_of_cell, column.values))
             if (reference := column.classes.index(given)) is None:
                 raise FederatedError(f'the reference of "{column.name}" is "{given}", but it has {column.allowed}')
             for index in (one for one in range(column.width) if one != reference):
-                yield Term(f"{column.name}: {names[index]} vs {names[reference]}", 1 / unit, position, index)
+                yield Regressor(f"{column.name}: {names[index]} vs {names[reference]}", 1 / unit, position, index)
 
     @property
     def target_scale(self) -> tuple[float, float]:
@@ -131,7 +131,7 @@ class Design(Schema):
                 column = self.input_columns[term.column]
                 self.uncentered[0, index] = self.encode(term, np.array(-1 if column.is_date else column.scaled(0)))
 
-    def encode(self, term: Term, cells: Array) -> Array:
+    def encode(self, term: Regressor, cells: Array) -> Array:
         if term.column is None:
             return np.ones(len(cells))
         column = self.input_columns[term.column]

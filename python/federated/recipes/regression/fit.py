@@ -3,29 +3,32 @@
 from __future__ import annotations
 
 import math
+from typing import cast
 
 import numpy as np
 
 from ..._data.cells import Array
+from ..examples import Examples
+from ..table.rows import Rows
 from .design import Design
 from .families import derivatives
 from .newton import ALIASED, LEAP, Newton, independent_terms
-from .state import MAX_SUM, Flag, State, Status, marks_of, pack, preconditioner, read_state, unpack, write_state
+from .state import MAX_SUM, FitStatus, Flag, State, marks_of, pack, preconditioner, read_state, unpack, write_state
 
 
-def fit_round(design: Design, tensor: Array, rows: Array, host_id: str, restarts: bool) -> float | None:
+def fit_round(design: Design, tensor: Array, data: Examples, host_id: str, restarts: bool) -> float | None:
     """Update the tensor in place. Return the site's mean loss, or None if it has added no sums."""
-    terms = len(design.terms)
+    terms, rows = len(design.terms), cast(Rows, data.trained).matrix
     old, new = read_state(tensor * (not restarts), terms), read_state(np.zeros_like(tensor), terms)
     new["round"] = round(old["round"]) + 1
-    if round(old.status) != Status.RUNNING:
+    if round(old.status) != FitStatus.RUNNING:
         return None
     factors = [np.eye(terms)] * 2 if new["round"] == 1 else advance(design, old, new)
-    if new.status == Status.RUNNING:
-        new.point, new.marks = new.point.astype(np.float32), marks_of(host_id)
+    if new.status == FitStatus.RUNNING:
+        new.point, new.marks, new.own_left_out = new.point.astype(np.float32), marks_of(host_id), len(data.left_out)
         add_sums(design, new, rows, *factors)
     write_state(tensor, new)
-    return float(new.loss / len(rows)) if new.status == Status.RUNNING and not new.overflow else None
+    return float(new.loss / len(rows)) if new.status == FitStatus.RUNNING and not new.overflow else None
 
 
 def add_sums(design: Design, state: State, rows: Array, factor: Array, gram_factor: Array) -> None:
@@ -48,13 +51,13 @@ def advance(design: Design, old: State, new: State) -> list[Array]:
     """Write the result so far and the next point. Return the preconditioners of the Hessian and the Gram matrix."""
     newton = None if old.overflow > 1e-6 else Newton(design, old)
     if newton is not None and not newton.is_informative:
-        new.status = Status.NO_INFORMATION
+        new.status = FitStatus.NO_INFORMATION
     elif newton is None and round(old["round"]) == 1:
-        new.status = Status.OVERFLOW
+        new.status = FitStatus.OVERFLOW
     elif newton is None or (newton.has_overshot and not newton.has_converged):
         for name in old.dtype.names[1 : old.dtype.names.index("own_rows")]:
             new[name] = old[name]
-        new.status, new.point, new.fallback = Status.RUNNING, old.fallback, (old.origin + old.fallback) / 2
+        new.status, new.point, new.fallback = FitStatus.RUNNING, old.fallback, (old.origin + old.fallback) / 2
     else:
         step, leap = newton.damped_step(), LEAP * newton.divergent_step(max_gain=1)
         new.origin, new.origin_loss, new.cohort = newton.point, newton.loss, newton.cohort
@@ -66,6 +69,7 @@ def advance(design: Design, old: State, new: State) -> list[Array]:
 
 def write_result(design: Design, newton: Newton, state: State) -> None:
     state.sites, state.rows, state.events = newton.sites, newton.rows, newton.events
+    state.left_out = round(newton.sites * newton.state.own_left_out)
     state.most_sites = max(newton.sites, round(newton.state.most_sites))
     estimate = design.uncentered @ (newton.point + newton.step * newton.has_converged) + design.offset
     state.estimate = estimate.astype(np.float32)
@@ -74,7 +78,7 @@ def write_result(design: Design, newton: Newton, state: State) -> None:
         return
     variances = newton.dispersion * (design.uncentered @ newton.covariance @ design.uncentered.T).diagonal()
     freedom = newton.degrees_of_freedom
-    state.status, state.quantile = Status.CONVERGED, critical_value(freedom)
+    state.status, state.quantile = FitStatus.CONVERGED, critical_value(freedom)
     for term in np.flatnonzero(state["flags"] == Flag.NONE):
         state.error[term] = math.sqrt(variances[term])
         state.log_p[term] = max(-700, log_p_value(abs(estimate[term]) / state.error[term], freedom))

@@ -148,7 +148,7 @@ class Newton:
     def divergent_step(self, max_gain: float) -> Array:
         """Return the part of the step that repeats the last one while its information vanishes."""
         if self.is_first or self.design.ridge:
-            return np.zeros_like(self.point)
+            return np.zeros(len(self.point))
         previous = self.factor @ self.factor.T
         shares, directions = self.eigenvectors(previous)
         now, before = (directions.T @ previous @ step for step in (self.step, self.point - self.state.origin))

@@ -114,7 +114,8 @@ class Regression(Design, Recipe):
             )
 
     def _disclosures(self) -> Iterator[str]:
-        yield "They hold your gradient and Hessian. The Hessian is a cross-table of your rows by each pair of terms."
+        yield "They hold your gradient, your Hessian, and your numbers of rows, left-out rows and events."
+        yield "The Hessian is a cross-table of your rows by each pair of terms."
         yield "All sites see the summed Hessian. Without secure aggregation, the coordinator also sees yours."
         yield "The difference of two fits, with and without your site or some of its rows, reveals that part's Hessian."
         yield (
@@ -122,7 +123,7 @@ class Regression(Design, Recipe):
             " for each term (--min-rows-per-term). A pair of classes can still be rarer."
         ).format(*self._small_cells)
         if self.family == "cox":
-            yield "Your event times and your baseline hazard are not sent, but your number of events is."
+            yield "Your event times and your baseline hazard are not sent."
 
     def show(self, example: Any) -> str:
         parts = np.split(np.concatenate(example), np.cumsum([column.width for column in self.row_columns[:-1]]))
@@ -135,7 +136,7 @@ class Regression(Design, Recipe):
 
     def train(self, net: Any, task: Task) -> None:
         tensor, host_id = net.get_buffer(TENSOR).numpy(), getattr(task, "host_id", "")
-        if (loss := fit_round(self, tensor, task.data.trained.matrix, host_id, task.round <= 1)) is not None:
+        if (loss := fit_round(self, tensor, task.data, host_id, task.round <= 1)) is not None:
             task.log(loss=loss)
 
     @property

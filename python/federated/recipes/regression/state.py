@@ -22,7 +22,7 @@ MAX_SUM, MAX_SITES = 1e20, 100_000
 State = Any
 
 
-class Status(IntEnum):
+class FitStatus(IntEnum):
     RUNNING = 0
     CONVERGED = 1
     OVERFLOW = 2
@@ -43,12 +43,12 @@ class Flag(IntEnum):
 def layout(terms: int) -> np.dtype[Any]:
     shapes = {
         # All sites derive the same result and the same next step from the previous round's sums.
-        "round status sites most_sites rows events quantile": (),
+        "round status sites most_sites rows events left_out quantile": (),
         "flags estimate estimate_rest error log_p": (terms,),
         "point origin fallback": (terms,),
         "origin_loss cohort": (),
         # Each site writes its own values here. A matrix comes with the common factor that preconditions it.
-        "own_rows own_events loss overflow": (),
+        "own_rows own_events own_left_out loss overflow": (),
         "score": (terms,),
         "hessian gram": (2, terms * (terms + 1) // 2),
         "marks": (256,),

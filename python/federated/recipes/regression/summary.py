@@ -8,7 +8,7 @@ from typing import Any
 
 from ..._data.cells import Array
 from .design import Design
-from .state import Flag, Status, read_state
+from .state import FitStatus, Flag, read_state
 
 # The mark of each flag in the table, and its explanation.
 FLAGS = {
@@ -22,12 +22,13 @@ FLAGS = {
 
 def summary_of(design: Design, tensor: Array) -> dict[str, Any]:
     state = read_state(tensor, len(design.terms))
-    rows, events, sites = (round(float(state[name])) for name in ("rows", "events", "sites"))
-    has_converged, has_events = round(state.status) == Status.CONVERGED, design.family != "linear"
+    rows, events, sites, left_out = (round(float(state[name])) for name in ("rows", "events", "sites", "left_out"))
+    has_converged, has_events = round(state.status) == FitStatus.CONVERGED, design.family != "linear"
     has_groups = design.given.get("group")
     notes = {
         "The fit has NOT converged, so its estimates are provisional. Start a session with more rounds, or use a ridge"
         " penalty.": not has_converged,
+        f"Incomplete or invalid rows that were left out: {left_out:,}. Each site sees its causes.": left_out,
         "Some sites dropped out, and the fit has none of their rows.": sites < round(state.most_sites),
         f"The ridge penalty of {design.ridge:g} shrinks the estimates, so there are no p values, and the intervals"
         " are approximate.": design.ridge,
@@ -41,6 +42,7 @@ def summary_of(design: Design, tensor: Array) -> dict[str, Any]:
         "rows": rows,
         "events": events if has_events else None,
         "sites": sites,
+        "left_out": left_out,
         "coefficients": list(coefficients_of(design, tensor)),
         "notes": [note for note, applies in notes.items() if applies],
     }
@@ -59,7 +61,7 @@ def coefficients_of(design: Design, tensor: Array) -> Iterator[dict[str, Any]]:
         row: dict[str, Any] = dict.fromkeys(("term", "estimate", "std_error", "ratio", "low", "high", "p_value"))
         if not Flag.NONE < flag <= Flag.EMPTY_REFERENCE:
             row |= {"estimate": estimate, "ratio": effect(estimate) if has_ratio else None}
-        if not flag and round(state.status) == Status.CONVERGED:
+        if not flag and round(state.status) == FitStatus.CONVERGED:
             row |= {"low": effect(estimate - state.quantile * error), "high": effect(estimate + state.quantile * error)}
             row |= {"std_error": error, "p_value": None if design.ridge else min(1.0, math.exp(state.log_p[index]))}
         yield row | {"term": term.name, "note": FLAGS[flag][0] if flag else None}

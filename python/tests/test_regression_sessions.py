@@ -1,0 +1,145 @@
+"""Runs the recipe regression through a coordinator: consent, exactness, drop-outs, output and validation."""
+
+import json
+from types import SimpleNamespace
+
+import pandas as pd
+import pytest
+from forked import Forked
+from test_join import while_running
+from test_regression import assert_pooled, options_of, patients, pooled
+from test_site import FED
+from test_web import token, url  # noqa: F401 - a fixture
+
+import federated
+from federated import _commands as commands
+from federated.errors import FederatedError
+
+NAME = "survival"
+SITES = [f"cox-{number}" for number in range(4)]
+# Installing a model takes seconds.
+NO_MODEL = "from federated._site.model.follow import Follower; Follower.follow = lambda *_: None\n"
+# The last site fails from the third round on in sessions with this seed.
+FAILING = """
+from federated.recipes.regression.recipe import Regression
+train = Regression.train
+Regression.train = lambda self, net, task: 1 / 0 if task.round > 2 and task.seed == 13 else train(self, net, task)
+"""
+
+
+@pytest.fixture(scope="module")
+def study(cluster, url, tmp_path_factory):  # noqa: F811
+    folder, creator = tmp_path_factory.mktemp("regression"), federated.connect(cluster.dsn("alice"))
+    rows = patients()[["age", "stage", "days", "died"]].assign(**{"<b>": lambda rows: 2 * rows.age})
+    rows.to_csv(sample := folder / "sample.csv", index=False)
+    create = f"workload create {NAME} --recipe regression --target died --time days --yes --like".split()
+    assert commands.run([*create, str(sample), "--dsn", creator.dsn]) == 0
+    admin, sites = federated.connect(url=url, token=token(cluster, "root", "admin")), []
+
+    def start(rounds=12, **config):
+        run = creator.start(NAME, rounds, min_participants=4, heartbeat_timeout=600, **config)
+        while_running(sites, lambda: run.status in ("completed", "failed"))
+        return run
+
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setenv("XDG_DATA_HOME", str(folder))
+        try:
+            for number, name in enumerate(SITES):
+                pd.concat([rows.loc[number], rows[:number].assign(stage="")]).to_csv(
+                    file := folder / f"{name}.csv", index=False
+                )
+                arguments = (FAILING * (number == 3) + NO_MODEL * (number > 0) + FED, "join", url, file, "--yes")
+                sites.append(Forked(*arguments, log=folder / f"{name}.log", typed=f"{admin.invite(NAME, name)}\n"))
+            run = start(algorithm="fed_avg", local_epochs=3, learning_rate=0.001, batch_size=32)
+            yield SimpleNamespace(folder=folder, creator=creator, sites=sites, run=run, start=start)
+        finally:
+            for site in sites:
+                site.terminate()
+                site.wait()
+
+
+@pytest.fixture
+def fed(study, capsys):
+    def run(*arguments):
+        capsys.readouterr()
+        code = commands.run([*map(str, arguments), *["--dsn", study.creator.dsn] * (arguments[0] in ("ask", "model"))])
+        out, err = capsys.readouterr()
+        assert code == 0, err
+        return json.loads(out) if "--json" in arguments else out
+
+    return run
+
+
+def summary_of(run):
+    """Return a session's result, once the package and the coordinator are seen to agree on it."""
+    version = run.last()
+    ours = version._predictor().summary()
+    theirs = version._way.ask("validation", version_id=version.facts["version_id"])["regression"]
+    assert {key: theirs[key] for key in ours} == {**ours, "coefficients": [*map(pytest.approx, ours["coefficients"])]}
+    return ours
+
+
+def test_the_promised_config_converges_and_is_shown_in_every_format(study, fed):
+    assert_pooled(summary := summary_of(study.run), pooled("cox", patients()))
+    assert "the fit converged" in study.run.document["reason"] and study.run.document["current_round"] < 8
+    assert any(notice.endswith("local_epochs, learning_rate, batch_size") for notice in study.run.notices)
+    assert summary["left_out"] == 6
+    ask = ("ask", NAME, "--coefficients")
+    assert f"300 rows with {sum(patients().died == 'yes')} events at 4 sites" in fed(*ask)
+    assert fed(*ask, "--json")["coefficients"] == summary["coefficients"]
+    fed(*ask, "--out", study.folder / "fit.csv")
+    assert pd.read_csv(study.folder / "fit.csv").high[1] == pytest.approx(summary["coefficients"][1]["high"])
+    fed("model", "report", NAME, study.folder / "report.html")
+    html = (study.folder / "report.html").read_text()
+    assert html.count("<circle") == 3 and "<b>" not in html and "Apparent performance: concordance 0." in html
+    fed("ask", NAME, "--file", study.folder / "sample.csv")
+    assert "relative hazard (" in (study.folder / "sample-answers.csv").read_text()
+
+
+def test_a_site_is_told_of_the_hessian_and_gets_the_model(study, fed, capsys):
+    screen = study.sites[0].log.read_text()
+    assert "All sites see the summed Hessian" in screen and "fewer than 3 rows" in screen and "held-out" not in screen
+    while_running(study.sites, lambda: "none of them held out: concordance" in fed("status", SITES[0]))
+    assert commands.run(["join", "--resume", SITES[0], "--dry-run", "--min-rows-per-term=100"]) != 0
+    assert "fewer than 100 for each of the 4 terms" in capsys.readouterr().err
+
+
+def test_cross_validation_accepts_folds_that_stop_early(fed):
+    estimate = fed("model", "validate", NAME, "--folds", 2, "--json")
+    assert estimate["overall"]["rows"] == 300 and 0.6 < estimate["overall"]["metrics"]["concordance"]["value"] < 0.9
+
+
+def test_an_unconverged_fit_has_no_intervals_and_does_not_become_current(study):
+    summary = summary_of(run := study.start(2))
+    assert "has not converged" in run.document["reason"] and study.creator.version(NAME).number < run.last().number
+    assert not summary["converged"] and not any(row["low"] for row in summary["coefficients"])
+
+
+def test_a_fit_goes_on_without_a_lost_site(study):
+    run = study.start(seed=13, make_current="never")
+    assert "without the rows of 1 of the 4 sites" in run.document["reason"]
+    assert_pooled(summary_of(run), pooled("cox", patients().drop(3)))
+
+
+def test_secure_aggregation_is_exact_and_unmasks_no_sum_without_a_lost_site(study, fed, cluster):
+    for name in SITES:
+        fed("keys", name, "--words", fed("keys", name).splitlines()[1])
+    run = study.start(secure_aggregation=True, secagg_range=1e-6, make_current="never")
+    assert_pooled(summary_of(run), pooled("cox", patients()))
+    run = study.start(secure_aggregation=True, seed=13)
+    assert run.status == "failed" and "round 3 was not unmasked" in run.document["reason"]
+    with cluster.connect() as admin:
+        query = "SELECT state FROM federated.secagg_attempts WHERE session_id = %s AND round_no = 3"
+        assert admin.execute(query, [run.id]).fetchall() == [("aborted",)]
+
+
+def test_configs_that_change_the_sums_are_refused(server):
+    server.create("odds", "regression", **options_of("logistic"))
+    inexact = {"algorithm": "fed_adam", "aggregation": "median", "weighting": "samples", "update_encoding": "f16"}
+    inexact |= {"dp_sigma": 1, "participation_fraction": 0.5, "server_learning_rate": 2, "secagg_sample_cap": 500}
+    for key, value in inexact.items():
+        with pytest.raises(FederatedError, match=f'(?s)"{key}".*must be exact'):
+            server.start("odds", 12, **{key: value})
+    part = {"version": 1, "run": "a", "parts": 4, "left_out": "north"}
+    with pytest.raises(FederatedError, match="reveals that site's Hessian"):
+        server.start("odds", 12, secure_aggregation=True, validation=part)
