@@ -86,6 +86,7 @@ NO_CAPABILITIES = "SET SESSION AUTHORIZATION north; SELECT federated_heartbeat('
 
 REGRESSION_ONLY = all_of('needs the recipe "regression"', "--min-class-rows 1", "--min-rows-per-term 1")
 NO_TIME = {"--time age": 'has no option "time"', "--exposure age": 'has no option "exposure"'}
+DEVICE = {"--device mps": 'exit 1\n(?s:.*)the device "mps" is not available'}
 TABLE_ONLY = all_of(REFUSED, "--threshold 0.1", "--map a:1=2", "--coefficients")
 IN_A_FOLDER = {
     **all_of("has only one model", "--version 1", "--compare"),
@@ -99,7 +100,7 @@ ROWS = {
     "--threshold 0.999": "^60,yes,no,",
     "--map age:60=20": "^60,yes,no,",
     "--answer header=no": "has no header",
-    "--max-new-tokens 1": IGNORED,
+    **all_of(IGNORED, "--max-new-tokens 1", "--device cpu"),
     "--coefficients": REFUSED,
 }
 DRAFTING = {
@@ -141,6 +142,7 @@ SITE_DATA = {
     "--share counts": r"counts: (?!(?s:.*)site-results: )",
     "--validate-only": "You join only to validate",
     "--validate-only --no-validate-only --use tuned": "You are using the tuned model",
+    **DEVICE,
     "--max-evaluations 7": r"at\s+most\s+7\s+versions",
     **REGRESSION_ONLY,
     **all_of("exit 1\n.*needs a workload with record-level privacy", "--max-epsilon 5", "--dataset ward"),
@@ -182,6 +184,7 @@ MODES = [
             **{option: SITE_DATA[option] for option in (*DIVIDING, "--tenant 7")},
             "--background": "as a service",
             "--address a": "python/tests/test_mishaps.py",
+            **DEVICE,
             "--share none": VALIDATION,
             **REGRESSION_ONLY,
             "--dry-run --validate-only": SITE_DATA["--validate-only"],
@@ -218,6 +221,7 @@ MODES = [
             "--version 9": "no version 9",
             "--compare": "^base: ",
             "--base project": "exit 1",
+            **DEVICE,
             "--max-new-tokens 1": r"exit 0\n\w+\n",
             **all_of(IGNORED, "--out other.csv", "--answer header=no"),
             "--file sample.csv": REFUSED,
@@ -230,6 +234,7 @@ MODES = [
         "merged --file questions.csv",
         {
             "--out other.csv": "file other.csv",
+            **DEVICE,
             "--max-new-tokens 1": r"^Fever,\w+$",
             "--answer colour=red": '"colour" does not apply',
             "--format csv": ",prediction,note$",
@@ -244,6 +249,7 @@ MODES = [
             "--version 9": "no version 9",
             "--compare 1": "^version 1: ",
             "--base project": "exit 1",
+            **DEVICE,
             "--threshold 7": "exit 1\n.*threshold",
             **all_of(IGNORED, "--out other.csv", "--answer header=no", "--max-new-tokens 1"),
             **all_of(REFUSED, "--file sample.csv", "--map a:1=2", "--coefficients"),
@@ -264,7 +270,7 @@ MODES = [
             "--out other.csv": "file other.csv",
             "--format csv": "predicts,term,coefficient",
             **all_of("version 1", "--version 1", "--compare 1"),
-            **all_of(IGNORED, "--base base", "--max-new-tokens 1"),
+            **all_of(IGNORED, "--base base", "--max-new-tokens 1", "--device cpu"),
             "--json": JSON,
         },
     ),

@@ -108,7 +108,7 @@ class Settings(Baseline):
 
     @property
     def keeps_adapter(self) -> bool:
-        """Whether the site answers with the adapter on its quantized base, instead of merging them."""
+        """Return whether the site answers with the adapter on its quantized base, instead of merging them."""
         return not self.merges_4bit and can_stay_unmerged(self.training)
 
     @property
