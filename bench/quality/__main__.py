@@ -14,6 +14,7 @@ import numpy as np
 from lib.report import table
 from quality import datasets, joining, regression, validation
 from quality.coverage import RUNS, coverage_requirements, measure_coverage
+from quality.documents import document_requirements, measure_documents
 from quality.images import measure_images
 from quality.language import measure_chat
 from quality.privacy import private_requirements, private_scores
@@ -23,7 +24,7 @@ from quality.text import measure_text
 
 # The number of seeds, in full and with --quick.
 SEEDS = {"heart": (10, 3), "adult": (3, 1), "concrete": (5, 1), "banking77": (3, 1), "blood-cells": (3, 1), "medquad": (2, 0),
-         "gusto": (5, 0), "taiwan": (5, 0), "motorcycle": (5, 0)}
+         "cuad": (5, 0), "gusto": (5, 0), "taiwan": (5, 0), "motorcycle": (5, 0)}
 
 
 def measured(name: str, folder: Path, seed: int, is_quick: bool, results: Path) -> Scores:
@@ -31,6 +32,8 @@ def measured(name: str, folder: Path, seed: int, is_quick: bool, results: Path) 
     if name == "blood-cells":
         split = datasets.images(folder, random, (5, 2) if is_quick else (None, None))
         return measure_images(split, seed, is_quick, results / f"{name}{'-quick' * is_quick}.sqlite")
+    if name == "cuad":
+        return measure_documents(folder, seed)
     if name == "medquad":
         scores = measure_chat(datasets.medquad(folder, random, 12, 250), seed)
         # More answers, or the membership AUC would be mostly chance.
@@ -51,6 +54,8 @@ def requirements(name: str, means: Scores, is_quick: bool) -> Iterator[tuple[str
         yield "accuracy", ours["accuracy"], 0.845
     if name == "heart" or (name == "adult" and not is_quick):
         yield "the promised config at most 2 points behind", means["federated, promised config"]["accuracy"], ours["accuracy"] - 0.02
+    if name == "cuad":
+        yield from document_requirements(means)
     if name == "concrete":
         yield "R²", ours["R²"], 0.75
     if name == "banking77":

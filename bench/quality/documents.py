@@ -7,7 +7,7 @@ from typing import Any
 import numpy as np
 import pandas as pd
 import torch
-from federated.recipes import describe, new_training, recipe_of
+from federated.recipes import new_training, recipe_of
 from sklearn.feature_extraction.text import TfidfVectorizer
 from sklearn.linear_model import LogisticRegression
 from sklearn.metrics import log_loss, roc_auc_score
@@ -16,7 +16,7 @@ from quality.datasets import thirds, train_and_test
 from quality.federation import examples_of
 from quality.privacy import train_privately
 from quality.tables import Scores
-from quality.text import ENCODER, ROUNDS, published
+from quality.text import ROUNDS, published, recipe_for
 
 Sites = Mapping[str, pd.DataFrame]
 POOLED, PARTIAL, START = "pooled, TF-IDF", "federated, seven labels a site", "encoder, first round"
@@ -60,7 +60,7 @@ def measure_documents(folder: Path, seed: int) -> Scores:
 
     recipe = recipe_of(training)
     skipped = random.permutation(labels)[:9].reshape(3, 3)
-    encoder = recipe_of({**training, "base": describe(ENCODER)})
+    encoder = recipe_for(tuple(labels), multi_label=True)
     private, net, _ = train_privately(sites, ROUNDS, {}, recipe="text", epsilon=8, **training["options"])
     return {
         "federated": federated(recipe, sites),

@@ -20,6 +20,8 @@ SOURCES = {
     "banking77": (["train.csv", "test.csv"], "Banking77: Casanueva et al. 2020, PolyAI-LDN/task-specific-datasets on GitHub"),
     "blood-cells": (["train", "test"], "Peripheral blood cells, 100 and 50 images of each of 8 classes in a folder for each: Acevedo et al. 2020,"
                     " Mendeley Data, doi:10.17632/snkd93bnjr.1"),
+    "cuad": (["cuad.jsonl.xz"], "CUAD v1, the 364 contracts of at most 60,000 characters, with name, text and the 33 Yes/No answers:"
+             " Hendrycks, Burns, Chen and Ball 2021, The Atticus Project"),
     "medquad": ([f"medquad_{name}.csv" for name in NIH_SITES],
                 "MedQuAD, as CSV with the columns question and answer: Ben Abacha and Demner-Fushman 2019, abachaa/MedQuAD on GitHub"),
 }

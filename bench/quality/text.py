@@ -19,9 +19,9 @@ ROUNDS = 10
 
 
 @cache
-def recipe_for(labels: tuple[str, ...]) -> Any:
+def recipe_for(labels: tuple[str, ...], **options: Any) -> Any:
     """One for all sessions, which then share its embeddings."""
-    return recipe_of({**new_training("text", labels=list(labels)), "base": describe(ENCODER)})
+    return recipe_of({**new_training("text", labels=list(labels), **options), "base": describe(ENCODER)})
 
 
 @cache

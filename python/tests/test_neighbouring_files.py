@@ -42,6 +42,11 @@ def text(folder, **options):
     return recipe.training, {"text": texts, "label": test_text.LABELS}
 
 
+def label_lists(folder, **options):
+    training = new_training("text", labels=test_text.LABELS, multi_label=True, **options)
+    return training, {"text": [note for note, _ in test_text.notes(0, 40)], "label": ["heart; lung", "skin", "none"]}
+
+
 def image(folder, **options):
     recipe = test_image.recipe_on(test_image.write_base(folder / "base", "resnet"), **options)
     paths = sorted(str(path.relative_to(folder)) for path in test_image.write_images(folder / "scans", 5).glob("*/*"))
@@ -72,11 +77,12 @@ def gradient_sum(recipe, net, units):
 
 
 @pytest.mark.parametrize("unit", ["row", "grouped-row", "person"])
-@pytest.mark.parametrize("workload", [table, table_of_0_4_0, text, image, chat])
+@pytest.mark.parametrize("workload", [table, table_of_0_4_0, text, label_lists, image, chat])
 def test_one_unit_changes_one_unit(workload, unit, tmp_path):
     training, values = workload(tmp_path, **({"group": "patient"} if unit == "person" else {}))
     recipe, draw = recipe_of(with_privacy(training, 3, {}), "north"), random.Random(0)
     answers = {GROUP: "patient"} if unit == "grouped-row" else {}
+    answers |= {"annotated": "all"} if workload is label_lists else {}
     torch.manual_seed(0)
     net = recipe.build().eval()
     for parameter in trainable(net):

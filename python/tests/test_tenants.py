@@ -282,6 +282,8 @@ def case(name: str, folder: Path) -> tuple[dict[str, Any], Callable[[str, bool],
     import chat_bases
     import test_text
 
+    if name == "n-grams":
+        return new_training("text", labels=test_text.LABELS, multi_label=True), text_rows, "text label"
     if name == "chat":
         base = chat_bases.write_base(folder, chat_bases.TEMPLATES["turns"][0])
         return {**new_training("chat"), "base": {"name": str(base)}}, text_rows, "question answer"
@@ -306,7 +308,7 @@ def two_rounds(site: TenantData, folder: Path) -> dict[str, bytes]:
     return found
 
 
-@pytest.mark.parametrize("name", ["table", "text", "text with LoRA", "chat", "own"])
+@pytest.mark.parametrize("name", ["table", "text", "text with LoRA", "n-grams", "chat", "own"])
 def test_one_tenant_changes_no_other_update(name: str, tmp_path: Path) -> None:
     training, rows_of, header = case(name, tmp_path / "base")
 

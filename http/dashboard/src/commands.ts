@@ -65,7 +65,7 @@ export const WORKLOAD_KINDS: WorkloadKind[] = [
   {
     id: 'text',
     title: 'Labelled texts',
-    text: 'Classifies texts with a pretrained encoder.',
+    text: 'Classifies texts with a pretrained encoder. For long documents, remove --base and its value from the command.',
     fields: [['Labels', 'billing,delivery,returns'], ['Base model', 'sentence-transformers/all-MiniLM-L6-v2']],
     command: (name, [labels, base]) => `fed workload create ${name} --recipe text --base ${base} --option labels=${labels}`,
   },

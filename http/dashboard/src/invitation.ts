@@ -38,6 +38,10 @@ function dataWords(training: Training): string {
   const grouped = group ? ` It also needs the column ${String(group)}, which identifies the person.` : '';
   const labelled = Array.isArray(labels) ? ` The labels are: ${labels.join(', ')}.` : '';
   const columns = columnsOf(training).map(({ name }) => name);
+  if (training.options?.multi_label) {
+    const input = training.recipe === 'text' ? 'text or path' : 'path';
+    return `${file} with a column ${input}, and a yes/no column for each label that you have annotated.${labelled}${grouped}`;
+  }
   switch (training.recipe) {
     case 'table':
     case 'regression':

@@ -5,19 +5,23 @@ from __future__ import annotations
 import argparse
 import os
 import sys
+import warnings
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack, nullcontext
 from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
 
-from .._bases.base import has_head
+from .._bases.base import has_head, uses_ngrams
 from .._bases.loading import DEVICES, choose_device
 from .._client.versions import Version, find_version
 from .._data import Question, Sheet, read
+from .._data.file_sheet import FileSheet
+from .._data.lists import label_list
 from .._data.questions import TITLES, question_column
-from .._data.sheet import Row, text_of_cell
+from .._data.sheet import WARNING, Row, text_of_cell
 from .._data.summary import by_cause
+from .._data.text_files import DOCUMENT_SUFFIXES, file_text, texts_to_classify
 from .._results.answers import Answerer
 from .._results.forms import open_folder
 from .._results.predictions import ALLOWANCES, ClassifierPredictor, Prediction, sheet_of_records
@@ -25,7 +29,7 @@ from .._results.predictor import PREDICTING, RECIPE, Predictor, classifier_of, t
 from .._site.model.loading import load_folder, local_model
 from .._site.model.lookup import site_of
 from .._site.site import all_sites
-from .._text import one_line
+from .._text import one_line, warn
 from ..errors import FederatedError, with_exit_code
 from ..recipes import TABULAR
 from .answer_files import (
@@ -186,6 +190,8 @@ class Asked:
             yield name, answers
 
     def classifiers(self) -> Iterator[tuple[str, ClassifierPredictor]]:
+        if uses_ngrams(self.training):
+            return iter(self.predictors().items())
         if self.args.compare == BASE and has_head(self.training):
             raise FederatedError("the base model is not a classifier, so --compare needs a version number")
         return ((name, classifier_of(self.training, *opened)) for name, opened in self.models())
@@ -195,6 +201,9 @@ class Asked:
         is_table = recipe in TABULAR
         if recipe == "image":
             self.take_images()
+        # Earlier revisions classify any question literally.
+        if recipe == "text" and self.training.get("recipe_revision", 1) > 2 and self.args.question:
+            self.take_documents()
         if self.args.file is None:
             warn_ignored(
                 self.args,
@@ -214,7 +223,7 @@ class Asked:
         if recipe not in PREDICTING and self.args.threshold is not None:
             raise FederatedError('--threshold needs a workload that uses the "table", "text" or "image" recipe')
         if recipe in PREDICTING:
-            unused = ["--max-new-tokens", *(["--base"] if is_table and not self.folder else [])]
+            unused = ["--max-new-tokens", *(["--base"] if "base" not in self.training and not self.folder else [])]
             warn_ignored(self.args, f'on a model of the recipe "{recipe}"', *unused)
         if self.args.coefficients:
             for name, predictor in self.predictors().items():
@@ -228,7 +237,9 @@ class Asked:
             )
         elif recipe in PREDICTING:
             for name, classifier in self.classifiers():
-                (row,) = classifier.predict([self.args.question], self.args.threshold)
+                with warnings.catch_warnings():
+                    warnings.showwarning = lambda message, *_, **__: warn(str(message).removeprefix(WARNING))
+                    (row,) = classifier.predict([self.args.question], self.args.threshold)
                 if row["label"] is None:
                     raise FederatedError("the text is empty" if recipe == "text" else f"{row['path']}: {row['note']}")
                 self.print_answer(
@@ -248,8 +259,19 @@ class Asked:
                 raise FederatedError(f'"{args.workload}" classifies images, but there is no file or folder "{path}"')
             if args.out or not is_image(path):
                 args.file = path
-        if args.file is not None and args.file.is_dir() and args.out is None:
-            args.out = Path(os.path.relpath(f"{os.path.abspath(args.file)}-answers.csv"))
+
+    def take_documents(self) -> None:
+        """Take a question that names a text file as its content, and one such as new/ as a folder for --file."""
+        args = self.args
+        if "/" in args.question and os.path.isdir(args.question):
+            args.file = Path(args.question)
+        elif args.question.lower().endswith(DOCUMENT_SUFFIXES) and (
+            " " not in args.question or os.path.isfile(args.question)
+        ):
+            try:
+                args.question, _ = file_text(Path(args.question), None)
+            except FederatedError as error:
+                raise FederatedError(f"{args.question}: {error}") from None
 
     def show_coefficients(self, name: str, predictor: Predictor) -> None:
         summary, out = predictor.summary(), self.args.out or (self.args.format and STREAM)
@@ -262,15 +284,18 @@ class Asked:
         else:
             print(*map(one_line, predictor._coefficient_lines(name)), sep="\n")
 
-    def print_answer(self, model: str, answer: str, **more: Any) -> None:
+    def print_answer(self, model: str, answer: Any, **more: Any) -> None:
         if self.args.json:
             print_json(model=model, answer=answer, **more)
         else:
+            answer = label_list(answer) if isinstance(answer, list) else answer
             print(f"{model}: {answer}" if self.args.compare else answer)
 
     def answer_file(self, ask: Callable[[], tuple[Sheet, Columns]]) -> None:
         """Write the input table with an added column for each model."""
         args = self.args
+        if args.file.is_dir() and args.out is None:
+            args.out = Path(os.path.relpath(f"{os.path.abspath(args.file)}-answers.{args.format or 'csv'}"))
         out = args.out or args.file.with_name(f"{args.file.stem}-answers.{args.format or 'csv'}")
         if out != STREAM:
             refuse_unwritable(out, args.file)
@@ -289,9 +314,9 @@ class Asked:
         if out != STREAM:
             print(f"the answers are in {out}")
 
-    def read_questions(self) -> tuple[Sheet, str]:
+    def read_questions(self, sheet: Sheet) -> tuple[Sheet, str]:
         """Return the file and its column with the questions: at a site, the one that the model was trained on."""
-        sheet = with_header(read(self.args.file, TITLES, self.answers))
+        sheet = with_header(sheet)
         given = site.settings.answers if self.folder and (site := site_of(self.folder)) else {}
         own = {key: value for key, value in given.items() if key in TITLES and value in sheet.columns}
         if not self.answers.keys() & set(TITLES):
@@ -301,7 +326,11 @@ class Asked:
         return sheet, column
 
     def classify_texts(self) -> tuple[Sheet, Columns]:
-        return self.classify(self.read_questions()[0])
+        sheet = texts_to_classify(self.args.file, TITLES, self.answers)
+        if not isinstance(sheet, FileSheet):
+            sheet, _ = self.read_questions(sheet)
+        sheet.refuse_unused_answers()
+        return self.classify(sheet)
 
     def classify_images(self) -> tuple[Sheet, Columns]:
         from .._data.image_sheet import images_to_classify
@@ -322,7 +351,7 @@ class Asked:
         return sheet, {**(probability_columns(sheet, results) if has_head(self.training) else {}), **labels}
 
     def answer_questions(self) -> tuple[Sheet, Columns]:
-        sheet, column = self.read_questions()
+        sheet, column = self.read_questions(read(self.args.file, TITLES, self.answers))
         questions = [text_of_cell(row.get(column)) for _, row in sheet.rows]
         answers: Columns = {}
         for name, found in self.answers_to(questions):
@@ -338,8 +367,8 @@ class Asked:
             return sheet, {"prediction": {**texts, **dict.fromkeys(notes)}, "note": notes}
         return sheet, answers
 
-    def predictors(self) -> dict[str, Predictor]:
-        """Return the requested table models by name."""
+    def predictors(self) -> dict[str, Any]:
+        """Return the requested models of a workload without a base, by name."""
         if self.args.compare == BASE:
             raise FederatedError(f'"{self.args.workload}" has no base model, so --compare needs a version number')
         if self.folder is not None:

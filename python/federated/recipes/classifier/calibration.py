@@ -45,9 +45,14 @@ class CountedStatistics(Statistics):
         """Return how much more new examples vary after whitening, as in generalized cross-validation."""
         return 1 / max(0.05, 1 - (whitened.freedom + int((whitened.shares > 0).sum())) / self.count())
 
+    def chance(self, whitened: Whitened, contrasts: int) -> float:
+        """Return the variance between classes that chance alone gives: its mean plus one standard deviation."""
+        spread = contrasts * whitened.within.trace() + math.sqrt(2 * contrasts) * whitened.within.norm()
+        return self.inflation(whitened) * float(spread) / self.count()
+
     def confidence(self, whitened: Whitened) -> float:
         shares, norms, inflation = whitened.shares, whitened.means.norm(dim=1), self.inflation(whitened)
-        chance = inflation * float(whitened.within.trace()) * (int((shares > 0).sum()) - 1) / self.count()
+        chance = self.chance(whitened, int((shares > 0).sum()) - 1)
         reliability = max(0.0, 1 - chance / max(TINY, float(shares @ norms.square())))
         variance = inflation**2 * float(shares @ variances(whitened.within, whitened.means))
         slope = CAUTION * reliability * float(shares @ norms) / max(TINY, variance)
@@ -92,7 +97,7 @@ class LabelSetStatistics(CountedStatistics):
         balance, trace = shares.prod(0) / known**2, float(whitened.within.trace())
         # The whitening has seen the gap, and has shrunk it by this factor (Sherman-Morrison).
         shrunk = (1 - whitened.freedom / max(TINY, trace) * known * balance * squares).clamp(min=TINY)
-        chance = shrunk * inflation * trace / (self.count() * known * balance)
+        chance = shrunk * self.chance(whitened, 1) / (known * balance)
         reliability = (1 - chance / squares).clamp(min=0)
         total = variances(whitened.within, gaps)
         between = balance * squares * (known + (1 - known) * reliability**2)
