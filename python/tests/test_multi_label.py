@@ -12,9 +12,11 @@ from test_documents import ngram_recipe, write_table
 from test_sums import db, figures, site_sums, values  # noqa: F401
 
 from federated import FederatedError
+from federated._models import adapt
 from federated._results.forms import open_folder
 from federated._results.predictions import sheet_of_records
 from federated._results.predictor import classifier_of
+from federated._results.text_predictor import NgramPredictor
 from federated._site import dataset
 from federated.recipes import recipe_of
 from federated.recipes.classifier.base import predictions_of, report_of
@@ -55,6 +57,14 @@ def test_repeated_texts_merge_within_their_group():
     recipe = ngram_recipe(labels=NAMES, multi_label=True, group="client")
     found, left_out = recipe.labelled(sheet_of_records(rows, {}), dict.fromkeys((1, 2, 3), "same"))
     assert found == {1: ("same", (1, -1, 1)), 3: ("same", (1, -1, 0))} and list(left_out) == [2]
+
+
+def test_a_label_that_nobody_annotated_is_not_trained_or_predicted(tmp_path):
+    recipe = ngram_recipe(labels=test_text.LABELS, multi_label=True)
+    file = write_table(tmp_path / "notes.csv", [("text", "label"), *test_text.notes(0, 40, ["heart", "lung"])])
+    adapt(test_image.trained(recipe, dataset.load(recipe, file, {})[1])).save(model := tmp_path / "model.safetensors")
+    (row,) = NgramPredictor(recipe.training, model).predict(["cough wheeze \ud83d"])
+    assert (row["label"], row["p(skin)"]) == (["lung"], 0.5)
 
 
 def test_refusals():

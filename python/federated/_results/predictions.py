@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 import warnings
 from abc import ABC, abstractmethod
 from collections.abc import Collection, Mapping, Sequence
@@ -88,7 +89,7 @@ class BasePredictor(ABC):
                 strings or a folder. An image model also accepts a folder, an image file or a list of paths. For files,
                 each row of the result has the `path`.
             threshold: With two classes, predict the positive one if its probability is at least this value. A
-                multi-label model predicts a list of all labels that reach it, by default 0.5.
+                multi-label model predicts a list of all labels that reach it, by default those above 0.5.
             answers: Answers to questions about the file's format, as for `fed ask --answer`.
             allow: Faults of a table that give a warning instead of an error. With "absent-columns", such a column
                 counts as missing. With "wrong-units", a column that is mostly out of range is read row by row.
@@ -169,7 +170,8 @@ class ClassifierPredictor(BasePredictor):
     def _classify(self, probabilities: list[float], threshold: float | None, values: Sequence[Any]) -> Prediction:
         if not self._is_multi_label:
             return super()._classify(probabilities, threshold, values)
-        least = 0.5 if threshold is None else threshold
+        # A label that no site has annotated stays at exactly 0.5, and must not be predicted.
+        least = math.nextafter(0.5, 1) if threshold is None else threshold
         chosen = [value for value, probability in zip(values, probabilities, strict=True) if probability >= least]
         return Prediction(chosen, label_list(chosen), dict(zip(self.class_names, probabilities, strict=True)))
 

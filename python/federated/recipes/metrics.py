@@ -96,7 +96,7 @@ def label_metrics(probabilities: Array, marks: Array) -> dict[str, float]:
     scores, is_positive = probabilities[marks != UNKNOWN], marks[marks != UNKNOWN] == YES
     metrics: dict[str, float] = {"yes": int(is_positive.sum()), "no": int((~is_positive).sum())}
     if metrics["yes"]:
-        hits = is_positive[scores >= 0.5]
+        hits = is_positive[scores > 0.5]
         metrics |= {"recall": ratio(hits.sum(), metrics["yes"]), "precision": ratio(hits.sum(), max(1, len(hits)))}
     return metrics | ({"auc": auc(scores, is_positive)} if metrics["yes"] and metrics["no"] else {})
 
@@ -107,7 +107,7 @@ def multi_label_report(loss: float, probabilities: Array, labels: Array, names: 
     majority = np.array([one["yes"] > one["no"] for one in by_label])
     metrics = {
         "loss": loss,
-        "accuracy": float(label_accuracies(probabilities >= 0.5, labels).mean()),
+        "accuracy": float(label_accuracies(probabilities > 0.5, labels).mean()),
         "majority_accuracy": float(label_accuracies(majority, labels).mean()),
         **{key: mean_of_defined(one.get(key, math.nan) for one in by_label) for key in ("auc", "recall", "precision")},
     }

@@ -133,7 +133,7 @@ def confusion_counts(found: Predictions) -> tuple[Array, list[Array]]:
     """Return each row's accuracy, and the actual, predicted and correctly predicted rows of each class."""
     classes, chosen, actual = found.predicted.shape[1], found.predicted.argmax(1), found.actual
     if actual.ndim == 2:
-        is_actual, is_chosen = actual == YES, (found.predicted >= 0.5) & (actual != UNKNOWN)
+        is_actual, is_chosen = actual == YES, (found.predicted > 0.5) & (actual != UNKNOWN)
         return label_accuracies(is_chosen, actual), [
             one.sum(0) for one in (is_actual, is_chosen, is_actual & is_chosen)
         ]

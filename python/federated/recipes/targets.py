@@ -20,4 +20,4 @@ def correct_shares(logits: Tensor, truth: Tensor) -> Tensor:
     """Return the share of each example's known labels that is predicted correctly."""
     if truth.ndim == 1:
         return (logits.argmax(1) == truth).float()
-    return ((logits >= 0).long() == truth).sum(1) / (truth != UNKNOWN).sum(1)
+    return ((logits > 0).long() == truth).sum(1) / (truth != UNKNOWN).sum(1)
