@@ -13,6 +13,7 @@ from test_web import token, url  # noqa: F401 - a fixture
 
 import federated
 from federated import _commands as commands
+from federated._client.invitations import create_invitation
 from federated.errors import FederatedError
 
 NAME = "survival"
@@ -131,6 +132,28 @@ def test_secure_aggregation_is_exact_and_unmasks_no_sum_without_a_lost_site(stud
     with cluster.connect() as admin:
         query = "SELECT state FROM federated.secagg_attempts WHERE session_id = %s AND round_no = 3"
         assert admin.execute(query, [run.id]).fetchall() == [("aborted",)]
+
+
+@pytest.mark.parametrize("family", ["linear", "logistic"])
+def test_tenants_are_sites_with_pooled_metrics_and_a_small_one_is_skipped(study, fed, cluster, url, family):  # noqa: F811
+    study.creator.create(name := f"{family}-tenants", "regression", **options_of(family))
+    admin = federated.connect(url=url, token=token(cluster, "root", "admin"))
+    code = create_invitation(admin._way, admin._workload(name), name, None, 5)["code"]
+    rows = pd.concat([patients(), patients(11).rename(lambda _: 9)])
+    rows.to_csv(file := study.folder / f"{name}.csv", index_label="ward")
+    site = Forked(NO_MODEL + FED, "join", url, file, "--yes", "--by=ward", log=file.with_suffix(".log"), typed=code)
+    try:
+        run = study.creator.start(name, 12, min_participants=4, heartbeat_timeout=600)
+        while_running([site], lambda: run.status in ("completed", "failed"))
+        estimate = fed("model", "validate", name, "--folds", 2, "--json")
+    finally:
+        site.terminate()
+        site.wait()
+    assert_pooled(summary_of(run), (expected := pooled(family, patients())))
+    assert "could reveal single rows" in site.log.read_text() and estimate["pooled"]
+    own = {"mae": (patients().cost - expected[2]).abs(), "accuracy": (expected[2] > 0) == (patients().died == "yes")}
+    metric = "mae" if family == "linear" else "accuracy"
+    assert run.last().facts["metrics"][metric] == pytest.approx(own[metric].mean(), rel=1e-5)
 
 
 def test_configs_that_change_the_sums_are_refused(server):

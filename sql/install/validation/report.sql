@@ -149,7 +149,7 @@ BEGIN
 body { font: 15px/1.45 system-ui, sans-serif; color: #222; max-width: 62em; margin: 1.5em auto; padding: 0 1em; overflow-wrap: break-word }
 h1 { font-size: 1.6em } h2 { font-size: 1.15em; margin: 1.5em 0 .4em; break-after: avoid } p { margin: .4em 0 }
 section { break-inside: avoid } figure { display: flex; margin: .8em 0 } svg { width: 33.3% } .wide svg { width: 100% }
-.quote { border-left: 4px solid #0072b2; background: #f1f7fb; padding: .6em 1em } .quote h2 { margin-top: .2em }
+.quote { margin-top: 1em; border-left: 4px solid #0072b2; background: #f1f7fb; padding: .6em 1em } .quote h2 { margin-top: .2em }
 table { border-collapse: collapse; width: 100%; font-size: .9em } tr { break-inside: avoid }
 th, td { border-bottom: 1px solid #ccc; padding: .3em .5em; text-align: left; vertical-align: top }
 .figures { font-size: .82em } .figures :is(th, td):not(:first-child) { text-align: right; padding-left: 0 } small { display: block; white-space: nowrap }

@@ -124,7 +124,7 @@ class Newton:
 
     @property
     def has_overshot(self) -> bool:
-        """Whether the last step raised the loss. Losses of different sets of sites cannot be compared."""
+        """Return whether the last step raised the loss. Losses of different sets of sites cannot be compared."""
         is_comparable = not self.is_first and round(self.state.cohort) == self.cohort
         return is_comparable and bool(self.loss > self.state.origin_loss * (1 + 1e-6) + 1e-9)
 
