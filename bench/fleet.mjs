@@ -12,11 +12,22 @@ const pollSeconds = Number(poll);
 let milliseconds = {};
 let failures = 0;
 
+// Without a limit, one slow moment makes this process open a TLS connection for every device, and spend its core on
+// handshakes that real devices would compute themselves. A request's time includes its wait here.
+let freeSlots = 32;
+/** @type {((value?: unknown) => void)[]} */
+const waiting = [];
+function releaseSlot() {
+  freeSlots++;
+  waiting.shift()?.();
+}
+
 const plainFetch = fetch;
 /** @type {typeof plainFetch} */
 const timedFetch = async (input, init) => {
   const began = performance.now();
-  const response = await plainFetch(input, init);
+  if (--freeSlots < 0) await new Promise((resolve) => waiting.push(resolve));
+  const response = await plainFetch(input, init).finally(releaseSlot);
   (milliseconds[String(input).replace(/.*\/|\?.*/g, '')] ??= []).push(performance.now() - began);
   return response;
 };

@@ -20,7 +20,7 @@ const setHidden = (page: Page, value: boolean) => page.evaluate((value) => {
 }, value);
 
 test('a person draws with a finger, and sees what was sent', async ({ context }) => {
-  const page = await openTab(context, 1);
+  const page = await openTab(context);
   await expect(page.getByRole('status')).toContainText('To take part');
   const touch = await context.newCDPSession(page);
   const { x, y } = (await page.locator('#pad').boundingBox())!;
@@ -48,13 +48,13 @@ test('an update survives a reload, a hidden page and a second tab, and is accept
   await context.route('**/commit_update', (route) => (++held > 2 ? route.continue() : undefined));
   const digests: string[] = [];
   context.on('request', (request) => request.url().endsWith('/begin_update') && digests.push(request.postDataJSON().digest));
-  const first = await openTab(context, 1);
+  const first = await openTab(context);
   await expect.poll(() => held).toBe(1);
   // Training again would now give another digest.
   await first.evaluate(() => void (localStorage.drawings = JSON.stringify(JSON.parse(localStorage.drawings).slice(9))));
   await first.reload();
   await expect.poll(() => held).toBe(2);
-  const second = await openTab(context, 1);
+  const second = await openTab(context);
   await expect(second.getByRole('status')).toHaveText('Another tab is training.');
   await setHidden(first, true);
   await completed(session);
@@ -81,7 +81,7 @@ test('heartbeats continue while train blocks the page', async ({ page }) => {
   const session = startSession(workload, [host], { intermittent: true, heartbeat_timeout: 3 });
   const response: ServerResponse = (await blocked)[1];
   const seen = new Set<string>();
-  await expect.poll(() => seen.add(lastSeen(host)).size).toBe(3);
+  await expect.poll(() => seen.add(lastSeen(host)).size).toBeGreaterThanOrEqual(3);
   response.setHeader('Access-Control-Allow-Origin', '*').end();
   await completed(session);
 });

@@ -72,10 +72,10 @@ export function startFed(host: string, workload: string, trainer: string): void 
   cleanups.push(() => child.kill() && once(child, 'exit'));
 }
 
-/** Opens the example in a new tab, whose CPU is four times slower unless the test gives another rate. */
-export async function openTab(context: BrowserContext, rate = 4): Promise<Page> {
+/** Opens the example in a new tab. Only the part slow-phones throttles it, because Chromium does that by busy-waiting. */
+export async function openTab(context: BrowserContext): Promise<Page> {
   const page = await context.newPage();
-  await (await context.newCDPSession(page)).send('Emulation.setCPUThrottlingRate', { rate });
+  await (await context.newCDPSession(page)).send('Emulation.setCPUThrottlingRate', { rate: Number(process.env.FED_THROTTLE ?? 1) });
   await page.goto('/');
   return page;
 }

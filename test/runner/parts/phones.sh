@@ -23,7 +23,7 @@ part_phones() { test_phones 2 3 "${@#test/browser/}"; }
 
 part_slow-phones() {
 	"$top/scripts/demo" --phones --rounds 3
-	test_phones 20 20 fleet.spec.ts
+	FED_THROTTLE=4 test_phones 20 20 fleet.spec.ts page.spec.ts
 }
 
 # lint_phones: uses the dashboard's tools. tsc knows which globals exist.
