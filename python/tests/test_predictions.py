@@ -113,8 +113,8 @@ def test_a_pipe_has_fixed_columns_and_needs_no_pytorch(model):
     assert (good["input_note"], float(good["p(yes)"])) == ("mine", pytest.approx(expected["p(yes)"]))
     assert (bad["prediction"], bad["note"]) == ("", 'age: "x" is not a number')
     assert "No answer for" in done.stderr
-    done = ask(model, f"{json.dumps(ROW)}\n{{broken\n{json.dumps(ROW)}", "--format", "jsonl")
-    good, bad, _ = map(json.loads, done.stdout.splitlines())
+    done = ask(model, f"{json.dumps(ROW)}\n{{broken\n", "--format", "jsonl")
+    good, bad = map(json.loads, done.stdout.splitlines())
     assert list(good) == list(bad) == [*ROW, *added]
     assert (good["prediction"], good["note"], bad["prediction"]) == (expected["y"], None, None)
     assert "standard input" in ask(model, "").stderr
@@ -145,6 +145,15 @@ def test_the_link_never_dangles_even_if_a_version_replaces_itself(site, monkeypa
     install_version(site, 2)
     assert checks == [True]
     assert {path.name for path in site.folder.models.iterdir()} == {"current", "newest.json", "risk-2"}
+
+
+def test_the_command_ends_with_the_site(site):
+    site.settings = replace(site.settings, on_version="sleep 120")
+    install_version(site, 2)
+    (hook := VersionHook(site)).poll({})
+    # The kernel does this when the site is killed.
+    hook.process.stdin.close()
+    assert hook.process.wait() == -9
 
 
 def test_the_command_runs_until_it_has_succeeded_once_for_each_installation(site):

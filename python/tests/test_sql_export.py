@@ -171,6 +171,15 @@ def test_a_missing_column_is_an_error_even_if_its_name_means_something_else(clin
         clinic.predict()
 
 
+@both_languages
+def test_a_connection_survives_a_change_of_column_types(clinic, tmp_path, hidden):
+    clinic.load(saved_model(tmp_path / "m", hidden=hidden))
+    clinic.fill(TYPED, [ROW])
+    before = clinic.predict()
+    clinic("ALTER TABLE patients ALTER age TYPE numeric, ALTER seen TYPE date; SET datestyle = german")
+    assert clinic.predict() == before
+
+
 def test_a_newer_version_keeps_views_and_grants(clinic, tmp_path):
     clinic.load(saved_model(tmp_path / "m"))
     clinic.fill(TYPED, [ROW])

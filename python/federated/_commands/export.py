@@ -112,10 +112,14 @@ def export_function(args: argparse.Namespace, is_remote: bool) -> tuple[str, str
     """Write the SQL file, and return the model's name and what to do next."""
     predictor, file = table_model(args, is_remote), Path(args.folder)
     origin = predictor._origin
+    if args.tenant is not None:
+        if args.name is None and args.schema is None:
+            raise FederatedError("--tenant needs --name or --schema, so that the tenant gets a function of its own")
+        origin["tenant"] = args.tenant
     name = default_name(origin["workload"]) if args.name is None else args.name
     script = sql_script(predictor, name, args.schema, answers_of(args)).encode()
     if origin["digest"] == "tuned":
-        warn(TUNED.format(**origin))
+        warn("this model has no privacy guarantee, and every role in the database will be able to read its weights")
     # A site's query is an SQL file too, and may well be named after the workload.
     if file.is_file() and file.read_bytes()[: len(TITLE)] not in (b"", TITLE.encode()):
         raise FederatedError(f'"{file}" exists and is not an earlier export; choose another name')

@@ -110,7 +110,9 @@ def documents_of(text: str, path: Path) -> Iterator[tuple[int, Any]]:
     except (ValueError, RecursionError) as error:
         lines = list(lines_of(text))
         is_list = text.lstrip().partition("\n")[0].strip() in ("[", "{")
-        if is_list or 2 * sum(isinstance(value, (dict, list)) for _, value in lines) <= len(lines):
+        # Only a file named .json is more likely one broken document than mostly broken lines.
+        too_few = len(lines) / 2 if path.suffix.lower() == ".json" else 0
+        if is_list or sum(isinstance(value, (dict, list)) for _, value in lines) <= too_few:
             reasons = (f"line {line}: {value}" for line, value in lines if isinstance(value, ValueError))
             reason = next(reasons, error) if str(error).startswith("Extra data") else error
             raise FederatedError(f'"{path}" is not valid JSON: {reason}') from None

@@ -15,13 +15,20 @@ from ..._data import Sheet
 from ..._data.cells import Array
 from ...recipes.table.formula import MAX_EXPONENT, Formula, Term
 from ...recipes.table.schema import Schema
-from .cells import UNKNOWN, Input, NumberInput, input_class
-from .syntax import array, case, identifier, literal, number
+from .cells import UNKNOWN, Input, NumberInput, Source, input_class, json_source, typed_source
+from .syntax import array, case, identifier, literal, number, truncated
 
 # With more terms, planning an inlined query costs more than it saves.
 MAX_INLINED_TERMS = 200
 # SQL functions take at most 100 arguments.
 PAIRS_PER_CALL = 50
+REQUIRE_COLUMNS = """\
+  FOREACH needed IN ARRAY ARRAY[{}]::text[] LOOP
+    IF NOT cells ? needed THEN
+      RAISE undefined_column USING MESSAGE = format('the model needs the column %I', needed),
+        HINT = 'If it has another name, export the model with --answer INPUT=COLUMN.';
+    END IF;
+  END LOOP;"""
 
 
 class Variable(NamedTuple):
@@ -91,15 +98,15 @@ class Body:
         self.language = "sql" if self.is_query else "plpgsql"
         self.places = [sheet.found[name] for name in schema.inputs]
         self.inputs = [
-            input_class(column)(schema, column, sheet, self.cell(index), f"x{index}")
+            input_class(column)(schema, column, sheet, self.source(index), f"x{index}")
             for index, column in enumerate(schema.input_columns)
         ]
         self.scores = [f"score{k}" if self.is_query else f"scores[{k + 1}]" for k in range(len(formula.output))]
 
-    def cell(self, index: int) -> str:
+    def source(self, index: int) -> Source:
         if not self.places[index]:
-            return "NULL::text"
-        return f"cell{index}" if self.is_query else f"input.{identifier(self.places[index])}"
+            return Source("NULL::text", [])
+        return typed_source(f"cell{index}") if self.is_query else json_source("cells", self.places[index])
 
     def values(self) -> list[Variable]:
         return [Variable(cell.name, cell.type, cell.value()) for cell in self.inputs]
@@ -171,9 +178,11 @@ class Body:
             f"      {score} := {score} + {array(row, count + 1)}[unit] * sum;" for score, row in outputs if row.size
         ]
         lines = [
-            "DECLARE\n  input ALIAS FOR $1;\n  sum float8;\n  scores float8[];",
+            # PL/pgSQL would remember the types of a row's fields, and fail once a connection passes other ones.
+            "DECLARE\n  cells jsonb := to_jsonb($1);\n  needed text;\n  sum float8;\n  scores float8[];",
             *(f"  {variable.name} {variable.type};" for variable in [*before, *after]),
             "BEGIN",
+            REQUIRE_COLUMNS.format(", ".join(literal(truncated(place)) for place in self.places if place)),
             *assignments(before),
             f"  FOR unit IN 1..{len(self.formula.bias)} LOOP",
             "\n      + ".join([f"    sum := {array(self.formula.bias)}[unit]", *(term for _, term in terms)]) + ";",

@@ -5,12 +5,13 @@ Each known spelling is resolved here, by the reader of files, so the SQL only lo
 
 from __future__ import annotations
 
+import json
 import math
 import re
 import unicodedata
 from abc import ABC, abstractmethod
 from collections.abc import Iterable, Iterator, Mapping
-from typing import Any
+from typing import Any, NamedTuple
 
 from ..._data import Sheet, numbers
 from ..._data.classes import SYNONYMS
@@ -19,7 +20,7 @@ from ..._data.mapping import site_mapping
 from ..._data.sheet import PERCENT, text_of_cell, yes_or_no
 from ...recipes.table.columns import Column
 from ...recipes.table.schema import Schema
-from .syntax import case, literal, number
+from .syntax import case, checked, literal, number, truncated
 
 # These patterns mean the same in Python and in PostgreSQL, whatever the locale.
 WORD, PUNCTUATION = r"[^\s!-/:-@\[-`{-~]", r"[\s!-*,./:;?@\[-`{-~]"
@@ -33,6 +34,8 @@ NUMERAL = r"[+-]?([0-9]{1,99}\.?[0-9]{0,99}|\.[0-9]{1,99})([eE][+-]?[0-9]{1,2})?
 ISO_DATE = r"^(?!0000)[0-9]{4}-(0[1-9]|1[0-2])-[0-3][0-9]([T ][0-9:.Z+-]*)?$"
 # Larger numbers are refused or clamped, because a product with them could overflow.
 HUGE = 1e100
+# Comparing a cell with this many classes is faster than looking it up.
+FIRST_GUESSES = 8
 # A class is read as its position from 1, or as one of these.
 MISSING, UNKNOWN = 0, -1
 # A number is read as itself, as NULL, or as this.
@@ -54,14 +57,15 @@ def normalized_in_sql(text: str) -> str:
     return f"lower({text})"
 
 
-def lookup(text: str, results: Mapping[str, str], otherwise: object) -> str:
-    """Look a text up as it is, and then in a normal form if that is unambiguous."""
-    loose: dict[str, set[str]] = {}
-    for key, result in results.items():
+def lookup(text: str, results: Mapping[str, object], otherwise: str) -> str:
+    """Look a text up as it is, and then in a normal form if that is unambiguous. The result is text too."""
+    exact, loose = {checked(key): str(result) for key, result in results.items()}, dict[str, set[str]]()
+    for key, result in exact.items():
         loose.setdefault(normalized(key), set()).add(result)
-    branches = ((literal(key), min(found)) for key, found in loose.items() if len(found) == 1)
-    otherwise = case(branches, otherwise, normalized_in_sql(text))
-    return case(((literal(key), result) for key, result in results.items()), otherwise, text)
+    unambiguous = {key: min(found) for key, found in loose.items() if len(found) == 1}
+    # A CASE with a branch for each spelling would take seconds to compile just in time.
+    first, second = (f"{literal(json.dumps(one, ensure_ascii=False))}::jsonb" for one in (exact, unambiguous))
+    return f"coalesce({first} ->> {text}, {second} ->> {normalized_in_sql(text)}, {otherwise})"
 
 
 def spellings(values: Iterable[Any]) -> Iterator[str]:
@@ -72,15 +76,37 @@ def spellings(values: Iterable[Any]) -> Iterator[str]:
             yield from (text.lower(), text.upper(), *(unicodedata.normalize(form, text) for form in ("NFKC", "NFD")))
 
 
+class Source(NamedTuple):
+    """Holds the expression of a cell, and the conditions under which it is a number, each with that number."""
+
+    cell: str
+    numbers: list[tuple[str, str]]
+
+
+def typed_source(cell: str) -> Source:
+    is_one_of = f"pg_typeof({cell}) = ANY"
+    direct = f"{is_one_of} ('{{float8,int4,int8,int2}}'::regtype[])"
+    # A direct cast would turn the real 99.9 into 99.9000015.
+    by_text = f"{is_one_of} ('{{numeric,float4}}'::regtype[]) AND octet_length({cell}::text) < 200"
+    return Source(cell, [(direct, f"{cell}::float8"), (by_text, f"{cell}::text::float8")])
+
+
+def json_source(row: str, name: str) -> Source:
+    key = literal(truncated(name))
+    cell, is_number = f"({row} ->> {key})", f"jsonb_typeof({row} -> {key}) = 'number'"
+    bounded = f"round(least(greatest({cell}::numeric, -1e300), 1e300), 300)::float8"
+    return Source(cell, [(is_number, case([(f"octet_length({cell}) < 200", f"{cell}::float8")], bounded))])
+
+
 class Input(ABC):
-    """Reads the expression `cell` into the variable `name`. The sheet has the site's answers, and no rows."""
+    """Reads a cell into the variable `name`. The sheet has the site's answers, and no rows."""
 
     type: str
     is_missing: str
 
-    def __init__(self, schema: Schema, column: Column, sheet: Sheet, cell: str, name: str) -> None:
-        self.schema, self.column, self.cell, self.name = schema, column, cell, name
-        self.text = f'({cell}::text COLLATE "default")'
+    def __init__(self, schema: Schema, column: Column, sheet: Sheet, source: Source, name: str) -> None:
+        self.schema, self.column, self.source, self.cell, self.name = schema, column, source, source.cell, name
+        self.text = f'({self.cell}::text COLLATE "default")'
         self.sheet, self.answers, self.site_map = sheet, sheet.answers, site_mapping(sheet, column.name)
         self.mapped_values = [*self.site_map.known, *column.mapping.known]
 
@@ -122,8 +148,10 @@ class ClassInput(Input):
 
     def value(self) -> str:
         known = [*self.column.values, *self.mapped_values, *SYNONYMS, *SYNONYMS.values(), *sorted(numbers.MISSING)]
-        positions = {text: str(self.position(text)) for text in spellings(known)}
-        return case([(f"{self.cell} IS NULL", self.position(None))], lookup(self.text, positions, UNKNOWN))
+        positions = {text: self.position(text) for text in spellings(known)}
+        usual = ((literal(text), positions[text]) for text in map(text_of_cell, self.column.values[:FIRST_GUESSES]))
+        found = case(usual, lookup(self.text, positions, f"'{UNKNOWN}'") + "::integer", self.text)
+        return case([(f"{self.cell} IS NULL", self.position(None))], found)
 
     def gaps(self) -> list[Remark]:
         return [
@@ -152,16 +180,20 @@ class NumberInput(Input):
     def parse(self, value: Any) -> float | None:
         return numbers.number(value, self.decimal)
 
-    def constant(self, value: Any) -> str:
+    def resolved(self, value: Any) -> float:
         try:
             found = self.parse(self.mapped(value))
         except ValueError:
             found = UNREADABLE
-        return number(math.nan if found is None else found)
+        return math.nan if found is None else found
 
-    def known_text(self, text: str, otherwise: str) -> str:
+    def constant(self, value: Any) -> str:
+        return number(self.resolved(value))
+
+    def known_text(self, text: str, patterns: Iterable[tuple[str, str]] = ()) -> str:
         known = spellings([*self.mapped_values, *sorted(numbers.MISSING)])
-        return lookup(text, {key: self.constant(key) for key in known}, otherwise)
+        found = lookup(text, {key: self.resolved(key) for key in known}, case(patterns, f"'{UNREADABLE}'"))
+        return f"nullif({found}::float8, 'NaN')"
 
     def replaced(self, value: str) -> str:
         """Apply the maps to a number, such as the code 999 for a missing value."""
@@ -170,21 +202,15 @@ class NumberInput(Input):
         return case(branches, f"nullif({value}, 'NaN')", value)
 
     def value(self) -> str:
-        cell, kind = self.cell, f"pg_typeof({self.cell})"
         text = self.text if self.decimal == "." else f"translate({self.text}, ',.', '.,')"
         # A laboratory's "<0.5" is read as the limit.
-        limit = (f"{text} ~ {literal(f'^ *[<>]=? *{NUMERAL} *$')}", f"ltrim({text}, '<>= ')::float8")
+        limit = (f"{text} ~ {literal(f'^ *[<>]=? *{NUMERAL} *$')}", f"ltrim({text}, '<>= ')")
         branches = [
-            (f"{cell} IS NULL", self.constant(None)),
-            (f"{kind} = ANY ('{{float8,int4,int8,int2}}'::regtype[])", self.replaced(f"{cell}::float8")),
-            # A direct cast would turn the real 99.9 into 99.9000015.
-            (
-                f"{kind} = ANY ('{{numeric,float4}}'::regtype[]) AND octet_length({cell}::text) < 200",
-                self.replaced(f"{cell}::text::float8"),
-            ),
+            (f"{self.cell} IS NULL", self.constant(None)),
+            *((condition, self.replaced(value)) for condition, value in self.source.numbers),
             (f"{text} ~ {literal(f'^ *{NUMERAL} *$')}", self.replaced(f"{text}::float8")),
         ]
-        return case(branches, self.known_text(self.text, case([limit] * self.schema.clamps, number(UNREADABLE))))
+        return case(branches, self.known_text(self.text, [limit] * self.schema.clamps))
 
     def outside(self, low: float, high: float) -> Remark:
         condition = f"{self.name} NOT BETWEEN {number(low)} AND {number(high)}"
@@ -225,7 +251,7 @@ class DateInput(NumberInput):
             (f"{self.cell} IS NULL", self.constant(None)),
             (f"{text} ~ {literal(ISO_DATE)}", case(codes, ordinal, f"replace({text}, 'T', ' ')")),
         ]
-        return case(branches, self.known_text(text, number(UNREADABLE)))
+        return case(branches, self.known_text(text))
 
 
 def input_class(column: Column) -> type[Input]:

@@ -41,7 +41,7 @@ BEGIN
              WHERE p.proname = {name} AND n.nspname = {schema}
                AND strpos(pg_catalog.obj_description(p.oid, 'pg_proc'), {mark}) IS DISTINCT FROM 1) THEN
     RAISE duplicate_function USING
-      MESSAGE = format('function %I already exists, and is not an export of this workload', {name}),
+      MESSAGE = format('function %I already exists, and is not an export of this workload or tenant', {name}),
       HINT = 'Export the model with another --name or --schema.';
   END IF;
 END"""
@@ -77,7 +77,8 @@ def sql_script(predictor: Predictor, name: str, schema: str | None, answers: Map
     body = Body(predictor._schema, predictor._formula, sheet)
     replace(sheet, answers=answers).refuse_unused_answers()
     # Later exports recognize this one by the mark, so it must never change.
-    mark = f"Federated model {json.dumps(origin.get('workload', ''))},"
+    tenant = f" for tenant {json.dumps(origin['tenant'])}" if "tenant" in origin else ""
+    mark = f"Federated model {json.dumps(origin.get('workload', ''))}{tenant},"
     comment = f"{mark} version {origin.get('version', 'unknown')}, digest {origin.get('digest', 'unknown')}."
     if origin.get("digest") == "tuned":
         comment += " It was tuned on local data, and has no privacy guarantee."

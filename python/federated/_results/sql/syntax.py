@@ -25,9 +25,13 @@ def literal(text: str) -> str:
     return f"'{quoted}'" if escaped == quoted else f"E'{escaped}'"
 
 
+def truncated(name: str) -> str:
+    """Return a name as a table has it."""
+    return checked(name).encode()[:NAME_BYTES].decode(errors="ignore")
+
+
 def identifier(name: str) -> str:
-    """Quote a name, truncated as it is in a table."""
-    return '"' + checked(name).encode()[:NAME_BYTES].decode(errors="ignore").replace('"', '""') + '"'
+    return '"' + truncated(name).replace('"', '""') + '"'
 
 
 def dollar_quoted(body: str) -> str:

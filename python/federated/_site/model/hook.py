@@ -11,6 +11,7 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
+from ..._children import ends_with_this
 from ..._text import one_line, say
 from ..folder import read_json, write_json
 from ..site import Site
@@ -18,6 +19,11 @@ from .install import NEWEST, installed
 
 # All in seconds. The pause after a failure doubles.
 FIRST_PAUSE, LONGEST_PAUSE, TIME_LIMIT = 10, 3600, 3600
+# Kills the command when the site ends. A survivor could finish after a later run, and bring an old model back.
+GUARD = """exec 3<&0 </dev/null
+(read -r _ <&3; kill -KILL 0) &
+/bin/sh -c "$1" 3<&-; status=$?
+kill $!; exit $status"""
 
 
 class VersionHook:
@@ -63,14 +69,15 @@ class VersionHook:
         }
         with self.log.open("wb") as log:
             self.process = subprocess.Popen(
-                ["/bin/sh", "-c", command],
+                ["/bin/sh", "-c", GUARD, "sh", command],
                 cwd=settings.on_version_directory,
                 env={**os.environ, **(settings.connection or {}), **variables},
-                stdin=subprocess.DEVNULL,
+                stdin=subprocess.PIPE,
                 stdout=log,
                 stderr=log,
                 start_new_session=True,
             )
+        ends_with_this(self.process)
         self.deadline = time.monotonic() + TIME_LIMIT
 
     def has_ended(self, process: subprocess.Popen[bytes]) -> bool:
@@ -86,6 +93,7 @@ class VersionHook:
             say(f"{self.site.name}: the --on-version command has succeeded")
         else:
             self.postpone(f"exited with status {status}" if status > 0 else f"was killed by signal {-status}")
+        process.communicate()
         self.process = None
         return True
 

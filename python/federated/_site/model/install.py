@@ -73,6 +73,9 @@ def install(
     has_base = write_model(file.path, new, base, training, form)
     if settings:
         write_site_answers(new, settings)
+    if file.digest and not file.is_tuned and (training or {}).get("recipe") in TABULAR:
+        # An imported version arrives without its number, which an SQL export needs.
+        write_origin(new, {"workload": workload, "version": str(file.version), "digest": file.digest})
     model: dict[str, Any] = {"workload": workload, "version": file.version, "training": training}
     if (training or {}).get("recipe") in PREDICTING and settings and settings.file and not settings.tenants:
         if has_base:
