@@ -167,7 +167,7 @@ def test_the_manual(page: Page) -> None:
     assert federated.load("escalation", "unseen", fallback=True).predict("new.csv") == joint
     with pytest.raises(federated.FederatedError, match='has no tenant "unseen"'):
         federated.load("escalation", "unseen")
-    assert "digest tuned" in page.run("fed model export escalation - --as sql --tenant shop-7")
+    assert 'for tenant "shop-7",' in page.run("fed model export escalation - --as sql --tenant shop-7 --name shop7")
     said = page.run_next_block()
     assert all(part in said for part in ("Updates: 3.", "tuned on its data", "has opted out", "takes part again")), said
     assert not page.blocks
