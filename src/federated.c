@@ -1,7 +1,7 @@
 /*
  * federated.c
  *		Module start. Everything else is in the folders beside this file;
- *		README.md there is the map.
+ *		ARCHITECTURE.md is the map.
  */
 #include "postgres.h"
 

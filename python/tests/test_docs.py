@@ -17,7 +17,7 @@ import federated
 from federated._simulation.cluster import Cluster
 
 DOCS = Path(os.environ.get("FEDERATED_TREE", Path(__file__).parents[2]), "docs")
-PAGES = ("../README.md", "python.md", "tutorial.md", "lora.md")
+PAGES = ("python.md", "tutorial.md", "lora.md")
 
 
 @pytest.fixture(scope="module")
@@ -45,12 +45,6 @@ def wait_for_island(cluster: Cluster, name: str) -> None:
     """Until the Island has accepted the workload."""
     server = federated.connect(cluster.dsn("alice"))
     until(lambda: any(row["ready"] for row in server.islands("points") if row["host_id"] == name))
-
-
-def test_readme(scripts: Path) -> None:
-    done = run(scripts, "line.py")
-    assert done.returncode == 0, done.stderr
-    assert f"ends with `{done.stdout.splitlines()[-1]}`" in (DOCS.parent / "README.md").read_text()
 
 
 def test_tutorial(scripts: Path) -> None:

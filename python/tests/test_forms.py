@@ -480,7 +480,7 @@ def test_the_manual(
     """The blocks of docs/use.md, as they are printed, with the programs that are here."""
     server.publish("support", build(family, tokenizer, tmp_path / "base", is_silent=True))
     page = (Path(os.environ.get("FEDERATED_TREE", Path(__file__).parents[2])) / "docs/use.md").read_text()
-    shell = re.findall(r'^<!-- not run: the part "python" [^\n]*\n```sh\n(.*?)^```', page, re.MULTILINE | re.DOTALL)
+    shell = re.findall(r'^<!-- tested by: the part "python" [^\n]*\n```sh\n(.*?)^```', page, re.MULTILINE | re.DOTALL)
     scripts = re.findall(r"^```python\n(.*?)^```", page, re.MULTILINE | re.DOTALL)
     assert (len(shell), len(scripts)) == (4, 2)
     places = [package_programs(tmp_path / "bin"), Path(program("ollama")).parent, *os.environ["PATH"].split(os.pathsep)]

@@ -23,7 +23,7 @@ from federated._moved import MOVED, new_paths
 from federated._version import VERSION
 
 ROOT = Path(federated.__file__).parent
-# From the bottom up, as in src/README.md. Parts of one layer do not import each other.
+# From the bottom up, as in ARCHITECTURE.md. Parts of one layer do not import each other.
 LAYERS = (
     "errors _children _moved _tables _text _version",
     "_program _values",

@@ -72,7 +72,7 @@ class Page:
         self.database = {"PGHOST": str(self.trial.socket), "PGPORT": str(self.trial.port)}
         self.database["PGUSER"] = sql(self.trial, "SELECT current_user")
         text = (TREE / "docs/tenants.md").read_text().replace("fed.example.org", self.trial.address)
-        self.blocks = re.findall(r"test_tenants.py runs it -->\n```sh\n(.*?)```", text, re.DOTALL)
+        self.blocks = re.findall(r"test_tenants.py -->\n```sh\n(.*?)```", text, re.DOTALL)
         self.site: subprocess.Popen[bytes] | None = None
 
     def run_next_block(self) -> str:

@@ -44,7 +44,7 @@ def main() -> None:
     assert re.search(r" 6 \| +5 \| +5 \| t\n", lineage), "version 6 is current"
     assert re.search(r"^ +1\n", run(terminal, "SELECT version FROM federated.versions WHERE current;"), re.MULTILINE)
 
-    readme = re.findall(r"<!-- not run: [^\n]* test/demo/psql.py -->\n```sql\n(.*?)\n```", (TOP / "README.md").read_text(), re.DOTALL)
+    readme = re.findall(r"<!-- tested by: [^\n]* test/demo/psql.py -->\n```sql\n(.*?)\n```", (TOP / "README.md").read_text(), re.DOTALL)
     assert readme and set(readme) <= set(statements), readme
 
     os.write(terminal, b"\\q\n")

@@ -4,7 +4,8 @@ Blocks of sh and sql run in their order, as superuser of the server that PG* nam
 "# NAME.py" becomes that file, and so does JavaScript with "// NAME.mjs". test/docs/before/PAGE.sh makes what the page
 takes as given. A line before a block says what is different about it:
 
-    <!-- not run: REASON -->    it cannot run here
+    <!-- tested by: TEST -->    another test runs it
+    <!-- not run: REASON -->    no test runs it as it is printed
     <!-- runs until stopped --> it is stopped after ten seconds, once the server has heard from it
 
 Each block is a test in TAP's form.
@@ -39,7 +40,7 @@ class Block:
     note: str
 
     def skipped(self) -> bool:
-        return self.note.startswith("not run: ")
+        return self.note.startswith(("tested by: ", "not run: "))
 
     def script(self) -> str:
         """The block for bash; what it has set off at the server is done before the next one begins."""
@@ -77,7 +78,7 @@ def script(page: Path, steps: list[Block]) -> str:
     for number, step in enumerate(steps, 1):
         name = f"{number} - {step.place}"
         if step.skipped():
-            lines.append(f"printf '%s\\n' {quote(f'ok {name} # SKIP {step.note[9:]}')}")
+            lines.append(f"printf '%s\\n' {quote(f'ok {name} # SKIP {step.note}')}")
         else:
             lines += [f"printf '\\n# %s\\n' '{step.place}'", step.script(), f"printf '%s\\n' 'ok {name}'"]
     return "\n".join([*lines, "printf 'all %s ran\\n' blocks", ""])
