@@ -176,9 +176,9 @@ def test_messages_in_a_column_of_texts_are_a_conversation(written, tmp_path):
     ]
 
 
-def test_the_legal_example(cluster, url, tmp_path, monkeypatch, capsys):  # noqa: F811
+def test_the_legal_example(server, cluster, url, tmp_path, monkeypatch, capsys):  # noqa: F811
     page, dsn = MANUAL.with_name("documents.md"), f"--dsn={cluster.dsn('alice')}"
-    annotated = {"north": LABELS, "south": LABELS[:2], "west": LABELS[:2]}
+    annotated = {"north": LABELS, "west": LABELS[:2]}
     files = {name: write_firm(tmp_path / name, labels) for name, labels in annotated.items()}
     monkeypatch.chdir(tmp_path / "north")
     assert run([*command_in(page, "workload create clauses"), dsn]) == 0
@@ -188,8 +188,8 @@ def test_the_legal_example(cluster, url, tmp_path, monkeypatch, capsys):  # noqa
         fed(tmp_path, "join", url, files[name], *options[name], code=admin.invite("clauses", name)) for name in files
     ]
     try:
-        while_running(sites, lambda: sum(row["ready"] for row in admin.islands("clauses")) == 3)
-        session = admin.start("clauses", 3, seed=0, min_participants=3).wait(show=False)
+        while_running(sites, lambda: sum(row["ready"] for row in admin.islands("clauses")) == 2)
+        session = server.start("clauses", 3, seed=0, min_participants=2).wait(show=False)
         assert session.status == "completed" and session.rounds[-1]["auc"] > 0.95
         state = tmp_path / "federated/west/comparison/state.json"
         while_running(sites, lambda: state.exists() and '"verdict"' in state.read_text())

@@ -22,7 +22,7 @@ TINY = 1e-9
 
 
 class CountedStatistics(Statistics):
-    """Also estimates the pooled number of examples, which no mean over the sites reveals by itself.
+    """Estimates the pooled number of examples, which no mean over the sites reveals by itself.
 
     A site with n examples sends random signs divided by sqrt(n). Averaged over N examples, their variance is 1 / N.
     """
