@@ -181,7 +181,7 @@ MODES = [
             **all_of("python/tests/test_consent.py", "--max-epochs 7", "--require noise"),
             **{option: SITE_DATA[option] for option in ("--group colour", "--use tuned", "--compare no")},
             **all_of("python/tests/test_hospitals.py", "--max-epsilon 5", "--dataset ward"),
-            **{option: SITE_DATA[option] for option in (*DIVIDING, "--tenant 7")},
+            **{option: SITE_DATA[option] for option in (*DIVIDING, "--tenant 7", "--on-version true")},
             "--background": "as a service",
             "--address a": "python/tests/test_mishaps.py",
             **DEVICE,
