@@ -74,7 +74,7 @@ def compared(name: str, rows: pd.DataFrame, **options: Any) -> Iterator[tuple[st
         pooled = pooled_model(rows, design(rows, ours["term"]), options).fit(tol=1e-12)
         pairs = zip(ERRORS, (ours["estimate"] - pooled.params, ours["std_error"] - pooled.bse), strict=True)
         errors = {what: 1000 * float((difference / pooled.bse).abs().max(skipna=False)) for what, difference in pairs}
-        yield f"{name}, {way}", {"rows": len(rows), "terms": len(ours), "rounds": rounds, **errors}
+        yield f"{name}, {way}", {"rows": model.summary()["rows"], "terms": len(ours), "rounds": rounds, **errors}
 
 
 def flamby(train: pd.DataFrame, test: pd.DataFrame) -> Iterator[tuple[str, dict[str, float]]]:

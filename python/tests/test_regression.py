@@ -253,6 +253,13 @@ def test_the_target_suggests_the_family_and_the_event(tmp_path):
     assert (options["family"], options["time"], options["positive"]) == ("cox", "days", 2)
 
 
+def test_the_draft_warns_of_a_likely_missing_code_but_keeps_its_rows(tmp_path):
+    (rows := patients()).iloc[0, 0] = 0
+    rows.to_csv(file := tmp_path / "sample.csv", index=False)
+    result = draft(file, Wishes("died"), {}, {})
+    assert "missing" not in result.options["columns"][0] and any("--missing age=0" in note for note in result.notes)
+
+
 @pytest.mark.parametrize("freedom", [1, 7.5, 1e7])
 def test_the_t_distribution_matches_scipy(freedom):
     assert critical_value(freedom) == pytest.approx(stats.t.isf(0.025, freedom))

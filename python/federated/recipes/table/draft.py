@@ -79,7 +79,7 @@ def draft(sample: Path, wishes: Wishes, answers: Mapping[str, str]) -> Draft:
     context = context_of(
         sheet, [column for name, column in columns.items() if name not in excluded], person, added_lines
     )
-    context.is_private = wishes.is_private
+    context.is_private, context.guesses_codes = wishes.is_private, not wishes.outcomes
     for name, column in columns.items():
         about = {"ignore": excluded[name]} if name in excluded else column.describe(context)
         if "ignore" in about and not column.cells and any(not is_missing(row.get(name)) for _, row in unlabeled):

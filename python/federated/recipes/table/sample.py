@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import math
 import re
+import shlex
 import statistics
 from collections import Counter
 from collections.abc import Callable, Iterable, Mapping, Sequence
@@ -60,6 +61,8 @@ class Context:
     is_typical: Sequence[bool]
     # The description of a workload with epsilon must not name what only a few people have.
     is_private: bool = False
+    # A regression leaves out a row with a missing cell, so a wrongly guessed code would change its result.
+    guesses_codes: bool = True
 
 
 class SampleColumn:
@@ -237,6 +240,11 @@ class SampleColumn:
         if len(set(values)) < 2 or (is_few and not self.is_count(values)):
             return self.integer_classes(by_text, context)
         codes = [] if self.is_target else missing_codes(values)
+        if not context.guesses_codes:
+            if suspects := ",".join(str(code) for code in codes if code in values):
+                option = shlex.quote(f"{self.name}={suspects}")
+                self.notes.append(f'Warning: if {suspects} in "{self.name}" means missing, add --missing {option}')
+            codes = []
         self.missing += [code for code in codes if code not in map(typed, self.missing)]
         self.values = {text: value for text, value in by_text.items() if value not in codes}
         if seen := [str(code) for code in codes if code in values]:
