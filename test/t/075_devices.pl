@@ -73,7 +73,7 @@ is(cap(), 70, 'which the group cannot raise above that of an administrator');
 for (
 	[ 'secure aggregation', '"secure_aggregation": true, "secagg_mode": "semi_honest"' ],
 	[ 'local noise', '"dp_sigma": 1, "dp_mode": "local"' ],
-	[ 'drift correction', '"algorithm": "scaffold"' ])
+	[ 'drift correction (scaffold)', '"algorithm": "scaffold"' ])
 {
 	my ($feature, $keys) = @$_;
 	my $config = qq({"min_participants": 3, $keys});
@@ -82,7 +82,7 @@ for (
 	is("@{ $plan->{ready} }", '', "a device is not eligible with $feature");
 	my $id = $fed->sql("SET client_min_messages = error; SELECT federated_start_session('s', $own, 1, '$config')");
 	my $session = decode_json($fed->sql("SELECT federated_session('$id')"));
-	like("@{ $_->{notices} }", qr/phones and browsers cannot take part.* $feature/, 'a notice says so') for $plan, $session;
+	like("@{ $_->{notices} }", qr/phones and browsers cannot take part.* \Q$feature/, 'a notice says so') for $plan, $session;
 	is($session->{recruiting}{missing}[0]{reason}, "is a phone or browser, which does not support $feature", 'and the reason of the Island');
 }
 is($fed->sql(qq{SELECT federated_plan_session($own, 1, '{"dp_sigma": 1}') -> 'ready'}), '["app.1"]', 'central noise needs nothing of it');

@@ -89,7 +89,9 @@ AS $$
 DECLARE
 	calls CONSTANT text[] := '{accept_workload,heartbeat,next_task,decline_task,model,model_slice,begin_update,put_slice,commit_update,submit_evaluation}';
 BEGIN
-	IF EXISTS (SELECT FROM federated.tokens t WHERE t.jti = token.parent_jti AND t.revoked_at IS NOT NULL) THEN
+	IF token.revoked_at IS NOT NULL THEN
+		PERFORM federated.refuse_token('It has been revoked, or the device or its group was suspended.');
+	ELSIF EXISTS (SELECT FROM federated.tokens t WHERE t.jti = token.parent_jti AND t.revoked_at IS NOT NULL) THEN
 		PERFORM federated.refuse_token('The group''s token that issued it has been revoked.');
 	ELSIF (substring(current_setting('request.path', true) FROM '^/rpc/(.*)') = ANY (calls)) IS NOT TRUE THEN
 		PERFORM federated.raise_http(ROW('42501', 'permission denied for a device token',
@@ -98,7 +100,7 @@ BEGIN
 END
 $$;
 COMMENT ON FUNCTION federated.check_device_token(federated.tokens) IS
-	'Answer 401 if the issuer of a device token is revoked, and 403 if the request is not a call of a device';
+	'Answer 401 if a device token or its issuer is revoked, and 403 if the request is not a call of a device';
 
 CREATE OR REPLACE FUNCTION federated.revoke_device_tokens(island federated.islands) RETURNS void
 LANGUAGE sql VOLATILE
@@ -118,7 +120,7 @@ BEGIN
 		WHEN federated.uses_secagg(session.config) THEN 'secure aggregation'
 		WHEN session.config ->> 'dp_mode' <> 'central' OR federated.protects_records(session.config) THEN 'local noise'
 		WHEN EXISTS (SELECT FROM federated.server_optimizers o WHERE o.name = session.config ->> 'server_optimizer' AND o.correction IS NOT NULL)
-			THEN 'drift correction'
+			THEN format('drift correction (%s)', session.config ->> 'server_optimizer')
 		WHEN session.config -> 'validation' ? 'fold' THEN 'cross-validation by folds'
 		WHEN EXISTS (SELECT FROM federated.workloads w WHERE w.id = session.workload_id AND w.training IS NOT NULL) THEN 'recipes' END;
 END
@@ -148,3 +150,17 @@ BEGIN
 END
 $$;
 COMMENT ON FUNCTION federated.device_notice(federated.sessions) IS 'Return a notice if a session excludes the devices of its workload';
+
+CREATE OR REPLACE FUNCTION federated.announce_excluded_devices(session federated.sessions) RETURNS void
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+DECLARE
+	notice CONSTANT text := (SELECT federated.device_notice(session));
+BEGIN
+	IF notice IS NOT NULL THEN
+		RAISE NOTICE USING MESSAGE = notice;
+	END IF;
+END
+$$;
+COMMENT ON FUNCTION federated.announce_excluded_devices(federated.sessions) IS 'Tell the creator of a new session if it excludes devices';

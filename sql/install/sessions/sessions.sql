@@ -169,6 +169,7 @@ BEGIN
 	PERFORM federated.announce_privacy(new_session);
 	PERFORM federated.announce_idle_keys(new_session);
 	PERFORM federated.announce_unverified(new_session);
+	PERFORM federated.announce_excluded_devices(new_session);
 	PERFORM federated.announce_missing_islands(new_session);
 	IF NOT federated.worker_enabled() THEN
 		RAISE NOTICE USING
