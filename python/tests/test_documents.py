@@ -132,11 +132,14 @@ def test_every_file_of_a_folder_is_used_or_named(folder):
         account(ngram_recipe(), folder / "Insurance")
 
 
-def test_a_table_of_paths_follows_its_files(folder):
+def test_a_table_of_paths_follows_its_files(folder, monkeypatch):
     rows = [[f"{label}\\{number}.txt", label] for label in LABELS for number in range(7)]
     table, recipe = write_table(folder / "list.csv", [["file", "label"], *rows]), ngram_recipe()
     assert "6.txt (line 8): there is no such file" in account(recipe, table)
     before = recipe.read_data(table, {}).digest
+    monkeypatch.chdir(folder)
+    with table.open() as stream:
+        assert recipe.read_data(Path(f"/proc/self/fd/{stream.fileno()}"), {}).digest == before
     (folder / "Insurance/0.txt").write_text("amended")
     assert recipe.read_data(table, {}).digest != before
     write_table(table, [["text", "label"], *rows])

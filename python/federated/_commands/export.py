@@ -11,6 +11,7 @@ from datetime import datetime, timezone
 from pathlib import Path
 from typing import Any
 
+from .._bases.base import uses_ngrams
 from .._client.server import Server
 from .._client.versions import Version
 from .._results.forms import FORMS
@@ -88,7 +89,7 @@ def export_folder(args: argparse.Namespace, is_remote: bool) -> tuple[str, str]:
         include_site_answers(args, [tuning.site])
         training, name = model["training"], f"version {model['version']} of {args.workload}, tuned at {member.host_id},"
         warn(TUNED.format(**model))
-    advice = NEXT["table" if training.get("recipe") in TABULAR else args.form]
+    advice = NEXT["table" if training.get("recipe") in TABULAR or uses_ngrams(training) else args.form]
     return name, advice.format(folder=shlex.quote(args.folder), name=model_name(args.workload))
 
 

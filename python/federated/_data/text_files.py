@@ -16,6 +16,7 @@ from .file_sheet import FILE_COLUMNS, FileSheet
 from .questions import TITLES
 from .reader import read
 from .sheet import Sheet, text_of_cell
+from .summary import by_cause
 
 TEXT_COLUMNS = ("text", "message", "note")
 # The key of a file's content in its row. It is not a column, so that a table of answers does not repeat the documents.
@@ -30,7 +31,9 @@ def read_texts(path: Path, wanted: Sequence[str], answers: Mapping[str, str]) ->
     """Read a folder or a table. Rows that stand for files have their text under CONTENT."""
     if path.is_dir():
         return with_contents(FileSheet.of_folder(path, answers, "text files"))
-    return following_paths(read(path, wanted, answers), path.parent)
+    # Standard input has no folder of its own.
+    folder = Path() if path.parent == Path("/proc/self/fd") else path.parent
+    return following_paths(read(path, wanted, answers), folder)
 
 
 def texts_to_classify(path: Path, wanted: Sequence[str], answers: Mapping[str, str]) -> Sheet:
@@ -72,10 +75,9 @@ def with_contents(sheet: FileSheet) -> FileSheet:
         except FederatedError as error:
             sheet.rejected.append((row, str(error)))
             continue
-        guessed += [f"{getattr(row.line, 'name', '')}: {note}" for note in notes[:1]]
+        guessed += [(row.line, "its encoding was guessed; to be sure, save it as UTF-8")] if notes else []
         digest.update(json.dumps(row.values, default=str).encode())
-    if guessed:
-        sheet.notes.append(f"Files that are not UTF-8: {len(guessed):,}, such as {guessed[0]}")
+    sheet.notes += by_cause(guessed)
     sheet.rows = [row for row in sheet.rows if CONTENT in row.values]
     sheet.digest = digest.hexdigest()
     return sheet

@@ -107,7 +107,8 @@ def length_note(tokenizer: Any, texts: Sequence[str], max_length: int) -> str:
 def read_sample(path: Path, options: Mapping[str, Any], answers: Mapping[str, str]) -> tuple[LabelDraft, list[str]]:
     """Return the labels and the texts of a sample."""
     sheet = read_labelled(path, COLUMNS, answers)
-    texts, _ = texts_of(sheet)
+    texts, empty = texts_of(sheet)
+    sheet.rows = [row for row in sheet.rows if row.line in texts]
     sample = draft_labels(sheet, options)
     sheet.refuse_unused_answers()
     if len(sample.counts) < 2:
@@ -115,6 +116,6 @@ def read_sample(path: Path, options: Mapping[str, Any], answers: Mapping[str, st
     if not sample.is_multi_label:
         labels = {line: class_name(row.get(sheet.found["label"])) for line, row in sheet.rows}
         sheet.warn(conflict_warning({line: (text, labels[line]) for line, text in texts.items() if labels[line]}))
-    causes = by_cause((row.line, why) for row, why in sheet.rejected)
+    causes = by_cause([*empty.items(), *((row.line, why) for row, why in sheet.rejected)])
     sample.notes += [*sheet.notes, *(f"Left out: {cause}" for cause in causes)]
     return sample, list(texts.values())
