@@ -43,11 +43,11 @@ async function loadOrCompute({ app, coordinator, store, storeKey, emit, requireA
 }
 
 async function send({ coordinator, store, storeKey, emit }: TaskContext, task: TaskDocument, update: Update): Promise<void> {
-  const { round } = task;
-  emit({ type: 'sending', round, update: structuredClone(update) });
+  const { round, kind } = task;
+  emit({ type: 'sending', round, kind, update: structuredClone(update) });
   try {
     await uploadUpdate(coordinator, task, update);
-    emit({ type: 'accepted', round, update: structuredClone(update) });
+    emit({ type: 'accepted', round, kind, update: structuredClone(update) });
   } catch (error) {
     const code = error instanceof CoordinatorError ? error.code : '';
     // The update is kept: a round that lacks devices can call this one again.

@@ -6,13 +6,17 @@ import type { IslandOptions, Metrics, Result, Task, Update, Weights } from './ty
 export const copyWeights = ({ values, tensors }: Model): Weights =>
   Object.fromEntries(tensors.map(({ name, start, end }) => [name, values.slice(start, end)]));
 
-function checkResult(result: Result | undefined): Required<Result> {
+const invalid = (kind: string, detail: string) => new Declined(`the app returned ${kind}`, { cause: detail });
+
+function checkResult(result: Result | undefined, keys: string[]): Required<Result> {
   if (!result || !Number.isInteger(result.numSamples) || result.numSamples < 1 || result.numSamples > 1e12) {
-    throw new TypeError(`the result's numSamples must be an integer between 1 and 1e12, but is ${result?.numSamples}`);
+    throw invalid('an invalid result', `numSamples must be an integer between 1 and 1e12, but is ${result?.numSamples}`);
   }
+  const unknown = Object.keys(result).find((key) => !keys.includes(key));
+  if (unknown) throw invalid('an invalid result', `key "${unknown}" is not known. The keys are ${keys.join(', ')}`);
   const metrics: Metrics = {};
   for (const [name, value] of Object.entries(result.metrics ?? {})) {
-    if (typeof value !== 'number') throw new TypeError(`metric "${name}" must be a number, but has type ${typeof value}`);
+    if (typeof value !== 'number') throw invalid('an invalid result', `metric "${name}" must be a number, but has type ${typeof value}`);
     if (Number.isFinite(value)) metrics[name] = value;
   }
   return { numSamples: result.numSamples, metrics };
@@ -20,17 +24,17 @@ function checkResult(result: Result | undefined): Required<Result> {
 
 function subtract(trained: Weights, { values, tensors }: Model, task: Task): Float32Array<ArrayBuffer> {
   const unknown = Object.keys(trained).find((name) => !Object.hasOwn(task.shapes, name));
-  if (unknown !== undefined) throw new TypeError(`the model has no trainable tensor "${unknown}"`);
+  if (unknown !== undefined) throw invalid('wrong tensors', `the model has no trainable tensor "${unknown}"`);
   const delta = new Float32Array(values.length);
   for (const { name, start, end } of tensors) {
     if (task.active && !task.active.includes(name)) continue;
     const tensor = trained[name];
     if (!(tensor instanceof Float32Array) || tensor.length !== end - start) {
-      throw new TypeError(`tensor "${name}" must be a Float32Array of ${end - start} values`);
+      throw invalid('wrong tensors', `tensor "${name}" must be a Float32Array of ${end - start} values`);
     }
     for (let i = start; i < end; i++) {
       delta[i] = tensor[i - start]! - values[i]!;
-      if (!Number.isFinite(delta[i])) throw new RangeError(`tensor "${name}" contains NaN or infinity. Try a lower learning_rate`);
+      if (!Number.isFinite(delta[i])) throw invalid('non-finite weights', `tensor "${name}" contains NaN or infinity. Try a lower learning_rate`);
     }
   }
   return delta;
@@ -43,7 +47,7 @@ export async function computeUpdate(app: IslandOptions, model: Model, task: Task
   try {
     const evaluated = task.evaluate && app.evaluate ? await app.evaluate(copyWeights(model), task) : null;
     if (evaluated !== null) {
-      const { numSamples, metrics } = checkResult(evaluated);
+      const { numSamples, metrics } = checkResult(evaluated, ['numSamples', 'metrics']);
       update.numSamples = numSamples;
       update.metrics.evaluation = { ...metrics, num_examples: numSamples };
     }
@@ -52,9 +56,9 @@ export async function computeUpdate(app: IslandOptions, model: Model, task: Task
     stage = 'train';
     const weights = copyWeights(model);
     const trained = await app.train(weights, task);
-    const { numSamples, metrics } = checkResult(trained);
+    const { numSamples, metrics } = checkResult(trained, ['numSamples', 'metrics', 'weights']);
     return { delta: subtract(trained.weights ?? weights, model, task), numSamples, metrics: { ...update.metrics, training: metrics } };
   } catch (cause) {
-    throw new Declined(`the app's ${stage} function failed on the device`, { cause });
+    throw cause instanceof Declined ? cause : new Declined(`the app's ${stage} function threw an error`, { cause });
   }
 }

@@ -64,7 +64,7 @@ export type IslandEvent =
   | { type: 'waiting' }
   | { type: 'paused'; reason: PauseReason; error?: Error }
   | { type: 'model'; round: number; version: number; weights: Weights }
-  | { type: 'sending' | 'accepted'; round: number; update: Update }
+  | { type: 'sending' | 'accepted'; round: number; kind: Task['kind']; update: Update }
   | { type: 'late'; round: number }
   | { type: 'declined'; round: number; error: Error }
   | { type: 'error'; error: Error };

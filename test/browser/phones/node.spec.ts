@@ -135,18 +135,19 @@ test('the app decides when it trains, and when the update is sent', async () => 
 });
 
 test('a failed training declines the task, and its message stays on the device', async () => {
-  const failures: Record<string, IslandOptions['train']> = {
-    'private note': () => Promise.reject(new Error('private note')),
-    'numSamples must be': () => ({ numSamples: 0 }),
-    'contains NaN': (weights) => ({ numSamples: weights.a!.fill(NaN).length }),
-    'Float32Array of 2 values': () => ({ numSamples: 1, weights: { a: new Float32Array(3) } }),
-    'must be a number': () => ({ numSamples: 1, metrics: { note: 'private' as never } }),
-  };
-  for (const [message, train] of Object.entries(failures)) {
+  const failures: [string, string, IslandOptions['train']][] = [
+    ['private note', 'train function threw an error', () => Promise.reject(new Error('private note'))],
+    ['numSamples must be', 'an invalid result', () => ({ numSamples: 0 })],
+    ['"weight" is not known', 'an invalid result', () => ({ numSamples: 1, weight: {} })],
+    ['must be a number', 'an invalid result', () => ({ numSamples: 1, metrics: { note: 'private' as never } })],
+    ['contains NaN', 'non-finite weights', (weights) => ({ numSamples: weights.a!.fill(NaN).length })],
+    ['Float32Array of 2 values', 'wrong tensors', () => ({ numSamples: 1, weights: { a: new Float32Array(3) } })],
+  ];
+  for (const [message, reason, train] of failures) {
     const { host, saw, island } = start({ train });
     await saw({ type: 'declined', error: errorWith(message) });
     await expect.poll(() => sql(`SELECT t.reason FROM federated.tasks t JOIN federated.islands i ON i.id = t.island_id WHERE host_id = '${host}'`))
-      .toMatch(/the app's train function failed on the device$/);
+      .toMatch(new RegExp(`${reason}$`));
     island.stop();
   }
   await start({}, { algorithm: 'fed_nova' }).saw({ type: 'declined', error: errorWith('local_steps') });
