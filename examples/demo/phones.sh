@@ -37,7 +37,7 @@ start_phones_server() {
 
 require_node() {
 	node -e 'process.exit(process.getBuiltinModule ? 0 : 1)' 2>/dev/null && command -v npm >/dev/null ||
-		die "--phones needs npm and Node 20.16 or later, but found Node $(node --version 2>/dev/null || echo nowhere)"
+		die "the package federated-island needs npm and Node 20.16 or later, but found Node $(node --version 2>/dev/null || echo nowhere)"
 }
 
 # run_phones ROUNDS

@@ -72,10 +72,15 @@ export function startFed(host: string, workload: string, trainer: string): void 
   cleanups.push(() => child.kill() && once(child, 'exit'));
 }
 
-/** Opens the example in a new tab. Only the part slow-phones throttles it, because Chromium does that by busy-waiting. */
+/** Opens the example in a new tab. Its CPU is four times slower from each download to the upload. */
 export async function openTab(context: BrowserContext): Promise<Page> {
   const page = await context.newPage();
-  await (await context.newCDPSession(page)).send('Emulation.setCPUThrottlingRate', { rate: Number(process.env.FED_THROTTLE ?? 1) });
+  const devtools = await context.newCDPSession(page);
+  // Chromium throttles by busy-waiting, so twenty idle pages would occupy fifteen cores.
+  page.on('request', (request) => {
+    const rate = request.url().includes('/rpc/model') ? 4 : 1;
+    if (!request.url().endsWith('/heartbeat')) devtools.send('Emulation.setCPUThrottlingRate', { rate }).catch(() => {}); // The page may have closed.
+  });
   await page.goto('/');
   return page;
 }

@@ -46,6 +46,7 @@ part_docs() {
 	local status=0
 	"$top/scripts/reference" --check || status=$?
 	/usr/bin/python3 -B "$top/test/docs/links.py" || status=$?
+	use_new_node || status=$?
 	"$top/test/docs/page" "$top/README.md" "$top"/docs/*.md || status=$?
 	return "$status"
 }

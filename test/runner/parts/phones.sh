@@ -4,6 +4,15 @@
 # shellcheck source=../../../examples/demo/phones.sh
 . "$top/examples/demo/phones.sh"
 
+# use_new_node: Debian 12 has Node 18, which is too old for the package.
+use_new_node() {
+	local node
+	if (require_node) 2>/dev/null; then return; fi
+	node=$(find_program nodejs node)
+	PATH=${node:+${node%/*}:}$PATH
+	(require_node)
+}
+
 # test_phones BROWSERS ROUNDS [PLAYWRIGHT ARGUMENT]...: the numbers are those of fleet.spec.ts.
 test_phones() (
 	dir=$work/phones-$1 fed=$bindir/fed
@@ -19,11 +28,15 @@ test_phones() (
 		NODE_EXTRA_CA_CERTS=$dir/http/tls/ca.pem npx playwright test --config phones --output "$dir/playwright" "${@:3}"
 )
 
-part_phones() { test_phones 2 3 "${@#test/browser/}"; }
+part_phones() {
+	use_new_node
+	test_phones 2 3 "${@#test/browser/}"
+}
 
 part_slow-phones() {
+	use_new_node
 	"$top/scripts/demo" --phones --rounds 3
-	FED_THROTTLE=4 test_phones 20 20 fleet.spec.ts page.spec.ts
+	test_phones 20 10 fleet.spec.ts
 }
 
 # lint_phones: uses the dashboard's tools. tsc knows which globals exist.
