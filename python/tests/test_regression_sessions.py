@@ -120,6 +120,9 @@ def test_a_fit_goes_on_without_a_lost_site(study):
     run = study.start(seed=13, make_current="never")
     assert "without the rows of 1 of the 4 sites" in run.document["reason"]
     assert_pooled(summary_of(run), pooled("cox", patients().drop(3)))
+    html = study.creator._way.ask("report", version_id=run.last().facts["version_id"])
+    assert f"Training rows</td><td>{len(patients().drop(3))}<" in html and "<td>cox-3</td><td>no</td>" in html
+    assert "<td>stage: 2</td>" in html
 
 
 def test_secure_aggregation_is_exact_and_unmasks_no_sum_without_a_lost_site(study, fed, cluster):

@@ -223,7 +223,11 @@ class Asked:
         if recipe not in PREDICTING and self.args.threshold is not None:
             raise FederatedError('--threshold needs a workload that uses the "table", "text" or "image" recipe')
         if recipe in PREDICTING:
-            unused = ["--max-new-tokens", *["--device"] * is_table, *(["--base"] if "base" not in self.training and not self.folder else [])]
+            unused = [
+                "--max-new-tokens",
+                *["--device"] * is_table,
+                *(["--base"] if "base" not in self.training and not self.folder else []),
+            ]
             warn_ignored(self.args, f'on a model of the recipe "{recipe}"', *unused)
         if self.args.coefficients:
             for name, predictor in self.predictors().items():

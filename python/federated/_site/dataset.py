@@ -124,11 +124,16 @@ def summary_of(readings: Iterable[Reading], recipe: Recipe, seconds: float) -> d
         labels.update(reading.labels(recipe))
         for examples in (reading.examples.trained, reading.examples.held_out) if recipe._has_sums else ():
             missing.update(recipe._count_missing(examples))
+        # An exact fit has left out its incomplete rows, so only the file has their cells.
+        for name in recipe.columns if recipe._fits_all_rows else ():
+            share = reading.missing.get(reading.sheet.found.get(name, ""), 0)
+            missing += Counter({name: round(share * reading.sheet.row_count)})
     summary: dict[str, Any] = {**counts, "seconds_a_round": round(seconds)}
     summary |= {"labels": dict(sorted(labels.items()))} if labels else {}
     summary |= {"sum_slots": slot_count(len(recipe.class_names), recipe._is_multi_label)} if recipe._has_sums else {}
     # Revision 1 of the recipe `table` has filled its gaps. The coordinator limits the size of a summary.
     is_known = recipe._has_sums and recipe.training["recipe"] == "table" and recipe.recipe_revision > 1
+    is_known = is_known or recipe._fits_all_rows
     return summary | ({"missing": dict(missing.most_common(MAX_MISSING_COLUMNS))} if is_known else {})
 
 

@@ -106,6 +106,7 @@ BEGIN
 			(fit.left_out > 0, format('Incomplete or invalid rows that were left out: %s. Each site sees its causes.', federated.count_text(to_jsonb(fit.left_out)))),
 			(fit.sites < fit.most_sites, 'Some sites dropped out, and the fit has none of their rows.'),
 			(options @? '$.ridge ? (@ > 0)', format('The ridge penalty of %s shrinks the estimates, so there are no p values, and the intervals are approximate.', (options ->> 'ridge')::float8)),
+			(options ->> 'family' = 'poisson', 'The intervals and p values assume no overdispersion. If the counts vary more, they are too small.'),
 			(options ->> 'group' <> '', 'The standard errors treat the rows of a group as independent, and can be too small.')) n (applies, note) WHERE n.applies)
 			|| ARRAY(SELECT format('%s: %s.', f.mark, f.explanation) FROM federated.term_flags() f WHERE jsonb_path_query_array(coefficients, '$[*].note') ? f.mark ORDER BY f.flag))
 	WHERE fit.sites > 0;

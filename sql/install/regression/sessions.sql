@@ -56,6 +56,13 @@ AS $$
 $$;
 COMMENT ON FUNCTION federated.summed_islands(uuid, integer) IS 'Return the Islands that have delivered in a round of training, in the order of their ids';
 
+CREATE OR REPLACE FUNCTION federated.fitted_islands(workload_id bigint, session_id uuid, round_no integer) RETURNS bigint[]
+LANGUAGE sql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$ SELECT federated.summed_islands(session_id, greatest(1, round_no - 1)) WHERE federated.is_regression(workload_id) $$;
+COMMENT ON FUNCTION federated.fitted_islands(bigint, uuid, integer) IS
+	'Return the Islands whose rows are in the regression that a round has made; NULL for other recipes, where every round leaves its mark';
+
 CREATE OR REPLACE FUNCTION federated.guard_masked_fit(session federated.sessions, round federated.rounds) RETURNS text
 LANGUAGE sql VOLATILE
 SET search_path = pg_catalog, pg_temp

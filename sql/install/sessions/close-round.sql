@@ -137,6 +137,7 @@ LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
 DECLARE
+	fitted CONSTANT bigint[] := federated.fitted_islands(session.workload_id, session.id, session.current_round);
 	made CONSTANT jsonb := jsonb_build_object(
 		'base_version', (SELECT v.version FROM federated.model_versions v WHERE v.id = session.base_version_id),
 		'algorithm', session.config -> 'algorithm',
@@ -154,7 +155,7 @@ BEGIN
 	RETURN made || (
 		SELECT jsonb_build_object('participants', count(*), 'updates', coalesce(sum(p.rounds_completed), 0),
 								  'samples', CASE WHEN count(*) = 0 THEN 0 ELSE sum(p.most_samples) END)
-		FROM federated.participants p WHERE p.session_id = session.id AND p.rounds_completed > 0);
+		FROM federated.participants p WHERE p.session_id = session.id AND p.rounds_completed > 0 AND (fitted IS NULL OR p.island_id = ANY (fitted)));
 END
 $$;
 COMMENT ON FUNCTION federated.provenance_of(federated.sessions) IS

@@ -68,7 +68,9 @@ BEGIN
 		RETURN '<p>Only the workload''s owner and administrators can see the cohort.</p>';
 	END IF;
 	RETURN (
-		WITH trainers AS (SELECT coalesce(t.group_name, t.host_id) AS host_id FROM federated.trainers_of(version_id) t)
+		WITH trainers AS (SELECT coalesce(t.group_name, t.host_id) AS host_id FROM federated.trainers_of(version_id) t,
+								 federated.full_version(federated.get_version(version_id)) v, federated.fitted_islands(workload.id, v.session_id, v.round_no) fitted
+						  WHERE fitted IS NULL OR t.id = ANY (fitted))
 		SELECT '<p>Each site reported these counts when it last agreed or changed its file.</p>' || federated.html_table(
 			'[["site", "trained this version", "rows", "left out", "outcomes", "missing cells by column"]]'::jsonb || coalesce(jsonb_agg(array_replace(ARRAY[
 				i.host_id, CASE WHEN i.host_id IN (TABLE trainers) THEN 'yes' ELSE 'no' END,

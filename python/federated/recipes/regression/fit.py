@@ -71,7 +71,7 @@ def write_result(design: Design, newton: Newton, state: State) -> None:
     state.sites, state.rows, state.events = newton.sites, newton.rows, newton.events
     state.left_out = round(newton.sites * newton.state.own_left_out)
     state.most_sites = max(newton.sites, round(newton.state.most_sites))
-    estimate = design.uncentered @ (newton.point + newton.step * newton.has_converged) + design.offset
+    estimate = design.uncentered @ (newton.point + newton.damped_step()) + design.offset
     state.estimate = estimate.astype(np.float32)
     state.estimate_rest, state["flags"] = estimate - state.estimate, flags_of(design, newton)
     if not newton.has_converged:

@@ -24,7 +24,7 @@ def summary_of(design: Design, tensor: Array) -> dict[str, Any]:
     state = read_state(tensor, len(design.terms))
     rows, events, sites, left_out = (round(float(state[name])) for name in ("rows", "events", "sites", "left_out"))
     has_converged, has_events = round(state.status) == FitStatus.CONVERGED, design.family != "linear"
-    has_groups = design.given.get("group")
+    has_groups, is_poisson = design.given.get("group"), design.family == "poisson"
     notes = {
         "The fit has NOT converged, so its estimates are provisional. Start a session with more rounds, or use a ridge"
         " penalty.": not has_converged,
@@ -32,6 +32,7 @@ def summary_of(design: Design, tensor: Array) -> dict[str, Any]:
         "Some sites dropped out, and the fit has none of their rows.": sites < round(state.most_sites),
         f"The ridge penalty of {design.ridge:g} shrinks the estimates, so there are no p values, and the intervals"
         " are approximate.": design.ridge,
+        "The intervals and p values assume no overdispersion. If the counts vary more, they are too small.": is_poisson,
         "The standard errors treat the rows of a group as independent, and can be too small.": has_groups,
         **{f"{mark}: {text}.": flag in state["flags"].round() for flag, (mark, text) in FLAGS.items()},
     }
