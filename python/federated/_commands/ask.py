@@ -390,9 +390,8 @@ class Asked:
         first = next(iter(results.values()))
         sheet.notes += failures(first)
         if noted := sum(one.value is not None and bool(one.note) for one in first.values()):
-            sheet.notes.append(
-                f'{noted:,} of {len(first):,} rows have missing or clamped cells; see the column "note".'
-            )
+            cells = "missing or clamped cells" if recipe.clamps else "cells outside their range"
+            sheet.notes.append(f'{noted:,} of {len(first):,} rows have {cells}; see the column "note".')
         if self.args.format:
             return sheet, fixed_columns(recipe.class_names, first)
         return sheet, prediction_columns(sheet, next(iter(predictors.values())), results)

@@ -15,7 +15,7 @@ from ..._data import Sheet
 from ..._data.cells import Array
 from ...recipes.table.formula import MAX_EXPONENT, Formula, Term
 from ...recipes.table.schema import Schema
-from .cells import UNKNOWN, Input, NumberInput, Source, input_class, json_source, typed_source
+from .cells import UNKNOWN, CellSource, Input, NumberInput, input_class, json_source, typed_source
 from .syntax import array, case, identifier, literal, number, truncated
 
 # With more terms, planning an inlined query costs more than it saves.
@@ -103,9 +103,9 @@ class Body:
         ]
         self.scores = [f"score{k}" if self.is_query else f"scores[{k + 1}]" for k in range(len(formula.output))]
 
-    def source(self, index: int) -> Source:
+    def source(self, index: int) -> CellSource:
         if not self.places[index]:
-            return Source("NULL::text", [])
+            return CellSource("NULL::text", [])
         return typed_source(f"cell{index}") if self.is_query else json_source("cells", self.places[index])
 
     def values(self) -> list[Variable]:

@@ -76,26 +76,26 @@ def spellings(values: Iterable[Any]) -> Iterator[str]:
             yield from (text.lower(), text.upper(), *(unicodedata.normalize(form, text) for form in ("NFKC", "NFD")))
 
 
-class Source(NamedTuple):
+class CellSource(NamedTuple):
     """Holds the expression of a cell, and the conditions under which it is a number, each with that number."""
 
     cell: str
     numbers: list[tuple[str, str]]
 
 
-def typed_source(cell: str) -> Source:
+def typed_source(cell: str) -> CellSource:
     is_one_of = f"pg_typeof({cell}) = ANY"
     direct = f"{is_one_of} ('{{float8,int4,int8,int2}}'::regtype[])"
     # A direct cast would turn the real 99.9 into 99.9000015.
     by_text = f"{is_one_of} ('{{numeric,float4}}'::regtype[]) AND octet_length({cell}::text) < 200"
-    return Source(cell, [(direct, f"{cell}::float8"), (by_text, f"{cell}::text::float8")])
+    return CellSource(cell, [(direct, f"{cell}::float8"), (by_text, f"{cell}::text::float8")])
 
 
-def json_source(row: str, name: str) -> Source:
+def json_source(row: str, name: str) -> CellSource:
     key = literal(truncated(name))
     cell, is_number = f"({row} ->> {key})", f"jsonb_typeof({row} -> {key}) = 'number'"
     bounded = f"round(least(greatest({cell}::numeric, -1e300), 1e300), 300)::float8"
-    return Source(cell, [(is_number, case([(f"octet_length({cell}) < 200", f"{cell}::float8")], bounded))])
+    return CellSource(cell, [(is_number, case([(f"octet_length({cell}) < 200", f"{cell}::float8")], bounded))])
 
 
 class Input(ABC):
@@ -104,7 +104,7 @@ class Input(ABC):
     type: str
     is_missing: str
 
-    def __init__(self, schema: Schema, column: Column, sheet: Sheet, source: Source, name: str) -> None:
+    def __init__(self, schema: Schema, column: Column, sheet: Sheet, source: CellSource, name: str) -> None:
         self.schema, self.column, self.source, self.cell, self.name = schema, column, source, source.cell, name
         self.text = f'({self.cell}::text COLLATE "default")'
         self.sheet, self.answers, self.site_map = sheet, sheet.answers, site_mapping(sheet, column.name)
