@@ -380,7 +380,9 @@ AS $$
 			ARRAY[w.name, version.version::text, encode(version.digest, 'hex'), s.version::text, version.provenance ->> 'base_version',
 				  version.session_id::text, version.round_no::text, version.provenance ->> 'algorithm', version.provenance ->> 'participants',
 				  version.provenance ->> 'updates', version.provenance ->> 'samples', version.provenance ->> 'privacy',
-				  federated.training_of(w, version.version)::text]) END
+				  -- The file of a version never changes, so that of an earlier release stays without its recipe.
+				  CASE WHEN version.provenance #>> '{software,federated}' !~ '^0[.][1-4][.]'
+					   THEN (federated.training_of(w, version.version) - '{config,metric_bounds,requires_fed}'::text[])::text END]) END
 	FROM federated.workloads w JOIN federated.model_versions s ON s.id = coalesce(version.source_id, version.id)
 	WHERE w.id = version.workload_id
 $$;
