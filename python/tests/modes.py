@@ -340,7 +340,7 @@ MODES = [
         "risk --at nowhere",
         {
             **all_of(REFUSED, "--folds 2", "--leave-one-site-out", "--rounds 1", "--start 1"),
-            **all_of(VALIDATION, "--config {}", "--dry-run", "--yes", "--json"),
+            **all_of(VALIDATION, "--config {}", "--again", "--dry-run", "--yes", "--json"),
             "--version 9": "no version 9",
         },
         exit_code=1,

@@ -414,7 +414,12 @@ def test_a_site_keeps_the_result(
         assert fed(["keep", str(tmp_path / "models")]) == 0
         assert capsys.readouterr().out == f"ollama run {name}\n"
     folder = tmp_path / "models"
-    assert sorted(path.name for path in folder.iterdir()) == ["clinic-notes-10", "clinic-notes-3", "newest.json"]
+    assert sorted(path.name for path in folder.iterdir()) == [
+        "clinic-notes-10",
+        "clinic-notes-3",
+        "current",
+        "newest.json",
+    ]
     assert fed(["ask", str(folder), "Fever", "--longest", "3"]) == 0
     # Somebody makes a model and a folder of their own with these names.
     (tmp_path / "base/Modelfile").write_text("FROM .")

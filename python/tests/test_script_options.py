@@ -37,6 +37,8 @@ SCRIPTS = {
         **all_of("test/runner/parts/sessions.sh", "--secure", "--http", "--kill", "--keep", "--rounds"),
         "--net": "test/runner/parts/python.sh",
         "--chat": "test/scripts/installation",
+        "--phones": "test/runner/parts/phones.sh",
+        "--phones --keep": "--phones accepts only --rounds",
         "--psql": "test/demo/psql.py",
         **all_of("--psql cannot be combined", "--psql --chat", "--psql --rounds=3", "--psql --keep"),
         # No test runs a whole demo with it.

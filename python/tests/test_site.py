@@ -152,6 +152,7 @@ class Clinic:
         keep_only(self.home, *SETTINGS_OF_0_3_0)
         model = json.loads((file := self.home.models / "newest.json").read_text())
         file.write_text(json.dumps({key: value for key, value in model.items() if key not in ("digest", "previous")}))
+        (self.home.models / "current").unlink()
         for file in (self.home.status, *self.home.models.glob("*/recipe.json")):
             file.unlink()
 

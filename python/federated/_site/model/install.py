@@ -147,6 +147,8 @@ def refresh(folder: Path, settings: Settings) -> None:
 
 def site_answers(training: Mapping[str, Any], settings: Settings) -> dict[str, str]:
     """Return the maps, units and column names with which a site reads the inputs of a table model."""
+    if not settings.answers and not is_query(settings.file):
+        return {}
     inputs = schema_of(training).inputs
     # The reader matches names loosely, but SQL needs the exact ones.
     table = Sheet(list(settings.columns or ()) if is_query(settings.file) else [], [])
