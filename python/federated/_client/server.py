@@ -205,7 +205,9 @@ class Server(Aliased):
             ("image", 1),
             ("text", 2),
         )
-        if is_of_0_4_0 and base and not options.keys() & {*RANGE_OPTIONS, "multi_label"}:
+        if is_of_0_4_0 and (newer := options.keys() & {*RANGE_OPTIONS, "multi_label"}):
+            raise FederatedError(f'workload "{workload}" is older than the option "{min(newer)}"; choose another name')
+        if is_of_0_4_0 and base:
             # The workload has the tensors of this revision, and its sites have agreed to its preprocessing.
             training["recipe_revision"] = before.get("recipe_revision", 1)
             training["requires_fed"] = before.get("requires_fed", training["requires_fed"])
