@@ -1,4 +1,4 @@
-"""What the recipes that classify on a pretrained encoder share."""
+"""Provides the shared parts of the recipes that classify on a pretrained encoder."""
 
 from __future__ import annotations
 
