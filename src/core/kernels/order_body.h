@@ -171,6 +171,9 @@ trim_in_registers(double *out, const float *const *streams, size_t n,
 {
 	size_t		at = 0;
 
+	/* Callers rule this out, but GCC 16 would warn of uninitialized keys. */
+	if (trim > (n - 1) / 2)
+		return 0;
 	for (; at + KEYS_WIDTH <= n_values; at += KEYS_WIDTH)
 	{
 		KEYS		x[NETWORK_SIZE];
