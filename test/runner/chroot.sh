@@ -30,7 +30,7 @@ unpack_debian() {
 # make_chroot DIR SUITE: such a system with the tree (uncommitted changes too) in /root.
 make_chroot() { unpack_debian "$@" && copy_tree "$1/root/federated"; }
 
-# in_chroot DIR COMMAND...: run it there, in the tree, with a clean environment.
+# in_chroot DIR COMMAND...: run it there, in the tree, with a clean environment but for the settings that downloads need.
 in_chroot() {
 	local dir=$1
 	shift
@@ -44,7 +44,13 @@ in_chroot() {
 		mount -t tmpfs -o mode=1777 tmpfs "$dir/dev/shm"
 		trusted=/etc/ssl/machine.pem
 		[ -e "$dir$trusted" ] || trusted=
-		env -i PATH=/usr/sbin:/usr/bin:/sbin:/bin HOME=/root LANG=C.UTF-8 \
+		wheels=
+		if [ -d "${PIP_FIND_LINKS:-}" ]; then
+			wheels=/mnt
+			mount --bind -o ro "$PIP_FIND_LINKS" "$dir$wheels"
+		fi
+		env -i PATH=/usr/sbin:/usr/bin:/sbin:/bin HOME=/root LANG=C.UTF-8 ${wheels:+PIP_FIND_LINKS=$wheels} \
+			$(env | grep -E "^(HF_HUB_DISABLE_XET|(HF_HUB|PIP)_[A-Z]*_TIMEOUT)=") \
 			${trusted:+SSL_CERT_FILE=$trusted PIP_CERT=$trusted NODE_EXTRA_CA_CERTS=$trusted} \
 			${http_proxy:+http_proxy=$http_proxy} chroot "$dir" sh -c "cd /root/federated && exec \"\$@\"" sh "$@"
 		exit $? # this shell stays, to be the process that collects orphans
@@ -92,7 +98,7 @@ test_in_chroots() {
 			continue
 		fi
 		for script in demo "test --ci"; do
-			log=$root.${script%% *}.log
+			log=$logs/debian-$suite-${script%% *}.txt # outlives the chroot
 			# shellcheck disable=SC2086 # with its option
 			if in_chroot "$root" scripts/$script >"$log" 2>&1; then
 				printf 'ok %d - %s: scripts/%s\n' $((number += 1)) "$suite" "$script"
