@@ -15,7 +15,7 @@
 typedef unsigned __int128 Wide;
 
 /* The same samples on every run of the test. */
-static const uint8_t key[FED_STREAM_KEY_BYTES] = "a key that the tests give away..";
+static const uint8_t key[FED_STREAM_KEY_BYTES + 1] = "a key that the tests give away..";
 
 static float vector[MOST];
 

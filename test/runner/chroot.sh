@@ -40,7 +40,8 @@ in_chroot() {
 		shift
 		mount -t proc proc "$dir/proc"
 		mount -t sysfs sysfs "$dir/sys"
-		mkdir -p "$dir/dev/shm"
+		mkdir -p "$dir/dev/shm" "$dir/dev/pts"
+		mount -t devpts devpts "$dir/dev/pts"
 		mount -t tmpfs -o mode=1777 tmpfs "$dir/dev/shm"
 		trusted=/etc/ssl/machine.pem
 		[ -e "$dir$trusted" ] || trusted=

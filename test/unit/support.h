@@ -13,6 +13,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+/* cmocka 2 deprecates assert_in_range, and cmocka 1 lacks its successors. */
+#define CMOCKA_DISABLE_DEPRECATION_WARNINGS
 #include <cmocka.h>
 
 #include "core/model/floatbits.h"
