@@ -49,7 +49,7 @@ def separated(text: str, wanted: Sequence[str], answers: Mapping[str, str]) -> S
 def separators_of(lines: list[str], answers: Mapping[str, str]) -> str:
     """Return the separators to try. Excel may declare one in the first line, which is then cleared."""
     separators = SEPARATORS
-    if re.fullmatch("sep=.\n", lines[0], re.IGNORECASE):
+    if re.fullmatch('sep=[^"]\n', lines[0], re.IGNORECASE):
         separators, lines[0] = lines[0][4], "\n"
     if "separator" in answers:
         separators = {"tab": "\t", "space": " "}.get(answers["separator"], answers["separator"])
