@@ -38,6 +38,7 @@ in_chroot() {
 	unshare --mount --pid --fork --kill-child sh -c '
 		dir=$1
 		shift
+		mount --bind "$dir" "$dir" # ip netns needs a root that is a mount point
 		mount -t proc proc "$dir/proc"
 		mount -t sysfs sysfs "$dir/sys"
 		mkdir -p "$dir/dev/shm" "$dir/dev/pts"
