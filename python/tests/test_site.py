@@ -170,8 +170,9 @@ def clinic(
     found = Clinic(request.node.name[5:45].replace("_", "-").strip("-"), cluster, tmp_path, capsys)
     yield found
     found.stop()
-    unfinished = "SELECT federated_cancel_session(id) FROM federated.sessions WHERE name = %s AND finished_at IS NULL"
-    found.sql(unfinished, found.name)
+    # The lock skips a session that the worker is just ending.
+    unfinished = "SELECT id FROM federated.sessions WHERE name = %s AND finished_at IS NULL FOR NO KEY UPDATE"
+    found.sql(f"SELECT federated_cancel_session(id) FROM ({unfinished}) s", found.name)
     found.api.stop()
 
 

@@ -17,7 +17,8 @@ export const test = base.extend<{ cleanup: void }>({
   cleanup: [async ({}, use) => {
     await use();
     for (const cleanup of cleanups.splice(0)) await cleanup();
-    sql('SELECT federated_cancel_session(id) FROM federated.sessions WHERE finished_at IS NULL');
+    // The lock skips a session that the worker is just ending.
+    sql('SELECT federated_cancel_session(id) FROM (SELECT id FROM federated.sessions WHERE finished_at IS NULL FOR NO KEY UPDATE) s');
   }, { auto: true }],
 });
 

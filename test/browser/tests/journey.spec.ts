@@ -17,8 +17,8 @@ const test = base.extend<{ machine: (name: string) => Machine }>({
     await use((name) => machines[machines.push(new Machine(info.outputPath(name))) - 1]!);
     for (const machine of machines) await machine.stop();
     if (info.status !== 'passed') for (const { home, output } of machines) console.log(`${home}:\n${output}`);
-    // The next test finds the coordinator empty again.
-    sql(`SELECT federated_cancel_session(id) FROM federated.sessions WHERE finished_at IS NULL;
+    // The next test finds the coordinator empty again. The lock skips a session that the worker is just ending.
+    sql(`SELECT federated_cancel_session(id) FROM (SELECT id FROM federated.sessions WHERE finished_at IS NULL FOR NO KEY UPDATE) s;
       SELECT federated_delete_session(id) FROM federated.sessions;
       SELECT federated_delete_workload(id, true) FROM federated.workloads;
       SELECT federated_remove_island(host_id) FROM federated.islands`);
