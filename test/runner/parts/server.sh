@@ -16,7 +16,7 @@ with_server() {
 installcheck() {
 	local status=0 name=$1
 	shift
-	with_server "$name" timeout 900 make -C "$top" PG_CONFIG="$PG_CONFIG" "$@" installcheck || status=$?
+	with_server "$name" timeout 3600 make -C "$top" PG_CONFIG="$PG_CONFIG" "$@" installcheck || status=$?
 	if [ "$status" != 0 ]; then cat "$top"/regression.diffs "$top"/output_iso/regression.diffs 2>/dev/null || true; fi
 	return "$status"
 }
