@@ -324,16 +324,18 @@ is(join(' ', sort map { m{/impatient$} ? 'short' : 'long' } grep { m{ /cache/} }
 
 sub falls_back
 {
-	my ($name) = @_;
+	my ($name, $retries) = @_;
+	my $attempts = $retries ? '[12]' : 1;
 	downloads();
 	ok(export_works('cut HTTPS'), $name);
-	like(downloads(), qr/^1 data \d+, 1 refresh \d+, 10 slice 200$/, 'slice by slice, after one attempt with each stream');
+	like(downloads(), qr/^$attempts data \d+, $attempts refresh \d+, 10 slice 200$/, 'slice by slice, after trying each stream');
 	return;
 }
 
 unlink glob "$cache/*";
 chmod 0500, $cache;
-falls_back('a cache that cannot be written costs no download');
+# nginx aborts the response. If its headers arrive first, fed takes that for a network fault and retries once.
+falls_back('a cache that cannot be written costs no download', 1);
 chmod 0700, $cache;
 
 restart_nginx(sub { s{location ~ \^/rpc/model_data\S+}{location = /rpc/model_data} && s/^\t\tkeepalive_timeout 0;.*//m });
