@@ -17,6 +17,7 @@ from collections.abc import Callable, Iterator
 from contextlib import ExitStack, suppress
 from dataclasses import replace
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
 
 import psycopg
@@ -219,6 +220,17 @@ def test_each_workload_adds_connections(trial: TrialCoordinator) -> None:
         role = login.invitation(code)["role"]
         login.redeem(code, "p" * 64, {})
         assert sql(trial, "SELECT rolconnlimit FROM pg_roles WHERE rolname = %s", role) == limit
+
+
+def test_a_site_waits_at_its_connection_limit(trial: TrialCoordinator, monkeypatch: pytest.MonkeyPatch) -> None:
+    site = enroll(trial, invite(trial, "crowded"))
+    role = json.loads(site.folder.login.read_text())["role"]
+    sql(trial, f'ALTER ROLE "{role}" CONNECTION LIMIT 0')
+    monkeypatch.setattr("federated._connections.trial.time", clock := SimpleNamespace(sleep=lambda _: None))
+    with pytest.raises(FederatedError, match=r"too many connections .* other fed commands have finished"):
+        site.connection.open()
+    clock.sleep = lambda _: sql(trial, f'ALTER ROLE "{role}" CONNECTION LIMIT 8')
+    assert site.connection.open().rows("islands")[0]["host_id"] == "crowded"
 
 
 def test_a_code_expires(trial: TrialCoordinator) -> None:

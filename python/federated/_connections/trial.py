@@ -10,11 +10,13 @@ from __future__ import annotations
 import json
 import socket
 import struct
+import time
 import urllib.parse
 import weakref
 from collections.abc import Mapping
 from typing import Any
 
+import psycopg
 from psycopg.conninfo import make_conninfo
 
 from .._text import one_line
@@ -24,6 +26,7 @@ from .coordinator import Database
 
 SCHEME = "postgresql://"
 SSL_REQUEST = struct.pack("!II", 8, 80877103)
+LIMIT_REACHED = "too many connections for role"
 # All are explicit, because the PG* variables may be set for the site's own database.
 SETTINGS = {
     "dbname": "federated",
@@ -88,12 +91,25 @@ class TrialDatabase(Database):
         self.env = without_libpq_variables(self.env)
         weakref.finalize(self, self.connection.close)
 
+    def open(self) -> psycopg.Connection[dict[str, Any]]:
+        """Wait briefly at the site's limit, because a closed connection counts until its server process has exited."""
+        for pause in (0.25, 0.5, 1, 2, 4):
+            try:
+                return super().open()
+            except psycopg.OperationalError as error:
+                if LIMIT_REACHED not in str(error):
+                    raise
+            time.sleep(pause)
+        return super().open()
+
     def refusal(self, problem: str) -> FederatedError:
         place = self.url.removeprefix(SCHEME)
         if "password authentication failed" in problem or "no pg_hba.conf entry" in problem:
             return LoginRefused(f"{place} does not accept this Island's login. Ask for a new invitation")
         reason = one_line(problem.partition("\n")[0].rpartition("failed: ")[2])[:300]
         advice = "Check the address, and whether fed serve is running there"
+        if LIMIT_REACHED in problem:
+            advice = "Try again when this site's other fed commands have finished"
         return with_exit_code(f"no connection to {place}: {reason}. {advice}", NO_CONNECTION)
 
     def rows(self, view: str, **equal: object) -> list[dict[str, Any]]:
