@@ -32,6 +32,7 @@ from federated import _commands as commands
 from federated._commands import serve
 from federated._commands.invite import has_installer
 from federated._connections.trial import SSL_REQUEST, LoginRefused, TrialDatabase, conninfo
+from federated._connections.web import Web, trusting
 from federated._serve import http
 from federated._serve.trial import TrialCoordinator, make_certificates, user_name
 from federated._simulation import cluster as clusters
@@ -353,6 +354,21 @@ def test_the_api_and_the_dashboard(trial: TrialCoordinator) -> None:
     answer = subprocess.run(page, capture_output=True, text=True).stdout.lower()
     assert "content-security-policy" in answer and "strict-transport-security" not in answer
     assert ("<!doctype html>" in answer) == has_dashboard
+
+
+def test_cas_are_reused_until_their_file_changes(trial: TrialCoordinator, tmp_path: Path) -> None:
+    if not http.find("nginx"):
+        pytest.skip("there is no nginx")
+    token, file = sql(trial, "SELECT federated_issue_token('auditor', 'admin')"), tmp_path / "ca.pem"
+    make_certificates(tmp_path, "127.0.0.1", trial.programs)
+    other_ca = file.read_text()
+    file.write_text(other_ca + (trial.tls / "ca.pem").read_text())
+    assert Web(trial.url, token, file).has_answered
+    assert trusting(file) is trusting(file)
+    file.write_text(other_ca)
+    assert Web(trial.url, token, file, insecure=True).has_answered
+    with pytest.raises(FederatedError, match="certificate verify failed"):
+        Web(trial.url, token, file)
 
 
 def test_what_fed_serve_refuses(

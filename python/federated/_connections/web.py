@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import functools
 import http.client
 import json
 import os
@@ -44,11 +45,19 @@ class Straight(urllib.request.HTTPRedirectHandler):
         return None
 
 
+@functools.lru_cache(maxsize=8)
+def load_cas(ca_file: str | Path | None, _cache_key: object) -> ssl.SSLContext:
+    """Return a shared context. Parsing a machine's CAs is slow, and a site connects at every poll."""
+    return ssl.create_default_context(cafile=ca_file)
+
+
 def trusting(ca_file: str | Path | None) -> ssl.SSLContext:
     """The CAs in a file, or else those that fed uses: of CURL_CA_BUNDLE, SSL_CERT_FILE or this machine."""
     ca_file = ca_file or os.environ.get("CURL_CA_BUNDLE") or None
+    defaults = ssl.get_default_verify_paths()
     try:
-        return ssl.create_default_context(cafile=ca_file)
+        files = map(os.stat, filter(None, [ca_file] if ca_file else [defaults.cafile, defaults.capath]))
+        return load_cas(ca_file, (defaults, *((file.st_ino, file.st_size, file.st_ctime_ns) for file in files)))
     except OSError as error:
         form = "PEM format, which begins with -----BEGIN CERTIFICATE-----"
         raise FederatedError(f'"{ca_file}" has no certificates in {form}: {error.strerror}') from None
@@ -74,6 +83,8 @@ class Web(Coordinator):
         self.token = token
         context = context or trusting(ca_file)
         if insecure:
+            # Other connections share the verifying context, so it must not change.
+            context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
             context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
         # Without encryption a proxy could read the token.
         proxies = urllib.request.ProxyHandler({} if parts.hostname in LOCAL else None)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import functools
 import hashlib
 import hmac
 import re
@@ -30,8 +31,9 @@ def locate(address: str) -> str:
     return url.replace("https://", trial.SCHEME, 1) if endpoint and trial.speaks_postgres(*endpoint) else url
 
 
+@functools.lru_cache(maxsize=8)
 def tls_context(cas: str | None) -> ssl.SSLContext | None:
-    """Return a context that trusts only these certificates, or None for the machine's."""
+    """Return a shared context that trusts only these certificates, or None for the machine's."""
     try:
         return ssl.create_default_context(cadata=cas.encode("ascii", "ignore").decode()) if cas else None
     except (OSError, ValueError) as error:
