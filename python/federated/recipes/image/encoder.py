@@ -31,7 +31,7 @@ def check_encoder(classifier: Any, rank: int) -> None:
 def probes() -> list[Image.Image]:
     """Coarse and fine noise. These images are the same everywhere, and reveal nothing about anybody's data."""
     random = np.random.RandomState(0)
-    noise = (random.randint(0, 256, (side, side, 3), np.uint8) for side in (4, 16, 64))
+    noise = (random.randint(0, 256, (side, side, 3), dtype=np.uint8) for side in (4, 16, 64))
     return [Image.fromarray(pixels).resize((224, 224), Image.Resampling.BICUBIC) for pixels in noise]
 
 
