@@ -19,12 +19,14 @@ from typing import Any
 import numpy as np
 import pytest
 from conftest import add_island, in_background
+from test_signals import in_finalizer
 from waiting import PATIENCE, until
 
 import federated
 from federated import SessionError, Task
 from federated._client.run import OVER
 from federated._simulation.cluster import Cluster
+from federated._simulation.federation import Federation
 
 Weights = dict[str, Any]
 SITES = {"north": 1, "south": 1}
@@ -202,22 +204,31 @@ def test_a_server_that_does_not_start_is_reported_at_once(monkeypatch: pytest.Mo
 
 
 @pytest.mark.parametrize("processes", [1, 2])
-def test_the_same_call_goes_on_after_an_interrupt(common_path: Path, processes: int) -> None:
-    caller, interrupted = os.getpid(), common_path / "interrupted"
+def test_the_same_call_goes_on_after_an_interrupt(common_path: Path, processes: int, monkeypatch) -> None:
+    """Ctrl-C arrives in a finalizer, and so does the signal that then stops a site's process."""
+    stalled, check, signals = common_path / "stalled", Federation.check, [signal.SIGINT]
 
-    def step_and_interrupt(weights: Weights, task: Task) -> None:
+    def stall() -> None:
+        stalled.touch()
+        until(lambda: False, log=lambda: "the site was not stopped")
+
+    def step_and_stall(weights: Weights, task: Task) -> None:
         step(weights, task)
-        if task.round == 2 and not interrupted.exists():
-            interrupted.touch()
-            os.kill(caller, signal.SIGINT)
-            while True:
-                time.sleep(0.01)
+        if (task.host_id, task.round) == ("north", 2) and not stalled.exists():
+            if processes > 1:
+                in_finalizer(stall)
+            stall()
+
+    def interrupt_once(federation: Federation) -> None:
+        check(federation)
+        if stalled.exists() and signals:
+            in_finalizer(signal.raise_signal, signals.pop())
 
     def call() -> federated.Run:
         return federated.simulate(
             "w",
             start(),
-            step_and_interrupt,
+            step_and_stall,
             sites=SITES,
             rounds=3,
             show=False,
@@ -225,6 +236,7 @@ def test_the_same_call_goes_on_after_an_interrupt(common_path: Path, processes: 
             directory=common_path / "runs",
         )
 
+    monkeypatch.setattr(Federation, "check", interrupt_once)
     first = call()
     assert first.status == "paused" and not first.notices, "no site has dropped out"
     first.server.cluster.close()

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import signal
 import sys
 import time
 import warnings
@@ -10,6 +11,7 @@ from typing import Any
 
 from .._connections.coordinator import Coordinator
 from .._moved import Aliased
+from .._signals import resending_lost
 from .._tables import Table, frame_if_possible
 from ..errors import FederatedError, SessionError
 from .display import NOT_METRICS, Screen, has_noisy_metrics, lost, summary
@@ -243,6 +245,7 @@ class Run(Aliased):
             )
         return self
 
+    @resending_lost(signal.SIGINT, KeyboardInterrupt)
     def _watch(self, show: bool, alarm: Callable[[], None] | None = None) -> None:
         """Until the session has ended, or `alarm` raises something."""
         screen, pause = Screen(show), LOOK_SECONDS

@@ -7,11 +7,13 @@ import importlib
 import io
 import os
 import select
+import signal
 import sys
 import tempfile
 import traceback
 from pathlib import Path
 
+from .._signals import resending_lost
 from .._text import one_line
 from ..errors import NEEDED, FederatedError
 
@@ -65,7 +67,9 @@ def run(arguments: list[str]) -> int:
         print(f'fed: unknown command "{" ".join(arguments[:2])}"\nfed --help lists all commands.', file=sys.stderr)
         return 2
     try:
-        return int(importlib.import_module(f".{COMMANDS[name]}", __name__).command(arguments[len(name.split()) :]))
+        with resending_lost(signal.SIGINT, KeyboardInterrupt):
+            module = importlib.import_module(f".{COMMANDS[name]}", __name__)
+            return int(module.command(arguments[len(name.split()) :]))
     except FederatedError as error:
         print(f"fed: {error}", file=sys.stderr)
         return error.exit_code

@@ -18,6 +18,7 @@ from psycopg.conninfo import conninfo_to_dict
 from .._serve import http
 from .._serve.network import is_address, own_address
 from .._serve.trial import TrialCoordinator, dump
+from .._signals import resending_lost
 from .._text import warn
 from ..errors import FederatedError
 from .connection import settings_of
@@ -50,7 +51,7 @@ def command(arguments: list[str]) -> int:
         print(f"Wrote {options.dump}. Restore it into an empty database with psql.")
         return 0
     listen, port, host = endpoint(cli, options)
-    with ExitStack() as stack, suppress(KeyboardInterrupt):
+    with ExitStack() as stack, suppress(KeyboardInterrupt), resending_lost(signal.SIGTERM, KeyboardInterrupt):
         stack.callback(signal.signal, signal.SIGTERM, signal.signal(signal.SIGTERM, signal.default_int_handler))
         trial = TrialCoordinator(options.directory, listen, port, host)
         stack.callback(trial.close)

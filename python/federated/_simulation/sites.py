@@ -19,6 +19,7 @@ import numpy as np
 from .._island.conversation import Conversation
 from .._island.worker import Worker, serve_tasks
 from .._models.task import Task
+from .._signals import resending_lost
 from ..errors import FederatedError, SessionError
 
 
@@ -74,6 +75,7 @@ class Sites(Conversation):
         serve_tasks(self, lambda files: self.sites[files["FED_HOST_ID"]])
 
 
+@resending_lost(signal.SIGTERM, SystemExit)
 def serve_apart(site: SimulatedSite, arguments: list[str], env: dict[str, str], errors: Any) -> None:
     """What a process does that has one site to itself. It ends in good order when it is told to."""
     signal.signal(signal.SIGTERM, lambda *_: sys.exit())

@@ -20,6 +20,7 @@ from typing import Any, NoReturn
 
 from .._connections.coordinator import Coordinator
 from .._island.conversation import TAKEN_BACK, Conversation
+from .._signals import resending_lost
 from .._text import one_line, say
 from ..errors import FederatedError
 from . import keys, service
@@ -92,17 +93,10 @@ def stopping_cleanly(site: Site) -> Iterator[None]:
     def terminate(*_: object) -> NoReturn:
         raise Terminated
 
-    def repeat_lost_stop(lost: sys.UnraisableHookArgs) -> None:
-        # Python discards an exception that is raised in a finalizer, and also one that is raised in this hook.
-        if lost.exc_type is Terminated:
-            threading.Timer(1, os.kill, (os.getpid(), signal.SIGTERM)).start()
-        else:
-            report_unraisable(lost)
-
-    report_unraisable, sys.unraisablehook = sys.unraisablehook, repeat_lost_stop
     before = signal.signal(signal.SIGTERM, terminate)
     try:
-        yield
+        with resending_lost(signal.SIGTERM, Terminated):
+            yield
     except KeyboardInterrupt:
         print(f"\n{site.name} is stopped. Start it again with fed join --resume {site.name}")
         raise
@@ -112,7 +106,6 @@ def stopping_cleanly(site: Site) -> Iterator[None]:
         signal.raise_signal(signal.SIGTERM)
     finally:
         signal.signal(signal.SIGTERM, before)
-        sys.unraisablehook = report_unraisable
 
 
 @contextlib.contextmanager
