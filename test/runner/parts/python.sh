@@ -55,7 +55,9 @@ part_python() {
 		test_modules "$@"
 		return
 	fi
-	test_package "$dir" --numprocesses 2 --dist loadfile "${slow_python_tests[@]/#/--ignore=}"
+	# A test that hangs ends the part, with its name and the stacks of its threads. The limit is above that of waiting.py.
+	test_package "$dir" --numprocesses 2 --dist loadfile --max-worker-restart 0 \
+		-o faulthandler_timeout=1200 -o faulthandler_exit_on_timeout=true "${slow_python_tests[@]/#/--ignore=}"
 	cd "$top/python" || return
 	"$kept/bin/mypy" --cache-dir="$kept/mypy"
 	MYPYPATH=$top/python:$top/bench "$kept/bin/mypy" --cache-dir="$kept/mypy" --follow-imports=silent --ignore-missing-imports \
