@@ -1,3 +1,3 @@
 """The version of this package. A constant, because a source tree or a copied folder has no metadata."""
 
-VERSION = "0.5.0"
+VERSION = "0.6.0"
