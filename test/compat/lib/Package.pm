@@ -24,6 +24,7 @@ sub play
 	return {
 		python => $found->{names},
 		'python-commands' => $found->{commands},
+		'python-defaults' => $found->{defaults},
 		'python-results' => { map { $_ => shape($results->{$_}) } keys %$results }
 	};
 }

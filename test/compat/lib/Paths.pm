@@ -15,7 +15,10 @@ my $session = '6f1c9b2e-0000-4000-8000-000000000001';
 my $api = '/api/v1/federated';
 my @views = qw(sessions workloads versions islands events rejections participants rounds contributions tensors cargos version_tree
   version_tags head_moves privacy_spent participant_privacy privacy_charges secagg_progress config_keys algorithms tokens earnings
-  webhooks webhook_deliveries balances statements ledger prices);
+  webhooks webhook_deliveries balances statements ledger prices aggregation_rules server_optimizers);
+my @device_calls = qw(accept_workload heartbeat next_task decline_task model model_slice begin_update put_slice
+  commit_update submit_evaluation);
+my $origin = 'https://app.example.org';
 my @requests = (
 	"GET $api/", 'GET /metrics',
 	(map { "GET $api/$_?limit=5" } @views), 'GET /sessions?limit=5',
@@ -30,6 +33,9 @@ my @requests = (
 	(map { "PUT $api/versions/7/$_/slices/3" } qw(vector frozen)),
 	"PUT $api/updates/7/slices/3",
 	(map { ("POST $api/rpc/$_", "POST /rpc/$_") } qw(next_task enroll put_slice import_model)),
+	(map { ("POST $api/rpc/$_", "POST /rpc/$_") } qw(device_token commit_update submit_evaluation secagg_aux)),
+	(map { ("GET $api/rpc/$_?version_id=7", "GET /rpc/$_?version_id=7") } qw(validation report)),
+	'GET /rpc/model_data/refresh?version_id=7',
 	(map { "GET /rpc/$_" } qw(model_slice?version_id=7&slice=3 model_data?version_id=7 members member_tasks)));
 
 my @running;
@@ -41,6 +47,7 @@ sub all
 	echo("$base/rest");
 	nginx($base);
 	my %found = map { $_ => ask("$base/site", $_) } @requests;
+	$found{"OPTIONS $api/rpc/$_"} = preflight("$base/site", "$api/rpc/$_") for @device_calls;
 	end_all();
 	return \%found;
 }
@@ -70,6 +77,7 @@ sub nginx
 	$site =~ s/-f \/etc\/federated\//-f $base\//; # this machine may be a coordinator that uses a socket
 	$site =~ s/^\tlisten 443 ssl[^;]*;/\tlisten unix:$base\/site;/m or die 'no server on port 443';
 	$site =~ s/^\t(?:listen \[::\]:443|ssl_)[^;]*;[^\n]*\n//gm;
+	append_to_file("$base/federated-origins.conf", "$origin allow;\n");
 	append_to_file("$base/site.conf", $site);
 	append_to_file("$base/nginx.conf", "daemon off; pid $base/pid; events {}\nhttp { access_log off;\n"
 		  . join('', map { "${_}_temp_path $base/$_;\n" } qw(client_body proxy fastcgi uwsgi scgi)) . "include site.conf; }\n");
@@ -115,6 +123,18 @@ sub start
 		usleep(10_000);
 	}
 	return;
+}
+
+# Returns the status of a browser's preflight request, and what it allows a listed origin.
+sub preflight
+{
+	my ($socket, $path) = @_;
+	my $connection = IO::Socket::UNIX->new(Peer => $socket) or die "$socket: $!";
+
+	print {$connection} "OPTIONS $path HTTP/1.1\r\nHost: x\r\nConnection: close\r\nOrigin: $origin\r\n\r\n";
+	my $answer = do { local $/; lc <$connection> };
+	my %headers = $answer =~ /^access-control-((?:allow|expose)-\w+): (.*)\r$/mg;
+	return { status => (split ' ', $answer)[1], map { $_ => [ split /, */, $headers{$_} ] } keys %headers };
 }
 
 sub ask

@@ -13,6 +13,7 @@ use FederatedTest::Processes;
 use JSON::PP;
 use PostgreSQL::Test::Utils;
 use Shape qw(shape);
+use Study;
 
 my $json = JSON::PP->new->utf8->allow_nonref;
 my ($fed, $http, $base, %lines);
@@ -30,6 +31,7 @@ sub play
 	my %trainer = train();
 	my %documents = answers();
 	$trainer{member} = train_group(\%documents);
+	$documents{validation} = shape($json->decode($fed->sql('SELECT federated_validation(' . Study::play($fed) . ')')));
 	manage();
 	my %exits = exits();
 	$http->stop;
@@ -120,7 +122,8 @@ sub train_group
 
 	fed(qw(model import tickets), "$base/model", '--create');
 	$fed->sql("SELECT federated_set_training(federated_find_workload('tickets'), '$training');
-		CREATE ROLE island_4 LOGIN IN ROLE federated_island; SELECT federated_register_group('island-4', 2, 'island_4')");
+		CREATE ROLE island_4 LOGIN IN ROLE federated_island;
+		SELECT federated_register_group('island-4', 3, 'island_4')");
 	append_to_file("$base/members", $json->encode(\%members));
 	# The trainer must repeat the task's mechanism in its result.
 	append_to_file($host->dir . '/trainer.pl', <<'PERL');
@@ -137,6 +140,8 @@ PERL
 	$host->release;
 	fed(qw(session watch tickets));
 	$documents->{members} = shape($group->call('federated_members()'));
+	my $device_token = $group->sql("SELECT federated_device_token('island-4.phone', 'digits', 50)");
+	$documents->{device_token} = shape($json->decode($device_token));
 	$group->close;
 	$process->end('TERM', 4);
 	keep('island run --members', $process->log_of(4));
@@ -150,6 +155,11 @@ sub manage
 	fed(qw(session start waiting --workload digits --rounds 1 --config), '{"min_participants": 50, "intermittent": true}');
 	fed('session', $_, 'waiting') for qw(pause resume show cancel delete);
 	fed(@$_) for [qw(workload list)], [qw(island list --workload digits)], [qw(model list digits)], [qw(model rollback digits 1)];
+	$fed->sql("SELECT federated_invite_site(federated_find_workload('tickets'), 'guest')");
+	{
+		local $ENV{PGUSER} = $fed->sql('SELECT current_user');
+		fed(qw(workload revoke tickets guest));
+	}
 	return;
 }
 

@@ -11,6 +11,7 @@ import contextlib
 import importlib.machinery
 import inspect
 import json
+import re
 import sys
 import types
 import typing
@@ -76,20 +77,35 @@ def members(kind: str, found: object) -> Face:
     }
 
 
-def options(command: str) -> Face:
+def actions(command: str) -> dict[str, argparse.Action]:
     """Return the options of a command of fed, including the older names that its help omits."""
     parsers: list[argparse.ArgumentParser] = []
     with patch.object(argparse.ArgumentParser, "print_help", lambda parser: parsers.append(parser)), contextlib.suppress(SystemExit):
         importlib.import_module("federated.commands").run([*command.split(), "--help"])
     (parser,) = parsers
+    return {name: action for action in parser._actions for name in action.option_strings}
+
+
+def options(command: str) -> Face:
     kinds = {0: ["flag"], "?": ["flag", "value"]}
-    return {name: kinds.get(action.nargs, ["value"]) for action in parser._actions for name in action.option_strings}
+    return {name: kinds.get(action.nargs, ["value"]) for name, action in actions(command).items()}
 
 
-def commands() -> Face:
+def defaults(command: str) -> Face:
+    """Return the defaults of a command's options. The parser lacks those that a site stores, but the help has them."""
+    found = {}
+    for name, action in actions(command).items():
+        if action.default and action.default != argparse.SUPPRESS:
+            found[name] = str(action.default)
+        elif stated := re.search(r"\(default:? ([\d.]+)\)|(\w+) \(the default\)", action.help or ""):
+            found[name] = stated[1] or stated[2]
+    return found
+
+
+def commands(describe: Callable[[str], Face]) -> Face:
     """Return the commands that are written in Python. Their lists begin with 0.4.0, the first package with __version__."""
     names = importlib.import_module("federated.commands").COMMANDS if hasattr(federated, "__version__") else ()
-    return {name: options(name) for name in names}
+    return {name: describe(name) for name in names}
 
 
 def train(weights: dict[str, typing.Any], task: federated.Task) -> dict[str, float]:
@@ -138,4 +154,5 @@ results |= {
     "Server.runs": server.runs(),
     "Version.facts": best.facts,
 }
-print(json.dumps({"names": face, "commands": commands(), "results": results}, default=str))
+lists = {"names": face, "commands": commands(options), "defaults": commands(defaults), "results": results}
+print(json.dumps(lists, default=str))
