@@ -4,9 +4,13 @@
 use strict;
 use warnings;
 
+use FindBin;
+use lib "$FindBin::RealBin/lib";
+
 use FederatedTest;
 use FederatedTest::Host;
 use FederatedTest::Http;
+use InitdbCache;
 use JSON::PP;
 use PostgreSQL::Test::Utils;
 use Test::More;
@@ -22,7 +26,7 @@ sub open_server
 {
 	my ($server, $other) = @_;
 	local $ENV{PATH} = "$server:$ENV{PATH}";
-	$fed = FederatedTest->new($name, islands => 3);
+	$fed = InitdbCache::with_template('server', sub { FederatedTest->new($name, islands => 3) });
 	$base = $fed->node->basedir;
 	my $http = FederatedTest::Http->new($fed);
 

@@ -1,5 +1,6 @@
 # An update in place, from each released version. The server gets the new library first and runs the old extension with it.
 # Then the extension is updated: no data is lost, and the catalogue equals that of a new installation.
+# A dump of the same database is then restored, because building that database a second time would take long.
 
 use strict;
 use warnings;
@@ -10,6 +11,7 @@ use lib "$FindBin::RealBin/lib";
 use Catalogue qw(catalogue differences);
 use Consortium;
 use Digest::SHA qw(hmac_sha256_hex sha256);
+use Dump;
 use FederatedTest::Connection;
 use FederatedTest::Http;
 use FederatedTest::Processes;
@@ -21,6 +23,7 @@ plan skip_all => 'the released versions are not here' unless $ENV{FEDERATED_RELE
 
 my $update = 'ALTER EXTENSION federated UPDATE';
 my ($from, $old, $fed, $before);    # the version, the consortium, its server, and the catalogue that the version has made
+my %wanted;    # the catalogue of a new installation, by schema
 
 sub version { return $fed->sql("SELECT extversion FROM pg_extension WHERE extname = 'federated'") }
 
@@ -124,6 +127,19 @@ sub update_beside_island
 	return;
 }
 
+sub read_new_catalogues
+{
+	my ($fresh) = @_;
+
+	%wanted = (public => catalogue($fresh), learning => catalogue(Consortium::install($fed->node, 'anew', 'learning')));
+	$fresh->sql(q{BEGIN; COMMENT ON TABLE federated.sessions IS 'x';
+		ALTER TABLE federated.rounds ALTER extensions SET DEFAULT 7;
+		REVOKE SELECT ON federated.islands FROM federated_viewer; ALTER FUNCTION federated.health() COST 7;
+		DELETE FROM federated.algorithms});
+	cmp_ok(scalar(differences(catalogue($fresh), $wanted{public})), '>=', 5, 'five differences would be found');
+	return;
+}
+
 # Of a database that was used, and of one with the extension in another schema, where nothing was ever stored.
 sub compare_catalogues
 {
@@ -131,20 +147,16 @@ sub compare_catalogues
 	my $known = $fed->sql($roles);
 	my $fresh = Consortium::install($fed->node, 'fresh', 'public');
 	is($fed->sql($roles), $known, "$from: the update has made all roles");
-	my $wanted = catalogue($fresh);
-	my @differences = differences(catalogue($fed->{admin}), $wanted);
+	read_new_catalogues($fresh) unless %wanted;
+	my @differences = differences(catalogue($fed->{admin}), $wanted{public});
 	is(scalar @differences, 0, "$from: its catalogue is that of a new installation") or diag(join "\n", @differences);
-
-	$fresh->sql(q{BEGIN; COMMENT ON TABLE federated.sessions IS 'x'; ALTER TABLE federated.rounds ALTER extensions SET DEFAULT 7;
-		REVOKE SELECT ON federated.islands FROM federated_viewer; ALTER FUNCTION federated.health() COST 7; DELETE FROM federated.algorithms});
-	cmp_ok(scalar(differences(catalogue($fresh), $wanted)), '>=', 5, "$from: five differences would be found");
 	$fresh->close;
 
 	my $elsewhere = FederatedTest::Connection->new($fed->node, undef, 'elsewhere');
 	update_beside_island($elsewhere);
-	$fresh = Consortium::install($fed->node, 'anew', 'learning');
-	is_deeply([ differences(catalogue($elsewhere), catalogue($fresh)) ], [], "$from: and so is that of an extension in another schema");
-	$_->close for $elsewhere, $fresh;
+	is_deeply([ differences(catalogue($elsewhere), $wanted{learning}) ], [],
+		"$from: and so is that of an extension in another schema");
+	$elsewhere->close;
 	return;
 }
 
@@ -170,6 +182,11 @@ sub use_tokens
 	is($http->anybody->post('coordinator_proof', { jti => $jti, nonce => $nonce })->{json}{mac},
 		hmac_sha256_hex("coordinator\n$nonce\n\n", sha256($old->{tokens}{'island-1'})), "$from: the coordinator can prove that it issued it");
 	is($http->bearer($old->{tokens}{invitation})->post('enroll', {})->{status}, 201, "$from: and an invitation");
+	if (my $token = $old->{tokens}{phone})
+	{
+		is($http->bearer($token)->post('heartbeat', {})->{json}{host_id}, 'acme.phone', "$from: and a device token");
+		is($http->bearer($token)->post('renew_token', {})->{status}, 403, "$from: which still cannot renew itself");
+	}
 	like($old->receive_webhook, qr/"event" : "session_paused"/, "$from: an event that waited is sent, signed with the secret of then");
 	$http->stop;
 	return;
@@ -183,7 +200,7 @@ for my $release (glob "$ENV{FEDERATED_RELEASES}/*")
 	$before = catalogue($fed->{admin});
 
 	update_too_early();
-	$old->leave;
+	Dump::dump_and_leave($from, $old);
 	$old->return_home;
 	my $new = run_old_extension();
 	fail_update();
@@ -193,5 +210,6 @@ for my $release (glob "$ENV{FEDERATED_RELEASES}/*")
 	use_tokens();
 	unlike(slurp_file($fed->node->logfile), qr/PANIC|terminated by signal/, "$from: no process has crashed");
 	$old->end;
+	Dump::check("restored-$from", $old, $wanted{public});
 }
 done_testing();

@@ -12,14 +12,20 @@ package Consortium;
 use strict;
 use warnings;
 
+use FindBin;
+use lib "$FindBin::RealBin/../compat/lib";
+
+use Compare qw(broken);
 use Digest::SHA qw(hmac_sha256_hex sha256 sha256_hex);
 use FederatedTest;
 use FederatedTest::Connection;
 use FederatedTest::Host;
 use FederatedTest::Island;
+use InitdbCache;
 use IO::Socket::INET;
 use PostgreSQL::Test::Cluster;
 use PostgreSQL::Test::Utils;
+use Study;
 use Test::More;
 
 use constant {
@@ -37,9 +43,10 @@ sub new
 	local $ENV{PATH} = "$programs:$path";
 	my $port = PostgreSQL::Test::Cluster::get_free_port();
 	# Nothing is sent before the upgrade, and then to this machine only.
-	my $fed = FederatedTest->new($name, islands => 10, parameters => PARAMETERS,
+	my %options = (islands => 10, parameters => PARAMETERS,
 		conf => "federated.aggregation_chunk = 1\nfederated.aggregator_workers = 1\nfederated.webhooks = off\n"
 		  . "federated.webhook_allow_http = on\nfederated.webhook_allow_private = on");
+	my $fed = InitdbCache::with_template('released', sub { FederatedTest->new($name, %options) });
 	my $self = bless { fed => $fed, port => $port, hosts => {}, sessions => {} }, $class;
 
 	$fed->sql('SET client_min_messages = error');    # few Islands and little noise are warned of
@@ -47,6 +54,7 @@ sub new
 	$self->$_ for qw(write_reports open_books finish_one finish_pair start_private start_trained start_open start_masked begin_import hand_out);
 	if ($self->has('0.2.0')) { $self->$_ for qw(start_corrected start_buffered start_region) }
 	if ($self->has('0.4.0')) { $self->$_ for qw(start_group start_record start_intermittent change_recipe invite_as_owner) }
+	if ($self->has('0.5.0')) { $self->$_ for qw(finish_study start_devices) }
 	$self->start_aggregating;
 	# what has to be there afterwards
 	$self->{models} = [ $self->models ];
@@ -54,6 +62,7 @@ sub new
 	$self->{trained} = $self->trained;
 	$self->{reports} = $self->reports;
 	$self->{additions} = $self->additions if $self->has('0.4.0');
+	$self->{study} = $self->study if $self->has('0.5.0');
 	return $self;
 }
 
@@ -80,7 +89,11 @@ sub fed { return $_[0]->{fed} }
 sub session { return $_[0]->{sessions}{ $_[1] } }
 
 # Those that hosts and Islands can bring to their end, in order.
-sub running { return grep { $_[0]->session($_) } qw(aggregating trained private open masked hidden corrected buffered group record intermittent) }
+sub running
+{
+	return grep { $_[0]->session($_) }
+	  qw(aggregating trained private open masked hidden corrected buffered group record intermittent devices);
+}
 
 # Those that cannot resume on another cluster until an administrator has charged their lost rounds.
 sub private { return grep { $_[0]->session($_) } qw(private hidden record) }
@@ -315,6 +328,44 @@ sub invite_as_owner
 	return;
 }
 
+# A regression has been fitted and validated.
+sub finish_study
+{
+	my ($self) = @_;
+	$self->{validated} = Study::play($self->fed);
+	return;
+}
+
+# Two devices of the group "acme" are between two rounds.
+sub start_devices
+{
+	my ($self) = @_;
+	my $fed = $self->fed;
+	local $fed->{parameters} = SMALL;
+	my $workload = $fed->new_workload($self->member(1));
+	my $name = $fed->sql("SELECT name FROM federated.workloads WHERE id = $workload");
+	my $group = FederatedTest::Island->new($fed->node, GROUP);
+
+	$self->{tokens}{$_} = $group->sql("SELECT federated_device_token('acme.$_', '$name', 50, '1 day') ->> 'token'")
+	  for qw(phone tablet);
+	my @devices = $self->participants('devices');
+	$_->sql("SELECT federated_accept_workload($workload)") for @devices;
+	my $session = $self->{sessions}{devices} = $fed->start_session($workload, 2,
+		islands => [qw(acme.phone acme.tablet)], min_participants => 2, max_participants => 2);
+	$fed->wait_for_round($session, 1);
+	$_->work($session) for @devices;
+	$fed->wait_for_round($session, 2);
+	return;
+}
+
+# Returns the Islands that the test plays in a session.
+sub participants
+{
+	my ($self, $name) = @_;
+	my $members = { group => [ 1, 2 ], devices => [qw(phone tablet)] }->{$name} or return $self->players;
+	return map { $self->member($_) } @$members;
+}
+
 # A round for a coordinator above, to which one Island has sent its update.
 sub start_region
 {
@@ -534,7 +585,7 @@ sub completes
 		$island->commit($self->{half});
 	}
 	$fed->island(3)->send_update($self->{late}) if $self->{late};
-	$fed->play($self->session($_), /group/ ? (map { $self->member($_) } 1, 2) : $self->players) for grep { !/masked|hidden/ } @names;
+	$fed->play($self->session($_), $self->participants($_)) for grep { !/masked|hidden/ } @names;
 	$fed->wait_for_status($self->session($_), 'completed') for grep { /masked|hidden/ } @names;
 	is($fed->status($self->session($_)), 'completed', "$name: the session '$_' completes") or diag($fed->reason($self->session($_))) for @names;
 	is($fed->sql('SELECT count(*) FROM federated_audit_ledger()'), 0, "$name: the ledger is right afterwards");
@@ -650,7 +701,7 @@ sub public_values
 		  . " FROM federated.rounds r JOIN federated.model_versions v ON v.id = r.base_version_id WHERE r.session_id = '$session'");
 }
 
-# Returns by subject what version 0.4.0 began to store. A subject without rows would prove nothing, so that is an error.
+# Returns by subject what 0.4.0 and later began to store. A subject without rows would prove nothing, and is an error.
 sub additions
 {
 	my ($self) = @_;
@@ -664,10 +715,42 @@ sub additions
 		'invitations by owners' => 'SELECT host_id, invited_to FROM federated.islands WHERE invited_to IN (SELECT workload_id FROM federated.tokens)',
 		'verified keys' => 'SELECT island_id, trusted_keys FROM federated.island_identities WHERE trusted_keys IS NOT NULL',
 		'details of sessions' => "SELECT s.id, f.best_value FROM federated.sessions s, federated.full_session(s) f WHERE s.status = 'completed' AND f.best_value IS NOT NULL");
+	%query = (
+		%query,
+		devices => 'SELECT island_id, workload_id, max_samples FROM federated.devices',
+		'device tokens' => 'SELECT jti, workload_id, own_workloads_only FROM federated.tokens WHERE for_device',
+		'external validators' => 'SELECT session_id, island_id FROM federated.participants WHERE is_external',
+		'sums of updates' => 'SELECT update_id, sums FROM federated.update_sums',
+		'sums of rounds' => 'SELECT round_id, sums FROM federated.round_sums') if $self->has('0.5.0');
 	my %found = map { $_ => $self->fed->sql("SELECT * FROM ($query{$_}) q ORDER BY q::text") } keys %query;
 
 	$found{$_} ne '' or die "the database has no $_" for keys %found;
 	return \%found;
+}
+
+# Returns the estimates and coefficients of the study, and the text of its report. The plots may be drawn differently.
+sub study
+{
+	my ($self) = @_;
+	my $found = JSON::PP::decode_json($self->fed->sql("SELECT federated_validation($self->{validated})"));
+	my ($estimates, $fit) = @$found{qw(estimates regression)};
+	my $kinds = join ' ', map { $_->{kind} } grep { $_->{overall}{metrics}{accuracy}{low} } @$estimates;
+
+	$kinds eq 'external folds held_out' or die "the study has intervals only for: $kinds";
+	$fit->{coefficients}[1]{low} or die 'the study has no coefficients with intervals';
+	delete @$_{qw(plot plots)} for $fit, @$estimates;
+	my $report = $self->fed->sql("SELECT federated_report($self->{validated})") =~ s{<(style|svg)\b.*?</\1>}{}gsr;
+	return { estimates => $estimates, regression => $fit, report => [ grep { /\S/ } split /<[^>]*>/, $report ] };
+}
+
+sub keeps_study
+{
+	my ($self, $name) = @_;
+	my ($old, $new) = ($self->{study}, $self->study);
+
+	is_deeply([ broken($old->{$_}, $new->{$_}) ], [], "$name: the study keeps its $_") for qw(estimates regression);
+	is_deeply($new->{report}, $old->{report}, "$name: and its report has the same text");
+	return;
 }
 
 sub keeps_data
@@ -690,6 +773,7 @@ sub keeps_data
 	is($fed->sql("SELECT i.capabilities #> '{data,risk}', a.capabilities #> '{data,risk,labels}' FROM federated.islands i"
 		  . " JOIN federated_api.islands a USING (host_id) WHERE host_id = 'clinic'"), '{"examples": 40}|{"ill": 3}', "$name: label counts have left the table");
 	is_deeply($self->additions, $self->{additions}, "$name: groups, record-level budgets and earlier recipes are kept") if $self->{additions};
+	$self->keeps_study($name) if $self->{study};
 	return;
 }
 

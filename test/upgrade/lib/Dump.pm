@@ -1,22 +1,22 @@
 # A dump of each released version, restored into a new installation: pg_dump does not name the extension's version, so the
 # data lands in the new tables.
 
+package Dump;
+
 use strict;
 use warnings;
 
-use FindBin;
-use lib "$FindBin::RealBin/lib";
-
 use Catalogue qw(catalogue differences);
 use Consortium;
+use InitdbCache;
 use PostgreSQL::Test::Cluster;
 use PostgreSQL::Test::Utils;
 use Test::More;
 
-plan skip_all => 'the released versions are not here' unless $ENV{FEDERATED_RELEASES};
+sub host_dirs { return map { $_->dir } values %{ $_[0]->{hosts} } }
 
-# A new server with the database of an old one, which is stopped.
-sub restore
+# Dumps the database, stops the consortium, and copies the Islands' folders, so that it can resume from here twice.
+sub dump_and_leave
 {
 	my ($from, $old) = @_;
 	my $server = $old->fed->node;
@@ -25,8 +25,17 @@ sub restore
 	$server->command_ok([ 'pg_dumpall', '--roles-only', '-f', "$dump.roles", '-d', $server->connstr('postgres') ], "$from: roles are dumped");
 	$server->command_ok([ 'pg_dump', '-f', $dump, $server->connstr('postgres') ], "$from: the database is dumped");
 	$old->leave;
-	my $node = PostgreSQL::Test::Cluster->new("restored-$from");
-	$node->init;
+	system_or_bail('cp', '-a', $_, "$_.dumped") for host_dirs($old);
+	return;
+}
+
+# A new server with the database of an old one, which is stopped.
+sub restore
+{
+	my ($from, $old) = @_;
+	my $dump = $old->fed->node->basedir . '/dump.sql';
+	my $node = PostgreSQL::Test::Cluster->new($from);
+	InitdbCache::with_template('restored', sub { $node->init });
 	$node->append_conf('postgresql.conf', "shared_preload_libraries = 'federated'\nmax_worker_processes = 16\nmax_connections = 60\n"
 		  . "log_statement = none\nfederated.webhooks = off");
 	$node->start;
@@ -38,16 +47,14 @@ sub restore
 
 sub is_like_new
 {
-	my ($from, $old) = @_;
+	my ($from, $old, $wanted) = @_;
 	my $fed = $old->fed;
 
 	is($fed->sql("SELECT extversion = default_version FROM pg_extension JOIN pg_available_extensions ON name = extname WHERE name = 'federated'"),
 		't', "$from: the extension has the new version");
 	ok($old->revoke_grants, "$from: privileges of other roles are dumped");
-	my $fresh = Consortium::install($fed->node, 'fresh', 'public');
-	my @differences = differences(catalogue($fed->{admin}), catalogue($fresh));
+	my @differences = differences(catalogue($fed->{admin}), $wanted);
 	is(scalar @differences, 0, "$from: and is like a new one") or diag(join "\n", @differences);
-	$fresh->close;
 	return;
 }
 
@@ -66,14 +73,21 @@ sub go_on
 	return;
 }
 
-for my $release (glob "$ENV{FEDERATED_RELEASES}/*")
+# Tests the dump, once the consortium has ended on its old server. A new installation has the wanted catalogue.
+sub check
 {
-	my ($from) = $release =~ /([^\/]+)$/;
-	my $old = Consortium->new("dumped-$from", "$release/bin");
+	my ($from, $old, $wanted) = @_;
+
+	for my $dir (host_dirs($old))
+	{
+		rename($dir, "$dir.updated") && rename("$dir.dumped", $dir) or die "could not restore $dir: $!";
+	}
 	$old->move_to(restore($from, $old));
-	is_like_new($from, $old);
+	is_like_new($from, $old, $wanted);
 	$old->keeps_data($from);
 	go_on($from, $old);
 	$old->end;
+	return;
 }
-done_testing();
+
+1;
