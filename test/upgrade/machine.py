@@ -37,6 +37,8 @@ COLUMNS = {
     "ward": {"values": ["north", "south", "east"]},
     "ill": {"values": ["yes", "no"]},
 }
+# Without gc.freeze(), each process would search PyTorch's objects for garbage, and copy their pages.
+PRELUDE = "import gc, os, sys; gc.freeze(); sys.executable = os.path.abspath('python')\n"
 # Version 0.3.0 ignores the session's seed, and would train another model in each run.
 COMMANDS = """
 import json, os, sys, torch
@@ -123,7 +125,7 @@ class Machine:
         # Without the tests' PATH, on which fed keep could find an Ollama to install the models into.
         env = {**os.environ, "PATH": "/nowhere", **package}
         env |= {"XDG_DATA_HOME": str(self.folder / "home"), "XDG_CONFIG_HOME": str(self.folder / "config")}
-        return Forked(code, json.dumps(commands), log=self.folder / f"{log}.log", env=env, cwd=self.folder)
+        return Forked(PRELUDE + code, json.dumps(commands), log=self.folder / f"{log}.log", env=env, cwd=self.folder)
 
     def fed(self, package: dict[str, str], *commands: tuple[str, list[str]]) -> Ended:
         process = self.start(package, "fed", *commands)
@@ -171,6 +173,18 @@ def free_port() -> int:
 
 
 @contextmanager
+def preloaded_python(program: Path) -> Iterator[None]:
+    code = "import preloaded_python, sys; preloaded_python.serve(sys.argv[1])"
+    server = Forked(code, program, log=program.with_suffix(".log"))
+    try:
+        until(lambda: os.access(program, os.X_OK), lambda: server.poll() is None, server.log.read_text)
+        yield
+    finally:
+        server.terminate()
+        server.wait()
+
+
+@contextmanager
 def prepared_folder() -> Iterator[Path]:
     """Yield a folder with data and base models. The server's user cannot enter the folders of pytest."""
     found = Path(tempfile.mkdtemp(prefix="federated-sites-"))
@@ -178,6 +192,7 @@ def prepared_folder() -> Iterator[Path]:
         found.chmod(0o755)
         write_data(found)
         write_bases(found / "bases")
-        yield found
+        with preloaded_python(found / "python"):
+            yield found
     finally:
         shutil.rmtree(found)

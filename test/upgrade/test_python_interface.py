@@ -8,6 +8,7 @@ import json
 import os
 import sys
 from collections.abc import Collection, Iterable, Iterator
+from functools import cache
 from pathlib import Path
 
 import pytest
@@ -20,12 +21,16 @@ TREE = Path(__file__).parents[2]
 RELEASES = sorted(path.parents[1] for path in Path(os.environ.get("FEDERATED_RELEASES", "/nowhere")).glob("*/python/federated"))
 # The manual imports from these modules, so their __all__ counts too.
 MODULES = ("data", "flower", "recipes", "writers")
-# Other names in the manual, with the first release that documents them.
-NAMES = {"__version__": "0.4.0", "data.sheet.FileLine": "0.4.0"}
+# Each release's manual also has these names.
+NAMES = {
+    "0.4.0": {"__version__", "data.sheet.FileLine"},
+    "0.5.0": {"__version__", *(f"recipes.{name}" for name in ("FileLine", "Recipe", "Row", "Sheet", "split", "steps"))},
+}
 
 each_release = pytest.mark.parametrize("release", RELEASES, ids=lambda release: release.name)
 
 
+@cache
 def load(name: str, folder: Path) -> griffe.Module:
     return griffe.load(name, search_paths=[folder], try_relative_path=False, allow_inspection=False)
 
@@ -35,11 +40,7 @@ def documented(release: Path, package: griffe.Module) -> set[str]:
     frozen = json.loads((TREE / "test/compat/released" / release.name / "python.json").read_text())
     names = {name for name in frozen if "." not in name or name.partition(".")[0] in MODULES}
     names |= {f"{module}.{name}" for module in MODULES if module in package.members for name in package[module].exports or ()}
-    return names | {name for name, since in NAMES.items() if version_of(release.name) >= version_of(since)}
-
-
-def version_of(text: str) -> list[int]:
-    return [int(number) for number in text.split(".")]
+    return names | NAMES.get(release.name, set())
 
 
 def resolved(member: griffe.Object | griffe.Alias) -> griffe.Object:

@@ -1,4 +1,4 @@
-"""A folder of fed serve, sites' folders and saved models, as release 0.4.0 left them: used with this version.
+"""A folder of fed serve, sites' folders and saved models, as releases since 0.4.0 left them: used with this version.
 
 The tests use only the command line, documented Python names and documented files.
 """
@@ -9,10 +9,11 @@ import csv
 import json
 import os
 import random
+import re
 import shutil
 import subprocess
 import time
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
@@ -23,13 +24,15 @@ import pytest
 import torch
 import transformers
 from machine import COLUMNS, NEW, RELEASES, Machine, free_port, prepared_folder, until
+from packaging.version import Version
 from PIL import Image
 
-RELEASE = RELEASES / "0.4.0"
-OLD = {"PYTHONPATH": str(RELEASE / "python"), "FEDERATED_FED": str(RELEASE / "bin/fed"), "PG_CONFIG": str(RELEASE / "bin/pg_config")}
+VERSIONS = ("0.4.0", "0.5.0")
 RECIPES = ("table", "text", "image", "chat")
 TABLE = ["--recipe", "table", "--option", f"columns={json.dumps(COLUMNS)}", "--option", "target=ill"]
 NO_COMPARISON = ["--compare", "no"]
+REGRESSION = ["--recipe", "regression", "--like", "survival.csv", "--target", "died", "--yes"]
+HOOK = ["--on-version", "echo $FED_VERSION >>hook-versions"]
 # By workload: the options of fed workload create, and the data and options of fed join. Its site is WORKLOAD-site.
 WORKLOADS = {
     "table": (TABLE, ["table.csv"]),
@@ -38,17 +41,31 @@ WORKLOADS = {
     "chat": (["--recipe", "chat", "--base", "bases/chat", "--option", "rank=2", "--option", "max_length=64"], ["chat.csv", *NO_COMPARISON]),
     "tenants": (TABLE, ["tenants.csv", "--by", "shop"]),
     "private": ([*TABLE, "--epsilon", "3"], ["table.csv", "--max-epsilon", "5", *NO_COMPARISON]),
-    # This site runs on with 0.4.0 while the coordinator is updated.
+    # This site runs on with the release while the coordinator is updated.
     "running": (TABLE, ["table.csv", *NO_COMPARISON]),
+    "cost": (
+        ["--recipe", "table", "--like", "cost.csv", "--target", "cost", "--yes"],
+        ["cost.csv", *HOOK, *NO_COMPARISON],
+    ),
+    "documents": (["--recipe", "text", "--like", "documents.csv", "--yes"], ["documents.csv", *NO_COMPARISON]),
+    "cox": ([*REGRESSION, "--time", "days"], ["survival.csv", *NO_COMPARISON]),
+    "logistic": ([*REGRESSION, "--ignore", "days"], ["survival.csv", "--max-evaluations", "2", *NO_COMPARISON]),
 }
+REGRESSIONS = ("cox", "logistic")
+# The first release that can make each workload.
+SINCE = dict.fromkeys(WORKLOADS, "0.4.0") | dict.fromkeys(("cost", "documents", *REGRESSIONS), "0.5.0")
+EXPORTED = (*RECIPES, "cost", "documents", *REGRESSIONS)
+VALIDATE = ["model", "validate", "logistic", "--folds", "2", "--json"]
 STOPPED = [workload for workload in WORKLOADS if workload != "running"]
-QUESTIONS = {"table": "table-new.csv", "text": "text-new.csv", "image": "images", "chat": "chat-new.csv"}
+QUESTIONS = dict.fromkeys(WORKLOADS, "table-new.csv")
+QUESTIONS |= {"text": "text-new.csv", "documents": "text-new.csv", "image": "images", "chat": "chat-new.csv"}
 # The last tenant opts out before the update.
 TENANTS = ("a", "b", "c")
 # The models that fed ask is given, by workload and place.
-MODELS = [(recipe, place) for recipe in RECIPES for place in ("site", "server", "export")]
+MODELS = [(recipe, place) for recipe in EXPORTED for place in ("site", "server", "export")]
 MODELS += [("private", "site"), ("tenants", "site"), ("tenants", "a"), ("tenants", "b")]
-LOADED = [(recipe, place) for recipe in RECIPES[:3] for place in ("site", "export")]
+MODELS += [("cost", "download"), ("cox", "download")]
+LOADED = [(recipe, place) for recipe in EXPORTED if recipe != "chat" for place in ("site", "export")]
 LOAD = """
 import json, os, sys
 import federated
@@ -58,7 +75,30 @@ for recipe, (folder, rows) in json.loads(sys.argv[1]):
     print(json.dumps(list(federated.load(folder).predict(rows)), default=str))
 """
 
-pytestmark = pytest.mark.skipif(not RELEASE.exists(), reason="the released versions are not here")
+
+def cases(values: Iterable[str | tuple[str, str]]) -> list[Any]:
+    """Return parameters for workloads or models, each for the releases that have its workload."""
+    names = {value: [value] if isinstance(value, str) else value for value in values}
+    return [pytest.param(one, id="-".join(n), marks=pytest.mark.since(SINCE[n[0]])) for one, n in names.items()]
+
+
+def write_studies(folder: Path) -> None:
+    """Write a skewed target, times to an event, and texts with several labels."""
+    draw = random.Random(0)
+    people = [(draw.randrange(100), draw.uniform(0, 10), draw.choice(COLUMNS["ward"]["values"])) for _ in range(150)]
+    tables = {
+        "cost": [["age", "dose", "ward", "cost"]],
+        "survival": [["age", "dose", "ward", "days", "died"]],
+        "documents": [["text", "late", "damaged"]],
+    }
+    for number, (age, dose, ward) in enumerate(people):
+        inputs, answers = [age, round(dose, 1), ward], draw.choices(["yes", "no"], k=2)
+        tables["cost"].append([*inputs, round(draw.lognormvariate(3 + age / 30, 1.5), 2)])
+        tables["survival"].append([*inputs, 1 + round(draw.expovariate((20 + age) / 20000)), answers[0]])
+        tables["documents"].append([f"{draw.choice(['red', 'blue'])} parcel {number}", *answers])
+    for name, rows in tables.items():
+        with (folder / f"{name}.csv").open("w", newline="") as file:
+            csv.writer(file).writerows(rows)
 
 
 def write_tenants(folder: Path) -> None:
@@ -121,8 +161,21 @@ def assert_kept(old: Any, new: Any, path: str = "") -> None:
         assert new == (pytest.approx(old, rel=1e-4, abs=1e-4) if isinstance(old, float) else old), path
 
 
+@dataclass(kw_only=True)
 class Trial(Machine):
     """A coordinator of fed serve, and a site for each workload."""
+
+    release: Path
+
+    @property
+    def old(self) -> dict[str, str]:
+        """Return the environment that selects the release."""
+        paths = {"PYTHONPATH": "python", "FEDERATED_FED": "bin/fed", "PG_CONFIG": "bin/pg_config"}
+        return {name: str(self.release / path) for name, path in paths.items()}
+
+    def workloads(self, among: Iterable[str] = WORKLOADS) -> list[str]:
+        """Return the workloads that the release can make."""
+        return [name for name in among if Version(SINCE[name]) <= Version(self.release.name)]
 
     @contextmanager
     def serving(self, package: dict[str, str]) -> Iterator[None]:
@@ -151,25 +204,45 @@ class Trial(Machine):
         found = {site["workload"]: site for site in sites} | {tenant["tenant"]: tenant for tenant in tenants}
         return {name: {key: value for key, value in facts.items() if key != "messages"} for name, facts in found.items()}
 
-    def train(self, package: dict[str, str], name: str, tenants: tuple[str, ...]) -> None:
-        """Run a session on each workload, and wait until the sites have installed, tuned and compared the results."""
-        for workload in WORKLOADS:
+    def create_and_join(self, creator: dict[str, str], workloads: list[str], prefix: str = "") -> None:
+        """Create workloads with the creator's package, and start a site of the release for each."""
+        create = {name: ["workload", "create", prefix + name, *WORKLOADS[name][0]] for name in workloads}
+        created = self.fed(creator, *create.items())
+        assert created.returncode == 0, created.output
+        invite = {name: ["workload", "invite", prefix + name, f"{prefix}{name}-site", "--json"] for name in workloads}
+        invite["tenants"] += ["--max-islands", "5"]
+        for name, invitation in zip(workloads, self.run(creator, *invite.items()), strict=True):
+            (self.folder / f"{name}.code").write_text(invitation["code"])
+            options = [*WORKLOADS[name][1], "--code-file", f"{name}.code", "--yes"]
+            self.start_site(self.old, name, ["join", f"127.0.0.1:{self.port}", *options])
+
+    def run_sessions(self, name: str, workloads: list[str], tenants: tuple[str, ...], prefix: str = "") -> None:
+        """Run a session on each workload, and wait until all have completed."""
+        for workload in workloads:
             config = {"min_participants": len(tenants) if workload == "tenants" else 1, "seed": 1, "heartbeat_timeout": 600, "publish": "last"}
             config |= {"epsilon_budget": 1} if workload == "private" else {"make_current": "always", "learning_rate": 0.02, "local_epochs": 5}
-            rounds = 1
+            rounds = 12 if workload in REGRESSIONS else 1
             if workload in ("text", "image"):
                 # The first round only measures the embeddings, and a classifier needs less training.
                 rounds, config = 2, config | {"learning_rate": 0.0005, "local_epochs": 1}
-            self.sql("SELECT federated_start_session(%s, federated_find_workload(%s), %s, %s)", name, workload, rounds, json.dumps(config))
-        failed = "SELECT string_agg(federated_session(id)::text, '') FROM federated.sessions WHERE status = 'failed'"
-        self.wait_until(lambda: self.sql(failed) or self.sql("SELECT bool_and(status = 'completed') FROM federated.sessions"))
-        assert self.sql(failed) is None
+            if workload == "documents":
+                config |= {"learning_rate": 0.001}
+            start = "SELECT federated_start_session(%s, federated_find_workload(%s), %s, %s)"
+            self.sql(start, name, prefix + workload, rounds, json.dumps(config))
+        sessions = "FROM federated.sessions WHERE name = %s"
+        ended = f"SELECT bool_or(status = 'failed') OR bool_and(status = 'completed') {sessions}"
+        self.wait_until(lambda: self.sql(ended, name))
+        assert self.sql(f"SELECT json_agg(federated_session(id)) {sessions} AND status = 'failed'", name) is None
+
+    def train(self, package: dict[str, str], name: str, tenants: tuple[str, ...]) -> None:
+        """Run a session on each workload, and wait until the sites have installed, tuned and compared the results."""
+        self.run_sessions(name, self.workloads(), tenants)
         current = self.sql("SELECT jsonb_object_agg(name, current_version) FROM federated_api.workloads")
         compared = {"table": current["table"], **dict.fromkeys(tenants, current["tenants"])}
 
         def is_done() -> bool:
             began, found = time.monotonic(), self.status(package)
-            has_models = all(found[workload]["version"] == current[workload] for workload in WORKLOADS)
+            has_models = all(found[workload]["version"] == current[workload] for workload in self.workloads())
             if has_models and all((found[one]["comparison"] or {}).get("version") == compared[one] for one in compared):
                 return True
             # Each fed status is a new process, which takes the processor from the sites.
@@ -177,17 +250,22 @@ class Trial(Machine):
             return False
 
         self.wait_until(is_done)
+        if "cost" in current:
+            # After the update this shows that the site has kept its --on-version command.
+            versions = self.folder / "hook-versions"
+            self.wait_until(lambda: versions.exists() and str(current["cost"]) in versions.read_text().split())
 
     def answers(self, package: dict[str, str]) -> dict[tuple[str, str], list[dict[str, Any]]]:
         """Return the rows that fed ask writes for each model."""
-        commands = []
-        for workload, place in MODELS:
+        commands, models = [], [model for model in MODELS if model[0] in self.workloads()]
+        for workload, place in models:
             named = {"site": [workload], "server": [workload, "--dsn", self.dsn], "export": [f"exported-{workload}"]}
-            files = ["--file", QUESTIONS.get(workload, "table-new.csv"), "--out", f"{workload}-{place}.csv"]
+            named["download"] = [f"{workload}.safetensors"]
+            files = ["--file", QUESTIONS[workload], "--out", f"{workload}-{place}.csv"]
             limit = ["--max-new-tokens", "6"] * (workload == "chat")
             commands.append((workload, ["ask", *named.get(place, [workload, "--tenant", place]), *files, *limit]))
         self.run(package, *commands)
-        return {model: self.take_rows(self.folder / f"{model[0]}-{model[1]}.csv") for model in MODELS}
+        return {model: self.take_rows(self.folder / f"{model[0]}-{model[1]}.csv") for model in models}
 
     def take_rows(self, path: Path) -> list[dict[str, Any]]:
         with path.open(encoding="utf-8-sig", newline="") as file:
@@ -197,10 +275,38 @@ class Trial(Machine):
 
     def predictions(self, package: dict[str, str], status: dict[str, Any]) -> dict[tuple[str, str], Any]:
         """Return the predictions of federated.load() for each model."""
-        folders = [(recipe, status[recipe]["folder"] if place == "site" else f"exported-{recipe}") for recipe, place in LOADED]
+        models = [model for model in LOADED if model[0] in self.workloads()]
+        folders = [(name, status[name]["folder"] if place == "site" else f"exported-{name}") for name, place in models]
         process = self.start(package, "load", *((recipe, [folder, QUESTIONS[recipe]]) for recipe, folder in folders), code=LOAD)
         assert process.wait() == 0, process.log.read_text()
-        return dict(zip(LOADED, documents(process.log.read_text()), strict=True))
+        return dict(zip(models, documents(process.log.read_text()), strict=True))
+
+    def study(self, package: dict[str, str]) -> dict[str, Any]:
+        """Return the results of the commands that came with 0.5.0. None of them needs a running site."""
+        if not self.workloads(REGRESSIONS):
+            return {}
+        models = [model for name in REGRESSIONS for model in ([name], [name, "--dsn", self.dsn], [f"exported-{name}"])]
+        commands = [VALIDATE, *(["ask", *model, "--coefficients", "--json"] for model in models)]
+        for name in REGRESSIONS:
+            commands.append(["model", "report", name, f"{name}.html"])
+        for name in ("table", "cost", *REGRESSIONS):
+            commands.append(["export", name, f"{name}.sql", "--as", "sql"])
+        estimate, *coefficients = self.run(package, *(("", command) for command in commands))
+        reports = [(self.folder / f"{name}.html").read_text().partition("<body")[2] for name in REGRESSIONS]
+        return {
+            "estimate": estimate,
+            "coefficients": coefficients,
+            "reports": [re.sub("<[^>]*>", " ", report).split() for report in reports],
+            "sql": {name: self.predict_in_sql(name) for name in ("table", "cost", *REGRESSIONS)},
+        }
+
+    def predict_in_sql(self, workload: str) -> list[Any]:
+        """Load an exported function, which replaces that of an earlier export, and return its predictions."""
+        with psycopg.connect(self.dsn, autocommit=True) as connection:
+            connection.execute((self.folder / f"{workload}.sql").read_text())
+            connection.execute("CREATE TEMP TABLE t (age, dose, ward) AS VALUES (30, 2, 'north'), (70, 8, 'east')")
+            query = f"SELECT json_agg(p ORDER BY age) FROM t, {workload}_predict(t) p"
+            return connection.execute(query).fetchone()[0]
 
     def updates(self, workload: str, session: str) -> dict[str, list[Any]]:
         """Return the accepted updates and evaluations of each Island, in the order of the rounds."""
@@ -221,50 +327,64 @@ class Trial(Machine):
 
 @dataclass
 class Observed:
-    """Holds what one version reads from the folders that 0.4.0 has left."""
+    """Holds what one version reads from the folders that the release has left."""
 
     status: dict[str, Any]
     answers: dict[tuple[str, str], Any]
     predictions: dict[tuple[str, str], Any]
     ledger: str
     identities: dict[str, str]
+    trainings: dict[str, Any]
+    study: dict[str, Any]
 
 
 def observe(trial: Trial, package: dict[str, str]) -> Observed:
     status = trial.status(package)
-    return Observed(status, trial.answers(package), trial.predictions(package, status), trial.ledger, identities(trial))
+    answers, predictions, study = trial.answers(package), trial.predictions(package, status), trial.study(package)
+    return Observed(status, answers, predictions, trial.ledger, identities(trial), trainings(trial), study)
+
+
+def trainings(trial: Trial) -> dict[str, Any]:
+    return trial.sql("SELECT jsonb_object_agg(name, training) FROM federated.workloads")
 
 
 def identities(trial: Trial) -> dict[str, str]:
-    return trial.sql("SELECT jsonb_object_agg(island_id, identity_pk) FROM federated.island_identities")
+    return trial.sql(
+        """SELECT jsonb_object_agg(island_id, identity_pk) FROM federated.island_identities
+           WHERE island_id NOT IN (SELECT id FROM federated.islands WHERE starts_with(host_id, 'new-'))"""
+    )
 
 
-@pytest.fixture(scope="module")
-def trial() -> Iterator[Trial]:
+@pytest.fixture(scope="module", params=VERSIONS)
+def trial(request: pytest.FixtureRequest) -> Iterator[Trial]:
+    if not (release := RELEASES / request.param).exists():
+        pytest.skip("the released versions are not here")
     with prepared_folder() as folder:
+        write_studies(folder)
         write_tenants(folder)
         write_texts(folder)
         write_images(folder)
-        found = Trial(folder, free_port())
+        found = Trial(folder, free_port(), release=release)
         yield found
         found.stop_sites()
 
 
 @pytest.fixture(scope="module")
 def before(trial: Trial) -> Observed:
-    with trial.serving(OLD):
-        assert trial.sql("SELECT extversion FROM pg_extension WHERE extname = 'federated'") == "0.4.0"
-        trial.run(OLD, *((name, ["workload", "create", name, *options]) for name, (options, _) in WORKLOADS.items()))
-        invite = {name: ["workload", "invite", name, f"{name}-site", "--json"] for name in WORKLOADS}
-        invite["tenants"] += ["--max-islands", "5"]
-        for (name, (_, options)), invitation in zip(WORKLOADS.items(), trial.run(OLD, *invite.items()), strict=True):
-            (trial.folder / f"{name}.code").write_text(invitation["code"])
-            trial.start_site(OLD, name, ["join", f"127.0.0.1:{trial.port}", *options, "--code-file", f"{name}.code", "--yes"])
-        trial.train(OLD, "before", TENANTS)
-        trial.run(OLD, ("", ["leave", "tenants-site", "--tenant", TENANTS[-1]]))
-        trial.stop_sites(*STOPPED)
-        trial.run(OLD, *((recipe, ["export", recipe, f"exported-{recipe}", "--as", "merged"]) for recipe in RECIPES))
-        return observe(trial, OLD)
+    with trial.serving(old := trial.old):
+        assert trial.sql("SELECT extversion FROM pg_extension WHERE extname = 'federated'") == trial.release.name
+        trial.create_and_join(old, trial.workloads())
+        trial.train(old, "before", TENANTS)
+        if trial.workloads(REGRESSIONS):
+            trial.run(old, ("", VALIDATE))
+        trial.run(old, ("", ["leave", "tenants-site", "--tenant", TENANTS[-1]]))
+        trial.stop_sites(*trial.workloads(STOPPED))
+        exports = {name: ["export", name, f"exported-{name}", "--as", "merged"] for name in trial.workloads(EXPORTED)}
+        trial.run(old, *exports.items())
+        for name in trial.workloads(name for name, place in MODELS if place == "download"):
+            model = trial.sql("SELECT federated_export_model(federated_find_workload(%s))", name)
+            (trial.folder / f"{name}.safetensors").write_bytes(model)
+        return observe(trial, old)
 
 
 @pytest.fixture(scope="module")
@@ -276,7 +396,7 @@ def after(trial: Trial, before: Observed) -> Iterator[Observed]:
 @pytest.fixture(scope="module")
 def resumed(trial: Trial, after: Observed) -> dict[str, Any]:
     """Return the status after another session. The sites have neither --yes nor a terminal, so they cannot consent again."""
-    for workload in STOPPED:
+    for workload in trial.workloads(STOPPED):
         trial.start_site(NEW, workload, ["join", "--resume", f"{workload}-site"])
     trial.train(NEW, "after", TENANTS[:-1])
     trial.stop_sites()
@@ -284,33 +404,34 @@ def resumed(trial: Trial, after: Observed) -> dict[str, Any]:
 
 
 def test_fed_serve_updates_its_folder(trial: Trial, after: Observed) -> None:
-    assert trial.sql("SELECT extversion FROM pg_extension WHERE extname = 'federated'") != "0.4.0"
-    assert trial.sql("SELECT count(*) FROM federated.sessions WHERE name = 'before' AND status = 'completed'") == len(WORKLOADS)
+    assert trial.sql("SELECT extversion FROM pg_extension WHERE extname = 'federated'") != trial.release.name
+    completed = "SELECT count(*) FROM federated.sessions WHERE name = 'before' AND status = 'completed'"
+    assert trial.sql(completed) == len(trial.workloads())
 
 
 def test_a_running_site_reconnects(trial: Trial, resumed: object) -> None:
     assert list(trial.updates("running", "after")) == ["running-site"]
 
 
-@pytest.mark.parametrize("name", [*STOPPED, *TENANTS])
+@pytest.mark.parametrize("name", [*cases(STOPPED), *TENANTS])
 def test_status_reads_the_folders(before: Observed, after: Observed, name: str) -> None:
     assert_kept(before.status[name], after.status[name])
 
 
-@pytest.mark.parametrize("model", MODELS, ids="-".join)
+@pytest.mark.parametrize("model", cases(MODELS))
 def test_fed_ask_gives_the_same_answers(before: Observed, after: Observed, model: tuple[str, str]) -> None:
     assert len(before.answers[model]) >= 8
     assert_kept(before.answers[model], after.answers[model])
 
 
-@pytest.mark.parametrize("model", LOADED, ids="-".join)
+@pytest.mark.parametrize("model", cases(LOADED))
 def test_load_gives_the_same_predictions(before: Observed, after: Observed, model: tuple[str, str]) -> None:
-    scores = {round(value, 3) for row in before.predictions[model] for key, value in row.items() if key.startswith("p(")}
+    scores = {round(value, 3) for row in before.predictions[model] for value in row.values() if type(value) is float}
     assert len(scores) > 4, "constant or saturated probabilities would prove nothing"
     assert_kept(before.predictions[model], after.predictions[model])
 
 
-@pytest.mark.parametrize("workload", [*RECIPES, "tenants"])
+@pytest.mark.parametrize("workload", cases([*RECIPES, "tenants", "cost", "documents"]))
 def test_a_site_keeps_its_encoding_and_split(trial: Trial, resumed: object, workload: str) -> None:
     """Each version evaluated the first session's result on the held-out examples: one after training it, and one before."""
     old = trial.updates(workload, "before")
@@ -323,7 +444,7 @@ def test_a_site_keeps_its_encoding_and_split(trial: Trial, resumed: object, work
 
 
 def test_sites_keep_their_identity_keys(trial: Trial, before: Observed, resumed: object) -> None:
-    assert len(before.identities) >= len(WORKLOADS)
+    assert len(before.identities) >= len(trial.workloads())
     assert identities(trial) == before.identities
 
 
@@ -354,3 +475,54 @@ def test_yes_agrees_to_a_change_and_records_it(trial: Trial, resumed: object) ->
     trial.stop_sites()
     for text in ((trial.folder / "text.log").read_text(), journal.read_text()[known:]):
         assert any("max_length" in line and "to 17" in line for line in text.splitlines()), text
+
+
+@pytest.mark.since("0.5.0")
+@pytest.mark.parametrize("result", ["estimate", "coefficients", "reports", "sql"])
+def test_a_study_has_the_same_results(before: Observed, after: Observed, result: str) -> None:
+    assert len(set(re.findall(r"\d\.\d{3}", json.dumps(before.study[result])))) > 4, "the result has no figures"
+    assert_kept(before.study[result], after.study[result])
+
+
+@pytest.mark.since("0.5.0")
+@pytest.mark.parametrize("workload", REGRESSIONS)
+def test_a_new_fit_has_the_same_coefficients(trial: Trial, resumed: object, workload: str) -> None:
+    query = """SELECT federated_validation(result_version_id) #> '{regression,coefficients}' FROM federated.sessions
+               WHERE workload_id = federated_find_workload(%s) AND name = %s"""
+    old, new = (trial.sql(query, workload, session) for session in ("before", "after"))
+    assert len(old) >= 4 and all(term["std_error"] for term in old)
+    assert_kept(old, new)
+
+
+@pytest.mark.since("0.5.0")
+def test_earlier_evaluations_count_towards_the_limit(trial: Trial, resumed: object) -> None:
+    """The two folds before the update have used up the site's --max-evaluations."""
+    trial.start_site(NEW, "logistic", ["join", "--resume", "logistic-site"])
+    trial.wait_until(lambda: trial.is_ready("logistic"))
+    refused = trial.fed(NEW, ("", ["model", "validate", "logistic", "--at", "logistic-site"]))
+    trial.stop_sites()
+    assert refused.returncode == 1 and "--max-evaluations" in refused.output, refused.output
+
+
+@pytest.fixture(scope="module")
+def recreated(trial: Trial, resumed: object) -> None:
+    """Repeat each fed workload create with this version, and let new sites of the release train the workloads."""
+    workloads = trial.workloads(STOPPED)
+    try:
+        trial.create_and_join(NEW, workloads, prefix="new-")
+        trial.run_sessions("recreated", workloads, TENANTS, prefix="new-")
+    finally:
+        trial.stop_sites()
+
+
+@pytest.mark.since("0.5.0")
+@pytest.mark.parametrize("workload", cases(STOPPED))
+def test_an_unchanged_command_admits_released_sites(trial: Trial, recreated: None, workload: str) -> None:
+    updates = trial.updates(f"new-{workload}", "recreated").values()
+    assert [first["kind"] for first, *_ in updates] == ["train"] * (len(TENANTS) if workload == "tenants" else 1)
+
+
+@pytest.mark.since("0.5.0")
+@pytest.mark.parametrize("workload", cases(STOPPED))
+def test_new_workloads_have_the_same_defaults(trial: Trial, before: Observed, recreated: None, workload: str) -> None:
+    assert_kept(before.trainings[workload], trainings(trial)[f"new-{workload}"])

@@ -1,0 +1,17 @@
+"""Leaves out the cases of a feature for the releases that did not have it."""
+
+import pytest
+from packaging.version import Version
+
+
+def pytest_configure(config: pytest.Config) -> None:
+    config.addinivalue_line("markers", "since(version): run only where the fixture trial has at least this release")
+
+
+def applies(item: pytest.Function) -> bool:
+    return all(Version(item.callspec.params["trial"]) >= Version(*mark.args) for mark in item.iter_markers("since"))
+
+
+def pytest_collection_modifyitems(items: list[pytest.Function]) -> None:
+    # A skipped test would suggest that the machine lacks something.
+    items[:] = filter(applies, items)
