@@ -98,6 +98,32 @@ def test_quoted_cells_span_blocks(tmp_path):
     assert found.lines[-1] == 898 and found.rows == by_row(path).rows and len(found.rows) == 300
 
 
+@pytest.mark.parametrize(
+    ("record", "cells"),
+    [
+        # By itself, the last line of this record is a well-formed row of the usual width.
+        ('"w\nx,",5"', ["w\nx,", '5"']),
+        ('x,"y\n"",z"', ["x", 'y\n",z']),
+        ('"x\ny",z', ["x\ny", "z"]),
+        ('x,"y\n1,2\n\n3,4"', ["x", "y\n1,2\n\n3,4"]),
+        ('"w\nx","y\nz"', ["w\nx", "y\nz"]),
+    ],
+)
+def test_no_line_of_a_quoted_cell_becomes_a_row(tmp_path, record, cells):
+    """The record falls at the end of the sample, within a block, across two blocks and at the end of the file."""
+    lines, expected, line = [], [], 2
+    for gap in (2, *range(10)):
+        for text, (a, b) in [*[("p,q", "pq")] * gap, (record, cells)]:
+            lines.append(text)
+            expected.append((line, {"a": a, "b": b}))
+            line += 1 + text.count("\n")
+    path = write(tmp_path / "a.csv", lines, "a,b")
+    for block in (*range(20, 28), 2**12):
+        sheet = by_column(path, ["a", "b"], block=block)
+        assert sheet._stored
+        assert (sheet.rows, sheet.rejected) == (expected, []), block
+
+
 def test_the_code_page_is_found_and_verified_beyond_the_sample(tmp_path, monkeypatch):
     monkeypatch.setattr(encodings, "SAMPLE_BYTES", 200)
     names = ["Smith"] * 100 + ["Il est all\u00e9 \u00e0 la rivi\u00e8re", "La fen\u00eatre du p\u00e8re"] * 20
