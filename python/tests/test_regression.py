@@ -2,6 +2,7 @@
 
 import json
 import math
+from types import SimpleNamespace
 
 import numpy as np
 import pandas as pd
@@ -9,10 +10,14 @@ import pytest
 import torch
 from safetensors.numpy import save_file
 from scipy import stats
+from sites import settings_with
 from test_sql_export import assert_agree, clinic, database  # noqa: F401 - fixtures
 
 import federated
 from federated._site import dataset
+from federated._site.data import SiteData
+from federated._site.folder import Folder
+from federated._site.site import Site
 from federated.errors import FederatedError
 from federated.recipes import new_training, recipe_of, with_privacy
 from federated.recipes.regression.draft import draft
@@ -21,6 +26,7 @@ from federated.recipes.regression.fit import critical_value, fit_round, log_p_va
 from federated.recipes.regression.newton import Newton
 from federated.recipes.regression.state import TENSOR, FitStatus, count_sites, empty_tensor, marks_of, read_state
 from federated.recipes.regression.summary import summary_of
+from federated.recipes.sums import sums_of
 from federated.recipes.table.draft import Wishes
 
 OUTCOMES = {
@@ -222,6 +228,72 @@ def test_rows_are_left_out_by_cause_and_small_cells_are_declined(read):
         read(recipe, few)
     recipe._small_cells = (2, 2)
     assert len(read(recipe, few)) == 11
+
+
+@pytest.mark.parametrize(("terms", "minimum"), [({}, 3), ({"min_class_rows": 5}, 5)])
+@pytest.mark.parametrize(
+    ("family", "column", "rare", "common"),
+    [
+        *((family, "died", *classes) for family in ("logistic", "cox") for classes in (("yes", "no"), ("no", "yes"))),
+        *((family, "stage", "a", "b") for family in OUTCOMES),
+    ],
+)
+def test_a_site_declines_a_rare_outcome_or_predictor(read, tmp_path, family, column, rare, common, terms, minimum):
+    settings = settings_with(training=new_training("regression", **options_of(family)), **terms)
+    recipe = SiteData(Site(Folder(tmp_path), settings)).recipe
+
+    def rows_with(count):
+        # One more row has the rare class, but it is incomplete and must not count.
+        rows = patients(60).assign(**{column: [rare] * (count + 1) + [common] * (59 - count)})
+        return rows.assign(age=[np.nan, *rows.age.values[1:]])
+
+    for count in (1, minimum - 1):
+        with pytest.raises(FederatedError, match=rf"fewer than {minimum} rows \({column} is {rare} in {count}\)"):
+            read(recipe, rows_with(count))
+    for count in (0, minimum):
+        assert len(read(recipe, rows_with(count))) == 59
+
+
+@pytest.fixture
+def evaluate(fit, read):
+    def run(rows, options):
+        """Fit the rows, and return the metrics and sums that a site with all of them would send."""
+        recipe = recipe_of(new_training("regression", **options))
+        net, data = recipe.build(), read(recipe, rows)
+        net.load_state_dict({TENSOR: torch.from_numpy(fit(rows, options)["tensor"])})
+        sums = sums_of(recipe._predictions(net, data.trained), (), False) if recipe._has_sums else None
+        return recipe.evaluate(net, SimpleNamespace(data=data)), sums
+
+    return run
+
+
+@pytest.mark.parametrize(("family", "exposure"), [("linear", ""), ("poisson", "days"), ("poisson", "")])
+def test_numeric_metrics_and_sums_are_those_of_the_pooled_fit(evaluate, family, exposure):
+    rows, target = patients() if exposure else patients().assign(days=1.0), OUTCOMES[family]["target"]
+    columns = {name: COLUMNS[name] for name in ("age", "stage", exposure, target) if name}
+    metrics, sums = evaluate(rows, {"columns": columns, "target": target, "family": family, "exposure": exposure})
+    linear, actual = pooled(family, rows)[2], rows[target].values
+    errors = (linear if family == "linear" else rows.days.values * np.exp(linear)) - actual
+    mae, mse = np.abs(errors).mean(), np.square(errors).mean()
+    loss = mse / (np.ptp(COLUMNS[target]["range"]) / 2) ** 2
+    expected = {"loss": loss, "mae": mae, "r2": 1 - mse / actual.var(), "num_examples": 300}
+    assert metrics == pytest.approx(expected, rel=1e-4)
+    # Slots 2 to 5 hold the totals of the losses, absolute errors, squared errors and targets.
+    assert [sums[slot] / 300 for slot in "2345"] == pytest.approx([loss, mae, mse, actual.mean()], rel=1e-4)
+
+
+def test_logistic_metrics_are_those_of_the_pooled_fit(evaluate):
+    metrics, _ = evaluate(rows := patients(), options_of("logistic"))
+    margins = pooled("logistic", rows)[2] * np.where(rows.died == "yes", 1, -1)
+    assert metrics["loss"] == pytest.approx(np.logaddexp(0, -margins).mean(), rel=1e-4)
+    assert metrics["accuracy"] == pytest.approx((margins > 0).mean())
+
+
+def test_the_concordance_is_that_of_the_pooled_fit(evaluate):
+    metrics, _ = evaluate(rows := patients(), options_of("cox"))
+    risk, days, died = pooled("cox", rows)[2].round(9), rows.days.values, (rows.died == "yes").values
+    pairs = died[:, None] & ((days[:, None] < days) | ((days[:, None] == days) & ~died))
+    assert metrics["concordance"] == pytest.approx(np.sign(risk[:, None] - risk)[pairs].mean() / 2 + 0.5, abs=1e-3)
 
 
 @pytest.mark.parametrize(
