@@ -256,6 +256,14 @@ BEGIN
 	UPDATE federated.tasks t SET state = 'dropped', reason = why, finished_at = statement_timestamp()
 	WHERE t.round_id = round.id AND t.island_id = me.id AND t.state = 'assigned';
 	PERFORM federated.mark_dropped(session_id, me.id, why);
+	-- An Island that was stopped during a task has already dropped out, for a reason that suggests that it may return.
+	UPDATE federated.participants p SET reason = why
+	WHERE p.session_id = federated_leave.session_id AND p.island_id = me.id
+	  AND federated_leave.reason IS NOT NULL AND p.reason IS DISTINCT FROM why;
+	IF FOUND THEN
+		PERFORM federated.log_event(session_id, 'participant_dropped',
+			jsonb_build_object('host_id', me.host_id, 'reason', why));
+	END IF;
 	PERFORM federated.wake_worker();
 END
 $$;
