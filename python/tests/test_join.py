@@ -10,15 +10,19 @@ import os
 import random
 import subprocess
 import sys
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import closing, redirect_stderr, redirect_stdout
 from decimal import Decimal
+from io import StringIO
 from pathlib import Path
 
+import psycopg
 import pytest
+from conftest import add_island
 from forked import Forked
 from sites import saved_site
 from test_web import token, url  # noqa: F401 - a fixture
-from waiting import until
+from waiting import PATIENCE, until
 
 import federated
 from federated import FederatedError, _program
@@ -37,10 +41,24 @@ from federated._site.service import install, remove
 from federated._site.site import folder_of, open_site
 from federated.recipes import Examples, recipe_of
 
-pytest.importorskip("torch")
+torch = pytest.importorskip("torch")
 pytest.importorskip("charset_normalizer")
 NUMBERS = itertools.count()
 COLUMNS = {"age": {"unit": "years", "range": [0, 100]}, "dose": {"range": [0, 10]}, "ill": {"values": ["yes", "no"]}}
+# This program is fed, except that a task lasts until the site is stopped.
+ENDLESS_TASK = """
+import time
+from federated._commands import main
+from federated._island.worker import Worker
+
+def do(self, files):
+    print("the task has begun", flush=True)
+    while True:
+        time.sleep(0.1)
+
+Worker.do = do
+main()
+"""
 
 
 def patients(path: Path, seed: int) -> Path:
@@ -73,124 +91,216 @@ def while_running(sites: Sequence[Forked], condition: Callable[[], object]) -> N
     )
 
 
-def test_from_a_file_and_a_code_to_a_model(cluster: Cluster, url: str, tmp_path: Path) -> None:  # noqa: F811
-    creator = federated.connect(url=url, token=token(cluster, "carol", "creator"))
-    assert creator.create("risk", "table", columns=COLUMNS, target="ill").number == 1
-    admin = federated.connect(url=url, token=token(cluster, "root", "admin"))
-    codes = {name: admin.invite("risk", name) for name in ("clinic-a", "clinic-b", "clinic-c")}
-    files = {name: patients(tmp_path / f"{name}.csv", seed) for seed, name in enumerate(codes)}
+class Study:
+    """Holds a workload and its sites. Sites run in processes of their own, and other commands in this one."""
 
-    # Looking uses nothing up, and leaves nothing behind.
-    look = [sys.executable, "-m", "federated.commands", "join", f"{url}/get/", files["clinic-a"], "--rehearse"]
-    env = {**os.environ, "XDG_DATA_HOME": str(tmp_path / "home"), "PYTHONIOENCODING": "latin-1"}
-    looked = subprocess.check_output(look, input=codes["clinic-a"], env=env, stderr=subprocess.STDOUT, text=True)
-    assert "61 examples, 1 left out.\n    line 63: age is 450, outside the range 0 to 100 years" in looked
-    assert "The model will see:\n    age " in looked and "linear.weight  2 x 4" in looked
-    assert "Sent in each round: 34.6 kB of weights, the number of training examples (" in looked
-    assert "Your rows are not sent, but" in looked and "the code is still valid" in looked
-    assert not (tmp_path / "home").exists()
-    wrong = fed(tmp_path / "home", "join", url, files["clinic-a"], "--yes", code="AAAA-BBBB-CCCC-DDDD")
-    assert "there is no such invitation" in said(wrong) and wrong.poll() == 1
-    assert "an invitation code is required" in said(fed(tmp_path / "home", "join", url, files["clinic-a"]))
+    def __init__(self, workload: str, cluster: Cluster, address: str, folder: Path) -> None:
+        self.workload, self.url, self.folder, self.home = workload, address, folder, folder / "home"
+        self.creator = federated.connect(url=address, token=token(cluster, "carol", "creator"))
+        self.admin = federated.connect(url=address, token=token(cluster, "root", "admin"))
+        self.sites: dict[str, Forked] = {}
+        # A session publishes its best version, which depends on the initial weights and on the order of the batches.
+        with torch.random.fork_rng():
+            torch.manual_seed(0)
+            assert self.creator.create(workload, "table", columns=COLUMNS, target="ill", config={"seed": 1}).number == 1
 
-    # One that is cut short when the code is used up goes on where it was.
-    (tmp_path / "fed").write_text(f'#!/bin/sh\n[ "$2" != keygen ] || exit 1\nexec {_program.path()} "$@"\n')
-    (tmp_path / "fed").chmod(0o755)
-    cut = {"code": codes.pop("clinic-c"), "FEDERATED_FED": str(tmp_path / "fed")}
-    said(fed(tmp_path / "home", "join", url, files["clinic-c"], "--yes", **cut))
-    again = said(fed(tmp_path / "home", "join", url, files["clinic-c"], "--yes", code=cut["code"]))
-    assert "has already been used" in again and "fed join --resume clinic-c" in again
+    def invite(self, name: str, seed: int = 0) -> tuple[Path, str]:
+        """Return a new site's file and its invitation code."""
+        return patients(self.folder / f"{name}.csv", seed), self.admin.invite(self.workload, name)
 
-    # An answer that gets lost on its way uses the code up for others alone.
-    key = '(umask 077; printf %064d 7 >"$XDG_DATA_HOME/federated/clinic-b/token.request")'
-    lose = f'{key}; {_program.path()} "$@"; rm "$XDG_DATA_HOME/federated/clinic-b/token"; {key}; echo lost >&2; exit 3'
-    (tmp_path / "lost").write_text(f"#!/bin/sh\n{lose}\n")
-    (tmp_path / "lost").chmod(0o755)
-    mine = {"code": codes["clinic-b"], "FEDERATED_FED": str(tmp_path / "lost")}
-    assert "lost" in said(fed(tmp_path / "home", "join", url, files["clinic-b"], "--yes", **mine))
-    assert "has already been used" in said(
-        fed(tmp_path, "join", url, files["clinic-b"], "--yes", code=codes["clinic-b"])
-    )
+    def start(self, name: str, *arguments: str | Path, code: str = "") -> None:
+        self.sites[name] = fed(self.home, "join", *arguments, "--compare", "no", code=code)
 
-    def status_with(text: str) -> str:
-        while_running(sites, lambda: text in said(fed(tmp_path / "home", "status", "clinic-a")))
-        return said(fed(tmp_path / "home", "status", "clinic-a"))
+    def run(self, *arguments: str | Path, code: str = "", status: int = 0, **env: str) -> str:
+        """Run a command, check its exit status, and return its output."""
+        with pytest.MonkeyPatch.context() as patch, redirect_stdout(StringIO()) as output, redirect_stderr(output):
+            for name, value in {"XDG_DATA_HOME": str(self.home), **env}.items():
+                patch.setenv(name, value)
+            patch.setattr("sys.stdin", StringIO(f"{code}\n"))
+            found = commands.run(list(map(str, arguments)))
+        assert found == status, output.getvalue()
+        return output.getvalue()
 
-    options = ["--yes", "--compare", "no"]
-    sites = [fed(tmp_path / "home", "join", url, files[name], *options, code=code) for name, code in codes.items()]
-    sites.append(fed(tmp_path / "home", "join", "--resume", "clinic-c", "--compare", "no"))
-    try:
-        while_running(sites, lambda: sum(row["ready"] for row in creator.islands("risk")) >= 3)
-        # Whoever leads the study sees whether the data fit together.
-        told = {row["host_id"]: row for row in creator.sites("risk")}
-        assert told.keys() == files.keys()
-        assert all(
-            row["examples"] == 61 and row["left_out"] == 1 and sum(row["labels"].values()) == 60
-            for row in told.values()
-        )
-        with cluster.connect() as database:
-            keys = database.execute("SELECT count(*) FROM federated.island_identities").fetchone()
-        assert keys is not None and keys[0] >= 3
-        # People compare the keys of all sites by the same eight words.
-        seen = {said(fed(tmp_path / "home", "keys", name)).splitlines()[1].strip() for name in files}
-        (words,) = map(str.split, seen)
-        assert len(words) == 8
-        others = fed(tmp_path / "home", "keys", "clinic-a", "--words", " ".join(reversed(words)))
-        assert "Do not trust" in said(others) and others.poll() == 1
-        assert "The other sites' keys are now trusted" in said(
-            fed(tmp_path / "home", "keys", "clinic-a", "--words", " ".join(words))
-        )
-        assert len(json.loads((tmp_path / "home/federated/clinic-a/trust").read_text())) == 2
-        # No more than the promised body.
-        body = {
-            "name": "Risk",
-            "base_workload_id": creator.workload("risk"),
-            "total_rounds": 3,
-            "config": {"batch_size": 16},
-        }
-        run = creator.run(creator.way.call("start_session", **body)).wait(show=False)
-        assert run.status == "completed" and run.document["config"]["local_epochs"] == 5
-        assert run.rounds[-1]["loss"] < run.rounds[0]["loss"]
-        with pytest.raises(FederatedError, match='"risk" already has a trained model'):
-            creator.create("risk", "table", columns=COLUMNS, target="ill")
-        while_running(sites, (tmp_path / "home/federated/clinic-a/models/risk-4").exists)
-        status = status_with("version 4, the current one: ")
-        assert 'clinic-a takes part in "risk" and is running. The last session, "Risk", completed. ' in status
-        assert "Metrics of the model: " in status and "majority_accuracy " in status
-        assert "Version 4 on your " in status and "predicted yes  predicted no\n    actual yes " in status
-        assert "Updates sent so far: " in status and "far: 0" not in status
-        (tmp_path / "new.csv").write_text("age,dose\n90,1\n30,9\n,1\n")
-        file = tmp_path / "token"
-        file.write_text(token(cluster, "carol", "creator"))
-        file.chmod(0o600)
-        assert "the answers are in" in said(
-            fed(tmp_path, "ask", "risk", "--file", tmp_path / "new.csv", "--url", url, "--token-file", file)
-        )
-        answers = (tmp_path / "new-answers.csv").read_text("utf-8-sig").splitlines()
-        assert answers[0] == "age,dose,ill (version 4),p(yes) (version 4),p(no) (version 4),note"
-        assert [line.split(",")[2::3] for line in answers[1:]] == [["yes", ""], ["no", ""], ["yes", "age is missing"]]
-        # The site has the same model, and needs no token of a creator.
-        said(fed(tmp_path / "home", "ask", "risk", "--file", tmp_path / "new.csv", "--out", tmp_path / "own.csv"))
-        own = (tmp_path / "own.csv").read_text("utf-8-sig").splitlines()
-        assert own == [answers[0].replace("version 4", "risk-4"), *answers[1:]]
-        # Consent can be withdrawn, and given again.
-        assert "is running; stop it with Ctrl-C" in said(fed(tmp_path / "home", "leave", "clinic-a"))
-        running = creator.run(creator.way.call("start_session", **{**body, "total_rounds": 1000}))
-        while_running(sites, lambda: running.status == "training")
-        sites[0].terminate()
-        sites[0].wait()
-        assert 'clinic-a has left "risk"' in said(fed(tmp_path / "home", "leave", "clinic-a"))
-        (own_part,) = (part for part in running.document["participants"] if part["host_id"] == "clinic-a")
-        assert (own_part["status"], own_part["reason"]) == ("dropped", "consent withdrawn")
-        assert {row["host_id"] for row in creator.islands("risk") if row["ready"]} <= {"clinic-b", "clinic-c"}
-        assert "To rejoin, run fed join --resume clinic-a" in said(fed(tmp_path / "home", "status", "clinic-a"))
-        running.cancel()
-        sites[0] = fed(tmp_path / "home", "join", "--resume", "clinic-a")
-        status_with("and is running.")
-    finally:
-        for site in sites:
+    def until(self, condition: Callable[[], object]) -> None:
+        while_running(list(self.sites.values()), condition)
+
+    def ready_islands(self) -> set[str]:
+        return {row["host_id"] for row in self.creator.islands(self.workload) if row["ready"]}
+
+    def wait_until_ready(self) -> None:
+        self.until(lambda: self.sites.keys() <= self.ready_islands())
+
+    def close(self) -> None:
+        for site in self.sites.values():
             site.terminate()
+        for site in self.sites.values():
             site.wait()
+
+
+@pytest.fixture
+def study(cluster: Cluster, url: str, tmp_path: Path) -> Iterator[Study]:  # noqa: F811
+    """Provide a new workload without sites."""
+    with closing(Study(f"join-{next(NUMBERS)}", cluster, url, tmp_path)) as found:
+        yield found
+
+
+@pytest.fixture(scope="module")
+def clinics(cluster: Cluster, url: str, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Study]:  # noqa: F811
+    """Provide the workload "risk" with three sites. Tests share them, and must leave them running."""
+    with closing(Study("risk", cluster, url, tmp_path_factory.mktemp("clinics"))) as found:
+        for seed, name in enumerate(("clinic-a", "clinic-b", "clinic-c")):
+            file, code = found.invite(name, seed)
+            found.start(name, url, file, "--yes", code=code)
+        found.wait_until_ready()
+        yield found
+
+
+@pytest.fixture(scope="module")
+def session(clinics: Study) -> federated.Run:
+    """Train with the documented request body alone, and wait until clinic-a has installed the result."""
+    creator, body = clinics.creator, {"name": "Risk", "total_rounds": 3, "config": {"batch_size": 16}}
+    run = creator.run(creator.way.call("start_session", base_workload_id=creator.workload("risk"), **body))
+    assert run.wait(show=False).document["result_version"] == 4
+    clinics.until(lambda: "uses version 4 now" in clinics.sites["clinic-a"].log.read_text())
+    return run
+
+
+def script(path: Path, text: str) -> str:
+    path.write_text(f"#!/bin/sh\n{text}\n")
+    path.chmod(0o755)
+    return str(path)
+
+
+def assert_enrolled(study: Study, cluster: Cluster) -> None:
+    """Check that all sites become ready, and that the coordinator has their summaries and keys."""
+    study.wait_until_ready()
+    summaries = study.creator.sites(study.workload)
+    counts = {row["host_id"]: (row["examples"], row["left_out"], sum(row["labels"].values())) for row in summaries}
+    assert counts == dict.fromkeys(study.sites, (61, 1, 60))
+    with cluster.connect() as database:
+        query = "SELECT i.host_id FROM federated.island_identities d JOIN federated.islands i ON i.id = d.island_id"
+        assert study.sites.keys() <= {name for (name,) in database.execute(query)}
+
+
+def test_a_dry_run_keeps_the_code_and_writes_nothing(study: Study, monkeypatch: pytest.MonkeyPatch) -> None:
+    file, code = study.invite("clinic-dry-run")
+    command = [sys.executable, "-m", "federated.commands", "join", f"{study.url}/get/", file, "--rehearse"]
+    env = {**os.environ, "XDG_DATA_HOME": str(study.home), "PYTHONIOENCODING": "latin-1"}
+    screen = subprocess.check_output(command, input=code, env=env, stderr=subprocess.STDOUT, text=True)
+    assert "61 examples, 1 left out.\n    line 63: age is 450, outside the range 0 to 100 years" in screen
+    assert "The model will see:\n    age " in screen and "linear.weight  2 x 4" in screen
+    assert "Sent in each round: 34.6 kB of weights, the number of training examples (" in screen
+    assert "Your rows are not sent, but" in screen and "the code is still valid" in screen
+    assert not study.home.exists()
+    monkeypatch.setattr("federated._site.runner.run", lambda data: print("started"))
+    assert study.run("join", study.url, file, "--yes", code=code).endswith("started\n")
+
+
+def test_a_wrong_or_missing_code_is_refused(study: Study) -> None:
+    command = ("join", study.url, patients(study.folder / "patients.csv", 0))
+    assert "there is no such invitation" in study.run(*command, "--yes", code="AAAA-BBBB-CCCC-DDDD", status=1)
+    assert "an invitation code is required" in study.run(*command, status=1)
+
+
+def test_a_join_that_fails_after_using_the_code_can_be_resumed(study: Study, cluster: Cluster) -> None:
+    file, code = study.invite(name := "clinic-resumed")
+    command = ("join", study.url, file, "--yes")
+    failing = script(study.folder / "fed", f'[ "$2" != keygen ] || exit 1\nexec {_program.path()} "$@"')
+    study.run(*command, code=code, status=1, FEDERATED_FED=failing)
+    again = study.run(*command, code=code, status=1)
+    assert "has already been used" in again and f"fed join --resume {name}" in again
+    study.start(name, "--resume", name)
+    assert_enrolled(study, cluster)
+
+
+def test_only_the_same_site_can_use_a_code_again_after_a_lost_response(study: Study, cluster: Cluster) -> None:
+    file, code = study.invite(name := "clinic-retried")
+    arguments, token_file = (study.url, file, "--yes"), study.home / "federated" / name / "token"
+    request = f'(umask 077; printf %064d 7 >"{token_file}.request")'
+    lose = f'{request}; {_program.path()} "$@"; rm "{token_file}"; {request}; echo response lost >&2; exit 3'
+    failing, elsewhere = script(study.folder / "fed", lose), str(study.folder / "elsewhere")
+    assert "response lost" in study.run("join", *arguments, code=code, status=3, FEDERATED_FED=failing)
+    assert "has already been used" in study.run("join", *arguments, code=code, status=1, XDG_DATA_HOME=elsewhere)
+    study.start(name, *arguments, code=code)
+    assert_enrolled(study, cluster)
+
+
+def test_a_site_leaves_during_a_task_and_rejoins(study: Study, cluster: Cluster) -> None:
+    file, code = study.invite(name := "clinic-leaving")
+    env, log = {**os.environ, "XDG_DATA_HOME": str(study.home)}, study.folder / "log"
+    site = study.sites[name] = Forked(ENDLESS_TASK, "join", study.url, file, "--yes", log=log, env=env, typed=code)
+    study.wait_until_ready()
+    # Two Islands that never fetch their tasks keep the round open.
+    for peer in (peers := {"idle_peer_1", "idle_peer_2"}):
+        add_island(cluster, peer)
+        with psycopg.connect(cluster.dsn(peer), application_name=f"fed/{federated.__version__}") as database:
+            database.execute("SELECT federated_accept_workload(%s, 60)", [study.creator.workload(study.workload)])
+    assert study.ready_islands() == {name, *peers}
+    run = study.creator.start(study.workload, 1, min_participants=3, heartbeat_timeout=PATIENCE)
+    study.until(lambda: "the task has begun" in log.read_text())
+    assert "is running; stop it with Ctrl-C" in study.run("leave", name, status=1)
+    site.terminate()
+    site.wait()
+    assert f'{name} has left "{study.workload}"' in study.run("leave", name)
+    (participant,) = (one for one in run.document["participants"] if one["host_id"] == name)
+    assert (participant["status"], participant["reason"]) == ("dropped", "consent withdrawn")
+    assert any(notice.startswith(name) and notice.endswith("consent withdrawn") for notice in run.notices)
+    assert study.ready_islands() <= peers
+    assert f"To rejoin, run fed join --resume {name}" in study.run("status", name)
+    run.cancel()
+    study.sites[name] = fed(study.home, "join", "--resume", name)
+    study.wait_until_ready()
+    assert "and is running." in study.run("status", name)
+
+
+def test_the_coordinator_has_each_sites_summary_and_key(clinics: Study, cluster: Cluster) -> None:
+    assert_enrolled(clinics, cluster)
+
+
+def test_sites_verify_their_keys_by_the_same_eight_words(clinics: Study) -> None:
+    (fingerprint,) = {clinics.run("keys", name).splitlines()[1].strip() for name in clinics.sites}
+    assert len(words := fingerprint.split()) == 8
+    assert "Do not trust" in clinics.run("keys", "clinic-a", "--words", " ".join(reversed(words)), status=1)
+    assert "The other sites' keys are now trusted" in clinics.run("keys", "clinic-a", "--words", fingerprint)
+    assert len(json.loads((clinics.home / "federated/clinic-a/trust").read_text())) == 2
+
+
+def test_a_session_trains_with_the_recipes_defaults(session: federated.Run) -> None:
+    assert session.status == "completed" and session.document["config"]["local_epochs"] == 5
+    assert session.rounds[-1]["loss"] < session.rounds[0]["loss"]
+
+
+@pytest.mark.usefixtures("session")
+def test_a_trained_workload_cannot_be_created_again(clinics: Study) -> None:
+    with pytest.raises(FederatedError, match='"risk" already has a trained model'):
+        clinics.creator.create("risk", "table", columns=COLUMNS, target="ill")
+
+
+@pytest.mark.usefixtures("session")
+def test_the_status_describes_the_installed_model(clinics: Study) -> None:
+    assert (clinics.home / "federated/clinic-a/models/risk-4").exists()
+    status = clinics.run("status", "clinic-a")
+    assert "version 4, the current one: " in status
+    assert 'clinic-a takes part in "risk" and is running. The last session, "Risk", completed. ' in status
+    assert "Metrics of the model: " in status and "majority_accuracy " in status
+    assert "Version 4 on your " in status and "predicted yes  predicted no\n    actual yes " in status
+    assert "Updates sent so far: " in status and "far: 0" not in status
+
+
+@pytest.mark.usefixtures("session")
+def test_the_creator_and_a_site_get_the_same_predictions(clinics: Study, cluster: Cluster, tmp_path: Path) -> None:
+    (file := tmp_path / "new.csv").write_text("age,dose\n90,1\n30,9\n,1\n")
+    (token_file := tmp_path / "token").write_text(token(cluster, "carol", "creator"))
+    token_file.chmod(0o600)
+    command, connection = ("ask", "risk", "--file", file), ("--url", clinics.url, "--token-file", token_file)
+    assert "the answers are in" in clinics.run(*command, *connection, XDG_DATA_HOME=str(tmp_path))
+    answers = (tmp_path / "new-answers.csv").read_text("utf-8-sig").splitlines()
+    assert answers[0] == "age,dose,ill (version 4),p(yes) (version 4),p(no) (version 4),note"
+    assert [line.split(",")[2::3] for line in answers[1:]] == [["yes", ""], ["no", ""], ["yes", "age is missing"]]
+    # The site has the same model, and needs no token of a creator.
+    clinics.run(*command, "--out", tmp_path / "own.csv")
+    own = (tmp_path / "own.csv").read_text("utf-8-sig").splitlines()
+    assert own == [answers[0].replace("version 4", "risk-4"), *answers[1:]]
 
 
 def test_rows_of_a_table(
