@@ -120,3 +120,46 @@ def test_a_statement_that_is_no_select_runs_or_fails_by_itself(pooler, tmp_path)
     query.write_text("SELECT nothing")
     with pytest.raises(FederatedError, match="LINE 1: SELECT nothing"):
         read(query)
+
+
+@pytest.fixture
+def visits(cluster, monkeypatch):
+    """Return a function that creates a database in an encoding, from a client with another one."""
+
+    def create(encoding, written_as):
+        admin.execute(f"CREATE DATABASE visits ENCODING '{encoding}' LOCALE 'C' TEMPLATE template0")
+        for name, value in {"PGHOST": str(cluster.socket), "PGUSER": "postgres", "PGDATABASE": "visits"}.items():
+            monkeypatch.setenv(name, value)
+        with psycopg.connect(client_encoding=written_as) as application:
+            application.execute("CREATE TABLE visits (unit, größe) AS VALUES ('Pädiatrie', 1), ('Gynäkologie', 2)")
+
+    with cluster.connect() as admin:
+        yield create
+        admin.execute("DROP DATABASE visits (FORCE)")
+
+
+@pytest.mark.parametrize(
+    ("encoding", "client"),
+    [("LATIN1", None), ("WIN1252", None), ("UTF8", "LATIN1"), ("SQL_ASCII", None), ("SQL_ASCII", "WIN1252")],
+)
+def test_a_filter_selects_the_same_rows_in_every_encoding(visits, tmp_path, monkeypatch, encoding, client):
+    visits(encoding, client or "UTF8")
+    if client:
+        monkeypatch.setenv("PGCLIENTENCODING", client)
+    query = tmp_path / "rows.sql"
+    query.write_text("SELECT unit, größe, '--ä' AS mark FROM visits WHERE unit <> 'Pädiatrie' -- age ≥ 18", "utf-8")
+    sheet = read(query)
+    assert sheet.rows == [(1, {"unit": "Gynäkologie", "größe": 2, "mark": "--ä"})]
+    assert bool(sheet.warnings) == ((encoding, client) == ("SQL_ASCII", None))
+    source = Source(query, ["größe"], {}, "unit")
+    assert source.still_has("Gynäkologie", "unit") and not source.still_has("Pädiatrie", "unit")
+
+
+@pytest.mark.parametrize(
+    ("encoding", "condition", "error"), [("LATIN1", "unit <> 'Łódź'", "LATIN1"), ("SQL_ASCII", "true", "PGCLIENTENC")]
+)
+def test_text_that_cannot_be_converted_is_an_error(visits, tmp_path, encoding, condition, error):
+    visits(encoding, "LATIN1")
+    (query := tmp_path / "rows.sql").write_text(f"SELECT unit FROM visits WHERE {condition}", "utf-8")
+    with pytest.raises(FederatedError, match=error):
+        read(query)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import os
 import re
 from collections.abc import Iterator, Mapping
 from importlib.util import find_spec
@@ -32,11 +33,35 @@ def query(sql: str, answers: Mapping[str, str]) -> Sheet:
 def run(connection: Connection, sql: str, answers: Mapping[str, str]) -> Sheet:
     """Run only the first statement, because a later one could end the read-only transaction and then write."""
     statement = first_statement(sql)
+    encoded = encode(connection, statement)
     with connection.transaction(force_rollback=True):
-        sheet = sheet_of(results(connection, statement.encode()), answers)
+        sheet = sheet_of(results(connection, encoded), answers)
+    if not encoded.isascii() and has_no_encoding(connection) and not os.environ.get("PGCLIENTENCODING"):
+        sheet.warn(
+            "the database has the encoding SQL_ASCII, so non-ASCII text in the query matches only values that are"
+            " stored as UTF-8. Set PGCLIENTENCODING to the encoding of your data, such as UTF8 or WIN1252."
+        )
     if re.sub(rf"{COMMENT}|[\s;]", "", sql[len(statement) :], flags=re.DOTALL):
         sheet.notes.append("The file has several statements. Only the first one is run.")
     return sheet
+
+
+def with_ascii_comments(statement: str) -> str:
+    """Replace other characters in comments, because the server refuses any that its encoding lacks."""
+
+    def plain(token: re.Match[str]) -> str:
+        return token[0].encode("ascii", "replace").decode() if token[0].startswith(("--", "/*")) else token[0]
+
+    return re.sub(f"{COMMENT}|{QUOTED}", plain, statement, flags=re.DOTALL)
+
+
+def encode(connection: Connection, statement: str) -> bytes:
+    try:
+        return with_ascii_comments(statement).encode(connection.info.encoding)
+    except UnicodeEncodeError as error:
+        raise FederatedError(
+            f'the query contains "{error.object[error.start]}", which the encoding in PGCLIENTENCODING lacks'
+        ) from None
 
 
 def results(connection: Connection, statement: bytes) -> Iterator[Cursor]:
@@ -65,6 +90,19 @@ def first_statement(sql: str) -> str:
     return next(STATEMENT.finditer(sql))[0]
 
 
+def has_no_encoding(connection: Connection) -> bool:
+    return connection.info.parameter_status("server_encoding") == "SQL_ASCII"
+
+
+def connect() -> Connection:
+    """Connect with UTF-8. A server with SQL_ASCII converts nothing, so there PGCLIENTENCODING describes the data."""
+    connection = psycopg.connect(row_factory=dict_row, prepare_threshold=None, client_encoding="UTF8")
+    if not has_no_encoding(connection) or os.environ.get("PGCLIENTENCODING", "").upper() in ("", "SQL_ASCII"):
+        return connection
+    connection.close()
+    return psycopg.connect(row_factory=dict_row, prepare_threshold=None)
+
+
 @contextlib.contextmanager
 def connected() -> Iterator[Connection]:
     """Connect to the database that libpq's variables (PGHOST, PGSERVICE, ...) name, with read-only transactions.
@@ -72,7 +110,7 @@ def connected() -> Iterator[Connection]:
     A pooler hands the connection to the site's application next, so nothing is set, prepared or committed.
     """
     try:
-        with psycopg.connect(row_factory=dict_row, prepare_threshold=None) as connection:
+        with connect() as connection:
             connection.read_only = True
             yield connection
             connection.rollback()
@@ -81,7 +119,9 @@ def connected() -> Iterator[Connection]:
 
 
 def failure(error: psycopg.Error) -> FederatedError:
-    return FederatedError(f"the query failed: {str(error).strip()}")
+    is_undecodable = isinstance(error, psycopg.errors.CharacterNotInRepertoire)
+    advice = ". If the database has the encoding SQL_ASCII, set PGCLIENTENCODING to that of its data" * is_undecodable
+    return FederatedError(f"the query failed: {str(error).strip()}{advice}")
 
 
 def sheet_of(batches: Iterator[Cursor], answers: Mapping[str, str]) -> Sheet:

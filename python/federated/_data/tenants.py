@@ -79,7 +79,7 @@ class Source:
             if self.role or self.setting:
                 return isinstance(sheet := self.query(connection, sql, name), Sheet) and bool(sheet.rows)
             lookup = SQL("SELECT {0} FROM (\n{1}\n) q WHERE {0} = {2} LIMIT 1").format(
-                Identifier(column), SQL(database.first_statement(sql)), Literal(name)
+                Identifier(column), SQL(database.with_ascii_comments(database.first_statement(sql))), Literal(name)
             )
             return any(text_of_cell(row[column]) == name for row in connection.execute(lookup))
 
