@@ -37,7 +37,7 @@ from federated._serve import http
 from federated._serve.trial import TrialCoordinator, make_certificates, user_name
 from federated._simulation import cluster as clusters
 from federated._simulation.cluster import Cluster
-from federated._site import enrollment, lifecycle
+from federated._site import enrollment, lifecycle, runner
 from federated._site.invitation import code_digest, connect_as_invited, fetch_ca, fetch_invitation, locate
 from federated._site.site import Site, folder_of
 
@@ -152,6 +152,34 @@ def test_a_code_works_once(trial: TrialCoordinator) -> None:
     trial.tidy()
     with pytest.raises(LoginRefused, match="Ask for a new invitation"):
         home.connection.open()
+
+
+@pytest.mark.parametrize("is_old_client", [False, True])
+def test_a_replaced_login_loses_its_connections(trial, is_old_client):
+    name = f"lost-{is_old_client}"
+    lost, bystander = (enroll(trial, invite(trial, one)).connection for one in (name, f"{name}-not"))
+    old, kept = [lost.open()], bystander.open()
+    invited = connect_as_invited(url_of(trial), code := invite(trial, name))
+    role = invited.invitation(code)["role"]
+
+    def reconnect_before_the_commit(query, *parameters):
+        with invited.connection.transaction():
+            invited.connection.execute(query, parameters)
+            old.append(lost.open())
+        if is_old_client:
+            invited.connection.close()
+            trial.tidy()
+
+    invited.query = reconnect_before_the_commit
+    invited.redeem(code, "n" * 64, {})
+    for one in old:
+        with pytest.raises(psycopg.OperationalError):
+            one.connection.execute("SELECT pg_sleep(30)")
+    new = TrialDatabase(url_of(trial), role, "n" * 64)
+    trial.tidy()
+    assert [one.connection.execute("SELECT").rowcount for one in (new, kept)] == [1, 1]
+    with pytest.raises(LoginRefused), runner.tolerating_outage():
+        lost.open()
 
 
 def test_replaced_and_revoked_codes(trial: TrialCoordinator) -> None:

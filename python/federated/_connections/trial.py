@@ -14,6 +14,7 @@ import time
 import urllib.parse
 import weakref
 from collections.abc import Mapping
+from contextlib import suppress
 from typing import Any
 
 import psycopg
@@ -105,7 +106,10 @@ class TrialDatabase(Database):
     def refusal(self, problem: str) -> FederatedError:
         place = self.url.removeprefix(SCHEME)
         if "password authentication failed" in problem or "no pg_hba.conf entry" in problem:
-            return LoginRefused(f"{place} does not accept this Island's login. Ask for a new invitation")
+            return LoginRefused(
+                f"{place} does not accept this Island's login. Another machine may have joined under its name."
+                " Ask for a new invitation"
+            )
         reason = one_line(problem.partition("\n")[0].rpartition("failed: ")[2])[:300]
         advice = "Check the address, and whether fed serve is running there"
         if LIMIT_REACHED in problem:
@@ -124,3 +128,6 @@ class TrialDatabase(Database):
         """Spends the invitation for the Island's login. Only the password's verifier is sent."""
         verifier = self.connection.pgconn.encrypt_password(password.encode(), b"", b"scram-sha-256").decode()
         self.query("SELECT federated_trial.redeem(%s, %s, %s::jsonb)", code, verifier, json.dumps(capabilities))
+        # fed serve repeats this call within seconds. Before version 0.6.0 it lacks the function.
+        with suppress(psycopg.Error):
+            self.connection.execute("SELECT federated_trial.end_replaced_logins()")

@@ -33,6 +33,9 @@ CREATE TABLE IF NOT EXISTS federated_trial.admissions (role_name name, workload_
 -- As in federated.tokens. It is false for the logins of a folder that version 0.4.0 created.
 ALTER TABLE federated_trial.admissions ADD COLUMN IF NOT EXISTS own_workloads_only boolean NOT NULL DEFAULT false;
 
+-- Connections of these roles that began before effective_at may have used an earlier password.
+CREATE TABLE IF NOT EXISTS federated_trial.replaced_logins (role_name name PRIMARY KEY, effective_at timestamptz);
+
 CREATE OR REPLACE FUNCTION federated_trial.invited_role(place bytea) RETURNS name
 LANGUAGE sql IMMUTABLE
 SET search_path = pg_catalog, pg_temp
@@ -113,6 +116,20 @@ BEGIN
 END
 $$;
 
+-- PostgreSQL checks a password only at login, and the old one works until redeem() has committed. So the time is taken
+-- in a later transaction: the new site calls this before it logs in, and tidy() does for sites before version 0.6.0.
+CREATE OR REPLACE FUNCTION federated_trial.end_replaced_logins() RETURNS void
+LANGUAGE plpgsql SECURITY DEFINER
+SET search_path = pg_catalog, pg_temp
+AS $$
+BEGIN
+	UPDATE federated_trial.replaced_logins r SET effective_at = clock_timestamp() WHERE r.effective_at IS NULL;
+	PERFORM pg_terminate_backend(a.pid)
+	FROM pg_stat_activity a JOIN federated_trial.replaced_logins r ON r.role_name = a.usename
+	WHERE a.backend_start < r.effective_at;
+END
+$$;
+
 -- Takes a SCRAM verifier, so that the site's password never leaves the site.
 CREATE OR REPLACE FUNCTION federated_trial.redeem(code text, verifier text, capabilities jsonb) RETURNS void
 LANGUAGE plpgsql SECURITY DEFINER
@@ -133,6 +150,12 @@ BEGIN
 		RAISE EXCEPTION USING ERRCODE = 'invalid_authorization_specification', MESSAGE = 'the invitation was used before, or has expired';
 	END IF;
 	EXECUTE format('ALTER ROLE %I NOLOGIN PASSWORD NULL', session_user);
+	IF to_regrole(quote_ident(role)) IS NOT NULL THEN
+		-- This also frees the locks that the old machine's transactions hold on the rows below.
+		PERFORM pg_terminate_backend(a.pid) FROM pg_stat_activity a WHERE a.usename = role;
+		INSERT INTO federated_trial.replaced_logins VALUES (role)
+		ON CONFLICT (role_name) DO UPDATE SET effective_at = NULL;
+	END IF;
 	INSERT INTO federated_trial.admissions VALUES (role, used.workload_id, used.own_workloads_only)
 	ON CONFLICT ON CONSTRAINT admissions_pkey DO UPDATE SET own_workloads_only = excluded.own_workloads_only;
 	PERFORM federated_trial.set_login(role, verifier, 8 * count(*)::integer) FROM federated_trial.admissions a WHERE a.role_name = role;
@@ -191,6 +214,7 @@ DECLARE
 BEGIN
 	PERFORM pg_terminate_backend(a.pid) FROM pg_stat_activity a
 	WHERE a.client_addr IS NOT NULL AND a.xact_start < clock_timestamp() - longest;
+	PERFORM federated_trial.end_replaced_logins();
 	FOR role IN
 		SELECT r.rolname FROM pg_roles r
 		WHERE CASE WHEN starts_with(r.rolname, 'invited:') THEN NOT EXISTS (
@@ -210,3 +234,4 @@ GRANT EXECUTE ON FUNCTION federated_trial.invite(bigint, text, interval, text),
 	federated_trial.create_invitation(bigint, text, integer, interval, text) TO federated_admin;
 GRANT EXECUTE ON FUNCTION federated_trial.invitation(text), federated_trial.redeem(text, text, jsonb), federated_trial.can_read(bigint)
 	TO federated_remote;
+GRANT EXECUTE ON FUNCTION federated_trial.end_replaced_logins() TO federated_remote;

@@ -19,6 +19,7 @@ from functools import partial
 from typing import Any, NoReturn
 
 from .._connections.coordinator import Coordinator
+from .._connections.trial import LoginRefused
 from .._island.conversation import TAKEN_BACK, Conversation
 from .._signals import resending_lost
 from .._text import one_line, say
@@ -113,7 +114,8 @@ def tolerating_outage() -> Iterator[None]:
     """Ignore an unreachable coordinator or a full disk. fed reports them, and ends if the Island is refused."""
     try:
         yield
-    except NeedsConsent:
+    # To fed, a refused password looks like any other failure to connect.
+    except (NeedsConsent, LoginRefused):
         raise
     except (FederatedError, OSError):
         pass
