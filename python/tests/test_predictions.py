@@ -2,6 +2,7 @@
 
 import csv
 import json
+import shutil
 import subprocess
 import sys
 from dataclasses import replace
@@ -131,6 +132,17 @@ def test_the_name_and_the_link_follow_versions_and_have_the_maps(site):
     assert (link.resolve().name, training_of(link)["site_answers"]) == ("risk-2", {"age": "years"})
     with pytest.raises(federated.FederatedError, match="this machine has joined risk"):
         federated.load("rsik")
+
+
+def test_rows_with_the_workloads_codes_can_bypass_the_maps(site):
+    icu, other = {**ROW, "ward": "ICU"}, {**ROW, "ward": "Day case"}
+    site.settings = replace(site.settings, answers={"map:ward:ICU": "Day case", "map:ward:Day case": "ICU"})
+    site.save()
+    expected = install_version(site, 2).predict([icu, other])
+    assert expected[0] != expected[1]
+    for name in ("risk", shutil.copytree(site.folder.models / "current", "copy")):
+        assert federated.load(name).predict([other, icu]) == expected
+        assert federated.load(name, site_maps=False).predict([icu, other]) == expected
 
 
 def test_the_link_never_dangles_even_if_a_version_replaces_itself(site, monkeypatch):

@@ -21,7 +21,7 @@ from .install import installed, site_answers, write_model
 from .lookup import model_in_use, site_of, tenant_model
 
 
-def load(folder: str | Path, tenant: str | None = None, *, fallback: bool = False) -> Any:
+def load(folder: str | Path, tenant: str | None = None, *, fallback: bool = False, site_maps: bool = True) -> Any:
     """Load a model that predicts from a table, a text or an image, and return its predictor. Needs no coordinator.
 
     Every predictor has `predict()`, `target`, `class_names` and `net`. See `Predictor`.
@@ -30,18 +30,24 @@ def load(folder: str | Path, tenant: str | None = None, *, fallback: bool = Fals
         folder: A model's folder, a downloaded file, or the name of a workload that a site on this machine has joined.
         tenant: With a workload's name, load the model that is tuned on this tenant's data.
         fallback: Load the joint model if the site has not seen the tenant, instead of raising an error.
+        site_maps: Read a table's rows as the site does, with its `--map`, column names and number formats. Pass False
+            if the rows already have the workload's names and codes.
     """
     with local_model(str(folder), None if tenant is None else str(tenant), fallback) as found:
         if found is None and not Path(folder).exists() and (sites := all_sites()):
             joined = ", ".join(sorted({site.settings.workload for site in sites}))
             raise FederatedError(f'there is no model "{folder}" here; this machine has joined {joined}')
-        return load_folder(found or Path(folder))
+        return load_folder(found or Path(folder), site_maps)
 
 
-def load_folder(folder: Path) -> Any:
+def load_folder(folder: Path, site_maps: bool = True) -> Any:
     """Return a folder's predictor. A site's own table model gets the maps that the site has now."""
     loaded = predictor.load(folder)
-    if isinstance(loaded, predictor.Predictor) and (site := site_of(folder)):
+    if not isinstance(loaded, predictor.Predictor):
+        return loaded
+    if not site_maps:
+        loaded._site_answers = {}
+    elif site := site_of(folder):
         loaded._site_answers = site_answers(loaded._training, site.settings)
     return loaded
 
