@@ -1,3 +1,8 @@
 """The version of this package. A constant, because a source tree or a copied folder has no metadata."""
 
 VERSION = "0.6.0"
+
+
+def is_older(version: str, other: str) -> bool:
+    """Compare two versions such as "0.4.0" by their numbers."""
+    return [int(part) for part in version.split(".")] < [int(part) for part in other.split(".")]

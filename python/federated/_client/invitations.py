@@ -8,10 +8,7 @@ from typing import Any
 from .._connections.coordinator import Coordinator, Database
 from .._connections.web import Web
 from .._text import one_line
-
-
-def is_before_0_5(coordinator: Coordinator) -> bool:
-    return coordinator.extension_version().startswith(("0.1.", "0.2.", "0.3.", "0.4."))
+from .._version import is_older
 
 
 def create_invitation(
@@ -20,7 +17,7 @@ def create_invitation(
     """Invite a site, and return its `code`, the coordinator's `url` and `ca`, and for a group `max_islands`."""
     arguments = {"workload_id": workload_id, "host_id": island, "ca": ca}
     trial = setting(coordinator, "federated_trial.address")
-    if is_before_0_5(coordinator):
+    if is_older(coordinator.extension_version(), "0.5.0"):
         found = invite_before_0_5(coordinator, arguments, max_islands)
     elif isinstance(coordinator, Database) and trial:
         # With fed serve, the code also needs a database login.
@@ -40,6 +37,7 @@ def create_invitation(
 
 def invite_before_0_5(coordinator: Coordinator, arguments: dict[str, Any], max_islands: int | None) -> dict[str, Any]:
     """Register the group and invite it in two transactions, because these versions have no function for both."""
+    coordinator.require(*(("0.3.0", "an invitation") if max_islands is None else ("0.4.0", "inviting a group")))
     found = {"host_id": arguments["host_id"], "max_islands": max_islands}
     # Without a recipe the invitation is refused, and must not change the group.
     if max_islands is not None and coordinator.rows("workloads", id=arguments["workload_id"])[0]["training"]:

@@ -24,7 +24,7 @@ from .._results.origins import origin_of
 from .._tables import Table
 from .._values import plain, whole
 from ..errors import FederatedError
-from .invitations import create_invitation, is_before_0_5
+from .invitations import create_invitation
 from .judge import Judge
 from .run import Run
 from .versions import Version, find_version
@@ -175,6 +175,7 @@ class Server(Aliased):
         config: Mapping[str, Any] | None = None,
         epsilon: float | None = None,
         privacy: Mapping[str, Any] | None = None,
+        recipe_revision: int | None = None,
         **options: Any,
     ) -> Version:
         """Create a workload that uses a built-in recipe, and return its first version.
@@ -190,29 +191,21 @@ class Server(Aliased):
             epsilon: Turns on record-level differential privacy, with this total over all sessions. It protects each
                 row, or with the option `group` each person.
             privacy: With `epsilon`, other values for `delta`, `sampling_rate`, `steps`, `learning_rate` or `clip_norm`.
+            recipe_revision: An older revision of the recipe, for sites with an older `fed`. Defaults to the newest one
+                that the coordinator supports.
             **options: Options of the recipe, such as `max_length=512`.
         """
-        from .._data.intensity import RANGE_OPTIONS
-        from ..recipes import add_evaluation, describe, first_revision, new_training, recipe_of, with_privacy
+        from ..recipes import add_evaluation, describe, recipe_of, with_privacy
+        from ..recipes.revisions import required_coordinator, training_for
 
+        chosen = f"revision {recipe_revision} of " if recipe_revision else ""
+        release = self._way.require(required_coordinator(recipe, recipe_revision), f'{chosen}the recipe "{recipe}"')
         known = self._way.rows("workloads", name=workload)
         if known and any(row["parent_id"] for row in self._way.rows("versions", workload_id=known[0]["id"])):
             # An untrained version would take the place of the current one.
             raise FederatedError(f'workload "{workload}" already has a trained model; choose another name')
-        training = new_training(recipe, **plain(options))
-        before = (known[0].get("training") if known else None) or {}
-        is_of_0_4_0 = before.get("recipe") == recipe and (recipe, before.get("recipe_revision", 1)) in (
-            ("image", 1),
-            ("text", 2),
-        )
-        if is_of_0_4_0 and (newer := options.keys() & {*RANGE_OPTIONS, "multi_label"}):
-            raise FederatedError(f'workload "{workload}" is older than the option "{min(newer)}"; choose another name')
-        if is_of_0_4_0 and base:
-            # The workload has the tensors of this revision, and its sites have agreed to its preprocessing.
-            training["recipe_revision"] = before.get("recipe_revision", 1)
-            training["requires_fed"] = before.get("requires_fed", training["requires_fed"])
-        if reason := self._why_revision_1(known[0] if known else {}, training):
-            training = first_revision(training, plain(options), reason)
+        existing = known[0] if known else {}
+        training, reason = training_for(recipe, plain(options), base is not None, recipe_revision, existing, release)
         if base is not None:
             training["base"] = describe(base, revision)
         if epsilon is not None or privacy is not None:
@@ -229,21 +222,12 @@ class Server(Aliased):
         if unknown := sorted(training["config"].keys() - set(allowed)):
             hint = "".join(f'. Did you mean "{key}"?' for key in difflib.get_close_matches(unknown[0], allowed, 1))
             raise FederatedError(f'unknown config key "{unknown[0]}"; valid keys: {", ".join(allowed)}{hint}')
-        version = self.publish(workload, ready.build())
+        net = ready.build()
+        if ready.is_built_in and getattr(net, "calibration", None) is not None:
+            self._way.require("0.5.0", 'the option "calibrate"')
+        version = self.publish(workload, net)
         self._way.call("set_training", workload_id=self._workload(workload), training=training)
         return version
-
-    def _why_revision_1(self, existing: Mapping[str, Any], training: Mapping[str, Any]) -> str | None:
-        """Why a workload has to be defined as version 0.3.0 did; None if it does not."""
-        before = existing.get("training") or {}
-        if (
-            before.get("recipe") == training["recipe"] != "image"
-            and before.get("recipe_revision", 1) == 1 < training["recipe_revision"]
-        ):
-            # A workload's tensors never change.
-            return f'workload "{existing["name"]}" already uses revision 1 of its recipe'
-        version = self._way.extension_version()
-        return f"the coordinator runs version {version}" if version.startswith("0.3.") else None
 
     def invite(self, workload: str, island: str, *, ca: str | None = None) -> str:
         """Invite a site to a workload, and return the invitation code for `fed join`.
@@ -278,8 +262,7 @@ class Server(Aliased):
             workload: The name of the workload.
             island: The name of the Island that was invited.
         """
-        if is_before_0_5(self._way):
-            raise FederatedError("revoking an invitation needs version 0.5.0 of the coordinator")
+        self._way.require("0.5.0", "revoking an invitation")
         self._way.call("revoke_invitation", workload_id=self._workload(workload), host_id=island)
 
     def version(self, workload: str, number: SupportsIndex | None = None) -> Version:

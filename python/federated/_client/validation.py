@@ -48,6 +48,7 @@ class Validation:
 
     def __init__(self, version: Version, config: Mapping[str, Any]) -> None:
         self.version, self.config, self.coordinator = version, config, version._way
+        self.coordinator.require("0.5.0", "validation")
         self.steps: list[Step] = []
         self.run_id = ""
         self.results: Mapping[str, Any] = {"estimates": [], "unfinished": []}

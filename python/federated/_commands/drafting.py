@@ -11,6 +11,7 @@ import subprocess
 import sys
 import tempfile
 from collections.abc import Callable, Mapping, Sequence
+from dataclasses import replace
 from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, TypeVar
@@ -109,6 +110,7 @@ def drafted(args: argparse.Namespace, options: Mapping[str, Any]) -> dict[str, A
     wishes = Wishes(
         str(options["target"]), names, group, parse_maps(args.map), missing, args.ignore, args.epsilon is not None
     )
+    wishes = replace(wishes, allows_log_scale=args.recipe_revision not in (1, 2))
     if args.recipe == "regression":
         result = answering(args, partial(regression_draft, args.like, wishes, options))
     else:
@@ -141,6 +143,9 @@ def with_labels(args: argparse.Namespace, options: Mapping[str, Any]) -> dict[st
     for note in filter(None, sample.notes):
         print(one_line(note))
     ranges = {name: bounds for name, bounds in sample.ranges.items() if name not in options}
+    if args.recipe_revision == 1 and ranges:
+        print("Revision 1 scales each image by itself, so no range of brightness is drafted.")
+        ranges = {}
     for name, (low, high) in ranges.items():
         print(f"Drafted --option {name}={low:.10g},{high:.10g}: these values become black and white at all sites.")
     options = {**options, **ranges}
@@ -211,6 +216,7 @@ def write_draft(args: argparse.Namespace, recipe_options: Mapping[str, Any]) -> 
     words = [word for name, value in settings.items() for word in ("--option", f"{name}={value}")]
     words += [word for setting in args.config for word in ("--config", setting)]
     words += [] if args.epsilon is None else ["--epsilon", f"{args.epsilon:g}"]
+    words += [] if args.recipe_revision is None else ["--recipe-revision", str(args.recipe_revision)]
     words += ["--option", f"privacy={json.dumps(args.privacy)}"] if args.privacy else []
     command = shlex.join(
         ["fed", "workload", "create", args.name, "--recipe", args.recipe, *words, *connection_options(args)]

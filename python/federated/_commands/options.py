@@ -56,7 +56,9 @@ class Parser(argparse.ArgumentParser):
     def option(self, name: str) -> argparse.Action:
         """Return the action of an option. Accept an unambiguous prefix of its name, as released versions do."""
         known = self._option_string_actions
-        actions = {known[name]} if name in known else {known[one] for one in known if one.startswith(name)}
+        names = [name] if name in known else [one for one in known if one.startswith(name)]
+        # A new option that extends another's name must not make the prefixes of that one ambiguous.
+        actions = {known[one] for one in names if one.rpartition("-")[0] not in names}
         if len(actions) != 1:
             close = difflib.get_close_matches(name, known, 1, 0.75)
             self.error(f"unknown option {name}" + (f"; did you mean {close[0]}?" if close else ""))

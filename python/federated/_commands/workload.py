@@ -23,6 +23,12 @@ def parser() -> Parser:
     add = cli.add_argument
     add("name", metavar="NAME")
     add("--recipe", required=True, help="chat, text, image, table, regression, or MODULE:CLASS")
+    add(
+        "--recipe-revision",
+        type=int,
+        metavar="N",
+        help="older revision of the recipe, for older sites (default: the newest that the coordinator supports)",
+    )
     add("--base", metavar="MODEL", help="base model: a name on the Hugging Face Hub, or a folder")
     add("--revision", help="revision of the base model (default: the newest)")
     add("--option", action="append", default=[], metavar="KEY=VALUE", help="option of the recipe: text, JSON or @FILE")
@@ -74,7 +80,7 @@ def recipe_options(args: argparse.Namespace) -> dict[str, Any]:
     for name in ("target", "group", "time", "exposure"):
         if (value := getattr(args, name)) is not None and values.setdefault(name, value) != value:
             raise FederatedError(f'--{name} "{value}" conflicts with --option {name}="{values[name]}"')
-    for name in ("workload", "recipe", "base", "revision", "config", "epsilon"):
+    for name in ("workload", "recipe", "recipe_revision", "base", "revision", "config", "epsilon"):
         if name in values:
             raise FederatedError(
                 f'"{name}" is not a recipe option and cannot be set with --option; see fed workload create --help'
@@ -100,6 +106,7 @@ def create(args: argparse.Namespace, recipe_args: dict[str, Any]) -> dict[str, A
         config=config,
         epsilon=args.epsilon,
         privacy=args.privacy,
+        recipe_revision=args.recipe_revision,
         **recipe_args,
     )
     number = server._workload(args.name)

@@ -18,6 +18,7 @@ from psycopg.types.json import Jsonb
 from .. import _program
 from .._text import one_line
 from .._values import plain
+from .._version import is_older
 from ..errors import NO_CONNECTION, FederatedError, with_exit_code
 
 # How long a server that restarts is waited for.
@@ -80,6 +81,15 @@ class Coordinator(ABC):
     def extension_version(self) -> str:
         """The version of the coordinator, such as "0.4.0"."""
 
+    def require(self, version: str, feature: str) -> str:
+        """Return the coordinator's version, or raise an error if it is too old for a feature."""
+        if is_older(found := self.extension_version(), version):
+            raise FederatedError(
+                f"{feature} needs version {version} of the coordinator, but it runs {found}."
+                " Ask its administrator to update the extension"
+            )
+        return found
+
     @abstractmethod
     def fed(self, *arguments: str) -> str:
         """What the command fed prints."""
@@ -106,7 +116,8 @@ class Database(Coordinator):
 
     def open(self) -> psycopg.Connection[dict[str, Any]]:
         timeouts = {name: value for name, value in TIMEOUTS.items() if f"PG{name.upper()}" not in os.environ}
-        options = {**timeouts, **conninfo_to_dict(self.dsn)}
+        # psycopg reads JSON as UTF-8, whatever the encoding of the connection.
+        options = {**timeouts, **conninfo_to_dict(self.dsn), "client_encoding": "UTF8"}
         # Prepared statements would stay in a pooler's session, where they collide with those of other clients.
         connection = psycopg.connect(
             make_conninfo("", **options), autocommit=True, row_factory=dict_row, prepare_threshold=None

@@ -60,6 +60,14 @@ SUPERSEDED = {
     ("text", 1): ".text:Text",
     ("text", 2): ".text:TextClassifier",
 }
+# The release that introduced each revision of a recipe.
+RELEASES = {
+    "chat": ("0.3.0", "0.4.0"),
+    "image": ("0.4.0", "0.5.0"),
+    "regression": ("0.5.0",),
+    "table": ("0.3.0", "0.4.0", "0.5.0"),
+    "text": ("0.3.0", "0.4.0", "0.5.0"),
+}
 # The recipes whose models predict from a table's columns, with the schema of each revision.
 TABULAR = {
     "regression": (".regression.design:Design",),
@@ -128,11 +136,11 @@ def new_training(recipe: str, **options: Any) -> dict[str, Any]:
 
     found = recipe_class(recipe)
     training = {"recipe": recipe, "recipe_revision": found.recipe_revision, "options": found.stored_options(options)}
-    needs_loop = recipe not in RECIPES and found.train is Recipe.train
-    is_new = recipe in RECIPES and (recipe not in OPTIONS_OF_0_3_0 or "group" in options)
-    if found.recipe_revision > 1 or needs_loop or is_new:
-        # Version 0.3.0 ignores the revision, and has neither the shared training loop nor groups.
-        training["requires_fed"] = "0.5.0" if recipe in ("image", "text", *TABULAR) else "0.4.0"
+    if recipe in RELEASES:
+        training["requires_fed"] = RELEASES[recipe][found.recipe_revision - 1]
+    elif found.recipe_revision > 1 or found.train is Recipe.train:
+        # Version 0.3.0 ignores the revision, and lacks the shared training loop.
+        training["requires_fed"] = "0.4.0"
     return training
 
 
@@ -161,7 +169,7 @@ def first_revision(training: Mapping[str, Any], options: Mapping[str, Any], reas
             )
         if training["recipe_revision"] > 1:
             warnings.warn(
-                f"{reason}, so the workload gets the older, less accurate model (recipe revision 1)", stacklevel=3
+                f"{reason}, so the workload gets the older, less accurate model (recipe revision 1)", stacklevel=4
             )
     return {"recipe": name, "options": options}
 

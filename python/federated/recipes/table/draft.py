@@ -49,6 +49,7 @@ class Wishes:
     is_private: bool = False
     # A regression's target and its time or exposure, each with the most distinct integers that count as classes.
     outcomes: Mapping[str, int] = field(default_factory=dict)
+    allows_log_scale: bool = True
 
 
 def draft(sample: Path, wishes: Wishes, answers: Mapping[str, str]) -> Draft:
@@ -80,6 +81,7 @@ def draft(sample: Path, wishes: Wishes, answers: Mapping[str, str]) -> Draft:
         sheet, [column for name, column in columns.items() if name not in excluded], person, added_lines
     )
     context.is_private, context.guesses_codes = wishes.is_private, not wishes.outcomes
+    context.allows_log_scale = wishes.allows_log_scale
     for name, column in columns.items():
         about = {"ignore": excluded[name]} if name in excluded else column.describe(context)
         if "ignore" in about and not column.cells and any(not is_missing(row.get(name)) for _, row in unlabeled):

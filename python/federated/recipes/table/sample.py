@@ -63,6 +63,8 @@ class Context:
     is_private: bool = False
     # A regression leaves out a row with a missing cell, so a wrongly guessed code would change its result.
     guesses_codes: bool = True
+    # Revisions before 3 have no logarithmic scale.
+    allows_log_scale: bool = True
 
 
 class SampleColumn:
@@ -265,8 +267,9 @@ class SampleColumn:
                     " others apart. Remove its row from the sample; sites then clamp such values or leave them out."
                 )
             return {**about, **rounded_moments(typical, bounds)}
+        may_scale = context.allows_log_scale and self.max_classes is None
         # A count that begins at 1 here may be 0 at another site.
-        if self.max_classes is None and min(measured) > int(is_integer) and unit != "%" and is_log_normal(typical):
+        if may_scale and min(measured) > int(is_integer) and unit != "%" and is_log_normal(typical):
             self.notes.append(
                 f'The target "{self.name}" is skewed, so it gets a logarithmic scale, which predicts typical values'
                 ' rather than means. Remove "scale" if it can be 0, or if you will add predictions up.'
