@@ -80,3 +80,15 @@ $$;
 SELECT * FROM test.masked(:workload, 'fed/0.3.0');
 SELECT * FROM test.masked(:workload, 'fed/0.2.0');
 SELECT * FROM test.masked(:workload, 'fed');
+
+-- In 0.5.0, the recipe table reports no local steps. Island a is such a site, b a newer one, and c has its own trainer.
+SELECT test.workload('steps', 1) AS workload \gset
+SELECT federated_set_training(:workload, '{"recipe": "table", "recipe_revision": 3, "requires_fed": "0.5.0"}');
+SELECT test.accept(:workload, 'abc');
+UPDATE federated.islands SET capabilities = '{"data": {"steps": {"examples": 9}}}' WHERE host_id ~ 'island-[ab]';
+SELECT test.runs('a', 'fed/0.5.0'), test.runs('b', 'fed/0.6.0'), test.runs('c', 'fed/0.5.0');
+SELECT algorithm, federated_plan_session(:workload, 1, jsonb_build_object('algorithm', algorithm)) -> 'ready' AS ready
+FROM unnest('{fed_avg,fed_dyn,fed_nova,scaffold}'::text[]) algorithm;
+SELECT test.start('steps', :workload, 1, '{"algorithm": "scaffold", "min_participants": 3}') AS sid \gset
+SELECT test.until_null(:'sid');
+SELECT test.missing(:'sid');

@@ -18,12 +18,17 @@ from torch.optim.optimizer import register_optimizer_step_post_hook
 from ..errors import ModelError
 from .model import Arrays, Model, is_a, require, some
 
-step_counters: list[Callable[[torch.optim.Optimizer], None]] = []
+step_counters: list[Callable[[list[torch.Tensor]], None]] = []
+
+
+def report_step(parameters: list[torch.Tensor]) -> None:
+    """Count a step on these parameters. FedNova and SCAFFOLD need the number of local steps."""
+    for count in step_counters.copy():
+        count(parameters)
 
 
 def count_step(optimizer: torch.optim.Optimizer, *_: Any) -> None:
-    for count in step_counters.copy():
-        count(optimizer)
+    report_step([parameter for group in optimizer.param_groups for parameter in group["params"]])
 
 
 # Register once: PyTorch's hooks are global, and adding or removing one breaks an optimizer step in another thread.
@@ -214,8 +219,8 @@ class ModuleModel(Model):
         ids = {id(parameter) for parameter in self.target.parameters()}
         steps: list[int] = []
 
-        def count(optimizer: torch.optim.Optimizer) -> None:
-            if any(id(parameter) in ids for group in optimizer.param_groups for parameter in group["params"]):
+        def count(parameters: list[torch.Tensor]) -> None:
+            if any(id(parameter) in ids for parameter in parameters):
                 steps.append(1)
 
         step_counters.append(count)

@@ -13,6 +13,7 @@ from tqdm.auto import tqdm
 
 from .._bases.memory import free_memory, is_out_of_memory
 from .._data.cells import Array
+from .._models.modules import report_step
 from .._models.task import Task
 from .._text import warn
 from .examples import ExampleArray, take
@@ -197,5 +198,8 @@ def train_round(recipe: Objective, net: Any, task: Task) -> float:
             for group, rate in zip(optimizer.param_groups, rates, strict=True):
                 group["lr"] = rate * learning_rate_factor(step, total, recipe.anneals)
             optimizer.step()
+            # PyTorch's hook counts only the steps of its own optimizers.
+            if not isinstance(optimizer, torch.optim.Optimizer):
+                report_step(parameters)
     optimizer.zero_grad()
     return float(loss_sum / (weight * task.local_epochs))

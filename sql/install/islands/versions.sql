@@ -77,12 +77,33 @@ $$;
 COMMENT ON FUNCTION federated.too_old_for_session(federated.sessions, text) IS
 	'The reason why a client is too old for a feature that a session uses; NULL if it is not';
 
+-- Only a site of "fed join" has a summary of its data. Any other Island has its own trainer, which may count its steps.
+CREATE OR REPLACE FUNCTION federated.uncounted_steps(session federated.sessions, workload federated.workloads,
+													 heartbeat federated.heartbeats) RETURNS text
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+BEGIN
+	IF federated.fed_version(heartbeat.client) = '0.5.0' AND workload.training @> '{"recipe_revision": 3}'
+		AND workload.training ->> 'recipe' IN ('table', 'text') AND NOT workload.training ?| '{base,privacy}'
+		AND session.total_rounds > 0 AND federated.needs_local_steps(session.config) THEN
+		RETURN (SELECT 'update fed: this recipe requires version 0.6.0 or later for SCAFFOLD and FedNova'
+				FROM federated.islands i JOIN federated.islands site ON site.host_id = coalesce(i.group_name, i.host_id)
+				WHERE i.id = heartbeat.island_id AND federated.full_capabilities(site) -> 'data' ? workload.name);
+	END IF;
+	RETURN NULL;
+END
+$$;
+COMMENT ON FUNCTION federated.uncounted_steps(federated.sessions, federated.workloads, federated.heartbeats) IS
+	'Return why a site of version 0.5.0, in which two recipes report no local steps, cannot join a session; or NULL';
+
 CREATE OR REPLACE FUNCTION federated.outdated_fed(session federated.sessions, island_id bigint) RETURNS text
 LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
 BEGIN
-	RETURN (SELECT coalesce(federated.too_old_for_workload(w.training, h.client), federated.too_old_for_session(session, h.client))
+	RETURN (SELECT coalesce(federated.too_old_for_workload(w.training, h.client),
+							federated.too_old_for_session(session, h.client), federated.uncounted_steps(session, w, h))
 			FROM federated.workloads w, federated.heartbeats h WHERE w.id = session.workload_id AND h.island_id = outdated_fed.island_id);
 END
 $$;

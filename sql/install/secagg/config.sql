@@ -81,8 +81,7 @@ LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
 BEGIN
-	IF EXISTS (SELECT FROM federated.aggregation_rules a WHERE a.name = config ->> 'aggregation' AND '{training,local_steps}' = ANY (a.reports))
-		OR EXISTS (SELECT FROM federated.server_optimizers o WHERE o.name = config ->> 'server_optimizer' AND '{training,local_steps}' = ANY (o.reports)) THEN
+	IF federated.needs_local_steps(config) THEN
 		RETURN '{"secagg_max_local_steps": 10000}'::jsonb || config;
 	END IF;
 	RETURN config;

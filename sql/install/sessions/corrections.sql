@@ -53,3 +53,14 @@ END
 $$;
 COMMENT ON FUNCTION federated.correction_document(federated.sessions, federated.rounds) IS
 	'How an Island corrects its gradients in a round, as its task says it. control: whether the section "control" of the version is to be added; scale: what its update is multiplied by in what it remembers, null: 1 / (local_steps × learning_rate). NULL: not at all';
+
+CREATE OR REPLACE FUNCTION federated.needs_local_steps(config jsonb) RETURNS boolean
+LANGUAGE sql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+	SELECT '{training,local_steps}' = ANY (a.reports || o.reports)
+	FROM federated.aggregation_rules a, federated.server_optimizers o
+	WHERE a.name = config ->> 'aggregation' AND o.name = config ->> 'server_optimizer'
+$$;
+COMMENT ON FUNCTION federated.needs_local_steps(jsonb) IS
+	'Return whether each update of a session must report its local steps, as for FedNova and SCAFFOLD';
