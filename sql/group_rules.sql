@@ -116,6 +116,7 @@ INSERT INTO test.rules (entries, for_group, for_member, probe) VALUES
 (ARRAY['next_task()'], 'returns NULL; use `member_tasks`', NULL, $$ SELECT test.call($who, $quoted)::json ->> 'session' $$),
 (ARRAY['remember_round(test.sid(''open''), 3)'], 'returns false', 'members that pay one owner do not confirm each other', $$ SELECT test.call($who, $quoted) $$),
 (ARRAY['identity_keys(federated_find_workload(''w'')) > ''{}''', 'leave(test.sid(''open''))', 'decline_task($round, ''busy'')',
+	   'release_epsilon($round)',
 	   'submit_update($round, test.f32(1), 1) ->> ''status''', 'submit_evaluation(test.round(test.sid(''private'')), 1, ''{}'') ->> ''status''',
 	   'begin_update($round, sha256('''')) ->> ''status''', 'secagg_advertise($masked, substr(sha512('''') || sha512(''''), 1, 112))',
 	   'secagg_share($masked, '''')', 'secagg_complain($masked, ''{1}'')', 'secagg_aux($masked, '''')', 'secagg_agree($masked, sha512(''''))',

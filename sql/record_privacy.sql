@@ -75,10 +75,31 @@ ROLLBACK;
 SELECT federated_cancel_session(:'unused');
 SELECT federated.charged_rounds(:'unused') AS charged, federated.epsilon_left(w) AS left FROM federated.workloads w WHERE id = :workload;
 
+-- A round stays reserved while any Island that has fetched it may have trained it, also after a decline or a deletion
+CREATE FUNCTION test.epsilon_left() RETURNS numeric
+LANGUAGE sql
+AS $$ SELECT round(federated.epsilon_left(w)::numeric, 2) FROM federated.workloads w WHERE name = 'record' $$;
+SELECT test.start('fetched', :workload, 4) AS fetched \gset
+CALL test.drive(:'fetched');
+SELECT format('SELECT federated_release_epsilon(%s)', test.round(:'fetched')) AS release \gset
+SELECT test.run_as(role, 'SELECT federated_next_task()') IS NOT NULL AS has_task
+FROM unnest('{regress_a,regress_b}'::name[]) role;
+SELECT test.run_as('regress_b', format('SELECT federated_decline_task(%s, ''failed'')', test.round(:'fetched')));
+SELECT federated_cancel_session(:'fetched');
+SELECT test.try('regress_a', :'release') AS participant, test.try('regress_c', :'release') ~ 'has no task' AS other;
+SELECT federated.charged_rounds(:'fetched') AS charged, test.epsilon_left();
+BEGIN;
+SELECT federated_delete_session(:'fetched') ->> 'name' AS deleted;
+SELECT federated.charged_rounds(:'fetched') AS charged, test.epsilon_left();
+ROLLBACK;
+SELECT test.try('regress_b', :'release');
+SELECT test.epsilon_left();
+
 -- A cancelled session returns what it has not spent. A deleted one returns nothing.
 SELECT test.start('second', :workload, 4) AS second \gset
 CALL test.drive(:'second');
 SELECT test.submit('a', :'second', 1, '{1,1,1,1}');
+SELECT test.try('regress_a', format('SELECT federated_release_epsilon(%s)', test.round(:'second'))) AS no_refund;
 SELECT test.record_plan('{}', '{config}');
 SELECT federated_cancel_session(:'second');
 SELECT federated_delete_session(:'second') ->> 'name' AS deleted;

@@ -89,6 +89,7 @@ INSERT INTO test.calls VALUES
 ('federated_submit_update', 'SELECT federated_submit_update(0, NULL, 1)'),
 ('federated_submit_evaluation', 'SELECT federated_submit_evaluation(NULL, 1, NULL)'),
 ('federated_decline_task', 'SELECT federated_decline_task(NULL, NULL)'),
+('federated_release_epsilon', 'SELECT federated_release_epsilon(NULL)'),
 ('federated_leave', 'SELECT federated_leave(NULL)'),
 ('federated_secagg_advertise', 'SELECT federated_secagg_advertise(NULL, 1, 1, NULL)'),
 ('federated_secagg_roster', 'SELECT federated_secagg_roster(gen_random_uuid(), 1, 1)'),

@@ -6,6 +6,7 @@
 
 #include "commands.h"
 #include "options.h"
+#include "round/record_budget.h"
 #include "round/record_privacy.h"
 
 static const char usage[] =
@@ -25,7 +26,7 @@ fed_cmd_island_budget(int argc, char **argv)
 
 	fed_options_parse(argc, argv, usage, fed_no_options, &(FedCommon) {0}, &argument, 1);
 	terms = fed_record_terms(argument, &err);
-	ok = terms != NULL && fed_record_spent(terms, &by_workload, &by_site, &err);
+	ok = terms != NULL && fed_budget_spent(terms, &by_workload, &by_site, &err);
 	json_decref(terms);
 	if (!ok)
 		return fed_fail(NULL, &err);

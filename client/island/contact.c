@@ -13,6 +13,7 @@
 #include "common/log.h"
 #include "common/stop.h"
 #include "common/text.h"
+#include "round/record_budget.h"
 #include "round/rounds.h"
 
 void
@@ -176,6 +177,26 @@ decline(FedTransport *t, const FedTask *task, const char *reason, FedError *err)
 	return ok;
 }
 
+bool
+fed_island_has_charged(const FedIsland *island, const FedTask *task)
+{
+	return island->record_terms != NULL && fed_budget_is_charged(island->record_terms, island->host_id, task);
+}
+
+/* A failure only leaves the round reserved. Coordinators before 0.6.0 lack the call, and reserve nothing. */
+static void
+release_if_uncharged(const FedIsland *island, const FedTask *task)
+{
+	FedError	ignored = {0};
+	double		patience;
+
+	if (task->record_noise == 0 || task->evaluate_only || fed_island_has_charged(island, task))
+		return;
+	patience = begin_last_word(island->t);
+	(void) fed_release_epsilon(island->t, task->round_id, &ignored);
+	end_last_word(island->t, patience);
+}
+
 void
 fed_island_leave(FedIsland *island, double back)
 {
@@ -212,6 +233,7 @@ fed_island_give_back(FedIsland *island, const FedTask *task, FedError *why, FedE
 		*err = *why;
 		return false;
 	}
+	release_if_uncharged(island, task);
 	if (why->kind == FED_ERR_NONE)
 	{
 		fed_log_info("%s round %" PRId64 ": %s", task->session, task->round, why->message);

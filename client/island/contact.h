@@ -49,4 +49,7 @@ extern bool fed_island_give_back(FedIsland *island, const FedTask *task, FedErro
 /* Says something once, however often it is found out. */
 extern void fed_island_complain(FedIsland *island, const FedTask *task, const FedError *why);
 
+/* Returns whether the Island has charged the task's round to its ledger of record-level privacy. */
+extern bool fed_island_has_charged(const FedIsland *island, const FedTask *task);
+
 #endif							/* FED_ISLAND_CONTACT_H */

@@ -16,6 +16,8 @@
 #include "island/masked.h"
 #include "island/results.h"
 #include "island/update.h"
+#include "round/record_budget.h"
+#include "round/record_neighbours.h"
 #include "round/rounds.h"
 #include "server/session.h"
 #include "server/workload.h"
@@ -75,6 +77,22 @@ fed_island_greet(FedIsland *island, FedHello *hello, FedError *err)
 	return true;
 }
 
+/* A failure is only a warning, because the ledger enforces the limits by itself. */
+static void
+join_neighbours(const FedIsland *island)
+{
+	json_t	   *workloads = json_array();
+	FedError	why = {0};
+
+	if (island->only != NULL)
+		json_array_append_new(workloads, json_string(island->only));
+	for (int i = 0; island->only == NULL && i < island->accepts.n; i++)
+		json_array_append_new(workloads, json_string(island->accepts.all[i].workload));
+	if (!fed_neighbours_join(island->record_terms, &island->owner, workloads, &why))
+		fed_log_warning("other Islands with the same privacy ledger cannot plan for this one: %s", why.message);
+	json_decref(workloads);
+}
+
 bool
 fed_island_introduce(FedIsland *island, FedError *err)
 {
@@ -82,6 +100,9 @@ fed_island_introduce(FedIsland *island, FedError *err)
 
 	if (!fed_island_greet(island, &hello, err))
 		return false;
+	/* The members of a group only reserve, because each would need an open file. */
+	if (island->record_terms != NULL && !island->takes_turns)
+		join_neighbours(island);
 	fed_keys_refresh(&island->keys, &island->member);
 	if (!fed_island_accept(island, err))
 		return false;
@@ -224,6 +245,8 @@ fed_island_forget(const FedIsland *island, FedSessionEnded ended, void *arg)
 {
 	fed_round_forget(island->state_dir, ended, arg);
 	fed_spool_forget(island->state_dir, ended, arg);
+	if (island->record_terms != NULL)
+		fed_budget_release(island->record_terms, island->host_id, ended, arg);
 }
 
 void
@@ -243,23 +266,12 @@ fed_island_should_tidy(FedIsland *island)
 	return true;
 }
 
-static bool
-has_ended(void *arg, const char *session_id)
-{
-	bool		gone;
-	FedSession *session = fed_find_session(arg, session_id, &gone);
-	bool		ended = gone || (session != NULL && fed_session_is_over(session));
-
-	fed_session_free(session);
-	return ended;
-}
-
 /* Of sessions that have ended: results go to whoever wants them, and the rest goes, whole models among it. */
 static void
 settle_ended(FedIsland *island)
 {
 	fed_results_take(island, NULL);
-	fed_island_forget(island, has_ended, island->t);
+	fed_island_forget(island, fed_session_has_ended, island->t);
 }
 
 /* An Island that always has a task, for example one that it refuses, never gets to tidy(). */

@@ -153,7 +153,11 @@ fed_island_masked(FedIsland *island, const FedTask *task, bool *refused, FedErro
 	*refused = false;
 	masked.training.step = fed_watch(&masked.watch, island, task, &masked.work);
 	masked.alive = fed_watch_alive(&masked.pulse, island, task);
-	ok = fed_member_do(&island->member, task, &masked.work, &idle, &why);
+
+	/* Once the keys are agreed, the other Islands pay for the round. A later attempt may reuse a paid update. */
+	ok = (task->secagg->due != FED_DUE_ADVERTISE || fed_island_has_charged(island, task) ||
+		  fed_training_check_budget(&masked.training, &why)) &&
+		fed_member_do(&island->member, task, &masked.work, &idle, &why);
 	fed_training_end(&masked.training);
 	free(masked.delta);
 	if (!ok)

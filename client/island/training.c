@@ -14,7 +14,9 @@
 #include "model/download.h"
 #include "model/modelfile.h"
 #include "round/feedback.h"
+#include "round/record_budget.h"
 #include "round/record_privacy.h"
+#include "server/session.h"
 
 /* What is trained must be what the task speaks of, whatever is sent between the two. */
 static bool
@@ -72,18 +74,60 @@ run_trainer(FedTraining *training, const char *document, FedError *err)
 	return island->turn.finished && fed_result_read(files->result, island->policy, &training->result, err);
 }
 
+/* Another Island's session may be hidden from this one, so a session that is not found need not have ended. */
+static bool
+is_known_to_be_over(void *transport, const char *session_id)
+{
+	bool		gone;
+	FedSession *session = fed_find_session(transport, session_id, &gone);
+	bool		over = session != NULL && fed_session_is_over(session);
+
+	fed_session_free(session);
+	return over;
+}
+
+/* Returns the trainer's document. A session that was cancelled a moment ago may still hold a part of the budget. */
+static char *
+begin_private(const FedTraining *training, FedRecordRound *round, const char *document, FedError *err)
+{
+	const FedIsland *island = training->island;
+	char	   *private;
+
+	*round = (FedRecordRound) {island->record_terms, &island->owner, island->state_dir, training->task, false};
+	private = fed_record_begin(round, document, err);
+	if (private != NULL || round->terms == NULL)
+		return private;
+	fed_budget_release(round->terms, island->host_id, fed_session_has_ended, island->t);
+	fed_budget_release(round->terms, NULL, is_known_to_be_over, island->t);
+	return fed_record_begin(round, document, err);
+}
+
+bool
+fed_training_check_budget(const FedTraining *training, FedError *err)
+{
+	FedRecordRound round;
+	char	   *private;
+
+	if (training->task->record_noise == 0 || training->task->evaluate_only)
+		return true;
+	if ((private = begin_private(training, &round, training->task->document, err)) == NULL)
+		return false;
+	free(private);
+	return true;
+}
+
 bool
 fed_training_run(FedTraining *training, const char *document, FedError *err)
 {
 	const FedIsland *island = training->island;
-	FedRecordRound round = {island->record_terms, island->host_id, island->state_dir, training->task, false};
+	FedRecordRound round;
 	const FedStep charge = {fed_record_charge, &round};
 	char	   *private;
 	bool		ok;
 
 	if (island->record_terms == NULL && training->task->record_noise == 0)
 		return run_trainer(training, document, err);
-	private = fed_record_begin(&round, document, err);
+	private = begin_private(training, &round, document, err);
 	training->files.charge = &charge;
 	ok = private != NULL && run_trainer(training, private, err) && fed_record_end(&round, private, &training->result, err);
 	training->files.charge = NULL;

@@ -28,6 +28,9 @@ extern bool fed_training_fetch(FedTraining *training, const FedTask *task, FedEn
 /* Makes room for the trainer's files, and says that it begins. */
 extern bool fed_training_begin(FedTraining *training, FedError *err);
 
+/* Fails if record-level privacy would refuse to train the task. Nothing is charged. */
+extern bool fed_training_check_budget(const FedTraining *training, FedError *err);
+
 /* Has the trainer do the task, of which it is told document, and reads its result. The manifest must be there. */
 extern bool fed_training_run(FedTraining *training, const char *document, FedError *err);
 

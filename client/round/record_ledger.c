@@ -34,15 +34,15 @@ is_round(const json_t *entry)
 	return json_object_get(entry, "steps") != NULL;
 }
 
-static bool
-is_valid(const json_t *entry)
+bool
+fed_entry_is_valid(const json_t *entry)
 {
 	return number(entry, "noise_multiplier") > 0 &&
 		(!is_round(entry) || (number(entry, "steps") >= 1 && number(entry, "sampling_rate") > 0 && number(entry, "sampling_rate") <= 1));
 }
 
-static bool
-agree(const json_t *one, const json_t *other, const char *const *keys)
+bool
+fed_entries_agree(const json_t *one, const json_t *other, const char *const *keys)
 {
 	for (; *keys != NULL; keys++)
 	{
@@ -62,7 +62,7 @@ read_entries(FedLedger *ledger, const char *text, size_t size, FedError *err)
 	{
 		json_t	   *entry = json_loadb(text + done, (size_t) (end - text) - done, 0, NULL);
 
-		if (json_array_append_new(ledger->entries, entry) != 0 || !is_valid(entry))
+		if (json_array_append_new(ledger->entries, entry) != 0 || !fed_entry_is_valid(entry))
 			return fed_error_set(err, FED_ERR_LOCAL, "line %zu of the privacy ledger \"%s\" is damaged; restore the file from a backup",
 								 json_array_size(ledger->entries) + (entry == NULL), ledger->path);
 	}
@@ -163,6 +163,14 @@ divides_otherwise(const json_t *entry, const json_t *person)
 	return is_tenant(entry) && (!is_tenant(person) || (by[0] != '\0' && strcmp(by, text_of(person, "by")) != 0));
 }
 
+bool
+fed_entries_overlap(const json_t *one, const json_t *other)
+{
+	return strcmp(text_of(one, "unit"), text_of(other, "unit")) == 0 &&
+		(text_of(one, "dataset")[0] == '\0' || text_of(other, "dataset")[0] == '\0' ||
+		 fed_entries_agree(one, other, same_dataset) || divides_otherwise(one, other) || divides_otherwise(other, one));
+}
+
 /* Tenants are disjoint, so a session costs what its busiest tenant has spent. Returns by how much that rises. */
 static double
 further_steps(json_t *totals, const json_t *entry)
@@ -198,11 +206,12 @@ person_epsilon(const FedLedger *ledger, const json_t *next, const json_t *other,
 		const json_t *entry = json_array_get(ledger->entries, i);
 		bool		is_divided = divides_otherwise(entry, next);
 
-		if (!is_round(entry) || !agree(entry, next, keys) ||
-			!(is_divided || text_of(entry, "dataset")[0] == '\0' || agree(entry, next, same_dataset) || agree(entry, other, same_dataset)))
+		if (!is_round(entry) || !fed_entries_agree(entry, next, keys) ||
+			!(is_divided || text_of(entry, "dataset")[0] == '\0' || fed_entries_agree(entry, next, same_dataset) ||
+			  fed_entries_agree(entry, other, same_dataset)))
 			continue;
 		/* The accountant takes milliseconds for each call, so equal rounds are added together. */
-		if (!agree(entry, like, same_cost))
+		if (!fed_entries_agree(entry, like, same_cost))
 		{
 			add_steps(&accountant, like, steps);
 			like = entry;
@@ -252,7 +261,7 @@ fed_ledger_evaluation_noise(const FedLedger *ledger, const json_t *evaluation)
 	{
 		const json_t *entry = json_array_get(ledger->entries, i);
 
-		if (agree(entry, evaluation, same_session))
+		if (fed_entries_agree(entry, evaluation, same_session))
 			precision = !is_round(entry) ? 0
 				: precision + number(entry, "steps") * pow(number(entry, "sampling_rate") / number(entry, "noise_multiplier"), 2);
 	}

@@ -26,6 +26,14 @@ extern void fed_ledger_close(FedLedger *ledger);
 /* Durably. */
 extern bool fed_ledger_append(FedLedger *ledger, const json_t *entry, FedError *err);
 
+extern bool fed_entry_is_valid(const json_t *entry);
+
+/* Returns whether both entries have all these keys, with equal values. The list ends with NULL. */
+extern bool fed_entries_agree(const json_t *one, const json_t *other, const char *const *keys);
+
+/* Returns whether a unit can be in the data of both entries. */
+extern bool fed_entries_overlap(const json_t *one, const json_t *other);
+
 /* The epsilon of next, together with all rounds that have its values under these keys. The list ends with NULL. */
 extern double fed_ledger_epsilon(const FedLedger *ledger, const json_t *next, const char *const *keys, double delta);
 

@@ -12,6 +12,7 @@
 #include <jansson.h>
 
 #include "round/result.h"
+#include "round/spool.h"
 #include "server/task.h"
 
 /* Reads the argument of --record-privacy. NULL, and err filled (FED_ERR_USAGE), if it is not valid. */
@@ -23,7 +24,7 @@ extern json_t *fed_record_terms_of(const json_t *given, FedError *err);
 typedef struct FedRecordRound
 {
 	const json_t *terms;		/* may be NULL */
-	const char *host_id;
+	const FedOwner *owner;
 	const char *state_dir;
 	const FedTask *task;
 	bool		is_charged;
@@ -43,8 +44,5 @@ extern bool fed_record_charge(void *arg, uint64_t done, uint64_t total, FedError
  * the result everything that has no noise, and charges the ledger unless that has been done.
  */
 extern bool fed_record_end(FedRecordRound *round, const char *document, FedResult *result, FedError *err);
-
-/* Reads what the workload of these terms, and all workloads together, have spent on their data. */
-extern bool fed_record_spent(json_t *terms, double *by_workload, double *by_site, FedError *err);
 
 #endif							/* FED_ROUND_RECORD_PRIVACY_H */

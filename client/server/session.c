@@ -347,6 +347,17 @@ fed_find_session(FedTransport *t, const char *id, bool *gone)
 }
 
 bool
+fed_session_has_ended(void *transport, const char *session_id)
+{
+	bool		gone;
+	FedSession *session = fed_find_session(transport, session_id, &gone);
+	bool		ended = gone || (session != NULL && fed_session_is_over(session));
+
+	fed_session_free(session);
+	return ended;
+}
+
+bool
 fed_session_is_over(const FedSession *session)
 {
 	return strcmp(session->status, "completed") == 0 ||

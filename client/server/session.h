@@ -62,4 +62,7 @@ extern void fed_describe_evaluation(const json_t *metrics, bool is_noisy, char *
 /* Whether it has come to an end: completed, failed or cancelled. */
 extern bool fed_session_is_over(const FedSession *session);
 
+/* Asks whether one of the caller's sessions is over or deleted. Returns false if the coordinator does not say. */
+extern bool fed_session_has_ended(void *transport, const char *session_id);
+
 #endif							/* FED_SERVER_SESSION_H */

@@ -421,6 +421,14 @@ fed_next_task(FedTransport *t, const char *session_id, FedTask **out, FedError *
 	return none || *out != NULL;
 }
 
+bool
+fed_release_epsilon(FedTransport *t, int64_t round_id, FedError *err)
+{
+	const FedNamedCall call = {"release_epsilon", 1, {FED_NUMBER("round_id", round_id)}};
+
+	return call_void(t, &call, err);
+}
+
 /* The reason may be a message that was cut. */
 bool
 fed_decline_task(FedTransport *t, int64_t round_id, const char *reason, FedError *err)

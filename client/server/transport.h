@@ -293,6 +293,9 @@ extern bool fed_next_task(FedTransport *t, const char *session_id,
 extern bool fed_decline_task(FedTransport *t, int64_t round_id,
 							 const char *reason, FedError *err);
 
+/* Says that a task which the Island gives up has cost it no record-level epsilon. */
+extern bool fed_release_epsilon(FedTransport *t, int64_t round_id, FedError *err);
+
 /* present must have its size; the slices that are there are added. */
 extern bool fed_begin_update(FedTransport *t, int64_t round_id,
 							 const uint8_t *digest, FedEncoding encoding,

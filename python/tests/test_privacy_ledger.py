@@ -12,7 +12,7 @@ pytest.importorskip("torch")
 from test_tenants import TABLE, own_home  # noqa: F401
 
 from federated import FederatedError
-from federated._site import dataset
+from federated._site import dataset, lifecycle
 from federated._site.consent import budget, gaps, ledger
 from federated._site.settings import Budget
 from federated.recipes import recipe_of, with_privacy
@@ -110,3 +110,22 @@ def test_the_screen_warns_of_a_weak_or_void_guarantee():
     for recipe in map(recipe_of, (TABLE, PRIVATE)):
         assert not list(gaps.repeated_people(recipe, reading_of("a.csv")))
         assert "--group" in next(gaps.repeated_people(recipe, reading_of("a.csv", 2)))
+
+
+@pytest.mark.parametrize(
+    ("first", "second", "warns"), [("", "", True), ("x", "", True), ("x", "x", True), ("x", "y", False)]
+)
+def test_two_islands_of_a_workload_are_warned_unless_their_datasets_differ(first, second, warns):
+    saved_site("elsewhere", training=PRIVATE, workload="other")
+    saved_site("a", training=PRIVATE, budget=Budget(first))
+    assert len(list(gaps.shared_budget(saved_site("b", training=PRIVATE, budget=Budget(second))))) == warns
+
+
+def test_leaving_releases_only_the_sites_own_reservations_and_no_charge():
+    site, before = saved_site("north", training=PRIVATE), spent([{"host_id": "north"}], {})
+    others = [{"workload": "risk", "host_id": "south"}, {"workload": "other", "host_id": "north"}]
+    file = Path(f"{ledger.path()}.reserved")
+    file.write_text(json.dumps([{"workload": "risk", "host_id": "north"}, *others]))
+    lifecycle.leave(site)
+    assert json.loads(file.read_text()) == others
+    assert budget.account(site.settings, "")["spent"] == before["spent"]

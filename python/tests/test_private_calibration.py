@@ -1,5 +1,6 @@
 """The last round of a private table model, which corrects its risks."""
 
+import json
 import random
 
 import numpy as np
@@ -60,6 +61,24 @@ def test_any_other_round_trains_and_drops_an_earlier_histogram(recipe, given):
     net, data = recipe.build(), independent(patients(100))
     assert train(recipe, net, data).any() and not net.linear.weight.any()
     assert not train(recipe, net, data, *given).any() and net.linear.weight.any()
+
+
+def test_the_coordinator_announces_exactly_the_sessions_that_do_not_calibrate(recipe, server):
+    server.create("calibrated", "table", columns=COLUMNS, target="ill", epsilon=3)
+    server.create("ranking", "table", columns=COLUMNS, target="ill", epsilon=3, calibrate=False)
+
+    def plan(workload, rounds, config):
+        planned = server._call("federated_plan_session", server._workload(workload), rounds, json.dumps(config))
+        return planned["config"], any("not calibrated" in notice for notice in planned["notices"])
+
+    keeps = [{}, {"algorithm": "fed_prox"}, {"secure_aggregation": True, "min_participants": 3}]
+    drops = [{"aggregation": "median"}, {"algorithm": "fed_adam"}, {"dp_sigma": 1.5}]
+    drops += [{"update_encoding": "bf16"}, {"download_encoding": "bf16"}]
+    for rounds, given in [(2, {}), *((3, given) for given in keeps + drops)]:
+        config, is_announced = plan("calibrated", rounds, given)
+        counts = train(recipe, recipe.build(), independent(patients(9)), config["dp_record"]["rounds"], rounds, config)
+        assert is_announced == (not counts.any()) == (rounds == 2 or given in drops), given
+    assert not plan("ranking", 2, {})[1]
 
 
 def test_existing_workloads_keep_their_tensors(recipe):

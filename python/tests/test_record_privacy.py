@@ -408,6 +408,7 @@ def test_secure_aggregation_sums_the_histogram_and_a_failed_key_agreement_is_fre
         assert counts[-1] == pytest.approx(1) and counts.sum() == pytest.approx(1000, abs=150) and counts.min() < 0
     else:
         assert run.status != "completed" and run.document["privacy"]["rounds"] == 0
+        assert run.document["privacy"]["workload_epsilon_left"] == 3
         assert not any(ledger.read_text() for ledger in tmp_path.glob("*.ledger"))
 
 
@@ -428,7 +429,10 @@ def test_it_fails_closed(cluster, server, tmp_path, name, reason):
         study.island.options["policy"] = tmp_path / "policy"
         (tmp_path / "policy").write_text('{"require": ["differential_privacy"]}')
     assert reason in study.run((lambda net, task: None) if name == "unconfirmed" else None)
-    assert not study.journal.read_text() and study.last.document["privacy"]["workload_epsilon_left"] == 3
+    assert not study.journal.read_text()
+    # Only the trainer that did not confirm has run, and so has cost its site a round.
+    spent = study.entries()[0]["workload_spent"] if name == "unconfirmed" else 0
+    assert study.last.document["privacy"]["workload_epsilon_left"] == pytest.approx(3 - spent, abs=1e-5)
 
 
 def test_a_new_name_is_no_new_budget(cluster, server, tmp_path):

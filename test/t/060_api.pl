@@ -134,6 +134,7 @@ my %function = (
 	next_task => [ 200, {}, 'island' ],
 	decline_task => [ 404, { round_id => 0, reason => 'none' }, 'island' ],
 	leave => [ 404, { session_id => $unknown }, 'island' ],
+	release_epsilon => [ 404, { round_id => 0 }, 'island' ],
 	remember_round => [ 200, { session_id => $unknown, round => 1 }, 'island' ],
 	begin_update => [ 409, { round_id => 0, digest => $digest }, 'island' ],
 	put_slice => [ 404, [ Update => 0, Slice => 0, Digest => $digest ], 'island' ],

@@ -14,7 +14,7 @@ from .._data.sheet import GROUP, MAP
 from .._text import one_line, say, warn
 from ..errors import NO_CONNECTION, FederatedError
 from . import enrollment, runner, service
-from .consent import budget, gaps, policy, screen
+from .consent import budget, gaps, ledger, policy, screen
 from .consent.changes import is_replaced, sharing_changes, source_changes, usable, workload_change
 from .data import SiteData
 from .folder import write_file
@@ -293,6 +293,7 @@ def leave(site: Site) -> str | None:
     site.update_status(state=State.LEFT, leave_pending=True, problem=None, outdated=None)
     if is_new:
         site.journal.record("left", workload=site.settings.workload)
+    ledger.release(site.settings.workload, {member.host_id for member in site.members.known()})
     problem = finish_leaving(site)
     if problem and had_service:
         service.repeat_leave(site)

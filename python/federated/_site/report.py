@@ -175,6 +175,7 @@ class SiteReport:
     def member_lines(self) -> Iterator[str]:
         site, members = self.site, self.site.members
         yield from gaps.stale_ledger(site)
+        yield from gaps.shared_budget(site) if site.status.state is not State.LEFT else ()
         if isinstance(members, Tenants):
             yield from tenant_report.overview(site, tenant_report.facts_of(members))
             return

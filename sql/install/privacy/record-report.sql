@@ -13,6 +13,28 @@ $$;
 COMMENT ON FUNCTION federated.units_needed(jsonb, bigint, bigint) IS
 	'A rule of thumb for the rows or persons per site with which the noise of a dp_record costs little, if the classes are balanced';
 
+-- The recipe "table" decides by the same conditions. python/tests/test_private_calibration.py compares the two.
+CREATE OR REPLACE FUNCTION federated.calibration_notice(session federated.sessions) RETURNS text
+LANGUAGE sql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+	SELECT 'the probabilities of this session''s model are not calibrated, even if those of its base version were:'
+		' calibration needs ' || string_agg(need.what, ', and ')
+	FROM (SELECT 'at least 3 rounds' WHERE session.total_rounds < 3
+		  UNION ALL
+		  SELECT 'the session to reach its last round'
+		  WHERE session.total_rounds > CASE session.status WHEN 'completed' THEN session.current_round
+									   ELSE (session.config #> '{dp_record,rounds}')::integer END
+		  UNION ALL
+		  SELECT format('%s %s', exact.key, exact.value -> 0)
+		  FROM jsonb_each('{"aggregation": ["mean"], "server_optimizer": ["fed_avg"],
+							"update_encoding": ["f32", "uint32"], "download_encoding": ["f32"]}') exact
+		  WHERE NOT exact.value @> (session.config -> exact.key)) need (what)
+	WHERE 'calibration.running_mean' IN (SELECT t.name FROM federated.running_statistics(session.workload_id) t)
+$$;
+COMMENT ON FUNCTION federated.calibration_notice(federated.sessions) IS
+	'Say why a session with record-level privacy drops the calibration of a table model; NULL if it does not';
+
 CREATE OR REPLACE FUNCTION federated.record_notices(session federated.sessions) RETURNS text[]
 LANGUAGE sql STABLE
 SET search_path = pg_catalog, pg_temp
@@ -28,6 +50,7 @@ AS $$
 		(SELECT format('the workload''s record-level privacy overrides %s: a round has %s steps, each on %s %% of a site''s data with learning rate %s, and all Islands have the same weight',
 					   string_agg(k, ', '), plan -> 'steps', trim_scale(100 * (plan -> 'sampling_rate')::numeric), plan -> 'learning_rate')
 		 FROM unnest(federated.overridden_keys()) k WHERE (coalesce(w.training -> 'config', '{}') || session.given) ? k HAVING count(*) > 0),
+		federated.calibration_notice(session),
 		format('with balanced classes, the noise costs little if each site has about %s %ss. With a rare outcome, a site needs half that many cases of it',
 			   to_char(federated.units_needed(plan, islands, v.parameters), 'FM999,999,999,999,999'), plan ->> 'unit')], NULL)
 	FROM (SELECT session.config -> 'dp_record', greatest((session.config -> 'min_participants')::bigint,

@@ -143,13 +143,14 @@ AS $$
 	SELECT greatest(0, round(((workload.training #> '{privacy,epsilon}')::float8 - coalesce(sum(taken.share), 0))::numeric, 6))
 	FROM (SELECT (a.plan -> 'epsilon_budget')::float8 FROM active a
 		  UNION ALL
-		  SELECT CASE WHEN c.rounds = (c.plan -> 'rounds')::bigint THEN (c.plan -> 'epsilon_budget')::float8
-					  ELSE federated.record_epsilon(c.plan, c.rounds) END
-		  FROM federated.record_charges c
-		  WHERE c.workload_id = workload.id AND c.rounds > 0 AND c.session_id NOT IN (SELECT a.id FROM active a)) taken (share)
+		  SELECT CASE WHEN used = (c.plan -> 'rounds')::bigint THEN (c.plan -> 'epsilon_budget')::float8
+					  ELSE federated.record_epsilon(c.plan, used) END
+		  FROM federated.record_charges c, LATERAL (SELECT c.rounds + federated.reserved_rounds(c)) r (used)
+		  WHERE c.workload_id = workload.id AND used > 0
+			AND c.session_id NOT IN (SELECT a.id FROM active a)) taken (share)
 $$;
 COMMENT ON FUNCTION federated.epsilon_left(federated.workloads) IS
-	'The part of a workload''s record-level epsilon that no ended session has spent and no active one has reserved';
+	'The part of a workload''s record-level epsilon that no session has spent or reserved';
 
 CREATE OR REPLACE FUNCTION federated.record_cost(plan jsonb, rounds bigint) RETURNS federated.privacy_cost
 LANGUAGE sql IMMUTABLE

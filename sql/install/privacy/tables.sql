@@ -82,7 +82,8 @@ CREATE TABLE federated.record_charges (
 CREATE INDEX ON federated.record_charges (workload_id);
 COMMENT ON TABLE federated.record_charges IS 'What each session has spent of its workload''s record-level epsilon';
 COMMENT ON COLUMN federated.record_charges.plan IS 'dp_record of the session''s config';
-COMMENT ON COLUMN federated.record_charges.rounds IS 'Training rounds in which an upload began, and those charged as lost';
+COMMENT ON COLUMN federated.record_charges.rounds IS
+	'Training rounds in which an upload began, those reserved when the session was deleted, and those charged as lost';
 COMMENT ON COLUMN federated.record_charges.last_round IS 'Latest round that was charged; NULL if version 0.4.0 charged it when it was opened';
 
 CREATE TYPE federated.privacy_cost AS (noise_multiplier float8, sampling_rate float8, sampling text, rounds bigint, exact boolean);

@@ -75,6 +75,23 @@ $$;
 COMMENT ON FUNCTION federated.at_opening(federated.sessions, federated.rounds) IS
 	'A round has its tasks and is not announced yet: with masks, Islands exchange keys first; in a region it is noted of which round above it is a part';
 
+CREATE OR REPLACE FUNCTION federated.before_task(session federated.sessions, round federated.rounds,
+												 attempt federated.secagg_attempts, island_id bigint) RETURNS boolean
+LANGUAGE plpgsql VOLATILE
+SET search_path = pg_catalog, pg_temp
+AS $$
+BEGIN
+	-- With secure aggregation an Island trains only after key agreement.
+	IF round.kind = 'train' AND federated.protects_records(session.config)
+		AND (attempt.state = 'mask' OR NOT federated.uses_secagg(session.config)) THEN
+		RETURN federated.reserve_epsilon(round, island_id);
+	END IF;
+	RETURN true;
+END
+$$;
+COMMENT ON FUNCTION federated.before_task(federated.sessions, federated.rounds, federated.secagg_attempts, bigint) IS
+	'An Island is about to receive its task: reserve the epsilon that it may spend. Returns false if it must ask again';
+
 CREATE OR REPLACE FUNCTION federated.takes_messages(round federated.rounds) RETURNS boolean
 LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
@@ -144,6 +161,7 @@ LANGUAGE plpgsql VOLATILE
 SET search_path = pg_catalog, pg_temp
 AS $$
 BEGIN
+	PERFORM federated.charge_reserved(session_id);
 	PERFORM federated.delete_attempts(session_id);
 	INSERT INTO federated.deleted_totals (name, labels, value)
 	SELECT m.name, m.labels, m.value FROM federated.measure_rounds(session_id) m WHERE m.value <> 0;

@@ -80,6 +80,20 @@ $$;
 COMMENT ON FUNCTION federated.share_round(bigint) IS
 	'A round, kept from being frozen until the end of the transaction; NULLs if there is none';
 
+CREATE OR REPLACE FUNCTION federated.try_share_round(round_id bigint) RETURNS boolean
+LANGUAGE plpgsql VOLATILE
+SET search_path = pg_catalog, pg_temp
+AS $$
+BEGIN
+	IF NOT pg_try_advisory_xact_lock_shared(federated.round_gate(round_id)) THEN
+		RETURN false;
+	END IF;
+	RETURN (federated.share_round(round_id)).state = 'open';
+END
+$$;
+COMMENT ON FUNCTION federated.try_share_round(bigint) IS
+	'Share a round without waiting; false if it is not open, or if the worker has locked it';
+
 CREATE OR REPLACE FUNCTION federated.lock_round(round_id bigint) RETURNS boolean
 LANGUAGE plpgsql VOLATILE
 SET search_path = pg_catalog, pg_temp

@@ -266,6 +266,7 @@ CREATE TABLE federated.tasks (
 	fetched_at	timestamptz,
 	finished_at	timestamptz,
 	given_round_id bigint REFERENCES federated.rounds,
+	reserves_epsilon boolean NOT NULL DEFAULT false,
 	PRIMARY KEY (round_id, island_id)
 );
 CREATE INDEX ON federated.tasks (island_id) WHERE state = 'assigned';
@@ -273,6 +274,8 @@ CREATE UNIQUE INDEX ON federated.tasks (given_round_id, island_id) WHERE given_r
 COMMENT ON TABLE federated.tasks IS 'The selected Islands of each round, with the state of their tasks';
 COMMENT ON COLUMN federated.tasks.reason IS 'Why it was declined or dropped';
 COMMENT ON COLUMN federated.tasks.fetched_at IS 'When the Island first received it';
+COMMENT ON COLUMN federated.tasks.reserves_epsilon IS
+	'With record-level privacy: whether the Island may have charged this round to its own ledger';
 COMMENT ON COLUMN federated.tasks.given_round_id IS 'Earlier round in which the task was issued, and whose model it uses;'
 	' NULL: this round';
 

@@ -61,11 +61,7 @@ BEGIN
 	END IF;
 	-- Under the round's lock, as everything that touches these rows. While the
 	-- worker has it, the round is being closed.
-	IF NOT pg_try_advisory_xact_lock_shared(federated.round_gate(round.id)) THEN
-		RETURN false;
-	END IF;
-	round := federated.share_round(round.id);
-	IF round.state <> 'open' THEN
+	IF NOT federated.try_share_round(round.id) THEN
 		RETURN false;
 	END IF;
 	UPDATE federated.tasks t SET fetched_at = clock_timestamp()
@@ -168,6 +164,9 @@ BEGIN
 		RETURN NULL;
 	END IF;
 	attempt := federated.live_attempt(round.id);
+	IF NOT federated.before_task(session, round, attempt, me.id) THEN
+		RETURN NULL;
+	END IF;
 	RETURN federated.task_document(round, session, me.id, CASE WHEN attempt.id IS NOT NULL THEN
 		federated.secagg_document(attempt, session, round, me.id, (SELECT t.state FROM federated.tasks t
 																	WHERE t.round_id = round.id AND t.island_id = me.id)) END);

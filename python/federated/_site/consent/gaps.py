@@ -13,6 +13,7 @@ from ..._text import say
 from ...errors import FederatedError
 from ..dataset import Reading, is_query
 from ..site import Site, all_sites
+from ..status import State
 from . import budget, ledger
 
 if TYPE_CHECKING:
@@ -56,6 +57,21 @@ def voided_guarantees(site: Site, reading: Reading) -> Iterator[str]:
             plain, private = sorted((site.settings, other.settings), key=lambda one: one.has_record_privacy)
             overlap = "It uses the same data, so it" if has_same_data(other, reading) else "For anybody in both, it"
             yield f'Warning: "{plain.workload}" has no epsilon. {overlap} voids the guarantee of "{private.workload}".'
+
+
+def shared_budget(site: Site) -> Iterator[str]:
+    """Warn if another Island of this user draws on the same workload's epsilon."""
+    own = site.settings
+    for other in all_sites() if own.has_record_privacy and not own.tenants else ():
+        if other.name == site.name or other.settings.workload != own.workload or other.status.state is State.LEFT:
+            continue
+        datasets = {own.budget.dataset, other.settings.budget.dataset}
+        if len(datasets) == 1 or "" in datasets:
+            yield (
+                f"Warning: {site.name} and {other.name} share the workload's epsilon, and both decline a session that"
+                " it does not cover twice. If no person is in the data of both, give each its own name before they"
+                " train: fed join --resume ISLAND --dataset NAME"
+            )
 
 
 def refuse_second_name(site: Site, reading: Reading) -> None:

@@ -13,7 +13,7 @@ import json
 import os
 import re
 import secrets
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping
 from pathlib import Path
 from typing import IO, Any
 
@@ -127,3 +127,18 @@ def add_lacking(charges: list[dict[str, Any]]) -> None:
         file.writelines(f"{json.dumps(charge)}\n" for charge in lacking(charges, known))
         file.flush()
         os.fsync(file.fileno())
+
+
+def release(workload: str, host_ids: Collection[str]) -> None:
+    """Drop the rounds that fed has reserved for Islands which have left a workload. Their charges stay."""
+    file = Path(f"{path()}.reserved")
+    if not file.exists():
+        return
+    with locked("a"):
+        try:
+            plans = json.loads(file.read_bytes())
+            kept = [plan for plan in plans if plan["workload"] != workload or plan["host_id"] not in host_ids]
+        except (KeyError, TypeError, ValueError):
+            # fed ignores a damaged file too, because the limits do not depend on it.
+            kept = []
+        write_file(file, json.dumps(kept), is_durable=True)

@@ -76,6 +76,7 @@ def show(data: SiteData, is_dry_run: bool, only: Member | None = None) -> float:
     spending = budget.describe(site.settings, member.dataset if member else site.settings.budget.dataset)
     say("Guaranteed in every session:", *indented([*spending, *guarantees(recipe, rules, site.settings)]))
     say(*gaps.repeated_people(recipe, reading), *gaps.voided_guarantees(site, reading), *gaps.stale_ledger(site))
+    say(*gaps.shared_budget(site))
     if path := site.settings.policy:
         say(f"Your policy in {path} applies: {json.dumps(policy.read(path), ensure_ascii=False)}")
     scope = "if they train nothing" if site.settings.validate_only else "with any number of rounds"

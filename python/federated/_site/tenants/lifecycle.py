@@ -52,6 +52,7 @@ def opt_out(site: Site, tenant: str, all_workloads: bool, erase: bool) -> Depart
             departure.problems.append(str(error).rstrip("."))
         if erase:
             erase_traces(one, tenants, tenant)
+        ledger.release(one.settings.workload, {tenants.get(tenant).host_id})
     # The other sites go on spending under the tenant's ID.
     if erase and not departure.uncovered:
         departure.is_in_ledger = ledger.hide_name(own.get(tenant).dataset)

@@ -29,6 +29,11 @@ SELECT federated.define_endpoint('decline_task', 'round_id bigint, reason text',
 	PERFORM @extschema@.federated_decline_task(round_id, reason);
 	RETURN json_build_object('status', 'declined');$$);
 
+SELECT federated.define_endpoint('release_epsilon', 'round_id bigint', 'json', 'VOLATILE', '{island}',
+	'State that a task has cost the Island no record-level epsilon', $$
+	PERFORM @extschema@.federated_release_epsilon(round_id);
+	RETURN json_build_object('status', 'released');$$);
+
 SELECT federated.define_endpoint('leave', 'session_id uuid, reason text DEFAULT NULL', 'json', 'VOLATILE', '{island}',
 	'Leave a session permanently. Accepted updates still count', $$
 	PERFORM @extschema@.federated_leave(session_id, reason);

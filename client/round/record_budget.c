@@ -1,0 +1,369 @@
+/*
+ * record_budget.c
+ *		Decides what a site can afford under record-level privacy.
+ *
+ * A plan is a ledger entry with the steps of several rounds, and with the limits of its Island.
+ *
+ * The coordinator gets the reason of a refusal, so only the hint names other Islands or workloads. Refusals are of the
+ * kind FED_ERR_TRAINER, with which a masked round is declined too.
+ */
+#include "round/record_budget.h"
+
+#include <limits.h>
+#include <math.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "common/json.h"
+#include "common/log.h"
+#include "core/privacy/accountant.h"
+#include "round/record_ledger.h"
+#include "round/record_neighbours.h"
+
+#define RESERVATIONS "%s.reserved"
+
+/* The rounds that count towards each budget, if their data may overlap. Units of different kinds are never added. */
+static const char *const of_workload[] = {"unit", "workload", NULL};
+static const char *const of_island[] = {"unit", "workload", "host_id", NULL};
+static const char *const of_site[] = {"unit", NULL};
+
+static const char *const same_plan[] = {"host_id", "session_id", NULL};
+static const char *const same_round[] = {"host_id", "session_id", "round", NULL};
+
+static double
+number(const json_t *object, const char *key)
+{
+	return json_number_value(json_object_get(object, key));
+}
+
+/* The workload's name is the site's own, because a new name from the coordinator would be a new budget. */
+static json_t *
+new_entry(const json_t *terms, const char *host_id, const FedTask *task)
+{
+	char		time[FED_TIMESTAMP_LEN];
+	json_t	   *entry;
+
+	fed_timestamp(time);
+	entry = json_pack("{s:s, s:s, s:s, s:s, s:I, s:O, s:O, s:O*, s:f}", "time", time, "host_id", host_id,
+					  "workload", fed_json_text(terms, "workload"), "session_id", task->session_id,
+					  "round", (json_int_t) task->round, "unit", json_object_get(terms, "unit"),
+					  "dataset", json_object_get(terms, "dataset"), "by", json_object_get(terms, "by"),
+					  "noise_multiplier", task->record_noise);
+	if (!task->evaluate_only)
+	{
+		json_object_set(entry, "sampling_rate", json_object_get(terms, "sampling_rate"));
+		json_object_set(entry, "steps", json_object_get(terms, "steps"));
+	}
+	return entry;
+}
+
+static double
+later_rounds(const FedTask *task)
+{
+	return fmax(0, (double) task->record_rounds - (double) task->round);
+}
+
+static json_t *
+new_plan(const json_t *terms, const char *host_id, const FedTask *task, double rounds)
+{
+	json_t	   *plan = new_entry(terms, host_id, task);
+
+	json_object_set_new(plan, "steps", json_real(rounds * number(terms, "steps")));
+	json_object_set(plan, "epsilon", json_object_get(terms, "epsilon"));
+	json_object_set(plan, "delta", json_object_get(terms, "delta"));
+	json_object_set(plan, "site_epsilon", json_object_get(terms, "site_epsilon"));
+	return plan;
+}
+
+static bool
+contains(const json_t *entries, const json_t *like, const char *const *keys)
+{
+	for (size_t i = 0; i < json_array_size(entries); i++)
+	{
+		if (fed_entries_agree(json_array_get(entries, i), like, keys))
+			return true;
+	}
+	return false;
+}
+
+/* Returns the reserved plans, without an earlier form of the plan own, which may be NULL. */
+static json_t *
+load_reservations(const char *ledger, const json_t *own)
+{
+	char		path[PATH_MAX];
+	json_t	   *saved;
+	json_t	   *plans = json_array();
+
+	snprintf(path, sizeof(path), RESERVATIONS, ledger);
+	saved = json_load_file(path, 0, NULL);
+	for (size_t i = 0; i < json_array_size(saved); i++)
+	{
+		json_t	   *plan = json_array_get(saved, i);
+		bool		is_valid = fed_entry_is_valid(plan) && number(plan, "delta") > 0 &&
+			fed_json_text(plan, "host_id") != NULL && fed_json_text(plan, "session_id") != NULL;
+
+		if (is_valid && !fed_entries_agree(plan, own, same_plan))
+			json_array_append(plans, plan);
+	}
+	json_decref(saved);
+	return plans;
+}
+
+static bool
+save_reservations(const FedLedger *ledger, const json_t *plans, FedError *err)
+{
+	char		path[PATH_MAX];
+
+	snprintf(path, sizeof(path), RESERVATIONS, ledger->path);
+	return fed_json_save(path, plans, err);
+}
+
+static bool
+reserve_later_rounds(const json_t *terms, const char *host_id, const FedTask *task, const FedLedger *ledger,
+					 FedError *err)
+{
+	json_t	   *plan = new_plan(terms, host_id, task, later_rounds(task));
+	json_t	   *plans = load_reservations(ledger->path, plan);
+	bool		ok = (later_rounds(task) == 0 || json_array_append(plans, plan) == 0 || fed_error_memory(err)) &&
+		save_reservations(ledger, plans, err);
+
+	json_decref(plans);
+	json_decref(plan);
+	return ok;
+}
+
+/* Checks both limits, and stores in the entry the totals that it leads to. what is "round" or "session". */
+static bool
+check_limits(const json_t *limits, const FedLedger *ledger, json_t *entry, const char *what, FedError *err)
+{
+	/* Without a name for the workload, only the Island tells two of them apart. */
+	const char *const *keys = json_string_length(json_object_get(entry, "workload")) == 0 ? of_island : of_workload;
+	double		by_workload = fed_ledger_epsilon(ledger, entry, keys, number(limits, "delta"));
+	double		by_site = fed_ledger_epsilon(ledger, entry, of_site, FED_SITE_DELTA);
+
+	if (!(by_workload <= number(limits, "epsilon")))
+		return fed_error_set(err, FED_ERR_TRAINER, "this %s would exceed the privacy budget (epsilon %g) that the site"
+							 " agreed to for this workload. A session with a smaller epsilon_budget may fit",
+							 what, number(limits, "epsilon"));
+	if (!(by_site <= number(limits, "site_epsilon")))
+		return fed_error_set(err, FED_ERR_TRAINER, "this session would exceed the site's budget for all workloads that"
+							 " use this data (epsilon %g). The site can raise it with --max-epsilon",
+							 number(limits, "site_epsilon"));
+	json_object_set_new(entry, "workload_spent", json_real(by_workload));
+	json_object_set_new(entry, "site_spent", json_real(by_site));
+	return true;
+}
+
+/* Returns whether a plan stays within its limits, in a forecast that already has its steps. */
+static bool
+fits(const FedLedger *forecast, json_t *plan)
+{
+	json_t	   *probe = json_copy(plan);
+	bool		ok = json_object_set_new(probe, "steps", json_integer(0)) == 0 &&
+		check_limits(plan, forecast, probe, "session", NULL);
+
+	json_decref(probe);
+	return ok;
+}
+
+/* Returns one of the others' plans that cannot be completed together with own, or NULL. */
+static const json_t *
+find_conflict(const FedLedger *ledger, json_t *own, json_t *others)
+{
+	static const char *const same_group[] = {"session_id", "by", NULL};
+	FedLedger	forecast = {ledger->path, -1, json_copy(ledger->entries)};
+	const json_t *last = NULL;
+	bool		ok = true;
+
+	json_array_extend(forecast.entries, others);
+	json_array_append(forecast.entries, own);
+	for (size_t i = 0; ok && i < json_array_size(others); i++)
+	{
+		json_t	   *other = json_array_get(others, i);
+
+		/* One tenant stands for its group, because the accountant would take seconds for a thousand. */
+		if (!fed_entries_overlap(own, other) || fed_entries_agree(other, last, same_group))
+			continue;
+		last = other;
+		ok = fits(&forecast, other);
+	}
+	ok = ok && (last == NULL || fits(&forecast, own));
+	fed_ledger_close(&forecast);
+	return ok ? NULL : last;
+}
+
+/* Adds the plans of the Islands that are about to begin the same session, and could afford it by themselves. */
+static void
+add_neighbours(json_t *plans, const FedLedger *ledger, const FedOwner *owner, const FedTask *task)
+{
+	json_t	   *neighbours = fed_neighbours_in_session(ledger->path, owner, task);
+	const char *host_id;
+	json_t	   *terms;
+
+	json_object_foreach(neighbours, host_id, terms)
+	{
+		json_t	   *plan = new_plan(terms, host_id, task, later_rounds(task) + 1);
+
+		if (fed_entry_is_valid(plan) && !contains(plans, plan, same_plan) &&
+			!contains(ledger->entries, plan, same_plan) && check_limits(plan, ledger, plan, "session", NULL))
+			json_array_append(plans, plan);
+		json_decref(plan);
+	}
+	json_decref(neighbours);
+}
+
+static bool
+refuse_conflict(const FedLedger *ledger, const FedTask *task, const json_t *other, FedError *err)
+{
+	const char *host_id = fed_json_text(other, "host_id");
+	const char *session_id = fed_json_text(other, "session_id");
+
+	if (strcmp(session_id, task->session_id) == 0)
+	{
+		fed_error_set(err, FED_ERR_TRAINER, "several Islands of this site share one privacy budget, which does not"
+					  " cover this session for all of them. If no person is in the data of two, the site can give each"
+					  " its own --dataset NAME. Otherwise use one Island, or a smaller epsilon_budget");
+		return fed_error_hint(err, "the budget is shared with Island \"%s\"", host_id);
+	}
+	fed_error_set(err, FED_ERR_TRAINER, "this session would exceed the site's budget, of which another session has"
+				  " reserved a part. Use a smaller epsilon_budget, or ask the site to raise its --max-epsilon");
+	return fed_error_hint(err, "Island \"%s\" holds the reservation, for session %s. If that has ended, start that"
+						  " Island or remove \"" RESERVATIONS "\"", host_id, session_id, ledger->path);
+}
+
+/* An Island that could not finish a session declines its first task, before it has spent anything on it. */
+static bool
+admit(const json_t *terms, const FedOwner *owner, const FedTask *task, const FedLedger *ledger, FedError *err)
+{
+	json_t	   *own = new_plan(terms, owner->host_id, task, later_rounds(task) + 1);
+	json_t	   *others = load_reservations(ledger->path, own);
+	const json_t *conflict;
+	bool		ok = check_limits(terms, ledger, own, "session", err);
+
+	add_neighbours(others, ledger, owner, task);
+	if (ok && (conflict = find_conflict(ledger, own, others)) != NULL)
+		ok = refuse_conflict(ledger, task, conflict, err);
+	json_decref(others);
+	json_decref(own);
+	return ok;
+}
+
+static bool
+check_round(const json_t *terms, const FedOwner *owner, const FedTask *task, const FedLedger *ledger, json_t *entry,
+			FedError *err)
+{
+	if (task->record_noise < FED_LEAST_Z || task->record_noise > FED_MOST_Z)
+		return fed_error_set(err, FED_ERR_TRAINER, "the session's noise multiplier %g is out of range",
+							 task->record_noise);
+	return (contains(ledger->entries, entry, same_plan) || admit(terms, owner, task, ledger, err)) &&
+		check_limits(terms, ledger, entry, "round", err);
+}
+
+/* An evaluation has no steps, and the ledger decides its noise. */
+static bool
+check_evaluation(const FedLedger *ledger, json_t *entry, FedError *err)
+{
+	double		noise = fed_ledger_evaluation_noise(ledger, entry);
+
+	if (noise == 0)
+		return fed_error_set(err, FED_ERR_TRAINER, "this Island has not trained in this session, or has already"
+							 " evaluated; record-level privacy allows only one evaluation, after training");
+	return json_object_set_new(entry, "noise_multiplier", json_real(noise)) == 0 || fed_error_memory(err);
+}
+
+double
+fed_budget_account(const json_t *terms, const FedOwner *owner, const FedTask *task, double applied, FedError *err)
+{
+	FedLedger	ledger;
+	json_t	   *entry = new_entry(terms, owner->host_id, task);
+	double		noise;
+	bool		ok;
+
+	ok = fed_ledger_open(&ledger, fed_json_text(terms, "ledger"), err) && (entry != NULL || fed_error_memory(err)) &&
+		(task->evaluate_only ? check_evaluation(&ledger, entry, err)
+		 : check_round(terms, owner, task, &ledger, entry, err));
+	noise = number(entry, "noise_multiplier");
+	if (ok && applied > 0 && applied < noise)
+		ok = fed_error_set(err, FED_ERR_TRAINER, "the privacy ledger changed during the evaluation");
+	if (ok && applied > 0)
+		ok = (task->evaluate_only || reserve_later_rounds(terms, owner->host_id, task, &ledger, err)) &&
+			fed_ledger_append(&ledger, entry, err);
+	json_decref(entry);
+	fed_ledger_close(&ledger);
+	return ok ? noise : 0;
+}
+
+bool
+fed_budget_is_charged(const json_t *terms, const char *host_id, const FedTask *task)
+{
+	FedLedger	ledger;
+	json_t	   *entry = new_entry(terms, host_id, task);
+	bool		found = fed_ledger_open(&ledger, fed_json_text(terms, "ledger"), NULL) &&
+		contains(ledger.entries, entry, same_round);
+
+	json_decref(entry);
+	fed_ledger_close(&ledger);
+	return found;
+}
+
+static void
+release_session(const char *path, const char *session_id)
+{
+	FedLedger	ledger;
+	FedError	why = {0};
+	bool		is_locked = fed_ledger_open(&ledger, path, &why);
+	json_t	   *plans = load_reservations(path, NULL);
+
+	for (size_t i = json_array_size(plans); i-- > 0;)
+	{
+		if (strcmp(fed_json_text(json_array_get(plans, i), "session_id"), session_id) == 0)
+			json_array_remove(plans, i);
+	}
+	if (!is_locked || !save_reservations(&ledger, plans, &why))
+		fed_log_warning("could not release the privacy budget reserved for session %s: %s", session_id, why.message);
+	json_decref(plans);
+	fed_ledger_close(&ledger);
+}
+
+/* The file is replaced atomically, so it can be read without the lock, which must not wait for the network. */
+void
+fed_budget_release(const json_t *terms, const char *host_id, FedSessionEnded ended, void *arg)
+{
+	const char *path = fed_json_text(terms, "ledger");
+	json_t	   *plans = load_reservations(path, NULL);
+	json_t	   *asked = json_object();
+
+	for (size_t i = 0; i < json_array_size(plans); i++)
+	{
+		const json_t *plan = json_array_get(plans, i);
+		const char *session_id = fed_json_text(plan, "session_id");
+		bool		is_wanted = host_id == NULL || (strcmp(fed_json_text(plan, "host_id"), host_id) == 0 &&
+													fed_entries_agree(plan, terms, of_workload));
+
+		if (!is_wanted || json_object_get(asked, session_id) != NULL)
+			continue;
+		json_object_set_new(asked, session_id, json_true());
+		if (ended(arg, session_id))
+			release_session(path, session_id);
+	}
+	json_decref(asked);
+	json_decref(plans);
+}
+
+bool
+fed_budget_spent(json_t *terms, double *by_workload, double *by_site, FedError *err)
+{
+	FedLedger	ledger;
+	bool		ok = fed_ledger_open(&ledger, fed_json_text(terms, "ledger"), err);
+	json_t	   *nothing = json_copy(terms);
+
+	json_object_del(nothing, "steps");
+	if (ok)
+	{
+		*by_workload = fed_ledger_epsilon(&ledger, nothing, of_workload, number(terms, "delta"));
+		*by_site = fed_ledger_epsilon(&ledger, nothing, of_site, FED_SITE_DELTA);
+	}
+	json_decref(nothing);
+	fed_ledger_close(&ledger);
+	return ok;
+}
