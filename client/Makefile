@@ -78,8 +78,11 @@ obj/test/%_test.o: test/%_test.c Makefile $(top)/federated.control
 obj/test/%_test: obj/test/%_test.o obj/san/libtest.a
 	$(CC) $(SANITIZE) -o $@ $< obj/san/libtest.a $(LIBS)
 
-check: $(TESTS)
-	@status=0; for t in $(TESTS); do ./$$t || status=1; done; exit $$status
+# Each test is a target, so that make -j runs them side by side.
+check: $(TESTS:%=%.run)
+
+obj/test/%.run: obj/test/%
+	@$(top)/test/timed $* $<
 
 install: all
 	mkdir -p '$(BINDIR)'

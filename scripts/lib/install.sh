@@ -10,7 +10,8 @@ browser_packages="chromium-headless-shell fonts-dejavu-core"
 torch_packages="python3-venv"
 bench_packages="python3-venv"
 slow_packages="clang debootstrap $torch_packages" # and clang's runtime library
-container_packages="podman catatonit runc containernetworking-plugins iptables iproute2 curl debootstrap python3-venv"
+container_packages="podman catatonit runc containernetworking-plugins iptables iproute2 curl debootstrap python3-venv
+	fuse-overlayfs"
 
 package_installed() {
 	[ "$(dpkg-query -W -f '${db:Status-Status}' "$1" 2>/dev/null)" = installed ]

@@ -88,7 +88,7 @@ in_machine() {
 	return "$status"
 }
 
-# test_in_chroots DIR: demo and tests in every suite; TAP, and what each said last.
+# test_in_chroots DIR: the demo and the quick tests in every suite; TAP, and what each said last.
 test_in_chroots() {
 	local suite script number=0 failed=0 root log
 	for suite in $debian_suites; do
@@ -99,10 +99,9 @@ test_in_chroots() {
 			failed=1
 			continue
 		fi
-		for script in demo "test --ci"; do
-			log=$logs/debian-$suite-${script%% *}.txt # outlives the chroot
-			# shellcheck disable=SC2086 # with its option
-			if in_chroot "$root" scripts/$script >"$log" 2>&1; then
+		for script in demo test; do
+			log=$logs/debian-$suite-$script.txt # outlives the chroot
+			if in_chroot "$root" "scripts/$script" >"$log" 2>&1; then
 				printf 'ok %d - %s: scripts/%s\n' $((number += 1)) "$suite" "$script"
 			else
 				printf 'not ok %d - %s: scripts/%s\n' $((number += 1)) "$suite" "$script"

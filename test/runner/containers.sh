@@ -10,6 +10,10 @@ configure_podman() {
 		graphroot = "$1/storage"
 		runroot = "$1/run"
 	CONF
+	# The kernel's overlay file system cannot be stacked on another one, such as the root of a job's container.
+	if [ "$(stat --file-system --format=%T "$1")" = overlayfs ]; then
+		printf '[storage.options.overlay]\nmount_program = "%s"\n' "$(command -v fuse-overlayfs)" >>"$1/storage.conf"
+	fi
 	cat >"$1/containers.conf" <<-CONF
 		[engine]
 		runtime = "runc"

@@ -15,9 +15,11 @@ run_part() {
 	set -e
 	count_tests "$log" "$status" >"$logs/$name.counts"
 	read -r passed failed skipped <"$logs/$name.counts"
+	read_durations "$name" "$log" $((SECONDS - start)) >"$logs/$name.durations"
+	record_result "$name" "$failed" || true
 	printf '%-12s %4d passed, %d failed, %d skipped  (%d s)\n' "$name" "$passed" "$failed" "$skipped" $((SECONDS - start))
 	if [ "$failed" != 0 ]; then
-		tail -n 60 "$log" | sed 's/^/    | /'
+		sed -E '/^(# duration:|[0-9.]+s (setup|call|teardown)) /d' "$log" | tail -n 60 | sed 's/^/    | /'
 	else
 		grep -h -E '^(demo: |drift: |# figure: |1\.\.0 # SKIP )' "$log" | sed 's/^1..0 # SKIP/skipped:/; s/^/    /' || true
 	fi

@@ -1,5 +1,6 @@
 # shellcheck shell=bash disable=SC2034,SC2154 # globals shared with the other files here
 # Which parts the tests have. What a part does is the function part_NAME, in a file of parts/.
+# inputs.sh names the files that each part depends on.
 #
 # They begin in this order: the longest first, so that none is left alone at the end.
 #   when   quick: always; ci: with --ci and --all; slow: with --all
@@ -24,7 +25,7 @@ parts_table() {
 		docs       | ci    | installed http browser |                              | tables of docs/reference, links, and the commands that README.md and docs/ print
 		regress    | quick | installed              | sql/*.sql                    | pg_regress
 		upgrade    | ci    | installed              | test/upgrade/*.pl            | used databases of each released version: updated, restored from a dump, moved to another PostgreSQL
-		sites      | ci    | installed http torch   | test/upgrade/test_*.py       | folders and saved models of 0.3.0 and 0.4.0, with this server and package; each release's Python names
+		sites      | ci    | installed http torch   | test/upgrade/test_*.py       | folders and saved models of each release, with this server and package; each release's Python names
 		chaos      | ci    | installed http         |                              | 3 runs of sessions while processes die, disks fill and the network fails
 		algorithms | quick | installed              | test/algorithms/test_*.py    | each rule and server step against plain float64 code
 		compat     | ci    | installed http         | test/compat/*.pl             | what each released version promised; its fed and Python package with this server, and the other way round
@@ -46,10 +47,10 @@ parts_table() {
 		torch      | slow  | installed torch        |                              | scripts/demo with the PyTorch trainer, and its drift
 		slow-tap   | slow  | installed http         |                              | the long forms of the TAP tests
 		slow-phones | slow | installed http browser |                              | scripts/demo --phones, and a session of twenty browsers and two fed Islands
-		slow-chaos | slow  | installed http         |                              | 1,000 runs like those of the part chaos
+		slow-chaos | slow  | installed http         |                              | a soak test with new random faults
 		examples   | slow  | installed torch        |                              | the Python package's examples, models from the Hub, servers for users who are not root, the oldest supported Flower
 		oldest     | slow  | installed torch        |                              | the recipes with each library at the lower bound that the Python package declares
-		debian     | slow  | slow                   |                              | demo and tests in fresh chroots of Debian's suites (FEDERATED_TEST_SUITES)
+		debian     | slow  | slow                   |                              | build, demo and quick tests in fresh chroots of Debian's suites (FEDERATED_TEST_SUITES)
 		packages   | slow  | slow browser           |                              | Debian's packages: built, checked, installed, used, upgraded and purged in fresh chroots (FEDERATED_PACKAGE_SUITES); a git clone, installed from source
 		bare       | slow  | slow http              |                              | the same on bare Debian systems (FEDERATED_PACKAGE_SUITES), by a user with neither Python nor a compiler
 		trial      | slow  | torch                  |                              | fed serve and two sites with the wheel, as users without root in three network namespaces
@@ -99,7 +100,7 @@ list_parts() {
 			slow) printf 'with --all:\n' ;;
 		esac
 		for name in $(parts_of "$when"); do
-			printf '%-12s %s\n' "$name" "${what_of[$name]}"
+			printf '%-12s %s (inputs: %s)\n' "$name" "${what_of[$name]}" "$(inputs_of "$name")"
 		done
 	done
 }

@@ -44,6 +44,7 @@ part_slow-phones() {
 lint_phones() {
 	local tools=$top/http/dashboard/node_modules/.bin
 	cd "$top" || return
-	"$tools/eslint" --config http/dashboard/eslint.config.js --rule 'no-undef: off' --max-warnings 0 javascript/src examples/phones bench/fleet.mjs
+	"$tools/eslint" --config http/dashboard/eslint.config.js --rule 'no-undef: off' --max-warnings 0 \
+		javascript/src examples/phones bench/fleet.mjs test/compat/javascript
 	"$tools/tsc" --project examples/phones
 }

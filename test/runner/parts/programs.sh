@@ -6,7 +6,7 @@ stems() { printf '%s\n' "$@" | sed 's|.*/||; s|\..*||' | paste -s -d ' '; }
 
 part_unit() { make -j2 -O -C "$top/test/unit" check ${1:+TESTS="$(stems "$@")"}; }
 
-part_client() { make -j2 -O -C "$top/client" check ${1:+TESTS="$(stems "$@" | sed 's|[^ ]*|obj/test/&|g')"}; }
+part_client() { make -j2 -k -O -C "$top/client" check ${1:+TESTS="$(stems "$@" | sed 's|[^ ]*|obj/test/&|g')"}; }
 
 part_trainer() {
 	local file status=0

@@ -10,8 +10,8 @@ keep_environment() {
 	if [ -z "$OLLAMA" ] || [ -z "$LLAMA_SERVER" ]; then
 		printf '# figure: not all was tried with Ollama and llama.cpp, which come with micromamba\n'
 	fi
-	# report_skips reads pytest's reasons for skipping.
-	export OLLAMA LLAMA_SERVER PYTEST_ADDOPTS="-rsfE ${PYTEST_ADDOPTS:-}"
+	# report_skips reads pytest's reasons for skipping, and read_durations its times.
+	export OLLAMA LLAMA_SERVER PYTEST_ADDOPTS="-rsfE --durations=0 --durations-min=0 ${PYTEST_ADDOPTS:-}"
 	unset PYTHONDONTWRITEBYTECODE
 	export PYTHONPYCACHEPREFIX=$kept/bytecode FEDERATED_TREE=$top FLWR_TELEMETRY_ENABLED=0
 }

@@ -33,7 +33,7 @@ run_unittest() {
 	local server=$1 folder=$2 names
 	shift 2
 	read -r -a names < <(stems "$@")
-	with_server "$server" env -C "$top/$folder" /usr/bin/python3 -B -m unittest --verbose "${names[@]}" 2>&1
+	with_server "$server" env -C "$top/$folder" /usr/bin/python3 -B "$top/test/timed_unittest.py" "${names[@]}" 2>&1
 }
 
 part_secagg() {

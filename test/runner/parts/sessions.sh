@@ -91,7 +91,7 @@ play_chaos() {
 # behind the pooler, devices that go offline, secure aggregation and a crash. Choose others if test/chaos/plan.py draws differently.
 part_chaos() { play_chaos --runs 3 --seed 48410; }
 
-play_half() { play_chaos --runs 500; }
+play_half() { play_chaos --minutes "${FEDERATED_SOAK_MINUTES:-30}"; }
 
 part_slow-chaos() {
 	choose_postgrest chaos
