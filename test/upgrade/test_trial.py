@@ -204,13 +204,15 @@ class Trial(Machine):
         found = {site["workload"]: site for site in sites} | {tenant["tenant"]: tenant for tenant in tenants}
         return {name: {key: value for key, value in facts.items() if key != "messages"} for name, facts in found.items()}
 
-    def create_and_join(self, creator: dict[str, str], workloads: list[str], prefix: str = "") -> None:
-        """Create workloads with the creator's package, and start a site of the release for each."""
+    def create_and_join(self, creator: dict[str, str], workloads: list[str], prefix: str = "", **more: str) -> None:
+        """Create workloads, each with its option in `more`, and start a site of the release for each."""
         create = {name: ["workload", "create", prefix + name, *WORKLOADS[name][0]] for name in workloads}
+        for name, option in more.items():
+            create[name].append(option)
         created = self.fed(creator, *create.items())
         assert created.returncode == 0, created.output
         invite = {name: ["workload", "invite", prefix + name, f"{prefix}{name}-site", "--json"] for name in workloads}
-        invite["tenants"] += ["--max-islands", "5"]
+        invite.get("tenants", []).extend(["--max-islands", "5"])
         for name, invitation in zip(workloads, self.run(creator, *invite.items()), strict=True):
             (self.folder / f"{name}.code").write_text(invitation["code"])
             options = [*WORKLOADS[name][1], "--code-file", f"{name}.code", "--yes"]
@@ -526,3 +528,15 @@ def test_an_unchanged_command_admits_released_sites(trial: Trial, recreated: Non
 @pytest.mark.parametrize("workload", cases(STOPPED))
 def test_new_workloads_have_the_same_defaults(trial: Trial, before: Observed, recreated: None, workload: str) -> None:
     assert_kept(before.trainings[workload], trainings(trial)[f"new-{workload}"])
+
+
+@pytest.mark.parametrize("trial", ["0.4.0"], indirect=True)
+def test_an_older_revision_admits_older_sites(trial: Trial, resumed: object) -> None:
+    revisions = {"private": 2, "text": 2, "image": 1}
+    options = {name: f"--recipe-revision={number}" for name, number in revisions.items()}
+    try:
+        trial.create_and_join(NEW, list(revisions), "older-", **options)
+        trial.run_sessions("older", list(revisions), (), "older-")
+    finally:
+        trial.stop_sites()
+    assert all(trial.updates(f"older-{name}", "older") for name in revisions)
