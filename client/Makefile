@@ -61,9 +61,10 @@ obj/san/core/%.o: $(top)/src/core/%.c Makefile $(top)/federated.control
 	@mkdir -p $(@D)
 	$(CC) $(FED_CPPFLAGS) $(FED_CLIENT_CFLAGS) $(SANITIZE) -c -o $@ $<
 
+# Outside the core, the tests spend less time than optimizing with sanitizers takes.
 obj/san/%.o: %.c Makefile $(top)/federated.control
 	@mkdir -p $(@D)
-	$(CC) $(FED_CPPFLAGS) -DFED_TEST_FAULTS $(FED_CLIENT_CFLAGS) $(SANITIZE) -c -o $@ $<
+	$(CC) $(FED_CPPFLAGS) -DFED_TEST_FAULTS $(FED_CLIENT_CFLAGS) $(SANITIZE) -O0 -c -o $@ $<
 
 obj/san/libtest.a: $(SAN_OBJ)
 	rm -f $@

@@ -5,6 +5,7 @@ They are forked from a server that has imported nothing of this package, so each
 
 from __future__ import annotations
 
+import gc
 import multiprocessing
 import os
 import signal
@@ -24,6 +25,8 @@ CONTEXT.set_forkserver_preload(["torch._dynamo"])
 def execute(code: str, arguments: list[str], env: dict[str, str], cwd: Path, typed: str, log: Path) -> None:
     import torch
 
+    # A garbage collection would visit PyTorch's objects, and so copy their pages.
+    gc.freeze()
     torch.seed()
     os.environ.clear()
     os.environ.update(env)

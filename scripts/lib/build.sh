@@ -11,6 +11,8 @@ base_pg_config=$(command -v "$PG_CONFIG")
 
 # With these each file must compile. Others' compilers may know warnings that ours do not, so `make` alone has them not.
 strict_flags="-Wall -Wextra -Werror -Wno-unused-parameter -Wno-sign-compare"
+# Line numbers are enough for a backtrace, and full debug information almost doubles the time to compile the kernels.
+strict_flags+=" -g1"
 
 # has_citus: whether the server has Citus, which Debian does not package.
 has_citus() { [ -f "$("$PG_CONFIG" --sharedir)/extension/citus.control" ]; }
@@ -21,7 +23,8 @@ copy_server() {
 	for kind in --pkglibdir --sharedir; do
 		path=$("$PG_CONFIG" "$kind")
 		mkdir -p "$1$path"
-		cp -a "$path/." "$1$path"
+		# Three in four files are manual pages, or bitcode that only serves inlining into JIT code.
+		tar -C "$path" --exclude=./bitcode --exclude=./man -cf - . | tar -C "$1$path" -xpf -
 		find "$1$path" -mindepth 1 -name 'federated*' -prune -exec rm -r {} +
 	done
 	path=$("$PG_CONFIG" --bindir)

@@ -20,10 +20,18 @@ extras = project["optional-dependencies"]
 print(*project["dependencies"], *extras["recipes"], *extras["qlora"], sep="\n")' "$top/python/pyproject.toml" | sed 's/>=/==/'
 }
 
+# add_gc_setting DIR: lets FEDERATED_GC_THRESHOLD make garbage collection rarer in a virtual environment. With Python's
+# default, it takes a large share of each import of PyTorch. Benchmarks use these environments without the variable.
+add_gc_setting() {
+	echo 'import gc, os; gc.set_threshold(int(os.environ.get("FEDERATED_GC_THRESHOLD", gc.get_threshold()[0])))' \
+		>"$(echo "$1"/lib/python*/site-packages)/gc.pth"
+}
+
 # make_environment DIR < REQUIREMENTS
 make_environment() {
 	rm -rf "$1"
 	/usr/bin/python3 -m venv "$1"
+	add_gc_setting "$1"
 	cat >"$1/requirements.txt"
 	"$1/bin/pip" install --quiet --no-compile --requirement "$1/requirements.txt" 2>"$1/pip.log" || {
 		tail -n 20 "$1/pip.log" >&2

@@ -1,7 +1,8 @@
 # shellcheck shell=bash disable=SC2154 # globals shared with the other files here
 # Keeps how long each test took, and names the slowest.
 
-# read_durations PART LOG SECONDS: prints "SECONDS PART TEST", separated by tabs. A part without timed tests is one test.
+# read_durations PART LOG SECONDS: prints "SECONDS PART TEST", separated by tabs.
+# A part without timed tests is one test.
 read_durations() {
 	awk -v part="$1" -v whole="$3" '
 		function add(name, time) { seconds[name] += time; found = 1 }

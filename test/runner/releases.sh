@@ -18,7 +18,9 @@ install_below() {
 	mkdir -p "$1/source"
 	tar -C "$1/source" -xf -
 	# With the flags of the tree ccache has what is the same there. A compiler that warns of old code builds it without them.
-	make -C "$1/source" -j2 PG_CONFIG="$PG_CONFIG" DESTDIR="$1" FED_CFLAGS="$strict_flags" install ||
+	# These clients see only tiny models, so optimizing them would take longer than it saves.
+	make -C "$1/source" -j2 PG_CONFIG="$PG_CONFIG" DESTDIR="$1" FED_CFLAGS="$strict_flags" \
+		FED_CLIENT_CFLAGS='-std=c11 -ffp-contract=off' install ||
 		make -C "$1/source" -j2 PG_CONFIG="$PG_CONFIG" DESTDIR="$1" WERROR= install
 	if [ -d "$1/source/python" ]; then mv "$1/source/python" "$1"; fi
 	rm -r "$1/source"

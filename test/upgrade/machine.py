@@ -37,8 +37,7 @@ COLUMNS = {
     "ward": {"values": ["north", "south", "east"]},
     "ill": {"values": ["yes", "no"]},
 }
-# Without gc.freeze(), each process would search PyTorch's objects for garbage, and copy their pages.
-PRELUDE = "import gc, os, sys; gc.freeze(); sys.executable = os.path.abspath('python')\n"
+PRELUDE = "import os, sys; sys.executable = os.path.abspath('python')\n"
 # Version 0.3.0 ignores the session's seed, and would train another model in each run.
 COMMANDS = """
 import json, os, sys, torch
