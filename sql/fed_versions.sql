@@ -92,3 +92,4 @@ FROM unnest('{fed_avg,fed_dyn,fed_nova,scaffold}'::text[]) algorithm;
 SELECT test.start('steps', :workload, 1, '{"algorithm": "scaffold", "min_participants": 3}') AS sid \gset
 SELECT test.until_null(:'sid');
 SELECT test.missing(:'sid');
+SELECT federated_session(:'sid') -> 'notices' AS notices;

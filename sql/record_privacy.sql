@@ -88,6 +88,7 @@ SELECT test.run_as('regress_b', format('SELECT federated_decline_task(%s, ''fail
 SELECT federated_cancel_session(:'fetched');
 SELECT test.try('regress_a', :'release') AS participant, test.try('regress_c', :'release') ~ 'has no task' AS other;
 SELECT federated.charged_rounds(:'fetched') AS charged, test.epsilon_left();
+SELECT federated_session(:'fetched') -> 'notices' AS notices;
 BEGIN;
 SELECT federated_delete_session(:'fetched') ->> 'name' AS deleted;
 SELECT federated.charged_rounds(:'fetched') AS charged, test.epsilon_left();

@@ -220,10 +220,9 @@ refuse_conflict(const FedLedger *ledger, const FedTask *task, const json_t *othe
 
 	if (strcmp(session_id, task->session_id) == 0)
 	{
-		fed_error_set(err, FED_ERR_TRAINER, "several Islands of this site share one privacy budget, which does not"
-					  " cover this session for all of them. If no person is in the data of two, the site can give each"
-					  " its own --dataset NAME. Otherwise use one Island, or a smaller epsilon_budget");
-		return fed_error_hint(err, "the budget is shared with Island \"%s\"", host_id);
+		fed_error_set(err, FED_ERR_TRAINER, "this site's Islands share a privacy budget that is too small for all of"
+					  " them. Restart each with its own --dataset NAME if they share no person, or stop all but one");
+		return fed_error_hint(err, "one of the others is Island \"%s\"", host_id);
 	}
 	fed_error_set(err, FED_ERR_TRAINER, "this session would exceed the site's budget, of which another session has"
 				  " reserved a part. Use a smaller epsilon_budget, or ask the site to raise its --max-epsilon");

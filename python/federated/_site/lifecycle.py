@@ -154,6 +154,9 @@ def adopt_workload(site: Site, request: Request) -> dict[str, Any] | None:
     workload, saved_recipe = None, site.settings.training["recipe"]
     try:
         workload = site.fetch_workload(site.connection.open(request.ca))
+    except trial.LoginRefused:
+        if not request.dry_run:
+            raise
     except FederatedError as error:
         # An Island may start during an outage. It checks again before its first session.
         if error.exit_code == NO_CONNECTION:

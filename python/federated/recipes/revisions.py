@@ -90,7 +90,7 @@ def missing_feature(recipe: str, revision: int, options: Mapping[str, Any], has_
     if recipe == "text" and not has_base:
         return "text without a base model"
     if RELEASES[recipe][revision - 1] == "0.3.0" and not is_of_0_3_0(recipe, options):
-        return "options or column descriptions that version 0.3.0 lacks, such as those of a draft"
+        return "options or column descriptions that version 0.3.0 lacks (use --option columns, not a draft)"
     columns = newest.stored_options(options).get("columns")
     if isinstance(columns, list) and any(isinstance(column, dict) and "scale" in column for column in columns):
         return 'the key "scale" of a column'

@@ -97,6 +97,24 @@ $$;
 COMMENT ON FUNCTION federated.uncounted_steps(federated.sessions, federated.workloads, federated.heartbeats) IS
 	'Return why a site of version 0.5.0, in which two recipes report no local steps, cannot join a session; or NULL';
 
+CREATE OR REPLACE FUNCTION federated.uncounted_steps_notice(session federated.sessions) RETURNS SETOF text
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+BEGIN
+	RETURN QUERY
+	SELECT 'these sites are left out until they update fed to 0.6.0, which this recipe needs for SCAFFOLD and FedNova: '
+		|| string_agg(DISTINCT coalesce(i.group_name, i.host_id), ', ')
+	FROM federated.workloads w JOIN federated.consents c ON c.workload_id = w.id
+	JOIN federated.islands i ON i.id = c.island_id JOIN federated.heartbeats h ON h.island_id = i.id
+	WHERE w.id = session.workload_id AND federated.needs_local_steps(session.config)
+	  AND federated.is_wanted(session.config, i.host_id) AND federated.uncounted_steps(session, w, h) IS NOT NULL
+	HAVING count(*) > 0;
+END
+$$;
+COMMENT ON FUNCTION federated.uncounted_steps_notice(federated.sessions) IS
+	'Name the sites that uncounted_steps() keeps out of a session; no row if there are none';
+
 CREATE OR REPLACE FUNCTION federated.outdated_fed(session federated.sessions, island_id bigint) RETURNS text
 LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp

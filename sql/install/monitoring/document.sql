@@ -151,6 +151,12 @@ AS $$
 		  SELECT federated.calibration_notice(session)
 		  WHERE federated.protects_records(session.config) AND session.status = 'completed'
 		  UNION ALL
+		  SELECT federated.reservation_notice(session)
+		  WHERE federated.protects_records(session.config) AND session.finished_at IS NOT NULL
+		  UNION ALL
+		  SELECT federated.uncounted_steps_notice(session)
+		  WHERE session.finished_at IS NULL AND federated.caller_island() IS NULL
+		  UNION ALL
 		  SELECT federated.lacking_notice(session) WHERE federated.is_intermittent(session.config)
 		  UNION ALL
 		  SELECT federated.experiment_notice(session) || ', so its result will not become current unless make_current is given' WHERE session.finished_at IS NULL

@@ -59,6 +59,18 @@ $$;
 COMMENT ON FUNCTION federated.reserved_rounds(federated.record_charges) IS
 	'Count the rounds of a session that an Island may have begun to train, and that are not charged';
 
+CREATE OR REPLACE FUNCTION federated.reservation_notice(session federated.sessions) RETURNS text
+LANGUAGE sql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+	SELECT format('a site may have begun to train round %s, so its epsilon stays reserved; the workload has %s left',
+				  session.current_round, federated.short_number(federated.epsilon_left(w)))
+	FROM federated.record_charges c JOIN federated.workloads w ON w.id = c.workload_id
+	WHERE c.session_id = session.id AND federated.reserved_rounds(c) > 0
+$$;
+COMMENT ON FUNCTION federated.reservation_notice(federated.sessions) IS
+	'Say that an ended session keeps the epsilon of a round of which nothing arrived; NULL if it does not';
+
 CREATE OR REPLACE FUNCTION federated.charge_reserved(session_id uuid) RETURNS void
 LANGUAGE sql VOLATILE
 SET search_path = pg_catalog, pg_temp

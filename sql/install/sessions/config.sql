@@ -81,13 +81,14 @@ AS $$
 DECLARE
 	notice text;
 BEGIN
-	FOR notice IN SELECT federated.session_idle_keys(session)
+	FOR notice IN SELECT federated.session_idle_keys(session) UNION ALL SELECT federated.uncounted_steps_notice(session)
 	LOOP
 		RAISE NOTICE '%', notice;
 	END LOOP;
 END
 $$;
-COMMENT ON FUNCTION federated.announce_idle_keys(federated.sessions) IS 'As a session is created: say what its config sets in vain';
+COMMENT ON FUNCTION federated.announce_idle_keys(federated.sessions) IS
+	'As a session is created: say what its config sets in vain, and which sites cannot run its algorithm';
 
 CREATE OR REPLACE FUNCTION federated.allowed_config(rule federated.config_keys) RETURNS text
 LANGUAGE sql IMMUTABLE

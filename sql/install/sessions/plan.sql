@@ -165,7 +165,8 @@ BEGIN
 							 (planned.config -> 'min_participants')::bigint);
 	RETURN json_build_object(
 		'config', planned.config, 'notices', federated.record_notices(planned) || ARRAY(SELECT federated.session_idle_keys(planned) UNION ALL SELECT federated.unverified_notice(planned)
-			UNION ALL SELECT federated.device_notice(planned)),
+			UNION ALL SELECT federated.device_notice(planned)
+			UNION ALL SELECT federated.uncounted_steps_notice(planned)),
 		'ready', ready, 'unverified', federated.unverified_islands(planned), 'participants', participants,
 		'not_agreed', (SELECT json_object_agg(i.host_id, reason ORDER BY i.host_id COLLATE "C")
 					   FROM federated.consents c JOIN federated.islands i ON i.id = c.island_id, federated.missing_consent(planned, i.id) reason

@@ -69,8 +69,8 @@ def shared_budget(site: Site) -> Iterator[str]:
         if len(datasets) == 1 or "" in datasets:
             yield (
                 f"Warning: {site.name} and {other.name} share the workload's epsilon, and both decline a session that"
-                " it does not cover twice. If no person is in the data of both, give each its own name before they"
-                " train: fed join --resume ISLAND --dataset NAME"
+                " it does not cover twice. If no person is in the data of both, stop each and name its data before"
+                " they train: fed join --resume ISLAND --dataset NAME"
             )
 
 
