@@ -104,6 +104,7 @@ ROWS = {
     "--coefficients": REFUSED,
 }
 DRAFTING = {
+    "--recipe-revision 2": '"recipe_revision": 2|--recipe-revision 2',
     **NO_TIME,
     "--group site": '"group": "site"|group=site',
     "--epsilon 3": '"epsilon": 3|--epsilon 3',
@@ -278,6 +279,7 @@ MODES = [
         "workload create",
         "fresh --recipe table --option columns=@columns.json --target ill",
         {
+            "--recipe-revision 2": '"recipe_revision": 2',
             "--group site": '"group": "site"',
             "--epsilon 3": '"epsilon": 3',
             "--config batch_size=7": '"batch_size": 7',
@@ -294,6 +296,7 @@ MODES = [
         "fresh --recipe chat --base base",
         {
             "--revision main": IGNORED,
+            "--recipe-revision 3": "has no revision 3",
             "--option rank=3": '"rank": 3',
             "--config batch_size=7": '"batch_size": 7',
             "--group site": '"group": "site"',
