@@ -33,7 +33,6 @@ SELECT test.run_as('regress_creator', format('SELECT federated_pause_session(%L)
 SELECT test.delete('regress_creator', :workload, 4);
 SELECT test.run_as('regress_creator', format('SELECT federated_resume_session(%L)', :'second'));
 CALL test.finish(:'second');
-SELECT test.run_as('regress_creator', format('SELECT federated_rollback(%s, 2)', :workload));
 -- people who may not, versions that are not there
 SELECT test.delete('regress_other', :workload, 4), test.delete('regress_viewer', :workload, 4), test.delete('regress_creator', :workload, 99), test.delete('regress_creator', :workload, NULL);
 SELECT count(*) = 5 AS nothing_went FROM federated.model_versions v WHERE v.workload_id = :workload AND v.status = 'ready';

@@ -134,6 +134,7 @@ INSERT INTO test.rules (entries, for_group, for_member, probe) VALUES
 ('{tokens}', 'listed', 'listed if it has a token of its own', $$
 	SELECT federated_issue_token($who, 'island'); SELECT count(*) FROM $relation WHERE host_id = $who $$),
 (ARRAY['eligible_islands(federated_find_workload(''w''))', 'site_data(federated_find_workload(''w''))', 'update_pages(test.sid(''open''), 1)',
+	   'island_readiness(federated_find_workload(''w''))',
 	   'participants', 'contributions', 'rejections', 'earnings', 'statements', 'ledger', 'ledger_entries', 'participant_privacy', 'workload_privacy'],
 	'not listed', NULL, $$
 	SELECT test.call($it, 'submit_update($round, test.f32(1), 1)'); SELECT count(*) > 0 FROM $relation WHERE host_id = $who $$);

@@ -54,7 +54,10 @@ SELECT test.run_as('regress_c', format('SELECT reason FROM federated.sessions WH
 
 -- A restore screens each row again. That must add no details, which the dump has already, whatever the reason says
 SELECT test.start('reworded', :workload, 1, '{}') AS sid \gset
-SELECT test.run_as('regress_creator', format('SELECT federated_cancel_session(%L, ''no better loss than 1 than 2 than 3 for 4 rounds'')', :'sid'));
+SELECT test.run_as('regress_creator', format('SELECT federated_cancel_session(%L)', :'sid'));
+-- A row without a kind is one of an earlier release.
+UPDATE federated.sessions SET kind = NULL, reason = 'no better loss than 1 than 2 than 3 for 4 rounds'
+WHERE id = :'sid';
 SELECT reason, federated.public_reason(reason) = reason AS stable, (federated.full_session(s)).reason AS whole FROM federated.sessions s WHERE id = :'sid';
 
 -- Of versions between the rounds of others a creator knows nothing

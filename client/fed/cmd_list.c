@@ -68,11 +68,25 @@ has_noisy_metrics(const json_t *row)
 	return mode != NULL && strcmp(mode, "record") == 0;
 }
 
+/* The versions of a cross-validation show their kind instead of "ready", so that nobody takes them for models. */
+static const json_t *
+cell_value(const json_t *row, const char *key)
+{
+	const json_t *value = json_object_get(row, key);
+	const json_t *kind = json_object_get(row, "kind");
+
+	if (strcmp(key, "status") != 0 || !json_is_string(kind) || !json_is_string(value) ||
+		strcmp(json_string_value(value), "ready") != 0)
+		return value;
+	return strcmp(json_string_value(kind), "fold") == 0 || strcmp(json_string_value(kind), "left_out") == 0
+		? kind : value;
+}
+
 /* Returns its width on a terminal. */
 static int
 format_cell(const json_t *row, const char *key, char *out)
 {
-	const json_t *value = json_object_get(row, key);
+	const json_t *value = cell_value(row, key);
 	bool		is_time = strstr(key, "_at") != NULL || strcmp(key, "last_seen") == 0;
 
 	out[0] = '\0';

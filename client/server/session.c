@@ -31,7 +31,7 @@ static bool
 is_count(const char *name)
 {
 	return strcmp(name, FED_NUM_EXAMPLES) == 0 || strcmp(name, "pooled_cases") == 0 || strcmp(name, "effective_examples") == 0 ||
-		strcmp(name, "auc_is_mean") == 0;
+		strcmp(name, "auc_is_mean") == 0 || strcmp(name, "baseline_loss") == 0;
 }
 
 /* Loss and accuracy need no label, because their mean by examples is the pooled figure. */

@@ -112,6 +112,7 @@ $alice->sql(expand('SELECT federated_pause_session(:paused), federated_cancel_se
 $value{delivery} = $fed->sql(q{WITH dead AS (UPDATE federated.webhook_deliveries SET state = 'dead', finished_at = now() RETURNING id)
 	SELECT quote_literal(id) FROM dead LIMIT 1});
 
+$value{at} = q{'{"islands": ["island-1"]}'};
 my $slices = q{federated_put_model_slice(:import, 'vector', 0, sha256(:vector), :vector),
 	federated_put_model_slice(:import, 'frozen', 0, sha256(:frozen), :frozen)};
 # The calls of one entry share a transaction.
@@ -129,18 +130,23 @@ my @calls = (
 	q{federated_invite_site(:workload, 'north'), federated_create_invitation(:workload, 'south'), federated_revoke_invitation(:workload, 'north')},
 	q{federated_subscribe('https://127.0.0.1/', '{*}', :session), federated_rotate_webhook_secret(:webhook),
 		federated_replay_webhook(:delivery), federated_replay_dead_webhooks(:webhook), federated_unsubscribe(:webhook)},
+	q{federated_plan_validation(federated_find_version(federated_find_workload('of bob')), 'evaluation', config => :at),
+		federated_start_validation(federated_find_version(federated_find_workload('of bob')), 'evaluation',
+			config => :at)},
 	# Functions that only read
 	q{federated_session(:session), federated_verify_events(:session), federated_plan_session(:workload, 1), federated_eligible_islands(:workload),
 		federated_site_data(:workload), federated_find_workload('of bob'), federated_find_version(:workload), federated_find_tag(:workload, 'first'),
 		federated_model(:version), federated_model_header(:version), federated_model_slice(:version, 0), federated_export_model(:workload),
 		federated_model_card(:version), federated_statement(:version), federated_lineage(:version), federated_diff(:version, :base),
-		federated_validation(:version), federated_report(:version),
+		federated_validation(:version), federated_report(:version), federated_validations(:workload),
+		federated_island_readiness(:workload),
 		federated_version_pages(:version), federated_epsilon(1, 1, 1, 1e-5), federated_noise_multiplier(1, 1, 1, 1e-5),
 		federated_plan_privacy(10, 10, 1), federated_norm(:vector), federated_dot(:vector, :vector), federated_cosine(:vector, :vector),
 		(SELECT federated_mean(v) || federated_sum(v, 1) FROM (VALUES (:vector)) one (v))});
 
 # A session that publishes into Alice's own workload must wait while she changes its current version.
-my @head_moves = (q{federated_rollback(:workload, 1)}, "federated_import_model(:workload, :model), $slices, federated_commit_import(:import)");
+my @head_moves = (q{federated_rollback(:workload, 1)}, q{federated_stop_early(:session, :number)},
+	"federated_import_model(:workload, :model), $slices, federated_commit_import(:import)");
 
 my $called = join ',', map { /(federated_\w+)\(/g } @calls, @head_moves;
 is( $fed->sql(

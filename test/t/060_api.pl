@@ -117,6 +117,11 @@ my %function = (
 	diff => [ 404, { version_id => 0, other_version_id => 0 }, qw(admin creator island) ],
 	model_card => [ 404, { version_id => 0 }, @everybody ],
 	validation => [ 404, { version_id => 0 }, @without_island ],
+	validations => [ 404, { workload_id => 0 }, @without_island ],
+	plan_validation => [ 404, { version_id => 0, method => 'folds' }, qw(admin creator) ],
+	start_validation => [ 404, { version_id => 0, method => 'folds' }, qw(admin creator) ],
+	stop_early => [ 404, { id => $unknown, best_version => 1 }, qw(admin creator) ],
+	island_readiness => [ 404, { workload_id => 0 }, qw(admin creator viewer) ],
 	report => [ 404, { version_id => 0 }, @without_island ],
 	set_held_out => [ 404, { version_id => 0, metrics => {} }, qw(admin creator) ],
 	statement => [ 404, { version_id => 0 }, @everybody ],
@@ -207,6 +212,7 @@ my %function = (
 	metrics => [ 200, {}, qw(admin viewer) ]
 );
 my @in_get = qw(session find_version model model_data model_header model_slice export_model eligible_islands site_data lineage diff model_card statement find_tag audit_ledger
+	validations plan_validation island_readiness
 	validation report ledger_anchor verify_events event_anchors health worker_status metrics island_states invited_sites public_address openapi);
 
 is_deeply([ split /\n/, $fed->sql(q{SELECT proname FROM pg_proc WHERE pronamespace = 'federated_api'::regnamespace
@@ -272,6 +278,7 @@ my %view = (
 	version_tags => \@everybody,
 	head_moves => \@without_island,
 	config_keys => \@everybody,
+	metric_catalog => \@everybody,
 	algorithms => \@everybody,
 	aggregation_rules => \@everybody,
 	server_optimizers => \@everybody,

@@ -10,13 +10,13 @@ import sys
 from collections.abc import Mapping
 from typing import Any
 
+from .._metrics import NON_METRICS
 from .._tables import Table, show
 from .._text import one_line
 
 WIDTH, HEIGHT, MARGIN = 560, 180, 36
 COLOURS = ("#2563eb", "#d97706", "#059669", "#db2777", "#7c3aed")
-COUNTS = ("num_examples", "pooled_cases", "auc_is_mean", "effective_examples")
-NOT_METRICS = ("round", "version_id", "updates", "samples", *COUNTS)
+NOT_METRICS = ("round", "version_id", "updates", "samples", *NON_METRICS)
 BORDER = "border:1px solid #8884;border-radius:6px;padding:4px 10px;margin:3px;display:inline-block"
 
 
@@ -46,7 +46,7 @@ def metric_words(metrics: Mapping[str, Any], separator: str = ", ", is_noisy: bo
     shown = separator.join(
         f"{name} {show(value)}{'' if is_noisy else confidence(metrics, name)}"
         for name, value in metrics.items()
-        if name not in COUNTS
+        if name not in NON_METRICS
     )
     examples = metrics.get("num_examples")
     if is_noisy and shown and examples:

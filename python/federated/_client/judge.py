@@ -4,19 +4,15 @@ from __future__ import annotations
 
 import math
 import warnings
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
+from .._metrics import less_is_better
 from .._models import Model
 from .._models.task import numbers
 from .._values import need_function
 from ..errors import FederatedError
 from .versions import Version
-
-
-def less_is_better(metric: str) -> bool:
-    """As the server tells it."""
-    return metric == "mae" or any(word in metric for word in ("loss", "error", "perplexity"))
 
 
 def named(metrics: Mapping[str, float]) -> dict[str, float]:
@@ -33,7 +29,11 @@ class Judge:
         self.model = model
         self.patience = patience
         self.found: dict[int, dict[str, float]] = {}
+        # The first metric that the function returns ranks the versions.
+        self.metric = ""
         self.has_decided = False
+        # A round that closes while the best model is being nominated must not change the choice.
+        self.last_version = math.inf
 
     def look_at(self, version: Version) -> None:
         """Measures a version. One that cannot be measured is worse than any other, and no reason to end."""
@@ -46,27 +46,39 @@ class Judge:
                     "held_out must return a number or a dict of numbers. The first number is used to rank the models"
                 )
         except Exception as error:
-            if not self.found:
+            if not self.metric:
                 # A mistake in the function, and nothing is lost yet.
                 raise
             warnings.warn(f"held_out could not evaluate {version}: {error}", stacklevel=2)
+        self.metric = self.metric or next(iter(metrics), "")
         self.found[version.facts["version_id"]] = named(metrics)
         version._note_held_out(metrics)
 
-    def remember(self, versions: Iterable[Mapping[str, Any]]) -> None:
-        """What was measured before, perhaps by another process."""
-        known = {one["version_id"]: one["held_out"] for one in versions if one.get("held_out")}
-        self.found = {**{version_id: named(metrics) for version_id, metrics in known.items()}, **self.found}
+    def remember(self, versions: Sequence[Version]) -> None:
+        """Take over the stored evaluations of a session's versions."""
+        known = [one for one in versions if one.facts.get("held_out")]
+        self.found |= {one.facts["version_id"]: named(one.facts["held_out"]) for one in known}
+        # The coordinator does not keep the order of the metrics, so one evaluation has to show it.
+        if ready := [one for one in known if len(one.facts["held_out"]) > 1 and one.facts["status"] == "ready"]:
+            self.look_at(ready[0])
+        elif known:
+            self.metric = next(iter(known[-1].facts["held_out"]))
 
     def score(self, version_id: int) -> float:
-        """More is better."""
-        metric = next(iter(next(iter(self.found.values()))))
-        value = self.found[version_id].get(metric, math.nan)
-        return -math.inf if math.isnan(value) else -value if less_is_better(metric) else value
+        """Return a number that is higher for a better version."""
+        (column,) = named({self.metric: 0})
+        value = self.found[version_id].get(column, math.nan)
+        return -math.inf if math.isnan(value) else -value if less_is_better(self.metric) else value
+
+    def notices(self) -> list[str]:
+        """Say if releases before 0.6.0 ranked this metric the wrong way round."""
+        if not less_is_better(self.metric) or any(word in self.metric for word in ("loss", "error", "perplexity")):
+            return []
+        return [f'held_out counts a lower "{self.metric}" as better; before version 0.6.0 it preferred a higher one']
 
     def best(self) -> int:
         """Id of the best version; of equal ones the first."""
-        return max(sorted(self.found), key=self.score)
+        return max((one for one in sorted(self.found) if one <= self.last_version), key=self.score)
 
     def is_tired(self) -> bool:
         """Whether so many versions came since the best one that it is enough."""

@@ -144,16 +144,16 @@ class Run(Aliased):
             if event["detail"].get("host_id") in reasons:
                 reasons[event["detail"]["host_id"]][str(event["detail"].get("reason"))] = None
         found = [f"{host_id} has dropped out: {', then '.join(why) or 'unknown'}" for host_id, why in reasons.items()]
-        return found + list(document.get("notices") or ())
+        return found + list(document.get("notices") or ()) + (self._judge.notices() if self._judge else [])
 
-    def _judge_new(self, document: dict[str, Any]) -> None:
-        """Measures versions that were not yet, and ends a session that does not get better."""
-        if self._judge is None:
-            return
+    def _judge_new(self, document: dict[str, Any]) -> bool:
+        """Evaluate the new versions, and return whether early stopping has just ended the session."""
         self._measure_new(self._judge, document)
-        if self._judge.is_tired() and not self._judge.has_decided:
-            self._end_with_best(self._judge)
-            self._judge.has_decided = True
+        if self._judge is None or self._judge.has_decided or not self._judge.is_tired():
+            return False
+        self._end_with_best(self._judge)
+        self._judge.has_decided = True
+        return True
 
     def _measure_new(self, judge: Judge | None, document: dict[str, Any]) -> None:
         if judge is None:
@@ -166,8 +166,22 @@ class Run(Aliased):
                 judge.look_at(version)
 
     def _end_with_best(self, judge: Judge) -> None:
-        """Cancels the session and publishes its best model, also if it came to its end while it was judged."""
+        """Nominate the best model. The coordinator ends the session, and decides whether it becomes current."""
         reason = f"early stopping: no improvement on held-out data for {judge.patience} rounds"
+        document = self.document
+        if "outcome" not in document:
+            self._publish_best(judge, reason)
+            return
+        self._measure_new(judge, document)
+        try:
+            self._way.call("stop_early", id=self.id, best_version=self._version(judge.best()).number, reason=reason)
+        except FederatedError:
+            if self.status not in ("failed", "cancelled"):
+                raise
+        judge.last_version = max(judge.found)
+
+    def _publish_best(self, judge: Judge, reason: str) -> None:
+        """Stop early on a coordinator before 0.6.0, which cannot decide. In doubt, the current version stays."""
         try:
             self.cancel(reason)
         except FederatedError:
@@ -176,12 +190,13 @@ class Run(Aliased):
         document = self.document
         self._measure_new(self._judge, document)
         best = self._version(judge.best())
+        choice = document["config"].get("make_current")
+        is_own = find_version(self.server, best.facts["workload_id"]).facts["version_id"] in judge.found
         if document["status"] == "completed":
-            # What somebody has published since stays.
-            wanted = find_version(self.server, best.facts["workload_id"]).facts["version_id"] in judge.found
+            wanted = is_own
         else:
-            wanted = document["reason"] == reason
-        if wanted:
+            wanted = document["reason"] == reason and (is_own or choice == "always")
+        if wanted and choice != "never":
             best.publish()
 
     def _version(self, version_id: int) -> Version:
@@ -256,7 +271,8 @@ class Run(Aliased):
                 screen.is_noisy = has_noisy_metrics(document)
                 if alarm is not None:
                     alarm()
-                self._judge_new(document)
+                if self._judge_new(document):
+                    continue
                 self._tell(document)
                 only_look(screen.update, document, self._rows_of(document), self._notices_of(document))
                 if document["status"] in OVER:

@@ -311,7 +311,8 @@ class Server(Aliased):
             name: The name of the session. Defaults to the name of the workload.
             held_out: `held_out(model)` evaluates each round's model on this machine, and returns a number or a dict of
                 numbers. `patience` and `Run.best()` use the first metric. Higher is better, unless the metric's name
-                is "mae" or contains "loss", "error" or "perplexity". A single number is named after the function.
+                is "mae", "mse", "rmse" or "brier", or contains "loss", "error" or "perplexity", in any case.
+                A single number is named after the function.
             model: The model that is copied for `held_out`. Defaults to the one that was passed to `publish()`.
             patience: Early stopping: end the session after this many rounds without improvement.
             **config: Keys of the session's config, such as `learning_rate=0.1`.
@@ -371,7 +372,10 @@ class Server(Aliased):
         if held_out is not None:
             found._judge = self._judge(found.document["workload"], held_out, model, patience)
             assert found._judge is not None
-            found._judge.remember(self._way.rows("versions", workload_id=found.document["workload_id"]))
+            rows = self._way.rows("versions", workload_id=found.document["workload_id"])
+            own = {row["version_id"] for row in found.rounds}
+            rows = sorted((row for row in rows if row["version_id"] in own), key=lambda row: row["version"])
+            found._judge.remember([Version(self, row) for row in rows])
         return found
 
     def runs(self) -> Table:

@@ -216,7 +216,8 @@ class Version(Aliased):
         now = find_version(self.server, self.facts["workload_id"], self.number)
         if now.facts["current"]:
             return now
-        if now.facts["published_at"] is not None:
+        # An import of a fold's weights would hide from the coordinator what they are.
+        if now.facts["published_at"] is not None or now.facts.get("kind") == "fold":
             self._way.call("rollback", workload_id=self.facts["workload_id"], version=self.number)
         else:
             with tempfile.TemporaryDirectory() as folder:

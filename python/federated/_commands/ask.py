@@ -26,7 +26,7 @@ from .._results.answers import Answerer
 from .._results.forms import open_folder
 from .._results.predictions import ALLOWANCES, ClassifierPredictor, Prediction, sheet_of_records
 from .._results.predictor import PREDICTING, RECIPE, Predictor, classifier_of, training_of
-from .._site.model.loading import load_folder, local_model
+from .._site.model.loading import load_folder, local_model, name_clash
 from .._site.model.lookup import site_of
 from .._site.site import all_sites
 from .._text import one_line, warn
@@ -128,6 +128,8 @@ def command(arguments: list[str]) -> int:
     with ExitStack() as stack:
         if args.file == STREAM:
             args.file = stack.enter_context(standard_input())
+        if not (args.dsn or args.url or args.tenant) and (problem := name_clash(args.workload)):
+            warn(problem)
         model = nullcontext() if args.dsn or args.url else local_model(args.workload, args.tenant, args.fallback)
         ask_model(args, stack.enter_context(model))
     return 0

@@ -20,7 +20,7 @@ from .._results.predictor import training_of, write_training
 from .._results.sql.script import TITLE, default_name, sql_script
 from .._results.table_predictor import SITE_ANSWERS, Predictor
 from .._site.model.install import export_tuned, site_answers
-from .._site.model.loading import load_folder, local_model
+from .._site.model.loading import load_folder, local_model, name_clash
 from .._site.model.lookup import tuned_model
 from .._site.site import Site, all_sites
 from .._site.status import State
@@ -95,6 +95,11 @@ def export_folder(args: argparse.Namespace, is_remote: bool) -> tuple[str, str]:
 
 def table_model(args: argparse.Namespace, is_remote: bool) -> Predictor:
     """Return the model that this machine uses, or else the coordinator's."""
+    if not is_remote and args.tenant is None and (problem := name_clash(args.workload)):
+        # A site's script would load the wrong model into its database, with nobody there to read a warning.
+        if all_sites(args.workload):
+            raise FederatedError(problem)
+        warn(problem)
     with ExitStack() as stack:
         folder = None if is_remote else stack.enter_context(local_model(args.workload, args.tenant))
         training = training_of(folder) if folder else (version := joint_version(args, stack)).training

@@ -11,9 +11,11 @@ import warnings
 from collections.abc import Mapping
 from typing import Any
 
+from .._client.legacy_validation import LegacyValidation
 from .._client.validation import Validation
 from .._tables import Table
 from .._text import one_line, say
+from .._version import is_older
 from ..errors import FederatedError
 from .connection import parser, print_json, server_of
 from .options import ask_yes_or_no, given_options
@@ -72,20 +74,23 @@ def command(arguments: list[str]) -> int:
         return validate(parse(arguments))
 
 
-def announce(validation: Validation) -> tuple[int, float]:
+def announce(validation: Validation | LegacyValidation) -> tuple[int, float]:
     """Print and return the sessions and credits that are needed."""
     (sessions, credits), number = validation.needs(), validation.version.number
     needed = f"{sessions} {'more ' * (sessions < len(validation.steps))}session{'s' * (sessions != 1)}"
     cost = f"up to {credits:,.12g} credits" if credits else "no credits"
     progress(f"Validating version {number} needs {needed} and {cost}. The current version does not change.")
-    if changed := validation.steps[0].config.get("validation", {}).get("changed"):
+    if changed := validation.remark("changed"):
         progress(f"The report will not quote this run, because the version's training differs in: {changed}.")
+    if departed := validation.remark("departed"):
+        progress(f"These sites trained the version and have left, so it is validated without them: {departed}.")
     return sessions, credits
 
 
 def validate(args: argparse.Namespace) -> int:
     version = server_of(args).version(args.workload, args.version)
-    validation = Validation(version, args.config)
+    is_legacy = is_older(version._way.extension_version(), "0.6.0")
+    validation = LegacyValidation(version, args.config) if is_legacy else Validation(version, args.config, args.again)
     if args.at:
         validation.plan_evaluation(args.at)
     else:
@@ -101,10 +106,10 @@ def validate(args: argparse.Namespace) -> int:
         raise FederatedError("nothing was started; add --yes to spend these credits")
     try:
         total = len(validation.steps)
-        estimate = finished or validation.run(lambda number, step: progress(f"{number}/{total} {step.name}"))
+        estimate = finished or validation.run(lambda number, step: progress(f"{number}/{total} {step}"))
     except KeyboardInterrupt:
         how = "without --again" if args.again else "again"
-        progress(f"The session that has started continues. Run the same command {how} to resume.")
+        progress(f"{validation.when_interrupted}. Run the same command {how} to resume.")
         raise
     if args.json:
         print_json(**{key: value for key, value in estimate.items() if key != "plots"})

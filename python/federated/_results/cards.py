@@ -9,11 +9,12 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
+from .._metrics import NON_METRICS
 from .forms import CLASSES
 from .predictor import RECIPE
 
 # These keys of an evaluation describe its rows or its method.
-NOT_METRICS = {"num_examples", "pooled_cases", "auc_is_mean", "effective_examples", "baseline_loss"}
+
 # The pipeline tag for each suffix of a model's class name, and for each task type of an adapter.
 PIPELINES = {
     "CausalLM": "text-generation",
@@ -71,7 +72,7 @@ def card_of(folder: Path, text: str, statement: Mapping[str, Any]) -> str:
     if kind in PIPELINES:
         header["pipeline_tag"] = PIPELINES[kind]
     if statement.get("metrics"):
-        header["metrics"] = sorted(statement["metrics"].keys() - NOT_METRICS)
+        header["metrics"] = sorted(statement["metrics"].keys() - set(NON_METRICS))
     lines = [f"{key}: {json.dumps(value, ensure_ascii=False)}" for key, value in header.items()]
     if statement.get("libraries"):
         used = ", ".join(f"{module} {version}" for module, version in statement["libraries"].items())

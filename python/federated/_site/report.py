@@ -53,6 +53,13 @@ class SiteReport:
             self.activity = [f"{self.state(self.status.reason)} {self.alert(cause)}"]
         if self.current_state is not State.LEFT:
             self.alerts += map(one_line, [*self.problems, *tenant_report.alerts(site)])
+            # Any other alert already names the cause.
+            if self.model and self.outdated and not self.news and not self.alerts:
+                self.alert(self.staleness)
+
+    @property
+    def staleness(self) -> str:
+        return f"Warning: this model is out of date: {self.outdated}."
 
     def alert(self, line: str) -> str:
         self.alerts.append(one_line(line))
@@ -170,7 +177,7 @@ class SiteReport:
         if previous := model.get("previous"):
             yield f"The previous model, version {previous['version']}, is in {previous['folder']}."
         if self.outdated:
-            yield self.news or f"Warning: this model is out of date: {self.outdated}."
+            yield self.news or self.staleness
 
     def member_lines(self) -> Iterator[str]:
         site, members = self.site, self.site.members

@@ -32,7 +32,7 @@ from .model.follow import Follower
 from .model.install import remove_leftovers
 from .site import Site
 from .status import State
-from .validation import Declined
+from .validation import Declined, evaluations_this_year
 
 # Seconds between two checks of the workload. After a task they are more frequent, because a result is likely.
 POLL_SECONDS = 15.0
@@ -133,7 +133,8 @@ class CheckedTasks(Conversation):
         self.follower = Follower(site, partial(data.release, self.worker))
         self.checked_sessions: set[str] = set()
         self.current_task: dict[str, str] | None = None
-        self.has_sent_summary = self.has_declared = False
+        self.sent_summary: dict[str, Any] | None = None
+        self.has_declared = False
         self.poll_at = self.polled_at = self.last_task_at = 0.0
         arguments = self.island._arguments(site.settings.workload, data.declared_samples)
         super().__init__(arguments, self.island._env, self.on_fed_event)
@@ -222,6 +223,15 @@ class CheckedTasks(Conversation):
             site.save()
         return workload
 
+    def summary(self) -> dict[str, Any]:
+        """Return the site's summary. With the evaluations that are left, a validation need not stop halfway."""
+        settings = self.site.settings
+        summary = settings.shared_summary
+        if settings.shares("validation"):
+            used = max((evaluations_this_year(one.member.folder) for one in self.data.members.values()), default=0)
+            summary["terms"]["evaluations_left"] = max(0, settings.max_evaluations - used)
+        return summary
+
     def poll(self) -> None:
         site, data = self.site, self.data
         with tolerating_outage():
@@ -235,9 +245,9 @@ class CheckedTasks(Conversation):
                 data.release(self.worker)
             if workload is None:
                 return
-            if not self.has_sent_summary:
-                site.send_summary(coordinator, site.settings.shared_summary)
-                self.has_sent_summary = True
+            if (summary := self.summary()) != self.sent_summary:
+                site.send_summary(coordinator, summary)
+                self.sent_summary = summary
             if is_due and self.read_data(in_session=in_session):
                 self.has_declared = False
             if not self.has_declared:

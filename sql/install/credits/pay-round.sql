@@ -206,20 +206,21 @@ COMMENT ON FUNCTION federated.can_pay_round(federated.sessions, bigint) IS
 	'Whether the escrow holds what a round with so many Islands can cost';
 
 -- What was trained is a result; nothing is none.
-CREATE OR REPLACE FUNCTION federated.stop_training(session federated.sessions, why text) RETURNS federated.sessions
+CREATE OR REPLACE FUNCTION federated.stop_training(session federated.sessions, code text, why text)
+RETURNS federated.sessions
 LANGUAGE plpgsql VOLATILE
 SET search_path = pg_catalog, pg_temp
 AS $$
 BEGIN
 	IF session.current_round = 0 THEN
-		PERFORM federated.end_session(session.id, 'failed', why);
+		PERFORM federated.end_session(session.id, 'failed', why, code);
 	ELSE
-		UPDATE federated.sessions s SET stop_reason = why WHERE s.id = session.id;
+		PERFORM federated.set_stop_reason(session.id, federated.message(code, why));
 	END IF;
 	RETURN (SELECT s FROM federated.sessions s WHERE s.id = session.id);
 END
 $$;
-COMMENT ON FUNCTION federated.stop_training(federated.sessions, text) IS
+COMMENT ON FUNCTION federated.stop_training(federated.sessions, text, text) IS
 	'No round of training follows: the last version is evaluated and published; without one the session fails';
 
 CREATE OR REPLACE FUNCTION federated.stop_unpaid(session federated.sessions, islands bigint) RETURNS federated.sessions
@@ -233,7 +234,7 @@ DECLARE
 					   session.current_round + 1, federated.credits(rest), islands, federated.credits(needed));
 BEGIN
 	PERFORM federated.note_low_budget(session, rest, needed);
-	RETURN federated.stop_training(session, why);
+	RETURN federated.stop_training(session, 'credit_budget', why);
 END
 $$;
 COMMENT ON FUNCTION federated.stop_unpaid(federated.sessions, bigint) IS

@@ -22,7 +22,8 @@ SELECT s.id, s.name, s.status, s.current_round, s.total_rounds, s.workload_id, w
 		WHERE r.session_id = s.id AND coalesce(e.evaluation, r.evaluation) <> '{}' AND NOT r.compares
 		  AND r.base_version_id <= coalesce(s.result_version_id, s.current_version_id)
 		ORDER BY r.round_no DESC, r.kind LIMIT 1) AS evaluated_by,
-	   (SELECT count(*) FROM federated.participants p WHERE p.session_id = s.id) AS participant_count
+	   (SELECT count(*) FROM federated.participants p WHERE p.session_id = s.id) AS participant_count,
+	   s.kind, s.reason_code, s.config #>> '{validation,run}' AS validation_run
 FROM federated.sessions s JOIN federated.workloads w ON w.id = s.workload_id
 LEFT JOIN federated.session_details d ON d.session_id = s.id;
 COMMENT ON VIEW federated_api.sessions IS 'Training sessions that the caller may see. evaluated_by is the number of Islands behind evaluation';
@@ -72,7 +73,8 @@ COMMENT ON VIEW federated_api.tensors IS 'Tensors of workloads';
 
 CREATE OR REPLACE VIEW federated_api.versions WITH (security_invoker = true) AS
 SELECT v.version_id, v.workload_id, v.workload, v.version, v.status, v.current, v.parent_id, v.parameters, v.metrics, v.digest,
-	   v.owner_role AS owner, v.created_at, v.published_at, v.tags, v.session_id, v.round, v.provenance, v.held_out
+	   v.owner_role AS owner, v.created_at, v.published_at, v.tags, v.session_id, v.round, v.provenance,
+	   v.held_out, v.kind, v.converged
 FROM federated.versions v;
 COMMENT ON VIEW federated_api.versions IS 'Model versions. New sessions start from the one marked "current"';
 
@@ -90,6 +92,10 @@ CREATE OR REPLACE VIEW federated_api.config_keys WITH (security_invoker = true) 
 SELECT k.key, k.type, k.minimum, k.exclusive, k.maximum, k.choices, k.default_value, k.description
 FROM federated.config_keys k;
 COMMENT ON VIEW federated_api.config_keys IS 'Keys of the session config';
+
+CREATE OR REPLACE VIEW federated_api.metric_catalog WITH (security_invoker = true) AS
+SELECT c.name, c.label, c.goal, c.place, c.is_metric FROM federated.metric_catalog c;
+COMMENT ON VIEW federated_api.metric_catalog IS 'Well-known keys of an evaluation, with their labels and goals';
 
 CREATE OR REPLACE VIEW federated_api.algorithms WITH (security_invoker = true) AS
 SELECT a.name, a.settings, a.description
@@ -114,7 +120,7 @@ COMMENT ON VIEW federated_api.tokens IS 'Metadata of issued tokens, without the 
 GRANT SELECT ON federated_api.workloads, federated_api.tensors, federated_api.config_keys, federated_api.algorithms,
 	federated_api.aggregation_rules, federated_api.server_optimizers,
 	federated_api.sessions, federated_api.rounds, federated_api.versions, federated_api.participants,
-	federated_api.contributions
+	federated_api.contributions, federated_api.metric_catalog
 	TO federated_admin, federated_creator, federated_island, federated_viewer, federated_auditor;
 GRANT SELECT ON federated_api.islands TO federated_admin, federated_island, federated_viewer, federated_auditor;
 GRANT SELECT ON federated_api.events TO federated_admin, federated_creator, federated_viewer, federated_auditor;

@@ -121,7 +121,7 @@ BEGIN
 		WHEN session.config ->> 'dp_mode' <> 'central' OR federated.protects_records(session.config) THEN 'local noise'
 		WHEN EXISTS (SELECT FROM federated.server_optimizers o WHERE o.name = session.config ->> 'server_optimizer' AND o.correction IS NOT NULL)
 			THEN format('drift correction (%s)', session.config ->> 'server_optimizer')
-		WHEN session.config -> 'validation' ? 'fold' THEN 'cross-validation by folds'
+		WHEN session.kind = 'fold' THEN 'cross-validation by folds'
 		WHEN EXISTS (SELECT FROM federated.workloads w WHERE w.id = session.workload_id AND w.training IS NOT NULL) THEN 'recipes' END;
 END
 $$;

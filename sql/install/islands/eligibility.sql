@@ -167,21 +167,12 @@ COMMENT ON FUNCTION federated.judge_islands(bigint) IS
 	'Compare Islands that accept a workload with its requirements, where that was not done or they have changed; returns how many';
 
 CREATE OR REPLACE FUNCTION federated.eligibility(workload_id bigint, OUT island_id bigint, OUT host_id text,
-												 OUT reason text)
+												 OUT reason text, OUT code text)
 RETURNS SETOF record
 LANGUAGE sql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
-	SELECT i.id, i.host_id,
-		   CASE
-			   WHEN i.suspended_at IS NOT NULL THEN 'suspended'
-			   WHEN c.island_id IS NULL THEN 'has not accepted the workload'
-			   WHEN u.unmet IS NOT NULL THEN u.unmet
-			   WHEN h.at IS NULL THEN 'has never connected'
-			   WHEN o.outdated IS NOT NULL THEN o.outdated
-			   WHEN h.at < clock_timestamp() - (SELECT federated.island_timeout())
-				   THEN format('has not connected for %s s', floor(extract(epoch FROM clock_timestamp() - h.at))::bigint)
-		   END
+	SELECT i.id, i.host_id, absence.why[2], absence.why[1]
 	FROM federated.workloads w
 	CROSS JOIN federated.effective_islands i
 	LEFT JOIN federated.consents c ON c.island_id = i.id AND c.workload_id = w.id
@@ -190,14 +181,23 @@ AS $$
 									WHEN c.island_id IS NOT NULL AND w.requirements <> '{}' THEN federated.unmet_requirement(w.requirements, i.capabilities) END OFFSET 0) u (unmet)
 	CROSS JOIN LATERAL (SELECT CASE WHEN c.island_id IS NOT NULL AND w.training ? 'requires_fed' THEN federated.too_old_for_workload(
 									w.training, (SELECT b.client FROM federated.heartbeats b WHERE b.island_id = i.id)) END OFFSET 0) o (outdated)
+	CROSS JOIN LATERAL (SELECT CASE
+		WHEN i.suspended_at IS NOT NULL THEN ARRAY['suspended', 'suspended']
+		WHEN c.island_id IS NULL THEN ARRAY['not_accepted', 'has not accepted the workload']
+		WHEN u.unmet IS NOT NULL THEN ARRAY['requirements', u.unmet]
+		WHEN h.at IS NULL THEN ARRAY['never_connected', 'has never connected']
+		WHEN o.outdated IS NOT NULL THEN ARRAY['outdated', o.outdated]
+		WHEN h.at < clock_timestamp() - (SELECT federated.island_timeout()) THEN ARRAY['offline',
+			format('has not connected for %s s', floor(extract(epoch FROM clock_timestamp() - h.at))::bigint)]
+		END) absence (why)
 	WHERE w.id = eligibility.workload_id AND i.max_islands IS NULL AND i.retired_at IS NULL
 	ORDER BY i.host_id COLLATE "C"
 $$;
 COMMENT ON FUNCTION federated.eligibility(bigint) IS
 	'Every Island, and why it may not take part in sessions of a workload (NULL: it may)';
 
-CREATE OR REPLACE FUNCTION @extschema@.federated_eligible_islands(workload_id bigint)
-RETURNS TABLE (host_id text, eligible boolean, reason text)
+CREATE OR REPLACE FUNCTION @extschema@.federated_island_readiness(workload_id bigint)
+RETURNS TABLE (host_id text, eligible boolean, reason text, code text)
 LANGUAGE plpgsql STABLE SECURITY DEFINER
 SET search_path = pg_catalog, pg_temp
 AS $$
@@ -206,9 +206,26 @@ BEGIN
 		PERFORM federated.require_role('federated_creator', 'list eligible Islands');
 	END IF;
 	PERFORM federated.get_workload(workload_id);
-	RETURN QUERY SELECT e.host_id, e.reason IS NULL, e.reason FROM federated.eligibility(workload_id) e;
+	RETURN QUERY SELECT e.host_id, e.reason IS NULL, e.reason, e.code FROM federated.eligibility(workload_id) e;
+END
+$$;
+COMMENT ON FUNCTION @extschema@.federated_island_readiness(bigint) IS
+	'Return the rows of federated_eligible_islands() with a stable code for each reason';
+GRANT EXECUTE ON FUNCTION @extschema@.federated_island_readiness(bigint)
+	TO federated_admin, federated_creator, federated_viewer;
+
+-- Users' views may depend on this result type, so it cannot gain a column.
+CREATE OR REPLACE FUNCTION @extschema@.federated_eligible_islands(workload_id bigint)
+RETURNS TABLE (host_id text, eligible boolean, reason text)
+LANGUAGE plpgsql STABLE SECURITY DEFINER
+SET search_path = pg_catalog, pg_temp
+AS $$
+BEGIN
+	RETURN QUERY SELECT r.host_id, r.eligible, r.reason
+				 FROM @extschema@.federated_island_readiness(workload_id) r;
 END
 $$;
 COMMENT ON FUNCTION @extschema@.federated_eligible_islands(bigint) IS
 	'List all Islands: whether they can take part in a session of the workload, and the first reason if not';
-GRANT EXECUTE ON FUNCTION @extschema@.federated_eligible_islands(bigint) TO federated_admin, federated_creator, federated_viewer;
+GRANT EXECUTE ON FUNCTION @extschema@.federated_eligible_islands(bigint)
+	TO federated_admin, federated_creator, federated_viewer;

@@ -86,7 +86,7 @@ AS $$
 BEGIN
 	IF federated.fed_version(heartbeat.client) = '0.5.0' AND workload.training @> '{"recipe_revision": 3}'
 		AND workload.training ->> 'recipe' IN ('table', 'text') AND NOT workload.training ?| '{base,privacy}'
-		AND session.total_rounds > 0 AND federated.needs_local_steps(session.config) THEN
+		AND session.kind <> 'evaluation' AND federated.needs_local_steps(session.config) THEN
 		RETURN (SELECT 'update fed: this recipe requires version 0.6.0 or later for SCAFFOLD and FedNova'
 				FROM federated.islands i JOIN federated.islands site ON site.host_id = coalesce(i.group_name, i.host_id)
 				WHERE i.id = heartbeat.island_id AND federated.full_capabilities(site) -> 'data' ? workload.name);
@@ -97,14 +97,16 @@ $$;
 COMMENT ON FUNCTION federated.uncounted_steps(federated.sessions, federated.workloads, federated.heartbeats) IS
 	'Return why a site of version 0.5.0, in which two recipes report no local steps, cannot join a session; or NULL';
 
-CREATE OR REPLACE FUNCTION federated.uncounted_steps_notice(session federated.sessions) RETURNS SETOF text
+CREATE OR REPLACE FUNCTION federated.uncounted_steps_notice(session federated.sessions) RETURNS SETOF jsonb
 LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
 BEGIN
 	RETURN QUERY
-	SELECT 'these sites are left out until they update fed to 0.6.0, which this recipe needs for SCAFFOLD and FedNova: '
-		|| string_agg(DISTINCT coalesce(i.group_name, i.host_id), ', ')
+	SELECT federated.message('outdated_sites',
+		'these sites are left out until they update fed to 0.6.0, which this recipe needs for SCAFFOLD and FedNova: '
+		|| string_agg(DISTINCT coalesce(i.group_name, i.host_id), ', '),
+		array_agg(DISTINCT coalesce(i.group_name, i.host_id)))
 	FROM federated.workloads w JOIN federated.consents c ON c.workload_id = w.id
 	JOIN federated.islands i ON i.id = c.island_id JOIN federated.heartbeats h ON h.island_id = i.id
 	WHERE w.id = session.workload_id AND federated.needs_local_steps(session.config)

@@ -11,7 +11,8 @@ BEGIN
 							version_tags,trash,logins,islands,heartbeats,consents,sessions,session_requests,participants,rounds,tasks,updates,rejections,tokens,devices,
 							optimizer_states,upper_rounds,deleted_totals,accounts,ledger,sample_ceilings,webhooks,webhook_deliveries,
 							island_identities,secagg_tasks,island_details,session_details,round_details,version_details,
-							session_privacy,privacy_charges,privacy_participants,record_charges,update_sums,round_sums}'::text[]
+							session_privacy,privacy_charges,privacy_participants,record_charges,update_sums,round_sums,
+							session_outcomes,kept_trainers,kept_estimates}'::text[]
 	LOOP
 		PERFORM pg_extension_config_dump(format('federated.%I', name), '');
 	END LOOP;
@@ -30,6 +31,7 @@ UPDATE federated.sessions s SET reason = s.reason;
 UPDATE federated.rounds r SET few_reports = r.few_reports;
 SELECT federated.count_earlier_rounds();
 SELECT federated.screen_earlier_sessions();
+SELECT federated.backfill_versions();
 
 -- It only writes functions of the HTTP interface.
 DROP FUNCTION federated.define_endpoint(text, text, text, text, text[], text, text);

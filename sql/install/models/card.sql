@@ -23,7 +23,7 @@ $$;
 COMMENT ON FUNCTION federated.metrics_text(jsonb) IS 'Metrics as names and values in Markdown; NULL if there are none';
 
 CREATE OR REPLACE FUNCTION federated.evaluation_text(metrics jsonb, noisy boolean DEFAULT false) RETURNS text
-LANGUAGE sql IMMUTABLE
+LANGUAGE sql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
 	SELECT string_agg(format('%s %s', federated.markdown(m.key), trim_scale(round(n.value, greatest(0, 3 - floor(log(nullif(abs(n.value), 0))))::integer)))
@@ -33,7 +33,8 @@ AS $$
 						 ELSE ' on ' || (metrics ->> 'num_examples') || CASE metrics -> 'num_examples' WHEN '1' THEN ' example' ELSE ' examples' END END, '')
 		|| CASE WHEN (metrics -> 'pooled_cases')::numeric < 10 THEN ' (pooled; unreliable: fewer than ten cases of an outcome)' WHEN metrics ? 'pooled_cases' THEN ' (pooled)' ELSE '' END
 		|| CASE WHEN metrics ? 'auc_is_mean' THEN ', but the AUC is a mean over Islands' ELSE '' END
-	FROM jsonb_each(CASE jsonb_typeof(metrics) WHEN 'object' THEN metrics - '{num_examples,pooled_cases,auc_is_mean,effective_examples}'::text[] END) m, LATERAL (SELECT m.value::numeric) n (value)
+	FROM jsonb_each(CASE jsonb_typeof(metrics) WHEN 'object' THEN metrics - federated.non_metrics() END) m,
+		 LATERAL (SELECT m.value::numeric) n (value)
 $$;
 COMMENT ON FUNCTION federated.evaluation_text(jsonb, boolean) IS
 	'Metrics in Markdown, to four significant digits, with the number of examples if it is known; NULL if there are none. Noisy ones have no confidence interval';
@@ -44,6 +45,23 @@ SET search_path = pg_catalog, pg_temp
 AS $$ SELECT to_char(at::timestamptz AT TIME ZONE 'UTC', 'YYYY-MM-DD HH24:MI "UTC"') $$;
 COMMENT ON FUNCTION federated.card_time(text) IS 'A time as a model card says it';
 
+CREATE OR REPLACE FUNCTION federated.markdown_prose(given text) RETURNS text
+LANGUAGE sql IMMUTABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+	SELECT regexp_replace(federated.markdown(given), E'\\\\([.:])(?=[0-9 ]|$)', E'\\1', 'g')
+$$;
+COMMENT ON FUNCTION federated.markdown_prose(text) IS
+	'Escape sentences for Markdown, but leave decimal points and punctuation readable';
+
+CREATE OR REPLACE FUNCTION federated.card_estimate(estimate jsonb) RETURNS text
+LANGUAGE sql IMMUTABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+	SELECT '**' || federated.markdown_prose((estimate ->> 'title') || ': ' || (estimate ->> 'summary')) || '.**'
+$$;
+COMMENT ON FUNCTION federated.card_estimate(jsonb) IS 'State a validated estimate in Markdown; NULL if there is none';
+
 CREATE OR REPLACE FUNCTION federated.card_facts(facts jsonb) RETURNS text
 LANGUAGE sql STABLE
 SET search_path = pg_catalog, pg_temp
@@ -51,7 +69,10 @@ AS $$
 	SELECT concat_ws(E'\n',
 		format(E'# %s, version %s\n', federated.markdown(facts ->> 'workload'), facts ->> 'version'),
 		CASE WHEN (facts -> 'imported')::boolean THEN 'An imported model.'
+			 WHEN facts ->> 'kind' IN ('fold', 'left_out') THEN 'One part of a cross-validation, not a model to use.'
+			 WHEN facts @> '{"converged": false}' THEN 'A regression that has not converged, and is provisional.'
 			 ELSE 'A model trained with federated learning: Islands sent weight updates, never their data.' END || E'\n',
+		federated.card_estimate(facts -> 'validated') || E'\n',
 		'| | |', '|---|---|',
 		format('| Status | %s%s |', facts ->> 'status', CASE
 			WHEN (facts -> 'current')::boolean THEN ', current'
@@ -135,7 +156,9 @@ BEGIN
 	IF session IS NULL THEN
 		RETURN part || E'\n\nParticipants and rounds are shown only to users who may see the session.';
 	ELSIF jsonb_typeof(session) = 'null' THEN
-		RETURN part || E'\n\nThe session was deleted.';
+		RETURN concat_ws(E'\n\n', part, 'The session was deleted.', 'Participants: ' || coalesce((
+			SELECT string_agg(federated.markdown(site), ', ') FROM jsonb_array_elements_text(training -> 'sites') site),
+			'unknown'));
 	END IF;
 	RETURN concat_ws(E'\n\n', part,
 		format('Session "%s" (%s), %s%s.', federated.markdown(session ->> 'name'), session ->> 'id', session ->> 'status',
@@ -156,6 +179,8 @@ AS $$
 			   (SELECT string_agg(federated.markdown(i #>> '{}'), ', ') FROM jsonb_path_query(e, '$.islands[*] ? (@ != null)') i) AS islands
 		FROM jsonb_array_elements(facts -> 'evaluations') WITH ORDINALITY evaluations (e, place))
 	SELECT concat_ws(E'\n\n', '## Evaluation',
+		federated.card_estimate(facts -> 'validated') || ' ' || federated.markdown_prose(facts #>> '{validated,method}')
+			|| ' Quote this estimate, and not the figures below.',
 		coalesce(CASE WHEN facts ->> 'recipe' = 'regression' THEN 'On the rows of the fit: '
 					  WHEN facts -> 'metrics' ? 'pooled_cases' THEN 'On the Islands'' held-out rows: ' ELSE
 					  format('Means over the Islands, weighted by %s: ', CASE WHEN facts -> 'metrics' ? 'num_examples' THEN 'evaluated examples' ELSE 'samples' END) END

@@ -27,6 +27,7 @@ AS $$
 DECLARE
 	target federated.model_versions := federated.owned_version(workload_id, version, 'change the current version');
 	old_id bigint;
+	decision jsonb;
 BEGIN
 	-- Against whoever publishes or deletes; what was read before may be old.
 	PERFORM federated.lock_workload(target.workload_id), federated.lock_head(target.workload_id);
@@ -38,7 +39,13 @@ BEGIN
 			ERRCODE = 'object_not_in_prerequisite_state',
 			MESSAGE = format('version %s is already current', version);
 	END IF;
-	PERFORM federated.move_head(target, 'rolled_back');
+	decision := federated.publish_version(target.id, 'rollback');
+	IF NOT (decision -> 'current')::boolean THEN
+		RAISE EXCEPTION USING
+			ERRCODE = 'object_not_in_prerequisite_state',
+			MESSAGE = format('version %s cannot become current: %s', version, decision ->> 'text'),
+			HINT = 'Choose an imported version or the result of a training session.';
+	END IF;
 	PERFORM federated.log_event(NULL, 'model_rolled_back', jsonb_build_object(
 		'workload_id', target.workload_id,
 		'from', (SELECT v.version FROM federated.model_versions v WHERE v.id = old_id), 'to', target.version,
@@ -47,5 +54,6 @@ BEGIN
 END
 $$;
 COMMENT ON FUNCTION @extschema@.federated_rollback(bigint, integer) IS
-	'Make another published version the current one. Running sessions keep their base version';
+	'Make another published version the current one. Running sessions keep their base version, and their results'
+	' replace it only with make_current "always"';
 GRANT EXECUTE ON FUNCTION @extschema@.federated_rollback(bigint, integer) TO federated_creator;

@@ -284,7 +284,7 @@ BEGIN
 							(SELECT federated.slice_count(f.bytes) FROM federated.vectors f WHERE f.id = import.frozen_id));
 	END IF;
 	PERFORM federated.lock_workload(import.workload_id);
-	PERFORM federated.publish_version(version_id, true);
+	PERFORM federated.publish_version(version_id, 'import');
 	PERFORM federated.log_event(NULL, 'model_imported',
 		jsonb_build_object('workload_id', import.workload_id, 'version_id', version_id, 'version', import.version,
 						   'parameters', import.parameters, 'digest', encode(import.digest, 'hex')));

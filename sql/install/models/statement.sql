@@ -78,12 +78,15 @@ DECLARE
 BEGIN
 	IF made_by IS NULL THEN
 		RETURN NULL;
-	ELSIF NOT federated.sees_session(made_by) THEN
-		RETURN facts;
 	END IF;
 	SELECT * INTO session FROM federated.sessions s WHERE s.id = made_by;
-	IF NOT FOUND THEN
-		RETURN facts || '{"session": null}';
+	-- The version has the owner of its session, so these are the callers who could see that.
+	IF NOT FOUND AND federated.sees_reports(version.owner_role) THEN
+		RETURN facts || jsonb_build_object('session', NULL, 'sites', ARRAY(
+			SELECT federated.site_label(t.site, t.members) FROM federated.sites_in(ARRAY[made_by]) t
+			ORDER BY t.site COLLATE "C"));
+	ELSIF NOT FOUND OR NOT federated.sees_session(made_by) THEN
+		RETURN facts;
 	END IF;
 	RETURN facts || jsonb_build_object(
 		'session', jsonb_build_object('id', session.id, 'name', session.name, 'status', session.status,
@@ -178,7 +181,8 @@ AS $$
 		'trainable_tensors', (SELECT count(*) FROM federated.tensors t WHERE t.workload_id = w.id AND t.trainable),
 		'frozen_tensors', (SELECT count(*) FROM federated.tensors t WHERE t.workload_id = w.id AND NOT t.trainable),
 		'recipe', federated.training_of(w, version.version) -> 'recipe', 'base', federated.training_of(w, version.version) -> 'base',
-		'software', version.provenance -> 'software',
+		'software', version.provenance -> 'software', 'kind', version.kind, 'converged', version.converged,
+		'validated', federated.validated_estimate(version),
 		'lineage', federated.stated_lineage(version), 'descendants', federated.count_descendants(version),
 		'training', federated.stated_training(version), 'metrics', version.metrics,
 		'accuracy_interval', CASE WHEN NOT federated.has_noisy_metrics(version.provenance) THEN federated.accuracy_interval(version.metrics) END,

@@ -56,6 +56,8 @@ CREATE TABLE federated.model_versions (
 	data_digest	bytea,
 	held_out	jsonb,
 	metrics_screened boolean NOT NULL DEFAULT false,
+	kind		text CHECK (kind IN ('import', 'training', 'fold', 'left_out', 'unknown')),
+	converged	boolean,
 	UNIQUE (workload_id, version),
 	-- A parent is older than its children: lineage has no cycles.
 	CHECK (parent_id < id AND source_id < id),
@@ -65,11 +67,16 @@ CREATE TABLE federated.model_versions (
 CREATE INDEX ON federated.model_versions (parent_id) WHERE parent_id IS NOT NULL;
 CREATE INDEX ON federated.model_versions (source_id) WHERE source_id IS NOT NULL;
 CREATE INDEX ON federated.model_versions (session_id) WHERE session_id IS NOT NULL;
+CREATE INDEX ON federated.model_versions (workload_id) WHERE kind IS NULL;
 -- For the foreign keys: a vector that goes is looked up here.
 CREATE INDEX ON federated.model_versions (vector_id) WHERE vector_id IS NOT NULL;
 CREATE INDEX ON federated.model_versions (frozen_id) WHERE frozen_id IS NOT NULL;
 COMMENT ON TABLE federated.model_versions IS 'Model versions, imported or produced by a round';
 COMMENT ON COLUMN federated.model_versions.version IS 'Number within the workload, from 1';
+COMMENT ON COLUMN federated.model_versions.kind IS
+	'import, or the kind of its session; unknown if that was deleted before version 0.6.0';
+COMMENT ON COLUMN federated.model_versions.converged IS
+	'Whether a regression has converged; NULL for other models, and if it is unknown';
 COMMENT ON COLUMN federated.model_versions.parent_id IS 'Version that the round started from; NULL for an import';
 COMMENT ON COLUMN federated.model_versions.source_id IS 'Imported ancestor that holds header and frozen bytes; NULL for an import itself';
 COMMENT ON COLUMN federated.model_versions.header IS 'JSON header of the imported safetensors file, byte for byte';

@@ -60,49 +60,16 @@ DECLARE
 BEGIN
 	SELECT * INTO parent FROM federated.model_versions v WHERE v.id = add_version.parent_id;
 
-	INSERT INTO federated.model_versions (workload_id, version, parent_id, source_id, status, parameters, owner_role)
-	VALUES (workload_id, number, parent.id, coalesce(parent.source_id, parent.id), status, parameters, owner_role)
+	INSERT INTO federated.model_versions (workload_id, version, parent_id, source_id, status, parameters, owner_role,
+										  kind)
+	VALUES (workload_id, number, parent.id, coalesce(parent.source_id, parent.id), status, parameters, owner_role,
+			CASE WHEN parent.id IS NULL THEN 'import' ELSE 'training' END)
 	RETURNING id INTO new_id;
 	RETURN new_id;
 END
 $$;
 COMMENT ON FUNCTION federated.add_version(bigint, bigint, text, bigint, text) IS
 	'Number and insert a version that has no pages yet';
-
-CREATE OR REPLACE FUNCTION federated.move_head(version federated.model_versions, reason text) RETURNS void
-LANGUAGE plpgsql VOLATILE
-SET search_path = pg_catalog, pg_temp
-AS $$
-DECLARE
-	old_id bigint;
-BEGIN
-	PERFORM federated.lock_head(version.workload_id);
-	SELECT h.version_id INTO old_id FROM federated.workload_heads h WHERE h.workload_id = version.workload_id;
-	INSERT INTO federated.head_moves (workload_id, from_version_id, to_version_id, reason, moved_by)
-	VALUES (version.workload_id, old_id, version.id, move_head.reason, federated.current_actor());
-	INSERT INTO federated.workload_heads AS h VALUES (version.workload_id, version.id, now(), federated.current_actor())
-	ON CONFLICT (workload_id) DO UPDATE
-		SET version_id = excluded.version_id, moved_at = excluded.moved_at, moved_by = excluded.moved_by;
-END
-$$;
-COMMENT ON FUNCTION federated.move_head(federated.model_versions, text) IS
-	'Make a version its workload''s current one and note the move; the caller has checked that it may be';
-
-CREATE OR REPLACE FUNCTION federated.publish_version(version_id bigint, make_current boolean) RETURNS void
-LANGUAGE plpgsql VOLATILE
-SET search_path = pg_catalog, pg_temp
-AS $$
-DECLARE
-	published federated.model_versions;
-BEGIN
-	UPDATE federated.model_versions v SET published_at = now()
-	WHERE v.id = version_id AND v.status = 'ready'
-	RETURNING * INTO STRICT published;
-	PERFORM federated.move_head(published, CASE WHEN published.source_id IS NULL THEN 'imported' ELSE 'trained' END) WHERE make_current;
-END
-$$;
-COMMENT ON FUNCTION federated.publish_version(bigint, boolean) IS
-	'Make a ready version a Cargo and, if wanted, its workload''s current one';
 
 CREATE OR REPLACE FUNCTION federated.get_version(version_id bigint) RETURNS federated.model_versions
 LANGUAGE plpgsql STABLE

@@ -74,110 +74,51 @@ AS $$
 $$;
 COMMENT ON FUNCTION federated.islands_of_other_workloads(bigint) IS 'Islands that have accepted or were invited to other workloads, but not this one';
 
+CREATE OR REPLACE FUNCTION federated.absent_islands(session federated.sessions)
+RETURNS TABLE (host_id text, reason text, code text)
+LANGUAGE sql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+	SELECT m.host_id, m.why ->> 'text', m.why ->> 'code'
+	FROM (SELECT e.host_id, coalesce(federated.message(e.code, e.reason),
+					federated.message('outdated', federated.outdated_fed(session, e.island_id)),
+					federated.message('not_agreed', federated.missing_consent(session, e.island_id)),
+					federated.message('unfit_device', federated.unfit_device(session, e.island_id)),
+					CASE WHEN NOT federated.accepts_island(session, e.island_id) THEN federated.message('no_identity',
+						'has no identity key, which secure aggregation requires in mode active') END)
+		  FROM federated.eligibility(session.workload_id) e
+		  WHERE federated.is_wanted(session.config, e.host_id)
+			AND (session.config ? 'islands' OR e.host_id = session.config ->> 'trusted_island'
+				 OR e.island_id NOT IN (SELECT federated.islands_of_other_workloads(session.workload_id)))
+		  UNION ALL
+		  SELECT w.host_id, CASE WHEN i.id IS NULL THEN federated.message('not_registered', 'is not registered')
+					WHEN i.retired_at IS NOT NULL THEN federated.message('retired', 'was retired by its group')
+					WHEN i.max_islands IS NOT NULL AND NOT EXISTS (SELECT FROM federated.members_of(i))
+						THEN federated.message('empty_group', 'is a group without members') END
+		  FROM jsonb_array_elements_text(session.config -> 'islands') w (host_id)
+		  LEFT JOIN federated.islands i ON i.host_id = w.host_id OFFSET 0) m (host_id, why)
+	WHERE m.why IS NOT NULL
+$$;
+COMMENT ON FUNCTION federated.absent_islands(federated.sessions) IS
+	'List the Islands that a session wants and cannot invite now, except those of other workloads';
+
 CREATE OR REPLACE FUNCTION federated.missing_participants(session federated.sessions) RETURNS json
 LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
 BEGIN
-	IF session.status <> 'recruiting' OR federated.caller_island() IS NOT NULL THEN
+	IF session.status <> 'recruiting' OR session.queued_after IS NOT NULL OR federated.caller_island() IS NOT NULL THEN
 		RETURN NULL;
 	END IF;
 	RETURN json_build_object(
 		'needed', (session.config -> 'min_participants')::integer,
 		'ready', (SELECT count(*) FROM federated.ready_participants(session)),
-		'missing', (SELECT coalesce(json_agg(json_build_object('host_id', m.host_id, 'reason', m.reason) ORDER BY m.host_id COLLATE "C"), '[]')
-					FROM (SELECT e.host_id, coalesce(e.reason, federated.outdated_fed(session, e.island_id), federated.missing_consent(session, e.island_id),
-													 federated.unfit_device(session, e.island_id),
-													 CASE WHEN NOT federated.accepts_island(session, e.island_id)
-														  THEN 'has no identity key, which secure aggregation requires in'
-														  	' mode active' END) AS reason
-						  FROM federated.eligibility(session.workload_id) e
-						  WHERE federated.is_wanted(session.config, e.host_id)
-							AND (session.config ? 'islands' OR e.host_id = session.config ->> 'trusted_island'
-								 OR e.island_id NOT IN (SELECT federated.islands_of_other_workloads(session.workload_id)))
-						  UNION ALL
-						  SELECT w.host_id, CASE WHEN i.id IS NULL THEN 'is not registered'
-												 WHEN i.retired_at IS NOT NULL THEN 'was retired by its group'
-												 WHEN i.max_islands IS NOT NULL AND NOT EXISTS (SELECT FROM federated.members_of(i))
-													 THEN 'is a group without members' END
-						  FROM jsonb_array_elements_text(session.config -> 'islands') w (host_id)
-						  LEFT JOIN federated.islands i ON i.host_id = w.host_id) m
-					WHERE m.reason IS NOT NULL));
+		'missing', (SELECT coalesce(json_agg(row_to_json(a) ORDER BY a.host_id COLLATE "C"), '[]')
+					FROM federated.absent_islands(session) a));
 END
 $$;
 COMMENT ON FUNCTION federated.missing_participants(federated.sessions) IS
 	'Of a session that recruits: how many participants it needs, how many are ready, and why each other Island is not, except those of other workloads; NULL otherwise, and for Islands';
-
--- A few names are enough to see what is wrong.
-CREATE OR REPLACE FUNCTION federated.left_out(session federated.sessions) RETURNS SETOF text
-LANGUAGE plpgsql STABLE
-SET search_path = pg_catalog, pg_temp
-AS $$
-DECLARE
-	newest CONSTANT bigint := (SELECT max(r.id) FROM federated.rounds r WHERE r.session_id = session.id AND r.kind = 'train' AND r.state = 'closed');
-BEGIN
-	IF session.id IN (SELECT federated.secret_sessions(true)) THEN
-		RETURN;
-	END IF;
-	RETURN QUERY
-	SELECT format('%s was excluded from %s of %s rounds: %s', i.host_id,
-				  count(*) FILTER (WHERE every.state IN ('declined', 'dropped')), count(*), t.reason)
-	FROM federated.tasks t JOIN federated.islands i ON i.id = t.island_id
-	JOIN federated.rounds r ON r.session_id = session.id AND r.kind = 'train' AND r.state = 'closed'
-	JOIN federated.tasks every ON every.round_id = r.id AND every.island_id = t.island_id
-	WHERE t.round_id = newest AND (t.state = 'declined' OR t.state = 'dropped' AND NOT federated.is_intermittent(session.config))
-	GROUP BY i.host_id, t.reason ORDER BY i.host_id COLLATE "C" LIMIT 5;
-END
-$$;
-COMMENT ON FUNCTION federated.left_out(federated.sessions) IS
-	'Who had a task in the last round of training and is not in its result, and why';
-
-CREATE OR REPLACE FUNCTION federated.session_notices(session federated.sessions) RETURNS json
-LANGUAGE sql STABLE
-SET search_path = pg_catalog, pg_temp
-AS $$
-	SELECT coalesce(json_agg(federated.one_line(n.notice)), '[]')
-	FROM (SELECT federated.missing_metric(session, federated.full_round(r)) FROM federated.rounds r
-		  WHERE r.id = (SELECT max(c.id) FROM federated.rounds c WHERE c.session_id = session.id AND c.state = 'closed')
-			AND (SELECT federated.caller_island()) IS NULL -- it lists all names
-		  UNION ALL
-		  SELECT federated.session_idle_keys(session)
-		  UNION ALL
-		  SELECT federated.unverified_notice(session) WHERE session.finished_at IS NULL AND federated.caller_island() IS NULL
-		  UNION ALL
-		  SELECT unnest(federated.record_notices(session))
-		  WHERE federated.protects_records(session.config) AND session.finished_at IS NULL AND federated.caller_island() IS NULL
-		  UNION ALL
-		  SELECT federated.calibration_notice(session)
-		  WHERE federated.protects_records(session.config) AND session.status = 'completed'
-		  UNION ALL
-		  SELECT federated.reservation_notice(session)
-		  WHERE federated.protects_records(session.config) AND session.finished_at IS NOT NULL
-		  UNION ALL
-		  SELECT federated.uncounted_steps_notice(session)
-		  WHERE session.finished_at IS NULL AND federated.caller_island() IS NULL
-		  UNION ALL
-		  SELECT federated.lacking_notice(session) WHERE federated.is_intermittent(session.config)
-		  UNION ALL
-		  SELECT federated.experiment_notice(session) || ', so its result will not become current unless make_current is given' WHERE session.finished_at IS NULL
-		  UNION ALL
-		  SELECT federated.device_notice(session) WHERE session.finished_at IS NULL
-		  UNION ALL
-		  SELECT federated.weaker_mode(session)
-		  UNION ALL
-		  SELECT federated.clamped_statistics(session)
-		  UNION ALL
-		  SELECT federated.unevaluated_result(session) WHERE session.status = 'completed'
-		  UNION ALL
-		  SELECT i.notice
-		  FROM (SELECT federated.left_out(session) UNION ALL SELECT federated.rounds_without_step(session) UNION ALL SELECT federated.clamped_values(session) UNION ALL SELECT federated.capped_weights(session)) i (notice)
-		  WHERE federated.caller_island() IS NULL -- what Islands send is not for each other
-		  UNION ALL
-		  SELECT 'the region is waiting for the parent coordinator''s next round'
-		  WHERE session.status = 'training' AND (federated.open_round_of(session.id)).id IS NULL AND NOT federated.has_base(session)) n (notice)
-	WHERE n.notice IS NOT NULL
-$$;
-COMMENT ON FUNCTION federated.session_notices(federated.sessions) IS 'What the creator of a session should look at';
 
 CREATE OR REPLACE FUNCTION federated.session_document(id uuid, skip_rounds integer) RETURNS json
 LANGUAGE plpgsql STABLE SECURITY DEFINER
@@ -185,6 +126,7 @@ SET search_path = pg_catalog, pg_temp
 AS $$
 DECLARE
 	session federated.sessions := federated.get_session(id);
+	notices CONSTANT jsonb[] := ARRAY(SELECT federated.session_notices(session));
 BEGIN
 	RETURN json_build_object(
 		'id', session.id, 'name', session.name, 'status', session.status, 'current_round', session.current_round,
@@ -198,8 +140,10 @@ BEGIN
 		'last_error', CASE WHEN federated.caller_island() IS NULL THEN (federated.full_session(session)).last_error END, 'secure_aggregation', federated.secagg_summary(session),
 		'credits', federated.session_credits(session), 'rounds', federated.round_list(session.id, greatest(skip_rounds, 0)),
 		'privacy', federated.session_privacy_report(session),
-		'recruiting', federated.missing_participants(session), 'notices', federated.session_notices(session),
-		'upper_session', session.upper_session, 'given', session.given);
+		'recruiting', federated.missing_participants(session), 'notices', federated.notice_texts(notices),
+		'upper_session', session.upper_session, 'given', session.given, 'kind', session.kind,
+		'outcome', federated.session_outcome(session), 'reason_details', federated.shown_reasons(session),
+		'notice_details', notices);
 END
 $$;
 COMMENT ON FUNCTION federated.session_document(uuid, integer) IS

@@ -48,7 +48,7 @@ LANGUAGE plpgsql VOLATILE
 SET search_path = pg_catalog, pg_temp
 AS $$
 BEGIN
-	UPDATE federated.sessions s SET stop_reason = why WHERE s.id = session.id RETURNING * INTO session;
+	session := federated.set_stop_reason(session.id, federated.message('privacy_budget', why));
 	RETURN federated.complete_session(session);
 END
 $$;

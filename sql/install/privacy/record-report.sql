@@ -35,24 +35,34 @@ $$;
 COMMENT ON FUNCTION federated.calibration_notice(federated.sessions) IS
 	'Say why a session with record-level privacy drops the calibration of a table model; NULL if it does not';
 
-CREATE OR REPLACE FUNCTION federated.record_notices(session federated.sessions) RETURNS text[]
+CREATE OR REPLACE FUNCTION federated.record_notices(session federated.sessions) RETURNS SETOF jsonb
 LANGUAGE sql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
-	SELECT array_remove(ARRAY[
-		format('this session spends record-level epsilon %s per %s, with dp_sigma %s; %s of the workload''s %s will be left',
-			   federated.short_number((plan -> 'epsilon_budget')::float8), plan ->> 'unit', plan -> 'noise_multiplier',
-			   -- A session that is only planned has not reserved its share.
-			   federated.short_number(round((federated.epsilon_left(w) - CASE WHEN session.id IS NULL THEN (plan -> 'epsilon_budget')::float8 ELSE 0 END)::numeric, 6)::float8),
-			   federated.short_number((w.training #> '{privacy,epsilon}')::float8)),
-		CASE WHEN (plan -> 'rounds')::integer < session.total_rounds
-			THEN format('with this dp_sigma the budget lasts for only %s of the %s rounds', plan -> 'rounds', session.total_rounds) END,
-		(SELECT format('the workload''s record-level privacy overrides %s: a round has %s steps, each on %s %% of a site''s data with learning rate %s, and all Islands have the same weight',
-					   string_agg(k, ', '), plan -> 'steps', trim_scale(100 * (plan -> 'sampling_rate')::numeric), plan -> 'learning_rate')
-		 FROM unnest(federated.overridden_keys()) k WHERE (coalesce(w.training -> 'config', '{}') || session.given) ? k HAVING count(*) > 0),
-		federated.calibration_notice(session),
-		format('with balanced classes, the noise costs little if each site has about %s %ss. With a rare outcome, a site needs half that many cases of it',
-			   to_char(federated.units_needed(plan, islands, v.parameters), 'FM999,999,999,999,999'), plan ->> 'unit')], NULL)
+	SELECT unnest(array_remove(ARRAY[
+		federated.message('epsilon_share', format(
+			'this session spends record-level epsilon %s per %s, with dp_sigma %s; %s of the workload''s %s will be'
+			' left',
+			federated.short_number((plan -> 'epsilon_budget')::float8), plan ->> 'unit', plan -> 'noise_multiplier',
+			-- A session that is only planned has not reserved its share.
+			federated.short_number(round((federated.epsilon_left(w) - CASE WHEN session.id IS NULL
+				THEN (plan -> 'epsilon_budget')::float8 ELSE 0 END)::numeric, 6)::float8),
+			federated.short_number((w.training #> '{privacy,epsilon}')::float8))),
+		CASE WHEN (plan -> 'rounds')::integer < session.total_rounds THEN federated.message('fewer_rounds', format(
+			'with this dp_sigma the budget lasts for only %s of the %s rounds', plan -> 'rounds', session.total_rounds))
+		END,
+		(SELECT federated.message('idle_key', format(
+			'the workload''s record-level privacy overrides %s: a round has %s steps, each on %s %% of a site''s data'
+			' with learning rate %s, and all Islands have the same weight', string_agg(k, ', '), plan -> 'steps',
+			trim_scale(100 * (plan -> 'sampling_rate')::numeric), plan -> 'learning_rate'), array_agg(k))
+		 FROM unnest(federated.overridden_keys()) k
+		 WHERE (coalesce(w.training -> 'config', '{}') || session.given) ? k HAVING count(*) > 0),
+		federated.message('calibration_dropped', federated.calibration_notice(session)),
+		federated.message('rows_needed', format(
+			'with balanced classes, the noise costs little if each site has about %s %ss. With a rare outcome, a site'
+			' needs half that many cases of it',
+			to_char(federated.units_needed(plan, islands, v.parameters), 'FM999,999,999,999,999'), plan ->> 'unit'))],
+		NULL))
 	FROM (SELECT session.config -> 'dp_record', greatest((session.config -> 'min_participants')::bigint,
 				 least((session.config -> 'max_participants')::bigint, (federated.secagg_unnamed(session.workload_id)).islands))) s (plan, islands),
 		 federated.workloads w, federated.model_versions v

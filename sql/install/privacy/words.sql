@@ -233,7 +233,7 @@ DECLARE
 	warning text;
 	notice text;
 BEGIN
-	FOREACH notice IN ARRAY coalesce(federated.record_notices(session), '{}')
+	FOR notice IN SELECT n ->> 'text' FROM federated.record_notices(session) n
 	LOOP
 		RAISE NOTICE '%', notice;
 	END LOOP;

@@ -99,6 +99,8 @@ BEGIN
 	UPDATE federated.sessions s
 	SET current_version_id = received.id, current_round = federated.region_round_no(s, asked) - (asked.kind = 'train')::integer,
 		stop_reason = CASE asked.kind WHEN 'evaluate' THEN coalesce(s.stop_reason, over) ELSE nullif(s.stop_reason, over) END,
+		stop_code = CASE WHEN s.stop_reason <> over THEN s.stop_code
+						 WHEN asked.kind = 'evaluate' THEN 'parent_ended' END,
 		config = CASE WHEN task -> 'config' ? 'learning_rate' AND NOT receive_base.given ? 'learning_rate'
 						  THEN jsonb_set(s.config, '{learning_rate}', task -> 'config' -> 'learning_rate') ELSE s.config END
 	WHERE s.id = session.id RETURNING * INTO session;

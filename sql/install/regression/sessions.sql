@@ -26,7 +26,8 @@ BEGIN
 	IF config -> 'validation' ? 'left_out' AND config @> '{"secure_aggregation": true}' THEN
 		PERFORM federated.refuse_under_secagg('validation', config -> 'validation', 'only folds, because a regression without one site reveals that site''s Hessian');
 	END IF;
-	-- No rows are held out, so no evaluation could tell that a fit is worse than an earlier one.
+	-- No rows are held out, so no evaluation could tell that a fit is worse than an earlier one. As a default,
+	-- "always" skips only that comparison.
 	RETURN '{"publish": "last", "make_current": "always", "contribution": false}'
 		|| CASE WHEN config @> '{"secure_aggregation": true}' THEN '{"secagg_sample_cap": 1}' ELSE '{"weighting": "uniform"}' END::jsonb || config;
 END
@@ -34,13 +35,15 @@ $$;
 COMMENT ON FUNCTION federated.with_regression_defaults(jsonb, federated.workloads) IS
 	'Refuse (22023) a config that would make a regression inexact, and add its defaults. Other workloads'' configs are returned unchanged';
 
-CREATE OR REPLACE FUNCTION federated.session_idle_keys(session federated.sessions) RETURNS SETOF text
+CREATE OR REPLACE FUNCTION federated.session_idle_keys(session federated.sessions) RETURNS SETOF jsonb
 LANGUAGE sql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
 	SELECT federated.idle_keys(session.config)
 	UNION ALL
-	SELECT 'these config keys do not apply to a regression, which takes one Newton step in each round: ' || string_agg(k, ', ')
+	SELECT federated.message('idle_key',
+		'these config keys do not apply to a regression, which takes one Newton step in each round: '
+		|| string_agg(k, ', '), array_agg(k))
 	FROM federated.workloads w,
 		 unnest('{local_epochs,learning_rate,learning_rate_schedule,min_learning_rate,warmup_rounds,batch_size,hyperparameters,evaluate_every,secagg_range}'::text[]) k
 	WHERE w.id = session.workload_id AND federated.is_regression(w.id) AND (session.given ? k OR w.training -> 'config' ? k) HAVING count(*) > 0
@@ -67,7 +70,8 @@ CREATE OR REPLACE FUNCTION federated.guard_masked_fit(session federated.sessions
 LANGUAGE sql VOLATILE
 SET search_path = pg_catalog, pg_temp
 AS $$
-	SELECT federated.fail_session(session, format('round %s was not unmasked: its sites differ from those of the round before, and the difference'
+	SELECT federated.fail_secagg(session, format(
+		'round %s was not unmasked: its sites differ from those of the round before, and the difference'
 		' of the sums would be a site''s Hessian. Start again when the same sites are ready; a session with other sites would reveal it too', round.round_no))
 	WHERE round.kind = 'train' AND round.round_no > 1 AND federated.is_regression(session.workload_id)
 	  AND federated.summed_islands(session.id, round.round_no) <> federated.summed_islands(session.id, round.round_no - 1)
@@ -91,22 +95,15 @@ DECLARE
 		WHEN fit.status = 'overflow' THEN 'a site''s sums are too large to be added exactly: its values are far outside the described ranges'
 		WHEN fit.status = 'no_information' THEN 'there is nothing to fit: the rows have no events, only events, or are no more than the terms' END;
 BEGIN
+	UPDATE federated.model_versions v SET converged = problem IS NULL AND fit.status = 'converged'
+	WHERE v.id = round.result_version_id AND v.published_at IS NULL;
 	IF problem IS NOT NULL THEN
-		PERFORM federated.end_session(session.id, 'failed', problem);
+		PERFORM federated.end_session(session.id, 'failed', problem, 'fit_failed');
 	ELSIF fit.status = 'converged' THEN
-		PERFORM federated.stop_training(session, format('the fit converged in %s rounds', round.round_no)
+		PERFORM federated.stop_training(session, 'converged', format('the fit converged in %s rounds', round.round_no)
 			|| CASE WHEN absent > 0 THEN format(', without the rows of %s of the %s sites', absent, absent + summed) ELSE '' END);
 	END IF;
 	RETURN (SELECT s FROM federated.sessions s WHERE s.id = session.id);
 END
 $$;
 COMMENT ON FUNCTION federated.follow_fit(federated.sessions, federated.rounds) IS 'After a round of a regression, stop the session if it has converged, and fail it if it cannot be exact';
-
-CREATE OR REPLACE FUNCTION federated.unconverged_fit(session federated.sessions) RETURNS text
-LANGUAGE sql STABLE
-SET search_path = pg_catalog, pg_temp
-AS $$
-	SELECT format('the fit has not converged by round %s: start a session with more rounds, or use a ridge penalty', session.current_round)
-	WHERE federated.is_regression(session.workload_id) AND session.total_rounds > 0 AND coalesce(session.stop_reason, '') NOT LIKE 'the fit converged %'
-$$;
-COMMENT ON FUNCTION federated.unconverged_fit(federated.sessions) IS 'Return why the result of a regression is provisional, or NULL';

@@ -74,19 +74,25 @@ $$;
 COMMENT ON FUNCTION federated.call_back_returned(federated.sessions, federated.rounds, federated.secagg_attempts) IS
 	'An attempt that has too few Islands takes those in again that are back';
 
--- public_reason() cuts a reason after "participants have dropped out", so Islands do not read each other's.
-CREATE OR REPLACE FUNCTION federated.declined_clause(session federated.sessions, round federated.rounds) RETURNS text
-LANGUAGE sql STABLE
+CREATE OR REPLACE FUNCTION federated.fail_secagg(session federated.sessions, problem text, round_id bigint DEFAULT NULL)
+RETURNS text
+LANGUAGE plpgsql VOLATILE
 SET search_path = pg_catalog, pg_temp
 AS $$
-	SELECT format('; %s of %s participants have dropped out (%s)', count(*) FILTER (WHERE t.state = 'declined'), count(*),
-				  string_agg(format('%s: %s', i.host_id, t.reason), '; ' ORDER BY i.host_id COLLATE "C") FILTER (WHERE t.state = 'declined'))
-	FROM federated.tasks t JOIN federated.islands i ON i.id = t.island_id
-	WHERE t.round_id = round.id AND NOT federated.draws_islands(session.config)
-	HAVING bool_or(t.state = 'declined')
+DECLARE
+	declined CONSTANT jsonb := (
+		SELECT federated.dropout_reason(count(*) FILTER (WHERE t.state = 'declined'), count(*),
+										jsonb_object_agg(i.host_id, t.reason) FILTER (WHERE t.state = 'declined'))
+		FROM federated.tasks t JOIN federated.islands i ON i.id = t.island_id
+		WHERE t.round_id = fail_secagg.round_id AND NOT federated.draws_islands(session.config)
+		HAVING bool_or(t.state = 'declined'));
+BEGIN
+	RETURN federated.fail_session(session, coalesce(federated.with_prefix(problem || '; ', declined),
+													federated.message('secure_aggregation_failed', problem)));
+END
 $$;
-COMMENT ON FUNCTION federated.declined_clause(federated.sessions, federated.rounds) IS
-	'Which Islands declined a round and why, to append to the reason of a failed session; NULL if none did';
+COMMENT ON FUNCTION federated.fail_secagg(federated.sessions, text, bigint) IS
+	'Fail a session whose secure aggregation cannot go on. With a round, name the Islands that declined it';
 
 CREATE OR REPLACE FUNCTION federated.try_again(session federated.sessions, round federated.rounds,
 											   attempt federated.secagg_attempts, why text, accused bigint DEFAULT NULL)
@@ -100,8 +106,8 @@ DECLARE
 BEGIN
 	attempt := federated.give_up_attempt(session, round, attempt, why);
 	IF attempt.attempt >= (session.config -> 'secagg_max_attempts')::integer THEN
-		RETURN federated.fail_session(session, format('secure aggregation of round %s failed after %s attempts: %s%s',
-													  attempt.round_no, attempt.attempt, why, federated.declined_clause(session, round)));
+		RETURN federated.fail_secagg(session, format('secure aggregation of round %s failed after %s attempts: %s',
+													  attempt.round_no, attempt.attempt, why), round.id);
 	END IF;
 	UPDATE federated.rounds r
 	SET state = 'open', frozen_at = NULL, deadline = statement_timestamp() + federated.round_timeout(session),
@@ -130,8 +136,8 @@ DECLARE
 	there CONSTANT bigint := (SELECT CASE WHEN advertises THEN c.advertised ELSE c.committed END FROM federated.attempt_counts(attempt) c);
 BEGIN
 	IF round.kind = 'evaluate' OR round.extensions >= (session.config -> 'max_extensions')::integer THEN
-		RETURN federated.fail_session(session, format('round %s had %s of %s Islands in state "%s" of secure aggregation after %s extensions%s',
-			round.round_no, there, needed, attempt.state, round.extensions, federated.declined_clause(session, round)));
+		RETURN federated.fail_secagg(session, format('round %s had %s of %s Islands in state "%s" of secure aggregation after %s extensions',
+			round.round_no, there, needed, attempt.state, round.extensions), round.id);
 	END IF;
 	UPDATE federated.rounds r SET deadline = greatest(r.deadline, statement_timestamp() + federated.round_timeout(session)), extensions = r.extensions + 1
 	WHERE r.id = round.id RETURNING * INTO round;

@@ -81,13 +81,13 @@ BEGIN
 				   WHERE m.attempt_id = attempt.id AND m.revealed_at IS NULL AND federated.due_call(attempt, m.island_id, 'done') = 'reveal') THEN
 			RETURN 'secagg_shares_checked';
 		END IF;
-		RETURN federated.fail_session(session, problem);
+		RETURN federated.fail_secagg(session, problem);
 	END IF;
 	aux := CASE federated.aux_length(session.config) WHEN 0 THEN '{}'
 				ELSE federated.secagg_unmask_aux(attempt.id, federated.aux_words(session)) END;
 	problem := federated.aux_problem(session, round, cardinality(federated.summed_set(attempt.id)), aux);
 	IF problem IS NOT NULL THEN
-		RETURN federated.fail_session(session, 'secure aggregation: ' || problem);
+		RETURN federated.fail_secagg(session, 'secure aggregation: ' || problem);
 	END IF;
 	UPDATE federated.secagg_attempts a SET state = 'sum', aux_sum = aux, deadline = NULL
 	WHERE a.id = attempt.id AND a.state = 'reveal' RETURNING * INTO STRICT attempt;
@@ -118,7 +118,7 @@ BEGIN
 		-- There are enough, but they do not fit together.
 		problem := federated.note_deviations(attempt);
 	END IF;
-	RETURN federated.fail_session(session, coalesce(problem,
+	RETURN federated.fail_secagg(session, coalesce(problem,
 		format('secure aggregation: received only %s of the %s required shares of Island %s', worst.shares, attempt.t, worst.owner)));
 END
 $$;

@@ -55,7 +55,7 @@ BEGIN
 			CASE WHEN federated.is_distributed(session.config) THEN '{"dp_delta": 0, "dp_divisor": 0}' ELSE '{}' END::jsonb)) c
 		-- Record-level noise is each Island's own business.
 		WHERE c.key = ANY (federated.task_keys()) AND NOT (c.key = 'dp_mode' AND federated.protects_records(session.config))
-		   OR c.key = 'validation' AND c.value ? 'fold'
+		   OR c.key = 'validation' AND session.kind = 'fold'
 		UNION ALL
 		SELECT f.name || '.' || part.key, part.value
 		FROM flat f

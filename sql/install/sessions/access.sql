@@ -116,14 +116,18 @@ FROM federated.sessions s CROSS JOIN LATERAL federated.planned_step(s) next
 WHERE s.status IN ('recruiting', 'training');
 COMMENT ON VIEW federated.due IS 'Active sessions, their next step and when it is due';
 
--- What the books are computed from.
 CREATE OR REPLACE VIEW federated.kept_sessions WITH (security_invoker = true) AS
 SELECT p.session_id, 'It is differentially private, and privacy accounting depends on it.' AS reason FROM federated.session_privacy p
 UNION ALL
 SELECT c.session_id, 'It is differentially private, and privacy accounting depends on it.' FROM federated.privacy_charges c
 UNION ALL
 SELECT l.session_id, 'The ledger has entries for it, and auditing them requires its rounds and updates.' FROM federated.ledger l
-WHERE l.session_id IS NOT NULL;
+WHERE l.session_id IS NOT NULL
+UNION ALL
+SELECT s.id, 'It is a part of a validation that is still running.'
+FROM federated.sessions a JOIN federated.sessions s
+	ON s.workload_id = a.workload_id AND s.config #> '{validation,run}' = a.config #> '{validation,run}'
+WHERE a.finished_at IS NULL;
 COMMENT ON VIEW federated.kept_sessions IS 'Sessions that cannot be deleted, and why; some more than once';
 
 CREATE OR REPLACE TRIGGER notice AFTER INSERT ON federated.sessions

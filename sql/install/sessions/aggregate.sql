@@ -165,7 +165,7 @@ DECLARE
 BEGIN
 	-- Of masked updates no second sum may be asked for the same model.
 	IF federated.uses_secagg(session.config) OR round.base_version_id = session.base_version_id AND NOT federated.trains_next(session) THEN
-		RETURN federated.fail_session(session, problem);
+		RETURN federated.fail_session(session, federated.message('overflow', problem));
 	END IF;
 	PERFORM federated.abandon_states(round);
 	UPDATE federated.rounds r SET result_version_id = r.base_version_id WHERE r.id = round.id RETURNING * INTO round;
@@ -227,7 +227,7 @@ BEGIN
 		END IF;
 		PERFORM federated.await_aggregators(round.id);
 		IF federated.model_unchanged(session, federated.vector_digest(result.vector_id)) THEN
-			RETURN federated.fail_session(session, 'the model did not change');
+			RETURN federated.fail_session(session, federated.message('model_unchanged', 'the model did not change'));
 		END IF;
 		RETURN federated.close_round(session, round);
 	END IF;

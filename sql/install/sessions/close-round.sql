@@ -225,58 +225,55 @@ $$;
 COMMENT ON FUNCTION federated.close_evaluation(federated.sessions, federated.rounds) IS
 	'The last evaluation or a comparison is in: compare the result with the current version, or complete the session';
 
--- Others' sessions carry a workload on, but do not undo what its owner has done meanwhile.
-CREATE OR REPLACE FUNCTION federated.overtaken_by(session federated.sessions) RETURNS text
-LANGUAGE plpgsql STABLE
+CREATE OR REPLACE FUNCTION federated.publish_result(session federated.sessions, version_id bigint, cause text,
+													OUT decision jsonb, OUT reasons jsonb[])
+LANGUAGE plpgsql VOLATILE
 SET search_path = pg_catalog, pg_temp
 AS $$
+DECLARE
+	result CONSTANT federated.model_versions := federated.full_version(federated.get_version(version_id));
+	veto jsonb;
 BEGIN
-	RETURN (SELECT format('the session did not start from the current version, %s', v.version)
-			FROM federated.workloads w JOIN federated.workload_heads h ON h.workload_id = w.id JOIN federated.model_versions v ON v.id = h.version_id
-			WHERE w.id = session.workload_id AND w.owner_role <> session.owner_role AND h.version_id <> session.base_version_id);
+	decision := federated.publish_version(result.id, cause, session);
+	UPDATE federated.sessions s
+	SET result_version_id = result.id,
+		current_version_id = CASE cause WHEN 'session' THEN result.id ELSE s.current_version_id END
+	WHERE s.id = session.id;
+	PERFORM federated.log_event(session.id, 'version_published', jsonb_build_object(
+		'version_id', result.id, 'version', result.version, 'metrics', result.metrics,
+		'digest', encode(result.digest, 'hex'), 'current', decision -> 'current'));
+	veto := CASE WHEN NOT (decision -> 'current')::boolean THEN decision - '{current,cause,caveat}'::text[] END;
+	IF session.kind = 'training' THEN
+		-- Released clients match this phrase.
+		veto := veto || jsonb_build_object('hint', format('The current version stays;'
+			' federated_rollback(%s, %s) makes version %2$s current', result.workload_id, result.version));
+	END IF;
+	reasons := ARRAY[decision -> 'caveat', veto];
 END
 $$;
-COMMENT ON FUNCTION federated.overtaken_by(federated.sessions) IS
-	'Why the result of another creator''s session cannot become a workload''s current version; NULL: it can';
+COMMENT ON FUNCTION federated.publish_result(federated.sessions, bigint, text) IS
+	'Publish a version as a session''s result. Returns the decision, and the reasons that the session should show';
 
 CREATE OR REPLACE FUNCTION federated.complete_session(session federated.sessions) RETURNS text
 LANGUAGE plpgsql VOLATILE
 SET search_path = pg_catalog, pg_temp
 AS $$
 DECLARE
-	worse text;
-	overtaken text;
-	stays boolean;
-	result federated.model_versions;
+	stop CONSTANT jsonb := federated.stop_message(session.id);
+	result CONSTANT bigint := federated.version_to_publish(session);
+	published record;
 BEGIN
-	IF session.total_rounds = 0 THEN
+	IF session.kind = 'evaluation' THEN
 		RETURN federated.complete_evaluation(session);
-	END IF;
-	session := federated.full_session(session);
-	session.current_version_id := federated.version_to_publish(session);
-	IF session.current_version_id = session.base_version_id THEN
-		PERFORM federated.end_session(session.id, 'failed', concat_ws('; ', session.stop_reason, federated.rounds_without_step(session)));
+	ELSIF result = session.base_version_id THEN
+		PERFORM federated.finish_session(session.id, 'failed',
+			ARRAY[stop, federated.message('overflow', federated.rounds_without_step(session))]);
 		RETURN 'session_failed';
 	END IF;
-	PERFORM federated.lock_head(session.workload_id);
-	worse := coalesce(federated.objection_by_base(session), federated.objection_by_current(session));
-	overtaken := CASE session.config ->> 'make_current' WHEN 'never' THEN 'make_current is never'
-					  ELSE coalesce(federated.overtaken_by(session), federated.experiment_notice(session)) END;
-	overtaken := coalesce(federated.unconverged_fit(session), overtaken);
-	stays := overtaken IS NOT NULL
-		OR worse IS NOT NULL AND coalesce(session.config ->> 'make_current', 'unless_worse') = 'unless_worse';
-	UPDATE federated.sessions s SET current_version_id = session.current_version_id, result_version_id = session.current_version_id
-	WHERE s.id = session.id;
-	PERFORM federated.publish_version(session.current_version_id, NOT stays);
-	result := federated.full_version(federated.get_version(session.current_version_id));
-	PERFORM federated.log_event(session.id, 'version_published',
-		jsonb_build_object('version_id', result.id, 'version', result.version, 'metrics', result.metrics,
-						   'digest', encode(result.digest, 'hex'), 'current', NOT stays));
-	PERFORM federated.end_session(session.id, 'completed', nullif(concat_ws('; ', session.stop_reason, worse, overtaken)
-		|| CASE WHEN stays AND NOT session.config ? 'validation' THEN format('. The current version stays; federated_rollback(%s, %s) makes version %s current',
-										result.workload_id, result.version, result.version)
-				ELSE '' END, ''));
+	published := federated.publish_result(session, result, 'session');
+	PERFORM federated.finish_session(session.id, 'completed', stop || published.reasons, published.decision);
 	RETURN 'session_completed';
 END
 $$;
-COMMENT ON FUNCTION federated.complete_session(federated.sessions) IS 'Publish the last or the best version and complete the session, or fail it if no round has changed the model. A version that evaluates worse than the one training began with, or than the current one, or that could not be compared, does not become current unless the config says so, nor does that of another creator who began from an older one';
+COMMENT ON FUNCTION federated.complete_session(federated.sessions) IS
+	'Publish the last or the best version and complete the session, or fail it if no round has changed the model';

@@ -88,7 +88,9 @@ INSERT INTO federated.config_keys (key, type, minimum, exclusive, maximum, choic
 ('recruit_timeout', 'number', 0, false, 31536000, NULL, '0', 'Seconds to wait for min_participants before the session fails. 0: no limit'),
 ('price', 'object', NULL, false, NULL, NULL, NULL, 'Payment for updates, in credits: {"per_round", "per_thousand_samples", "max_samples", "contribution_pool", "contribution"}. If not set: the price of the workload'),
 ('budget', 'number', 0, true, 1000000000, NULL, NULL, 'Maximum cost of the session in credits. Needs a price. If not set: the highest possible cost is reserved'),
-('target', 'object', NULL, false, NULL, NULL, NULL, 'Stop training when a metric reaches a value: {"metric", "value", "goal": "max" or "min"}. If goal is not set: min if the name is mae or contains loss, error or perplexity, otherwise max'),
+('target', 'object', NULL, false, NULL, NULL, NULL, 'Stop training when a metric reaches a value: {"metric", "value", "goal": "max" or "min"}.'
+ ' If goal is not set: as in federated.metric_catalog,'
+ ' else min if the name contains loss, error or perplexity, otherwise max'),
 ('evaluate_every', 'integer', 1, false, 1000000, NULL, NULL, 'For the trainer: number of rounds between two evaluations. The last version is always evaluated. If not set: 1'),
 ('patience', 'integer', 1, false, 100000, NULL, NULL, 'Early stopping: stop after this many evaluations without an'
  ' improvement in best_metric'),
@@ -97,8 +99,8 @@ INSERT INTO federated.config_keys (key, type, minimum, exclusive, maximum, choic
 ('publish', 'text', NULL, false, NULL, '{last,best}', NULL, 'Version to publish as the result: the last one, or the best by best_metric. If not set: best for a recipe without intermittent, otherwise last'),
 ('make_current', 'text', NULL, false, NULL, '{unless_worse,always,never}', '"unless_worse"', 'Whether the result becomes the'
  ' workload''s current version: always, never, or only if it is no worse than both the version that training started from and'
- ' the current one. If the comparison fails, the current version stays. If not set, it also stays after a session that'
- ' started from another version and excluded Islands that trained the current one'),
+ ' the current one. The current version stays if the comparison fails, or after a rollback during the session.'
+ ' If not set, it also stays after a fresh start that excluded Islands that trained the current one'),
 ('keep_versions', 'text', NULL, false, NULL, '{all,best,last}', '"best"', 'Which intermediate versions keep their weights: all, the best and the last (best), or only the last. With dp_sigma the default is last'),
 ('keep_every', 'integer', 1, false, 1000000, NULL, NULL, 'Also keep the weights after every round whose number is a multiple of this value');
 
@@ -144,6 +146,7 @@ INSERT INTO federated.aggregation_rules VALUES
  'Starts from the combined update of the previous round and moves towards each update by a limited distance (Karimireddy et al. 2021). Stores one more vector of the model''s size', '{}', true),
 ('fed_nova', 'reports', 'mean', '{}', 'Mean of the updates per local step, so that more steps do not give an Island more influence (Wang et al. 2020). Trainers must report training.local_steps, and local_momentum if they use momentum', '{"{training,local_steps}"}', false),
 ('q_fed_avg', 'reports', 'mean', '{"fairness_q": 0.2}', 'Gives more weight to Islands with a higher loss (Li et al. 2020). Trainers must report evaluation.loss for the model that they received', '{"{evaluation,loss}"}', false);
+UPDATE federated.aggregation_rules SET robust = name NOT IN ('mean', 'product_mean', 'fed_nova', 'q_fed_avg');
 
 INSERT INTO federated.server_optimizers VALUES
 ('fed_avg', '{}', true, 'model += server_learning_rate × update', '{}'),

@@ -64,15 +64,17 @@ $$;
 COMMENT ON FUNCTION federated.refuse_conflicts(text, jsonb, jsonb) IS
 	'Refuse (22023) the first value of a config that does not go with its other keys, of those that are checked at this stage';
 
--- They were always accepted, so programs may send them.
-CREATE OR REPLACE FUNCTION federated.idle_keys(config jsonb) RETURNS SETOF text
+-- These keys were always accepted, so programs may send them.
+CREATE OR REPLACE FUNCTION federated.idle_keys(config jsonb) RETURNS SETOF jsonb
 LANGUAGE sql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
-	SELECT format('config key "%s" has no effect: it applies %s',
-				  c.key, c.allowed) FROM federated.conflicts_of('idle', '{}', config) c
+	SELECT federated.message('idle_key', format('config key "%s" has no effect: it applies %s', c.key, c.allowed),
+							 ARRAY[c.key])
+	FROM federated.conflicts_of('idle', '{}', config) c
 $$;
-COMMENT ON FUNCTION federated.idle_keys(jsonb) IS 'What a completed config sets in vain, in words';
+COMMENT ON FUNCTION federated.idle_keys(jsonb) IS
+	'List the notices about keys of a completed config that have no effect';
 
 CREATE OR REPLACE FUNCTION federated.announce_idle_keys(session federated.sessions) RETURNS void
 LANGUAGE plpgsql STABLE
@@ -81,7 +83,9 @@ AS $$
 DECLARE
 	notice text;
 BEGIN
-	FOR notice IN SELECT federated.session_idle_keys(session) UNION ALL SELECT federated.uncounted_steps_notice(session)
+	FOR notice IN
+		SELECT n ->> 'text' FROM federated.config_notices(session) n
+		UNION ALL SELECT n ->> 'text' FROM federated.uncounted_steps_notice(session) n
 	LOOP
 		RAISE NOTICE '%', notice;
 	END LOOP;

@@ -4,7 +4,7 @@
 -- only what all of them may know: of a mean over two Islands, each could subtract its own value. Writers set the full values,
 -- and triggers move the rest to session_details, round_details and version_details. The same triggers handle dumps and the
 -- trash of earlier releases, and leave rows that are already screened as they are. Code that needs the full values calls
--- full_session(), full_round() or full_version().
+-- full_session(), full_round() or full_version(). Reasons come with both texts, and reasons.sql stores them.
 --
 -- Views under the tables' names could show each reader its own values. But a dump would no longer restore if an application
 -- has a foreign key to one of these tables, or a view that groups by its primary key.
@@ -26,19 +26,6 @@ END
 $$;
 COMMENT ON FUNCTION federated.full_session(federated.sessions) IS 'A session with the values from session_details';
 
--- Repeats until nothing changes: a restore screens the reason again, and would otherwise add a second row of details.
-CREATE OR REPLACE FUNCTION federated.public_reason(reason text) RETURNS text
-LANGUAGE plpgsql IMMUTABLE
-SET search_path = pg_catalog, pg_temp
-AS $$
-DECLARE
-	shorter CONSTANT text := federated.without_values(coalesce(substring(reason, E'^.*?\\d+ of \\d+ participants have dropped out'), reason));
-BEGIN
-	RETURN CASE WHEN shorter <> reason THEN federated.public_reason(shorter) ELSE reason END;
-END
-$$;
-COMMENT ON FUNCTION federated.public_reason(text) IS 'The reason of a session without metric values and without the reasons of drop-outs';
-
 CREATE OR REPLACE FUNCTION federated.screen_session() RETURNS trigger
 LANGUAGE plpgsql
 SET search_path = pg_catalog, pg_temp
@@ -56,8 +43,9 @@ BEGIN
 		NEW.best_value := NULL;
 	END IF;
 
-	NEW.reason := federated.public_reason(whole.reason);
-	NEW.stop_reason := federated.public_reason(whole.stop_reason);
+	IF NEW.kind IS NULL THEN
+		NEW := federated.backfilled_session(NEW);
+	END IF;
 	NEW.last_error := CASE WHEN whole.last_error IS NOT NULL THEN 'a step failed; see federated.session_list' END;
 	details := ROW(NEW.id, nullif(whole.reason, NEW.reason), nullif(whole.stop_reason, NEW.stop_reason), whole.best_value,
 				   nullif(whole.last_error, NEW.last_error));

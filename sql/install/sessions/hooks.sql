@@ -9,7 +9,7 @@ AS $$
 DECLARE
 	problem CONSTANT text := federated.settle_privacy(session);
 BEGIN
-	IF session.total_rounds = 0 THEN
+	IF session.kind = 'evaluation' THEN
 		PERFORM federated.mark_external(session);
 	END IF;
 	IF problem IS NULL AND federated.uses_secagg(session.config) THEN
@@ -48,7 +48,7 @@ BEGIN
 	spent := CASE WHEN federated.protects_records(session.config) THEN federated.record_budget_problem(session)
 				  ELSE federated.budget_problem(session, federated.drawn_rate(session.config, present)) END;
 	IF spent IS NOT NULL THEN
-		RETURN federated.stop_training(session, spent);
+		RETURN federated.stop_training(session, 'privacy_budget', spent);
 	END IF;
 	RETURN session;
 END
@@ -161,6 +161,8 @@ LANGUAGE plpgsql VOLATILE
 SET search_path = pg_catalog, pg_temp
 AS $$
 BEGIN
+	PERFORM federated.backfill_versions();
+	PERFORM federated.keep_trainers(s), federated.keep_estimate(s) FROM federated.sessions s WHERE s.id = session_id;
 	PERFORM federated.charge_reserved(session_id);
 	PERFORM federated.delete_attempts(session_id);
 	INSERT INTO federated.deleted_totals (name, labels, value)
@@ -168,4 +170,5 @@ BEGIN
 END
 $$;
 COMMENT ON FUNCTION federated.at_deletion(uuid) IS
-	'A session that has ended is deleted: keys and messages of its attempts go, what its rounds have added to counters stays';
+	'A session that has ended is deleted: keys and messages of its attempts go. Its trainers, its pooled figures and'
+	' its share of the counters stay';

@@ -116,7 +116,7 @@ COMMENT ON FUNCTION federated.awaits_heartbeat_until(federated.sessions, federat
 
 -- A device that shuts down declines its task first, because its trainer is interrupted. So a decline counts only if the
 -- Island is still sending heartbeats some seconds later.
-CREATE OR REPLACE FUNCTION federated.too_many_declined(session federated.sessions, round federated.rounds) RETURNS text
+CREATE OR REPLACE FUNCTION federated.too_many_declined(session federated.sessions, round federated.rounds) RETURNS jsonb
 LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
@@ -124,9 +124,7 @@ DECLARE
 	participants CONSTANT bigint := (SELECT count(*) FROM federated.counted_participants(session.id));
 BEGIN
 	RETURN (
-		SELECT format('%s of %s participants have dropped out (%s)', count(*), participants,
-					  array_to_string((array_agg(format('%s: %s', i.host_id, t.reason) ORDER BY i.host_id COLLATE "C"))[:5], '; ')
-					  || CASE WHEN count(*) > 5 THEN '; and others' ELSE '' END)
+		SELECT federated.dropout_reason(count(*), participants, jsonb_object_agg(i.host_id, t.reason), 5)
 		FROM federated.tasks t JOIN federated.islands i ON i.id = t.island_id
 		WHERE t.round_id = round.id AND t.state = 'declined'
 		  AND least(federated.last_heard(t.island_id), statement_timestamp()) >= t.finished_at + interval '5 seconds'
@@ -208,7 +206,7 @@ BEGIN
 			due_at := round.deadline;
 		END IF;
 	ELSE
-		reason := coalesce(federated.too_few_remain(session, round), federated.too_many_declined(session, round));
+		reason := federated.lasting_shortage(session, round) ->> 'text';
 		step := CASE WHEN reason IS NULL THEN 'extend_round' ELSE 'fail_session' END;
 		due_at := CASE WHEN reason IS NULL THEN round.deadline ELSE due_at END;
 	END IF;
@@ -232,3 +230,15 @@ AS $$
 	WHERE lacking > 0 AND session.status = 'training'
 $$;
 COMMENT ON FUNCTION federated.lacking_notice(federated.sessions) IS 'That the open round of a session lacks intermittent Islands; otherwise NULL';
+
+CREATE OR REPLACE FUNCTION federated.lasting_shortage(session federated.sessions, round federated.rounds) RETURNS jsonb
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+BEGIN
+	RETURN coalesce(federated.message('too_few_remain', federated.too_few_remain(session, round)),
+					federated.too_many_declined(session, round));
+END
+$$;
+COMMENT ON FUNCTION federated.lasting_shortage(federated.sessions, federated.rounds) IS
+	'Return why waiting cannot bring a round enough Islands, or NULL';

@@ -87,7 +87,7 @@ BEGIN
 	ELSIF ready >= wanted AND federated.trusted_is_ready(session) THEN
 		step := 'start_training';
 	ELSE
-		step := 'fail_session';
+		step := 'fail_recruiting';
 		due_at := session.recruit_deadline;
 		reason := format('only %s of %s required participants joined before the recruiting timeout', ready, wanted)
 			|| CASE WHEN federated.trusted_is_ready(session) THEN ''
@@ -181,6 +181,10 @@ BEGIN
 	IF (SELECT (c.system_identifier, c.database_oid, c.timeline) IS DISTINCT FROM
 			   (session.system_identifier, session.database_oid, session.timeline) FROM federated.identity_for(session.id) c) THEN
 		step := 'notice_cluster';
+	ELSIF session.queued_after IS NOT NULL THEN
+		step := 'dequeue';
+		due_at := CASE WHEN NOT EXISTS (SELECT FROM federated.sessions s
+										WHERE s.id = session.queued_after AND s.finished_at IS NULL) THEN due_at END;
 	ELSIF session.status = 'recruiting' THEN
 		SELECT n.* INTO step, due_at, reason FROM federated.next_while_recruiting(session) n;
 	ELSIF round.id IS NULL THEN

@@ -108,8 +108,8 @@ BEGIN
 	SELECT * INTO next FROM federated.next_while_recruiting(session, true);
 	IF next.due_at <= statement_timestamp() AND next.step = 'start_training' THEN
 		RETURN federated.start_training(session);
-	ELSIF next.due_at <= statement_timestamp() AND next.step = 'fail_session' THEN
-		RETURN federated.fail_session(session, next.reason);
+	ELSIF next.due_at <= statement_timestamp() AND next.step = 'fail_recruiting' THEN
+		RETURN federated.fail_session(session, federated.message('recruit_timeout', next.reason));
 	END IF;
 	UPDATE federated.sessions s SET retry_after = statement_timestamp() + interval '1 second' WHERE s.id = session.id;
 	RETURN NULL;
@@ -142,7 +142,7 @@ BEGIN
 	RETURNING * INTO session;
 	problem := federated.before_training(session);
 	IF problem IS NOT NULL THEN
-		RETURN federated.fail_session(session, problem);
+		RETURN federated.fail_session(session, federated.message('privacy_refused', problem));
 	END IF;
 	PERFORM federated.log_event(session.id, 'session_started',
 		jsonb_build_object('participants', (SELECT count(*) FROM federated.present_participants(session))));
@@ -274,7 +274,7 @@ DECLARE
 	intermittent CONSTANT boolean := federated.is_intermittent(session.config);
 	round federated.rounds;
 	island_id bigint;
-	too_few text;
+	too_few jsonb;
 	present bigint[];
 	wanted bigint[];
 BEGIN
@@ -295,8 +295,9 @@ BEGIN
 		IF NOT federated.trains_next(session) THEN
 			RETURN federated.complete_session(session);
 		END IF;
-		too_few := coalesce(federated.too_few_left(session.id), 'no participant is connected');
-		PERFORM federated.end_session(session.id, 'failed', too_few);
+		too_few := coalesce(federated.too_few_left(session.id),
+							federated.message('nobody_connected', 'no participant is connected'));
+		PERFORM federated.finish_session(session.id, 'failed', ARRAY[too_few]);
 		RETURN 'session_failed';
 	END IF;
 

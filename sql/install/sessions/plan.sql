@@ -1,5 +1,17 @@
 -- What a session would be: its complete config, who takes part, what it costs. Nothing is started.
 
+CREATE OR REPLACE FUNCTION federated.session_kind(total_rounds integer, config jsonb) RETURNS text
+LANGUAGE plpgsql IMMUTABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+BEGIN
+	RETURN CASE WHEN total_rounds = 0 THEN 'evaluation' WHEN config -> 'validation' ? 'fold' THEN 'fold'
+				WHEN config ? 'validation' THEN 'left_out' ELSE 'training' END;
+END
+$$;
+COMMENT ON FUNCTION federated.session_kind(integer, jsonb) IS
+	'Derive the kind of a session from its request. After that, read federated.sessions.kind';
+
 CREATE OR REPLACE FUNCTION federated.complete_config(config jsonb, workload federated.workloads, total_rounds integer) RETURNS jsonb
 LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
@@ -11,7 +23,9 @@ DECLARE
 	resolved jsonb := federated.resolve_config(given);
 BEGIN
 	-- Only training is paid for.
-	resolved := CASE total_rounds WHEN 0 THEN resolved - '{price,budget}'::text[] ELSE federated.price_session(resolved, given, workload) END;
+	resolved := CASE federated.session_kind(total_rounds, config)
+		WHEN 'evaluation' THEN resolved - '{price,budget}'::text[]
+		ELSE federated.price_session(resolved, given, workload) END;
 	resolved := federated.settle_secagg(resolved, given, workload);
 	IF workload.training ? 'privacy' THEN
 		resolved := federated.with_record_plan(resolved, with_defaults, workload, total_rounds);
@@ -38,6 +52,30 @@ END
 $$;
 COMMENT ON FUNCTION federated.base_of(federated.workloads, jsonb, jsonb) IS
 	'The version that a session with a completed config starts from, or an error (P0002, 42501, 55000, 22023) if it cannot';
+
+CREATE OR REPLACE FUNCTION federated.planned_session(workload federated.workloads, total_rounds integer, config jsonb)
+RETURNS federated.sessions
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+DECLARE
+	planned federated.sessions;
+BEGIN
+	planned.workload_id := workload.id;
+	planned.kind := federated.session_kind(total_rounds, config);
+	planned.total_rounds := total_rounds;
+	planned.owner_role := federated.caller_name();
+	planned.given := config;
+	planned.config := federated.complete_config(config, workload, total_rounds);
+	planned.rules := federated.decision_rules(planned, workload);
+	planned.config := federated.with_goals(planned.config);
+	planned.base_version_id := federated.base_of(workload, config, planned.config);
+	PERFORM federated.check_validation(planned);
+	RETURN planned;
+END
+$$;
+COMMENT ON FUNCTION federated.planned_session(federated.workloads, integer, jsonb) IS
+	'Check the caller''s request for a session, and return the row that it would have';
 
 CREATE OR REPLACE FUNCTION federated.ready_islands(session federated.sessions) RETURNS text[]
 LANGUAGE sql STABLE
@@ -145,6 +183,7 @@ AS $$
 DECLARE
 	workload federated.workloads;
 	planned federated.sessions;
+	notices jsonb[];
 	ready text[];
 	participants bigint;
 BEGIN
@@ -152,21 +191,14 @@ BEGIN
 	PERFORM federated.check_session_arguments('planned', total_rounds);
 	PERFORM federated.require_argument('base_workload_id', base_workload_id);
 	workload := federated.get_workload(base_workload_id);
-	planned.workload_id := workload.id;
-	planned.total_rounds := total_rounds;
-	planned.owner_role := federated.caller_name();
-	planned.config := federated.complete_config(config, workload, total_rounds);
-	planned.given := config;
-	planned.base_version_id := federated.base_of(workload, config, planned.config);
-	PERFORM federated.check_validation(planned);
+	planned := federated.planned_session(workload, total_rounds, config);
+	notices := ARRAY(SELECT federated.start_notices(planned) UNION ALL SELECT federated.config_notices(planned));
 
 	ready := federated.ready_islands(planned);
 	participants := greatest(least(cardinality(ready), federated.most_participants(planned.config)),
 							 (planned.config -> 'min_participants')::bigint);
 	RETURN json_build_object(
-		'config', planned.config, 'notices', federated.record_notices(planned) || ARRAY(SELECT federated.session_idle_keys(planned) UNION ALL SELECT federated.unverified_notice(planned)
-			UNION ALL SELECT federated.device_notice(planned)
-			UNION ALL SELECT federated.uncounted_steps_notice(planned)),
+		'config', planned.config, 'notices', federated.notice_texts(notices), 'notice_details', notices,
 		'ready', ready, 'unverified', federated.unverified_islands(planned), 'participants', participants,
 		'not_agreed', (SELECT json_object_agg(i.host_id, reason ORDER BY i.host_id COLLATE "C")
 					   FROM federated.consents c JOIN federated.islands i ON i.id = c.island_id, federated.missing_consent(planned, i.id) reason

@@ -186,28 +186,29 @@ $$;
 COMMENT ON FUNCTION federated.counted_participants(uuid) IS
 	'Those of whom more than half must not drop out: who is in the session, and who has left it and was not replaced';
 
--- NULL while at least half of the participants are in. Intermittent Islands have their own rules in intermittent.sql.
-CREATE OR REPLACE FUNCTION federated.too_few_left(session_id uuid) RETURNS text
+-- Intermittent Islands have their own rules in intermittent.sql.
+CREATE OR REPLACE FUNCTION federated.too_few_left(session_id uuid) RETURNS jsonb
 LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
+DECLARE
+	config CONSTANT jsonb := (SELECT s.config FROM federated.sessions s WHERE s.id = session_id);
 BEGIN
-	IF federated.is_intermittent((SELECT s.config FROM federated.sessions s WHERE s.id = too_few_left.session_id)) THEN
+	IF federated.is_intermittent(config) THEN
 		RETURN NULL;
 	END IF;
 	RETURN (
-		SELECT format('%s of %s participants have dropped out', count(*) FILTER (WHERE p.status = 'dropped'), count(*))
-			-- the reason of a session is for everybody who sees it
-			|| CASE WHEN federated.draws_islands((SELECT s.config FROM federated.sessions s WHERE s.id = too_few_left.session_id)) THEN ''
-				ELSE format(' (%s)', string_agg(format('%s: %s', i.host_id, p.reason), '; ' ORDER BY i.host_id COLLATE "C")
-										 FILTER (WHERE p.status = 'dropped')) END
-		FROM federated.counted_participants(too_few_left.session_id) p JOIN federated.islands i ON i.id = p.island_id
-		HAVING count(*) FILTER (WHERE p.status = 'dropped') * 2 > count(*)
-	);
+		SELECT federated.dropout_reason(count(*) FILTER (WHERE p.status = 'dropped'), count(*),
+			-- The names would tell who was sampled in secret.
+			CASE WHEN NOT federated.draws_islands(config)
+				 THEN jsonb_object_agg(i.host_id, p.reason) FILTER (WHERE p.status = 'dropped') END)
+		FROM federated.counted_participants(too_few_left.session_id) p
+		JOIN federated.islands i ON i.id = p.island_id
+		HAVING count(*) FILTER (WHERE p.status = 'dropped') * 2 > count(*));
 END
 $$;
 COMMENT ON FUNCTION federated.too_few_left(uuid) IS
-	'Why a session cannot go on: more than half of its participants have dropped out';
+	'Return the reason if more than half of a session''s participants have dropped out, otherwise NULL';
 
 -- A session of 1,000 Islands and 1,000 rounds has a million updates: what is final is counted once.
 CREATE OR REPLACE FUNCTION federated.count_updates(round federated.rounds) RETURNS void
@@ -316,26 +317,32 @@ COMMENT ON FUNCTION federated.abandon_round(uuid, text) IS
 
 -- The end of a session, however it comes. The caller holds the session's row.
 
-CREATE OR REPLACE FUNCTION federated.end_session(session_id uuid, final_status text, reason text) RETURNS boolean
+CREATE OR REPLACE FUNCTION federated.finish_session(session_id uuid, final_status text, reasons jsonb[],
+													decision jsonb DEFAULT NULL) RETURNS boolean
 LANGUAGE plpgsql VOLATILE
 SET search_path = pg_catalog, pg_temp
 AS $$
+DECLARE
+	-- Islands that cannot work with the server drop out, so this may be the real cause.
+	trouble CONSTANT text := CASE final_status WHEN 'failed' THEN federated.server_trouble() END;
+	reason text;
 BEGIN
-	-- Islands that cannot work with the server drop out.
-	reason := reason || coalesce('. On the coordinator, ' || CASE WHEN final_status = 'failed' THEN federated.server_trouble() END, '');
 	UPDATE federated.sessions s
-	SET status = final_status, reason = end_session.reason, finished_at = statement_timestamp(), paused_from = NULL, paused_at = NULL,
+	SET status = final_status, finished_at = statement_timestamp(), paused_from = NULL, paused_at = NULL,
 		retry_after = NULL
 	WHERE s.id = session_id AND s.status IN ('recruiting', 'training', 'paused');
 	IF NOT FOUND THEN
 		RETURN false;
+	ELSIF trouble IS NOT NULL THEN
+		reasons[1] := reasons[1] || jsonb_build_object('hint', 'On the coordinator, ' || trouble);
 	END IF;
+	reason := federated.store_reasons(session_id, reasons, decision);
 
 	PERFORM federated.abandon_round(session_id, 'the session ended');
 	PERFORM federated.retire_states(session_id);
 	IF final_status = 'completed' THEN
 		UPDATE federated.participants p SET status = 'completed'
-		WHERE p.session_id = end_session.session_id AND p.status <> 'dropped';
+		WHERE p.session_id = finish_session.session_id AND p.status <> 'dropped';
 	END IF;
 	PERFORM federated.log_event(session_id, 'session_' || final_status, jsonb_build_object('reason', reason));
 	PERFORM federated.at_end(session_id, reason);
@@ -343,23 +350,35 @@ BEGIN
 	RETURN true;
 END
 $$;
-COMMENT ON FUNCTION federated.end_session(uuid, text, text) IS
-	'Complete, fail or cancel a session; false when it had ended before';
+COMMENT ON FUNCTION federated.finish_session(uuid, text, jsonb[], jsonb) IS
+	'Complete, fail or cancel a session. Returns false if it had ended before';
 
-CREATE OR REPLACE FUNCTION federated.fail_session(session federated.sessions, reason text) RETURNS text
+CREATE OR REPLACE FUNCTION federated.end_session(session_id uuid, final_status text, reason text,
+												 code text DEFAULT NULL) RETURNS boolean
 LANGUAGE plpgsql VOLATILE
 SET search_path = pg_catalog, pg_temp
 AS $$
 BEGIN
-	-- Trained is trained: what goes wrong while the last version is only evaluated costs the evaluation.
+	RETURN federated.finish_session(session_id, final_status,
+									ARRAY[federated.message(coalesce(code, final_status), reason)]);
+END
+$$;
+COMMENT ON FUNCTION federated.end_session(uuid, text, text, text) IS
+	'End a session for one reason that all its readers may see. The code defaults to the status';
+
+CREATE OR REPLACE FUNCTION federated.fail_session(session federated.sessions, reason jsonb) RETURNS text
+LANGUAGE plpgsql VOLATILE
+SET search_path = pg_catalog, pg_temp
+AS $$
+BEGIN
+	-- A failure in the last evaluation costs only that evaluation, not the trained model.
 	IF (SELECT r.kind = 'evaluate' FROM federated.open_round_of(session.id) r) THEN
-		UPDATE federated.sessions s SET stop_reason = coalesce(s.stop_reason, 'not evaluated: ' || fail_session.reason)
-		WHERE s.id = session.id RETURNING * INTO session;
-		RETURN federated.complete_session(session);
+		RETURN federated.complete_session(federated.set_stop_reason(session.id,
+			federated.with_prefix('not evaluated: ', reason) || '{"code": "not_evaluated"}'));
 	END IF;
-	PERFORM federated.end_session(session.id, 'failed', reason);
+	PERFORM federated.finish_session(session.id, 'failed', ARRAY[reason]);
 	RETURN 'session_failed';
 END
 $$;
-COMMENT ON FUNCTION federated.fail_session(federated.sessions, text) IS
-	'Fail a session, or complete it when it was only about the evaluation after the last round; the name of that step';
+COMMENT ON FUNCTION federated.fail_session(federated.sessions, jsonb) IS
+	'Fail a session, or complete it if only its last evaluation has failed. Returns the name of that step';

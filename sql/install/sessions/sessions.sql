@@ -125,17 +125,75 @@ END
 $$;
 COMMENT ON FUNCTION federated.check_session_arguments(text, integer) IS 'Refuse (22004, 22023) a bad name or number of rounds';
 
-CREATE OR REPLACE FUNCTION @extschema@.federated_start_session(name text, base_workload_id bigint, total_rounds integer,
-															   config jsonb DEFAULT '{}') RETURNS uuid
+CREATE OR REPLACE FUNCTION federated.create_session(name text, session federated.sessions) RETURNS federated.sessions
+LANGUAGE plpgsql VOLATILE
+SET search_path = pg_catalog, pg_temp
+AS $$
+DECLARE
+	world CONSTANT record := federated.cluster_identity();
+	seed CONSTANT bigint := coalesce((session.config ->> 'seed')::bigint, federated.random_seed());
+BEGIN
+	INSERT INTO federated.sessions (name, workload_id, kind, total_rounds, config, given, rules, owner_role,
+									base_version_id, current_version_id, seed, queued_after, recruit_deadline,
+									system_identifier, database_oid, timeline, best_value_screened)
+	VALUES (federated.one_line(name, 200), session.workload_id, session.kind, session.total_rounds,
+			session.config || jsonb_build_object('seed', seed), session.given, session.rules, session.owner_role,
+			federated.hold_version(session.base_version_id), session.base_version_id, seed, session.queued_after,
+			CASE WHEN session.queued_after IS NULL THEN federated.recruiting_ends(session.config) END,
+			world.system_identifier, world.database_oid, world.timeline, true)
+	RETURNING * INTO session;
+
+	PERFORM federated.log_event(session.id, 'session_created', jsonb_build_object(
+		'name', session.name, 'workload', (federated.get_workload(session.workload_id)).name,
+		'base_version_id', session.base_version_id, 'total_rounds', session.total_rounds, 'config', session.config));
+	PERFORM federated.check_task_text(session) WHERE federated.uses_secagg(session.config);
+	PERFORM federated.reserve_credits(session) WHERE session.kind <> 'evaluation';
+	RETURN session;
+END
+$$;
+COMMENT ON FUNCTION federated.create_session(text, federated.sessions) IS
+	'Store a session that planned_session() has checked, and reserve its credits';
+
+CREATE OR REPLACE FUNCTION federated.recruiting_ends(config jsonb) RETURNS timestamptz
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+BEGIN
+	RETURN statement_timestamp() + make_interval(secs => nullif((config -> 'recruit_timeout')::float8, 0));
+END
+$$;
+COMMENT ON FUNCTION federated.recruiting_ends(jsonb) IS
+	'Return the deadline of a session that begins to recruit now, or NULL if it has none';
+
+CREATE OR REPLACE FUNCTION federated.announce_session(session federated.sessions) RETURNS void
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+BEGIN
+	PERFORM federated.announce_privacy(session);
+	PERFORM federated.announce_idle_keys(session);
+	PERFORM federated.announce_unverified(session);
+	PERFORM federated.announce_excluded_devices(session);
+	PERFORM federated.announce_missing_islands(session);
+	IF NOT federated.worker_enabled() THEN
+		RAISE NOTICE USING
+			MESSAGE = 'no background worker will run this session',
+			DETAIL = 'federated is not in shared_preload_libraries, or federated.worker is off.',
+			HINT = 'See SELECT * FROM federated.health(), or call federated.advance() yourself.';
+	END IF;
+END
+$$;
+COMMENT ON FUNCTION federated.announce_session(federated.sessions) IS 'Raise the notices and warnings of a new session';
+
+CREATE OR REPLACE FUNCTION @extschema@.federated_start_session(name text, base_workload_id bigint,
+															   total_rounds integer, config jsonb DEFAULT '{}')
+RETURNS uuid
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pg_catalog, pg_temp
 AS $$
 DECLARE
 	workload federated.workloads;
-	resolved jsonb;
-	base_id bigint;
-	world record;
-	new_session federated.sessions;
+	session federated.sessions;
 BEGIN
 	PERFORM federated.require_role('federated_creator', 'start a session');
 	PERFORM federated.check_session_arguments(name, total_rounds);
@@ -146,44 +204,20 @@ BEGIN
 		PERFORM federated.require_read_committed(), federated.lock_workload(workload.id);
 		workload := federated.get_workload(workload.id);
 	END IF;
-	resolved := federated.complete_config(config, workload, total_rounds);
-	base_id := federated.hold_version(federated.base_of(workload, config, resolved));
-	resolved := resolved || jsonb_build_object('seed', coalesce((resolved ->> 'seed')::bigint, federated.random_seed()));
-	SELECT * INTO world FROM federated.cluster_identity();
-
-	INSERT INTO federated.sessions (name, workload_id, total_rounds, config, owner_role, base_version_id,
-									current_version_id, seed, recruit_deadline,
-									system_identifier, database_oid, timeline, given, best_value_screened)
-	VALUES (federated.one_line(name, 200), workload.id, total_rounds, resolved, federated.caller_name(), base_id,
-			base_id, (resolved ->> 'seed')::bigint,
-			statement_timestamp() + make_interval(secs => nullif((resolved -> 'recruit_timeout')::float8, 0)),
-			world.system_identifier, world.database_oid, world.timeline, config, true)
-	RETURNING * INTO new_session;
-
-	PERFORM federated.log_event(new_session.id, 'session_created',
-		jsonb_build_object('name', new_session.name, 'workload', workload.name, 'base_version_id', base_id,
-						   'total_rounds', total_rounds, 'config', resolved));
-	PERFORM federated.check_validation(new_session);
-	PERFORM federated.check_task_text(new_session) WHERE federated.uses_secagg(resolved);
-	PERFORM federated.reserve_credits(new_session) WHERE total_rounds > 0;
-	PERFORM federated.announce_privacy(new_session);
-	PERFORM federated.announce_idle_keys(new_session);
-	PERFORM federated.announce_unverified(new_session);
-	PERFORM federated.announce_excluded_devices(new_session);
-	PERFORM federated.announce_missing_islands(new_session);
-	IF NOT federated.worker_enabled() THEN
-		RAISE NOTICE USING
-			MESSAGE = 'no background worker will run this session',
-			DETAIL = 'federated is not in shared_preload_libraries, or federated.worker is off.',
-			HINT = 'See SELECT * FROM federated.health(), or call federated.advance() yourself.';
-	END IF;
+	PERFORM federated.backfill_versions();
+	session := federated.planned_session(workload, total_rounds, config);
+	PERFORM federated.check_part(session) WHERE session.config ? 'validation';
+	session := federated.create_session(name, session);
+	PERFORM federated.announce_session(session);
 	PERFORM federated.make_durable();
-	RETURN new_session.id;
+	RETURN session.id;
 END
 $$;
 COMMENT ON FUNCTION @extschema@.federated_start_session(text, bigint, integer, jsonb) IS
-	'Start a session from the current version of a workload and return its id. total_rounds: up to 1,000,000; with 0 the session only evaluates. config: see the session config';
-GRANT EXECUTE ON FUNCTION @extschema@.federated_start_session(text, bigint, integer, jsonb) TO federated_creator;
+	'Start a session from the current version of a workload and return its id. total_rounds: up to 1,000,000; with 0'
+	' the session only evaluates. config: see the session config';
+GRANT EXECUTE ON FUNCTION @extschema@.federated_start_session(text, bigint, integer, jsonb)
+	TO federated_creator;
 
 -- Pause, resume, cancel
 
@@ -216,13 +250,15 @@ END
 $$;
 COMMENT ON FUNCTION federated.refuse_status(uuid, text) IS 'Refuse (55000) an action that the status does not allow';
 
-CREATE OR REPLACE FUNCTION federated.pause_session(session_id uuid, reason text) RETURNS boolean
+CREATE OR REPLACE FUNCTION federated.pause_session(session_id uuid, reason text, code text DEFAULT 'paused')
+RETURNS boolean
 LANGUAGE plpgsql VOLATILE
 SET search_path = pg_catalog, pg_temp
 AS $$
 BEGIN
 	UPDATE federated.sessions s
-	SET paused_from = s.status, status = 'paused', paused_at = statement_timestamp(), reason = pause_session.reason
+	SET paused_from = s.status, status = 'paused', paused_at = statement_timestamp(), reason = pause_session.reason,
+		reason_code = code
 	WHERE s.id = session_id AND s.status IN ('recruiting', 'training');
 	IF FOUND THEN
 		PERFORM federated.log_event(session_id, 'session_paused', jsonb_build_object('reason', reason));
@@ -230,7 +266,7 @@ BEGIN
 	RETURN FOUND;
 END
 $$;
-COMMENT ON FUNCTION federated.pause_session(uuid, text) IS 'Pause an active session; false when it is not active';
+COMMENT ON FUNCTION federated.pause_session(uuid, text, text) IS 'Pause an active session; false when it is not active';
 
 CREATE OR REPLACE FUNCTION @extschema@.federated_pause_session(id uuid, reason text DEFAULT NULL) RETURNS void
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
@@ -269,7 +305,7 @@ BEGIN
 	SET status = s.paused_from, paused_from = NULL, paused_at = NULL, reason = NULL, silence_from = statement_timestamp(),
 		outage_time = '0', recruit_deadline = s.recruit_deadline + away, failures = 0, retry_after = NULL,
 		system_identifier = world.system_identifier, database_oid = world.database_oid, timeline = world.timeline,
-		books_checked = NULL
+		books_checked = NULL, reason_code = NULL
 	WHERE s.id = federated_resume_session.id AND s.status = 'paused';
 	IF NOT FOUND THEN
 		PERFORM federated.refuse_status(id, 'resumed');

@@ -58,7 +58,7 @@ BEGIN
 	RETURN session.reason || coalesce((SELECT format(' (%s: %s)', i.host_id, p.reason)
 									   FROM federated.participants p JOIN federated.islands i ON i.id = p.island_id
 									   WHERE p.session_id = session.id AND p.island_id = me AND p.status = 'dropped'
-										 AND session.reason LIKE '% participants have dropped out'), '');
+										 AND session.reason_code = 'dropped_out'), '');
 END
 $$;
 COMMENT ON FUNCTION federated.shown_reason(federated.sessions) IS

@@ -61,12 +61,14 @@ CREATE TABLE federated.aggregation_rules (
 	settings	jsonb NOT NULL DEFAULT '{}',
 	description	text NOT NULL,
 	reports		text[] NOT NULL DEFAULT '{}',
-	remembers	boolean NOT NULL DEFAULT false
+	remembers	boolean NOT NULL DEFAULT false,
+	robust		boolean NOT NULL DEFAULT false
 );
 COMMENT ON TABLE federated.aggregation_rules IS 'Aggregation rules: how updates are weighted and combined';
 COMMENT ON COLUMN federated.aggregation_rules.measures IS 'Input to the weighting of updates: their norms, reported metrics, pairwise distances or pairwise dot products; NULL: only sample counts';
 COMMENT ON COLUMN federated.aggregation_rules.combine IS 'How values combine, coordinate by coordinate';
 COMMENT ON COLUMN federated.aggregation_rules.reports IS 'Metrics that each update must include, as JSON paths';
+COMMENT ON COLUMN federated.aggregation_rules.robust IS 'Whether it is Byzantine-robust';
 COMMENT ON COLUMN federated.aggregation_rules.remembers IS 'Whether it starts from the previous round''s aggregated update';
 COMMENT ON COLUMN federated.aggregation_rules.settings IS 'Config keys that it reads, with their defaults; null: no default';
 
@@ -110,12 +112,24 @@ CREATE TABLE federated.sessions (
 	given			jsonb,
 	outage_time		interval NOT NULL DEFAULT '0',
 	best_value_screened boolean NOT NULL DEFAULT false,
+	kind			text CHECK (kind IN ('training', 'evaluation', 'fold', 'left_out')),
+	rules			jsonb,
+	reason_code		text,
+	stop_code		text,
+	queued_after	uuid,
 	CHECK ((status = 'paused') = (paused_from IS NOT NULL))
 );
 CREATE INDEX ON federated.sessions (status) WHERE status IN ('recruiting', 'training');
 CREATE INDEX ON federated.sessions (id) WHERE NOT best_value_screened;
 COMMENT ON TABLE federated.sessions IS 'Sessions. status: recruiting, training, paused, completed, failed, cancelled';
 COMMENT ON COLUMN federated.sessions.config IS 'Complete config: defaults, the algorithm''s preset and the keys that were specified';
+COMMENT ON COLUMN federated.sessions.kind IS
+	'training, evaluation (zero rounds), or the training of a cross-validation: fold or left_out';
+COMMENT ON COLUMN federated.sessions.rules IS
+	'Inputs of the decision about its result, fixed at the start; NULL if it was started before version 0.6.0';
+COMMENT ON COLUMN federated.sessions.reason_code IS 'Stable code of reason, or of its last part';
+COMMENT ON COLUMN federated.sessions.stop_code IS 'Stable code of stop_reason';
+COMMENT ON COLUMN federated.sessions.queued_after IS 'Part of the same validation that must end before this one begins';
 COMMENT ON COLUMN federated.sessions.given IS 'Config keys that were specified; NULL if the session was started before version 0.3.0';
 COMMENT ON COLUMN federated.sessions.current_version_id IS 'Version that the next round starts from';
 COMMENT ON COLUMN federated.sessions.best_version_id IS 'Version with the best evaluation so far';

@@ -1,8 +1,11 @@
 -- Validation: keys of a session's configuration.
 
 INSERT INTO federated.config_keys (key, type, description) VALUES
-('validation', 'object', 'Set by fed model validate. Makes the session one part of the cross-validation of a version:'
- ' {"version", "run", "parts"}, with "fold" (1 to parts) or "left_out" (a host_id). The text "changed" names the settings that differ from the version''s training');
+('validation', 'object', 'Set by federated_start_validation().'
+ ' Makes the session one part of the cross-validation of a version:'
+ ' {"version", "run", "parts"}, with "fold" (1 to parts) or "left_out" (a host_id).'
+ ' The text "changed" names the settings that differ from the version''s training,'
+ ' and "departed" the sites that have left');
 
 INSERT INTO federated.config_conflicts (stage, key, condition, allowed) VALUES
 ('validation', 'validation', 'exists($.validation) && !exists($.validation ? (@.version.type() == "number" && @.run.type() == "string"'

@@ -11,13 +11,14 @@ $$;
 COMMENT ON FUNCTION federated.described_sums(jsonb, jsonb) IS 'Return figures and curves, or without sums the reported metrics';
 
 CREATE OR REPLACE FUNCTION federated.mean_evaluation(evaluations jsonb[]) RETURNS jsonb
-LANGUAGE sql IMMUTABLE
+LANGUAGE sql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
 	SELECT jsonb_object_agg(t.key, t.value)
 	FROM (SELECT m.key, CASE m.key WHEN 'num_examples' THEN sum(weight) ELSE (sum(m.value::numeric * weight) / sum(weight))::float8 END
 		  FROM unnest(evaluations) e, coalesce(federated.evaluated_examples(e), 1) weight,
-			   jsonb_each(e - '{pooled_cases,auc_is_mean,effective_examples,baseline_loss}'::text[]) m GROUP BY m.key) t (key, value)
+			   jsonb_each(e - array_remove(federated.non_metrics(), 'num_examples')) m
+		  GROUP BY m.key) t (key, value)
 $$;
 COMMENT ON FUNCTION federated.mean_evaluation(jsonb[]) IS 'Average evaluations by their examples, and add up num_examples';
 
@@ -63,83 +64,138 @@ END
 $$;
 COMMENT ON FUNCTION federated.estimate(text, bigint[]) IS 'Combine the evaluations of some rounds into one estimate';
 
--- A part that lost an Island or stopped early has not repeated the training, or lacks rows.
-CREATE OR REPLACE FUNCTION federated.is_whole_part(session federated.sessions) RETURNS boolean
+CREATE OR REPLACE FUNCTION federated.run_estimate(parts federated.sessions[]) RETURNS jsonb
 LANGUAGE sql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
-	SELECT session.status = 'completed' AND federated.unconverged_fit(session) IS NULL AND (session.stop_reason IS NULL OR federated.is_regression(session.workload_id))
-		AND (federated.result_evaluation(session)).id IS NOT NULL
-		AND (session.total_rounds > 0 OR (SELECT bool_and(p.is_external) FROM federated.participants p WHERE p.session_id = session.id))
-		AND (federated.is_intermittent(session.config) OR NOT EXISTS (
-			SELECT FROM federated.participants p JOIN federated.rounds r ON r.session_id = p.session_id
-			LEFT JOIN federated.tasks t ON t.round_id = r.id AND t.island_id = p.island_id
-			WHERE p.session_id = session.id AND t.state IS DISTINCT FROM 'done'
-			  AND CASE r.kind WHEN 'evaluate' THEN federated.validates(session)
-					   ELSE session.config @> '{"participation_fraction": 1}' AND NOT session.config ?| '{grace,buffer_size}' END))
+	SELECT federated.estimate(federated.validation_kind(parts[1]), rounds)
+		|| ((parts[1].config -> 'validation') - '{fold,left_out}'::text[])
+		|| (SELECT jsonb_build_object('rounds', p.total_rounds,
+									  'start', (federated.get_version(p.base_version_id)).version)
+			FROM unnest(parts) p ORDER BY p.kind = 'evaluation', p.created_at LIMIT 1)
+	FROM federated.finished_rounds(parts) rounds WHERE rounds IS NOT NULL
 $$;
-COMMENT ON FUNCTION federated.is_whole_part(federated.sessions) IS
-	'Return whether a session of a cross-validation has completed with all its rounds and Islands';
+COMMENT ON FUNCTION federated.run_estimate(federated.sessions[]) IS
+	'Return the estimate of a cross-validation, or NULL if it is unfinished';
 
-CREATE OR REPLACE FUNCTION federated.cross_validations(version federated.model_versions) RETURNS SETOF jsonb
+CREATE OR REPLACE FUNCTION federated.direct_estimate(session federated.sessions) RETURNS jsonb
 LANGUAGE sql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
-	WITH parts AS (
-		SELECT s.*, (s.config -> 'validation') - '{fold,left_out}'::text[] AS run, federated.is_whole_part(s) AS is_whole,
-			   CASE WHEN s.config -> 'validation' ? 'fold' THEN 'folds' ELSE 'leave_one_site_out' END AS kind,
-			   CASE WHEN federated.validates(s) THEN (federated.result_evaluation(s)).id END AS round_id
-		FROM federated.sessions s
-		WHERE s.workload_id = version.workload_id AND s.config #> '{validation,version}' = to_jsonb(version.version) AND federated.sees_session(s.id)
+	SELECT federated.estimate(CASE WHEN session.kind <> 'evaluation' THEN 'held_out' WHEN p.is_external THEN 'external'
+								   ELSE 'evaluation' END, ARRAY[r.id])
+		|| jsonb_build_object('session_id', session.id, 'noisy', federated.protects_records(session.config),
+			'apparent', nullif(federated.is_regression(session.workload_id) AND NOT p.is_external, false),
+			'selected', session.config ->> 'publish' = 'best' OR session.config ?| '{target,patience}')
+	FROM federated.result_evaluation(session) r,
+		 (SELECT bool_and(p.is_external IS TRUE) FROM federated.participants p
+		  WHERE p.session_id = session.id) p (is_external)
+	WHERE r.evaluation <> '{}'
+$$;
+COMMENT ON FUNCTION federated.direct_estimate(federated.sessions) IS
+	'Return the evaluation that a session published its result with, or that of a session of zero rounds';
+
+CREATE OR REPLACE FUNCTION federated.estimated_version(session federated.sessions) RETURNS bigint
+LANGUAGE plpgsql IMMUTABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+BEGIN
+	RETURN CASE session.kind WHEN 'evaluation' THEN session.base_version_id ELSE session.result_version_id END;
+END
+$$;
+COMMENT ON FUNCTION federated.estimated_version(federated.sessions) IS
+	'Return the version that a session''s direct estimate describes';
+
+CREATE OR REPLACE FUNCTION federated.keep_estimate(session federated.sessions) RETURNS void
+LANGUAGE plpgsql VOLATILE
+SET search_path = pg_catalog, pg_temp
+AS $$
+BEGIN
+	INSERT INTO federated.kept_estimates
+	SELECT session.workload_id, e.version, e.source, e.owner, e.estimate || '{"sites": [], "deleted": true}'
+	FROM (SELECT v.version, session.id::text, session.owner_role, federated.direct_estimate(session)
+		  FROM federated.model_versions v WHERE v.id = federated.estimated_version(session)
+		  UNION ALL
+		  SELECT r.version, r.key,
+				 (SELECT min(p.owner_role) FROM unnest(r.parts) p HAVING count(DISTINCT p.owner_role) = 1),
+				 federated.run_estimate(r.parts)
+		  FROM federated.validation_runs(session.workload_id, only_visible => false) r
+		  WHERE session.config ? 'validation' AND r.key = federated.validation_key(session)
+		  OFFSET 0) e (version, source, owner, estimate)
+	WHERE e.estimate IS NOT NULL
+	ON CONFLICT DO NOTHING;
+END
+$$;
+COMMENT ON FUNCTION federated.keep_estimate(federated.sessions) IS
+	'Keep the pooled figures of a session that is about to be deleted, and those of its cross-validation';
+
+CREATE OR REPLACE FUNCTION federated.estimates_of(version federated.model_versions, only_validated boolean)
+RETURNS SETOF jsonb
+LANGUAGE sql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+	WITH live (source, estimate) AS MATERIALIZED (
+		SELECT s.id::text, federated.direct_estimate(s) FROM federated.sessions s
+		WHERE version.id IN (s.base_version_id, s.result_version_id) AND federated.estimated_version(s) = version.id
+		  AND (s.kind = 'evaluation' OR NOT only_validated) AND federated.sees_session(s.id)
+		UNION ALL
+		SELECT r.key, federated.run_estimate(r.parts) FROM federated.validation_runs(version.workload_id) r
+		WHERE r.version = estimates_of.version.version
+	), kept AS (
+		SELECT k.source, k.estimate FROM federated.kept_estimates k
+		WHERE (k.workload_id, k.version) = (estimates_of.version.workload_id, estimates_of.version.version)
+		  AND federated.sees_reports(k.owner_role)
 	)
-	SELECT jsonb_build_object('run', p.run -> 'run',
-		'sessions', jsonb_agg(jsonb_build_object('id', p.id, 'status', p.status, 'whole', p.is_whole, 'total_rounds', p.total_rounds, 'given', p.given) ORDER BY p.created_at),
-		'estimate', CASE WHEN to_jsonb(cardinality(done.rounds)) = p.run -> 'parts' THEN federated.estimate(p.kind, done.rounds) || p.run
-			|| jsonb_build_object('rounds', max(p.total_rounds), 'start', (federated.get_version(min(p.base_version_id))).version) END)
-	FROM parts p, LATERAL (SELECT ARRAY(SELECT max(o.round_id) FROM parts o WHERE (o.run, o.kind) = (p.run, p.kind) AND o.is_whole AND o.round_id IS NOT NULL
-										GROUP BY o.config -> 'validation' ORDER BY 1)) done (rounds)
-	GROUP BY p.run, p.kind, done.rounds ORDER BY max(p.created_at) DESC
+	SELECT e FROM live FULL JOIN kept USING (source), jsonb_strip_nulls(CASE
+		-- The deleted session was one that the figures by site do not need.
+		WHEN (live.estimate ->> 'at')::timestamptz = (kept.estimate ->> 'at')::timestamptz
+			THEN jsonb_set(kept.estimate - 'deleted', '{sites}', live.estimate -> 'sites')
+		ELSE coalesce(kept.estimate, live.estimate) END) e
+	WHERE e IS NOT NULL AND NOT (only_validated AND (e ? 'changed' OR e ->> 'kind' IN ('evaluation', 'held_out')))
+	ORDER BY e ? 'changed', e ->> 'kind' IN ('evaluation', 'held_out'), e @> '{"overall": {"reliable": false}}',
+			 array_position('{external,leave_one_site_out,folds,evaluation,held_out}', e ->> 'kind'),
+			 (e ->> 'at')::timestamptz DESC
 $$;
-COMMENT ON FUNCTION federated.cross_validations(federated.model_versions) IS
-	'List a version''s runs of cross-validation with their sessions. A complete run has its estimate';
+COMMENT ON FUNCTION federated.estimates_of(federated.model_versions, boolean) IS
+	'List the estimates of a version that the caller may read. The first is the one to quote';
 
-CREATE OR REPLACE FUNCTION federated.direct_estimates(version federated.model_versions) RETURNS SETOF jsonb
-LANGUAGE sql STABLE
+CREATE OR REPLACE FUNCTION federated.validated_estimate(version federated.model_versions) RETURNS jsonb
+LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
-	SELECT federated.estimate(CASE WHEN s.total_rounds > 0 THEN 'held_out' WHEN p.external = p.islands THEN 'external' ELSE 'evaluation' END, ARRAY[r.id])
-		|| jsonb_build_object('session_id', s.id, 'apparent', nullif(federated.is_regression(s.workload_id) AND (s.total_rounds > 0 OR p.external < p.islands), false),
-							  'noisy', federated.protects_records(s.config),
-							  'selected', s.config ->> 'publish' = 'best' OR s.config ?| '{target,patience}')
-	FROM federated.sessions s, federated.result_evaluation(s) r,
-		 LATERAL (SELECT count(*), count(*) FILTER (WHERE p.is_external) FROM federated.participants p WHERE p.session_id = s.id) p (islands, external)
-	WHERE (s.result_version_id = version.id OR s.total_rounds = 0 AND s.base_version_id = version.id) AND r.evaluation <> '{}' AND federated.sees_session(s.id)
+BEGIN
+	RETURN (SELECT (federated.estimate_words(e) - 'notes') || jsonb_build_object('kind', e -> 'kind')
+			FROM federated.estimates_of(version, true) e WHERE federated.caller_island() IS NULL LIMIT 1);
+END
 $$;
-COMMENT ON FUNCTION federated.direct_estimates(federated.model_versions) IS
-	'List the evaluation that a version was published with, and those of sessions of zero rounds';
+COMMENT ON FUNCTION federated.validated_estimate(federated.model_versions) IS
+	'Return the estimate to quote in words, if it comes from cross-validation or external validation';
 
 CREATE OR REPLACE FUNCTION @extschema@.federated_validation(version_id bigint) RETURNS jsonb
 LANGUAGE plpgsql STABLE SECURITY DEFINER
 SET search_path = pg_catalog, pg_temp
 AS $$
 DECLARE
-	version CONSTANT federated.model_versions := federated.known_version(version_id);
-	runs jsonb;
+	subject CONSTANT federated.model_versions := federated.known_version(version_id);
 BEGIN
 	IF federated.caller_island() IS NOT NULL THEN
-		RAISE EXCEPTION USING ERRCODE = 'insufficient_privilege', MESSAGE = 'permission denied for an Island to read results by site';
+		RAISE EXCEPTION USING
+			ERRCODE = 'insufficient_privilege',
+			MESSAGE = 'permission denied for an Island to read results by site';
 	END IF;
-	runs := to_jsonb(ARRAY(SELECT federated.cross_validations(version)));
-	RETURN jsonb_build_object('version', version.version, 'regression', federated.fit_summary(version),
-		'unfinished', jsonb_path_query_array(runs, '$[*] ? (@.estimate == null)'),
+	RETURN jsonb_build_object('version', subject.version, 'regression', federated.fit_summary(subject),
+		'unfinished', ARRAY(
+			SELECT run || '{"estimate": null}'
+			FROM federated.validation_runs(subject.workload_id) r, federated.run_document(r.parts) run
+			WHERE r.version = subject.version AND run ->> 'status' <> 'completed'),
 		'estimates', ARRAY(
-			SELECT e || federated.estimate_words(e) || jsonb_build_object('table', federated.estimate_table(e), 'plots', federated.estimate_plots(e))
-			FROM (SELECT jsonb_strip_nulls(d) FROM federated.direct_estimates(version) d
-				  UNION ALL SELECT jsonb_strip_nulls(jsonb_path_query(runs, '$[*].estimate ? (@ != null)'))) estimates (e)
-			ORDER BY e ? 'changed', e ->> 'kind' IN ('evaluation', 'held_out'), e @> '{"overall": {"reliable": false}}',
-					 array_position('{external,leave_one_site_out,folds,evaluation,held_out}', e ->> 'kind'), (e ->> 'at')::timestamptz DESC));
+			SELECT e || federated.estimate_words(e)
+				|| jsonb_build_object('table', federated.estimate_table(e), 'plots', federated.estimate_plots(e))
+			FROM federated.estimates_of(subject, false) e));
 END
 $$;
 COMMENT ON FUNCTION @extschema@.federated_validation(bigint) IS
-	'Return all estimates of a version''s performance, with intervals, results by site and plots. The first is the one to quote';
-GRANT EXECUTE ON FUNCTION @extschema@.federated_validation(bigint) TO federated_admin, federated_creator, federated_viewer, federated_auditor;
+	'Return all estimates of a version''s performance, with intervals, results by site and plots. The first is the'
+	' one to quote';
+GRANT EXECUTE ON FUNCTION @extschema@.federated_validation(bigint)
+	TO federated_admin, federated_creator, federated_viewer, federated_auditor;

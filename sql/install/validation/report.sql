@@ -21,23 +21,28 @@ $$;
 COMMENT ON FUNCTION federated.html_table(jsonb, text) IS
 	'Write rows of text as a table. The first row is the header, and rows with a null are left out';
 
-CREATE OR REPLACE FUNCTION federated.report_advice(estimates jsonb) RETURNS text
+CREATE OR REPLACE FUNCTION federated.report_advice(estimates jsonb, is_lost boolean) RETURNS text
 LANGUAGE sql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
 	SELECT concat('<section class="quote"><h2>Which estimate to quote</h2>',
-		coalesce('<p>' || federated.html(concat(best ->> 'title', ': ') || (best ->> 'summary') || '.', 'strong') || '</p>', '<p>None: no evaluation of this version is available to you.</p>'),
+		coalesce('<p>' || federated.html(concat(best ->> 'title', ': ') || (best ->> 'summary') || '.', 'strong') || '</p>',
+			CASE WHEN is_lost THEN '<p>Unknown: the sessions of this version were deleted with their estimates.</p>'
+				 ELSE '<p>None: no evaluation of this version is available to you.</p>' END),
 		federated.html(best ->> 'method', 'p'),
 		CASE WHEN best @@ '$.overall.metrics.skill.low <= 0' THEN federated.html(best #>> '{notes,0}', 'p') END,
 		CASE WHEN best @@ '($.kind == "held_out" || $.kind == "evaluation")'
-			 THEN '<p>This version has had no cross-validation of its own training, and no external validation. Quote these figures only as preliminary.</p>' END,
+			 THEN CASE WHEN is_lost THEN '<p>Any earlier validation of this version was deleted with its sessions.'
+				  ELSE '<p>This version has had no cross-validation of its own training, and no external validation.'
+				  END || ' Quote these figures only as preliminary.</p>' END,
 		federated.html('For new cases of the sites that trained it, quote the cross-validation: '
 					   || (nullif(jsonb_path_query_first(estimates, '$[*] ? (@.kind == "folds" && !exists(@.changed))'), best) ->> 'summary') || '.', 'p'),
 		CASE WHEN jsonb_array_length(jsonb_path_query_array(estimates, '$[*] ? (@.kind == $kind)', best)) > 1
 			 THEN '<p>There are several estimates of this kind, with other sites, dates or settings. Report them all.</p>' END, '</section>')
 	FROM jsonb_array_element(estimates, 0) best
 $$;
-COMMENT ON FUNCTION federated.report_advice(jsonb) IS 'Write the opening of the report: which estimate to quote, and why';
+COMMENT ON FUNCTION federated.report_advice(jsonb, boolean) IS
+	'Write the opening of the report: which estimate to quote, and why';
 
 CREATE OR REPLACE FUNCTION federated.report_estimate(estimate jsonb) RETURNS text
 LANGUAGE sql STABLE
@@ -63,24 +68,30 @@ CREATE OR REPLACE FUNCTION federated.report_cohort(workload federated.workloads,
 LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
+DECLARE
+	version CONSTANT federated.model_versions := federated.get_version(version_id);
+	sessions CONSTANT uuid[] := federated.training_sessions(version_id);
+	is_known CONSTANT boolean := federated.has_known_history(version, sessions);
 BEGIN
 	IF workload.owner_role <> federated.caller_name() AND NOT federated.caller_is('federated_admin') THEN
 		RETURN '<p>Only the workload''s owner and administrators can see the cohort.</p>';
 	END IF;
 	RETURN (
-		WITH trainers AS (SELECT coalesce(t.group_name, t.host_id) AS host_id FROM federated.trainers_of(version_id) t,
-								 federated.full_version(federated.get_version(version_id)) v, federated.fitted_islands(workload.id, v.session_id, v.round_no) fitted
-						  WHERE fitted IS NULL OR t.id = ANY (fitted))
 		SELECT '<p>Each site reported these counts when it last agreed or changed its file.</p>' || federated.html_table(
 			'[["site", "trained this version", "rows", "left out", "outcomes", "missing cells by column"]]'::jsonb || coalesce(jsonb_agg(array_replace(ARRAY[
-				i.host_id, CASE WHEN i.host_id IN (TABLE trainers) THEN 'yes' ELSE 'no' END,
+				site, CASE WHEN t.site IS NOT NULL THEN federated.site_label('yes', t.members)
+						   WHEN is_known OR i.registered_at > version.created_at THEN 'no' ELSE 'unknown' END,
 				federated.count_text(data -> 'examples'), federated.count_text(data -> 'left_out'),
 				federated.counts_text(data -> 'labels'), federated.counts_text(data -> 'missing')],
-				NULL, CASE WHEN data IS NULL THEN 'not shared' ELSE '-' END) ORDER BY i.host_id COLLATE "C"), '[]'), 'text')
-		FROM federated.islands i
-		LEFT JOIN jsonb_extract_path(federated.full_capabilities(i), 'data', workload.name) data ON data @> '{"terms": {"share": ["cohort"]}}'
-		WHERE i.host_id IN (TABLE trainers UNION SELECT coalesce(m.group_name, m.host_id) FROM federated.consents c JOIN federated.islands m ON m.id = c.island_id
-												 WHERE c.workload_id = workload.id));
+				NULL, CASE WHEN data IS NULL THEN 'not shared' ELSE '-' END)
+				ORDER BY site COLLATE "C"), '[]'), 'text')
+		FROM federated.sites_in(sessions) t
+		FULL JOIN (SELECT DISTINCT coalesce(m.group_name, m.host_id)
+				   FROM federated.consents c JOIN federated.islands m ON m.id = c.island_id
+				   WHERE c.workload_id = workload.id) joined (site) USING (site)
+		LEFT JOIN federated.islands i ON i.host_id = site
+		LEFT JOIN jsonb_extract_path(federated.full_capabilities(i), 'data', workload.name) data
+			ON data @> '{"terms": {"share": ["cohort"]}}');
 END
 $$;
 COMMENT ON FUNCTION federated.report_cohort(federated.workloads, bigint) IS
@@ -112,6 +123,7 @@ AS $$
 		['Training settings', (SELECT string_agg(k || ' ' || (facts #>> ARRAY['training', 'session', 'config', k]), ', ')
 							   FROM unnest('{algorithm,aggregation,local_epochs,learning_rate,batch_size,seed,publish,best_metric,patience}'::text[]) k
 							   WHERE facts ->> 'recipe' IS DISTINCT FROM 'regression')],
+		['Session', CASE WHEN facts #> '{training,session}' = 'null' THEN 'deleted, with its settings' END],
 		['Published', federated.card_time(facts ->> 'published_at')], ['Owner', facts ->> 'owner'],
 		['Software', 'federated ' || (facts #>> '{software,federated}')], ['Digest', facts ->> 'digest']]), 'text')
 	FROM coalesce(options -> 'labels', (SELECT c -> 'values' FROM federated.described_columns(options) c WHERE c -> 'name' = options -> 'target' LIMIT 1)) classes
@@ -158,7 +170,9 @@ th, td { border-bottom: 1px solid #ccc; padding: .3em .5em; text-align: left; ve
 ul { list-style: none; padding: 0; font-size: .85em } small, ul { color: #555 }
 @page { margin: 15mm } @media print { body { font-size: 8.5pt; margin: 0; padding: 0 } } @media screen { section { overflow-x: auto } }
 </style>$head$, federated.html(title, 'title'), '</head><body>', federated.html(title, 'h1'),
-		federated.report_fit(federated.fit_summary(version)), federated.report_advice(estimates),
+		federated.report_fit(federated.fit_summary(version)),
+		federated.report_advice(estimates, version.parent_id IS NOT NULL
+			AND federated.has_unknown_trainers(ARRAY[(federated.full_version(version)).session_id])),
 		(SELECT string_agg(federated.report_estimate(e), E'\n') FROM jsonb_array_elements(estimates) e),
 		'<section><h2>Cohort</h2>', federated.report_cohort(workload, version.id), '</section><section><h2>Model and training</h2>',
 		federated.report_model(facts, federated.training_of(workload, version.version) -> 'options', jsonb_path_query_first(estimates, '$[*].overall.positive')::integer),

@@ -165,7 +165,8 @@ SET search_path = pg_catalog, pg_temp
 AS $$
 	WITH unused AS (
 		SELECT r.id FROM federated.rounds r JOIN federated.sessions s ON s.id = r.session_id
-		WHERE s.id = forget_sums.session_id AND s.total_rounds > 0 AND r.base_version_id IS DISTINCT FROM s.result_version_id
+		WHERE s.id = forget_sums.session_id AND s.kind <> 'evaluation'
+		  AND r.base_version_id IS DISTINCT FROM s.result_version_id
 	), pooled AS (DELETE FROM federated.round_sums s WHERE s.round_id IN (TABLE unused))
 	DELETE FROM federated.update_sums s USING federated.updates u WHERE u.id = s.update_id AND u.round_id IN (TABLE unused)
 $$;

@@ -11,3 +11,16 @@ CREATE TABLE federated.round_sums (
 	sums		jsonb NOT NULL
 );
 COMMENT ON TABLE federated.round_sums IS 'Evaluation sums over all Islands of a round. Read their figures with federated_validation()';
+
+CREATE TABLE federated.kept_estimates (
+	workload_id	bigint REFERENCES federated.workloads ON DELETE CASCADE,
+	version		integer,
+	source		text,
+	owner_role	text,
+	estimate	jsonb NOT NULL,
+	PRIMARY KEY (workload_id, version, source)
+);
+COMMENT ON TABLE federated.kept_estimates IS
+	'Pooled figures of estimates whose sessions were deleted. Read them with federated_validation()';
+COMMENT ON COLUMN federated.kept_estimates.source IS 'Id of the session, or the validation_key() of a cross-validation';
+COMMENT ON COLUMN federated.kept_estimates.owner_role IS 'Owner of its sessions; NULL if they had several';

@@ -6,8 +6,7 @@ SET search_path = pg_catalog, pg_temp
 AS $$
 	SELECT row_number() OVER (ORDER BY known.place, m.name COLLATE "C"), m.name, coalesce(known.label, m.name)
 	FROM (SELECT DISTINCT jsonb_object_keys(f -> 'metrics') FROM jsonb_array_elements((estimate -> 'sites') || (estimate -> 'overall')) f) m (name)
-	LEFT JOIN unnest('{concordance,auc,accuracy,mae,r2,recall,precision,observed_over_expected,mean_error,loss,skill}'::text[],
-					 '{concordance,AUC,accuracy,MAE,R-squared,recall,precision,observed/expected,mean error,loss,skill}'::text[]) WITH ORDINALITY known (name, label, place) USING (name)
+	LEFT JOIN federated.metric_catalog known USING (name)
 $$;
 COMMENT ON FUNCTION federated.shown_metrics(jsonb) IS 'List the metrics of an estimate with their labels, the most important first';
 
@@ -61,6 +60,7 @@ LANGUAGE sql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
 	SELECT string_agg(m.label || ' ' || CASE WHEN estimate ->> 'kind' = 'leave_one_site_out'
+												  AND NOT estimate ? 'deleted'
 			THEN (SELECT federated.figure_text(jsonb_build_object('value', min(v))) || ' to ' || federated.figure_text(jsonb_build_object('value', max(v)))
 				  FROM jsonb_array_elements(estimate -> 'sites') s, float8(s -> 'metrics' -> m.metric -> 'value') v)
 			ELSE federated.figure_text(estimate #> ARRAY['overall', 'metrics', m.metric], '95% CI ') END, ' and ' ORDER BY m.place)
@@ -86,7 +86,9 @@ AS $$
 		('$.noisy == true', 'These figures have differential privacy noise, so they have no intervals.'),
 		('exists($.overall.metrics.concordance)', 'The concordance index compares rows of the same site only, and has no interval. The loss grows with the rows of a site or fold, so do not compare it across estimates.'),
 		('$.pooled == false && !($.noisy == true) && !exists($.overall.metrics.concordance)', 'Nothing is pooled, because not every site sent usable counts. A mean of recall, precision, AUC or R-squared over sites can be far from the pooled figure.'),
-		('$.sites.size() == 0', 'There are no results by site: privacy protections hid them, or the sites have not agreed to them.'),
+		('exists($.deleted)', 'Any results by site were deleted with their sessions.'),
+		('$.sites.size() == 0 && !exists($.deleted)',
+		 'There are no results by site: privacy protections hid them, or the sites have not agreed to them.'),
 		('$.kind == "leave_one_site_out" && exists($.sites[*].metrics.auc)', 'AUCs are not pooled, because each site was scored by a different model.'),
 		('$.kind == "leave_one_site_out"', 'The overall line describes these sites. Its intervals do not predict the result at a further site.'),
 		('$.kind == "folds" && !exists($.overall.metrics.concordance)', 'The intervals ignore the variation between trainings, and can be too narrow.'),
@@ -107,7 +109,9 @@ LANGUAGE sql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
 	SELECT jsonb_build_object('title', k.title || CASE WHEN estimate ? 'changed' THEN ' with changed training' ELSE '' END,
-		'method', concat('Do not quote this for the version, whose training differs in: ' || (estimate ->> 'changed') || '. ', k.method),
+		'method', concat(
+			'Do not quote this for the version, whose training differs in: ' || (estimate ->> 'changed') || '. ',
+			k.method, ' It lacks the sites that have left: ' || (estimate ->> 'departed') || '.'),
 		'summary', federated.estimate_summary(estimate), 'notes', federated.estimate_notes(estimate))
 	FROM format('The training was repeated %s times for %s round%s from version %s', estimate -> 'parts', estimate -> 'rounds',
 				CASE WHEN estimate -> 'rounds' <> '1' THEN 's' END, estimate -> 'start') repeated,

@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import json
 import tempfile
+import warnings
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
@@ -34,6 +35,8 @@ def load(folder: str | Path, tenant: str | None = None, *, fallback: bool = Fals
             if the rows already have the workload's names and codes.
     """
     with local_model(str(folder), None if tenant is None else str(tenant), fallback) as found:
+        if isinstance(folder, str) and tenant is None and all_sites(folder) and (problem := name_clash(folder)):
+            warnings.warn(problem, stacklevel=2)
         if found is None and not Path(folder).exists() and (sites := all_sites()):
             joined = ", ".join(sorted({site.settings.workload for site in sites}))
             raise FederatedError(f'there is no model "{folder}" here; this machine has joined {joined}')
@@ -65,6 +68,23 @@ def local_model(name: str, tenant: str | None = None, fallback: bool = False) ->
             yield folder
     else:
         yield saved_model(path) or model_in_use(name)
+
+
+def name_clash(name: str) -> str | None:
+    """Return the problem if a folder hides the workload of the same name, and may have another model."""
+    if "/" in name or not (folder := saved_model(Path(name))) or site_of(folder):
+        return None
+    origin, sites = origin_of(folder), all_sites(name)
+    in_use = [installed(site.folder.models) or {} for site in sites]
+    if any(origin and origin["digest"] == model.get("digest") and "joint" not in model for model in in_use):
+        return None
+    if not sites and origin.get("workload") != name:
+        return None
+    content = f"version {origin['version']}" if origin else "a saved model"
+    return (
+        f'"{name}" is a workload, but also a folder with {content}, which {"is not" if sites else "may not be"} the'
+        f' model in use. Write "./{name}" for the folder, or rename the folder to get the workload\'s model'
+    )
 
 
 def saved_model(path: Path) -> Path | None:

@@ -27,6 +27,11 @@ SELECT federated.define_endpoint('eligible_islands', 'workload_id bigint', 'TABL
 		' the reason if not', $$
 	RETURN QUERY SELECT * FROM @extschema@.federated_eligible_islands(workload_id);$$);
 
+SELECT federated.define_endpoint('island_readiness', 'workload_id bigint',
+	'TABLE (host_id text, eligible boolean, reason text, code text)', 'STABLE', '{admin,creator,viewer}',
+	'Return the rows of eligible_islands with a stable code for each reason', $$
+	RETURN QUERY SELECT * FROM @extschema@.federated_island_readiness(workload_id);$$);
+
 SELECT federated.define_endpoint('site_data', 'workload_id bigint', 'TABLE (host_id text, data jsonb)',
 	'STABLE', '{admin,creator}', 'Return the data summaries that sites reported when they joined the workload', $$
 	RETURN QUERY SELECT * FROM @extschema@.federated_site_data(workload_id);$$);

@@ -35,6 +35,10 @@ SELECT federated.define_endpoint('cancel_session', 'id uuid, reason text DEFAULT
 	PERFORM @extschema@.federated_cancel_session(id, reason);
 	RETURN @extschema@.federated_session(id);$$);
 
+SELECT federated.define_endpoint('stop_early', 'id uuid, best_version integer, reason text DEFAULT NULL', 'jsonb',
+	'VOLATILE', '{creator}', 'Cancel a session and publish its best version. Returns the outcome', $$
+	RETURN @extschema@.federated_stop_early(id, best_version, reason);$$);
+
 SELECT federated.define_endpoint('delete_session', 'id uuid', 'json', 'VOLATILE', '{creator}',
 	'Delete a session that has ended, with its rounds, updates and events. Its versions are kept', $$
 	RETURN @extschema@.federated_delete_session(id);$$);

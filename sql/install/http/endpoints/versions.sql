@@ -24,6 +24,22 @@ SELECT federated.define_endpoint('validation', 'version_id bigint', 'jsonb', 'ST
 	'Return all estimates of a version''s performance. The first is the one to quote', $$
 	RETURN @extschema@.federated_validation(version_id);$$);
 
+SELECT federated.define_endpoint('plan_validation',
+	'version_id bigint, method text, folds integer DEFAULT NULL, rounds integer DEFAULT NULL,'
+	' start_version integer DEFAULT NULL, config jsonb DEFAULT ''{}'', again boolean DEFAULT false',
+	'jsonb', 'STABLE', '{creator}', 'Check a validation without starting it, and return its steps and cost', $$
+	RETURN @extschema@.federated_plan_validation(version_id, method, folds, rounds, start_version, config, again);$$);
+
+SELECT federated.define_endpoint('start_validation',
+	'version_id bigint, method text, folds integer DEFAULT NULL, rounds integer DEFAULT NULL,'
+	' start_version integer DEFAULT NULL, config jsonb DEFAULT ''{}'', again boolean DEFAULT false',
+	'jsonb', 'VOLATILE', '{creator}', 'Start or resume all sessions of a validation, and return its plan', $$
+	RETURN @extschema@.federated_start_validation(version_id, method, folds, rounds, start_version, config, again);$$);
+
+SELECT federated.define_endpoint('validations', 'workload_id bigint', 'jsonb', 'STABLE',
+	'{admin,creator,viewer,auditor}', 'List a workload''s cross-validations with their status and sessions', $$
+	RETURN @extschema@.federated_validations(workload_id);$$);
+
 SELECT federated.define_endpoint('report', 'version_id bigint', 'federated_api."text/plain"', 'STABLE', '{admin,creator,viewer,auditor}',
 	'Return the study report of a version as HTML source. Requires Accept: text/plain', $$
 	RETURN @extschema@.federated_report(version_id);$$);

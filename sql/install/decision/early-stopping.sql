@@ -1,0 +1,112 @@
+-- Early stopping by a client, which evaluates each round's model on data that no Island has.
+--
+-- The client lags behind, so the session may have completed and published its last version by the time it calls.
+
+CREATE OR REPLACE FUNCTION federated.superseded_veto(session federated.sessions) RETURNS jsonb
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+BEGIN
+	RETURN (SELECT federated.message('superseded',
+				format('version %s became current after the session had ended', v.version), ARRAY[v.version::text])
+			FROM federated.workload_heads h JOIN federated.model_versions v ON v.id = h.version_id
+			WHERE h.workload_id = session.workload_id AND session.finished_at IS NOT NULL
+			  AND v.id <> session.result_version_id
+			  AND (h.moved_at > session.finished_at
+				   OR EXISTS (SELECT FROM federated.head_moves m WHERE m.from_version_id = session.result_version_id)));
+END
+$$;
+COMMENT ON FUNCTION federated.superseded_veto(federated.sessions) IS
+	'Object if another version has become current since a session ended';
+
+CREATE OR REPLACE FUNCTION federated.withdraw_result(session federated.sessions) RETURNS jsonb
+LANGUAGE plpgsql VOLATILE
+SET search_path = pg_catalog, pg_temp
+AS $$
+DECLARE
+	last_move CONSTANT federated.head_moves := (
+		SELECT m FROM federated.head_moves m WHERE m.workload_id = session.workload_id ORDER BY m.id DESC LIMIT 1);
+	stays boolean := false;
+BEGIN
+	IF last_move.to_version_id = session.result_version_id AND last_move.reason = 'trained' THEN
+		stays := federated.publish_version(last_move.from_version_id, 'early_stopping', session)
+			@> '{"current": false}';
+	END IF;
+	RETURN federated.message('no_improvement', 'no round improved on the version that training began with')
+		|| jsonb_build_object('current', stays, 'cause', 'early_stopping');
+END
+$$;
+COMMENT ON FUNCTION federated.withdraw_result(federated.sessions) IS
+	'Return the decision if a session''s base was its best version, and restore the version that its result replaced';
+
+CREATE OR REPLACE FUNCTION federated.check_nomination(session federated.sessions, best federated.model_versions)
+RETURNS void
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+BEGIN
+	IF session.status IN ('failed', 'cancelled') THEN
+		PERFORM federated.refuse_status(session.id, 'stopped early');
+	ELSIF session.kind <> 'training' OR session.upper_session IS NOT NULL THEN
+		RAISE EXCEPTION USING
+			ERRCODE = 'object_not_in_prerequisite_state',
+			MESSAGE = format('session %s cannot be stopped early', session.id),
+			DETAIL = 'A validation or a region does not choose its result.';
+	ELSIF best.id <> session.base_version_id
+		AND (federated.full_version(best)).session_id IS DISTINCT FROM session.id THEN
+		RAISE EXCEPTION USING
+			ERRCODE = 'invalid_parameter_value',
+			MESSAGE = 'argument "best_version" is not valid',
+			DETAIL = format('The value is %s, but must be the session''s base or one of its versions.', best.version);
+	END IF;
+END
+$$;
+COMMENT ON FUNCTION federated.check_nomination(federated.sessions, federated.model_versions) IS
+	'Refuse (55000, 22023) early stopping of a session with this version';
+
+CREATE OR REPLACE FUNCTION @extschema@.federated_stop_early(id uuid, best_version integer, reason text DEFAULT NULL)
+RETURNS jsonb
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER
+SET search_path = pg_catalog, pg_temp
+AS $$
+DECLARE
+	session federated.sessions := federated.require_session_owner(id, 'stop');
+	stop CONSTANT jsonb := federated.message('early_stopping', coalesce(federated.one_line(reason), 'early stopping'));
+	best federated.model_versions;
+	decision jsonb;
+	reasons jsonb[];
+BEGIN
+	PERFORM federated.require_argument('best_version', best_version);
+	SELECT * INTO STRICT session FROM federated.sessions s WHERE s.id = session.id FOR NO KEY UPDATE;
+	IF EXISTS (SELECT FROM federated.session_outcomes o
+			   WHERE o.session_id = session.id AND o.decision ->> 'cause' = 'early_stopping') THEN
+		RETURN federated.session_outcome(session);
+	END IF;
+	best := federated.get_version(@extschema@.federated_find_version(session.workload_id, best_version));
+	PERFORM federated.check_nomination(session, best);
+	-- The round comes before the current version in the order of locks.
+	PERFORM federated.abandon_round(session.id, 'the session ended');
+	PERFORM federated.lock_head(session.workload_id), federated.hold_version(best.id);
+	IF best.id = session.base_version_id THEN
+		decision := federated.withdraw_result(session);
+		reasons := ARRAY[CASE WHEN session.finished_at IS NOT NULL THEN decision - '{current,cause}'::text[] END];
+	ELSE
+		-- The choice depends on the later rounds too, so the result carries their privacy loss.
+		UPDATE federated.model_versions v
+		SET provenance = v.provenance || jsonb_build_object('privacy', l.provenance -> 'privacy')
+		FROM federated.model_versions l
+		WHERE v.id = best.id AND l.id = session.current_version_id AND l.provenance ? 'privacy';
+		SELECT p.* INTO decision, reasons FROM federated.publish_result(session, best.id, 'early_stopping') p;
+	END IF;
+	IF NOT federated.finish_session(session.id, 'cancelled', stop || reasons, decision) THEN
+		PERFORM federated.store_reasons(session.id, stop || reasons, decision);
+	END IF;
+	PERFORM federated.wake_worker(), federated.make_durable();
+	RETURN federated.session_outcome(federated.get_session(session.id));
+END
+$$;
+COMMENT ON FUNCTION @extschema@.federated_stop_early(uuid, integer, text) IS
+	'Cancel a session, and publish the version that was best on your own data as its result. The usual rules decide'
+	' whether it becomes current. Returns the outcome; a second call changes nothing';
+GRANT EXECUTE ON FUNCTION @extschema@.federated_stop_early(uuid, integer, text)
+	TO federated_creator;

@@ -1,0 +1,125 @@
+-- The notices of a session's document and of its plan, as messages (sessions/reasons.sql).
+
+-- A few names are enough to see what is wrong.
+CREATE OR REPLACE FUNCTION federated.left_out(session federated.sessions) RETURNS SETOF jsonb
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+DECLARE
+	newest CONSTANT bigint := (SELECT max(r.id) FROM federated.rounds r WHERE r.session_id = session.id AND r.kind = 'train' AND r.state = 'closed');
+BEGIN
+	IF session.id IN (SELECT federated.secret_sessions(true)) THEN
+		RETURN;
+	END IF;
+	RETURN QUERY
+	SELECT federated.message('island_excluded', format('%s was excluded from %s of %s rounds: %s', i.host_id,
+				  count(*) FILTER (WHERE every.state IN ('declined', 'dropped')), count(*), t.reason), ARRAY[i.host_id])
+	FROM federated.tasks t JOIN federated.islands i ON i.id = t.island_id
+	JOIN federated.rounds r ON r.session_id = session.id AND r.kind = 'train' AND r.state = 'closed'
+	JOIN federated.tasks every ON every.round_id = r.id AND every.island_id = t.island_id
+	WHERE t.round_id = newest AND (t.state = 'declined' OR t.state = 'dropped' AND NOT federated.is_intermittent(session.config))
+	GROUP BY i.host_id, t.reason ORDER BY i.host_id COLLATE "C" LIMIT 5;
+END
+$$;
+COMMENT ON FUNCTION federated.left_out(federated.sessions) IS
+	'Who had a task in the last round of training and is not in its result, and why';
+
+CREATE OR REPLACE FUNCTION federated.config_notices(session federated.sessions) RETURNS SETOF jsonb
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+BEGIN
+	RETURN QUERY SELECT federated.session_idle_keys(session) UNION ALL SELECT federated.goal_notices(session);
+END
+$$;
+COMMENT ON FUNCTION federated.config_notices(federated.sessions) IS
+	'List the notices about a session''s config, which hold for as long as it exists';
+
+CREATE OR REPLACE FUNCTION federated.start_notices(session federated.sessions) RETURNS SETOF jsonb
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+BEGIN
+	IF federated.caller_island() IS NULL THEN
+		RETURN QUERY
+		SELECT federated.message('unverified_keys', n, federated.unverified_islands(session))
+		FROM federated.unverified_notice(session) n
+		UNION ALL SELECT federated.record_notices(session) WHERE federated.protects_records(session.config)
+		UNION ALL SELECT federated.uncounted_steps_notice(session);
+	END IF;
+	RETURN QUERY
+	SELECT federated.veto_notice(session)
+	UNION ALL SELECT federated.message('devices_excluded', federated.device_notice(session));
+END
+$$;
+COMMENT ON FUNCTION federated.start_notices(federated.sessions) IS
+	'List the notices of a session that is planned or active';
+
+CREATE OR REPLACE FUNCTION federated.update_notices(session federated.sessions) RETURNS SETOF jsonb
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+BEGIN
+	RETURN QUERY
+	SELECT federated.message('metric_missing', federated.missing_metric(session, federated.full_round(r)))
+	FROM federated.rounds r
+	WHERE r.id = (SELECT max(c.id) FROM federated.rounds c WHERE c.session_id = session.id AND c.state = 'closed')
+	UNION ALL SELECT federated.left_out(session)
+	UNION ALL SELECT federated.message('overflow', federated.rounds_without_step(session))
+	UNION ALL SELECT federated.message('values_clamped', federated.clamped_values(session))
+	UNION ALL SELECT federated.message('weights_capped', federated.capped_weights(session));
+END
+$$;
+COMMENT ON FUNCTION federated.update_notices(federated.sessions) IS
+	'List the notices about the updates and metrics that Islands sent, which other Islands must not read';
+
+CREATE OR REPLACE FUNCTION federated.session_notices(session federated.sessions) RETURNS SETOF jsonb
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+BEGIN
+	RETURN QUERY
+	SELECT n.notice || jsonb_build_object('text', federated.one_line(n.notice ->> 'text'))
+	FROM (SELECT federated.config_notices(session)
+		  UNION ALL
+		  SELECT federated.start_notices(session) WHERE session.finished_at IS NULL
+		  UNION ALL
+		  SELECT federated.message('queued', 'the session is waiting for an earlier part of its validation',
+								   ARRAY[session.queued_after::text])
+		  WHERE session.queued_after IS NOT NULL AND session.finished_at IS NULL
+		  UNION ALL
+		  SELECT federated.message('calibration_dropped', federated.calibration_notice(session))
+		  WHERE federated.protects_records(session.config) AND session.status = 'completed'
+		  UNION ALL
+		  SELECT federated.message('epsilon_reserved', federated.reservation_notice(session))
+		  WHERE federated.protects_records(session.config) AND session.finished_at IS NOT NULL
+		  UNION ALL
+		  SELECT federated.message('islands_offline', federated.lacking_notice(session))
+		  WHERE federated.is_intermittent(session.config)
+		  UNION ALL
+		  SELECT federated.message('weaker_mode', federated.weaker_mode(session))
+		  UNION ALL
+		  SELECT federated.message('statistics_clamped', federated.clamped_statistics(session))
+		  UNION ALL
+		  SELECT federated.unevaluated_result(session) WHERE session.status = 'completed'
+		  UNION ALL
+		  SELECT federated.update_notices(session) WHERE federated.caller_island() IS NULL
+		  UNION ALL
+		  SELECT federated.message('parent_awaited', 'the region is waiting for the parent coordinator''s next round')
+		  WHERE session.status = 'training' AND (federated.open_round_of(session.id)).id IS NULL
+			AND NOT federated.has_base(session)) n (notice)
+	WHERE n.notice IS NOT NULL;
+END
+$$;
+COMMENT ON FUNCTION federated.session_notices(federated.sessions) IS
+	'List the notices of a session that the caller may read';
+
+CREATE OR REPLACE FUNCTION federated.notice_texts(notices jsonb[]) RETURNS json
+LANGUAGE plpgsql IMMUTABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+BEGIN
+	RETURN (SELECT coalesce(json_agg(concat_ws('. ', n ->> 'text', n ->> 'hint')), '[]') FROM unnest(notices) n);
+END
+$$;
+COMMENT ON FUNCTION federated.notice_texts(jsonb[]) IS 'Return notices as a list of texts, each with its hint';
