@@ -82,3 +82,11 @@ def test_a_view_follows_sessions_and_a_rollback(cluster, server, url, practice, 
     assert federated.load("exported").predict("new.csv") == expected
     assert federated.load("download.safetensors").predict([{"Age": 22, "sex": "f"}]) == expected
     assert "| Recipe | table |\n| Target | num |\n| Inputs | Age, sex |" in server.version("cardio").card
+
+    # A folder of the workload's name is harmless only while it has the model in use.
+    sh("fed model export cardio cardio --as merged && fed model export cardio same.sql --as sql")
+    sh(f"fed model export cardio cardio --as merged --version 11 {creator}")
+    assert "also a folder with version 11" in sh("! fed model export cardio other.sql --as sql 2>&1")
+    assert "version 11" in sh("fed model export ./cardio - --as sql") and not (tmp_path / "other.sql").exists()
+    with pytest.warns(UserWarning, match="is not the model in use"):
+        assert federated.load("cardio").predict("new.csv") != expected

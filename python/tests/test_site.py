@@ -539,6 +539,8 @@ def test_a_failed_installation_is_reported_once(joined: Clinic, monkeypatch: pyt
     model = {"version": 7, "training": joined.training, "folder": "model-7", "use": "ask it"}
     (joined.home.models / "newest.json").write_text(json.dumps(model))
     assert "out of date: this site may read the current version only after" in joined.fed("status")
+    with joined.home.lock():
+        assert "this site may read the current version only after" in joined.fed("status", "--check", status=1)
     (joined.home.models / ".new").touch()
     monkeypatch.setattr(follow, "would_lose_training", lambda *_: False)
     follower, now = follow.Follower(joined.site), [0.0]

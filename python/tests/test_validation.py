@@ -3,6 +3,7 @@
 import json
 import os
 import re
+import signal
 from types import SimpleNamespace
 
 import numpy as np
@@ -20,7 +21,7 @@ from federated._site import dataset
 from federated._site.folder import Folder
 from federated._site.settings import SHARES, Settings
 from federated._site.site import open_site
-from federated._site.validation import Declined, Turn
+from federated._site.validation import Declined, Turn, evaluations_this_year
 from federated.recipes import new_training, recipe_of, split
 from federated.recipes.examples import fold_of
 
@@ -91,12 +92,22 @@ def test_an_external_site_evaluates_all_rows_once_and_within_its_limit(study, fe
 
 def test_folds_resume_and_give_the_same_figures_with_secure_aggregation(study, fed):
     def interrupt(number, step):
-        if number == 2:
-            raise KeyboardInterrupt
+        raise KeyboardInterrupt
 
-    (validation := Validation(study.version, {})).plan_cross_validation(2, None, None)
-    with pytest.raises(KeyboardInterrupt):
-        validation.run(interrupt)
+    (validation := Validation(study.version, {}, again=False)).plan_cross_validation(2, None, None)
+    # While one site is frozen, the first fold cannot end.
+    os.kill(study.sites["north"].pid, signal.SIGSTOP)
+    try:
+        with pytest.raises(KeyboardInterrupt):
+            validation.run(interrupt)
+        first, second = (study.creator.run(step["session_id"]) for step in validation.steps)
+        second.cancel()
+    finally:
+        os.kill(study.sites["north"].pid, signal.SIGCONT)
+    fold = first.wait(show=False).last()
+    with pytest.raises(federated.FederatedError, match="cannot become current"):
+        fold.publish()
+    assert f"{fold.number}\tno\tfold\t" in study.creator._way.fed("model", "list", NAME)
     command = ("model", "validate", NAME, "--folds", 2)
     assert "needs 1 more session and no credits" in fed(*command, "--dry-run")
     plain = fed(*command, "--json")
@@ -105,7 +116,7 @@ def test_folds_resume_and_give_the_same_figures_with_secure_aggregation(study, f
     assert "2-fold cross-validation already finished" in fed(*command, "--dry-run")
     assert "needs 2 sessions" in fed(*command, "--again", "--dry-run")
     assert "differs in: batch_size." in fed(*command, "--config", '{"batch_size": 3, "seed": 1}', "--dry-run")
-    assert plain["run"] == validation.run_id and [site["rows"] for site in plain["sites"]] == [300, 200, 12]
+    assert plain["run"] == validation.plan["run"] and [site["rows"] for site in plain["sites"]] == [300, 200, 12]
     assert [row[0] for row in plain["table"][1:]] == ["v-north", "v-south", "v-west *", "All, pooled"]
     while_running(study.sites.values(), lambda: "on your 300 cross-validated examples" in fed("status", "v-north"))
 
@@ -151,9 +162,13 @@ def test_a_site_that_has_not_agreed_sends_no_counts(study, fed):
     sent = [line for line in open_site("v-west").journal.events() if line["event"] == "sending"]
     assert "sums" in sent[0]["metrics"] and "sums" not in sent[-1]["metrics"]
     assert "v-west has not agreed to validation" in fed("model", "validate", NAME, "--folds=3", status=1)
-    assert "Counts can reveal single rows" in restart("--share=all", "--yes")
+    assert "Counts can reveal single rows" in restart("--share=all", "--yes", "--max-evaluations=19")
     dry_run = ["model", "validate", NAME, "--at=v-west", "--dry-run", "--dsn", study.creator.dsn]
     while_running(study.sites.values(), lambda: commands.run(dry_run) == 0)
+    left, sessions = 19 - evaluations_this_year(open_site("v-west").folder), len(study.creator.runs())
+    refusal = fed("model", "validate", NAME, "--folds=20", status=1)
+    assert f"v-west would exceed its limit of evaluations: this needs 20, and it has {left} left" in refusal
+    assert len(study.creator.runs()) == sessions
 
 
 @pytest.fixture

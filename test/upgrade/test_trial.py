@@ -302,6 +302,11 @@ class Trial(Machine):
             "sql": {name: self.predict_in_sql(name) for name in ("table", "cost", *REGRESSIONS)},
         }
 
+    def validate(self, package: dict[str, str], workload: str, folds: int) -> None:
+        """Cross-validate a workload of the 150 people, and check that each was predicted once."""
+        (estimate,) = self.run(package, ("", ["model", "validate", workload, "--folds", str(folds), "--json"]))
+        assert (estimate["kind"], estimate["parts"], estimate["overall"]["rows"]) == ("folds", folds, 150)
+
     def predict_in_sql(self, workload: str) -> list[Any]:
         """Load an exported function, which replaces that of an earlier export, and return its predictions."""
         with psycopg.connect(self.dsn, autocommit=True) as connection:
@@ -379,6 +384,7 @@ def before(trial: Trial) -> Observed:
         trial.train(old, "before", TENANTS)
         if trial.workloads(REGRESSIONS):
             trial.run(old, ("", VALIDATE))
+            trial.validate(NEW, "cost", 2)
         trial.run(old, ("", ["leave", "tenants-site", "--tenant", TENANTS[-1]]))
         trial.stop_sites(*trial.workloads(STOPPED))
         exports = {name: ["export", name, f"exported-{name}", "--as", "merged"] for name in trial.workloads(EXPORTED)}
@@ -409,6 +415,13 @@ def test_fed_serve_updates_its_folder(trial: Trial, after: Observed) -> None:
     assert trial.sql("SELECT extversion FROM pg_extension WHERE extname = 'federated'") != trial.release.name
     completed = "SELECT count(*) FROM federated.sessions WHERE name = 'before' AND status = 'completed'"
     assert trial.sql(completed) == len(trial.workloads())
+
+
+@pytest.mark.since("0.5.0")
+def test_versions_get_their_kind_and_convergence(trial: Trial, after: Observed) -> None:
+    query = """SELECT json_agg(json_build_array(kind, converged) ORDER BY version) FROM federated.versions
+               WHERE workload = 'logistic' AND published_at IS NOT NULL"""
+    assert trial.sql(query)[:4] == [["import", None], ["training", True], ["fold", True], ["fold", True]]
 
 
 def test_a_running_site_reconnects(trial: Trial, resumed: object) -> None:
@@ -513,6 +526,9 @@ def recreated(trial: Trial, resumed: object) -> None:
     try:
         trial.create_and_join(NEW, workloads, prefix="new-")
         trial.run_sessions("recreated", workloads, TENANTS, prefix="new-")
+        if "cost" in workloads:
+            trial.validate(trial.old, "new-cost", 2)
+            trial.validate(NEW, "new-cost", 3)
     finally:
         trial.stop_sites()
 

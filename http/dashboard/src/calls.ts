@@ -26,6 +26,9 @@ import type {
   Stages,
   StatementLine,
   UsualPrice,
+  ValidationPlan,
+  ValidationRequest,
+  ValidationRun,
   Version,
   Workload,
 } from './types';
@@ -109,6 +112,15 @@ export const getValidation = (versionId: number, signal: AbortSignal): Promise<{
 
 export const getEstimates = async (versionId: number, signal: AbortSignal): Promise<Estimate[]> => (await getValidation(versionId, signal)).estimates;
 
+export const listValidations = (workloadId: number, signal: AbortSignal): Promise<ValidationRun[]> =>
+  get('/rpc/validations', { query: { workload_id: workloadId }, signal });
+
+export const planValidation = (request: ValidationRequest, signal: AbortSignal): Promise<ValidationPlan> =>
+  post('/rpc/plan_validation', JSON.stringify(request), signal);
+
+export const startValidation = (request: ValidationRequest): Promise<ValidationPlan> =>
+  post('/rpc/start_validation', JSON.stringify(request));
+
 export const getReport = (versionId: number): Promise<string> => getText(`/rpc/report?version_id=${versionId}`);
 
 const IDS_PER_REQUEST = 50; // which fit into any URL
@@ -136,8 +148,14 @@ export async function listParticipants(sessionIds: string[], signal: AbortSignal
 }
 
 // The nodes of the lineage that people know, the newest first: published ones, and of those between rounds the tagged ones.
-export const listPublished = (workloadId: number, limit: number, signal: AbortSignal): Promise<Version[]> =>
-  getRows(`${API}/versions`, limit, { workload_id: `eq.${workloadId}`, published_at: 'not.is.null', order: 'version.desc' }, signal);
+export async function listPublished(workloadId: number, limit: number, signal: AbortSignal): Promise<Version[]> {
+  const query = { workload_id: `eq.${workloadId}`, published_at: 'not.is.null', order: 'version.desc' };
+  const [models, currentPart] = await Promise.all([
+    getRows<Version>(`${API}/versions`, limit, { ...query, kind: 'not.in.(fold,left_out)' }, signal),
+    getRows<Version>(`${API}/versions`, 1, { ...query, kind: 'in.(fold,left_out)', current: 'is.true' }, signal),
+  ]);
+  return [...currentPart, ...models].sort((a, b) => b.version - a.version);
+}
 
 export const listTagged = (workloadId: number, signal: AbortSignal): Promise<Version[]> =>
   get(`${API}/versions`, { query: { workload_id: `eq.${workloadId}`, published_at: 'is.null', tags: 'neq.{}', order: 'version.desc' }, signal });
@@ -220,7 +238,7 @@ export async function listStages(): Promise<Stages> {
 }
 
 export const listEligible = (workloadId: number, signal: AbortSignal): Promise<EligibleIsland[]> =>
-  get('/rpc/eligible_islands', { query: { workload_id: workloadId }, signal });
+  get('/rpc/island_readiness', { query: { workload_id: workloadId }, signal });
 
 export const listSiteData = (workloadId: number, signal: AbortSignal): Promise<{ host_id: string; data: Record<string, unknown> }[]> =>
   get('/rpc/site_data', { query: { workload_id: workloadId }, signal });
@@ -245,7 +263,16 @@ export async function listIslands(signal: AbortSignal): Promise<IslandRow[]> {
   return states.map((state) => ({ ...byName.get(state.host_id), ...state }));
 }
 
-export const listHealth = (signal: AbortSignal): Promise<Check[]> => get('/rpc/health', { signal });
+export async function listHealth(signal: AbortSignal): Promise<Check[]> {
+  const checks = await get<Check[]>('/rpc/health', { signal });
+  const failed = checks.find(({ check, ok }) => check === 'failed sessions' && !ok);
+  if (failed) {
+    const yesterday = new Date(Date.now() - 86_400_000).toISOString();
+    const query = { status: 'eq.failed', finished_at: `gt.${yesterday}`, select: 'id' };
+    failed.subjects = (await get<SessionRow[]>(`${API}/sessions`, { query, signal })).map(({ id }) => id);
+  }
+  return checks;
+}
 
 export const inviteIsland = (hostId: string): Promise<{ invite: string }> => post('/rpc/invite_island', JSON.stringify({ host_id: hostId }));
 

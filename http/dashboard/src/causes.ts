@@ -3,35 +3,18 @@ import { someNames } from './format';
 import { isActive, type FedEvent, type IslandRow, type Session } from './types';
 
 const MAX_CAUSES = 3;
-const DROPOUTS = /(?<=participants have dropped out) \((.*?)\)?$/s;
-const UNVERIFIED = 'the other Islands’ keys have not been verified. Ask each site to run “fed keys NAME”, where NAME is the name of its Island.';
 
 export interface Cause {
   text: string;
   islands: string[];
 }
 
-// Each Island names another key in this message, although the cause is the same.
-export const causeOf = (reason: string): string => (/the key \w+ of another Island has not been verified/.test(reason) ? UNVERIFIED : reason);
-
-export const withoutDropouts = (reason: string): string => reason.replace(DROPOUTS, '');
-
-// The reason of a failed session quotes its Islands as "(a: why; b: why)". A message may contain semicolons too.
-function quotedReasons({ reason, participants }: Session): Map<string, string> {
-  const hosts = new Set(participants.map(({ host_id }) => host_id));
-  const quoted = new Map<string, string>();
-  let host = '';
-  for (const part of DROPOUTS.exec(reason ?? '')?.[1]?.split('; ') ?? []) {
-    const [name = '', ...rest] = part.split(': ');
-    if (host === '' || hosts.has(name)) quoted.set((host = name), rest.join(': '));
-    else if (part !== 'and others') quoted.set(host, `${quoted.get(host)}; ${part}`);
-  }
-  return quoted;
-}
+// Islands with the same problem name different keys, so a fingerprint is no part of a cause.
+export const causeOf = (reason: string): string => reason.replace(/ [0-9a-f]{16}(?= )/g, '');
 
 // Returns the causes for the top of the page: those of a failure, or those that several Islands share.
 export function mainCauses(session: Session): Cause[] {
-  const reasons = quotedReasons(session);
+  const reasons = new Map(session.reason_details?.flatMap(({ causes }) => Object.entries(causes ?? {})));
   for (const { host_id, status, reason } of session.participants) if (status === 'dropped' && reason) reasons.set(host_id, reason);
   const islandsByCause = new Map<string, string[]>();
   for (const [host, reason] of reasons) islandsByCause.set(causeOf(reason), [...(islandsByCause.get(causeOf(reason)) ?? []), host]);

@@ -1,24 +1,20 @@
 // An evaluation in words: its metrics, the interval of its accuracy, and the number of its examples.
 import { formatCount, formatScore, plural } from './format';
+import { METRIC_LABELS, NON_METRICS } from './metric-catalog';
 import type { Metrics } from './types';
 
 const FIRST = ['loss', 'accuracy'];
 const Z = 1.96;
 
-// These describe the rows, not the model.
-const NOT_METRICS = ['num_examples', 'pooled_cases', 'auc_is_mean', 'effective_examples', 'baseline_loss'];
-
 export function sortMetrics(names: string[]): string[] {
   const place = (name: string) => (FIRST.includes(name) ? FIRST.indexOf(name) : FIRST.length);
-  return names.filter((name) => !NOT_METRICS.includes(name)).sort((a, b) => place(a) - place(b) || a.localeCompare(b));
+  return names.filter((name) => !NON_METRICS.includes(name)).sort((a, b) => place(a) - place(b) || a.localeCompare(b));
 }
 
 // A regression reports its MAE under the older name "error", too.
 export const distinctMetrics = (metrics: Metrics): string[] => sortMetrics(Object.keys(metrics)).filter((name) => name !== 'error' || metrics.error !== metrics.mae);
 
-const ABBREVIATIONS = new Map([['auc', 'AUC'], ['mae', 'MAE'], ['rmse', 'RMSE'], ['r2', 'R²']]);
-
-export const metricName = (name: string): string => ABBREVIATIONS.get(name) ?? name;
+export const metricName = (name: string): string => METRIC_LABELS.get(name) ?? name;
 
 // The 95% Wilson score interval. Other proportions, such as recall, have denominators that are not reported.
 export function intervalOf({ accuracy: share = NaN, num_examples = NaN, effective_examples: examples = num_examples }: Metrics): number[] | null {

@@ -65,6 +65,7 @@ export const WORDS: Record<string, (d: Detail, actor: string, isNoisy: boolean) 
   session_created: (d, actor) => `${actor} started the session: ${plural(d.total_rounds, 'round')} of ${d.workload}`,
   session_started: (d) => `Training started with ${plural(d.participants, 'Island')}`,
   session_paused: (d) => `Session paused${because(d)}`,
+  session_dequeued: () => 'The earlier part of the validation has ended',
   session_resumed: (d, actor) => `${actor} resumed the session after ${duration(d.seconds_paused)}`,
   session_completed: (d) => `Session completed${because(d)}`,
   session_failed: (d) => `Session failed${because(d)}`,

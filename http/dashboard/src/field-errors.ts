@@ -6,12 +6,10 @@ export interface FieldError {
   text: string;
 }
 
-const NAMED = [/^config key "([^"]+)"/, /^argument "([^"]+)"/];
-
 export function fieldError(error: unknown, fields: ReadonlySet<string>): FieldError {
   const text = describe(error);
   if (!(error instanceof ApiError)) return { field: null, text };
-  const named = NAMED.map((pattern) => pattern.exec(error.message)?.[1]).find((name) => name !== undefined);
-  const field = named ?? (/^name of a session/.test(error.message) ? 'name' : undefined);
+  // An error about a config key or an argument quotes its name first.
+  const field = /"([^"]+)"/.exec(error.message)?.[1];
   return { field: field !== undefined && fields.has(field) ? field : null, text };
 }

@@ -25,7 +25,7 @@ const UNCHARTED = ['local_steps', 'majority_accuracy'];
 export const metricNames = (rounds: Round[]): string[] =>
   sortMetrics([...new Set(rounds.flatMap((round) => [...distinctMetrics(round.evaluation), ...distinctMetrics(round.training)]))]).filter((name) => !UNCHARTED.includes(name));
 
-export const metricLabel = (name: string): string => (name === 'majority_accuracy' ? 'Majority-class baseline' : humanize(metricName(name)));
+export const metricLabel = (name: string): string => humanize(metricName(name));
 
 // An Island with examples of one class only has no AUC, for instance. Hidden metrics count for neither number.
 export function fewerReportsWords(participants: Participant[], name: string): string {

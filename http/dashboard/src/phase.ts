@@ -52,6 +52,7 @@ export const roundsDone = (session: Session): number =>
 export const roundsText = (session: Session): string => `${formatCount(roundsDone(session))} of ${plural(session.total_rounds, 'round')}`;
 
 function recruitingText(session: Session): string {
+  if (session.notice_details?.some(({ code }) => code === 'queued')) return 'Queued';
   const there = session.recruiting?.ready ?? session.participants.filter((p) => p.status !== 'dropped').length;
   const wanted = session.recruiting?.needed ?? Number(session.config.min_participants ?? 1);
   return `Waiting for Islands: ${there} ready, ${wanted} required`;

@@ -1,15 +1,12 @@
-// What came of a session, in words: better than before, on how many examples, and with which privacy.
+// Shows the coordinator's outcome of a session, with the figures and the privacy protections behind it.
 import { withoutSql } from './advice';
-import { withoutDropouts } from './causes';
 import { countWords, intervalWords, metricName, sortMetrics } from './evaluation';
 import { formatCount, formatEpsilon, formatScore, humanize, listWords, plural, sentence } from './format';
 import { roundsTrained } from './metrics';
 import { roundsDone } from './phase';
 import { isPrivate } from './privacy-words';
 import { isRecordLevel } from './record-privacy';
-import type { Estimate, Metrics, Round, Session, SessionPrivacy, Version } from './types';
-
-const NEGLIGIBLE_SKILL = 0.01;
+import type { Message, Metrics, Outcome, Round, Session, SessionPrivacy, Version } from './types';
 
 const isEvaluated = (round: Round): boolean => Object.keys(round.evaluation).length > 0;
 
@@ -29,17 +26,9 @@ export function evaluatorWords(round: Round, { participants }: Session): string 
   return count === null ? '' : partialWords(count, participants.length) || plural(count, 'Island');
 }
 
-// The coordinator's rule for the best version: see watched_metric().
-function watchedMetric({ config }: Session, metrics: Metrics): { name: string; sign: number } {
-  const target = (config.target ?? {}) as { metric?: string; goal?: string };
-  const name = String(config.best_metric ?? target.metric ?? ('accuracy' in metrics ? 'accuracy' : 'loss'));
-  const goal = config.best_goal ?? (name === target.metric ? target.goal : undefined) ?? (/loss|error|perplexity|^mae$/i.test(name) ? 'min' : 'max');
-  return { name, sign: goal === 'max' ? 1 : -1 };
-}
-
 function changeWords(name: string, before: number | undefined, after: number): string {
   const [from, to] = [before === undefined ? undefined : formatScore(before), formatScore(after)];
-  const label = name === 'mae' ? 'mean absolute error' : metricName(name);
+  const label = metricName(name);
   if (from === undefined) return `${label} is ${to}`;
   return from === to ? `${label} stayed at ${to}` : `${label} ${after > before! ? 'rose' : 'fell'} from ${from} to ${to}`;
 }
@@ -67,7 +56,8 @@ function caveatsOf({ accuracy, majority_accuracy: baseline }: Metrics): string[]
 function measuredWords(session: Session, before: Metrics, round: Round): string {
   const after = round.evaluation;
   const isNoisy = isRecordLevel(session.privacy);
-  const wanted = [...new Set([watchedMetric(session, after).name, 'concordance', 'mae', 'accuracy'])].filter((name) => name in after);
+  const wanted = [...new Set([session.outcome?.metric ?? '', 'concordance', 'mae', 'accuracy'])]
+    .filter((name) => name in after);
   const names = wanted.length > 0 ? wanted : sortMetrics(Object.keys(after)).slice(0, 1);
   const islands = evaluatorWords(round, session);
   return [
@@ -82,56 +72,40 @@ function measuredWords(session: Session, before: Metrics, round: Round): string 
 export function earlierRoundWords(session: Session, version: Version): string {
   const round = resultRound(session, version);
   if (!round || roundsTrained(round) >= roundsDone(session)) return '';
-  const why = session.config.publish === 'best' ? `, which had the best ${metricName(watchedMetric(session, round.evaluation).name)}` : '';
+  const metric = session.outcome?.metric;
+  const isBest = session.config.publish === 'best' && session.status === 'completed';
+  const why = isBest && metric ? `, which had the best ${metricName(metric)}` : '';
   return `Version ${version.version} is the model after round ${roundsTrained(round)}${why}. The chart and the participants also show later rounds.`;
 }
 
-export const forPage = (message: string): string => sentence(withoutSql(message));
-
-function roundedComparison(whole: string, one: string, other: string): string {
-  const rounded = [one, other].map((text) => formatScore(Number(text)));
-  return rounded[0] === rounded[1] ? whole : rounded.join(' instead of ');
+// The page lists the causes of drop-outs on their own, and shows the figures of the base and the result.
+export function messageWords({ code, text, brief = text, hint, causes }: Message): string {
+  if (code === 'cancelled' || code === 'paused') return text;
+  const parts = [causes || code === 'worse_than_base' ? brief : text, ...(hint ? [withoutSql(hint)] : [])];
+  return parts.map((part) => sentence(part.replace(/\.$/, ''))).join(' ');
 }
 
-export function reasonWords({ status, reason }: Session): string {
-  if (!reason) return '';
-  if (status === 'completed') return forPage(reason.replace(/(\d[\d.]*\d|\d) instead of (\d[\d.]*\d|\d)/, roundedComparison));
-  return status === 'failed' ? forPage(withoutDropouts(reason).replace(/\.$/, '')) : reason;
+export const reasonWords = ({ reason_details = [] }: Session): string => reason_details.map(messageWords).join(' ');
+
+function toneOf({ verdict, certain, became_current }: Outcome, hasCaveats: boolean): Result['tone'] {
+  if (!became_current || hasCaveats || ['worse', 'no_better', 'not_converged'].includes(verdict ?? '')) return 'warn';
+  return verdict === 'better' && certain ? 'good' : 'plain';
 }
 
-// Nearly anything beats untrained weights, so a first model has to beat a constant prediction by more than chance.
-function firstVerdict({ loss = NaN, baseline_loss: baseline, r2, majority_accuracy }: Metrics, estimate?: Estimate): { tone: Result['tone']; words: string } | null {
-  if ([baseline, r2, majority_accuracy].every((value) => value === undefined)) return null;
-  const constant = `predicting the ${r2 === undefined ? 'class frequencies' : 'mean'}`;
-  const skill = baseline === undefined ? r2 : 1 - loss / baseline;
-  if (skill === undefined) return { tone: 'plain', words: 'is ready' };
-  if (!(skill > NEGLIGIBLE_SKILL)) return { tone: 'warn', words: `is no better than ${constant}` };
-  const low = estimate?.overall.reliable ? estimate.overall.metrics.skill?.low : undefined;
-  if (low === undefined) return { tone: 'plain', words: `appears better than ${constant}` };
-  return low > 0 ? { tone: 'good', words: `is better than ${constant}` } : { tone: 'warn', words: `is not clearly better than ${constant}` };
+// The means in the sentence before this one can contradict the verdict.
+function medianWords({ metric, median_change: change }: Outcome): string {
+  if (change == null || metric === null) return '';
+  return ` The verdict uses the median of the Islands’ changes in ${metricName(metric)}: ${formatScore(change)}.`;
 }
 
-export function resultOf(session: Session, version: Version, estimate?: Estimate, isFirst = session.base_version === 1): Result {
+export function resultOf(session: Session, outcome: Outcome, version: Version): Result {
   const protection = protectionWords(session.privacy, Boolean(session.secure_aggregation));
-  const ready = { tone: 'plain', headline: `Version ${version.version} is ready` } as const;
   const round = resultRound(session, version);
-  if (!round) return { ...ready, sentence: `No Island reported an evaluation of it. It was trained ${protection}.`, caveats: [] };
-
-  const base = session.rounds[0] === round ? undefined : session.rounds[0];
-  const first = isFirst && !estimate?.apparent ? firstVerdict(round.evaluation, estimate) : null;
-  const before = first ? {} : (base?.evaluation ?? {});
-  const measured = measuredWords(session, before, round);
-  const words = { sentence: `${humanize(measured.slice(0, 1))}${measured.slice(1)}, after training ${protection}.`, caveats: caveatsOf(round.evaluation) };
-  // A result can beat its base and still lose to the workload's current version.
-  const isDoubtful = session.reason?.includes('The current version stays') || words.caveats.length > 0;
-  if (first) return { tone: isDoubtful ? 'warn' : first.tone, headline: `Version ${version.version} ${first.words}`, ...words };
-  const { name, sign } = watchedMetric(session, round.evaluation);
-  const gain = sign * ((round.evaluation[name] ?? NaN) - (before[name] ?? NaN));
-  if (Number.isNaN(gain)) return { ...ready, ...words };
-
-  // If either evaluation lacks some Islands, the two may rest on different data.
-  const isPartial = [base!, round].some((one) => (evaluatorCount(one) ?? 0) < session.participants.length);
-  const verdict = `${isPartial ? 'appears' : 'is'} ${gain > 0 ? 'better' : gain < 0 ? 'worse' : 'no better'}`;
-  const tone = gain <= 0 || isDoubtful ? 'warn' : isPartial ? 'plain' : 'good';
-  return { tone, headline: `Version ${version.version} ${verdict} than version ${session.base_version}`, ...words };
+  const caveats = round ? caveatsOf(round.evaluation) : [];
+  const shown = { tone: toneOf(outcome, caveats.length > 0), headline: outcome.headline ?? '', caveats };
+  if (!round) return { ...shown, sentence: `No Island reported an evaluation of it. It was trained ${protection}.` };
+  const base = outcome.against === 'constant' || session.rounds[0] === round ? undefined : session.rounds[0];
+  const measured = measuredWords(session, base?.evaluation ?? {}, round);
+  const figures = `${humanize(measured.slice(0, 1))}${measured.slice(1)}, after training ${protection}.`;
+  return { ...shown, sentence: figures + medianWords(outcome) };
 }

@@ -19,7 +19,7 @@ export async function loadSites(workloadId: number, isOwner: boolean, signal: Ab
   const data = new Map(reports.map((report) => [report.host_id, report.data]));
   const waiting = new Set(invited.map(({ host_id }) => host_id));
   // A suspension hides whether the Island has accepted the workload.
-  const states = islands.some(({ reason }) => reason === 'suspended') ? await ifAllowed(listIslands(signal)) : [];
+  const states = islands.some(({ code }) => code === 'suspended') ? await ifAllowed(listIslands(signal)) : [];
   const accepted = states.filter(({ workloads }) => workloads.some(({ workload_id }) => workload_id === workloadId)).map(({ host_id }) => host_id);
   const sites = islands
     .map((island): Site => ({ ...island, status: island.eligible ? 'ready' : waiting.has(island.host_id) ? 'unseen' : 'unready', data: data.get(island.host_id) ?? null }))
@@ -29,7 +29,10 @@ export async function loadSites(workloadId: number, isOwner: boolean, signal: Ab
 
 // The coordinator lists all of its Islands. Those of this workload are invited or have accepted it.
 export const ownSites = (sites: Site[], accepted: string[]): Site[] =>
-  sites.filter(({ host_id, status, reason, data }) => status !== 'unready' || (reason === 'suspended' ? data !== null || accepted.includes(host_id) : reason !== 'has not accepted the workload'));
+  sites.filter(({ host_id, status, code, data }) => {
+    if (status !== 'unready') return true;
+    return code === 'suspended' ? data !== null || accepted.includes(host_id) : code !== 'not_accepted';
+  });
 
 // An Island may report anything here.
 export function labelCounts({ data }: Pick<Site, 'data'>): Map<string, number> {

@@ -5,7 +5,65 @@ export type Metrics = Record<string, number>;
 export type SessionStatus = 'recruiting' | 'training' | 'paused' | 'completed' | 'failed' | 'cancelled';
 export type ParticipantStatus = 'invited' | 'training' | 'gradient_sent' | 'dropped' | 'completed';
 
+export type SessionKind = 'training' | 'evaluation' | 'fold' | 'left_out';
+
+// A reason or a notice. Its text may change, so only its code may be matched.
+export interface Message {
+  code: string;
+  text: string;
+  subjects: string[];
+  brief?: string;
+  hint?: string;
+  causes?: Record<string, string>; // of drop-outs, by Island
+}
+
+export type Quoted = Pick<Estimate, 'title' | 'summary' | 'method'>;
+
+export interface Outcome {
+  became_current: boolean;
+  code: string;
+  verdict: string | null;
+  metric: string | null;
+  headline?: string;
+  before?: number;
+  after?: number;
+  median_change?: number | null;
+  against?: 'base' | 'constant';
+  certain?: boolean;
+  validated?: Quoted | null;
+}
+
+export interface ValidationRequest {
+  version_id: number;
+  method: 'folds' | 'leave_one_site_out';
+  folds?: number;
+  again: boolean;
+}
+
+export interface ValidationPlan {
+  finished: boolean;
+  sessions: number;
+  credits: number;
+  departed?: string;
+}
+
+export interface ValidationRun {
+  run: string;
+  version: number;
+  kind: ValidationRequest['method'];
+  status: 'running' | 'paused' | 'incomplete' | 'completed';
+  parts: number;
+  parts_done: number;
+  changed?: string;
+  departed?: string;
+  created_at: string;
+  sessions: { id: string; name: string; status: SessionStatus; whole: boolean }[];
+}
+
 export interface SessionRow {
+  kind: SessionKind;
+  workload_id: number;
+  validation_run?: string | null;
   id: string;
   name: string;
   status: SessionStatus;
@@ -55,7 +113,6 @@ export type Config = Record<string, unknown>;
 
 export interface Session extends Omit<SessionRow, 'rounds_done' | 'evaluation' | 'evaluated_by' | 'participant_count' | 'dp_mode'> {
   participants: Participant[];
-  workload_id: number;
   config: Config;
   given?: Config | null; // of the config; null where nobody has kept it
   base_version: number | null;
@@ -66,13 +123,15 @@ export interface Session extends Omit<SessionRow, 'rounds_done' | 'evaluation' |
   privacy?: SessionPrivacy;
   secure_aggregation?: SecureAggregation | null; // null where updates are not masked
   recruiting?: Recruiting | null; // null once it trains
-  notices?: string[]; // what its creator should look at
+  outcome?: Outcome | null; // null until it has ended
+  reason_details?: Message[];
+  notice_details?: Message[];
 }
 
 export interface Recruiting {
   needed: number;
   ready: number;
-  missing: { host_id: string; reason: string }[];
+  missing: AbsentIsland[];
 }
 
 // Of secure aggregation, with where the newest attempt stands.
@@ -172,7 +231,7 @@ export interface PlannedCredits {
 // What a session would be if it was started now.
 export interface SessionPlan {
   config: Config;
-  notices?: string[];
+  notice_details?: Message[];
   ready: string[]; // Islands
   unverified?: string[]; // Islands that would decline secure aggregation, because they have not verified the others' keys
   participants: number; // that are counted with: those, but as many as are needed
@@ -267,6 +326,8 @@ export interface Workload {
 }
 
 export interface Version {
+  kind?: string;
+  converged?: boolean | null;
   version_id: number;
   workload_id: number;
   version: number;
@@ -284,6 +345,7 @@ export interface Version {
 
 // The facts behind a model card, as far as the caller may know them.
 export interface Provenance {
+  validated: Quoted | null;
   imported: boolean;
   digest: string | null;
   trainable_tensors: number;
@@ -407,14 +469,22 @@ export interface Check {
   ok: boolean;
   detail: string;
   hint: string | null;
+  subjects?: string[]; // added by listHealth()
 }
 
-export interface EligibleIsland {
+export interface AbsentIsland {
   host_id: string;
-  eligible: boolean;
   reason: string | null;
+  code: string | null;
+}
+
+export interface EligibleIsland extends AbsentIsland {
+  eligible: boolean;
 }
 
 export const ACTIVE: readonly SessionStatus[] = ['recruiting', 'training', 'paused'];
 
 export const isActive = (session: { status: SessionStatus }): boolean => ACTIVE.includes(session.status);
+
+// Such a session or version only serves a cross-validation.
+export const isPart = ({ kind }: { kind?: string }): boolean => kind === 'fold' || kind === 'left_out';

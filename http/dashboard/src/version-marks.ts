@@ -1,6 +1,6 @@
 // What there is to say of a version in a word or two.
 import { humanize } from './format';
-import type { Session, Version, Workload } from './types';
+import { isPart, type Session, type Version, type Workload } from './types';
 
 const STATUSES: Record<string, string> = { ready: '', retired: 'weights deleted' };
 
@@ -10,6 +10,8 @@ export function marksOf(version: Version, session: Session | undefined): string[
     session && version.version === session.base_version ? 'base of this session' : '',
     session && version.version === session.result_version ? 'result of this session' : '',
     version.published_at === null ? 'intermediate' : '',
+    isPart(version) ? 'part of a validation' : '',
+    version.converged === false && version.published_at !== null ? 'not converged' : '',
     STATUSES[version.status] ?? humanize(version.status).toLowerCase(),
   ].filter((mark): mark is string => Boolean(mark));
 }

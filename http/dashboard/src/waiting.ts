@@ -1,7 +1,7 @@
 // What an active session is waiting for, how long it will take, and what to do about it.
 import { formatDuration, plural, someNames } from './format';
 import { openRound, roundsDone } from './phase';
-import type { Participant, ParticipantStatus, Round, Session } from './types';
+import type { AbsentIsland, Participant, ParticipantStatus, Round, Session } from './types';
 
 const RECENT_ROUNDS = 10;
 const QUIET_SECONDS = 45; // several heartbeats
@@ -73,13 +73,16 @@ export function waitingFor(session: Session, now: number): Waiting | null {
   return { text: `Waiting for ${namesOf(awaited)}, much longer than the usual ${usual}. Ask the site to check “fed status”.`, isStuck: true };
 }
 
-const REMEDIES: [reason: RegExp, remedy: string][] = [
-  [/^has not accepted/, 'The site joins with the command in its invitation.'],
-  [/^has (never|not) connected/, 'Ask the site to start its Island. There, “fed status” shows why it stopped.'],
-  [/^suspended/, 'An administrator can reinstate it on the Islands page.'],
-  [/^is not registered/, 'Check the name in the setting “Islands to invite”.'],
-  [/^has no identity key/, 'Ask the site to create one with “fed island keygen”.'],
-];
+const START_ISLAND = 'Ask the site to start its Island. There, “fed status” shows why it stopped.';
+
+const REMEDIES = new Map<string | null, string>([
+  ['not_accepted', 'The site joins with the command in its invitation.'],
+  ['never_connected', START_ISLAND],
+  ['offline', START_ISLAND],
+  ['suspended', 'An administrator can reinstate it on the Islands page.'],
+  ['not_registered', 'Check the name in the setting “Islands to invite”.'],
+  ['no_identity', 'Ask the site to create one with “fed island keygen”.'],
+]);
 
 export interface Absence {
   names: string[];
@@ -88,11 +91,13 @@ export interface Absence {
 }
 
 // Hundreds of devices are absent for a few reasons.
-export function absencesOf(islands: { host_id: string; reason: string | null }[]): Absence[] {
-  const byReason = new Map<string, string[]>();
-  for (const { host_id, reason } of islands) {
-    const common = (reason ?? '').replace(/^has not connected for \d+ s$/, 'has not connected recently');
-    byReason.set(common, [...(byReason.get(common) ?? []), host_id]);
+export function absencesOf(islands: AbsentIsland[]): Absence[] {
+  const byReason = new Map<string, Absence>();
+  for (const island of islands) {
+    const reason = island.code === 'offline' ? 'has not connected recently' : (island.reason ?? '');
+    const absence = byReason.get(reason) ?? { names: [], reason, remedy: REMEDIES.get(island.code) ?? '' };
+    absence.names.push(island.host_id);
+    byReason.set(reason, absence);
   }
-  return [...byReason].map(([reason, names]) => ({ names, reason, remedy: REMEDIES.find(([pattern]) => pattern.test(reason))?.[1] ?? '' }));
+  return [...byReason.values()];
 }

@@ -20,8 +20,9 @@ test('shared causes go to the top, and after a failure single ones too', () => {
 
 test('a cause that only the session’s reason quotes is not lost', () => {
   const text = 'exit 1; KeyError: age (row 2)';
-  const reason = `round 1 failed; 2 of 3 participants have dropped out (a: ${text}; b: ${text}; and others)`;
-  assert.deepEqual(mainCauses(session('failed', { a: null, b: null }, reason)), [{ text, islands: ['a', 'b'] }]);
+  const reason_details = [{ code: 'dropped_out', text: '', subjects: ['a', 'b'], causes: { a: text, b: text } }];
+  const failed = { ...session('failed', { a: null, b: null }), reason_details };
+  assert.deepEqual(mainCauses(failed), [{ text, islands: ['a', 'b'] }]);
 });
 
 test('events of one cause become one line, which keeps a reason that the top lacks', () => {
@@ -33,10 +34,10 @@ test('events of one cause become one line, which keeps a reason that the top lac
 
 test('advice names a button, and keeps SQL only where nothing else helps', () => {
   assert.match(adviceOf(check('waiting sessions', '', "SELECT federated_resume_session('1');")).action, /press “Resume”/);
-  const sql = "SELECT federated_charge_lost_rounds(id, rounds, reason), then SELECT federated_resume_session('1');";
-  assert.deepEqual(adviceOf(check('waiting sessions', 'x', sql)), { detail: 'x', action: 'Ask the database administrator to fix this.', sql });
+  const [sql, action] = ['DROP INDEX broken;', 'Ask the database administrator to fix this.'];
+  assert.deepEqual(adviceOf(check('indexes', 'x', sql)), { detail: 'x', action, sql });
   assert.deepEqual(adviceOf(check('outage', 'x', 'Check the network.')), { detail: 'x', action: 'Check the network.' });
-  assert.equal(withoutSql('Suspend it instead with federated_suspend_island(host_id, reason).'), 'Suspend it instead on the Islands page.');
+  assert.equal(withoutSql('Use federated_suspend_island(host_id, reason).'), 'Use a button on the Islands page.');
 });
 
 test('a dismissed check returns for another Island, but not for another figure', () => {

@@ -24,7 +24,7 @@ test('an evaluation belongs to the model that was received, training to the roun
 
 test('an error that repeats the MAE is shown once', () => {
   assert.deepEqual(metricNames([round(1, 'train', { error: 4, mae: 4 })]), ['mae']);
-  assert.equal(evaluationWords({ error: 4, mae: 4, r2: 0.8 }, 3), 'MAE 4.000, R² 0.800 (mean over Islands)');
+  assert.equal(evaluationWords({ error: 4, mae: 4, r2: 0.8 }, 3), 'MAE 4.000, R-squared 0.800 (mean over Islands)');
   assert.equal(evaluationWords({ error: 0.1, mae: 4 }, 3), 'error 0.100, MAE 4.000');
 });
 

@@ -4,9 +4,9 @@ import { evaluationsCsv } from '../src/csv';
 import { withEvaluators } from '../src/evaluators';
 import { eventText } from '../src/event-words';
 import { listed, membersOf } from '../src/island-list';
-import { earlierRoundWords, reasonWords, resultOf } from '../src/result';
+import { earlierRoundWords, reasonWords, resultOf as shown } from '../src/result';
 import { allLabels, labelCounts, ownSites, type Site } from '../src/sites';
-import type { Estimate, IslandRow, Metrics, Round, Session, Version } from '../src/types';
+import type { IslandRow, Metrics, Outcome, Round, Session, Version } from '../src/types';
 import { absencesOf, secondsLeft, timeLeftWords, waitingFor } from '../src/waiting';
 
 // Round n evaluates version n.
@@ -17,6 +17,12 @@ const rounds = (...evaluations: Metrics[]): Round[] =>
   });
 const session = (given: object): Session => ({ id: 'x', name: 'A', status: 'completed', config: {}, base_version: 1, participants: [{ host_id: 'a' }, { host_id: 'b' }], ...given }) as unknown as Session;
 const version = (number: number) => ({ version: number, version_id: number }) as Version;
+const BETTER = { verdict: 'better', certain: true, became_current: true, code: 'accepted', metric: 'loss' };
+
+function resultOf(ended: Session, result: Version, changes: Partial<Outcome> = {}) {
+  const outcome = { ...BETTER, headline: 'Version 2 is better than version 1', ...changes };
+  return shown({ ...ended, outcome }, outcome, result);
+}
 
 test('the result says whether it is better, on how many examples, and with which privacy', () => {
   assert.deepEqual(resultOf(session({ rounds: rounds({ accuracy: 0.2 }, { accuracy: 0.5, num_examples: 100 }) }), version(2)), {
@@ -27,14 +33,15 @@ test('the result says whether it is better, on how many examples, and with which
   });
 });
 
-test('the verdict follows the metric that the coordinator watches, and the version that it published', () => {
-  const curve = rounds({ loss: 1, accuracy: 0.5 }, { loss: 0.5, accuracy: 0.4 }, { loss: 2, accuracy: 0.5 });
-  const headline = (config: object, number: number) => resultOf(session({ rounds: curve, config }), version(number)).headline;
-  assert.equal(headline({ best_metric: 'loss' }, 2), 'Version 2 is better than version 1');
-  assert.equal(headline({}, 2), 'Version 2 is worse than version 1');
-  assert.equal(headline({}, 3), 'Version 3 is no better than version 1');
-  assert.equal(headline({ target: { metric: 'loss', goal: 'max' } }, 3), 'Version 3 is better than version 1');
-  assert.equal(headline({}, 9), 'Version 9 is ready');
+test('the tone follows the outcome, whatever the figures and the wording', () => {
+  const ended = session({ rounds: rounds({ loss: 1 }, { loss: 9 }), reason: 'The current version stays' });
+  const tone = (changes: Partial<Outcome>) => resultOf(ended, version(2), changes).tone;
+  assert.equal(tone({}), 'good');
+  for (const changes of [{ certain: false }, { verdict: 'about_the_same' }]) assert.equal(tone(changes), 'plain');
+  for (const verdict of ['worse', 'no_better', 'not_converged']) assert.equal(tone({ verdict }), 'warn');
+  assert.equal(tone({ became_current: false }), 'warn');
+  assert.match(resultOf(ended, version(2), { median_change: -0.5 }).sentence, /median .* in loss: .0\.500\.$/);
+  assert.match(resultOf(ended, version(2), { against: 'constant' }).sentence, /^Loss is 9/);
 });
 
 test('a model that only predicts the most common class is no success', () => {
@@ -45,8 +52,7 @@ test('a model that only predicts the most common class is no success', () => {
 
 test('an evaluation by fewer Islands is marked', () => {
   const [base, last] = rounds({ loss: 1 }, { loss: 0.5 });
-  const { headline, sentence } = resultOf(session({ rounds: [base, { ...last, updates: 1 }], secure_aggregation: { mode: 'active' } }), version(2));
-  assert.equal(headline, 'Version 2 appears better than version 1');
+  const { sentence } = resultOf(session({ rounds: [base, { ...last, updates: 1 }], secure_aggregation: { mode: 'active' } }), version(2));
   assert.equal(sentence, 'Loss fell from 1.000 to 0.500 at 1 of 2 Islands, after training with secure aggregation, but without differential privacy.');
 });
 
@@ -55,32 +61,26 @@ test('an Island that sent an update without an evaluation has not evaluated', ()
   const evaluation = (session_id: string, islands: string[] | null) => ({ session_id, session: '', at: at(1), original: true, metrics: {}, islands });
   const resultWith = (...evaluations: ReturnType<typeof evaluation>[]) => resultOf(withEvaluators(closed, evaluations), version(2));
   assert.match(resultWith(evaluation('x', ['a'])).sentence, / at 1 of 2 Islands,/);
-  assert.match(resultWith(evaluation('x', ['a'])).headline, /appears better/);
   assert.match(resultWith(evaluation('other', ['a']), evaluation('x', null)).sentence, / at 2 Islands,/);
 });
 
 test('a regression has its error in the unit of the target', () => {
   const { sentence } = resultOf(session({ rounds: rounds({ loss: 0.2, mae: 16 }, { loss: 0.02, mae: 4.1843 }) }), version(2));
-  assert.match(sentence, /^Loss fell from 0\.200 to 0\.020 and mean absolute error fell from 16\.0 to 4\.184 at/);
+  assert.match(sentence, /^Loss fell from 0\.200 to 0\.020 and MAE fell from 16\.0 to 4\.184 at/);
 });
 
 test('a result from an earlier round says so', () => {
   const best = session({ config: { publish: 'best' }, rounds: rounds({ loss: 1 }, { loss: 0.5 }, { loss: 0.7 }) });
+  best.outcome = BETTER;
   assert.match(earlierRoundWords(best, version(2)), /^Version 2 is the model after round 1, which had the best loss\./);
   assert.equal(earlierRoundWords(best, version(3)), '');
 });
 
-test('a reason has rounded numbers that still differ, and does not quote each Island', () => {
-  const words = (reason: string, status = 'completed') => reasonWords(session({ status, reason }));
-  assert.equal(words('loss 884.083396 instead of 0.179703. It stays'), 'Loss 884 instead of 0.180. It stays.');
-  assert.equal(words('loss 0.179703 instead of 0.179701'), 'Loss 0.179703 instead of 0.179701.');
-  assert.equal(words('2 of 3 participants have dropped out (a: full (disk); b: full)', 'failed'), '2 of 3 participants have dropped out.');
-  assert.equal(words('out of memory', 'failed'), 'Out of memory.');
-});
-
-test('a result that did not become the current version is no success', () => {
-  const reason = 'the result is worse than version 7. The current version stays; federated_rollback(1, 2) makes version 2 current';
-  assert.equal(resultOf(session({ rounds: rounds({ loss: 1 }, { loss: 0.5 }), reason }), version(2)).tone, 'warn');
+test('a reason names a button instead of SQL, and does not quote each Island', () => {
+  const words = (reason: object) => reasonWords(session({ reason_details: [reason] }));
+  const hint = 'It stays; federated_rollback(1, 2) changes that';
+  assert.equal(words({ text: 'it is worse', hint }), 'It is worse. It stays; a button in “Lineage” changes that.');
+  assert.equal(words({ text: '2 are out (a: full)', brief: '2 are out', causes: { a: 'full' } }), '2 are out.');
 });
 
 test('noise from a test seed is not called differential privacy', () => {
@@ -124,7 +124,11 @@ test('a session names the Islands that it waits for, with the remedy if they are
   const running = session({ status: 'training', config: { heartbeat_timeout: 120 }, participants, rounds: [timed(0, null)] });
   assert.deepEqual(waitingFor(running, 60_000), { text: 'Waiting for a and b.', isStuck: false });
   assert.match(waitingFor(running, 110_000)!.text, /^Waiting for b, unresponsive\. .*fed status.* after 2 min /);
-  const absent = absencesOf([{ host_id: 'a', reason: 'has not connected for 70 s' }, { host_id: 'b', reason: 'has not connected for 95 s' }, { host_id: 'c', reason: 'lacks tags: gpu' }]);
+  const absent = absencesOf([
+    { host_id: 'a', code: 'offline', reason: 'for 70 s' },
+    { host_id: 'b', code: 'offline', reason: 'for 95 s' },
+    { host_id: 'c', code: 'requirements', reason: 'lacks tags: gpu' },
+  ]);
   assert.deepEqual(absent.map(({ names, remedy }) => [names, remedy !== '']), [[['a', 'b'], true], [['c'], false]]);
 });
 
@@ -147,8 +151,9 @@ test('an Island that sends heartbeats but no update is reported', () => {
 });
 
 test('the Islands of other workloads are not listed', () => {
-  const reason = 'has not accepted the workload';
-  const site = (host_id: string, reason: string, more = {}): Site => ({ host_id, eligible: false, status: 'unready', reason, data: null, ...more });
+  const reason = 'not_accepted';
+  const site = (host_id: string, code: string, more = {}): Site =>
+    ({ host_id, eligible: false, status: 'unready', code, reason: '', data: null, ...more });
   const own = [site('invited', reason, { status: 'unseen' }), site('off', 'has never connected'), site('known', 'suspended'), site('reported', 'suspended', { data: {} })];
   assert.deepEqual(ownSites([...own, site('other', reason), site('another', 'suspended')], ['known']), own);
 });
@@ -167,18 +172,4 @@ test('label counts, whatever an Island reports', () => {
   const sites = [{ data: { labels: { yes: 5, no: 1, odd: 'many' } } }, { data: { labels: { no: 9 } } }, { data: { labels: 'none' } }, { data: null }];
   assert.deepEqual(allLabels(sites), ['no', 'yes']);
   assert.equal(labelCounts(sites[2]!).size, 0);
-});
-
-test('a first model is judged against a constant prediction', () => {
-  const verdict = (metrics: Metrics, low?: number, isFirst = true) => {
-    const estimate = { overall: { reliable: true, metrics: { skill: { value: 0, low } } } } as unknown as Estimate;
-    const { tone, headline } = resultOf(session({ rounds: rounds({ loss: 9 }, metrics) }), version(2), estimate, isFirst);
-    return `${tone}: ${headline.replace('Version 2 ', '')}`;
-  };
-  assert.equal(verdict({ loss: 0.06, r2: 0.004 }), 'warn: is no better than predicting the mean');
-  assert.equal(verdict({ loss: 0.06, r2: 0.5 }), 'plain: appears better than predicting the mean');
-  assert.equal(verdict({ loss: 0.5, baseline_loss: 0.6 }, -0.1), 'warn: is not clearly better than predicting the class frequencies');
-  assert.equal(verdict({ loss: 0.5, baseline_loss: 0.6 }, 0.1), 'good: is better than predicting the class frequencies');
-  assert.equal(verdict({ loss: 0.5, majority_accuracy: 0.6 }), 'plain: is ready');
-  assert.equal(verdict({ loss: 0.5, baseline_loss: 0.6 }, 0.1, false), 'good: is better than version 1');
 });

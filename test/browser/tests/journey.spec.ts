@@ -70,6 +70,37 @@ async function download(page: Page, workload: string): Promise<void> {
   expect(Object.keys(JSON.parse(file.bytes.subarray(8, 8 + Number(file.bytes.readBigUInt64LE(0))).toString()) as object).length).toBeGreaterThan(1);
 }
 
+// Starts on the page of version 3.
+async function validate(page: Page): Promise<void> {
+  await page.getByRole('button', { name: 'Validate' }).click();
+  await page.getByRole('combobox', { name: 'Folds' }).selectOption('2');
+  await expect(page.getByRole('dialog')).toContainText('This needs 2 sessions and no credits.');
+  await expectGoodLooks(page, 'validate');
+  await page.getByRole('button', { name: 'Start the validation' }).click();
+  const row = page.getByRole('row', { name: /2-fold cross-validation of version 3/ });
+  await expect(row).toContainText(/Completed.*2 of 2 parts/);
+  const quoted = page.getByTestId('validated');
+  await expect(quoted).toContainText(/^2-fold cross-validation: AUC .* on 400 rows/);
+  const estimate = await quoted.innerText();
+  await expectGoodLooks(page, 'validated-version');
+
+  await page.locator('.crumb').getByRole('link', { name: 'returns' }).click();
+  await expect(page.locator('.lineage-row')).toHaveText([/^Version 3/, /^Version 1/]);
+  await expect(quoted).toHaveText(estimate);
+  await expectGoodLooks(page, 'validated-workload');
+  await page.getByRole('link', { name: 'View sessions' }).click();
+  await expect(page.locator('.sessions').getByRole('rowheader')).toHaveText([/^2-fold/, /^returns/]);
+  await expectGoodLooks(page, 'validated-sessions');
+  await page.getByRole('link', { name: 'returns', exact: true }).click();
+  await expect(quoted).toHaveText(estimate);
+  await page.goBack();
+  await row.getByText('2 of 2 parts').click();
+  await row.getByRole('link', { name: /fold 1 of 2/ }).click();
+  await expect(page.getByTestId('phase')).toHaveText('This is one part of the validation of version 3');
+  await expect(page.getByRole('main')).not.toContainText(/Use this model|Start again|Make current/);
+  await expectGoodLooks(page, 'fold');
+}
+
 // Shows each of the two sites twice, below the long result of a recipe.
 async function expectFourCardsToFit(page: Page): Promise<void> {
   await page.route(/\/federated\/sessions\/[\w-]+$|\/rpc\/session\?/, async (route) => {
@@ -129,6 +160,7 @@ test('on a desktop, a creator trains on the tables of two sites', async ({ page,
     expect(readFileSync(path.join(lead.home, 'new-answers.csv'), 'utf8')).toMatch(/^75,80,yes/m);
     await lead.run(await copy(page, 'Export an SQL function that predicts in PostgreSQL'));
     expect(readFileSync(path.join(lead.home, 'returns-3.sql'), 'utf8')).toContain('FUNCTION');
+    await validate(page);
   } finally {
     sql('ALTER SYSTEM RESET federated.owner_invites');
     sql('SELECT pg_reload_conf()');

@@ -1,8 +1,9 @@
 // Islands that cannot take part, by their reason, each with its remedy.
 import { someNames } from '../format';
+import type { AbsentIsland } from '../types';
 import { absencesOf } from '../waiting';
 
-export function MissingIslands({ islands }: { islands: { host_id: string; reason: string | null }[] }) {
+export function MissingIslands({ islands }: { islands: AbsentIsland[] }) {
   return (
     <ul class="absences">
       {absencesOf(islands).map(({ names, reason, remedy }) => (

@@ -1,7 +1,7 @@
 // A model card, drawn from the same provenance as the coordinator's card in Markdown.
 import { useState } from 'preact/hooks';
 import { getCard } from '../calls';
-import { basisWords, intervalWords, countWords, distinctMetrics } from '../evaluation';
+import { basisWords, intervalWords, countWords, distinctMetrics, evaluationWords } from '../evaluation';
 import { formatCount, formatScore, listWords, plural, someNames } from '../format';
 import { metricLabel } from '../metrics';
 import { hasNoisyMetrics } from '../record-privacy';
@@ -14,6 +14,7 @@ import { Fact } from './fact';
 import { Icon } from './icon';
 import { MetricWords } from './metric-words';
 import { Panel } from './panel';
+import { QuotedEstimate } from './quoted-estimate';
 import { SessionLink } from './session-link';
 import { Time } from './time';
 
@@ -41,7 +42,15 @@ function Evaluation({ version, facts }: Props) {
   return (
     <section>
       <h3>Evaluation</h3>
-      <Figures metrics={version.metrics} isNoisy={isNoisy} />
+      {facts.validated ? (
+        <>
+          <QuotedEstimate estimate={facts.validated} />
+          <p class="muted">{facts.validated.method}</p>
+          <p class="muted">Its own session, not to be quoted: {evaluationWords(version.metrics, 4) || 'no figures'}.</p>
+        </>
+      ) : (
+        <Figures metrics={version.metrics} isNoisy={isNoisy} />
+      )}
       <p class="muted">
         {Object.keys(version.metrics).length === 0 ? 'This version was published without an evaluation.' : `Evaluated${countWords(version.metrics, isNoisy)} by ${islands ? someNames(islands, 8) : 'the Islands'}${basisWords(version.metrics, Object.keys(version.metrics))}.`}
       </p>

@@ -53,7 +53,7 @@ export function Performance({ workloadId, workload, number }: { workloadId: numb
   if (!data) return null;
   const saveReport = () => getReport(data.versionId).then((html) => save(new Blob([html], { type: 'text/html' }), `${fileName(workload)}-${number}-report.html`), setError);
   const performance = (
-    <Panel id="performance" title="Performance" note={`Of version ${number}. Quote the first estimate; “fed model validate” adds better ones`}>
+    <Panel id="performance" title="Performance" note={`Of version ${number}. Quote the first estimate`}>
       {data.estimates.map((estimate, place) => (
         <details key={estimate.at} class="estimate" open={place === 0}>
           <summary>

@@ -88,7 +88,9 @@ function useSubmit(schema: Schema, form: StartState) {
 function Warnings({ form, planned: { plan }, refused }: Parts & { refused: FieldError | null }) {
   const rounds = numberIn(form.texts.total_rounds);
   if (refused) return refused.field !== null && form.isOutside(refused.field) ? null : <Notice>{refused.text}</Notice>;
-  const notices = rounds > 0 ? (plan?.notices ?? []).filter((notice) => !notice.includes('fed keys')) : []; // Eligible names those Islands
+  // Eligible names the Islands with unverified keys.
+  const planned = (plan?.notice_details ?? []).filter(({ code }) => code !== 'unverified_keys');
+  const notices = rounds > 0 ? planned.map(({ text }) => text) : [];
   return (
     <>
       {!form.isOpen && ['noise', 'pay'].map((id) => <Cost key={id} id={id} plan={plan} rounds={rounds} />)}

@@ -183,7 +183,8 @@ export function VersionTree({ workload, session, title, mark = '' }: Props) {
           onClose={close}
         >
           The next session of {workload.name} will start from version {asking.version}
-          {head !== undefined && ` instead of version ${head}`}. Existing versions and running sessions are not affected. You can undo this.
+          {head !== undefined && ` instead of version ${head}`}. Running sessions continue, but their results replace
+          it only if they were set to always become current. You can undo this.
         </ActionDialog>
       )}
     </Panel>

@@ -9,6 +9,7 @@ import { Controls } from '../components/controls';
 import { PageTitle } from '../components/page-title';
 import { StartAgain } from '../components/start-again';
 import { Status } from '../components/status';
+import { Validations } from '../components/validations';
 import { changes } from '../phase';
 import { OFTEN, SELDOM, usePoll } from '../poll';
 import { Link, sessionsPath } from '../route';
@@ -34,6 +35,7 @@ export function SessionPage({ id, who }: { id: string; who: Account }) {
     (document) => (isActive(document) ? OFTEN : SELDOM),
   );
   useChangesAnnounced(session);
+  const validated = (session?.config.validation as { version: number } | undefined)?.version;
   const missing = error instanceof ApiError && error.status === 404;
 
   return (
@@ -48,7 +50,7 @@ export function SessionPage({ id, who }: { id: string; who: Account }) {
         </div>
         <div class="buttons">
           {session && maySteer(who, session) && <Controls session={session} onChange={put} />}
-          {session && mayCreate(who) && <StartAgain session={session} />}
+          {session && mayCreate(who) && !validated && <StartAgain session={session} />}
         </div>
       </div>
       <Alert error={error} />
@@ -57,7 +59,11 @@ export function SessionPage({ id, who }: { id: string; who: Account }) {
         <>
           <Summary session={session} />
           <div class="columns first-screen">
-            <MetricCharts session={session} />
+            {validated ? (
+              <Validations workloadId={session.workload_id} version={validated} />
+            ) : (
+              <MetricCharts session={session} />
+            )}
             <Participants session={session} />
           </div>
           <div class="columns">

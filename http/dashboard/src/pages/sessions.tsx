@@ -1,6 +1,6 @@
 // All sessions that one may see, newest first.
 import { mayCreate, type Account } from '../account';
-import { listSessions, listWorkloads } from '../calls';
+import { listSessions, listValidations, listWorkloads, type ListQuery } from '../calls';
 import { Alert } from '../components/alert';
 import { Checklist } from '../components/checklist';
 import { Chips } from '../components/chips';
@@ -12,11 +12,16 @@ import { RoundsBar } from '../components/progress';
 import { SitesWarning } from '../components/sites-warning';
 import { Status } from '../components/status';
 import { Time } from '../components/time';
+import { RunParts } from '../components/validations';
 import { formatCount, plural } from '../format';
 import { STATUS_WORDS } from '../phase';
 import { OFTEN, SELDOM, useKept, usePoll, useSettled } from '../poll';
-import { comparePath, Link, navigate, sessionPath, sessionsPath, startPath, useRemembered, useScrollBack, type Route } from '../route';
-import { isActive, type SessionRow } from '../types';
+import {
+  comparePath, Link, navigate, sessionPath, sessionsPath, startPath, useRemembered, useScrollBack, versionPath,
+  type Route,
+} from '../route';
+import { isActive, type SessionRow, type ValidationRun } from '../types';
+import { runStatus, runTitle, withoutRepeatedRuns, type Listed } from '../validation-runs';
 
 const STEP = 50;
 const STATUSES = ['recruiting', 'training', 'paused', 'completed', 'failed', 'cancelled'] as const;
@@ -109,7 +114,33 @@ function Row({ session, marked, mark }: { session: SessionRow } & Marking) {
   );
 }
 
-function Table({ sessions, ...marking }: { sessions: SessionRow[] } & Marking) {
+function ValidationRow({ session, run }: { session: SessionRow; run: ValidationRun }) {
+  return (
+    <tr role="row">
+      <td role="cell" class="cell-mark" />
+      <th scope="row" role="rowheader">
+        <Link to={versionPath(session.workload_id, run.version)}>{runTitle(run)}</Link>
+        <span class="muted">
+          {session.workload} · {session.owner}
+        </span>
+      </th>
+      <td role="cell" class="cell-status"><Status status={runStatus(run)} /></td>
+      <td role="cell" class="cell-progress" colSpan={2}><RunParts run={run} /></td>
+      <td role="cell" class="cell-time"><Time at={run.created_at} /></td>
+      <td role="cell" class="cell-time optional" />
+    </tr>
+  );
+}
+
+async function loadRows(query: ListQuery, signal: AbortSignal): Promise<Listed[]> {
+  const sessions = await listSessions(query, signal);
+  const workloads = new Set(sessions.filter((one) => one.validation_run).map((one) => one.workload_id));
+  const runs = (await Promise.all([...workloads].map((id) => listValidations(id, signal)))).flat();
+  const runOf = new Map(runs.flatMap((run) => run.sessions.map(({ id }) => [id, { run }])));
+  return sessions.map((session) => ({ ...session, ...runOf.get(session.id) }));
+}
+
+function Table({ sessions, ...marking }: { sessions: Listed[] } & Marking) {
   return (
     <table class="list boxed sessions" role="table">
       <caption class="visually-hidden">Training sessions, newest first</caption>
@@ -139,9 +170,13 @@ function Table({ sessions, ...marking }: { sessions: SessionRow[] } & Marking) {
         </tr>
       </thead>
       <tbody role="rowgroup">
-        {sessions.map((session) => (
-          <Row key={session.id} session={session} {...marking} />
-        ))}
+        {withoutRepeatedRuns(sessions).map((session) =>
+          session.run ? (
+            <ValidationRow key={session.id} session={session} run={session.run} />
+          ) : (
+            <Row key={session.id} session={session} {...marking} />
+          ),
+        )}
       </tbody>
     </table>
   );
@@ -187,7 +222,7 @@ export function Sessions({ at, who }: { at: At; who: Account }) {
   const question = JSON.stringify([status, workload, search, order]);
   const { data, error } = usePoll(
     `sessions ${question} ${limit}`,
-    (signal) => listSessions({ status, workload, search, order, limit }, signal),
+    (signal) => loadRows({ status, workload, search, order, limit }, signal),
     (sessions) => (sessions.some(isActive) ? OFTEN : 2 * OFTEN),
   );
   const sessions = useKept(data, question);
@@ -213,7 +248,7 @@ export function Sessions({ at, who }: { at: At; who: Account }) {
       {(marked.length > 0 || (sessions?.length ?? 0) > 1) && <Compare marked={marked} clear={() => setMarked([])} />}
       <Alert error={error} />
       {!sessions && !error && <p class="loading">Loading …</p>}
-      {sessions && <SitesWarning sessions={sessions} />}
+      {sessions && <SitesWarning sessions={sessions.filter(({ run }) => !run)} />}
       {isFirstVisit && <Checklist who={who} />}
       {sessions && !isFirstVisit && (sessions.length > 0 ? <Table sessions={sessions} marked={marked} mark={mark} /> : <Empty at={at} who={who} />)}
       {sessions && sessions.length > 0 && <More shown={sessions.length} limit={limit} isLoading={data === undefined} onMore={() => setLimit(limit + STEP)} />}

@@ -11,10 +11,12 @@ import { ModelCard } from '../components/model-card';
 import { PageTitle } from '../components/page-title';
 import { Panel } from '../components/panel';
 import { Performance } from '../components/performance';
+import { ValidateButton } from '../components/validate-button';
+import { Validations } from '../components/validations';
 import { predictionWords } from '../invitation';
 import { SELDOM, usePoll } from '../poll';
 import { Link, workloadPath, workloadsPath } from '../route';
-import type { Version, Workload } from '../types';
+import { isPart, type Version, type Workload } from '../types';
 import { isUntrained } from '../version-marks';
 
 async function load(workloadId: number, number: number, signal: AbortSignal) {
@@ -25,6 +27,7 @@ async function load(workloadId: number, number: number, signal: AbortSignal) {
 }
 
 function Uses({ workload, version, recipe, who }: { workload: Workload; version: Version; recipe: string | null; who: Account }) {
+  if (isPart(version) && !version.current) return <p class="empty">Use the version that was validated instead.</p>;
   if (version.status !== 'ready') return <p class="empty">The weights of this version are not available.</p>;
   if (!mayDownload(who, version, workload)) return <p class="empty">Only {workload.owner}, administrators and the creator who trained this version can download it.</p>;
   // An earlier version may have been trained with other columns.
@@ -48,6 +51,11 @@ function Uses({ workload, version, recipe, who }: { workload: Workload; version:
   );
 }
 
+function titleOf(version: Version, workload: Workload): string {
+  if (isPart(version)) return 'One part of a cross-validation';
+  return isUntrained(version, workload) ? 'Initial weights, before any training' : 'Use this model';
+}
+
 export function VersionPage({ workloadId, number, who }: { workloadId: number; number: number; who: Account }) {
   const { data: model, error } = usePoll(`version ${workloadId} ${number}`, (signal) => load(workloadId, number, signal), () => SELDOM);
   return (
@@ -61,17 +69,19 @@ export function VersionPage({ workloadId, number, who }: { workloadId: number; n
           <PageTitle>{model ? `${model.workload.name}, version ${number}` : model === null ? 'Model version not found' : 'Model version'}</PageTitle>
           {model && <Marks version={model.version} />}
         </div>
+        {model && <ValidateButton workload={model.workload} version={model.version} who={who} />}
       </div>
       <Alert error={error} />
       {model === undefined && !error && <p class="loading">Loading …</p>}
       {model && (
         <div class="columns halves">
-          <Panel id="use" title={isUntrained(model.version, model.workload) ? 'Initial weights, before any training' : 'Use this model'}>
+          <Panel id="use" title={titleOf(model.version, model.workload)}>
             <Uses workload={model.workload} version={model.version} recipe={model.facts.recipe} who={who} />
           </Panel>
           <ModelCard {...model} />
         </div>
       )}
+      {model && <Validations workloadId={workloadId} version={number} />}
       {model && <Performance workloadId={workloadId} workload={model.workload.name} number={number} />}
     </>
   );

@@ -1,41 +1,48 @@
 // One workload: its Islands, its versions, and who may use them.
 import { mayCreate, mayDownload, type Account } from '../account';
-import { getWorkload, listCurrent } from '../calls';
+import { getProvenance, getWorkload, listCurrent } from '../calls';
 import { Alert } from '../components/alert';
 import { MetricWords } from '../components/metric-words';
 import { PageTitle } from '../components/page-title';
 import { Panel } from '../components/panel';
+import { QuotedEstimate } from '../components/quoted-estimate';
 import { StartButton } from '../components/start-button';
 import { Time } from '../components/time';
+import { ValidateButton } from '../components/validate-button';
+import { Validations } from '../components/validations';
 import { VersionTree } from '../components/version-tree';
 import { WorkloadIslands } from '../components/workload-islands';
 import { formatCount } from '../format';
 import { SELDOM, usePoll } from '../poll';
 import { hasNoisyMetrics, termsWords } from '../record-privacy';
 import { Link, sessionsPath, versionPath, workloadsPath } from '../route';
-import type { Version, Workload } from '../types';
+import type { Quoted, Version, Workload } from '../types';
 import { isUntrained } from '../version-marks';
 
 interface Model {
   workload: Workload;
   version: Version | undefined; // the current one
+  validated: Quoted | null;
 }
 
 async function loadModel(id: number, signal: AbortSignal): Promise<Model | null> {
   const [workload, current] = await Promise.all([getWorkload(id, signal), listCurrent(signal)]);
-  return workload ? { workload, version: current.find((version) => version.workload_id === id) } : null;
+  if (!workload) return null;
+  const version = current.find(({ workload_id }) => workload_id === id);
+  return { workload, version, validated: version ? (await getProvenance(version.version_id, signal)).validated : null };
 }
 
-function Facts({ model: { workload, version } }: { model: Model }) {
+function Facts({ model: { workload, version, validated } }: { model: Model }) {
   return (
     <section class="panel" aria-label="Overview">
+      {validated && <QuotedEstimate estimate={validated} />}
       <dl class="facts first">
         <div>
           <dt>Current version</dt>
           <dd>{version ? version.version : 'none'}</dd>
         </div>
         <div>
-          <dt>Evaluation</dt>
+          <dt>{validated ? 'Its own session, not to be quoted' : 'Evaluation'}</dt>
           <dd>{version && Object.keys(version.metrics).length > 0 ? <MetricWords metrics={version.metrics} most={2} isNoisy={hasNoisyMetrics(version)} isBrief /> : '–'}</dd>
         </div>
         <div>
@@ -121,6 +128,7 @@ export function WorkloadPage({ id, who }: { id: number; who: Account }) {
               {mayDownload(who, model.version, model.workload) && !isUntrained(model.version, model.workload) ? 'Use this model' : 'Model card'}
             </Link>
           )}
+          {model?.version && <ValidateButton workload={model.workload} version={model.version} who={who} />}
           {model?.version && mayCreate(who) && <StartButton workloadId={id} isPrimary />}
         </div>
       </div>
@@ -129,6 +137,7 @@ export function WorkloadPage({ id, who }: { id: number; who: Account }) {
       {model && (
         <div class="main-column">
           <Facts model={model} />
+          <Validations workloadId={id} />
           <WorkloadIslands workload={model.workload} who={who} />
           <VersionTree title="Model versions" workload={model.workload} mark={String(model.version?.version)} />
           <Access workload={model.workload} />

@@ -1,6 +1,6 @@
 // The top of a session's page: its result, or else its progress and what it is waiting for.
 import { account, mayDownload } from '../account';
-import { getEstimates, getProvenance, getVersion, workloadOwner } from '../calls';
+import { getEstimates, getVersion, workloadOwner } from '../calls';
 import { mainCauses } from '../causes';
 import { useNow } from '../clock';
 import { Banner } from '../components/banner';
@@ -8,11 +8,12 @@ import { Countdown } from '../components/countdown';
 import { Icon } from '../components/icon';
 import { MissingIslands } from '../components/missing-islands';
 import { RoundsBar } from '../components/progress';
+import { QuotedEstimate } from '../components/quoted-estimate';
 import { loadEvaluations, withEvaluators } from '../evaluators';
 import { formatCount, plural, someNames } from '../format';
 import { phaseOf, roundsDone } from '../phase';
 import { SELDOM, usePoll } from '../poll';
-import { earlierRoundWords, forPage, reasonWords, resultOf } from '../result';
+import { earlierRoundWords, messageWords, reasonWords, resultOf } from '../result';
 import { Link, versionPath, workloadPath } from '../route';
 import { useStore } from '../store';
 import { isActive, type Session } from '../types';
@@ -29,7 +30,9 @@ function Notices({ session }: SectionProps) {
         </p>
       ))}
       {session.last_error && isActive(session) && <p class="alert">The coordinator could not advance the session: {session.last_error}</p>}
-      {session.notices?.map((notice) => <Banner key={notice} subjects={[notice]}>{forPage(notice)}</Banner>)}
+      {session.notice_details?.map((notice) => (
+        <Banner key={notice.text} subjects={[notice.text]}>{messageWords(notice)}</Banner>
+      ))}
     </>
   );
 }
@@ -72,7 +75,7 @@ function Progress({ session }: SectionProps) {
     <section class="panel summary" aria-label="Progress">
       <div class="overview-line">
         <p class="headline" data-testid="phase">
-          {phase.text}
+          {(session.kind !== 'training' && session.outcome?.headline) || phase.text}
         </p>
         {phase.deadline && <Deadline session={session} deadline={phase.deadline} />}
       </div>
@@ -90,21 +93,24 @@ function Progress({ session }: SectionProps) {
   );
 }
 
-async function loadResult({ id, workload_id, result_version, rounds }: Session, signal: AbortSignal) {
-  if (result_version === null) return null;
+async function loadResult({ id, kind, workload_id, result_version }: Session, signal: AbortSignal) {
+  if (result_version === null || kind !== 'training') return null;
   const [version, owner = ''] = await Promise.all([getVersion(workload_id, result_version, signal), workloadOwner(workload_id, signal)]);
   if (!version) return null;
-  const evaluations = await Promise.all([rounds[0]?.base_version_id, version.version_id].map((versionId) => loadEvaluations(versionId, signal)));
-  const [estimates, facts] = await Promise.all([getEstimates(version.version_id, signal).catch(() => []), getProvenance(version.version_id, signal).catch(() => null)]);
-  return { version, owner, evaluations: evaluations.flat(), estimate: estimates.find(({ session_id }) => session_id === id), isFirst: facts ? facts.lineage.length === 2 : undefined };
+  const [evaluations, estimates] = await Promise.all([
+    loadEvaluations(version.version_id, signal),
+    getEstimates(version.version_id, signal).catch(() => []),
+  ]);
+  return { version, owner, evaluations, estimate: estimates.find(({ session_id }) => session_id === id) };
 }
 
 export function Summary({ session }: SectionProps) {
   const who = useStore(account);
   const { data } = usePoll(`result ${session.id} ${session.result_version}`, (signal) => loadResult(session, signal), () => SELDOM);
-  if (!data || !who) return <Progress session={session} />;
+  const { outcome } = session;
+  if (!data || !who || !outcome?.headline) return <Progress session={session} />;
   const { version } = data;
-  const result = resultOf(withEvaluators(session, data.evaluations), version, data.estimate, data.isFirst);
+  const result = resultOf(withEvaluators(session, data.evaluations), outcome, version);
   const earlier = earlierRoundWords(session, version);
   const mayUse = version.status === 'ready' && mayDownload(who, version, data);
   return (
@@ -115,7 +121,8 @@ export function Summary({ session }: SectionProps) {
             <Icon name={result.tone === 'warn' ? 'dropped' : 'completed'} />
             {result.headline}
           </p>
-          <p>{result.sentence}</p>
+          {outcome.validated && <QuotedEstimate estimate={outcome.validated} />}
+          <p class={outcome.validated ? 'muted' : ''}>{result.sentence}</p>
           {data.estimate && (data.estimate.plots.length > 0 || data.estimate.apparent) && <p class="muted">{data.estimate.method}</p>}
         </div>
         <Link to={versionPath(session.workload_id, version.version)} class={`button${mayUse && result.tone !== 'warn' ? ' primary' : ''}`}>

@@ -12,7 +12,7 @@ import { roundsDone } from '../phase';
 import { SELDOM, useKept, usePoll, useRefreshed } from '../poll';
 import { isRecordLevel } from '../record-privacy';
 import { useStore } from '../store';
-import { isActive, type Session, type Version } from '../types';
+import { isActive, isPart, type Session, type Version } from '../types';
 import type { SectionProps } from './section';
 
 const STEP = 8;
@@ -58,7 +58,7 @@ export function Versions({ session }: SectionProps) {
   );
   const data = useKept(latest);
   useRefreshed(`${session.status} ${roundsDone(session)}`, refresh);
-  if (!data || data.versions.length === 0 || !who) return null;
+  if (!data || data.versions.length === 0 || !who || isPart(session)) return null;
 
   const { versions } = data;
   const files = versions.filter((version) => mayDownload(who, version, data));
