@@ -115,6 +115,8 @@ BEGIN
 	SELECT session.workload_id, e.version, e.source, e.owner, e.estimate || '{"sites": [], "deleted": true}'
 	FROM (SELECT v.version, session.id::text, session.owner_role, federated.direct_estimate(session)
 		  FROM federated.model_versions v WHERE v.id = federated.estimated_version(session)
+			-- The evaluation at a left-out site is a figure by site.
+			AND NOT (session.kind = 'evaluation' AND session.config ? 'validation')
 		  UNION ALL
 		  SELECT r.version, r.key,
 				 (SELECT min(p.owner_role) FROM unnest(r.parts) p HAVING count(DISTINCT p.owner_role) = 1),
