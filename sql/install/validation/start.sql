@@ -135,6 +135,7 @@ BEGIN
 	workload := federated.get_workload((federated.known_version(version_id)).workload_id);
 	-- The second of two equal calls must find the run of the first.
 	PERFORM federated.require_read_committed(), federated.lock_workload(workload.id) WHERE method <> 'evaluation';
+	PERFORM federated.backfill_versions();
 	plan := @extschema@.federated_plan_validation(version_id, method, folds, rounds, start_version, config, again);
 	FOR step IN SELECT jsonb_array_elements(plan -> 'steps')
 	LOOP
@@ -159,5 +160,6 @@ COMMENT ON FUNCTION @extschema@.federated_start_validation(bigint, text, integer
 	'Start all sessions of a validation, which then run one after the other. method: folds (5 by default),'
 	' leave_one_site_out, or evaluation at the "islands" of config. The same call resumes an incomplete'
 	' cross-validation, and repeats a finished one only with again. Returns the plan';
-GRANT EXECUTE ON FUNCTION @extschema@.federated_start_validation(bigint, text, integer, integer, integer, jsonb, boolean)
+GRANT EXECUTE
+	ON FUNCTION @extschema@.federated_start_validation(bigint, text, integer, integer, integer, jsonb, boolean)
 	TO federated_creator;
