@@ -166,7 +166,9 @@ DECLARE
 BEGIN
 	IF sign * median < 0 THEN
 		RETURN federated.message(code, format('%s: the median change in %s over the Islands is %s%s', brief, metric,
-			CASE WHEN median > 0 THEN '+' END, trim_scale(round(median, 6))), ARRAY[metric], brief);
+			CASE WHEN median > 0 THEN '+' END,
+			CASE WHEN abs(median) BETWEEN 1e-6 AND 1e15 THEN trim_scale(round(median, 6))::text
+				 ELSE ltrim(to_char(median, '9.99EEEE')) END), ARRAY[metric], brief);
 	ELSIF median IS NULL AND sign * result < sign * other THEN
 		RETURN federated.message(code, format('%s: %s %s instead of %s', brief, metric,
 			round(result::numeric, 6)::float8, round(other::numeric, 6)::float8), ARRAY[metric], brief);

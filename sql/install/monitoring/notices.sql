@@ -6,7 +6,8 @@ LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
 DECLARE
-	newest CONSTANT bigint := (SELECT max(r.id) FROM federated.rounds r WHERE r.session_id = session.id AND r.kind = 'train' AND r.state = 'closed');
+	newest CONSTANT bigint := (SELECT max(r.id) FROM federated.rounds r
+							   WHERE r.session_id = session.id AND r.kind = 'train' AND r.state = 'closed');
 BEGIN
 	IF session.id IN (SELECT federated.secret_sessions(true)) THEN
 		RETURN;
@@ -17,7 +18,8 @@ BEGIN
 	FROM federated.tasks t JOIN federated.islands i ON i.id = t.island_id
 	JOIN federated.rounds r ON r.session_id = session.id AND r.kind = 'train' AND r.state = 'closed'
 	JOIN federated.tasks every ON every.round_id = r.id AND every.island_id = t.island_id
-	WHERE t.round_id = newest AND (t.state = 'declined' OR t.state = 'dropped' AND NOT federated.is_intermittent(session.config))
+	WHERE t.round_id = newest
+	  AND (t.state = 'declined' OR t.state = 'dropped' AND NOT federated.is_intermittent(session.config))
 	GROUP BY i.host_id, t.reason ORDER BY i.host_id COLLATE "C" LIMIT 5;
 END
 $$;
@@ -61,8 +63,10 @@ SET search_path = pg_catalog, pg_temp
 AS $$
 BEGIN
 	RETURN QUERY
-	SELECT federated.message('metric_missing', federated.missing_metric(session, federated.full_round(r)))
-	FROM federated.rounds r
+	SELECT federated.message('metric_missing', federated.missing_metric(session, whole), ARRAY(
+		SELECT min(m) FROM unnest(ARRAY[session.config ->> 'best_metric', session.config #>> '{target,metric}']) m
+		WHERE NOT whole.evaluation ? m))
+	FROM federated.rounds r, federated.full_round(r) whole
 	WHERE r.id = (SELECT max(c.id) FROM federated.rounds c WHERE c.session_id = session.id AND c.state = 'closed')
 	UNION ALL SELECT federated.left_out(session)
 	UNION ALL SELECT federated.message('overflow', federated.rounds_without_step(session))
