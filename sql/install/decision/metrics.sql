@@ -33,10 +33,12 @@ LANGUAGE plpgsql IMMUTABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
 BEGIN
-	RETURN CASE coalesce(goal, CASE WHEN metric ~* 'loss|error|perplexity|^mae$' THEN 'min' ELSE 'max' END) WHEN 'max' THEN 1 ELSE -1 END;
+	RETURN CASE coalesce(goal, CASE WHEN metric ~* 'loss|error|perplexity|^mae$' THEN 'min' ELSE 'max' END)
+		WHEN 'max' THEN 1 ELSE -1 END;
 END
 $$;
-COMMENT ON FUNCTION federated.metric_sign(text, text) IS '1 when more of a metric is better, else -1; by its name when no goal is given';
+COMMENT ON FUNCTION federated.metric_sign(text, text) IS
+	'1 when more of a metric is better, else -1; by its name when no goal is given';
 
 CREATE OR REPLACE FUNCTION federated.non_metrics() RETURNS text[]
 LANGUAGE plpgsql STABLE

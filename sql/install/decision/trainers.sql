@@ -14,7 +14,8 @@ AS $$
 	)
 	SELECT (stored).version, (federated.full_version(stored)).session_id FROM line
 $$;
-COMMENT ON FUNCTION federated.ancestry(bigint) IS 'List a version and its ancestors with their sessions. The import has none';
+COMMENT ON FUNCTION federated.ancestry(bigint) IS
+	'List a version and its ancestors with their sessions. The import has none';
 
 CREATE OR REPLACE FUNCTION federated.training_sessions(version_id bigint) RETURNS uuid[]
 LANGUAGE plpgsql STABLE

@@ -136,7 +136,8 @@ DECLARE
 	there CONSTANT bigint := (SELECT CASE WHEN advertises THEN c.advertised ELSE c.committed END FROM federated.attempt_counts(attempt) c);
 BEGIN
 	IF round.kind = 'evaluate' OR round.extensions >= (session.config -> 'max_extensions')::integer THEN
-		RETURN federated.fail_secagg(session, format('round %s had %s of %s Islands in state "%s" of secure aggregation after %s extensions',
+		RETURN federated.fail_secagg(session, format(
+			'round %s had %s of %s Islands in state "%s" of secure aggregation after %s extensions',
 			round.round_no, there, needed, attempt.state, round.extensions), round.id);
 	END IF;
 	UPDATE federated.rounds r SET deadline = greatest(r.deadline, statement_timestamp() + federated.round_timeout(session)), extensions = r.extensions + 1

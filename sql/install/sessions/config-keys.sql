@@ -88,7 +88,8 @@ INSERT INTO federated.config_keys (key, type, minimum, exclusive, maximum, choic
 ('recruit_timeout', 'number', 0, false, 31536000, NULL, '0', 'Seconds to wait for min_participants before the session fails. 0: no limit'),
 ('price', 'object', NULL, false, NULL, NULL, NULL, 'Payment for updates, in credits: {"per_round", "per_thousand_samples", "max_samples", "contribution_pool", "contribution"}. If not set: the price of the workload'),
 ('budget', 'number', 0, true, 1000000000, NULL, NULL, 'Maximum cost of the session in credits. Needs a price. If not set: the highest possible cost is reserved'),
-('target', 'object', NULL, false, NULL, NULL, NULL, 'Stop training when a metric reaches a value: {"metric", "value", "goal": "max" or "min"}.'
+('target', 'object', NULL, false, NULL, NULL, NULL, 'Stop training when a metric reaches a value:'
+ ' {"metric", "value", "goal": "max" or "min"}.'
  ' If goal is not set: as in federated.metric_catalog,'
  ' else min if the name contains loss, error or perplexity, otherwise max'),
 ('evaluate_every', 'integer', 1, false, 1000000, NULL, NULL, 'For the trainer: number of rounds between two evaluations. The last version is always evaluated. If not set: 1'),

@@ -9,7 +9,8 @@ AS $$
 BEGIN
 	reason := regexp_replace(reason, E'(target reached: .*) is \\S+ (after round \\d+)', E'\\1 \\2');
 	reason := regexp_replace(reason, E'(no better .*) than \\S+ (for \\d+ rounds)', E'\\1 \\2');
-	RETURN regexp_replace(reason, E'(worse than the (?:version that training began with|current version)): .* instead of \\S*\\d', E'\\1');
+	RETURN regexp_replace(reason,
+		E'(worse than the (?:version that training began with|current version)): .* instead of \\S*\\d', E'\\1');
 END
 $$;
 COMMENT ON FUNCTION federated.without_values(text) IS 'Remove the metric values from the reason of an earlier release';
@@ -20,12 +21,14 @@ LANGUAGE plpgsql IMMUTABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
 DECLARE
-	shorter CONSTANT text := federated.without_values(coalesce(substring(reason, E'^.*?\\d+ of \\d+ participants have dropped out'), reason));
+	shorter CONSTANT text := federated.without_values(
+		coalesce(substring(reason, E'^.*?\\d+ of \\d+ participants have dropped out'), reason));
 BEGIN
 	RETURN CASE WHEN shorter <> reason THEN federated.public_reason(shorter) ELSE reason END;
 END
 $$;
-COMMENT ON FUNCTION federated.public_reason(text) IS 'The reason of a session without metric values and without the reasons of drop-outs';
+COMMENT ON FUNCTION federated.public_reason(text) IS
+	'The reason of a session without metric values and without the reasons of drop-outs';
 
 CREATE OR REPLACE FUNCTION federated.backfilled_session(session federated.sessions) RETURNS federated.sessions
 LANGUAGE plpgsql IMMUTABLE

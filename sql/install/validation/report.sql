@@ -26,7 +26,8 @@ LANGUAGE sql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
 	SELECT concat('<section class="quote"><h2>Which estimate to quote</h2>',
-		coalesce('<p>' || federated.html(concat(best ->> 'title', ': ') || (best ->> 'summary') || '.', 'strong') || '</p>',
+		coalesce('<p>' || federated.html(concat(best ->> 'title', ': ') || (best ->> 'summary') || '.', 'strong')
+				 || '</p>',
 			CASE WHEN is_lost THEN '<p>Unknown: the sessions of this version were deleted with their estimates.</p>'
 				 ELSE '<p>None: no evaluation of this version is available to you.</p>' END),
 		federated.html(best ->> 'method', 'p'),
