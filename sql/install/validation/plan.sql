@@ -162,8 +162,9 @@ AS $$
 		SELECT p.id FROM unnest(parts) p JOIN incomplete i ON i.id = p.queued_after
 	), usable AS MATERIALIZED (
 		SELECT p.* FROM unnest(parts) p
-		WHERE p.id NOT IN (TABLE incomplete) AND (p.finished_at IS NULL OR federated.differing_settings(p, parts) IS NULL
-			AND (p.kind <> 'left_out' OR (federated.get_version(p.result_version_id)).status = 'ready')))
+		WHERE p.id NOT IN (TABLE incomplete)
+		  AND (p.finished_at IS NULL OR federated.differing_settings(p, parts) IS NULL
+			   AND (p.kind <> 'left_out' OR (federated.get_version(p.result_version_id)).status = 'ready')))
 	SELECT array_agg(step || jsonb_strip_nulls(jsonb_build_object('session_id', own.id)) || jsonb_build_object(
 		'config', (step -> 'config') || jsonb_strip_nulls(jsonb_build_object('base_version', trained.version::text)))
 		ORDER BY place)

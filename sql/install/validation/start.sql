@@ -35,6 +35,26 @@ $$;
 COMMENT ON FUNCTION federated.check_validation_request(text, integer, integer, integer, jsonb) IS
 	'Refuse (22004, 22023) bad arguments of a validation';
 
+-- Parts of one kind ask the same of an Island, and checking each part would take time quadratic in the sites.
+CREATE OR REPLACE FUNCTION federated.merged_parts(parts federated.sessions[]) RETURNS SETOF federated.sessions
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+DECLARE
+	part federated.sessions;
+BEGIN
+	FOR part IN SELECT DISTINCT ON (p.kind) p.* FROM unnest(parts) p
+	LOOP
+		part.config := part.config || jsonb_build_object('islands', ARRAY(
+			SELECT DISTINCT jsonb_array_elements_text(p.config -> 'islands') FROM unnest(parts) p
+			WHERE p.kind = part.kind));
+		RETURN NEXT part;
+	END LOOP;
+END
+$$;
+COMMENT ON FUNCTION federated.merged_parts(federated.sessions[]) IS
+	'Return one planned part of each kind, with the Islands of all parts of that kind';
+
 CREATE OR REPLACE FUNCTION federated.check_sites_ready(parts federated.sessions[]) RETURNS void
 LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
@@ -42,7 +62,7 @@ AS $$
 DECLARE
 	problems CONSTANT text[] := ARRAY(
 		SELECT DISTINCT ON (a.host_id COLLATE "C") a.host_id || ' ' || a.reason
-		FROM (SELECT a.host_id, a.reason FROM unnest(parts) p, federated.absent_islands(p) a
+		FROM (SELECT a.host_id, a.reason FROM federated.merged_parts(parts) p, federated.absent_islands(p) a
 			  UNION ALL
 			  -- A site answers a repeated evaluation from its records, so only new models are counted.
 			  SELECT coalesce(i.group_name, i.host_id), format(
