@@ -61,6 +61,12 @@ SELECT id AS v, (federated.full_version(v)).metrics AS published FROM federated.
 SELECT :'published'::jsonb -> 'recall' AS recall, :'published'::jsonb -> 'pooled_cases' AS cases;
 SELECT jsonb_array_elements(e -> 'table') AS line FROM test.estimates() e;
 
+-- A first model with 4 errors in 40 rows beats a constant prediction, but with 12 that could be chance
+BEGIN;
+SELECT test.run(1, '{"base_version": "1", "make_current": "never"}', r, r) FROM test.result(14, 6, 6, 14) r \gset
+SELECT federated_session(id) #>> '{outcome,headline}' AS headline FROM federated.sessions ORDER BY result_version_id;
+ROLLBACK;
+
 -- Zero rounds cost nothing. Only an Island outside the lineage validates externally, which is the estimate to quote
 BEGIN;
 SELECT test.run(0, '{"price": {"per_round": 1}}', NULL, NULL, :'a'), test.newest();

@@ -1,0 +1,150 @@
+-- The outcome of a session: verdicts, codes, goals of metrics, the median, and early stopping.
+\pset format unaligned
+\pset footer off
+\pset tuples_only on
+-- A curve has one list for each round, with each Island's evaluation. A number is a loss, and null is no evaluation.
+CREATE FUNCTION test.play(session uuid, curve jsonb) RETURNS uuid LANGUAGE plpgsql AS $$
+DECLARE
+	reports jsonb;
+BEGIN
+	PERFORM test.until_null(session);
+	FOR reports IN SELECT jsonb_array_elements(curve)
+	LOOP
+		EXIT WHEN test.status(session) <> 'training';
+		PERFORM CASE (SELECT kind FROM federated.rounds WHERE id = test.round(session))
+			WHEN 'train' THEN test.submit(x, session, 100, '{1}', m) ELSE test.evaluate(x, session, 100, m) END
+		FROM jsonb_array_elements(reports) WITH ORDINALITY e (r, n), chr(96 + n::integer) x,
+			 jsonb_strip_nulls(jsonb_build_object('evaluation',
+				CASE jsonb_typeof(r) WHEN 'number' THEN jsonb_build_object('loss', r) ELSE r END)) m;
+		PERFORM test.until_null(session);
+	END LOOP;
+	RETURN session;
+END
+$$;
+-- Each session has its own workload. By default the curve completes it.
+CREATE FUNCTION test.run(curve jsonb, config jsonb = '{}', rounds integer = NULL) RETURNS uuid LANGUAGE plpgsql AS $$
+DECLARE
+	workload CONSTANT bigint := test.workload(gen_random_uuid()::text, 0);
+BEGIN
+	PERFORM test.accept(workload, left('abcd', jsonb_array_length(curve -> 0)));
+	RETURN test.play(test.start('run', workload, coalesce(rounds, jsonb_array_length(curve) - 1),
+								'{"publish": "last", "keep_versions": "all"}' || config), curve);
+END
+$$;
+CREATE FUNCTION test.doc(session uuid, who text = 'creator') RETURNS jsonb LANGUAGE sql AS $$
+	SELECT regexp_replace(test.run_as('regress_' || who, format('SELECT federated_session(%L)', session)),
+						  'rollback[(][0-9]+', 'rollback(W', 'g')::jsonb
+$$;
+CREATE FUNCTION test.brief(session uuid) RETURNS text LANGUAGE sql AS $$
+	SELECT concat_ws(', ', o ->> 'verdict', o ->> 'headline', o ->> 'metric', 'median ' || (o ->> 'median_change'),
+					 o ->> 'code', 'current ' || (federated.current_version((d ->> 'workload_id')::bigint)).version)
+	FROM test.doc(session) d, jsonb_extract_path(d, 'outcome') o
+$$;
+CREATE FUNCTION test.codes(details jsonb) RETURNS text LANGUAGE sql AS $$
+	SELECT string_agg(concat(d ->> 'code', ' ', d -> 'subjects'), ', ') FROM jsonb_array_elements(details) d
+$$;
+CREATE FUNCTION test.stop(session uuid, best integer, who text = 'creator') RETURNS text LANGUAGE sql AS $$
+	SELECT test.refusal('regress_' || who, format('SELECT federated_stop_early(%L, %L) ->> ''code''', session, best))
+$$;
+CREATE FUNCTION test.version(session uuid, round integer) RETURNS federated.model_versions LANGUAGE sql AS $$
+	SELECT federated.get_version(r.result_version_id) FROM federated.rounds r
+	WHERE r.session_id = session AND r.round_no = round AND r.kind = 'train'
+$$;
+
+-- A negligible change reads the same in both directions, but only a gain becomes current
+SELECT after, test.brief(test.run(jsonb_build_array('[1, 1]'::jsonb, after)))
+FROM jsonb_array_elements('[[0.5, 0.5], [2, 2], [0.9999, 0.9999], [1, 1], [1.004, 1.004], [0.5, null],
+							[null, null]]') after;
+SELECT test.doc(test.run('[[1, 3], [1, 2]]')) -> 'outcome', test.doc(test.run('[[1, 1]]', rounds => 1)) -> 'outcome';
+SELECT test.brief(test.run('[[1, 1]]')), test.brief(test.run('[[1, 1], [2, 2]]', '{"make_current": "always"}'));
+
+-- A first model is judged against a constant, and the next one against its base
+SELECT m, test.brief(test.run(format('[[9, 9], [%1$s, %1$s]]', m || '{"loss": 0.5}')::jsonb))
+FROM jsonb_array_elements('[{"r2": 0.004}, {"r2": 0.5}, {"baseline_loss": 0.6}, {"baseline_loss": 0},
+							{"majority_accuracy": 0.6}]') m;
+SELECT test.brief(test.play(test.start('next', max(id), 1), '[[9, 9], [{"loss": 1, "r2": 0}, 1]]'))
+FROM federated.workloads;
+
+-- Islands read the decision and the codes, but no figures
+SELECT test.run('[[1, 1], [2, 2], [3, 3]]', '{"patience": 1}', 9) AS s \gset
+SELECT who, unnest(ARRAY[d -> 'outcome', d -> 'reason_details'])
+FROM unnest('{viewer,a}'::text[]) who, test.doc(:'s', who) d;
+SELECT reason_code, stop_code, test.outcome('regress_a', 'TABLE federated.session_outcomes')
+FROM federated.sessions WHERE id = :'s';
+SELECT test.codes(d -> 'reason_details'), test.codes(d -> 'notice_details')
+FROM test.doc(test.run('[[1, 1], [1, 1]]', '{"best_metric": "f1"}')) d;
+SELECT test.run('[[1, 1]]', rounds => 2) AS s \gset
+SELECT test.silence('ab', :'s'), test.until_null(:'s'), test.wake('ab') \gset
+SELECT who, d #>> '{outcome,code}', test.codes(d -> 'reason_details'), d #> '{reason_details,0}' ? 'causes'
+FROM unnest('{creator,a}'::text[]) who, test.doc(:'s', who) d;
+
+-- The metric falls from 2 to 1. A target of 1.5 is reached after round 1 if less is better, and otherwise at once
+SELECT c, d #>> '{outcome,goal}', d #>> '{outcome,code}', substring(d ->> 'reason' FROM 'after round .'),
+	   test.codes(d -> 'notice_details')
+FROM jsonb_array_elements('[{"best_metric": "rmse"}, {"best_metric": "mse"}, {"best_metric": "brier"},
+		{"best_metric": "RMSE"}, {"best_metric": "mae"}, {"best_metric": "val_rmse"},
+		{"best_metric": "val_rmse", "best_goal": "min"}, {"best_metric": "rmse", "best_goal": "max"},
+		{"target": {"metric": "rmse", "value": 1.5}}, {"target": {"metric": "rmse", "value": 1.5, "goal": "max"}},
+		{"best_metric": "rmse", "target": {"metric": "rmse", "value": 1.5, "goal": "max"}},
+		{"best_metric": "rmse", "best_goal": "max", "target": {"metric": "rmse", "value": 1.5}}]') c,
+	 test.doc(test.run(format('[[{%1$s: 2}, {%1$s: 2}], [{%1$s: 1}, {%1$s: 1}]]',
+							  coalesce(c -> 'best_metric', c #> '{target,metric}'))::jsonb, c)) d;
+
+-- The median of the changes
+\set robust '{"aggregation": "median"}'
+SELECT label, test.brief(test.run(curve::jsonb, :'robust')) FROM (VALUES
+	('-1, -2, +997', '[[2, 4, 3], [1, 2, 1000]]'),
+	('+1, +2, -999', '[[2, 4, 1000], [3, 6, 1]]'),
+	('-4, -2, +1, +96', '[[5, 5, 5, 4], [1, 3, 6, 100]]'),
+	('two reports: means 3 and 5', '[[2, 4, null], [1, 9, null]]'),
+	('two in common: medians 5 and 3', '[[4, 5, 6, null], [null, 2, 3, 1000]]'),
+	('a lone accuracy', '[[2, 2, {"loss": 2, "accuracy": 1}], [1, 1, {"loss": 1, "accuracy": 0}]]'),
+	('extremes', '[[2, 2, -1e300], [1, 1, 1e300]]')) c (label, curve);
+SELECT test.brief(test.run(curve))
+FROM jsonb_array_elements('[[[2, 4, 3], [1, 2, 1000]], [[-1e300, 0], [1e300, 0]], [[1e-300, 0], [0, 0]]]') curve;
+SELECT test.doc(test.run(format('[[0, 0, 0], [%1$s, %1$s, %1$s]]', x)::jsonb, :'robust')) #>> '{outcome,reason}'
+FROM unnest('{0.25,1e-9,1e300}'::text[]) x;
+-- Version 2 is best for most Islands, and version 3 on average. The reported loss stays the mean
+SELECT test.brief(s), test.doc(s) #> '{outcome,after}'
+FROM test.run('[[3, 3, 3], [1, 1, 100], [2, 2, 2]]', :'robust'::jsonb || '{"publish": "best"}') s;
+
+-- Early stopping: refusals
+SELECT test.run('[[1, 1], [2, 2], [3, 3]]', rounds => 9) AS s \gset
+SELECT who, test.stop(:'s', 2, who) FROM unnest('{other,viewer,a}'::text[]) who;
+SELECT best, left(test.stop(:'s', best), 5) FROM unnest('{NULL,99}'::integer[]) best;
+SELECT test.stop(test.run('[[1, 1]]'), 1);
+SELECT left(test.stop(test.run('[[3, 3], [2, 2], [1, 1]]', '{"keep_versions": "last"}', 9), 2), 5);
+SELECT test.start('another', (test.version(:'s', 1)).workload_id, 1) AS another \gset
+SELECT test.stop(:'another', 2), federated_cancel_session(:'another'), test.stop(:'another', 1);
+
+-- The creator's evaluation decides, Islands can read the result, and a second call changes nothing
+SELECT format('SELECT federated.sees_version(%s)', (test.version(:'s', 1)).id) AS reads \gset
+SELECT test.try('regress_a', :'reads'), test.stop(:'s', 2), test.try('regress_a', :'reads');
+SELECT test.stop(:'s', 3), test.brief(:'s'), test.status(:'s');
+SELECT test.stop(s, 1), test.brief(s), test.status(s) FROM test.run('[[1, 1]]', rounds => 9) s;
+
+-- After completion it replaces the result and its reason, or withdraws the result
+SELECT test.stop(s, 2), test.brief(s), test.doc(s) ->> 'reason' FROM test.run('[[2, 2], [1, 1], [3, 3]]') s;
+SELECT test.stop(s, 1), test.brief(s), test.doc(s) ->> 'reason' FROM test.run('[[2, 2], [1, 1]]') s;
+
+-- The result carries the privacy loss of all three rounds, before and after completion
+SELECT test.run('[[9, 9, 9], [1, 1, 1], [2, 2, 2], [3, 3, 3]]'::jsonb - omitted,
+	'{"dp_sigma": 5, "dp_clip_norm": 1, "dp_delta": 1e-5, "min_participants": 3}', 3) AS s
+INTO test.noisy FROM unnest('{3,4}'::integer[]) omitted;
+SELECT test.status(s), test.stop(s, 3) FROM test.noisy;
+SELECT (test.version(s, 2)).provenance #> '{privacy,rounds}' FROM test.noisy;
+
+-- A session that 0.5.0 began keeps its means and its goal
+SELECT test.run('[[2, 4, 3]]', :'robust', 1) AS s,
+	   test.run('[[{"rmse": 1}, {"rmse": 1}]]', '{"best_metric": "rmse"}', 1) AS rmse \gset
+UPDATE federated.sessions SET kind = NULL, rules = NULL, config = config - 'best_goal', reason = reason
+WHERE id IN (:'s', :'rmse');
+UPDATE federated.model_versions SET kind = NULL;
+SELECT test.brief(test.play(:'s', '[[1, 2, 1000]]')), test.doc(:'s') -> 'kind';
+SELECT test.brief(test.play(:'rmse', '[[{"rmse": 2}, {"rmse": 2}]]')), test.doc(:'rmse') -> 'notices';
+SELECT DISTINCT version = 1, kind FROM federated.model_versions ORDER BY 1;
+-- One that it ended has no recorded decision
+DELETE FROM federated.session_outcomes;
+UPDATE federated.sessions SET kind = NULL, reason_code = NULL, reason = reason WHERE id IN (:'s', :'rmse');
+SELECT test.brief(s), test.doc(s, 'a') -> 'outcome', test.codes(test.doc(s) -> 'reason_details')
+FROM unnest(ARRAY[:'s', :'rmse']::uuid[]) s;
