@@ -28,7 +28,7 @@ export interface Outcome {
   before?: number;
   after?: number;
   median_change?: number | null;
-  against?: 'base' | 'constant';
+  against?: 'base' | 'constant' | 'held_out';
   certain?: boolean;
   validated?: Quoted | null;
 }

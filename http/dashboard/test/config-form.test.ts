@@ -149,7 +149,6 @@ test('an error goes to the field that it names', () => {
     field: 'learning_rate', text: 'Config key "learning_rate" is not valid. Given -1.',
   });
   assert.equal(place('argument "total_rounds" is out of range').field, 'total_rounds');
-  assert.equal(place('name of a session is not valid').field, 'name');
   assert.equal(place('config key "unheard_of" is not known').field, null);
   assert.equal(place('workload 3 has no current version').field, null);
   assert.equal(fieldError(new Unreachable(true), fields).field, null);

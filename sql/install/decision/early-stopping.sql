@@ -29,8 +29,9 @@ DECLARE
 	stays boolean := false;
 BEGIN
 	IF last_move.to_version_id = session.result_version_id AND last_move.reason = 'trained' THEN
-		stays := federated.publish_version(last_move.from_version_id, 'early_stopping', session)
-			@> '{"current": false}';
+		stays := CASE WHEN (federated.get_version(last_move.from_version_id)).status <> 'ready' THEN true
+					  ELSE federated.publish_version(last_move.from_version_id, 'early_stopping', session)
+						   @> '{"current": false}' END;
 	END IF;
 	RETURN federated.message('no_improvement', 'no round improved on the version that training began with')
 		|| jsonb_build_object('current', stays, 'cause', 'early_stopping');

@@ -79,6 +79,7 @@ AS $$
 DECLARE
 	result CONSTANT federated.rounds := federated.result_evaluation(session);
 	watched CONSTANT record := federated.watched_metric(session, result);
+	decision CONSTANT jsonb := federated.decision_of(session);
 	verdict jsonb := '{"verdict": "not_compared", "words": "is ready"}';
 BEGIN
 	IF session.kind <> 'training' THEN
@@ -91,7 +92,14 @@ BEGIN
 	END IF;
 	verdict := verdict || coalesce(
 		CASE WHEN NOT version.converged THEN '{"verdict": "not_converged", "words": "has not converged"}'
-			 WHEN version.converged IS NULL AND (federated.get_version(session.base_version_id)).kind = 'import'
+			 -- Early stopping has judged on the creator's data, which the Islands' metrics may contradict.
+			 WHEN decision ->> 'code' = 'no_improvement' THEN '{"verdict": "no_better", "against": "held_out",
+				 "words": "is no better than its base on the held-out data"}'
+			 WHEN decision ->> 'cause' = 'early_stopping'
+				 THEN '{"verdict": "better", "against": "held_out", "words": "was the best on the held-out data"}'
+			 -- A constant prediction is compared by means, which one Island could set.
+			 WHEN version.converged IS NULL AND NOT federated.uses_median(session)
+				  AND (federated.get_version(session.base_version_id)).kind = 'import'
 				 THEN federated.verdict_on_constant(result) END,
 		federated.verdict_on_base(session, result), '{}');
 	RETURN (verdict - 'words')

@@ -157,6 +157,9 @@ BEGIN
 	PERFORM federated.require_read_committed(), federated.lock_workload(workload.id) WHERE method <> 'evaluation';
 	PERFORM federated.backfill_versions();
 	plan := @extschema@.federated_plan_validation(version_id, method, folds, rounds, start_version, config, again);
+	-- Each part checks its own cost, but the caller needs to know the total.
+	PERFORM federated.require_credit(federated.open_account('owner', federated.caller_name()), credits * 1000000)
+	FROM CAST(plan -> 'credits' AS numeric) credits WHERE credits > 0;
 	FOR step IN SELECT jsonb_array_elements(plan -> 'steps')
 	LOOP
 		IF step ? 'session_id' THEN
