@@ -28,6 +28,7 @@ input_groups() {
 		unit       test/unit/* test/fuzz/*
 		secagg     test/secagg/*
 		algorithms test/algorithms/*
+		decision   test/decision/*
 		chaos      test/chaos/*
 	TABLE
 }
@@ -44,6 +45,7 @@ part_inputs() {
 		regress                | regress
 		isolation              | specs regress
 		algorithms             | algorithms secagg
+		decision               | decision secagg docs
 		secagg                 | secagg
 		standin                | http
 		drift membership       | examples

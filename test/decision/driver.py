@@ -1,0 +1,259 @@
+"""The driver applies each action to both the coordinator and the model, and then compares them."""
+
+from collections import Counter
+from contextlib import contextmanager
+from copy import deepcopy
+from dataclasses import replace
+
+from psycopg import errors
+
+from coordinator import Workload, weights
+from model import BECOMES_CURRENT, Model, Plan, Session
+
+LIAR = "north"
+
+
+class Action:
+    """An action is a call of one of the driver's methods. It prints as the code that repeats it."""
+
+    def __init__(self, name, **options):
+        self.name, self.options = name, options
+
+    def __repr__(self):
+        return f"Action({', '.join([repr(self.name), *(f'{k}={v!r}' for k, v in self.options.items())])})"
+
+
+class NotApplicable(Exception):
+    """The action makes no sense in this state, and has changed nothing."""
+
+
+def require(value):
+    if not value:
+        raise NotApplicable
+    return value
+
+
+class Driver:
+    counts = Counter()
+
+    def __init__(self, coordinator, kind, label):
+        self.coordinator, self.call, self.label = coordinator, coordinator.call, f"{label}, workload {kind}"
+        self.workload = Workload(coordinator, kind)
+        self.model = Model(kind, self.workload.islands)
+        self.history = []
+
+    def apply(self, action):
+        """Take an action and check its effects. Return False if it is not applicable."""
+        known = {(session, session.code, session.result) for session in self.model.sessions}
+        try:
+            getattr(self, action.name)(**action.options)
+            self.check([s for s in self.model.sessions if (s, s.code, s.result) not in known and s.code])
+        except NotApplicable:
+            return False
+        except Exception as error:
+            history = "".join(f"\n    {step}," for step in [*self.history, action])
+            raise AssertionError(f"{error}\n{self.label}:{history}") from error
+        self.history.append(action)
+        self.counts["actions"] += 1
+        return True
+
+    def check(self, sessions):
+        for session in sessions:
+            document = self.call(session.plan.creator, "session", session.id)
+            outcome = document["outcome"]
+            actual = outcome and (outcome["code"], outcome["became_current"])
+            expected = session.code and (session.code, session.code in BECOMES_CURRENT)
+            assert actual == expected, f"The outcome is {actual}, but must be {expected}: {document['reason']}"
+        actual, expected = self.workload.current_number(), self.model.current.number
+        assert actual == expected, f"The current version is {actual}, but must be {expected}."
+
+    @contextmanager
+    def branch(self):
+        """Undo the block's actions afterwards, so that sequences can share a prefix."""
+        saved = deepcopy(self.model), list(self.history)
+        with self.coordinator.db.transaction(force_rollback=True):
+            self.workload.pass_time()
+            yield
+        self.model, self.history = saved
+
+    def expect_refusal(self, error, *call):
+        try:
+            self.call(*call)
+        except error:
+            return
+        raise AssertionError(f"The call {call} must be refused.")
+
+    def running(self):
+        return [session for session in self.model.sessions if session.code is None]
+
+    # Actions
+
+    def begin(self, **options):
+        """Start a session, and leave it running after its first round of training."""
+        plan = self.make_plan(options)
+        base = self.model.find(plan.base)
+        config = self.make_config(plan, base)
+        call = plan.creator, "start_session", "session", self.workload.id, plan.rounds, config
+        if base.kind == "fold" or plan.kind != "training" and self.model.is_private:
+            return self.expect_refusal(errors.InvalidParameterValue, *call)
+        session = self.add_session(self.call(*call), plan, base)
+        session.listed = set(config.get("islands", ()))
+        if plan.rounds:
+            self.play_round(session)
+        session.participants = self.coordinator.participants(session.id)
+        return session
+
+    def finish(self):
+        self.complete(require(self.running())[0])
+
+    def run(self, **options):
+        if session := self.begin(**options):
+            self.complete(session)
+
+    def cancel(self):
+        session = require(self.running())[0]
+        self.call(session.plan.creator, "cancel_session", session.id)
+        self.model.cancel(session)
+
+    def stop_early(self, best="round", index=-1):
+        """Nominate the base or the first round of a running or completed session, by default the newest."""
+        session = require([s for s in self.model.sessions if s.can_stop and s.plan.kind == "training"])[index]
+        version = session.base if best == "base" else session.versions[0]
+        self.call(session.plan.creator, "stop_early", session.id, version.number)
+        self.model.stop_early(session, version)
+        self.check([session])
+
+    def validate(self, method):
+        """Let the coordinator plan a cross-validation of the current version, and complete all its parts."""
+        model, version = self.model, self.model.current
+        require(version.kind == "training" and not model.is_private)
+        require(version.is_repeatable() and len(version.lineage[-1].trainers - model.departed) >= 2)
+        rounds = 2 if model.is_regression else 1
+        steps = self.call("owner", "start_validation", self.workload.version_id(version.number), method,
+                          2 if method == "folds" else None, rounds, 1, {"participation_fraction": 1}, True)["steps"]
+        assert len(steps) >= 2, steps
+        for step in steps:
+            kind = "fold" if method == "folds" else "left_out" if step["rounds"] else "evaluation"
+            plan = Plan(kind, result="much_better", rounds=step["rounds"])
+            self.complete(self.add_session(step["session_id"], plan, model.find("first")))
+            self.check([])
+
+    def rollback(self, to):
+        version = require(self.model.find(to))
+        require(version is not self.model.current)
+        call = "owner", "rollback", self.workload.id, version.number
+        if version.kind == "fold":
+            self.expect_refusal(errors.ObjectNotInPrerequisiteState, *call)
+        else:
+            self.call(*call)
+            self.model.rollback(version)
+
+    def import_model(self, copy=False):
+        """Import new weights, or a copy of the current ones."""
+        original = self.model.current if copy else None
+        values = self.workload.read_weights(original.number) if copy else weights(self.workload.last_number() + 1)
+        self.model.import_version(self.workload.import_weights(values), original)
+
+    def depart(self):
+        require(not self.model.departed)
+        island = self.workload.islands[-1]
+        self.call(island, "refuse_workload", self.workload.id)
+        self.model.departed.add(island)
+
+    def delete_sessions(self):
+        for session in require([s for s in self.model.sessions if s.code]):
+            self.call(session.plan.creator, "delete_session", session.id)
+            session.deleted = True
+            self.model.sessions.remove(session)
+
+    def set_default(self, make_current):
+        self.workload.set_defaults({"make_current": make_current} if make_current else {})
+        self.model.choice = make_current
+
+    def review(self):
+        """Check that later actions have changed no session's outcome."""
+        self.check(self.model.sessions)
+
+    # Sessions
+
+    def make_plan(self, options):
+        plan = Plan(**options)
+        if plan.kind == "evaluation":
+            return replace(plan, rounds=0)
+        # A fit needs a second round to converge.
+        return replace(plan, rounds=2) if self.model.is_regression else plan
+
+    def make_config(self, plan, base):
+        first, second, last = self.workload.islands
+        config = {"min_participants": 1, "seed": 1, "publish": "last", "keep_versions": "all"}
+        config |= {
+            "list": {"islands": [first, second]},
+            "other_list": {"islands": [first, last]},
+            "limit": {"max_participants": 2},
+            "sampling": {"participation_fraction": 0.5},
+        }.get(plan.sites, {})
+        part = {"version": self.model.current.number, "run": f"run{len(self.history)}", "parts": 2}
+        config |= {
+            "fold": {"validation": {**part, "fold": 1}},
+            "left_out": {"validation": {**part, "left_out": last}, "islands": [first, second]},
+        }.get(plan.kind, {})
+        optional = {
+            "aggregation": plan.aggregation,
+            "base_version": plan.base != "current" and str(base.number),
+            "epsilon_budget": self.model.is_private and 3,
+            "dp_sigma": self.model.is_private and 10,
+            "make_current": plan.make_current,
+        }
+        return config | {key: value for key, value in optional.items() if value}
+
+    def add_session(self, id, plan, base):
+        self.counts["sessions"] += 1
+        self.model.sessions.append(Session(id, plan, base, plan.make_current or self.model.choice))
+        return self.model.sessions[-1]
+
+    def complete(self, session):
+        while self.play_round(session):
+            pass
+        self.model.complete(session)
+
+    def play_round(self, session):
+        """Answer the tasks of a session's next round. Return False if there are none."""
+        tasks = self.coordinator.advance(session.id)
+        if not tasks:
+            return False
+        _, round_id, kind, number = tasks[0]
+        islands = [task[0] for task in tasks]
+        if session.plan.sites == "drop_out" and not session.versions:
+            self.call(islands.pop(), "leave", session.id)
+        if kind == "train":
+            self.train(session, round_id, number, islands)
+        else:
+            for island in islands:
+                self.call(island, "submit_evaluation", round_id, 1, self.evaluate(session, island, number))
+        return True
+
+    def train(self, session, round_id, number, islands):
+        self.model.add_round(session, self.workload.last_number() + 1)
+        result = session.versions[-1]
+        target = weights(result.number, len(session.versions), result.converged, len(session.trainers))
+        update = (target - self.workload.read_weights(number)).tobytes()
+        for island in islands:
+            if self.model.is_private:
+                self.call(island, "next_task", session.id)  # reserves the round's epsilon
+            answer = self.call(island, "submit_update", round_id, update, 1, self.evaluate(session, island, number))
+            assert answer["status"] == "accepted", answer
+        session.trainers.update(islands)
+        self.coordinator.advance(session.id)
+
+    def evaluate(self, session, island, number):
+        """Return the metrics that an Island reports for a version."""
+        plan = session.plan
+        version = next(v for v in session.versions + self.model.published if v.number == number)
+        is_trained, loss = version in session.versions, version.loss
+        if version is not session.base and plan.result == ("unevaluated" if is_trained else "skips_current"):
+            return {}
+        if session.versions and version is session.versions[-1]:
+            if plan.has_liar and island == LIAR:
+                loss += -600 if plan.result == "worse" else 600
+            session.reports[island] = loss
+        return {"evaluation": {"loss": loss}}

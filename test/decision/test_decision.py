@@ -1,0 +1,170 @@
+"""These tests drive a real server through sequences of actions, and compare its current version with a model.
+
+FEDERATED_TEST_SEED draws other random sequences. A failure prints the seed and its history.
+"""
+
+import os
+import random
+import re
+import unittest
+from pathlib import Path
+
+from coordinator import TRAINING, Coordinator
+from driver import Action, Driver
+
+SEED = int(os.environ.get("FEDERATED_TEST_SEED", 1))
+MANUAL = Path(__file__).resolve().parents[2] / "docs/reference/decision.md"
+RANDOM_SEQUENCES, RANDOM_LENGTH = 16, 16
+
+RUN, BEGIN, FINISH, CANCEL = Action("run"), Action("begin"), Action("finish"), Action("cancel")
+STOP, STOP_AT_BASE = Action("stop_early"), Action("stop_early", best="base")
+IMPORT, DEPART, DELETE = Action("import_model"), Action("depart"), Action("delete_sessions")
+ROLLBACK, ROLL_FORWARD = Action("rollback", to="first"), Action("rollback", to="newest")
+FOLD = Action("run", kind="fold", base="first", result="much_better")
+LIST = Action("run", base="first", sites="list", result="much_better")
+LIMIT = Action("run", base="first", sites="limit", result="much_better")
+
+# Examples and short sequences follow this session, so that there is a trained version to protect.
+FIRST_SESSION = Action("run", rounds=2)
+
+# Each example has a workload, the code of its newest session, and its actions.
+EXAMPLES = [
+    ("plain", "fold", [Action("validate", method="folds"), Action("rollback", to="fold")]),
+    ("group", "validation", [Action("validate", method="leave_one_site_out"), Action("rollback", to="left_out")]),
+    ("plain", "never", [Action("set_default", make_current="never"), RUN]),
+    ("plain", "accepted", [BEGIN, Action("set_default", make_current="never"), FINISH]),
+    ("plain", "not_owner", [Action("begin", creator="guest", make_current="always"), IMPORT, FINISH]),
+    ("epsilon", "rolled_back", [BEGIN, ROLLBACK, FINISH]),
+    ("plain", "accepted", [BEGIN, ROLLBACK, ROLL_FORWARD, FINISH]),
+    ("plain", "always", [Action("begin", make_current="always", result="worse"), ROLLBACK, FINISH]),
+    ("epsilon", "experiment", [LIST]),
+    ("plain", "experiment", [LIMIT]),
+    ("plain", "experiment", [DELETE, LIMIT]),
+    ("group", "experiment", [DELETE, LIST]),
+    ("group", "accepted", [ROLLBACK, LIST, DELETE, LIST]),
+    ("plain", "experiment", [Action("import_model", copy=True), LIST]),
+    ("plain", "experiment", [DEPART, LIST]),
+    ("plain", "accepted", [DEPART, LIMIT]),
+    ("plain", "accepted", [Action("run", base="first", sites="list", make_current="unless_worse")]),
+    ("plain", "accepted", [Action("run", base="first", sites="sampling")]),
+    ("plain", "accepted", [Action("run", base="first", sites="drop_out")]),
+    ("regression", "experiment", [Action("run", sites="list")]),
+    ("regression", "accepted", [DEPART, Action("run", sites="list")]),
+    ("plain", "superseded", [ROLLBACK, STOP]),
+    ("epsilon", "superseded", [IMPORT, STOP]),
+    ("plain", "superseded", [Action("run", result="worse"), IMPORT, STOP]),
+    ("regression", "not_converged", [Action("run", result="unconverged")]),
+    ("plain", "worse_than_base", [Action("run", result="worse", has_liar=True, aggregation="median")]),
+    ("plain", "accepted", [Action("run", base="first", has_liar=True, aggregation="median")]),
+    ("plain", "worse_than_base", [Action("run", has_liar=True)]),
+    ("plain", "worse_than_current", [Action("run", base="first", result="same")]),
+    ("plain", "not_compared", [Action("run", result="unevaluated")]),
+    ("plain", "not_compared", [Action("run", base="first", result="skips_current")]),
+    ("plain", "not_compared", [BEGIN, IMPORT, STOP]),
+    ("plain", "no_improvement", [RUN, STOP_AT_BASE, STOP_AT_BASE]),
+    ("regression", "no_improvement", [Action("run", result="unconverged", make_current="always"), RUN, STOP_AT_BASE]),
+    ("plain", "no_result", [BEGIN, CANCEL]),
+]
+
+# All sequences up to the given length are enumerated. Whole sessions cost the most, so theirs are shorter.
+INTERLEAVED = [BEGIN, FINISH, CANCEL, STOP, STOP_AT_BASE, ROLLBACK, ROLL_FORWARD, IMPORT]
+WHOLE = [RUN, LIST, LIMIT, FOLD, STOP, ROLLBACK, ROLL_FORWARD, IMPORT, DEPART, DELETE]
+ENUMERATIONS = [("plain", INTERLEAVED, 3), ("group", WHOLE, 2), ("epsilon", WHOLE, 2), ("regression", WHOLE, 2)]
+
+
+def make_current_values(workload):
+    return [None, "always", "never"] + ([] if workload == "epsilon" else ["unless_worse"])
+
+
+def random_plan(rng, workload):
+    """Draw the options of a session that the workload allows."""
+    if workload != "epsilon" and rng.random() < 0.15:
+        return {"kind": rng.choice(["evaluation", "fold", "left_out"]), "base": "first", "result": "much_better"}
+    choices = {
+        "base": ["first", "first", "newest"],
+        "sites": ["list", "other_list", "limit", "drop_out"],
+        "result": ["much_better", "same", "worse", "unevaluated", "skips_current"],
+        "make_current": make_current_values(workload),
+        "creator": ["owner", "owner", "guest"],
+    }
+    if workload == "regression":
+        choices["result"] = ["unconverged", "worse"]
+    elif rng.random() < 0.15:
+        choices["sites"] = ["sampling"]
+    else:
+        choices["rounds"] = [2]
+        if workload != "epsilon":
+            choices |= {"aggregation": ["median"], "has_liar": [True]}
+    return {key: rng.choice(values) for key, values in choices.items() if rng.random() < 0.5}
+
+
+def random_action(rng, workload):
+    weights = {
+        Action("run", **random_plan(rng, workload)): 8,
+        Action("begin", **random_plan(rng, workload)): 6,
+        FINISH: 8,
+        Action("stop_early", best=rng.choice(["round", "round", "base"]), index=rng.choice([0, -1, -1])): 4,
+        Action("rollback", to=rng.choice(["first", "newest", "training", "import", "fold", "left_out"])): 6,
+        Action("import_model", copy=rng.random() < 0.5): 2,
+        Action("validate", method=rng.choice(["folds", "folds", "leave_one_site_out"])): 1,
+        Action("set_default", make_current=rng.choice(make_current_values(workload))): 0.5,
+        CANCEL: 1,
+        DEPART: 1,
+        DELETE: 2,
+    }
+    return rng.choices(list(weights), list(weights.values()))[0]
+
+
+def documented_codes():
+    table = MANUAL.read_text().split("\n## Rules\n")[1].split("\n#")[0]
+    return set(re.findall(r"^\| `(\w+)` \|", table, re.MULTILINE))
+
+
+class DecisionTest(unittest.TestCase):
+    @classmethod
+    def setUpClass(cls):
+        cls.coordinator = Coordinator()
+        cls.addClassCleanup(cls.coordinator.db.close)
+
+    def setUp(self):
+        Driver.counts.clear()
+
+    def tearDown(self):
+        print(f"# figure: {self._testMethodName}: {dict(Driver.counts)}")
+
+    def trained_driver(self, workload, label):
+        driver = Driver(self.coordinator, workload, label)
+        driver.apply(FIRST_SESSION)
+        return driver
+
+    def explore(self, driver, actions, length):
+        for action in actions:
+            with driver.branch():
+                if driver.apply(action) and length > 1:
+                    self.explore(driver, actions, length - 1)
+
+    def test_examples_reach_every_code(self):
+        for workload, code, actions in EXAMPLES:
+            with self.subTest(workload=workload, actions=actions):
+                driver = self.trained_driver(workload, "Example")
+                for action in actions:
+                    self.assertTrue(driver.apply(action), f"{action} is not applicable.")
+                self.assertEqual(driver.model.sessions[-1].code, code)
+        other_codes = {"accepted", "always", "no_result", "no_improvement"}
+        self.assertEqual({code for _, code, _ in EXAMPLES}, documented_codes() | other_codes)
+
+    def test_short_sequences(self):
+        for workload, actions, length in ENUMERATIONS:
+            with self.subTest(workload=workload):
+                self.explore(self.trained_driver(workload, "Short sequence"), actions, length)
+
+    def test_random_sequences(self):
+        for number in range(RANDOM_SEQUENCES):
+            rng, workload = random.Random(f"{SEED}/{number}"), list(TRAINING)[number % len(TRAINING)]
+            with self.subTest(sequence=number):
+                driver = Driver(self.coordinator, workload, f"FEDERATED_TEST_SEED={SEED}, sequence {number}")
+                while len(driver.history) < RANDOM_LENGTH:
+                    driver.apply(random_action(rng, workload))
+                while driver.apply(FINISH):
+                    pass
+                driver.apply(Action("review"))
