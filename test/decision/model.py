@@ -87,7 +87,7 @@ class Model:
         if version is self.current:
             return
         for session in self.sessions:
-            session.superseded = session.code is not None and version is not session.result
+            session.superseded = session.code is not None and (is_chosen or version is not session.result)
         self.current, self.is_chosen = version, is_chosen
 
     def import_version(self, number, original):

@@ -1,8 +1,8 @@
 -- The decision whether a version becomes its workload's current one.
 --
 -- publish_version() is the only writer of the current version, and does what decide_current() says. Its cause is an
--- import, a rollback, the end of a session, or early stopping by a client. A decision is a message (reasons.sql) with
--- the key "current".
+-- import, a rollback, the end of a session, early stopping by a client, or the withdrawal of a result that early
+-- stopping rejected. A decision is a message (reasons.sql) with the key "current".
 
 CREATE OR REPLACE FUNCTION federated.decision_rules(session federated.sessions, workload federated.workloads)
 RETURNS jsonb
@@ -87,6 +87,7 @@ BEGIN
 			  FROM federated.head_moves m
 			  WHERE m.workload_id = session.workload_id AND m.reason = 'rolled_back'
 				AND coalesce(m.id > (session.rules ->> 'last_move')::bigint, m.moved_at > session.created_at)
+				AND m.moved_at <= coalesce(session.finished_at, 'infinity')
 			 ) rollbacks (withdrawn, chosen)
 		JOIN federated.model_versions v ON v.id = rollbacks.chosen
 		WHERE rollbacks.chosen <> rollbacks.withdrawn);

@@ -11,7 +11,9 @@ BEGIN
 				format('version %s became current after the session had ended', v.version), ARRAY[v.version::text])
 			FROM federated.workload_heads h JOIN federated.model_versions v ON v.id = h.version_id
 			WHERE h.workload_id = session.workload_id AND session.finished_at IS NOT NULL
-			  AND v.id <> session.result_version_id
+			  AND (v.id <> session.result_version_id
+				   OR (SELECT m.reason = 'rolled_back' FROM federated.head_moves m
+					   WHERE m.workload_id = h.workload_id ORDER BY m.id DESC LIMIT 1))
 			  AND (h.moved_at > session.finished_at
 				   OR EXISTS (SELECT FROM federated.head_moves m WHERE m.from_version_id = session.result_version_id)));
 END
@@ -26,11 +28,17 @@ AS $$
 DECLARE
 	last_move CONSTANT federated.head_moves := (
 		SELECT m FROM federated.head_moves m WHERE m.workload_id = session.workload_id ORDER BY m.id DESC LIMIT 1);
+	-- The last move may be the withdrawal of a later session's result.
+	publication CONSTANT federated.head_moves := (
+		SELECT m FROM federated.head_moves m
+		WHERE m.workload_id = session.workload_id AND m.to_version_id = session.result_version_id
+		ORDER BY m.id LIMIT 1);
 	stays boolean := false;
 BEGIN
-	IF last_move.to_version_id = session.result_version_id AND last_move.reason = 'trained' THEN
-		stays := CASE WHEN (federated.get_version(last_move.from_version_id)).status <> 'ready' THEN true
-					  ELSE federated.publish_version(last_move.from_version_id, 'early_stopping', session)
+	IF last_move.to_version_id = session.result_version_id AND last_move.reason = 'trained'
+		AND publication.reason = 'trained' THEN
+		stays := CASE WHEN (federated.get_version(publication.from_version_id)).status <> 'ready' THEN true
+					  ELSE federated.publish_version(publication.from_version_id, 'withdrawal')
 						   @> '{"current": false}' END;
 	END IF;
 	RETURN federated.message('no_improvement', 'no round improved on the version that training began with')
