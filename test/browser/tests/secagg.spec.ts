@@ -113,7 +113,9 @@ test('a failed session gives its cause once, and its banner can be dismissed', a
     const { id } = await startSession(request, 'Declined', 1, SEMI_HONEST, UNATTENDED);
     await waitForStage(id, 'advertise');
     const round = sql(`SELECT id FROM federated.rounds WHERE session_id = '${id}'`);
-    const reason = (n: number) => `secure aggregation C9: the key ad8${n} of another Island has not been verified; run "fed keys ISLAND"`;
+    const reason = (n: number) =>
+      `secure aggregation C9: the key 34cbe9031e6c4c6${n} of another Island has not been verified;` +
+      ' run "fed keys ISLAND"';
     sql([1, 2, 3].map((n) => `SET SESSION AUTHORIZATION unattended_${n}; SELECT federated_decline_task(${round}, '${reason(n)}');`).join(''));
     await waitForStatus(request, id, 'failed');
     return id;
@@ -161,7 +163,7 @@ test('an Island that has not verified keys is named before the start, and its re
     await expect(warning).toContainText(`Ask that site to run “fed keys ${env.island}”.`);
     await submitSession(page);
     await expect(card(page, env.island)).toContainText('Dropped out');
-    await expect(page.getByText(/keys have not been verified/)).toBeVisible();
+    await expect(page.getByText(/the key of another Island has not been verified/)).toBeVisible();
     await expect(page.getByRole('region', { name: 'Progress' })).toContainText(/fed keys/);
     await cancelSession(request, openedSession(page));
   } finally {

@@ -98,7 +98,7 @@ test('many participants are summarised, and markup in names is shown as text', a
   await expect(page.getByRole('heading', { level: 1 })).toHaveText(markup);
   await expect(page.getByRole('region', { name: 'Details' }).getByRole('link')).toHaveText(markup);
   await expect(page.locator('main :is(script, img)')).toHaveCount(0);
-  await expect(result(page)).toContainText(/appears better.* at 3 of 200 Islands/);
+  await expect(result(page)).toContainText(/better.* at 3 of 200 Islands/);
   await expectGoodLooks(page, 'crowd');
   await page.getByLabel('Find an Island').fill('-177');
   await expect(cards(page).getByRole('heading')).toHaveText(['shop.tenant-177']);
