@@ -195,6 +195,11 @@ SELECT count(*) FROM test.estimates(version => :without_a) e WHERE e ~ '0.9';
 TABLE test.cohort;
 SELECT test.validate(:'folds');
 
+-- Left-out sites have no pooled AUC, so their mean is kept
+SELECT federated.estimate_summary(federated.without_sites('{"kind": "leave_one_site_out", "parts": 2, "pooled": true,
+	"overall": {"rows": 90, "metrics": {"accuracy": {"value": 0.6}}},
+	"sites": [{"metrics": {"auc": {"value": 0.7}}}, {"metrics": {"auc": {"value": 0.8}}}]}'));
+
 -- They come back from the trash
 SET federated.trash_retention = '1d';
 SELECT test.read('validation') AS kept \gset

@@ -38,7 +38,7 @@ def study(cluster, url, tmp_path_factory):  # noqa: F811
     admin, sites = federated.connect(url=url, token=token(cluster, "root", "admin")), []
 
     def start(rounds=12, **config):
-        run = creator.start(NAME, rounds, min_participants=4, heartbeat_timeout=600, **config)
+        run = creator.start(NAME, rounds, **{"min_participants": 4, "heartbeat_timeout": 600, **config})
         while_running(sites, lambda: run.status in ("completed", "failed"))
         return run
 
@@ -108,6 +108,18 @@ def test_a_site_is_told_of_the_hessian_and_gets_the_model(study, fed, capsys):
 def test_cross_validation_accepts_folds_that_stop_early(fed):
     estimate = fed("model", "validate", NAME, "--folds", 2, "--json")
     assert estimate["overall"]["rows"] == 300 and 0.6 < estimate["overall"]["metrics"]["concordance"]["value"] < 0.9
+
+
+def test_a_refit_is_validated_by_its_own_sites_alone(study, fed):
+    run = study.start(islands=SITES[:3], min_participants=3)
+    assert run.document["outcome"]["code"] == "experiment"
+    validate = ("model", "validate", NAME, "--version", run.last().number, "--json")
+    folds, external = fed(*validate, "--folds", 2), fed(*validate, "--at", SITES[3])
+    assert (folds["overall"]["rows"], folds["rounds"], folds.get("changed")) == (len(patients().drop(3)), 12, None)
+    assert (external["kind"], external["overall"]["rows"]) == ("external", len(patients().loc[3]))
+    rows = sorted(study.creator._way.rows("sessions"), key=lambda row: str(row["created_at"]))
+    assert [row["name"].split(": ")[1] for row in rows[-3:]] == ["fold 1 of 2", "fold 2 of 2", "evaluation"]
+    assert rows[-3]["created_at"] != rows[-2]["created_at"]
 
 
 def test_an_unconverged_fit_has_no_intervals_and_does_not_become_current(study):

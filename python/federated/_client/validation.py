@@ -27,7 +27,7 @@ def incomplete(step: str, run: Run) -> FederatedError:
     # Every part says that it is not current, which is no cause of a failure.
     texts = [one["text"] for one in reasons if one["text"] and one["code"] not in ("fold", "validation")]
     causes = run.notices or texts or ["a site missed a round"]
-    return FederatedError(f"{step} is incomplete: {'; '.join(causes)}. Run the same command again to resume")
+    return FederatedError(f"{step} is incomplete: {'; '.join(causes)}. Once that is fixed, run the same command again")
 
 
 class Validation:

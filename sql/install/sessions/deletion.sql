@@ -17,7 +17,11 @@ BEGIN
 			ERRCODE = 'object_in_use',
 			MESSAGE = format('session %s cannot be deleted', session.id),
 			DETAIL = coalesce(kept, format('%s of its events have not been delivered to webhooks yet.', unsent)),
-			HINT = CASE WHEN kept IS NOT NULL THEN 'Use federated_purge_events() to delete the events of sessions that have ended.'
+			HINT = CASE WHEN EXISTS (SELECT FROM federated.sessions s WHERE s.finished_at IS NULL
+									 AND federated.validation_key(s) = federated.validation_key(session))
+							THEN 'Wait for the validation to end, or cancel its running session.'
+						WHEN kept IS NOT NULL
+							THEN 'Use federated_purge_events() to delete the events of sessions that have ended.'
 						ELSE 'Try again later, or end the subscriptions with federated_unsubscribe().' END;
 	END IF;
 END

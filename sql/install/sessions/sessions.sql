@@ -135,12 +135,14 @@ DECLARE
 BEGIN
 	INSERT INTO federated.sessions (name, workload_id, kind, total_rounds, config, given, rules, owner_role,
 									base_version_id, current_version_id, seed, queued_after, recruit_deadline,
-									system_identifier, database_oid, timeline, best_value_screened)
+									system_identifier, database_oid, timeline, best_value_screened, created_at)
 	VALUES (federated.one_line(name, 200), session.workload_id, session.kind, session.total_rounds,
 			session.config || jsonb_build_object('seed', seed), session.given, session.rules, session.owner_role,
 			federated.hold_version(session.base_version_id), session.base_version_id, seed, session.queued_after,
 			CASE WHEN session.queued_after IS NULL THEN federated.recruiting_ends(session.config) END,
-			world.system_identifier, world.database_oid, world.timeline, true)
+			world.system_identifier, world.database_oid, world.timeline, true,
+			-- The parts of a validation share a transaction, and lists must show them in order.
+			greatest(now(), (SELECT s.created_at + '1 us' FROM federated.sessions s WHERE s.id = session.queued_after)))
 	RETURNING * INTO session;
 
 	PERFORM federated.log_event(session.id, 'session_created', jsonb_build_object(

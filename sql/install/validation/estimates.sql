@@ -106,13 +106,26 @@ $$;
 COMMENT ON FUNCTION federated.estimated_version(federated.sessions) IS
 	'Return the version that a session''s direct estimate describes';
 
+CREATE OR REPLACE FUNCTION federated.without_sites(estimate jsonb) RETURNS jsonb
+LANGUAGE sql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+	-- Left-out sites have no pooled AUC, so their mean must stand in for it.
+	SELECT CASE WHEN estimate ->> 'kind' = 'leave_one_site_out' AND count(auc) > 1
+				THEN jsonb_set(estimate, '{overall,metrics,auc}',
+							   jsonb_build_object('value', avg(auc::float8), 'is_mean', true))
+				ELSE estimate END || '{"sites": [], "deleted": true}'
+	FROM jsonb_path_query(estimate, '$.sites[*].metrics.auc.value ? (@ != null)') auc
+$$;
+COMMENT ON FUNCTION federated.without_sites(jsonb) IS 'Return the part of an estimate that outlives its sessions';
+
 CREATE OR REPLACE FUNCTION federated.keep_estimate(session federated.sessions) RETURNS void
 LANGUAGE plpgsql VOLATILE
 SET search_path = pg_catalog, pg_temp
 AS $$
 BEGIN
 	INSERT INTO federated.kept_estimates
-	SELECT session.workload_id, e.version, e.source, e.owner, e.estimate || '{"sites": [], "deleted": true}'
+	SELECT session.workload_id, e.version, e.source, e.owner, federated.without_sites(e.estimate)
 	FROM (SELECT v.version, session.id::text, session.owner_role, federated.direct_estimate(session)
 		  FROM federated.model_versions v WHERE v.id = federated.estimated_version(session)
 			-- The evaluation at a left-out site is a figure by site.
@@ -151,7 +164,8 @@ AS $$
 	SELECT e FROM live FULL JOIN kept USING (source), jsonb_strip_nulls(CASE
 		-- The deleted session was one that the figures by site do not need.
 		WHEN (live.estimate ->> 'at')::timestamptz = (kept.estimate ->> 'at')::timestamptz
-			THEN jsonb_set(kept.estimate - 'deleted', '{sites}', live.estimate -> 'sites')
+			THEN kept.estimate - 'deleted'
+				 || jsonb_build_object('sites', live.estimate -> 'sites', 'overall', live.estimate -> 'overall')
 		ELSE coalesce(kept.estimate, live.estimate) END) e
 	WHERE e IS NOT NULL AND NOT (only_validated AND (e ? 'changed' OR e ->> 'kind' IN ('evaluation', 'held_out')))
 	ORDER BY e ? 'changed', e ->> 'kind' IN ('evaluation', 'held_out'), e @> '{"overall": {"reliable": false}}',

@@ -42,7 +42,8 @@ AS $$
 DECLARE
 	root CONSTANT integer := (federated.get_version(coalesce(version.source_id, version.id))).version;
 	ids CONSTANT uuid[] := ARRAY(SELECT a.session_id FROM federated.ancestry(version.id) a
-								 WHERE a.session_id IS NOT NULL GROUP BY 1 ORDER BY max(a.version) DESC);
+								 WHERE a.session_id IN (SELECT unnest(federated.training_sessions(version.id)))
+								 GROUP BY 1 ORDER BY max(a.version) DESC);
 	sessions CONSTANT federated.sessions[] := ARRAY(
 		SELECT s FROM federated.sessions s WHERE s.id = ANY (ids) AND federated.sees_session(s.id)
 		ORDER BY array_position(ids, s.id));
@@ -55,7 +56,8 @@ BEGIN
 			' the sites'' rows. If it has not, pass --start %1$s (start_version in SQL and HTTP)', root));
 	ELSIF cardinality(sessions) < cardinality(ids) THEN
 		PERFORM federated.refuse_validation(
-			'the training cannot be repeated without its sessions: one was deleted, or belongs to another creator');
+			'the training cannot be repeated without its sessions: one was deleted, or belongs to another creator.'
+			' Train again from version 1 (config key base_version), and validate the result');
 	END IF;
 	RETURN sessions;
 END
@@ -86,9 +88,8 @@ SET search_path = pg_catalog, pg_temp
 AS $$
 	WITH joined AS MATERIALIZED (SELECT federated.joined_islands(sessions[1].workload_id) AS id),
 	trainers AS MATERIALIZED (
-		SELECT i.id, i.host_id, i.group_name, i.id IN (TABLE joined) AS remains FROM federated.islands i
-		WHERE i.id IN (SELECT p.island_id FROM unnest(sessions) s JOIN federated.participants p ON p.session_id = s.id
-					   WHERE p.rounds_completed > 0)
+		SELECT i.id, i.host_id, i.group_name, i.id IN (TABLE joined) AS remains
+		FROM federated.trainers_in(ARRAY(SELECT s.id FROM unnest(sessions) s)) i
 	), members AS (
 		-- A group stands for the members that trained, or for all if none did.
 		SELECT i.id FROM federated.islands i

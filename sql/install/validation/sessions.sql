@@ -47,8 +47,7 @@ SET search_path = pg_catalog, pg_temp
 AS $$
 DECLARE
 	version CONSTANT federated.model_versions := federated.get_version(session.base_version_id);
-	sessions CONSTANT uuid[] := federated.training_sessions(version.id)
-		|| ARRAY(SELECT DISTINCT a.session_id FROM federated.ancestry(version.id) a WHERE a.session_id IS NOT NULL);
+	sessions CONSTANT uuid[] := federated.training_sessions(version.id);
 	is_known CONSTANT boolean := federated.has_known_history(version, sessions);
 BEGIN
 	UPDATE federated.participants p
