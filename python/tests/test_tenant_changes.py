@@ -152,6 +152,53 @@ def test_the_extent_of_an_opt_out(capsys: pytest.CaptureFixture[str]) -> None:
     assert (served(later), served(acme)) == (["b", "future"], ["b"])
 
 
+def leave(tenant, *options):
+    return commands.run(["leave", "acme", "--tenant", tenant, *options])
+
+
+@pytest.mark.parametrize("in_advance", [False, True])
+@pytest.mark.parametrize(
+    ("kind", "typed", "other"),
+    [
+        ("int", "007", "70"),
+        ("numeric(6, 2)", "1.5", "15"),
+        ("numeric", f"{10**40}.0", str(10**40 + 1)),
+        ("char(8)", "shop", "shop-2"),
+        ("uuid", "{A0EEBC999C0B4EF8BB6D6BB9BD380A11}", "a0eebc99-9c0b-4ef8-bb6d-6bb9bd380a12"),
+    ],
+)
+def test_an_opt_out_holds_for_every_type_of_id(kind, typed, other, in_advance, cluster, monkeypatch):
+    for name, value in {"HOST": cluster.socket, "DATABASE": "federated", "USER": "postgres"}.items():
+        monkeypatch.setenv(f"PG{name}", str(value))
+    rows = f"SELECT id::{kind} AS tenant, age, 1 AS dose, 'no' AS ill FROM generate_series(1, 20) age, typed_ids"
+    Path("rows.sql").write_text(rows)
+    sql(cluster, f"DROP TABLE IF EXISTS typed_ids; CREATE TABLE typed_ids AS SELECT '{other}' AS id")
+    others = served(data := provider("rows.sql"))
+    sql(cluster, f"INSERT INTO typed_ids VALUES ('{typed}')")
+    assert in_advance or len(served(data)) == 2
+    assert leave(typed) == 0
+    assert served(data) == served(provider("rows.sql", name="acme@later")) == others
+
+
+def test_similar_ids_of_two_tenants_stay_apart(capsys):
+    second = provider(rows_of("SHOP", "b"), name="acme@second")
+    assert served(second) == ["SHOP", "b"]
+    assert len(served(data := provider(rows_of("shop", "SHOP", "b")))) == 3
+    assert leave("Shop") == 1 and 'several tenants: "SHOP", "shop"' in capsys.readouterr().err
+    assert len(served(data)) == 3
+    assert leave("shop", "--erase") == leave("shop", "--erase") == 0
+    assert served(data) == served(second) == ["SHOP", "b"]
+
+
+def test_a_tenant_is_erased_and_taken_back_in_another_spelling():
+    data = private_site("acme")
+    ledger.path().write_text(json.dumps({**CHARGE, "dataset": f"tenant {ERASED}", "site_spent": 1.5}) + "\n")
+    assert leave(ERASED.upper(), "--erase") == 0
+    assert served(data) == ["kept"] and files_with(ERASED) == files_with(ERASED.lower()) == []
+    assert commands.run(["join", "--resume", "acme", "--tenant", ERASED.upper(), "--yes"]) == 0
+    assert served(data) == [ERASED, "kept"]
+
+
 def test_a_group_retires_no_tenant_of_its_other_workload() -> None:
     first, second = (provider(rows_of("a"), name=name) for name in ("acme", "acme@second"))
     assert served(first) == served(second)

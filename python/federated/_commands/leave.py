@@ -40,6 +40,8 @@ def command(arguments: list[str]) -> int:
 
 
 def describe(departure: Departure, tenant: str, is_erased: bool) -> Iterator[str]:
+    for stored in sorted({str(member.tenant) for member in departure.members} - {tenant}):
+        yield f'In the data, "{tenant}" is written "{stored}".'
     if not departure.members:
         yield f'Tenant "{tenant}" has opted out. The site has nothing else under this ID; check its spelling.'
     elif is_erased:

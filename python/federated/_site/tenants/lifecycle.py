@@ -15,6 +15,7 @@ from ..model.install import remove_leftovers
 from ..site import Site
 from ..status import State, update_status
 from .data import TenantData
+from .ids import canonical_id, matching_id
 from .members import ALL, ERASED, Tenants, find_tenant, groups_among
 
 
@@ -32,19 +33,32 @@ class Departure:
     is_in_ledger: bool = False
 
 
-def opt_out(site: Site, tenant: str, all_workloads: bool, erase: bool) -> Departure:
+def candidate_ids(sites: list[Tenants], given: str) -> dict[str, set[str]]:
+    """Return by folder name the tenants that `given` may stand for. Each site's column may have another type."""
+    found, wanted = {}, canonical_id(given)
+    for site in sites:
+        known = [str(member.tenant) for member in site.known()] + [given] * site.is_erased(given)
+        found[site.folder.name] = {tenant for tenant in known if canonical_id(tenant) == wanted}
+    # A site that has both spellings shows that they are two tenants.
+    distinct = {tenant for ids in found.values() if given in ids for tenant in ids} - {given}
+    return {name: ids - distinct for name, ids in found.items()}
+
+
+def opt_out(site: Site, given: str, all_workloads: bool, erase: bool) -> Departure:
     """Opt a tenant out of the workloads of an Island name, or of all of this user's, and optionally erase it."""
     (own,) = groups_among([site.members], "--tenant")
-    covered = [own, *(other for other in own.others if all_workloads or other.host_id == own.host_id)]
+    groups = [own, *(other for other in own.others if all_workloads or other.host_id == own.host_id)]
+    ids = candidate_ids([own, *own.others], given)
+    covered = [(tenants, matching_id(given, ids[tenants.folder.name])) for tenants in groups]
     departure = Departure(
-        [Site(tenants.folder, tenants.settings) for tenants in covered],
-        [tenants.get(tenant) for tenants in covered if tenants.has_seen(tenant)],
-        [other.folder.name for other in own.others if other not in covered and other.has_seen(tenant)],
+        [Site(tenants.folder, tenants.settings) for tenants in groups],
+        [tenants.get(tenant) for tenants, tenant in covered if tenants.has_seen(tenant)],
+        [one.folder.name for one in own.others if one not in groups and any(map(one.has_seen, ids[one.folder.name]))],
     )
-    for tenants in covered:
+    for tenants, tenant in covered:
         tenants.opt_out(tenant, [ALL] * all_workloads)
         remove_leftovers(tenants.folder.models)
-    for one, tenants in zip(departure.sites, covered, strict=True):
+    for one, (tenants, tenant) in zip(departure.sites, covered, strict=True):
         try:
             if one.status.state is not State.LEFT:
                 tenants.retire_others(one.connection.open())
@@ -55,7 +69,8 @@ def opt_out(site: Site, tenant: str, all_workloads: bool, erase: bool) -> Depart
         ledger.release(one.settings.workload, {tenants.get(tenant).host_id})
     # The other sites go on spending under the tenant's ID.
     if erase and not departure.uncovered:
-        departure.is_in_ledger = ledger.hide_name(own.get(tenant).dataset)
+        for dataset in {tenants.get(tenant).dataset for tenants, tenant in covered}:
+            departure.is_in_ledger |= ledger.hide_name(dataset)
     return departure
 
 
@@ -75,13 +90,18 @@ def erase_traces(site: Site, tenants: Tenants, tenant: str) -> None:
     site.journal.record("erased", host_id=member.host_id)
 
 
-def take_back(site: Site, tenant: str, request: lifecycle.Request) -> None:
+def take_back(site: Site, given: str, request: lifecycle.Request) -> None:
     """Show the consent screen for one tenant. The running site takes it in at its next reading."""
-    tenants, member = find_tenant([site.members], tenant)
+    tenants, _ = find_tenant([site.members], given)
     for change in source_changes(site.settings, site.settings):
         raise FederatedError(f"{change}; use the same PG* variables as the site")
     data = TenantData(site)
-    data.load_tenants(lambda other: other != tenant)
+    data.load_tenants(lambda other: other != given)
+    # A tenant that opted out in advance has its spelling only in the data. A deleted one must not stand for another.
+    tenant = given if tenants.has_seen(given) else matching_id(given, data.found)
+    if tenant != given:
+        data.load_tenants(lambda other: other != tenant)
+    member = tenants.get(tenant)
     if not data.members:
         raise FederatedError(
             one_line(f'tenant "{tenant}" cannot take part: {data.errors.get(tenant, "it has no rows")}')
@@ -93,6 +113,7 @@ def take_back(site: Site, tenant: str, request: lifecycle.Request) -> None:
     with tenants.locked():
         tenants.finish_erasing()
         data.accept()
+        tenants.any_spelling_marker(tenant).unlink(missing_ok=True)
         tenants.opt_out_marker(tenant).unlink(missing_ok=True)
     update_status(member.folder, state=State.JOINED, skipped=None)
     member.journal.record("agreed", workload=site.settings.workload, file=site.settings.file)

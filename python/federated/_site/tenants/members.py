@@ -21,6 +21,7 @@ from ..folder import Folder, full_name, joined_folders, read_json, write_file, w
 from ..members import Member, Members
 from ..settings import Baseline, Tenancy, parse, read_settings
 from ..status import read_status
+from .ids import canonical_id
 
 MARKER = "opted-out"
 # The extent of an opt-out. Without ALL it covers the workloads of one Island name.
@@ -133,18 +134,29 @@ class Tenants(Members):
         """Return the file that marks an opt-out. It does not contain the tenant's ID, only words for its extent."""
         return self.folder_of(tenant).path / MARKER
 
+    def any_spelling_marker(self, tenant: str) -> Path:
+        """Return the file that extends an opt-out to the spellings of an ID that a site has not seen yet."""
+        return self.folder.path / "opt-outs" / self.keyed_hash([MARKER, canonical_id(tenant)]).hex()[:24]
+
+    def is_erased(self, tenant: str) -> bool:
+        return (marker := self.opt_out_marker(tenant)).exists() and ERASED in marker.read_text()
+
     def has_opted_out(self, tenant: str) -> bool:
-        """Look for the tenant's marker. A tenant that is new here inherits its opt-outs from other workloads."""
+        """Look for the tenant's marker. A new tenant inherits the opt-outs of other spellings and workloads."""
         if (is_marked := self.opt_out_marker(tenant).exists()) or self.has_seen(tenant):
             return is_marked
-        marked = ((other, other.opt_out_marker(tenant)) for other in self.others)
-        return any(file.exists() and (one.host_id == self.host_id or ALL in file.read_text()) for one, file in marked)
+        return any(
+            file.exists() and (site.host_id == self.host_id or ALL in file.read_text())
+            for site in (self, *self.others)
+            for file in (site.opt_out_marker(tenant), site.any_spelling_marker(tenant))
+        )
 
     def mark_opt_out(self, tenant: str, extent: Iterable[str] = ()) -> None:
-        marker = self.opt_out_marker(tenant)
-        Folder(marker.parent).create()
-        words = {*extent, *(marker.read_text().split() if marker.exists() else ())}
-        write_file(marker, " ".join(sorted(words)), is_durable=True)
+        added = set(extent)
+        for marker in (self.opt_out_marker(tenant), self.any_spelling_marker(tenant)):
+            Folder(marker.parent).create()
+            words = added.union(marker.read_text().split() if marker.exists() else ())
+            write_file(marker, " ".join(sorted(words)), is_durable=True)
 
     def opt_out(self, tenant: str, extent: Iterable[str] = ()) -> None:
         """Stop serving a tenant, which need not exist yet. This works while the site runs."""
@@ -154,7 +166,7 @@ class Tenants(Members):
             self.mark_opt_out(tenant, extent)
             with contextlib.suppress(OSError):
                 self.serve({name: entry for name, entry in read_json(self.file).items() if name != member.host_id})
-            if ERASED in self.opt_out_marker(tenant).read_text():
+            if self.is_erased(tenant):
                 empty_except_marker(member.folder)
             elif self.has_seen(tenant):
                 self.forget_data(member)
