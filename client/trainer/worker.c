@@ -243,6 +243,7 @@ fixed_reason(const char *name)
 		{"no_validation", "the site has not agreed to validation"},
 		{"no_site_results", "the site has agreed to validation only with secure aggregation"},
 		{"evaluation_limit", "the site has reached its limit of evaluations (--max-evaluations)"},
+		{"small_folds", "a fold could reveal single rows of the site; use fewer folds or --leave-one-site-out"},
 		{"already_evaluated", "the site has already evaluated this version on another part of the same data"},
 	};
 

@@ -2,6 +2,7 @@
 
 import json
 import math
+from dataclasses import replace
 from types import SimpleNamespace
 
 import numpy as np
@@ -206,7 +207,8 @@ def test_a_fit_converges_without_a_lost_site_whose_class_is_then_aliased(fit):
 
 def test_rows_without_events_and_absurd_values_end_the_fit(fit):
     assert fit(patients().assign(died="no"), options_of("cox"))["status"] == FitStatus.NO_INFORMATION
-    (rows := patients()).iloc[0, 0] = 1e14
+    rows = patients()
+    rows.iloc[np.flatnonzero(rows.index == 0)[:3], 0] = 1e14
     assert fit(rows, options_of("linear"))["status"] == FitStatus.OVERFLOW
 
 
@@ -252,6 +254,40 @@ def test_a_site_declines_a_rare_outcome_or_predictor(read, tmp_path, family, col
             read(recipe, rows_with(count))
     for count in (0, minimum):
         assert len(read(recipe, rows_with(count))) == 59
+
+
+@pytest.mark.parametrize("column", ["age", "cost"])
+@pytest.mark.parametrize(
+    ("unusual", "count"), [([61], 1), ([40, 80], 2), ([80, 60.01, 60.01, 59.99], 1), ([61, 61, 59], 0), ([], 0)]
+)
+def test_a_site_declines_numbers_that_set_rows_apart(read, column, unusual, count):
+    recipe = recipe_of(new_training("regression", **options_of("linear")))
+    rows = patients(60).assign(**{column: unusual + [60] * (60 - len(unusual))})
+    if count:
+        with pytest.raises(FederatedError, match=rf"fewer than 3 rows apart \({column}: {count}\).*--min-class-rows$"):
+            read(recipe, rows)
+        recipe._small_cells = (count, 3)
+    assert ("one value in all your rows: age." in read(recipe, rows).note) == (column == "age" and not unusual)
+
+
+def test_the_visits_of_one_person_count_once(read):
+    recipe = recipe_of(new_training("regression", **options_of("linear", group="id")))
+    rows = patients(90).assign(age=[70] * 3 + [60] * 87)
+    with pytest.raises(FederatedError, match=r"fewer than 3 persons apart \(age: 1\)"):
+        read(recipe, rows.assign(id=np.arange(90) // 3))
+    assert len(read(recipe, rows.assign(id=np.arange(90) % 30))) == 90
+
+
+@pytest.mark.parametrize(("column", "rare", "common"), [("stage", "a", "b"), ("age", 70, 60)])
+def test_the_bounds_hold_for_every_fold(read, column, rare, common):
+    recipe = recipe_of(new_training("regression", **options_of("linear")))
+    rows = patients(60).assign(stage="b").assign(**{column: [rare] * 8 + [common] * 52})
+    # The rows are dealt in turn, so only the last of three folds has fewer than three rare ones.
+    examples = replace(read(recipe, rows), groups=list(range(60)))
+    assert recipe._fold_refusal(examples, 2) is None
+    assert recipe._fold_refusal(examples, 3).startswith("in fold 3 of 3, your sums could reveal single rows")
+    assert "10 complete rows are fewer than 3 for each of the 4 terms" in recipe._fold_refusal(examples, 6)
+    assert recipe._fold_refusal(replace(examples, groups=[1] + [0] * 59), 2).startswith("without fold 1 of 2")
 
 
 @pytest.fixture

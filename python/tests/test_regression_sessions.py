@@ -110,6 +110,16 @@ def test_cross_validation_accepts_folds_that_stop_early(fed):
     assert estimate["overall"]["rows"] == 300 and 0.6 < estimate["overall"]["metrics"]["concordance"]["value"] < 0.9
 
 
+def test_sites_send_nothing_of_folds_that_are_too_small(study, cluster, capsys):
+    assert commands.run(["model", "validate", NAME, "--folds", "20", "--dsn", study.creator.dsn]) == 1
+    assert "use fewer folds or --leave-one-site-out" in capsys.readouterr().err
+    assert any("of 20, your sums could reveal single rows" in site.log.read_text() for site in study.sites)
+    query = """SELECT count(*) FROM federated.updates u JOIN federated.rounds r ON r.id = u.round_id
+               JOIN federated.sessions s ON s.id = r.session_id WHERE s.name LIKE 'survival % of 20'"""
+    with cluster.connect() as admin:
+        assert admin.execute(query).fetchall() == [(0,)]
+
+
 def test_a_refit_is_validated_by_its_own_sites_alone(study, fed):
     run = study.start(islands=SITES[:3], min_participants=3)
     assert run.document["outcome"]["code"] == "experiment"

@@ -16,6 +16,7 @@ from typing import TYPE_CHECKING, Any
 
 from .._island.worker import Evaluate
 from .._models.task import Task, numbers
+from .._text import say
 from .dataset import Reading, file_digest
 from .folder import Folder, read_json, write_file
 from .model.folds import keep_fold
@@ -63,6 +64,10 @@ class Turn:
             raise Declined("no_validation")
         if not self.is_masked and not self.settings.shares("site-results"):
             raise Declined("no_site_results")
+        if self.fold and (refusal := self.recipe._fold_refusal(self.reading.examples, self.fold[1])):
+            # The details name rare values, so they stay at the site.
+            say(f"Declined a cross-validation: {refusal}.")
+            raise Declined("small_folds")
         answer = {} if self.trains else read_json(self.answer_file)
         if answer and answer["rows"] != self.rows:
             raise Declined("already_evaluated")

@@ -174,6 +174,10 @@ class Recipe(ABC):
         """Return the lines of the consent screen on what the updates of this recipe reveal."""
         return ()
 
+    def _fold_refusal(self, examples: Examples, folds: int) -> str | None:
+        """Explain why the updates of any of so many folds would expose single rows, or return None."""
+        return None
+
     def label(self, example: Any) -> str | None:
         """Its class, if it has one. Those who lead a study see how many there are of each."""
         return None

@@ -11,11 +11,11 @@ import torch
 
 from ..._data import Sheet
 from ..._data.cells import Array
-from ..._data.sheet import text_of_cell
+from ..._data.sheet import WARNING, text_of_cell
 from ..._data.summary import by_cause
 from ..._models.task import Task
 from ...errors import FederatedError
-from ..examples import require_enough
+from ..examples import fold_of, require_enough
 from ..metrics import classification_report, regression_metrics
 from ..recipe import Examples, Recipe
 from ..sums import Predictions
@@ -25,6 +25,7 @@ from ..table.rows import OneHot, Rows, group_hashes, row_hashes
 from .design import Design
 from .families import Sample, concordance, derivatives
 from .fit import fit_round
+from .small_cells import CellBounds, has_persons
 from .state import TENSOR, empty_tensor
 
 
@@ -40,6 +41,8 @@ class Regression(Design, Recipe):
     }
     needs_base = False
     _fits_all_rows = True
+    # Checking all folds takes longer than a round, so the last split that passed is remembered.
+    _passed_folds: tuple[Examples, int] | None = None
 
     @classmethod
     def stored_options(cls, options: Mapping[str, Any]) -> dict[str, Any]:
@@ -68,14 +71,16 @@ class Regression(Design, Recipe):
         is_used = ~np.isin(lines, list(left_out))
         matrix = matrix[is_used]
         require_enough(len(matrix), left_out)
-        self.check_small_cells(matrix)
         groups = group_hashes(sheet, self.group_column(sheet), self.split_salt)[is_used]
-        groups = np.where(groups, groups, row_hashes(matrix.astype(np.float32), self.split_salt or ""))
+        hashes = np.where(groups, groups, row_hashes(matrix.astype(np.float32), self.split_salt or "")).tolist()
+        if refusal := self.bounds(hashes).refusal(matrix, hashes, "fewer columns or classes"):
+            raise FederatedError(refusal)
         remarks = [remark for column in columns for remark in column.remarks(lines, is_used)]
         causes = by_cause(((line, cell.remark) for line, _, cell in remarks), {c.remark: n for _, n, c in remarks})
         note = "\n    ".join(["Used as they are, so check that they are real:", *causes]) if causes else ""
+        note = "\n".join(filter(None, [note, self.constant_warning(matrix)]))
         rows = Rows(matrix, OneHot(self.row_columns))
-        return Examples(rows, rows[:0], dict(sorted(left_out.items())), note, groups.tolist())
+        return Examples(rows, rows[:0], dict(sorted(left_out.items())), note, hashes)
 
     def problems(self, columns: Sequence[EncodedColumn], matrix: Array) -> Iterator[tuple[int, str]]:
         """Yield the index of each row that is left out, with the reason."""
@@ -90,28 +95,31 @@ class Regression(Design, Recipe):
         for row in np.flatnonzero(np.isnan(matrix).any(1)).tolist():
             yield row, self.problem([column[row] for column in columns]) or ""
 
-    def check_small_cells(self, matrix: Array) -> None:
-        least, per_term = self._small_cells
-        rare = [
-            f"{column.name} is {text_of_cell(column.values[index])} in {count}"
-            for column, cells in zip(self.row_columns, matrix.T, strict=True)
-            if column.classes
-            for index, count in enumerate(np.bincount(cells.astype(int)))
-            if 0 < count < least
-        ]
-        problems = {}
-        if rare:
-            listed = "; ".join(rare[:5]) + f"; and {len(rare) - 5} more" * (len(rare) > 5)
-            problems["--min-class-rows"] = f"some classes occur in fewer than {least} rows ({listed})"
-        if len(matrix) < per_term * len(self.terms):
-            problems["--min-rows-per-term"] = (
-                f"{len(matrix):,} complete rows are fewer than {per_term} for each of the {len(self.terms)} terms"
-            )
-        if problems:
-            raise FederatedError(
-                f"your sums could reveal single rows: {', and '.join(problems.values())}. Ask the workload's owner"
-                f" for fewer columns or classes, or accept the risk with a lower {' and '.join(problems)}"
-            )
+    def constant_warning(self, matrix: Array) -> str:
+        spreads = zip(self.input_columns, np.ptp(matrix, axis=0), strict=False)
+        names = ", ".join(column.name for column, spread in spreads if not spread)
+        return names and (
+            f"{WARNING}these predictors have one value in all your rows: {names}. If other sites lack that value,"
+            " the summed Hessian reveals your site's totals, even with secure aggregation."
+        )
+
+    def bounds(self, groups: Sequence[int]) -> CellBounds:
+        return CellBounds(self.row_columns, len(self.terms), *self._small_cells, has_persons(groups))
+
+    def _fold_refusal(self, examples: Examples, folds: int) -> str | None:
+        if self._passed_folds and self._passed_folds[0] is examples and self._passed_folds[1] == folds:
+            return None
+        bounds = self.bounds(examples.groups)
+        for fold in range(1, folds + 1):
+            part = fold_of(examples, fold, folds)
+            # The held-out rows count too: their sums are the difference from the full fit.
+            sides = ("in", part.held_out, part.held_out_groups), ("without", part.trained, part.groups)
+            for where, rows, groups in sides:
+                assert isinstance(rows, Rows)
+                if refusal := bounds.refusal(rows.matrix, groups, "fewer folds or --leave-one-site-out"):
+                    return f"{where} fold {fold} of {folds}, {refusal}"
+        self._passed_folds = examples, folds
+        return None
 
     def _disclosures(self) -> Iterator[str]:
         yield "They hold your gradient, your Hessian, and your numbers of rows, left-out rows and events."
@@ -122,6 +130,7 @@ class Regression(Design, Recipe):
             "You decline if a class occurs in fewer than {} rows (--min-class-rows), or if you have fewer than {} rows"
             " for each term (--min-rows-per-term). A pair of classes can still be rarer."
         ).format(*self._small_cells)
+        yield "The first bound also covers rows that stand apart in a numeric column, and both hold for every fold."
         if self.family == "cox":
             yield "Your event times and your baseline hazard are not sent."
 

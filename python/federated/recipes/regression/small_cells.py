@@ -1,0 +1,84 @@
+"""Finds the rows that a regression's sums would expose.
+
+A term's line of the Hessian is the sum of all rows, weighted by that term. If only one row has a class, or only one
+differs from a column's usual number, that line is the row itself.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
+
+import numpy as np
+
+from ..._data.cells import Array
+from ..._data.sheet import text_of_cell
+from ..table.columns import Column
+
+# The rows with this share of a column's deviation from its median determine the column's line of the Hessian.
+DOMINANT_SHARE = 0.99
+# Fewer groups than this may be wards or years, and a column that describes one of them exposes nobody.
+MIN_PERSONS = 20
+MAX_LISTED = 5
+
+
+def dominant_count(cells: Array, persons: Array) -> int:
+    """Return how many persons account for almost all of a column's variation; 0 if it is constant."""
+    deviations = np.bincount(persons, np.abs(cells - np.median(cells)))
+    totals = np.sort(deviations)[::-1].cumsum()
+    return int(np.searchsorted(totals, DOMINANT_SHARE * totals[-1])) + 1 if totals[-1] else 0
+
+
+def has_persons(groups: Sequence[int]) -> bool:
+    """Return whether the groups of a whole file are persons with several rows."""
+    return MIN_PERSONS <= len(set(groups)) < len(groups)
+
+
+def listed(items: Sequence[str]) -> str:
+    return "; ".join(items[:MAX_LISTED]) + f"; and {len(items) - MAX_LISTED} more" * (len(items) > MAX_LISTED)
+
+
+@dataclass(frozen=True)
+class CellBounds:
+    """Applies a site's bounds to any set of rows whose sums it would send."""
+
+    columns: Sequence[Column]
+    terms: int
+    min_class_rows: int
+    min_rows_per_term: int
+    counts_persons: bool
+
+    def rare_classes(self, matrix: Array) -> Iterator[str]:
+        for column, cells in zip(self.columns, matrix.T, strict=True):
+            for index, count in enumerate(np.bincount(cells.astype(int)) if column.classes else ()):
+                if 0 < count < self.min_class_rows:
+                    yield f"{column.name} is {text_of_cell(column.values[index])} in {count}"
+
+    def rare_numbers(self, matrix: Array, groups: Sequence[int]) -> Iterator[str]:
+        persons = np.arange(len(matrix))
+        if self.counts_persons:
+            persons = np.unique(np.array(groups, np.uint64), return_inverse=True)[1]
+        for column, cells in zip(self.columns, matrix.T, strict=True):
+            if not column.classes and 0 < (count := dominant_count(cells, persons)) < self.min_class_rows:
+                yield f"{column.name}: {count}"
+
+    def violations(self, matrix: Array, groups: Sequence[int]) -> dict[str, str]:
+        """Return each violation in words, with the option that sets its bound."""
+        found, least, unit = {}, self.min_class_rows, "persons" if self.counts_persons else "rows"
+        if classes := list(self.rare_classes(matrix)):
+            found[f"some classes occur in fewer than {least} rows ({listed(classes)})"] = "--min-class-rows"
+        if numbers := list(self.rare_numbers(matrix, groups)):
+            found[f"some numeric columns set fewer than {least} {unit} apart ({listed(numbers)})"] = "--min-class-rows"
+        if len(matrix) < self.min_rows_per_term * self.terms:
+            bound = f"{self.min_rows_per_term} for each of the {self.terms} terms"
+            found[f"{len(matrix):,} complete rows are fewer than {bound}"] = "--min-rows-per-term"
+        return found
+
+    def refusal(self, matrix: Array, groups: Sequence[int], remedy: str) -> str | None:
+        """Explain why the sums of these rows must not be sent, or return None if they may be."""
+        if not len(matrix) or not (found := self.violations(matrix, groups)):
+            return None
+        return (
+            f"your sums could reveal single rows: {', and '.join(found)}. Ask the workload's owner for {remedy},"
+            f" or accept the risk with a lower {' and '.join(dict.fromkeys(found.values()))}"
+        )
