@@ -26,6 +26,7 @@ from .coordinator import PATIENCE, Coordinator, sentences
 # What tells the rows of a view apart, where that is not their id: without an order pages may overlap.
 KEYS = {
     "config_keys": "key",
+    "metric_catalog": "name",
     "contributions": "session_id,round,host_id",
     "islands": "host_id",
     "versions": "version_id",
