@@ -1,5 +1,7 @@
 -- After 0.1.0: changes of tables, and functions whose name, arguments or result changed.
 
+-- The view calls functions that later versions drop.
+DROP VIEW federated.due;
 DROP FUNCTION federated.drop_retired_table(name);
 DROP FUNCTION federated.publish_version(bigint);
 DROP FUNCTION federated.drop_silent_tasks(federated.sessions, federated.rounds);

@@ -797,7 +797,7 @@ FROM pg_depend d JOIN pg_class c ON d.classid = 'pg_class'::regclass AND c.oid =
 LEFT JOIN $whole_rows ON $has_details AND source = c.oid::regclass::text
 WHERE d.refclassid = 'pg_extension'::regclass AND d.deptype = 'e' AND c.relnamespace = 'federated'::regnamespace
   AND c.relname NOT IN ('config_keys', 'config_conflicts', 'algorithms', 'server_optimizers', 'aggregation_rules')
-  AND c.relname NOT IN ('session_details', 'round_details', 'version_details', 'island_details')
+  AND c.relname NOT IN ('metric_catalog', 'session_details', 'round_details', 'version_details', 'island_details')
 \\gexec
 SQL
 	return;
