@@ -9,6 +9,7 @@ import subprocess
 import tempfile
 from contextlib import suppress
 from pathlib import Path
+from typing import Any
 
 import psycopg
 from psycopg import sql
@@ -31,6 +32,15 @@ OWN = {"lock", "server.log", "socket", "tls", "pg_hba.conf", "data.new"}
 LONGEST_SOCKET_FOLDER = 90
 
 
+def install_logins(admin: psycopg.Connection[Any]) -> None:
+    """Run trial.sql. Sites may have reconnected by now, so it gives way to them before a deadlock is detected."""
+    while True:
+        with suppress(psycopg.errors.LockNotAvailable), admin.transaction():
+            admin.execute("SET LOCAL lock_timeout = '200ms'")
+            admin.execute(Path(__file__).with_suffix(".sql").read_bytes())
+            return
+
+
 class TrialCoordinator(Cluster):
     """A coordinator that listens on `listen` and `port`, and that sites reach under the name `host`."""
 
@@ -47,7 +57,7 @@ class TrialCoordinator(Cluster):
         self.user = user_name(os.geteuid())
         super().__init__(directory)
         with self.connect() as admin, admin.transaction():
-            admin.execute(Path(__file__).with_suffix(".sql").read_bytes())
+            install_logins(admin)
             if not admin.execute("SELECT FROM pg_roles WHERE rolname = %s", [self.user]).rowcount:
                 admin.execute(sql.SQL("CREATE ROLE {} LOGIN IN ROLE federated_admin").format(sql.Identifier(self.user)))
 
