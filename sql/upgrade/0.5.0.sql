@@ -3,7 +3,7 @@ ALTER TABLE federated.tasks ADD COLUMN reserves_epsilon boolean NOT NULL DEFAULT
 ALTER TABLE federated.sessions
 	ADD COLUMN kind text CHECK (kind IN ('training', 'evaluation', 'fold', 'left_out')), ADD COLUMN rules jsonb,
 	ADD COLUMN reason_code text, ADD COLUMN stop_code text, ADD COLUMN queued_after uuid;
-CREATE INDEX ON federated.sessions (workload_id) WHERE config ? 'validation';
+CREATE INDEX ON federated.sessions (workload_id);
 ALTER TABLE federated.model_versions
 	ADD COLUMN kind text CHECK (kind IN ('import', 'training', 'fold', 'left_out', 'unknown')),
 	ADD COLUMN converged boolean;

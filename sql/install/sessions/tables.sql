@@ -121,7 +121,7 @@ CREATE TABLE federated.sessions (
 );
 CREATE INDEX ON federated.sessions (status) WHERE status IN ('recruiting', 'training');
 CREATE INDEX ON federated.sessions (id) WHERE NOT best_value_screened;
-CREATE INDEX ON federated.sessions (workload_id) WHERE config ? 'validation';
+CREATE INDEX ON federated.sessions (workload_id);
 COMMENT ON TABLE federated.sessions IS 'Sessions. status: recruiting, training, paused, completed, failed, cancelled';
 COMMENT ON COLUMN federated.sessions.config IS 'Complete config: defaults, the algorithm''s preset and the keys that were specified';
 COMMENT ON COLUMN federated.sessions.kind IS
