@@ -9,6 +9,7 @@ from functools import cached_property
 from pathlib import Path
 from typing import Any
 
+from .._training import TrainingSpec, descriptor_of
 from ..errors import FederatedError
 from .files import fetch, is_of_hub
 
@@ -17,17 +18,6 @@ PLAIN = (
     "{% for message in messages %}{{ message.role }}: {{ message.content }}\n{% endfor %}"
     "{% if add_generation_prompt %}assistant: {% endif %}"
 )
-
-
-def has_head(training: Mapping[str, Any]) -> bool:
-    """Return whether the workload's file includes the head of a classifier recipe, which only that recipe can load."""
-    recipe = training.get("recipe")
-    return bool(recipe == "image" or (recipe == "text" and training.get("recipe_revision", 1) > 1))
-
-
-def uses_ngrams(training: Mapping[str, Any]) -> bool:
-    """Return whether the workload is of the recipe `text` without a base."""
-    return training.get("recipe") == "text" and training.get("recipe_revision", 1) > 2 and "base" not in training
 
 
 @dataclass(frozen=True)
@@ -44,9 +34,13 @@ class Base:
     # The workload's training settings, if a recipe trained it.
     training: Mapping[str, Any] = field(default_factory=dict)
 
+    @cached_property
+    def spec(self) -> TrainingSpec:
+        return TrainingSpec.parse(self.training)
+
     @property
     def has_head(self) -> bool:
-        return has_head(self.training)
+        return self.spec.descriptor.has_head
 
     @cached_property
     def folder(self) -> Path:
@@ -61,11 +55,11 @@ class Base:
 
 def base_of(base_name: str | None, training: Mapping[str, Any] | None, adapter: Path) -> Base | None:
     """Return the base that the user names, or else the workload's, or else the one in the adapter's config."""
-    if base_name is not None and uses_ngrams(training or {}):
+    if base_name is not None and descriptor_of(training).uses_ngrams:
         raise FederatedError(f'the base "{base_name}" cannot be used, because the workload was trained without a base')
     spec = (training or {}).get("base") or {}
     labels = (training or {}).get("options", {}).get("labels", ())
-    template = PLAIN if (training or {}).get("recipe") == "chat" else None
+    template = PLAIN if descriptor_of(training).generates_text else None
     if base_name is not None:
         name, _, revision = (base_name, "", "") if Path(base_name).is_dir() else base_name.partition("@")
         return Base(name, revision or None, spec.get("files", {}), labels, template, training or {})

@@ -10,7 +10,6 @@ from pathlib import Path
 from typing import Any, SupportsIndex, TypeVar
 
 from .._bases import Base, base_of, terms
-from .._bases.base import uses_ngrams
 from .._connections.coordinator import Coordinator
 from .._models import adapt
 from .._moved import Aliased
@@ -19,9 +18,9 @@ from .._results.forms import FORMS, open_model, unpack
 from .._results.origins import FACTS, refuse_strangers, replace_export, write_origin
 from .._results.predictor import RECIPE, table_predictor, write_training
 from .._results.text_predictor import NgramPredictor
+from .._training import TrainingSpec, descriptor_of
 from .._values import whole
 from ..errors import FederatedError
-from ..recipes import TABULAR
 
 M = TypeVar("M")
 
@@ -96,7 +95,7 @@ class Version(Aliased):
         """Return the predictor of a version that has no base."""
         with tempfile.TemporaryDirectory() as folder:
             self._export(path := Path(folder, "model.safetensors"))
-            if uses_ngrams(self.training):
+            if descriptor_of(self.training).uses_ngrams:
                 return NgramPredictor(self.training, path)
             predictor = table_predictor(self.training)
             predictor._restore(path)
@@ -172,10 +171,10 @@ class Version(Aliased):
         if path.suffix in (*FILES, ".safetensors"):
             raise FederatedError(f'the export format "{form}" writes a folder, but "{path}" is a file name')
         refuse_strangers(path)
-        if self.training.get("recipe") in TABULAR or uses_ngrams(self.training):
+        if (spec := TrainingSpec.parse(self.training)).descriptor.has_no_base:
             if form != "merged" or base is not None:
                 raise FederatedError(
-                    f'workload "{self.workload}" is a {self.training["recipe"]} model, which has no base model;'
+                    f'workload "{self.workload}" is a {spec.recipe} model, which has no base model;'
                     ' export it in the format "merged"'
                 )
             return self.save(path)

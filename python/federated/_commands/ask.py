@@ -12,7 +12,6 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
 
-from .._bases.base import has_head, uses_ngrams
 from .._bases.loading import DEVICES, choose_device
 from .._client.versions import Version, find_version
 from .._data import Question, Sheet, read
@@ -25,13 +24,13 @@ from .._data.text_files import DOCUMENT_SUFFIXES, file_text, texts_to_classify
 from .._results.answers import Answerer
 from .._results.forms import open_folder
 from .._results.predictions import ALLOWANCES, ClassifierPredictor, Prediction, sheet_of_records
-from .._results.predictor import PREDICTING, RECIPE, Predictor, classifier_of, training_of
+from .._results.predictor import RECIPE, Predictor, classifier_of, training_of
 from .._site.model.loading import load_folder, local_model, name_clash
 from .._site.model.lookup import site_of
 from .._site.site import all_sites
 from .._text import one_line, warn
+from .._training import Input, TrainingSpec, descriptor_of
 from ..errors import FederatedError, with_exit_code
-from ..recipes import TABULAR
 from .answer_files import (
     STREAM,
     Columns,
@@ -192,19 +191,18 @@ class Asked:
             yield name, answers
 
     def classifiers(self) -> Iterator[tuple[str, ClassifierPredictor]]:
-        if uses_ngrams(self.training):
+        if descriptor_of(self.training).uses_ngrams:
             return iter(self.predictors().items())
-        if self.args.compare == BASE and has_head(self.training):
+        if self.args.compare == BASE and descriptor_of(self.training).has_head:
             raise FederatedError("the base model is not a classifier, so --compare needs a version number")
         return ((name, classifier_of(self.training, *opened)) for name, opened in self.models())
 
     def answer(self) -> None:
-        recipe = self.training.get("recipe")
-        is_table = recipe in TABULAR
-        if recipe == "image":
+        spec = TrainingSpec.parse(self.training)
+        recipe, is_table = spec.descriptor, spec.descriptor.is_tabular
+        if recipe.input is Input.IMAGES:
             self.take_images()
-        # Earlier revisions classify any question literally.
-        if recipe == "text" and self.training.get("recipe_revision", 1) > 2 and self.args.question:
+        if recipe.reads_documents and self.args.question:
             self.take_documents()
         if self.args.file is None:
             warn_ignored(
@@ -216,38 +214,40 @@ class Asked:
             )
         elif not is_table:
             warn_ignored(self.args, "on a model that does not read columns", "--allow")
-        if self.folder is not None and (self.folder / RECIPE).exists() and recipe not in PREDICTING:
+        if self.folder is not None and (self.folder / RECIPE).exists() and not recipe.has_predictor:
             raise FederatedError(
                 f'"{self.folder / RECIPE}" does not describe a table, text or image model; copy the folder again'
             )
         if not is_table and (self.args.coefficients or self.args.map):
             raise FederatedError('--coefficients and --map need a workload that uses the "table" recipe')
-        if recipe not in PREDICTING and self.args.threshold is not None:
+        if not recipe.has_predictor and self.args.threshold is not None:
             raise FederatedError('--threshold needs a workload that uses the "table", "text" or "image" recipe')
-        if recipe in PREDICTING:
+        if recipe.has_predictor:
             unused = [
                 "--max-new-tokens",
                 *["--device"] * is_table,
                 *(["--base"] if "base" not in self.training and not self.folder else []),
             ]
-            warn_ignored(self.args, f'on a model of the recipe "{recipe}"', *unused)
+            warn_ignored(self.args, f'on a model of the recipe "{spec.recipe}"', *unused)
         if self.args.coefficients:
             for name, predictor in self.predictors().items():
                 self.show_coefficients(name, predictor)
         elif self.args.file is not None:
-            ways = {"text": self.classify_texts, "image": self.classify_images}
-            self.answer_file(self.predict if is_table else ways.get(recipe or "", self.answer_questions))
+            ways = {Input.ROWS: self.predict, Input.TEXTS: self.classify_texts, Input.IMAGES: self.classify_images}
+            self.answer_file(ways.get(recipe.input or Input.CONVERSATIONS, self.answer_questions))
         elif is_table:
             raise FederatedError(
                 f'"{self.args.workload}" is a table model and cannot answer a question; pass rows with --file'
             )
-        elif recipe in PREDICTING:
+        elif recipe.has_predictor:
             for name, classifier in self.classifiers():
                 with warnings.catch_warnings():
                     warnings.showwarning = lambda message, *_, **__: warn(str(message).removeprefix(WARNING))
                     (row,) = classifier.predict([self.args.question], self.args.threshold)
                 if row["label"] is None:
-                    raise FederatedError("the text is empty" if recipe == "text" else f"{row['path']}: {row['note']}")
+                    raise FederatedError(
+                        "the text is empty" if recipe.input is Input.TEXTS else f"{row['path']}: {row['note']}"
+                    )
                 self.print_answer(
                     name, row["label"], probabilities={one: row[f"p({one})"] for one in classifier.class_names}
                 )
@@ -327,7 +327,7 @@ class Asked:
         own = {key: value for key, value in given.items() if key in TITLES and value in sheet.columns}
         if not self.answers.keys() & set(TITLES):
             sheet.answers = {**own, **self.answers}
-        column = question_column(sheet, asks=has_head(self.training))
+        column = question_column(sheet, asks=descriptor_of(self.training).has_head)
         sheet.refuse_unused_answers()
         return sheet, column
 
@@ -354,7 +354,10 @@ class Asked:
         if self.args.format:
             return sheet, fixed_columns(classes, first)
         labels = {name: {line: one.text for line, one in result.items()} for name, result in results.items()}
-        return sheet, {**(probability_columns(sheet, results) if has_head(self.training) else {}), **labels}
+        return sheet, {
+            **(probability_columns(sheet, results) if descriptor_of(self.training).has_head else {}),
+            **labels,
+        }
 
     def answer_questions(self) -> tuple[Sheet, Columns]:
         sheet, column = self.read_questions(read(self.args.file, TITLES, self.answers))

@@ -19,8 +19,8 @@ from typing import TYPE_CHECKING, Any, TypeVar
 from .._data import Question
 from .._data.mapping import parse_maps
 from .._text import one_line
+from .._training import Input, descriptor_named
 from ..errors import FederatedError
-from ..recipes import TABULAR
 from .connection import add_answers, add_maps, connection_options, settle
 from .options import given_options
 
@@ -72,7 +72,7 @@ def unused_option(args: argparse.Namespace, options: Mapping[str, Any]) -> str |
     if args.like is None:
         unused = given_options(args, "--columns", "--map", "--missing", "--ignore", "--answer", "--draft", "--yes")
         return f"{unused[0]} needs a sample file: add --like FILE" if unused else None
-    if args.recipe in ("image", "text"):
+    if descriptor_named(args.recipe).is_classifier:
         if unused := given_options(args, "--target", "--columns", "--map", "--missing", "--ignore", "--draft"):
             return f'{unused[0]} works only with the recipe "table"'
         return (
@@ -80,7 +80,7 @@ def unused_option(args: argparse.Namespace, options: Mapping[str, Any]) -> str |
             if "labels" in options
             else None
         )
-    if args.recipe not in TABULAR:
+    if not descriptor_named(args.recipe).is_tabular:
         return f'--like works only with the recipes "table", "regression", "text" and "image", not with "{args.recipe}"'
     if "columns" in options:
         return "--like cannot be used with --option columns, because both define the columns"
@@ -110,8 +110,9 @@ def drafted(args: argparse.Namespace, options: Mapping[str, Any]) -> dict[str, A
     wishes = Wishes(
         str(options["target"]), names, group, parse_maps(args.map), missing, args.ignore, args.epsilon is not None
     )
-    wishes = replace(wishes, allows_log_scale=args.recipe_revision not in (1, 2))
-    if args.recipe == "regression":
+    recipe = descriptor_named(args.recipe, args.recipe_revision)
+    wishes = replace(wishes, allows_log_scale=recipe.has_log_scale)
+    if recipe.is_exact:
         result = answering(args, partial(regression_draft, args.like, wishes, options))
     else:
         result = answering(args, partial(draft, args.like, wishes))
@@ -134,7 +135,8 @@ def with_labels(args: argparse.Namespace, options: Mapping[str, Any]) -> dict[st
 
     # This raises an error that says what to install if a library is missing.
     recipe_class(args.recipe)
-    sample = (image_sample if args.recipe == "image" else text_sample)(args, options)
+    recipe = descriptor_named(args.recipe, args.recipe_revision)
+    sample = (image_sample if recipe.input is Input.IMAGES else text_sample)(args, options)
     counts = sample.counts
     print(one_line(f"Labels in {args.like}: {', '.join(f'{label} ({count:,})' for label, count in counts.items())}."))
     if sample.is_multi_label:
@@ -143,7 +145,7 @@ def with_labels(args: argparse.Namespace, options: Mapping[str, Any]) -> dict[st
     for note in filter(None, sample.notes):
         print(one_line(note))
     ranges = {name: bounds for name, bounds in sample.ranges.items() if name not in options}
-    if args.recipe_revision == 1 and ranges:
+    if ranges and not recipe.has_brightness_range:
         print("Revision 1 scales each image by itself, so no range of brightness is drafted.")
         ranges = {}
     for name, (low, high) in ranges.items():

@@ -11,7 +11,6 @@ from datetime import datetime, timezone
 from pathlib import Path
 from typing import Any
 
-from .._bases.base import uses_ngrams
 from .._client.server import Server
 from .._client.versions import Version
 from .._results.forms import FORMS
@@ -25,6 +24,7 @@ from .._site.model.lookup import tuned_model
 from .._site.site import Site, all_sites
 from .._site.status import State
 from .._text import warn
+from .._training import TrainingSpec, descriptor_of
 from ..errors import FederatedError
 from ..recipes import TABULAR
 from .answer_files import STREAM
@@ -58,7 +58,7 @@ def joint_version(args: argparse.Namespace, stack: ExitStack) -> Version:
 def include_site_answers(args: argparse.Namespace, sites: Sequence[Site]) -> None:
     """Add the maps of the site at which a table model is exported."""
     folder = Path(args.folder)
-    if sites and (training := training_of(folder)).get("recipe") in TABULAR:
+    if sites and descriptor_of(training := training_of(folder)).is_tabular:
         write_training(folder, {**training, SITE_ANSWERS: shared_answers(training, sites)})
 
 
@@ -89,7 +89,7 @@ def export_folder(args: argparse.Namespace, is_remote: bool) -> tuple[str, str]:
         include_site_answers(args, [tuning.site])
         training, name = model["training"], f"version {model['version']} of {args.workload}, tuned at {member.host_id},"
         warn(TUNED.format(**model))
-    advice = NEXT["table" if training.get("recipe") in TABULAR or uses_ngrams(training) else args.form]
+    advice = NEXT["table" if descriptor_of(training).has_no_base else args.form]
     return name, advice.format(folder=shlex.quote(args.folder), name=model_name(args.workload))
 
 
@@ -103,8 +103,8 @@ def table_model(args: argparse.Namespace, is_remote: bool) -> Predictor:
     with ExitStack() as stack:
         folder = None if is_remote else stack.enter_context(local_model(args.workload, args.tenant))
         training = training_of(folder) if folder else (version := joint_version(args, stack)).training
-        if (recipe := training.get("recipe")) not in TABULAR:
-            used = f'the recipe "{recipe}"' if recipe else "no recipe"
+        if not (spec := TrainingSpec.parse(training)).descriptor.is_tabular:
+            used = f'the recipe "{spec.recipe}"' if spec.recipe else "no recipe"
             raise FederatedError(f'--as sql needs the recipe {" or ".join(TABULAR)}, but "{args.workload}" uses {used}')
         predictor: Predictor = load_folder(folder) if folder else version._predictor()
     if not folder:

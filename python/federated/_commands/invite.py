@@ -12,7 +12,7 @@ from urllib.error import HTTPError
 from .._client.invitations import create_invitation
 from .._connections.trial import is_trial
 from .._connections.web import Web
-from ..recipes import TABULAR
+from .._training import Input, descriptor_named
 from .connection import parser, print_json, server_of, text_of
 
 CA_FILE = "federated-ca.pem"
@@ -102,8 +102,8 @@ class Invitation:
     def install_steps(self, url: str) -> list[str]:
         """Return the steps that install fed. Only they need the CA, because the code proves it to fed join."""
         if not self.has_installer:
-            condition, extra = ("", "table") if self.recipe in TABULAR else (UNLESS_GPU, "recipes")
-            return [INSTALL_WHEEL.format(condition=condition, extra=extra)]
+            recipe = descriptor_named(self.recipe)
+            return [INSTALL_WHEEL.format(condition="" if recipe.has_no_base else UNLESS_GPU, extra=recipe.extra)]
         path = 'export PATH="$HOME/.local/bin:$PATH"'
         if not self.ca:
             return [f"Install fed:\ncurl -fsS {url}/get/install | sh\n{path}"]
@@ -114,7 +114,8 @@ class Invitation:
         ]
 
     def join_step(self, url: str) -> str:
-        kind, path = ("folder", "images/") if self.recipe == "image" else ("file", "data.csv")
+        reads_images = descriptor_named(self.recipe).input is Input.IMAGES
+        kind, path = ("folder", "images/") if reads_images else ("file", "data.csv")
         step = (
             f"Join with your {kind} in place of {path}, and leave the command running. It shows what would be sent, and"
             f" asks before it sends anything:\nfed join {re.sub('^(https|postgresql)://', '', url)} {path}"

@@ -11,8 +11,8 @@ from pathlib import Path
 from typing import Any
 
 from .._text import warn
+from .._training import descriptor_named
 from ..errors import FederatedError
-from ..recipes import TABULAR
 from . import drafting
 from .connection import add_server, print_json, server_of, text_of
 from .options import Parser, warn_ignored
@@ -62,7 +62,7 @@ def command(arguments: list[str]) -> int:
         cli.error('--option privacy needs --epsilon and a JSON object, such as {"delta": 1e-7}')
     if problem := drafting.unused_option(args, recipe_args):
         cli.error(problem)
-    if args.recipe in TABULAR:
+    if descriptor_named(args.recipe).has_no_base:
         warn_ignored(args, f'with the recipe "{args.recipe}", which has no base model', "--base", "--revision")
         args.base = None
     elif args.base is None or Path(args.base).is_dir():
@@ -93,7 +93,7 @@ def create(args: argparse.Namespace, recipe_args: dict[str, Any]) -> dict[str, A
     # Connect first, so that a connection error does not discard the user's edits to a draft.
     server = server_of(args)
     if args.like:
-        draft = drafting.with_labels if args.recipe in ("image", "text") else drafting.with_columns
+        draft = drafting.with_labels if descriptor_named(args.recipe).is_classifier else drafting.with_columns
         if (accepted := draft(args, recipe_args)) is None:
             print("No workload was created.")
             return None

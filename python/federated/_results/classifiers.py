@@ -8,6 +8,7 @@ from typing import Any
 
 from .._bases import Base
 from .._models import adapt
+from .._training import Input
 from ..errors import FederatedError
 
 
@@ -47,7 +48,7 @@ def write_classifier_adapter(source: Path, folder: Path, base: Base) -> None:
     from peft import get_peft_model
 
     recipe, net = open_network(source, base)
-    cfg, is_text = net.encoder.config, base.training["recipe"] == "text"
+    cfg, is_text = net.encoder.config, base.spec.descriptor.input is Input.TEXTS
     if not net.base_layers:
         raise FederatedError(f'a {cfg.model_type} model has no layers for an adapter; export it in the format "merged"')
     count = recipe.base_config.num_hidden_layers if is_text else 0

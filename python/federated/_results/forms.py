@@ -183,8 +183,8 @@ def copy_companions(base: Base, folder: Path) -> None:
 
 def template_of(base: Base, tokenizer: Any) -> Any:
     """Return the chat template that the model was trained with."""
-    if base.training.get("recipe") == "chat" and base.training.get("recipe_revision", 1) > 1:
-        return workload_template(tokenizer, base.training.get("options", {}).get("reasoning", False))
+    if base.spec.descriptor.adapts_chat_template:
+        return workload_template(tokenizer, base.spec.options.get("reasoning", False))
     return tokenizer.chat_template or base.template
 
 

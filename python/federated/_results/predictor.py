@@ -7,9 +7,8 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
-from .._bases.base import uses_ngrams
+from .._training import Input, descriptor_of
 from ..errors import FederatedError
-from ..recipes import TABULAR
 from .forms import open_folder
 from .predictions import ClassifierPredictor
 from .regression_predictor import RegressionPredictor
@@ -18,19 +17,18 @@ from .text_predictor import NgramPredictor, TextPredictor
 
 # The file in a saved model's folder that holds the workload's `training`, which specifies how rows are encoded.
 RECIPE = "recipe.json"
-# The recipes that have a predictor.
-PREDICTING = ("image", "text", *TABULAR)
 
 
 def load(folder: str | Path) -> Any:
     """Return the predictor of a model's folder."""
     folder = Path(folder)
     training = training_of(folder)
-    if training.get("recipe") not in PREDICTING:
+    recipe = descriptor_of(training)
+    if not recipe.has_predictor:
         raise FederatedError(f'"{folder}" does not contain a saved "table", "text" or "image" model')
-    if uses_ngrams(training):
+    if recipe.uses_ngrams:
         return NgramPredictor(training, folder / "model.safetensors")
-    if training["recipe"] not in TABULAR:
+    if not recipe.is_tabular:
         return classifier_of(training, *open_folder(folder))
     predictor = table_predictor(training)
     predictor._restore(folder / "model.safetensors")
@@ -39,12 +37,12 @@ def load(folder: str | Path) -> Any:
 
 def table_predictor(training: Mapping[str, Any]) -> Predictor:
     """Return the predictor of a tabular recipe, without its weights."""
-    return (RegressionPredictor if training["recipe"] == "regression" else Predictor)(training)
+    return (RegressionPredictor if descriptor_of(training).is_exact else Predictor)(training)
 
 
 def classifier_of(training: Mapping[str, Any], net: Any, preprocessor: Any) -> ClassifierPredictor:
     """Return the predictor of the recipe `text` or `image` for a transformers model."""
-    if training["recipe"] == "text":
+    if descriptor_of(training).input is Input.TEXTS:
         return TextPredictor(training, net, preprocessor)
     # Pillow is optional.
     from .image_predictor import ImagePredictor
@@ -65,5 +63,5 @@ def training_of(folder: Path) -> dict[str, Any]:
 
 def write_training(folder: Path, training: Mapping[str, Any] | None) -> None:
     """Store the training settings with a model that has a predictor, so that its folder is self-contained."""
-    if training and training["recipe"] in PREDICTING:
+    if descriptor_of(training).has_predictor:
         (folder / RECIPE).write_text(json.dumps(training, indent=2) + "\n")

@@ -40,7 +40,9 @@ class BaseTextPredictor(ClassifierPredictor):
     def _predictions(self, sheet: Sheet, threshold: float | None = None) -> dict[int, Prediction]:
         from ..recipes.text.texts import texts_of
 
-        column = None if isinstance(sheet, FileSheet) else question_column(sheet, self._recipe.recipe_revision > 1)
+        column = (
+            None if isinstance(sheet, FileSheet) else question_column(sheet, self._recipe._spec.descriptor.has_head)
+        )
         texts, empty = texts_of(sheet, column)
         if (note := self._length_note(list(texts.values()))) and note not in sheet.notes:
             sheet.notes.append(note)

@@ -8,15 +8,16 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
-from .._bases.base import has_head
 from .._models import adapt
+from .._training import TrainingSpec, descriptor_of
 from ..errors import FederatedError
 
 UNMERGED = "unmerged.json"
 
 
 def can_stay_unmerged(training: Mapping[str, Any]) -> bool:
-    return training.get("recipe") in ("chat", "text") and bool(training.get("options", {}).get("load_in_4bit"))
+    spec = TrainingSpec.parse(training)
+    return spec.descriptor.can_stay_unmerged and bool(spec.options.get("load_in_4bit"))
 
 
 def write_unmerged(model: Path, folder: Path, training: Mapping[str, Any]) -> None:
@@ -41,7 +42,7 @@ def open_unmerged(folder: Path) -> tuple[Any, Any]:
     recipe: Any = recipe_of(training)
     net = build(recipe)
     adapt(net).restore(folder / "model.safetensors")
-    if not has_head(training):
+    if not descriptor_of(training).has_head:
         return net, recipe.tokenizer
     classifier, last = net.encoder.get_base_model() if net.has_adapter else net.encoder, net.last_layer()
     # The head stays in float32, because its whitening amplifies rounding.

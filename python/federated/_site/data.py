@@ -22,7 +22,6 @@ from .._models import Model, adapt
 from .._models.task import Task
 from .._text import say
 from ..errors import FederatedError
-from ..recipes import TABULAR
 from . import dataset
 from .consent import budget
 from .consent.changes import data_changes, usable
@@ -57,7 +56,7 @@ class MemberData:
 
 def consented_evaluation(recipe: Recipe, sends_all_metrics: bool) -> Evaluate:
     """Return a function that reports only the metrics that the site's consent screen named."""
-    if ":" in recipe.training["recipe"]:
+    if not recipe.is_built_in:
         # A worker adds num_examples to the plain method.
         return recipe.evaluate if sends_all_metrics else partial(recipe.evaluate)
 
@@ -131,7 +130,7 @@ class SiteData:
         (member,) = self.site.members.known()
         answers = self.site.settings.answers
         # Other recipes may read further files.
-        stamp = dataset.stamp_of(file) if self.recipe.training["recipe"] in TABULAR else None
+        stamp = dataset.stamp_of(file) if self.site.settings.spec.descriptor.is_tabular else None
         if stamp and self.last_source == (stamp, answers):
             reading = self.largest.reading
         else:

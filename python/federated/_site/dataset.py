@@ -131,9 +131,8 @@ def summary_of(readings: Iterable[Reading], recipe: Recipe, seconds: float) -> d
     summary: dict[str, Any] = {**counts, "seconds_a_round": round(seconds)}
     summary |= {"labels": dict(sorted(labels.items()))} if labels else {}
     summary |= {"sum_slots": slot_count(len(recipe.class_names), recipe._is_multi_label)} if recipe._has_sums else {}
-    # Revision 1 of the recipe `table` has filled its gaps. The coordinator limits the size of a summary.
-    is_known = recipe._has_sums and recipe.training["recipe"] == "table" and recipe.recipe_revision > 1
-    is_known = is_known or recipe._fits_all_rows
+    is_known = recipe._spec.descriptor.counts_missing_cells and (recipe._has_sums or recipe._fits_all_rows)
+    # The coordinator limits the size of a summary.
     return summary | ({"missing": dict(missing.most_common(MAX_MISSING_COLUMNS))} if is_known else {})
 
 

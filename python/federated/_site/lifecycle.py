@@ -57,7 +57,7 @@ def join(url: str, code: str, request: Request) -> None:
     site.settings = apply_options(site.settings, request.options, request.answers)
     site.settings = with_default_share(site.settings, is_invited=True)
     policy.refuse_forbidden(site.settings.training, site.settings.policy)
-    policy.refuse_unnamed(site.settings.training["recipe"], request.recipe)
+    policy.refuse_unnamed(site.settings.spec.recipe, request.recipe)
     if not request.dry_run:
         site.folder.check_usable()
     if not request.dry_run and not request.background:
@@ -151,7 +151,7 @@ def follow_move(site: Site, address: str, request: Request) -> Request:
 
 def adopt_workload(site: Site, request: Request) -> dict[str, Any] | None:
     """Take a changed definition of the workload into the unsaved settings, and return the workload."""
-    workload, saved_recipe = None, site.settings.training["recipe"]
+    workload, saved_recipe = None, site.settings.spec.recipe
     try:
         workload = site.fetch_workload(site.connection.open(request.ca))
     except trial.LoginRefused:
@@ -165,8 +165,8 @@ def adopt_workload(site: Site, request: Request) -> dict[str, Any] | None:
         if is_replaced(site.settings, workload) or not workload["training"]:
             raise FederatedError(f"{change}. Ask for a new invitation, or run fed leave {site.name}")
         site.settings = replace(site.settings, training=workload["training"])
-    if request.recipe or site.settings.training["recipe"] != saved_recipe:
-        policy.refuse_unnamed(site.settings.training["recipe"], request.recipe)
+    if request.recipe or site.settings.spec.recipe != saved_recipe:
+        policy.refuse_unnamed(site.settings.spec.recipe, request.recipe)
     policy.refuse_forbidden(site.settings.training, site.settings.policy)
     return workload
 
@@ -221,9 +221,7 @@ def read(data: SiteData, request: Request) -> None:
     if request.options.get("--dataset"):
         gaps.refuse_second_name(site, data.largest.reading)
     # A custom recipe need not ask the sheet for its answers. Saved answers may be about an earlier file.
-    if ":" not in site.settings.training["recipe"] or any(
-        key == GROUP or key.startswith(MAP) for key in request.answers
-    ):
+    if not site.settings.spec.is_custom or any(key == GROUP or key.startswith(MAP) for key in request.answers):
         sheet.refuse_unused_answers(request.answers)
     if not data.recipe.has_example_losses or site.settings.validate_only:
         if request.options.get("--compare") or request.options.get("--use") == "tuned":

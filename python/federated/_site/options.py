@@ -33,8 +33,8 @@ def apply_options(settings: Settings, options: Mapping[str, Any], answers: Mappi
             " To decline sessions without noise, use --require noise"
         )
     for name in ("--min-class-rows", "--min-rows-per-term"):
-        if name in given and new.training["recipe"] != "regression":
-            raise FederatedError(f'{name} needs the recipe "regression", but the recipe is "{new.training["recipe"]}"')
+        if name in given and not new.spec.descriptor.is_exact:
+            raise FederatedError(f'{name} needs the recipe "regression", but the recipe is "{new.spec.recipe}"')
     check_sharing(new, options)
     return new
 

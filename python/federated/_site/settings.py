@@ -8,11 +8,13 @@ from __future__ import annotations
 import json
 from collections.abc import Mapping, Sequence
 from dataclasses import asdict, dataclass, field, fields, is_dataclass, replace
+from functools import cached_property
 from pathlib import Path
 from types import UnionType
 from typing import Any, get_args, get_origin, get_type_hints
 
 from .._results.unmerged import can_stay_unmerged
+from .._training import TrainingSpec
 from ..errors import FederatedError
 from .folder import write_json
 from .journal import Journal
@@ -102,9 +104,13 @@ class Settings(Baseline):
     sends_all_metrics: bool = True
     yes_accepts_changes: bool = True
 
+    @cached_property
+    def spec(self) -> TrainingSpec:
+        return TrainingSpec.parse(self.training)
+
     @property
     def has_record_privacy(self) -> bool:
-        return bool(self.training.get("privacy"))
+        return bool(self.spec.privacy)
 
     @property
     def keeps_adapter(self) -> bool:

@@ -9,8 +9,8 @@ from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 
 from .._bases import describe
-from .._bases.base import uses_ngrams
 from .._data.sheet import FileLine, Row, Sheet
+from .._training import DESCRIPTORS, TrainingSpec
 from ..errors import NEEDED, FederatedError
 from .examples import Examples, split
 
@@ -44,35 +44,17 @@ __all__ = [
 # PEFT imports bitsandbytes, which then asks for an optional kernel that training does not use.
 logging.getLogger("bitsandbytes.backends.cpu.ops").setLevel(logging.ERROR)
 
-RECIPES = {
-    "chat": ".chat:ChatRevision2",
-    "image": ".image:ImageRevision2",
-    "regression": ".regression.recipe:Regression",
-    "table": ".table:ColumnarTabular",
-    "text": ".text:TextRevision3",
-}
+RECIPES = {name: revisions[-1].trainer for name, revisions in DESCRIPTORS.items()}
 # Earlier revisions, which existing workloads and saved models still use.
 SUPERSEDED = {
-    ("chat", 1): ".chat:Chat",
-    ("image", 1): ".image:ImageClassifier",
-    ("table", 1): ".table:Numbers",
-    ("table", 2): ".table:Tabular",
-    ("text", 1): ".text:Text",
-    ("text", 2): ".text:TextClassifier",
+    (name, number): one.trainer
+    for name, revisions in DESCRIPTORS.items()
+    for number, one in enumerate(revisions[:-1], 1)
 }
 # The release that introduced each revision of a recipe.
-RELEASES = {
-    "chat": ("0.3.0", "0.4.0"),
-    "image": ("0.4.0", "0.5.0"),
-    "regression": ("0.5.0",),
-    "table": ("0.3.0", "0.4.0", "0.5.0"),
-    "text": ("0.3.0", "0.4.0", "0.5.0"),
-}
+RELEASES = {name: tuple(one.release for one in revisions) for name, revisions in DESCRIPTORS.items()}
 # The recipes whose models predict from a table's columns, with the schema of each revision.
-TABULAR = {
-    "regression": (".regression.design:Design",),
-    "table": (".table.schema:SchemaRevision1", ".table.schema:Schema", ".table.schema:SchemaRevision3"),
-}
+TABULAR = {name: tuple(one.schema for one in known) for name, known in DESCRIPTORS.items() if known[0].is_tabular}
 OPTIONS_OF_0_3_0 = {
     "chat": {"rank", "longest"},
     "table": {"columns", "target", "hidden"},
@@ -111,8 +93,10 @@ def recipe_class(name: str, revision: int | None = None) -> type[Recipe]:
 
 def recipe_of(training: Mapping[str, Any], split_salt: str | None = None) -> Recipe:
     """The recipe that a workload's `training` names. Without a `recipe_revision` it is revision 1."""
-    kind = recipe_class(training["recipe"], training.get("recipe_revision", 1))
-    recipe = (recipe_class(".text:NgramClassifier") if uses_ngrams(training) else kind)(training)
+    spec = TrainingSpec.parse(training)
+    # This refuses an unknown recipe or revision. The descriptor may name a variant.
+    kind = recipe_class(spec.recipe, spec.revision)
+    recipe = (kind if spec.is_custom else recipe_class(spec.descriptor.trainer))(training)
     recipe.split_salt = split_salt
     return recipe
 

@@ -18,6 +18,7 @@ from .._data.classes import plain_class
 from .._data.numbers import is_missing
 from .._data.sheet import GROUP
 from .._models.task import Task
+from .._training import TrainingSpec
 from ..errors import FederatedError
 from .examples import Examples, split
 from .loop import MemoryBudget, batches, mean_loss, steps, train_round
@@ -113,9 +114,13 @@ class Recipe(ABC):
         # A GPU would wait for the host at each step of a small model.
         self.device = device(prefers_cpu=self.is_built_in and "base" not in training)
 
+    @cached_property
+    def _spec(self) -> TrainingSpec:
+        return TrainingSpec.parse(self.training)
+
     @property
     def is_built_in(self) -> bool:
-        return ":" not in self.training["recipe"]
+        return not self._spec.is_custom
 
     @property
     def protects_persons(self) -> bool:

@@ -97,7 +97,7 @@ def describe(settings: Settings, dataset: str) -> Iterator[str]:
     if (found := account(settings, dataset)) is None:
         return
     unit, other = found["unit"], "row" if found["unit"] == "person" else "person"
-    one = "one conversation" if settings.training["recipe"] == "chat" else "one row"
+    one = f"one {settings.spec.descriptor.record}"
     yield (
         f"Record-level differential privacy protects {one if unit == 'row' else 'all rows of one person'}: epsilon"
         f" {found['epsilon']:g} over all sessions (delta {found['delta']:g}), of which {found['spent']:.2f} is spent."

@@ -9,6 +9,7 @@ from typing import Any
 from ..._data.sheet import plain_name
 from ..._data.summary import by_cause
 from ..._text import one_line
+from ..._training import TrainingSpec
 from ..dataset import Reading, is_query, query_connection
 from ..settings import Baseline, Settings, options_of
 
@@ -20,14 +21,14 @@ LEAST_REMAINING = 0.25
 
 def definition(training: Mapping[str, Any]) -> dict[str, Any]:
     """Return the parts of a workload's `training` that decide what a model means. A session can override the config."""
-    base = training.get("base", {})
+    spec = TrainingSpec.parse(training)
     return {
-        "recipe": training.get("recipe"),
-        "recipe revision": training.get("recipe_revision", 1),
-        "record-level privacy": training.get("privacy"),
-        "base model": base.get("name"),
-        "files of the base model": (base.get("revision"), base.get("files")),
-        **{f"option {name}": value for name, value in training.get("options", {}).items()},
+        "recipe": spec.recipe or None,
+        "recipe revision": spec.revision,
+        "record-level privacy": spec.privacy or None,
+        "base model": spec.base.get("name"),
+        "files of the base model": (spec.base.get("revision"), spec.base.get("files")),
+        **{f"option {name}": value for name, value in spec.options.items()},
     }
 
 

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from typing import NamedTuple
 
-from ..._bases.base import has_head
 from ..._bases.loading import device_memory, stored_weights
 from ..._data.memory import size_text
 from ...recipes import Recipe
@@ -34,7 +33,7 @@ def later_phases(recipe: Recipe, settings: Settings, peaks: Mapping[str, int], u
         export = Phase("an optional merged export", idle + in_float32, "cpu", "Export it on a larger machine")
         return [*phases, Phase("answering", max(peaks["loading"], peaks["evaluating"]), device), export]
     stored = sum(count * (2 if "16" in dtype else 4) for dtype, count in counts.items())
-    answering = (in_float32 if has_head(recipe.training) else stored) + idle * (device == "cpu")
+    answering = (in_float32 if recipe._spec.descriptor.has_head else stored) + idle * (device == "cpu")
     return [*phases, Phase("installing", idle + in_float32, "cpu"), Phase("answering", answering, device)]
 
 

@@ -10,6 +10,7 @@ from typing import Any
 
 from ... import _program
 from ..._text import one_line
+from ..._training import TrainingSpec
 from ...errors import FederatedError
 from ..folder import Folder, write_json
 from ..settings import Bounds, Settings
@@ -77,7 +78,8 @@ def refuse_unnamed(recipe: str, named: str | None) -> None:
 
 def refuse_forbidden(training: Mapping[str, Any], policy_file: str | Path | None) -> None:
     """Check the workload's recipe and base. fed enforces all other rules of a policy."""
-    base = training.get("base")
+    spec = TrainingSpec.parse(training)
+    base = spec.base
     if base and not base.get("files") and "FEDERATED_BASE" not in os.environ and os.path.isdir(base["name"]):
         # With digests the creator already has the files. Without, this could be any private model of the site.
         raise FederatedError(
@@ -87,7 +89,7 @@ def refuse_forbidden(training: Mapping[str, Any], policy_file: str | Path | None
     if policy_file is None:
         return
     rules = read(policy_file)
-    for key, name in (("recipes", training["recipe"]), ("bases", training.get("base", {}).get("name"))):
+    for key, name in (("recipes", spec.recipe), ("bases", base.get("name"))):
         allowed = rules.get(key, [name])
         if name is not None and name not in allowed:
             given = one_line(name)

@@ -9,9 +9,9 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from ..._bases import files
-from ..._bases.base import has_head
 from ..._bases.loading import stored_weights
 from ..._text import one_line, say
+from ..._training import TrainingSpec
 from ..data import SiteData
 from ..dataset import Reading, account
 from ..members import Member
@@ -25,19 +25,15 @@ if TYPE_CHECKING:
 USUAL_ROUNDS = 10
 
 
-def has_frozen_base(training: Mapping[str, Any]) -> bool:
-    """Return whether only a head is trained. Defaults are not stored, and these recipes have rank 0 by default."""
-    return has_head(training) and not training.get("options", {}).get("rank")
-
-
 def offer(invitation: Mapping[str, Any]) -> str:
     """Return the first line of the consent screen, which precedes the download of the base model."""
-    training = invitation["training"]
-    is_linear = training["recipe"] == "text" or training.get("options", {}).get("hidden") == 0
-    small = "a linear model" if is_linear else "a small network"
-    small = "a regression on all complete rows" if training.get("recipe") == "regression" else small
-    verb = "trains a classifier on top of" if has_frozen_base(training) else "fine-tunes"
-    task = f'{verb} "{training["base"]["name"]}"' if "base" in training else f"trains {small}"
+    spec = TrainingSpec.parse(invitation["training"])
+    small = "a linear model" if spec.options.get("hidden") == 0 else spec.descriptor.model
+    # Defaults are not stored, and recipes with a head have rank 0 by default.
+    verb = (
+        "trains a classifier on top of" if spec.descriptor.has_head and not spec.options.get("rank") else "fine-tunes"
+    )
+    task = f'{verb} "{spec.base["name"]}"' if spec.base else f"trains {small}"
     return screen_line(
         f'Workload "{invitation["workload"]}" (owner: {invitation["owner"]}) {task}.'
         f" You join as {invitation['host_id']}."

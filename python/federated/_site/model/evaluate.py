@@ -11,8 +11,8 @@ from typing import Any
 
 from ..._data.folders import files_in
 from ..._results.predictor import load
+from ..._training import descriptor_of
 from ...errors import FederatedError
-from ...recipes import TABULAR
 from .. import dataset
 from ..settings import Settings
 
@@ -59,7 +59,7 @@ def current_report(model: Mapping[str, Any], settings: Settings, renew: bool = F
     """
     if "held_out" in model and model["held_out"].get("data") == fingerprint(settings):
         return dict(model["held_out"])
-    is_cheap = renew and model["training"]["recipe"] in TABULAR and not dataset.is_query(settings.file)
+    is_cheap = renew and descriptor_of(model["training"]).is_tabular and not dataset.is_query(settings.file)
     return held_out_report(Path(model["folder"]), settings) if is_cheap else None
 
 

@@ -19,12 +19,13 @@ from ..._results.cards import card_of
 from ..._results.forms import FORMS, unpack
 from ..._results.ollama import into_ollama, model_names
 from ..._results.origins import origin_of, refuse_strangers, replace_export, write_origin
-from ..._results.predictor import PREDICTING, RECIPE, training_of, write_training
+from ..._results.predictor import RECIPE, training_of, write_training
 from ..._results.table_predictor import SITE_ANSWERS
 from ..._results.unmerged import write_unmerged
 from ..._text import warn
+from ..._training import Input, descriptor_of
 from ...errors import FederatedError
-from ...recipes import TABULAR, schema_of
+from ...recipes import schema_of
 from ..dataset import is_query
 from ..folder import Folder, read_json, write_json
 from ..settings import Settings
@@ -73,11 +74,11 @@ def install(
     has_base = write_model(file.path, new, base, training, form)
     if settings:
         write_site_answers(new, settings)
-    if file.digest and not file.is_tuned and (training or {}).get("recipe") in TABULAR:
+    if file.digest and not file.is_tuned and descriptor_of(training).is_tabular:
         # An imported version arrives without its number, which an SQL export needs.
         write_origin(new, {"workload": workload, "version": str(file.version), "digest": file.digest})
     model: dict[str, Any] = {"workload": workload, "version": file.version, "training": training}
-    if (training or {}).get("recipe") in PREDICTING and settings and settings.file and not settings.tenants:
+    if descriptor_of(training).has_predictor and settings and settings.file and not settings.tenants:
         if has_base:
             free_memory()
         model["held_out"] = held_out_report(new, settings)
@@ -162,7 +163,7 @@ def site_answers(training: Mapping[str, Any], settings: Settings) -> dict[str, s
 def write_site_answers(model: Path, settings: Settings) -> None:
     """Store a site's answers in the folder of a table model, so that it reads the same rows wherever it goes."""
     training = training_of(model)
-    if training.get("recipe") in TABULAR and (own := site_answers(training, settings)) != training.get(
+    if descriptor_of(training).is_tabular and (own := site_answers(training, settings)) != training.get(
         SITE_ANSWERS, {}
     ):
         write_json(model / RECIPE, {**training, SITE_ANSWERS: own}, mode=0o666)
@@ -174,10 +175,10 @@ def form_in_use(settings: Settings | None, training: Mapping[str, Any] | None) -
 
 def usage(place: Path, workload: str, training: Mapping[str, Any] | None, has_base: bool) -> str:
     """Say how to use a model. At a site that has joined, fed ask finds it by its workload."""
-    recipe, ask = (training or {}).get("recipe"), f"fed ask {shlex.quote(workload if training else str(place))}"
-    if recipe in ("image", "text") or has_base:
-        return f"the model is in {place}; try it with {ask} " + ("FOLDER" if recipe == "image" else '"TEXT"')
-    return f"{ask} --file NEW.csv" if recipe in TABULAR else f"the model is in {place}"
+    recipe, ask = descriptor_of(training), f"fed ask {shlex.quote(workload if training else str(place))}"
+    if recipe.is_classifier or has_base:
+        return f"the model is in {place}; try it with {ask} " + ("FOLDER" if recipe.input is Input.IMAGES else '"TEXT"')
+    return f"{ask} --file NEW.csv" if recipe.is_tabular else f"the model is in {place}"
 
 
 def earlier_folders(model: Mapping[str, Any]) -> set[str]:

@@ -15,8 +15,8 @@ from safetensors import safe_open
 from ..._results import predictor
 from ..._results.origins import PREFIX, origin_of
 from ..._results.unmerged import UNMERGED
+from ..._training import descriptor_of
 from ...errors import FederatedError
-from ...recipes import RECIPES
 from ..site import all_sites
 from .install import installed, site_answers, write_model
 from .lookup import model_in_use, site_of, tenant_model
@@ -104,7 +104,7 @@ def training_in(file: Path) -> dict[str, Any]:
     """Return the training settings that the coordinator has written into a downloaded file."""
     if origin_of(file):
         with safe_open(file, "np") as weights, contextlib.suppress(KeyError, TypeError, ValueError):
-            if (training := dict(json.loads(weights.metadata()[PREFIX + "training"])))["recipe"] in RECIPES:
+            if descriptor_of(training := dict(json.loads(weights.metadata()[PREFIX + "training"]))).trainer:
                 return training
     raise FederatedError(
         f'"{file}" has weights, but does not name a built-in recipe; export the model with'

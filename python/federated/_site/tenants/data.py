@@ -135,9 +135,7 @@ class TenantData(SiteData):
 
         recipe = self.recipe
         if type(recipe).read_data is not Recipe.read_data:
-            raise FederatedError(
-                f'the recipe "{recipe.training["recipe"]}" reads other files, and does not support --by'
-            )
+            raise FederatedError(f'the recipe "{recipe._spec.recipe}" reads other files, and does not support --by')
         for name in (*getattr(recipe, "inputs", ()), getattr(recipe, "target", "")):
             if plain_name(str(name)) == plain_name(self.tenants.tenancy.column):
                 raise FederatedError(

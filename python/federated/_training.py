@@ -1,0 +1,169 @@
+"""Parses a workload's `training`, and describes each revision of each built-in recipe without loading PyTorch.
+
+Code outside recipes/ asks a descriptor instead of comparing names or revisions. Traits are never stored in `training`,
+because a change there asks every site for new consent.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass, replace
+from enum import Enum, auto
+from typing import Any
+
+
+class Input(Enum):
+    """Names what a model is given."""
+
+    ROWS = auto()
+    TEXTS = auto()
+    IMAGES = auto()
+    CONVERSATIONS = auto()
+
+
+@dataclass(frozen=True, kw_only=True)
+class Descriptor:
+    """Holds the traits of one revision. The defaults are those of a custom recipe, or of a workload without one."""
+
+    # The release that introduced the revision.
+    release: str = "0.3.0"
+    # The classes that train and that encode a table's rows, as MODULE:CLASS relative to recipes/.
+    trainer: str = ""
+    schema: str = ""
+    input: Input | None = None
+    # The extra of the Python package that a site installs.
+    extra: str = "recipes"
+    # The consent screen's words for a model without a base, and for the unit of record-level privacy.
+    model: str = "a small network"
+    record: str = "row"
+    # What updates hold besides weights, without and with record-level privacy. See client/round/disclosures.c.
+    contents: tuple[str, ...] = ()
+    private_contents: tuple[str, ...] = ()
+    has_no_base: bool = False
+    # The model file has a classifier's head, which only the recipe can load.
+    has_head: bool = False
+    # The model is fitted from sums over all rows, so bounds on small cells apply.
+    is_exact: bool = False
+    can_stay_unmerged: bool = False
+    adapts_chat_template: bool = False
+    # A question that names a file stands for the file's text.
+    reads_documents: bool = False
+    counts_missing_cells: bool = False
+    has_log_scale: bool = False
+    has_brightness_range: bool = False
+    # The variant that a workload without a base gets.
+    without_base: Descriptor | None = None
+
+    @property
+    def is_tabular(self) -> bool:
+        return self.input is Input.ROWS
+
+    @property
+    def is_classifier(self) -> bool:
+        return self.input in (Input.TEXTS, Input.IMAGES)
+
+    @property
+    def has_predictor(self) -> bool:
+        return self.is_tabular or self.is_classifier
+
+    @property
+    def generates_text(self) -> bool:
+        return self.input is Input.CONVERSATIONS
+
+    @property
+    def uses_ngrams(self) -> bool:
+        return self.input is Input.TEXTS and self.has_no_base
+
+
+CHAT_1 = Descriptor(trainer=".chat:Chat", input=Input.CONVERSATIONS, record="conversation", can_stay_unmerged=True)
+CHAT_2 = replace(CHAT_1, release="0.4.0", trainer=".chat:ChatRevision2", adapts_chat_template=True)
+
+IMAGE_1 = Descriptor(
+    release="0.4.0", trainer=".image:ImageClassifier", input=Input.IMAGES, has_head=True, contents=("class_means",)
+)
+IMAGE_2 = replace(IMAGE_1, release="0.5.0", trainer=".image:ImageRevision2", has_brightness_range=True)
+
+REGRESSION_1 = Descriptor(
+    release="0.5.0",
+    trainer=".regression.recipe:Regression",
+    schema=".regression.design:Design",
+    input=Input.ROWS,
+    extra="table",
+    model="a regression on all complete rows",
+    contents=("hessian",),
+    has_no_base=True,
+    is_exact=True,
+    counts_missing_cells=True,
+)
+
+TABLE_1 = Descriptor(
+    trainer=".table:Numbers", schema=".table.schema:SchemaRevision1", input=Input.ROWS, extra="table", has_no_base=True
+)
+TABLE_2 = replace(
+    TABLE_1, release="0.4.0", trainer=".table:Tabular", schema=".table.schema:Schema", counts_missing_cells=True
+)
+TABLE_3 = replace(
+    TABLE_2,
+    release="0.5.0",
+    trainer=".table:ColumnarTabular",
+    schema=".table.schema:SchemaRevision3",
+    private_contents=("calibration",),
+    has_log_scale=True,
+)
+
+TEXT_1 = Descriptor(trainer=".text:Text", input=Input.TEXTS, model="a linear model", can_stay_unmerged=True)
+TEXT_2 = replace(TEXT_1, release="0.4.0", trainer=".text:TextClassifier", has_head=True, contents=("class_means",))
+TEXT_3 = replace(TEXT_2, release="0.5.0", trainer=".text:TextRevision3", reads_documents=True)
+NGRAMS_3 = replace(TEXT_3, trainer=".text:NgramClassifier", has_no_base=True, contents=("word_counts",))
+
+# The revisions of each recipe, oldest first.
+DESCRIPTORS = {
+    "chat": (CHAT_1, CHAT_2),
+    "image": (IMAGE_1, IMAGE_2),
+    "regression": (REGRESSION_1,),
+    "table": (TABLE_1, TABLE_2, TABLE_3),
+    "text": (TEXT_1, TEXT_2, replace(TEXT_3, without_base=NGRAMS_3)),
+}
+
+
+def descriptor_named(recipe: str, revision: int | None = None) -> Descriptor:
+    """Return the descriptor of a revision. An unknown revision gets the newest, and is refused when it is loaded."""
+    known = DESCRIPTORS.get(recipe, (Descriptor(),))
+    return known[revision - 1] if revision and 1 <= revision <= len(known) else known[-1]
+
+
+@dataclass(frozen=True)
+class TrainingSpec:
+    """Holds a workload's `training`. Public attributes and stored files keep it as JSON."""
+
+    # Empty if the Islands bring their own trainer.
+    recipe: str
+    revision: int
+    options: Mapping[str, Any]
+    config: Mapping[str, Any]
+    base: Mapping[str, Any]
+    privacy: Mapping[str, Any]
+
+    @classmethod
+    def parse(cls, training: Mapping[str, Any] | None) -> TrainingSpec:
+        given = training or {}
+        parts = {key: given.get(key) or {} for key in ("options", "config", "base", "privacy")}
+        return cls(given.get("recipe") or "", given.get("recipe_revision", 1), **parts)
+
+    @property
+    def is_custom(self) -> bool:
+        return ":" in self.recipe
+
+    @property
+    def descriptor(self) -> Descriptor:
+        found = descriptor_named(self.recipe, self.revision)
+        return found if self.base else found.without_base or found
+
+    @property
+    def contents(self) -> tuple[str, ...]:
+        """Return what an update can hold besides weights."""
+        return self.descriptor.private_contents if self.privacy else self.descriptor.contents
+
+
+def descriptor_of(training: Mapping[str, Any] | None) -> Descriptor:
+    return TrainingSpec.parse(training).descriptor
