@@ -29,8 +29,7 @@ DECLARE
 		JOIN federated.model_versions o ON o.workload_id = i.workload_id AND o.digest = i.digest AND o.id < i.id
 		WHERE i.id = coalesce(version.source_id, version.id));
 BEGIN
-	-- A regression starts afresh, whatever its base.
-	IF version.session_id IS NOT NULL AND federated.is_regression(version.workload_id) THEN
+	IF version.session_id IS NOT NULL AND federated.starts_afresh(version.workload_id) THEN
 		RETURN ARRAY[version.session_id];
 	END IF;
 	RETURN ARRAY(SELECT DISTINCT a.session_id FROM federated.ancestry(version.id) a WHERE a.session_id IS NOT NULL)
@@ -47,7 +46,7 @@ AS $$
 	SELECT i.* FROM federated.islands i
 	WHERE i.id IN (SELECT p.island_id
 				   FROM federated.sessions s JOIN federated.participants p ON p.session_id = s.id,
-						federated.fitted_islands(s.workload_id, s.id, s.current_round) fitted
+						federated.contributors(s) fitted
 				   WHERE s.id = ANY (sessions) AND (p.rounds_completed > 0 OR federated.draws_islands(s.config))
 					 AND (fitted IS NULL OR p.island_id = ANY (fitted)))
 $$;
@@ -159,7 +158,7 @@ BEGIN
 	IF NOT is_full AND NOT session.config ? 'islands' OR session.upper_session IS NOT NULL
 		-- Before version 0.6.0 the rule did not cover sessions that have nothing to compare.
 		OR session.rules IS NULL AND NOT federated.guards_current(session)
-		OR federated.continues_current(session) AND NOT federated.is_regression(session.workload_id) THEN
+		OR federated.continues_current(session) AND NOT federated.starts_afresh(session.workload_id) THEN
 		RETURN NULL;
 	END IF;
 	RETURN (

@@ -22,7 +22,8 @@ BEGIN
 	RETURN CASE step
 		WHEN 'freeze_roster' THEN federated.freeze_roster(session, round, attempt)
 		WHEN 'freeze_shares' THEN federated.freeze_shares(session, round, attempt)
-		WHEN 'freeze_sum' THEN coalesce(federated.guard_masked_fit(session, round), federated.freeze_sum(session, round, attempt))
+		WHEN 'freeze_sum' THEN
+			coalesce(federated.before_masked_sum(session, round), federated.freeze_sum(session, round, attempt))
 		WHEN 'open_reveal' THEN coalesce(federated.charge_attempt(session, round), federated.open_reveal(session, attempt))
 		WHEN 'open_sum' THEN federated.open_sum(session, round, attempt)
 		WHEN 'close_evaluation' THEN federated.close_evaluation(session, round)

@@ -137,7 +137,7 @@ LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
 DECLARE
-	fitted CONSTANT bigint[] := federated.fitted_islands(session.workload_id, session.id, session.current_round);
+	fitted CONSTANT bigint[] := federated.contributors(session);
 	made CONSTANT jsonb := jsonb_build_object(
 		'base_version', (SELECT v.version FROM federated.model_versions v WHERE v.id = session.base_version_id),
 		'algorithm', session.config -> 'algorithm',
@@ -184,9 +184,7 @@ BEGIN
 	PERFORM federated.log_event(session.id, 'round_closed',
 		jsonb_build_object('round', closed.round_no, 'version_id', closed.result_version_id, 'samples', closed.total_samples,
 						   'evaluation', closed.evaluation, 'evaluated_round', closed.round_no - 1, 'training', closed.training));
-	IF federated.is_regression(session.workload_id) THEN
-		session := federated.follow_fit(session, closed);
-	END IF;
+	session := federated.after_close(session, closed);
 	next_step := CASE WHEN session.status = 'failed' THEN 'session_failed' ELSE federated.open_round(session) END;
 	PERFORM federated.count_round(closed.id);
 	PERFORM federated.screen_best_value(session.id) WHERE NOT session.best_value_screened;

@@ -1,6 +1,30 @@
--- Where secure aggregation, differential privacy, credits and regions take part in a session.
+-- Where secure aggregation, differential privacy, credits, regions and regressions take part in a session.
 --
 -- The state machine calls these functions at fixed points of a session's life, in this order.
+
+CREATE OR REPLACE FUNCTION federated.before_planning(config jsonb, workload federated.workloads, total_rounds integer)
+RETURNS jsonb
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+BEGIN
+	config := federated.with_validation_defaults(config, workload, total_rounds);
+	RETURN federated.with_recipe_defaults(federated.with_regression_defaults(config, workload), workload.training);
+END
+$$;
+COMMENT ON FUNCTION federated.before_planning(jsonb, federated.workloads, integer) IS
+	'A config is about to be resolved: add the defaults of its kind of session and of its recipe';
+
+CREATE OR REPLACE FUNCTION federated.starts_afresh(workload_id bigint) RETURNS boolean
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+BEGIN
+	RETURN federated.is_regression(workload_id);
+END
+$$;
+COMMENT ON FUNCTION federated.starts_afresh(bigint) IS
+	'Return whether a workload''s sessions keep nothing of their base version';
 
 CREATE OR REPLACE FUNCTION federated.before_training(session federated.sessions) RETURNS text
 LANGUAGE plpgsql VOLATILE
@@ -103,6 +127,17 @@ $$;
 COMMENT ON FUNCTION federated.takes_messages(federated.rounds) IS
 	'Whether Islands may send to a round, so that a step must lock them out first: while it is open, and while the sum of masked updates is opened';
 
+CREATE OR REPLACE FUNCTION federated.before_masked_sum(session federated.sessions, round federated.rounds) RETURNS text
+LANGUAGE plpgsql VOLATILE
+SET search_path = pg_catalog, pg_temp
+AS $$
+BEGIN
+	RETURN federated.guard_masked_fit(session, round);
+END
+$$;
+COMMENT ON FUNCTION federated.before_masked_sum(federated.sessions, federated.rounds) IS
+	'The members of a masked sum are about to be fixed. Returns the step taken instead, or NULL';
+
 CREATE OR REPLACE FUNCTION federated.at_freeze(session federated.sessions, round federated.rounds) RETURNS void
 LANGUAGE plpgsql VOLATILE
 SET search_path = pg_catalog, pg_temp
@@ -128,6 +163,17 @@ $$;
 COMMENT ON FUNCTION federated.before_aggregation(federated.sessions, federated.rounds) IS
 	'Before each part of a result: noise is charged before it is made. Returns the step that this was, NULL when there is nothing left to do first';
 
+CREATE OR REPLACE FUNCTION federated.contributors(session federated.sessions) RETURNS bigint[]
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+BEGIN
+	RETURN federated.fitted_islands(session.workload_id, session.id, session.current_round);
+END
+$$;
+COMMENT ON FUNCTION federated.contributors(federated.sessions) IS
+	'List the Islands whose data are in the session''s newest version; NULL stands for all that have sent an update';
+
 CREATE OR REPLACE FUNCTION federated.at_close(session federated.sessions, round federated.rounds) RETURNS void
 LANGUAGE plpgsql VOLATILE
 SET search_path = pg_catalog, pg_temp
@@ -142,6 +188,21 @@ END
 $$;
 COMMENT ON FUNCTION federated.at_close(federated.sessions, federated.rounds) IS
 	'A round is closed: masked values go, the share of clipped updates is released, Islands are paid';
+
+CREATE OR REPLACE FUNCTION federated.after_close(session federated.sessions, round federated.rounds)
+RETURNS federated.sessions
+LANGUAGE plpgsql VOLATILE
+SET search_path = pg_catalog, pg_temp
+AS $$
+BEGIN
+	IF federated.is_regression(session.workload_id) THEN
+		RETURN federated.follow_fit(session, round);
+	END IF;
+	RETURN session;
+END
+$$;
+COMMENT ON FUNCTION federated.after_close(federated.sessions, federated.rounds) IS
+	'A round''s version is ready and the next round is not open yet: a regression stops once its fit has ended';
 
 CREATE OR REPLACE FUNCTION federated.at_end(session_id uuid, reason text) RETURNS void
 LANGUAGE plpgsql VOLATILE

@@ -17,8 +17,7 @@ LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
 DECLARE
-	with_defaults CONSTANT jsonb := federated.with_recipe_defaults(
-		federated.with_regression_defaults(federated.with_validation_defaults(config, workload, total_rounds), workload), workload.training);
+	with_defaults CONSTANT jsonb := federated.before_planning(config, workload, total_rounds);
 	given CONSTANT jsonb := federated.without_record_keys(with_defaults, workload.training);
 	resolved jsonb := federated.resolve_config(given);
 BEGIN
