@@ -182,8 +182,8 @@ connect_region(const Given *given, const FedCommon *common, Made *made, FedError
 static bool
 choose_trainer(const Given *given, const Made *made, FedIsland *island, FedError *err)
 {
-	/* A trainer's error has no noise. */
-	bool		quote = fed_policy_shares_errors(island->policy) && island->record_terms == NULL;
+	const FedGate gate = {island->policy, island->record_terms != NULL};
+	bool		quote = fed_gate_passes(&gate, json_pack("{s:b}", "trainer_error", true), NULL);
 
 	if (given->worker != NULL)
 	{

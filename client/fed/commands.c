@@ -47,6 +47,7 @@ const FedCommand fed_commands[] = {
 	{NULL, "island trust", fed_cmd_island_trust, "manage the trusted identity keys of other Islands"},
 	{NULL, "island budget", fed_cmd_island_budget, "show the record-level epsilon that a ledger has spent"},
 	{NULL, "island policy", fed_cmd_island_policy, "check a policy file"},
+	{NULL, "island gate", fed_cmd_island_gate, "show what a policy lets an Island send"},
 	{NULL, "install-model", NULL, "install each session's result (for use with --on-version)"},
 
 	{"Setup", "serve", NULL, "run a coordinator from a folder, without root"},

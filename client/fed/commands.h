@@ -31,6 +31,7 @@ extern const char *fed_python_program(void);
 extern int	fed_cmd_completion(int argc, char **argv);
 extern int	fed_cmd_connection(int argc, char **argv);
 extern int	fed_cmd_island_enroll(int argc, char **argv);
+extern int	fed_cmd_island_gate(int argc, char **argv);
 extern int	fed_cmd_island_keygen(int argc, char **argv);
 extern int	fed_cmd_island_list(int argc, char **argv);
 extern int	fed_cmd_island_budget(int argc, char **argv);

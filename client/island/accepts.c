@@ -19,6 +19,7 @@
 typedef struct Sending
 {
 	FedAccepts *accepts;
+	const FedGate *gate;
 	FedTransport *t;
 	const char *server;
 	char	   *path;
@@ -74,6 +75,15 @@ remember(Sending *sending, const FedAccept *accept, int64_t id, FedError *err)
 		fed_json_save(sending->path, sending->known, err);
 }
 
+static bool
+send_consent(const Sending *sending, int64_t id, int64_t samples, FedError *err)
+{
+	bool		passes = samples >= 0 &&
+		fed_gate_passes(sending->gate, json_pack("{s:{s:I}}", "summary", "samples", (json_int_t) samples), NULL);
+
+	return fed_accept_workload(sending->t, id, passes ? samples : -1, sending->accepts->privacy_unit, err);
+}
+
 /* *id is 0 if the workload does not exist. */
 static bool
 settle(Sending *sending, FedAccept *accept, int64_t *id, FedError *err)
@@ -86,7 +96,7 @@ settle(Sending *sending, FedAccept *accept, int64_t *id, FedError *err)
 	if (is_other(sending, accept, *id))
 		fed_log_warning("workload \"%s\" was replaced by a new one with the same name; to accept the new one, use --accept %" PRId64 "",
 						accept->workload, *id);
-	else if (!remember(sending, accept, *id, err) || !fed_accept_workload(sending->t, *id, accept->samples, sending->accepts->privacy_unit, err))
+	else if (!remember(sending, accept, *id, err) || !send_consent(sending, *id, accept->samples, err))
 		return false;
 	accept->settled = *id;
 	return true;
@@ -143,9 +153,10 @@ send_all(Sending *sending, FedError *err)
 }
 
 bool
-fed_accepts_send(FedAccepts *accepts, FedTransport *t, const FedOwner *owner, const char *dir, double pause, FedError *err)
+fed_accepts_send(FedAccepts *accepts, const FedGate *gate, FedTransport *t, const FedOwner *owner, const char *dir,
+				 double pause, FedError *err)
 {
-	Sending		sending = {accepts, t, owner->server};
+	Sending		sending = {accepts, gate, t, owner->server};
 	bool		ok;
 
 	look_again(accepts, t, pause);

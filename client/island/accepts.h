@@ -9,6 +9,7 @@
 #ifndef FED_ISLAND_ACCEPTS_H
 #define FED_ISLAND_ACCEPTS_H
 
+#include "round/gate.h"
 #include "round/spool.h"
 #include "server/transport.h"
 
@@ -37,6 +38,7 @@ typedef struct FedAccepts
  * an Island may be started before its workload is created, and outlive it. dir is
  * the state directory, pause the seconds between two looks at those that are there.
  */
-extern bool fed_accepts_send(FedAccepts *accepts, FedTransport *t, const FedOwner *owner, const char *dir, double pause, FedError *err);
+extern bool fed_accepts_send(FedAccepts *accepts, const FedGate *gate, FedTransport *t, const FedOwner *owner,
+							 const char *dir, double pause, FedError *err);
 
 #endif							/* FED_ISLAND_ACCEPTS_H */

@@ -167,13 +167,16 @@ end_last_word(FedTransport *t, double patience)
 	fed_stop_defer(0);
 }
 
-static bool
-decline(FedTransport *t, const FedTask *task, const char *reason, FedError *err)
+/* If the journal cannot be written, the task is declined all the same: the other Islands would wait for it. */
+bool
+fed_island_decline(const FedIsland *island, const FedTask *task, const char *reason, FedError *err)
 {
-	double		patience = begin_last_word(t);
-	bool		ok = fed_decline_task(t, task->round_id, reason, err);
+	const FedGate gate = fed_island_gate(island, NULL);
+	bool		passes = fed_gate_passes(&gate, json_pack("{s:b}", "reason", true), NULL);
+	double		patience = begin_last_word(island->t);
+	bool		ok = fed_decline_task(island->t, task->round_id, passes ? reason : "could not write the journal", err);
 
-	end_last_word(t, patience);
+	end_last_word(island->t, patience);
 	return ok;
 }
 
@@ -245,7 +248,7 @@ fed_island_give_back(FedIsland *island, const FedTask *task, FedError *why, FedE
 		hide_names(reason);
 	hide_directory(reason, island->state_dir);
 	hide_directory(reason, island->model_dir);
-	ok = decline(island->t, task, reason, err);
+	ok = fed_island_decline(island, task, reason, err);
 	say_failed(task, why, ok);
 	island->gave_up = fed_stop_wished();
 	/* The round may have ended meanwhile. If the task comes back all the same, it is not refused in a busy loop. */

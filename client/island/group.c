@@ -141,13 +141,22 @@ send_to_back(const Group *group, FedGroupMember *member)
 }
 
 static bool
+send_pseudonym(const Group *group, const FedGroupMember *member, FedError *err)
+{
+	const FedGate gate = fed_island_gate(&member->island, NULL);
+
+	return fed_gate_passes(&gate, json_pack("{s:s}", "pseudonym", member->host_id), err) &&
+		fed_add_member(group->t, member->host_id, err);
+}
+
+static bool
 join(Group *group, FedGroupMember *member, FedError *err)
 {
 	/* It may have been retired meanwhile, which withdraws its consents. */
 	for (int i = 0; i < member->island.accepts.n; i++)
 		member->island.accepts.all[i].settled = 0;
 	group->t->member = NULL;
-	if (!fed_group_member_open(member, group->lead, err) || !fed_add_member(group->t, member->host_id, err))
+	if (!fed_group_member_open(member, group->lead, err) || !send_pseudonym(group, member, err))
 		return false;
 	if (member->last_turn == 0 && fed_group_member_was_unfinished(member))
 		send_to_back(group, member);

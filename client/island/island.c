@@ -58,7 +58,10 @@ fed_island_keep_journal(FedIsland *island, FedJournal *journal, const char *path
 bool
 fed_island_accept(FedIsland *island, FedError *err)
 {
-	return fed_accepts_send(&island->accepts, island->t, &island->owner, island->state_dir, LOOK_HEARTBEATS * island->heartbeat, err);
+	const FedGate gate = fed_island_gate(island, NULL);
+
+	return fed_accepts_send(&island->accepts, &gate, island->t, &island->owner, island->state_dir,
+							LOOK_HEARTBEATS * island->heartbeat, err);
 }
 
 bool

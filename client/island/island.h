@@ -8,8 +8,7 @@
 #include "island/accepts.h"
 #include "island/keys.h"
 #include "masks/member.h"
-#include "round/journal.h"
-#include "round/policy.h"
+#include "round/gate.h"
 #include "round/spool.h"
 #include "server/transport.h"
 #include "trainer/trainer.h"
@@ -58,6 +57,13 @@ typedef struct FedIsland
 	double		tidy_pause;		/* seconds until the look after that */
 	char		complaint[640]; /* the last that was logged, so that each is once */
 } FedIsland;
+
+/* Returns the Island's gate. task is the trainer's document, or NULL outside a round. */
+static inline FedGate
+fed_island_gate(const FedIsland *island, const json_t *task)
+{
+	return (FedGate) {island->policy, island->record_terms != NULL, island->journal, task};
+}
 
 /*
  * Introduces itself and does tasks until the session with which it is to end is

@@ -9,6 +9,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/json.h"
 #include "common/log.h"
 #include "core/model/byteorder.h"
 #include "model/download.h"
@@ -71,7 +72,7 @@ run_trainer(FedTraining *training, const char *document, FedError *err)
 		return false;
 	island->turn.trained = true;
 	island->turn.finished = island->trainer->ops->train(island->trainer, training->task, document, files, &step, err);
-	return island->turn.finished && fed_result_read(files->result, island->policy, &training->result, err);
+	return island->turn.finished && fed_result_read(files->result, &training->result, err);
 }
 
 /* Another Island's session may be hidden from this one, so a session that is not found need not have ended. */
@@ -116,8 +117,8 @@ fed_training_check_budget(const FedTraining *training, FedError *err)
 	return true;
 }
 
-bool
-fed_training_run(FedTraining *training, const char *document, FedError *err)
+static bool
+run_within_budget(FedTraining *training, const char *document, FedError *err)
 {
 	const FedIsland *island = training->island;
 	FedRecordRound round;
@@ -132,6 +133,31 @@ fed_training_run(FedTraining *training, const char *document, FedError *err)
 	ok = private != NULL && run_trainer(training, private, err) && fed_record_end(&round, private, &training->result, err);
 	training->files.charge = NULL;
 	free(private);
+	return ok;
+}
+
+/* Fails if the gate would decline any result of its task. Asking first saves the training and its epsilon. */
+static bool
+check_task(FedGate gate, FedError *err)
+{
+	json_t	   *least = json_pack("{s:i}", "num_samples", 1);
+	bool		ok;
+
+	gate.journal = NULL;
+	ok = fed_gate_release(&gate, least, err);
+	json_decref(least);
+	return ok;
+}
+
+bool
+fed_training_run(FedTraining *training, const char *document, FedError *err)
+{
+	json_t	   *task = fed_json_parse(document, "the task", FED_ERR_PROTOCOL, err);
+	const FedGate gate = fed_island_gate(training->island, task);
+	bool		ok = task != NULL && check_task(gate, err) && run_within_budget(training, document, err) &&
+		fed_result_release(&training->result, &gate, err);
+
+	json_decref(task);
 	return ok;
 }
 

@@ -31,7 +31,7 @@ extern bool fed_training_begin(FedTraining *training, FedError *err);
 /* Fails if record-level privacy would refuse to train the task. Nothing is charged. */
 extern bool fed_training_check_budget(const FedTraining *training, FedError *err);
 
-/* Has the trainer do the task, of which it is told document, and reads its result. The manifest must be there. */
+/* Runs the trainer on a task's document, and passes its result through the gate. The manifest must be set. */
 extern bool fed_training_run(FedTraining *training, const char *document, FedError *err);
 
 /*

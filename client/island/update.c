@@ -33,16 +33,14 @@ keep_result(FedTraining *training, FedSpool *out, FedError *err)
 	FedEncoding encoding = choose_encoding(island->update_encoding, task->update_encoding);
 	uint8_t		digest[FED_SHA256_BYTES];
 	char	   *delta = fed_spool_delta_path(island->state_dir);
-	char	   *metrics = fed_metrics_to_send(result->metrics, task->hides_samples, err);
-	bool		ok = metrics != NULL && (delta != NULL || fed_error_memory(err)) &&
+	bool		ok = (delta != NULL || fed_error_memory(err)) &&
 		(task->evaluate_only ? fed_sha256("", 0, digest) || fed_digest_error(err)
 		 : fed_training_delta(training, encoding, delta, digest, err)) &&
 		fed_spool_save(island->state_dir, &island->owner, task, encoding, digest, task->hides_samples ? -1 : result->num_samples,
-					   metrics, err) &&
+					   result->metrics, err) &&
 		(fed_spool_load(island->state_dir, result->hashes, NULL, out) ||
 		 fed_error_set(err, FED_ERR_LOCAL, "could not read the saved result in \"%s\"", island->state_dir));
 
-	free(metrics);
 	free(delta);
 	return ok;
 }
@@ -109,7 +107,7 @@ send(FedIsland *island, const FedTask *task, const FedSpool *spool, FedError *er
 	fed_spool_drop(island->state_dir);
 	/* It would be asked for again, and refused again. */
 	return fed_rejection_meaning(&reply) != FED_REJECTION_BAD ||
-		fed_decline_task(island->t, task->round_id, reply.detail, err);
+		fed_island_decline(island, task, reply.detail, err);
 }
 
 /* Seconds that what this machine lacks for sending, for example room for the journal, may take to come back. */

@@ -16,7 +16,6 @@
 #include "core/secagg/wide.h"
 #include "masks/noisy_update.h"
 #include "masks/refuse.h"
-#include "round/result.h"
 #include "server/session.h"
 
 #define VALUES_NAME "kept"
@@ -258,8 +257,7 @@ save_record(const char *dir, const Making *making, const uint8_t *base, const ui
 	json_t	   *list = json_array();
 	json_t	   *record;
 	char	   *path = fed_path_join(dir, JSON_NAME);
-	char	   *metrics = fed_metrics_to_send(making->plan->metrics == FED_METRICS_VISIBLE ? outcome->metrics : "{}",
-											  making->plan->weights != FED_SECAGG_DECLARED, err);
+	const char *metrics = making->plan->metrics == FED_METRICS_VISIBLE ? outcome->metrics : "{}";
 	char	   *text;
 	bool		ok;
 
@@ -274,7 +272,6 @@ save_record(const char *dir, const Making *making, const uint8_t *base, const ui
 	ok = ((path != NULL && text != NULL) || fed_error_memory(err)) && fed_alive("kept.json", err) &&
 		fed_write_file(path, text, strlen(text), err) && fed_alive("kept.json", err);
 	free(text);
-	free(metrics);
 	free(path);
 	json_decref(record);
 	return ok;

@@ -233,6 +233,19 @@ fed_journal_message(const FedJournal *journal, const char *host_id, const FedTas
 }
 
 bool
+fed_journal_released(const FedJournal *journal, const json_t *task, json_t *contents, FedError *err)
+{
+	char		time[FED_TIMESTAMP_LEN];
+
+	if (journal == NULL)
+		return true;
+	fed_timestamp(time);
+	return append(journal, json_pack("{s:s, s:s, s:O*, s:O*, s:O}", "time", time, "event", "released",
+									 "session_id", json_object_get(task, "session_id"),
+									 "round", json_object_get(task, "round"), "contents", contents), err);
+}
+
+bool
 fed_journal_outcome(const FedJournal *journal, const char *host_id, const FedTask *task, const FedReply *reply, FedError *err)
 {
 	json_t	   *record;

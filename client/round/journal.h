@@ -54,6 +54,9 @@ extern bool fed_journal_sending(const FedJournal *journal, const char *host_id, 
 extern bool fed_journal_message(const FedJournal *journal, const char *host_id, const FedTask *task, int64_t attempt,
 								const char *message, const void *data, size_t len, FedError *err);
 
+/* Records the contents that the gate has let through. task is the trainer's document, or NULL. */
+extern bool fed_journal_released(const FedJournal *journal, const json_t *task, json_t *contents, FedError *err);
+
 /* What the server said to it. */
 extern bool fed_journal_outcome(const FedJournal *journal, const char *host_id, const FedTask *task, const FedReply *reply,
 								FedError *err);

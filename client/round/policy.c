@@ -32,6 +32,7 @@ struct FedPolicy
 {
 	json_t	   *rules;
 	FedSecaggPolicy secagg;
+	FedConsent	consent;
 };
 
 /* Of the rules whose value is one of a few words: all of them, the most open one last. */
@@ -128,6 +129,23 @@ check_word(size_t rule, const json_t *value, FedError *err)
 }
 
 static bool
+read_consent(json_t *value, FedConsent *out, FedError *err)
+{
+	json_error_t why;
+
+	out->exists = true;
+	if (json_unpack_ex(value, &why, JSON_STRICT, "{s?o, s?o, s?b, s?o, s?b, s?b, s?I}", "agreed", &out->agreed,
+					   "share", &out->share, "chose_share", &out->chose_share, "metrics", &out->metrics,
+					   "validate_only", &out->validate_only, "record_privacy", &out->record_privacy,
+					   "min_cell", &out->min_cell) != 0)
+		return fed_error_set(err, FED_ERR_USAGE, "\"consent\" in the policy is invalid: %s", why.text);
+	if ((out->agreed != NULL && !is_string_list(out->agreed)) || (out->share != NULL && !is_string_list(out->share)) ||
+		(out->metrics != NULL && !is_string_list(out->metrics)))
+		return fed_error_set(err, FED_ERR_USAGE, "agreed, share and metrics under \"consent\" must be lists of names");
+	return true;
+}
+
+static bool
 check_rule(const char *key, const json_t *value, FedError *err)
 {
 	int64_t		whole;
@@ -188,30 +206,61 @@ read_secagg(const json_t *rules, FedSecaggPolicy *out)
 }
 
 FedPolicy *
+fed_policy_of(json_t *rules, FedError *err)
+{
+	FedPolicy  *policy = calloc(1, sizeof(*policy));
+	const char *key;
+	json_t	   *value;
+	bool		ok = json_is_object(rules) || fed_error_set(err, FED_ERR_USAGE, "the policy is not a JSON object");
+
+	if (policy == NULL)
+	{
+		fed_error_memory(err);
+		return NULL;
+	}
+	json_object_foreach(rules, key, value)
+	{
+		if (ok)
+			ok = strcmp(key, "consent") == 0 ? read_consent(value, &policy->consent, err) : check_rule(key, value, err);
+	}
+	if (!ok)
+	{
+		free(policy);
+		return NULL;
+	}
+	policy->rules = json_incref(rules);
+	read_secagg(rules, &policy->secagg);
+	return policy;
+}
+
+FedPolicy *
 fed_policy_load(const char *path, FedError *err)
 {
 	char	   *text = fed_text_read(path, MAX_POLICY, err);
 	json_t	   *rules = text == NULL ? NULL : fed_json_parse(text, "the policy", FED_ERR_USAGE, err);
-	FedPolicy  *policy = NULL;
-	const char *key;
-	json_t	   *value;
-	bool		ok = rules != NULL;
+	FedPolicy  *policy = rules == NULL ? NULL : fed_policy_of(rules, err);
 
+	json_decref(rules);
 	free(text);
-	json_object_foreach(rules, key, value)
-		ok = ok && check_rule(key, value, err);
-	if (ok)
-		policy = calloc(1, sizeof(*policy));
-	if (policy == NULL)
-	{
-		if (ok)
-			fed_error_memory(err);
-		json_decref(rules);
-		return NULL;
-	}
-	policy->rules = rules;
-	read_secagg(rules, &policy->secagg);
 	return policy;
+}
+
+const FedConsent *
+fed_policy_consent(const FedPolicy *policy)
+{
+	static const FedConsent none = {0};
+
+	return policy == NULL ? &none : &policy->consent;
+}
+
+bool
+fed_policy_demands_noise(const FedPolicy *policy)
+{
+	const json_t *rules = policy == NULL ? NULL : policy->rules;
+	const json_t *required = json_object_get(rules, "require");
+
+	return contains(required, "differential_privacy") || contains(required, "local_differential_privacy") ||
+		json_object_get(rules, "min_noise_multiplier") != NULL || fed_policy_has_budget(policy);
 }
 
 const FedSecaggPolicy *

@@ -5,6 +5,7 @@
 #ifndef FED_ROUND_POLICY_H
 #define FED_ROUND_POLICY_H
 
+#include <jansson.h>
 #include <stdbool.h>
 #include <stdint.h>
 
@@ -27,6 +28,9 @@ typedef struct FedSpent
  * understood must not be passed over.
  */
 extern FedPolicy *fed_policy_load(const char *path, FedError *err);
+
+/* Does the same for rules that are parsed already. */
+extern FedPolicy *fed_policy_of(json_t *rules, FedError *err);
 extern void fed_policy_free(FedPolicy *policy);
 
 /*
@@ -61,6 +65,25 @@ typedef struct FedSecaggPolicy
 
 /* Never NULL; a NULL policy forbids nothing. */
 extern const FedSecaggPolicy *fed_policy_secagg(const FedPolicy *policy);
+
+/* What a site has agreed to. fed join adds it to the policy, as "consent". A list that is NULL was not given. */
+typedef struct FedConsent
+{
+	bool		exists;
+	json_t	   *agreed;			/* names of contents */
+	json_t	   *share;			/* the words of --share */
+	int			chose_share;	/* they are not merely the default */
+	json_t	   *metrics;		/* the only evaluation metrics that its screen named */
+	int			validate_only;
+	int			record_privacy;
+	json_int_t	min_cell;
+} FedConsent;
+
+/* Never returns NULL. */
+extern const FedConsent *fed_policy_consent(const FedPolicy *policy);
+
+/* Returns whether any rule refuses training without noise. */
+extern bool fed_policy_demands_noise(const FedPolicy *policy);
 
 /* Whether it limits what may be spent over all sessions. policy may be NULL. */
 extern bool fed_policy_has_budget(const FedPolicy *policy);

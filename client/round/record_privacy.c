@@ -143,21 +143,18 @@ confirmed_noise(const char *document, const FedResult *result)
 	return noise;
 }
 
+/* Tells the gate which figures the mechanism covers, and replaces the trainer's number of steps by the public one. */
 static bool
-withhold(const json_t *terms, const FedTask *task, FedResult *result, FedError *err)
+mark_noisy(const json_t *terms, const FedTask *task, json_t *message, FedError *err)
 {
-	json_t	   *given = json_loads(result->metrics, 0, NULL);
-	json_t	   *evaluation = task->evaluate_only ? json_object_get(given, "evaluation") : NULL;
-	json_t	   *kept = json_pack("{s:{s:O*, s:O*}, s:{s:O*}}", "evaluation", "accuracy", json_object_get(evaluation, "accuracy"),
-								 "num_examples", json_object_get(evaluation, "num_examples"), "training", "local_steps",
-								 json_object_get(json_object_get(given, "training"), "local_steps") == NULL ? NULL : json_object_get(terms, "steps"));
+	json_t	   *evaluation = task->evaluate_only ? json_object_get(message, "evaluation") : NULL;
+	json_t	   *training = json_object_get(message, "training");
+	json_t	   *noisy = json_pack("{s:O*, s:O*}", "accuracy", json_object_get(evaluation, "accuracy"),
+								  "num_examples", json_object_get(evaluation, "num_examples"));
 
-	free(result->metrics);
-	result->metrics = kept == NULL ? NULL : fed_json_shortest(kept);
-	result->num_samples = 1;
-	json_decref(kept);
-	json_decref(given);
-	return result->metrics != NULL || fed_error_memory(err);
+	if (json_object_del(training, "local_steps") == 0)
+		json_object_set(training, "local_steps", json_object_get(terms, "steps"));
+	return json_object_set_new(message, "noisy", noisy) == 0 || fed_error_memory(err);
 }
 
 bool
@@ -169,7 +166,7 @@ fed_record_end(FedRecordRound *round, const char *document, FedResult *result, F
 	if (applied == 0)
 		return fed_error_set(err, FED_ERR_TRAINER, "the trainer did not confirm record-level privacy:"
 							 " FED_RESULT must contain a copy of the task's \"record_privacy\"");
-	if (!withhold(round->terms, round->task, result, err))
+	if (!mark_noisy(round->terms, round->task, result->message, err))
 		return false;
 	if (!round->is_charged)
 		return fed_budget_account(round->terms, round->owner, round->task, applied, err) > 0;

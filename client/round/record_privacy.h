@@ -40,8 +40,8 @@ extern char *fed_record_begin(FedRecordRound *round, const char *document, FedEr
 extern bool fed_record_charge(void *arg, uint64_t done, uint64_t total, FedError *err);
 
 /*
- * After the trainer has run on that document: checks that it applied the mechanism, removes from
- * the result everything that has no noise, and charges the ledger unless that has been done.
+ * After the trainer has run on that document: checks that it applied the mechanism, marks the
+ * figures that have noise, and charges the ledger unless that has been done.
  */
 extern bool fed_record_end(FedRecordRound *round, const char *document, FedResult *result, FedError *err);
 

@@ -28,7 +28,9 @@
 static void
 warn_of_unknown_keys(const json_t *result)
 {
-	static const char *const known[] = {"num_samples", "update", "evaluation", "training", "sums", "record_privacy"};
+	static const char *const known[] = {
+		"num_samples", "update", "evaluation", "training", "sums", "record_privacy", "fed_holds"
+	};
 	const char *key;
 	json_t	   *value;
 
@@ -55,7 +57,7 @@ is_count(const json_t *value)
 
 /* The finite numbers of one flat object. A metric that is none costs itself, not the update. */
 static json_t *
-clean_metrics(const json_t *result, const char *part, const FedPolicy *policy)
+clean_metrics(const json_t *result, const char *part)
 {
 	json_t	   *given = json_object_get(result, part);
 	json_t	   *clean = json_object();
@@ -66,8 +68,6 @@ clean_metrics(const json_t *result, const char *part, const FedPolicy *policy)
 		fed_log_warning("\"%s\" in FED_RESULT is not an object and is ignored", part);
 	json_object_foreach(given, key, value)
 	{
-		if (!fed_policy_lets_out(policy, key))
-			continue;
 		if (strcmp(part, "evaluation") == 0 && strcmp(key, FED_NUM_EXAMPLES) == 0 && !is_count(value))
 			fed_log_warning("ignoring \"%s\" under \"evaluation\" in FED_RESULT: it must be an integer between 1 and 1e12", key);
 		else if (json_is_number(value) && isfinite(json_number_value(value)))
@@ -78,42 +78,33 @@ clean_metrics(const json_t *result, const char *part, const FedPolicy *policy)
 	return clean;
 }
 
-static char *
-collect_metrics(const json_t *result, const FedPolicy *policy, FedError *err)
+static json_t *
+message_of(const json_t *result, int64_t samples)
 {
-	json_t	   *metrics = json_pack("{s:o, s:o}", "evaluation", clean_metrics(result, "evaluation", policy),
-									"training", clean_metrics(result, "training", policy));
-	char	   *text;
+	json_t	   *evaluation = clean_metrics(result, "evaluation");
+	json_t	   *training = clean_metrics(result, "training");
+	json_t	   *sums = json_object_get(result, "sums") == NULL ? NULL : clean_metrics(result, "sums");
 
-	if (json_object_get(result, "sums") != NULL && fed_policy_lets_out(policy, "sums"))
-		json_object_set_new(metrics, "sums", clean_metrics(result, "sums", NULL));
-	text = metrics == NULL ? NULL : fed_json_shortest(metrics);
-	json_decref(metrics);
-	if (text == NULL)
-		fed_error_memory(err);
-	return text;
+	return json_pack("{s:O*, s:I, s:o, s:o, s:o*}", "holds", json_object_get(result, "fed_holds"),
+					 "num_samples", (json_int_t) samples, "evaluation", evaluation, "training", training, "sums", sums);
 }
 
-char *
-fed_metrics_to_send(const char *metrics, bool hides_samples, FedError *err)
+bool
+fed_result_release(FedResult *result, const FedGate *gate, FedError *err)
 {
-	json_t	   *parsed = fed_json_parse(metrics, "the metrics", FED_ERR_TRAINER, err);
-	char	   *text;
+	json_t	   *message = result->message;
 
-	if (parsed == NULL)
-		return NULL;
-	if (hides_samples)
-	{
-		json_object_del(json_object_get(parsed, "evaluation"), FED_NUM_EXAMPLES);
-		json_object_del(parsed, "sums");
-		text = fed_json_shortest(parsed);
-	}
-	else
-		text = strdup(metrics);
-	json_decref(parsed);
-	if (text == NULL)
-		fed_error_memory(err);
-	return text;
+	if (!fed_gate_release(gate, message, err))
+		return false;
+	/* With record-level privacy all Islands have the same weight. */
+	if (!fed_json_int(message, "num_samples", &result->num_samples))
+		result->num_samples = gate->record_privacy ? 1 : -1;
+	json_object_update(json_object_get(message, "evaluation"), json_object_get(message, "noisy"));
+	json_object_del(message, "noisy");
+	json_object_del(message, "holds");
+	json_object_del(message, "num_samples");
+	result->metrics = fed_json_shortest(message);
+	return result->metrics != NULL || fed_error_memory(err);
 }
 
 static bool
@@ -137,10 +128,11 @@ is_written(const char *path, const char *variable, FedError *err)
 }
 
 bool
-fed_result_read(const char *path, const FedPolicy *policy, FedResult *out, FedError *err)
+fed_result_read(const char *path, FedResult *out, FedError *err)
 {
 	char	   *text = is_written(path, "FED_RESULT", err) ? fed_text_read(path, MAX_RESULT, err) : NULL;
 	json_t	   *result;
+	int64_t		samples = 0;
 	bool		ok;
 
 	memset(out, 0, sizeof(*out));
@@ -152,12 +144,12 @@ fed_result_read(const char *path, const FedPolicy *policy, FedResult *out, FedEr
 	}
 	result = fed_json_parse_loosely(text, "FED_RESULT", FED_ERR_TRAINER, err);
 	ok = result != NULL;
-	if (ok && (!fed_json_int(result, "num_samples", &out->num_samples) || out->num_samples <= 0))
+	if (ok && (!fed_json_int(result, "num_samples", &samples) || samples <= 0))
 		ok = fed_error_set(err, FED_ERR_TRAINER, "\"num_samples\" in FED_RESULT must be a positive integer");
 	if (ok)
 		warn_of_unknown_keys(result);
 	ok = ok && read_update_kind(result, &out->is_delta, err) &&
-		(out->metrics = collect_metrics(result, policy, err)) != NULL;
+		((out->message = message_of(result, samples)) != NULL || fed_error_memory(err));
 	if (ok)
 		out->record_privacy = json_incref(json_object_get(result, "record_privacy"));
 	json_decref(result);
@@ -168,6 +160,7 @@ fed_result_read(const char *path, const FedPolicy *policy, FedResult *out, FedEr
 void
 fed_result_free(FedResult *result)
 {
+	json_decref(result->message);
 	free(result->metrics);
 	free(result->hashes);
 	json_decref(result->record_privacy);

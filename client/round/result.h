@@ -10,7 +10,7 @@
 #include "core/encoding/encoding.h"
 #include "model/modelfile.h"
 #include "round/feedback.h"
-#include "round/policy.h"
+#include "round/gate.h"
 #include "round/privacy.h"
 #include "round/resting.h"
 #include "server/manifest.h"
@@ -18,9 +18,10 @@
 
 typedef struct FedResult
 {
-	int64_t		num_samples;
+	json_t	   *message;		/* what the trainer reports, for the gate */
+	int64_t		num_samples;	/* these two are set only by fed_result_release; -1 if withheld */
+	char	   *metrics;		/* JSON text */
 	bool		is_delta;		/* FED_UPDATE holds the delta, not the weights */
-	char	   *metrics;		/* JSON text of what may leave */
 	json_t	   *record_privacy; /* the mechanism that the trainer says it applied, or NULL */
 	FedResting *resting;		/* not the result's own; NULL: every tensor is trained */
 	uint64_t	draws;			/* what int8 rounds by */
@@ -28,18 +29,12 @@ typedef struct FedResult
 	uint8_t    *hashes;			/* of the slices of the delta, once it is written */
 } FedResult;
 
-/*
- * Reads FED_RESULT; metrics that the policy does not let out are left out.
- * False, and err filled (FED_ERR_TRAINER), if it is missing or nonsense.
- */
-extern bool fed_result_read(const char *path, const FedPolicy *policy, FedResult *out, FedError *err);
+/* Reads FED_RESULT. Fails (FED_ERR_TRAINER) if it is missing or invalid. */
+extern bool fed_result_read(const char *path, FedResult *out, FedError *err);
 extern void fed_result_free(FedResult *result);
 
-/*
- * A copy of metrics to send unmasked. Where sample counts are hidden it lacks
- * the number of evaluated examples, which would reveal the size of the data.
- */
-extern char *fed_metrics_to_send(const char *metrics, bool hides_samples, FedError *err);
+/* Passes the result through the gate, and sets num_samples and metrics to what may be sent. */
+extern bool fed_result_release(FedResult *result, const FedGate *gate, FedError *err);
 
 /*
  * The delta is against what was received, not against what a trainer made of

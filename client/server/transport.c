@@ -393,7 +393,7 @@ bool
 fed_accept_workload(FedTransport *t, int64_t workload_id, int64_t num_samples, const char *privacy_unit, FedError *err)
 {
 	const FedNamedCall call = {"accept_workload", privacy_unit == NULL ? 2 : 3, {FED_NUMBER("workload_id", workload_id),
-	FED_SAMPLES(privacy_unit == NULL ? num_samples : -1), FED_TEXT("privacy_unit", privacy_unit)}};
+	FED_SAMPLES(num_samples), FED_TEXT("privacy_unit", privacy_unit)}};
 
 	return call_void(t, &call, err);
 }

@@ -230,7 +230,7 @@ reads_under(const FedPolicy *policy, const char *text, FedResult *result, char s
 
 	if (!fed_write_file(path, text, strlen(text), NULL) || freopen(log, "w", stderr) == NULL)
 		exit(1);
-	ok = fed_result_read(path, policy, result, err);
+	ok = fed_result_read(path, result, err) && fed_result_release(result, &(FedGate) {policy}, err);
 	fflush(stderr);
 	dup2(before, STDERR_FILENO);
 	close(before);
@@ -290,7 +290,7 @@ test_reading(void)
 	check(reads("{\"num_samples\": 1, \"evalution\": {\"loss\": 1}}", &result, said, &err) &&
 		  strstr(said, "unknown key \"evalution\" in FED_RESULT") != NULL, "so is a key that is not known");
 	fed_result_free(&result);
-	check(!fed_result_read("/nowhere/result.json", NULL, &result, &err) && err.kind == FED_ERR_TRAINER && strstr(err.message, "FED_RESULT") != NULL &&
+	check(!fed_result_read("/nowhere/result.json", &result, &err) && err.kind == FED_ERR_TRAINER && strstr(err.message, "FED_RESULT") != NULL &&
 		  strstr(err.message, "nowhere") == NULL, "a result that is missing is named as the trainer knows it");
 	check(!reads("{\"num_samples\": 0.5}", &result, said, &err) && strstr(err.message, "\"num_samples\"") != NULL &&
 		  !reads("{\"num_samples\": NaN}", &result, said, &err), "half a sample is none");

@@ -16,6 +16,7 @@
 #include "common/json.h"
 #include "common/log.h"
 #include "common/stop.h"
+#include "round/disclosures.h"
 #include "trainer/child.h"
 #include "trainer/contract.h"
 #include "trainer/textlines.h"
@@ -239,9 +240,9 @@ fixed_reason(const char *name)
 {
 	static const char *const reasons[][2] = {
 		{"data", "the site's data has changed or cannot be read, and its owner must review it"},
-		{"validate_only", "the site has joined only to validate"},
-		{"no_validation", "the site has not agreed to validation"},
-		{"no_site_results", "the site has agreed to validation only with secure aggregation"},
+		{"validate_only", FED_REASON_VALIDATE_ONLY},
+		{"no_validation", FED_REASON_NO_VALIDATION},
+		{"no_site_results", FED_REASON_NO_SITE_RESULTS},
 		{"evaluation_limit", "the site has reached its limit of evaluations (--max-evaluations)"},
 		{"small_folds", "a fold could reveal single rows of the site; use fewer folds or --leave-one-site-out"},
 		{"already_evaluated", "the site has already evaluated this version on another part of the same data"},

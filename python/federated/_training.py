@@ -93,6 +93,7 @@ REGRESSION_1 = Descriptor(
     contents=("hessian",),
     has_no_base=True,
     is_exact=True,
+    has_log_scale=True,
     counts_missing_cells=True,
 )
 
@@ -123,6 +124,13 @@ DESCRIPTORS = {
     "regression": (REGRESSION_1,),
     "table": (TABLE_1, TABLE_2, TABLE_3),
     "text": (TEXT_1, TEXT_2, replace(TEXT_3, without_base=NGRAMS_3)),
+}
+RECIPE_CONTENTS = {
+    name
+    for known in DESCRIPTORS.values()
+    for revision in known
+    for one in (revision, revision.without_base or revision)
+    for name in (*one.contents, *one.private_contents)
 }
 
 

@@ -121,6 +121,8 @@ class Worker:
                 counted["lora_rank"] = self.model.rank
             result["training"] = {**counted, **task._logged, **returned}
             self.write_update(received, files["FED_UPDATE"])
+        if task._holds:
+            result["fed_holds"] = task._holds
         if task._sums:
             result["sums"] = task._sums
         result["num_samples"] = self.model.used or self.samples

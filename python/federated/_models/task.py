@@ -56,6 +56,7 @@ class Task(Aliased):
         self.data = data
         self._logged: dict[str, float] = {}
         self._confirmed: dict[str, Any] = {}
+        self._holds: dict[str, int | bool] = {}
         self._sums: dict[str, float] | None = None
         self._state = Path(files["FED_STATE"])
         self._next = Path(files["FED_STATE_NEXT"]) if "FED_STATE_NEXT" in files else None
@@ -171,3 +172,9 @@ def numbers(metrics: object, function: Callable[..., Any], also_infinite: bool =
     for name in [name for name, value in values.items() if not math.isfinite(value)]:
         warnings.warn(f'the metric "{name}" from {where}() is {values.pop(name)}, so it is not reported', stacklevel=2)
     return values
+
+
+def declare_content(task: Task, name: str, smallest_cell: int | None = None) -> None:
+    """Tell fed's gate what the update holds besides weights. The tasks of local training send nothing."""
+    if isinstance(task, Task):
+        task._holds[name] = True if smallest_cell is None else smallest_cell

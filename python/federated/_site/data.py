@@ -25,6 +25,7 @@ from ..errors import FederatedError
 from . import dataset
 from .consent import budget
 from .consent.changes import data_changes, usable
+from .gate import Gate
 from .members import Member
 from .site import Site
 from .status import State, update_status
@@ -35,9 +36,6 @@ if TYPE_CHECKING:
     from ..recipes.privacy import Paid
     from .consent.dry_run import DryRun
     from .shared_model import SharedModel
-
-# What a site sends unless its settings have sends_all_metrics.
-BASIC_METRICS = ("loss", "accuracy", "error")
 
 
 @dataclass
@@ -54,15 +52,14 @@ class MemberData:
         self.changes = data_changes(self.member.baseline, self.reading) if self.member.baseline else []
 
 
-def consented_evaluation(recipe: Recipe, sends_all_metrics: bool) -> Evaluate:
-    """Return a function that reports only the metrics that the site's consent screen named."""
+def evaluation_of(recipe: Recipe, sends_all_metrics: bool) -> Evaluate:
+    """Return the function that computes a recipe's metrics."""
     if not recipe.is_built_in:
-        # A worker adds num_examples to the plain method.
+        # A worker adds num_examples to the plain method, which version 0.3.0 did not.
         return recipe.evaluate if sends_all_metrics else partial(recipe.evaluate)
 
     def evaluate(net: Any, task: Task) -> dict[str, float]:
-        defined = ((name, value) for name, value in recipe.session_metrics(net, task).items() if not math.isnan(value))
-        return {name: value for name, value in defined if sends_all_metrics or name in BASIC_METRICS}
+        return {name: value for name, value in recipe.session_metrics(net, task).items() if not math.isnan(value)}
 
     return evaluate
 
@@ -92,6 +89,11 @@ class SiteData:
         recipe = recipe_of(self.site.settings.training, self.site.settings.split_salt)
         recipe.cache_file, recipe._small_cells = self.site.folder.cache, self.site.settings.small_cells
         return recipe
+
+    @cached_property
+    def gate(self) -> Gate:
+        """The gate of the running site. Like fed, it keeps the terms with which it started."""
+        return Gate(self.site.settings)
 
     @cached_property
     def shared(self) -> SharedModel:
@@ -200,8 +202,8 @@ class SiteData:
     def declare(self, coordinator: Coordinator, workload: Mapping[str, Any]) -> None:
         """Tell the coordinator what the last reading has changed."""
         samples = len(self.largest.reading.examples)
-        if self.declared_samples != samples and not self.recipe.privacy:
-            coordinator.call("accept_workload", workload_id=workload["id"], num_samples=samples)
+        if self.declared_samples != samples:
+            self.gate.send_samples(coordinator, self.site.folder, workload["id"], samples)
             self.declared_samples = samples
 
     def fed_options(self) -> dict[str, Any]:
@@ -213,7 +215,7 @@ class SiteData:
 
     def functions(self, data: MemberData) -> tuple[Train, Evaluate]:
         if not data.recipe.privacy:
-            return data.recipe.train, consented_evaluation(data.recipe, self.site.settings.sends_all_metrics)
+            return data.recipe.train, evaluation_of(data.recipe, self.site.settings.sends_all_metrics)
         from ..recipes.privacy import PrivateTrainer
 
         trainer = PrivateTrainer(data.recipe, self.paid[data.member.host_id])

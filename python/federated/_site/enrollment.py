@@ -12,6 +12,7 @@ from .._text import one_line
 from ..errors import FederatedError
 from .consent import policy
 from .folder import full_name, read_json, root, write_json
+from .gate import Gate
 from .invitation import code_digest, fetch_invitation
 from .settings import Bounds, Settings, Tenancy
 from .site import Site, all_sites, folder_of, sites_of
@@ -70,8 +71,9 @@ def redeem(site: Site, invitation: Mapping[str, Any], code: str, ca: str | None)
     site.folder.create()
     write_json(site.folder.invitation, {**invitation, "place": code_digest("place", code).hex()})
     # Enrollment replaces the summaries of all of the Island's workloads.
-    joined = [*(one.settings for one in siblings if one.status.state is not State.LEFT), site.settings]
-    site.connection.redeem(invitation, code, ca, {"data": {one.workload: one.shared_summary for one in joined}})
+    joined = [*(one for one in siblings if one.status.state is not State.LEFT), site]
+    summaries = {one.settings.workload: Gate(one.settings).summary(one.folder) for one in joined}
+    site.connection.redeem(invitation, code, ca, {"data": summaries})
     for sibling in siblings if site.folder.login.exists() else ():
         write_json(sibling.folder.login, read_json(site.folder.login))
     # fed would refuse a new workload that has the name of one that it accepted earlier.

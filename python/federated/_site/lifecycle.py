@@ -18,6 +18,7 @@ from .consent import budget, gaps, ledger, policy, screen
 from .consent.changes import is_replaced, sharing_changes, source_changes, usable, workload_change
 from .data import SiteData
 from .folder import write_file
+from .gate import Gate, not_agreed, withdraw_summary
 from .invitation import fetch_ca, normalize_address
 from .options import apply_options, with_default_share
 from .settings import Settings
@@ -55,7 +56,7 @@ def join(url: str, code: str, request: Request) -> None:
     invitation = enrollment.find_invitation(url, code, ca)
     site = enrollment.invited_site(url, invitation, request.options["FILE"])
     site.settings = apply_options(site.settings, request.options, request.answers)
-    site.settings = with_default_share(site.settings, is_invited=True)
+    site.settings = with_default_share(site.settings)
     policy.refuse_forbidden(site.settings.training, site.settings.policy)
     policy.refuse_unnamed(site.settings.spec.recipe, request.recipe)
     if not request.dry_run:
@@ -182,10 +183,13 @@ def review(data: SiteData, saved: Settings, workload: Mapping[str, Any] | None, 
     of_workload = workload_change(saved, workload, limit=None if may_accept else 3) if workload else None
     changes = [*filter(None, [of_workload]), *source_changes(saved, site.settings)]
     changes += sharing_changes(saved, site.settings)
+    if site.settings.validate_only:
+        site.settings = with_default_share(site.settings)
     # Reading may download a base model, so it waits until the owner has been told of a change.
     if not changes:
         read(data, request)
         changes = list(data.changes)
+    changes += wider_consent(site, is_asked=bool(changes), is_wanted=request.accept_changes or request.dry_run)
     if not changes and not request.dry_run:
         if request.options.get("--compare") is not None or request.options.get("--use"):
             say(*screen.local_training(site.settings))
@@ -200,6 +204,20 @@ def review(data: SiteData, saved: Settings, workload: Mapping[str, Any] | None, 
         say(*(f"{site.name} needs new consent: {change}." for change in data.changes))
         changes += data.changes
     return changes if ask_consent(data, request) else None
+
+
+def wider_consent(site: Site, is_asked: bool, is_wanted: bool) -> list[str]:
+    """Name what a consent screen would add to the stored consent. Without a screen the site goes on without it."""
+    more = not_agreed(site.settings)
+    if is_asked or (more and is_wanted):
+        more += ["all metrics of the recipe"] * (not site.settings.sends_all_metrics)
+        return [f"it would also send {', '.join(more)}"] if more else []
+    if more:
+        say(
+            f"{site.name} does not send {', '.join(more)}, because your consent does not cover that."
+            f" To agree, run fed join --resume {site.name} --accept-changes"
+        )
+    return []
 
 
 def stop_for_consent(site: Site, saved: Settings, change: str) -> NoReturn:
@@ -233,10 +251,11 @@ def read(data: SiteData, request: Request) -> None:
 
 def ask_consent(data: SiteData, request: Request) -> bool:
     """Show the consent screen, and ask. The unsaved settings then describe what it showed."""
-    data.site.settings = with_default_share(data.site.settings, is_invited=False)
     data.take_baseline(data.summary(screen.show(data, request.dry_run)))
-    data.site.settings = replace(data.site.settings, consent=secrets.token_hex(8), sends_all_metrics=True)
-    say(*screen.local_training(data.site.settings))
+    agreed = tuple(Gate(data.site.settings, is_proposal=True).contents)
+    data.site.settings = replace(
+        data.site.settings, consent=secrets.token_hex(8), agreed=agreed, sends_all_metrics=True
+    )
     return confirm_values(data, request) and confirm(request)
 
 
@@ -265,7 +284,7 @@ def save_consent(site: Site, changes: Sequence[str] = ()) -> None:
     site.settings = settings = budget.save_limit(site.settings)
     site.save()
     site.update_status(state=State.JOINED, leave_pending=None, problem=None)
-    facts = {"told": settings.shared_summary, **({"changes": changes} if changes else {})}
+    facts = {"told": Gate(settings).summary(), **({"changes": changes} if changes else {})}
     site.journal.record("agreed", workload=settings.workload, file=settings.file, **facts)
     service.stop_repeating_leave(site)
 
@@ -308,7 +327,7 @@ def finish_leaving(site: Site) -> str | None:
     try:
         coordinator = site.connection.open()
         site.members.withdraw(coordinator)
-        site.send_summary(coordinator, {})
+        withdraw_summary(coordinator, site.host_id, site.settings.workload)
     except (FederatedError, OSError) as error:
         return one_line(str(error).rstrip("."))
     site.update_status(leave_pending=None)

@@ -9,8 +9,9 @@ from typing import Any
 from .._data.sheet import MAP
 from .._data.tenants import PLACEHOLDER
 from ..errors import FederatedError
-from .consent import budget, policy
+from .consent import budget
 from .dataset import is_query
+from .gate import Gate
 from .settings import SHARES, Budget, Settings, Tenancy, options_of, with_options
 
 
@@ -19,6 +20,7 @@ def apply_options(settings: Settings, options: Mapping[str, Any], answers: Mappi
     merged = {**settings.answers, **answers}
     merged = {key: text for key, text in merged.items() if text or key not in settings.answers or key.startswith(MAP)}
     new: Settings = replace(with_options(settings, options), answers=merged)
+    new = replace(new, chose_share=new.chose_share or options.get("--share") is not None)
     given = [name for name, value in options.items() if value is not None]
     if new.tenants:
         check_tenancy(new, new.tenants, settings.tenants.column if settings.tenants else "")
@@ -50,15 +52,13 @@ def check_sharing(settings: Settings, options: Mapping[str, Any]) -> None:
         raise FederatedError("--validate-only trains nothing, so it cannot be used with --compare yes or --use tuned")
 
 
-def with_default_share(settings: Settings, is_invited: bool) -> Settings:
-    """Fill in what a consent screen asks for. A site that only agrees to a change is not asked for validation."""
+def with_default_share(settings: Settings) -> Settings:
+    """Propose to share all that the site's other terms allow, unless it has chosen."""
     if settings.share is not None or settings.has_record_privacy:
         return settings
-    rules = policy.in_force(settings)
-    needs_masks = "secure_aggregation" in rules.get("require", ())
-    is_allowed = {"counts": "sums" in rules.get("metrics", ["sums"]), "site-results": not needs_masks}
-    offered = SHARES if is_invited or settings.validate_only else ("counts",)
-    return replace(settings, share=tuple(what for what in offered if is_allowed.get(what, True)))
+    gate = Gate(replace(settings, share=SHARES), is_proposal=True)
+    needs_masks = "secure_aggregation" in gate.rules.get("require", ())
+    return replace(settings, share=tuple(word for word in gate.shared if word != "site-results" or not needs_masks))
 
 
 def check_tenancy(settings: Settings, tenancy: Tenancy, saved_column: str) -> None:

@@ -25,7 +25,7 @@ from .._signals import resending_lost
 from .._text import one_line, say
 from ..errors import FederatedError
 from . import keys, service
-from .consent import gaps, policy
+from .consent import gaps
 from .consent.changes import workload_change
 from .data import SiteData
 from .model.follow import Follower
@@ -127,13 +127,13 @@ class CheckedTasks(Conversation):
     def __init__(self, data: SiteData) -> None:
         self.data, self.site = data, (site := data.site)
         files = {"state_dir": site.folder.fed_state, "trust": site.folder.trust}
-        rules = policy.file_for(site.folder, site.settings)
+        rules = data.gate.write_policy(site.folder)
         self.island = site.connection.island(site.host_id, policy=rules, **files, **data.fed_options())
         self.worker = data.make_worker()
         self.follower = Follower(site, partial(data.release, self.worker))
         self.checked_sessions: set[str] = set()
         self.current_task: dict[str, str] | None = None
-        self.sent_summary: dict[str, Any] | None = None
+        self.reported_evaluations: int | None = None
         self.has_declared = False
         self.poll_at = self.polled_at = self.last_task_at = 0.0
         arguments = self.island._arguments(site.settings.workload, data.declared_samples)
@@ -223,14 +223,12 @@ class CheckedTasks(Conversation):
             site.save()
         return workload
 
-    def summary(self) -> dict[str, Any]:
-        """Return the site's summary. With the evaluations that are left, a validation need not stop halfway."""
-        settings = self.site.settings
-        summary = settings.shared_summary
-        if settings.shares("validation"):
-            used = max((evaluations_this_year(one.member.folder) for one in self.data.members.values()), default=0)
-            summary["terms"]["evaluations_left"] = max(0, settings.max_evaluations - used)
-        return summary
+    def report(self, coordinator: Coordinator) -> None:
+        """Send the site's summary at the start, and again when it has used more of its evaluations."""
+        used = max((evaluations_this_year(one.member.folder) for one in self.data.members.values()), default=0)
+        if used != self.reported_evaluations:
+            self.data.gate.send_summary(coordinator, self.site.folder, used)
+            self.reported_evaluations = used
 
     def poll(self) -> None:
         site, data = self.site, self.data
@@ -245,9 +243,7 @@ class CheckedTasks(Conversation):
                 data.release(self.worker)
             if workload is None:
                 return
-            if (summary := self.summary()) != self.sent_summary:
-                site.send_summary(coordinator, summary)
-                self.sent_summary = summary
+            self.report(coordinator)
             if is_due and self.read_data(in_session=in_session):
                 self.has_declared = False
             if not self.has_declared:

@@ -18,7 +18,7 @@ from .._training import TrainingSpec
 from ..errors import FederatedError
 from .folder import write_json
 from .journal import Journal
-from .migrate import FORMAT, migrate_settings
+from .migrate import EARLIER_CONTENTS, FORMAT, migrate_settings
 
 # The values of --share.
 SHARES = ("counts", "validation", "site-results", "cohort")
@@ -89,8 +89,12 @@ class Settings(Baseline):
     on_version: str | None = option("--on-version")
     # Where fed join was run with that option. A service starts somewhere else.
     on_version_directory: str | None = option("DIRECTORY")
-    # None if the site agreed before version 0.5.0, and has not seen a consent screen since.
+    # None if the site agreed before version 0.5.0, and has not passed --share since.
     share: Sequence[str] | None = option("--share")
+    # False if `share` is only the default, which a policy that demands noise overrides.
+    chose_share: bool = False
+    # The contents of the gate's table that the last consent covers.
+    agreed: Sequence[str] = EARLIER_CONTENTS
     validate_only: bool = option("--validate-only", False)
     max_evaluations: int = option("--max-evaluations", 100)
     device: str | None = option("--device")
@@ -121,20 +125,6 @@ class Settings(Baseline):
     def small_cells(self) -> tuple[int, int]:
         """The bounds that guard the Hessian of a regression. A site that only validates sends none."""
         return (0, 0) if self.validate_only else (self.min_class_rows, self.min_rows_per_term)
-
-    def shares(self, what: str) -> bool:
-        return what in (self.share or ()) and not self.has_record_privacy
-
-    @property
-    def shared_summary(self) -> dict[str, Any]:
-        """The summary that the coordinator gets. Under record-level privacy, counts stay at the site."""
-        summary = {} if self.has_record_privacy else dict(self.summary)
-        slots = summary.pop("sum_slots", 0) * self.shares("counts")
-        if not self.shares("cohort"):
-            summary.pop("missing", None)
-        if shared := list(filter(self.shares, SHARES)):
-            summary["terms"] = {"share": shared, "sum_slots": slots, "validate_only": self.validate_only}
-        return summary
 
 
 def options_of(record: Any) -> dict[str, Any]:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import contextlib
 import re
-from collections.abc import Mapping
 from typing import Any
 
 from .._connections.coordinator import Coordinator
@@ -70,15 +69,6 @@ class Site:
     def fetch_workload(self, coordinator: Coordinator) -> dict[str, Any] | None:
         """Return the workload as the coordinator has it now, or None if it is deleted or in the trash."""
         return next(iter(coordinator.rows("workloads", name=self.settings.workload)), None)
-
-    def send_summary(self, coordinator: Coordinator, summary: Mapping[str, Any]) -> None:
-        """Replace what the coordinator knows about the site's data. An empty summary removes it."""
-        for island in coordinator.rows("islands", host_id=self.host_id):
-            capabilities = island["capabilities"]
-            data = dict(capabilities["data"]) if isinstance(capabilities.get("data"), dict) else {}
-            if data.pop(self.settings.workload, {}) != summary:
-                data.update({self.settings.workload: summary} if summary else {})
-                coordinator.call("heartbeat", capabilities={**capabilities, "data": data})
 
 
 def folder_of(name: str) -> Folder:

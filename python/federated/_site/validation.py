@@ -55,15 +55,11 @@ class Turn:
         self.is_masked = "round_id" not in self.document and config.get("secagg_metrics") == "masked"
 
     def check(self) -> None:
-        """Raise Declined unless the site's terms cover the task."""
-        if self.settings.validate_only and (self.fold or not self.validates):
-            raise Declined("validate_only")
+        """Raise Declined for the limits that need the site's rows or earlier answers. fed's gate checks the rest."""
         if not self.validates:
             return
-        if not self.settings.shares("validation") or (self.fold and not 1 <= self.fold[0] <= self.fold[1] <= MAX_FOLDS):
+        if self.fold and not 1 <= self.fold[0] <= self.fold[1] <= MAX_FOLDS:
             raise Declined("no_validation")
-        if not self.is_masked and not self.settings.shares("site-results"):
-            raise Declined("no_site_results")
         if self.fold and (refusal := self.recipe._fold_refusal(self.reading.examples, self.fold[1])):
             # The details name rare values, so they stay at the site.
             say(f"Declined a cross-validation: {refusal}.")
@@ -97,11 +93,11 @@ class Turn:
         """Return the task's evaluation function. A fold's rows stay unseen until its training has ended."""
 
         def evaluate_with_sums(net: Any, task: Task) -> Any:
-            sends_sums = self.settings.shares("counts") and self.document.get("sum_slots")
-            if not self.validates and not sends_sums:
+            wants_sums = self.document.get("sum_slots")
+            if not self.validates and not wants_sums:
                 return evaluate(net, task)
             answer = (self.answer_once if self.validates else self.answer)(evaluate, net, task)
-            task._sums = answer.get("sums" if self.is_masked else "merged_sums") if sends_sums else None
+            task._sums = answer.get("sums" if self.is_masked else "merged_sums") if wants_sums else None
             return answer["metrics"]
 
         return None if (self.fold or self.recipe._fits_all_rows) and self.trains else evaluate_with_sums

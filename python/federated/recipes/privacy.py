@@ -15,7 +15,7 @@ import torch
 from torch import Tensor
 from tqdm.auto import tqdm
 
-from .._models.task import Task
+from .._models.task import Task, declare_content
 from ..errors import FederatedError
 from .clipping import ROWS_AT_ONCE, Unit, clip_factors, clipped_sum, parts, trainable
 from .loop import micro_batches
@@ -121,6 +121,7 @@ class PrivateTrainer:
         buffers = {name: buffer.clone() for name, buffer in net.named_buffers()} if not recipe.is_built_in else {}
         recipe.prepare(net, task.data.trained)
         if statistic := recipe.private_statistic(net, task):
+            declare_content(task, "calibration")
             statistic.store(noisy_sum(statistic, units, mechanism, recipe.is_rowwise))
             # This round takes no step, so there is nothing to add the term to.
             task.proximal(net)

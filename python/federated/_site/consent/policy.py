@@ -12,8 +12,7 @@ from ... import _program
 from ..._text import one_line
 from ..._training import TrainingSpec
 from ...errors import FederatedError
-from ..folder import Folder, write_json
-from ..settings import Bounds, Settings
+from ..settings import Settings
 
 # Values of fed join --require, with the entry of the policy's "require" that each stands for.
 PROTECTIONS = {"noise": "differential_privacy", "secure-aggregation": "secure_aggregation"}
@@ -55,14 +54,6 @@ def in_force(settings: Settings) -> dict[str, Any]:
     if required:
         rules["require"] = sorted({*rules.get("require", ()), *(PROTECTIONS[name] for name in required)})
     return rules
-
-
-def file_for(folder: Folder, settings: Settings) -> Path | None:
-    """Return the policy file that the Island starts with."""
-    if settings.bounds == Bounds():
-        return Path(settings.policy) if settings.policy else None
-    write_json(path := folder.path / "policy-in-force.json", in_force(settings))
-    return path
 
 
 def refuse_unnamed(recipe: str, named: str | None) -> None:

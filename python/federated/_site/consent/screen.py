@@ -5,18 +5,22 @@ from __future__ import annotations
 import json
 import os
 from collections.abc import Iterable, Iterator, Mapping
+from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from ..._bases import files
 from ..._bases.loading import stored_weights
+from ..._data.sheet import WARNING
 from ..._text import one_line, say
 from ..._training import TrainingSpec
 from ..data import SiteData
 from ..dataset import Reading, account
+from ..gate import Gate
 from ..members import Member
 from ..settings import Settings
 from . import budget, gaps, policy
+from .sent import Sent, size
 
 if TYPE_CHECKING:
     from ...recipes import Recipe
@@ -46,42 +50,87 @@ def screen_line(text: str) -> str:
 
 
 def show(data: SiteData, is_dry_run: bool, only: Member | None = None) -> float:
-    """Print the consent screen of the site or of one member, and return the seconds that a round takes."""
-    site, recipe, reading = data.site, data.recipe, data.largest.reading
-    labels, rules = reading.labels(recipe), policy.in_force(site.settings)
-    say(*([] if only else data.screen_header()))
-    if "base" in recipe.training:
-        say(base_line(recipe.training["base"], recipe.folder))
-    say(*account(reading.sheet, reading.examples))
-    if len(labels) == 1 and not recipe._is_multi_label:
-        say(f'All examples have the label "{min(labels)}". The model can learn the other labels only from other sites.')
-    # The indent keeps the creator's and the data's text apart from ours.
-    say("The model will see:", *indented(recipe.show(reading.examples.trained[0]).split("\n")))
+    """Print the consent screen of the site or of one member, and return the seconds that a round takes.
+
+    It begins with what an owner must know in order to decide, including every warning. The details follow.
+    """
+    settings, recipe, reading = data.site.settings, data.recipe, data.largest.reading
+    # One member's consent does not change the site's.
+    gate = Gate(settings, is_proposal=only is None)
+    file, *about_file = account(reading.sheet, reading.examples)
+    say(*([] if only else data.screen_header()), file)
     found = data.dry_run()
-    if not site.settings.validate_only:
-        say(f"A round takes {duration(found.seconds)} on this machine and uses {found.memory / 1e9:.1f} GB of memory.")
-        say(*found.notes)
-    say(*sent(site.settings, recipe, reading, found, rules))
-    if not site.settings.validate_only:
-        say("Your rows are not sent, but the weights are computed from them:", *indented(exposure(recipe, rules)))
-    if shared := list(sharing(site.settings, recipe)):
-        say("You also agree to each of these. To choose, pass --share with a list, or none:", *indented(shared))
+    sent = Sent(data, found, gate)
+    sections = {
+        "Your data:": [*about_file, *example(recipe, reading)],
+        "Tenants:": [] if only else list(data.screen_footer()),
+        "What the things that you send can reveal:": [
+            *sent.notes(),
+            *([] if settings.validate_only else exposure(recipe, gate.rules)),
+        ],
+        "You also agree to each of these. To choose, pass --share with a list, or none:": list(sent.shares()),
+        "Guaranteed in every session:": list(protections(data, gate.rules, only)),
+        "On this machine:": list(local_work(data, found)),
+    }
+    say(*sent.overview(), *audience(settings, gate.rules))
+    say(*(line for lines in sections.values() for line in lines if line.startswith(WARNING)))
+    for heading, lines in sections.items():
+        if rest := [line for line in lines if not line.startswith(WARNING)]:
+            say("", heading, *(line if line.startswith("    ") else f"  {line}" for line in rest))
+    if is_dry_run:
+        shapes = (f"{name}  {' x '.join(map(str, shape))}" for name, shape in found.tensors.items())
+        say("", "Tensors:", *indented(shapes), *recipe.preview(reading.examples, data.site.host_id))
+    scope = "if they train nothing" if settings.validate_only else "with any number of rounds"
+    say("", f"Your consent covers all later sessions of this workload, {scope}, until you run fed leave.")
+    return found.seconds
+
+
+def audience(settings: Settings, rules: Mapping[str, Any]) -> Iterator[str]:
+    """Say in two lines who sees what is sent."""
+    if settings.validate_only:
+        yield "You join only to validate, and send neither rows nor weights."
+    elif "secure_aggregation" in rules.get("require", ()):
+        yield "Your rows are not sent. The coordinator sees only the sum of the sites' updates, and all get the model."
+    else:
+        yield "Your rows are not sent. The coordinator can see your updates, and the other sites get the model."
+    seen = (
+        "how long your rounds take, and what you report" if settings.has_record_privacy else "your counts and metrics"
+    )
+    yield f"A session's creator and the coordinator's administrators and viewers can see {seen}."
+
+
+def example(recipe: Recipe, reading: Reading) -> Iterator[str]:
+    if len(labels := reading.labels(recipe)) == 1 and not recipe._is_multi_label:
+        yield (
+            f'{WARNING}all examples have the label "{min(labels)}".'
+            " The model can learn the other labels only from other sites."
+        )
+    # The indent keeps the creator's and the data's text apart from ours.
+    yield "The model will see:"
+    yield from indented(recipe.show(reading.examples.trained[0]).split("\n"))
+
+
+def protections(data: SiteData, rules: Mapping[str, Any], only: Member | None) -> Iterator[str]:
+    site, recipe, reading = data.site, data.recipe, data.largest.reading
     # Each member has a budget of its own, so the screen shows the one that has the least left.
     by_dataset = {one.member.dataset: one.member for one in data.members.values()}
     member = only or by_dataset.get(budget.most_spent(by_dataset) or "") if recipe.privacy else None
-    spending = budget.describe(site.settings, member.dataset if member else site.settings.budget.dataset)
-    say("Guaranteed in every session:", *indented([*spending, *guarantees(recipe, rules, site.settings)]))
-    say(*gaps.repeated_people(recipe, reading), *gaps.voided_guarantees(site, reading), *gaps.stale_ledger(site))
-    say(*gaps.shared_budget(site))
+    yield from budget.describe(site.settings, member.dataset if member else site.settings.budget.dataset)
+    yield from guarantees(recipe, rules, site.settings)
+    yield from (*gaps.repeated_people(recipe, reading), *gaps.voided_guarantees(site, reading))
+    yield from (*gaps.stale_ledger(site), *gaps.shared_budget(site))
     if path := site.settings.policy:
-        say(f"Your policy in {path} applies: {json.dumps(policy.read(path), ensure_ascii=False)}")
-    scope = "if they train nothing" if site.settings.validate_only else "with any number of rounds"
-    say(f"Your consent covers all later sessions of this workload, {scope}, until you run fed leave.")
-    if is_dry_run:
-        say("Tensors:", *indented(f"{name}  {' x '.join(map(str, shape))}" for name, shape in found.tensors.items()))
-        say(*recipe.preview(reading.examples, site.host_id))
-    say(*([] if only else data.screen_footer()))
-    return found.seconds
+        yield f"Your policy in {path} applies: {json.dumps(policy.read(path), ensure_ascii=False)}"
+
+
+def local_work(data: SiteData, found: DryRun) -> Iterator[str]:
+    settings = data.site.settings
+    if settings.spec.base:
+        yield base_line(settings.spec.base, data.recipe.folder)
+    if not settings.validate_only:
+        yield f"A round takes {duration(found.seconds)} on this machine and uses {found.memory / 1e9:.1f} GB of memory."
+        yield from found.notes
+    yield from local_training(replace(settings, summary={"seconds_a_round": round(found.seconds)}))
 
 
 def extra_time(settings: Settings, rounds: int) -> str:
@@ -128,77 +177,6 @@ def base_line(base: Mapping[str, Any], folder: Path) -> str:
     )
 
 
-def sent(
-    settings: Settings, recipe: Recipe, reading: Reading, found: DryRun, rules: Mapping[str, Any]
-) -> Iterator[str]:
-    """Describe everything that leaves the site."""
-    if recipe.privacy:
-        # Secure aggregation adds a 128-bit integer for each cell of the calibration histogram.
-        cells = sum(found.tensors.get("calibration.running_mean", ()))
-        plain, masked = size(found.size), size(found.size + 16 * cells)
-        is_certain = plain == masked or "secure_aggregation" in rules.get("require", ())
-        amount = masked if is_certain else f"{plain} ({masked} with secure aggregation)"
-        yield f"Sent in each round: {amount} of weights, trained with noise, and the fixed number of steps."
-        if cells:
-            yield "Sent in the last round instead: counts by predicted risk and outcome, with noise and within epsilon."
-        if recipe.class_names:
-            yield "Sent after the last round: the held-out accuracy and the size of the held-out set, both with noise."
-        yield "Not sent: the number of examples, the counts of labels, and any other metric."
-    else:
-        yield from sent_without_noise(settings, reading, found, rules, bool(reading.labels(recipe)))
-    yield "Also sent: a new public key, the keys of other sites that you verify, and the reason for declining a task."
-
-
-def sent_without_noise(
-    settings: Settings, reading: Reading, found: DryRun, rules: Mapping[str, Any], has_labels: bool
-) -> Iterator[str]:
-    data = reading.examples
-    if settings.validate_only:
-        metrics = sent_metrics(found.metrics, rules, len(data) + len(data.held_out))
-        yield f"You join only to validate, and send neither rows nor weights. Sent for each version: {metrics}."
-    elif not data.held_out:
-        yield f"Sent in each round: {size(found.size)} of weights, the number of rows ({len(data):,}), and their loss."
-        metrics = sent_metrics([name for name in found.metrics if name != "num_examples"], rules, 0)
-        yield f"Sent after the last round, for the same rows: {metrics}."
-    else:
-        yield (
-            f"Sent in each round: {size(found.size)} of weights, the number of training examples ({len(data):,}), the"
-            f" number of steps, and {sent_metrics(found.metrics, rules, len(data.held_out))}."
-        )
-    of_labels = " of each label" if has_labels else ""
-    yield (
-        f"Sent when you agree or switch to another file: the number of examples{of_labels}, how many were left out,"
-        f" and {'the speed of this machine' if settings.validate_only else 'the round time shown above'}."
-    )
-
-
-def sharing(settings: Settings, recipe: Recipe) -> Iterator[str]:
-    """Describe each value of --share that is in force."""
-    if settings.shares("counts") and recipe._has_sums:
-        yield (
-            "counts: each evaluation sends counts by outcome and predicted risk, or sums of targets and errors. Counts"
-            " can reveal single rows. Without secure aggregation small bins are merged, which guarantees nothing."
-            " They also give your accuracy, AUC and other metrics, even those that your policy does not list."
-        )
-    if settings.shares("validation"):
-        yield (
-            f"validation: sessions may evaluate {'' if settings.validate_only else 'and cross-validate '}models on all"
-            " your rows. Repeated evaluation is a way to query them, so you evaluate a version once for each state of"
-            f" your data, and at most {settings.max_evaluations:,} versions a year (--max-evaluations)."
-        )
-    if settings.shares("site-results"):
-        yield "site-results: validation may send your results unmasked, and study reports show them under your name."
-    if settings.shares("cohort"):
-        yield "cohort: you send the missing cells by column, and study reports show them with your rows and outcomes."
-
-
-def sent_metrics(names: list[str], rules: Mapping[str, Any], held_out: int) -> str:
-    """Name the metrics that the policy allows."""
-    names = [name for name in names if name in rules.get("metrics", names)]
-    metrics = ", ".join(name for name in names if name != "num_examples") or "no metrics"
-    return metrics + f", with the number of held-out examples ({held_out:,})" * ("num_examples" in names)
-
-
 def exposure(recipe: Recipe, rules: Mapping[str, Any]) -> Iterator[str]:
     """Describe who can learn what from the things that are sent."""
     yield from recipe._disclosures()
@@ -209,8 +187,6 @@ def exposure(recipe: Recipe, rules: Mapping[str, Any]) -> Iterator[str]:
         yield f"The coordinator's administrators can read {updates}, unless a session uses secure aggregation."
         if rules.get("min_cohort", 1) < 2:
             yield "You may be the only site in a session. In that case, the session's model reveals your update."
-    seen = "how long your rounds take, and what you report" if recipe.privacy else "your counts and metrics"
-    yield f"A session's creator and the coordinator's administrators and viewers can see {seen}."
     yield "The model is shared with the workload's owner, a session's creator, the administrators and the other sites."
     if recipe.privacy:
         yield f"Models can memorise. The noise limits what anybody can learn about one {recipe.privacy['unit']}."
@@ -222,7 +198,7 @@ def guarantees(recipe: Recipe, rules: Mapping[str, Any], settings: Settings) -> 
     """Describe the protections that fed enforces on this machine, and how to get those that it does not."""
     if settings.validate_only:
         yield "Training: none. This machine declines every round that trains."
-        masks = "secure_aggregation" in rules.get("require", ()) or not settings.shares("site-results")
+        masks = "secure_aggregation" in rules.get("require", ()) or "site-results" not in (settings.share or ())
         yield f"Secure aggregation: {'yes' if masks else 'not guaranteed; each session decides'}."
         yield "Noise: no. Your figures are exact."
         return
@@ -268,9 +244,3 @@ def duration(seconds: float) -> str:
     if seconds < 1.5:
         return "less than a second" if seconds < 1 else "about a second"
     return f"about {seconds:.0f} seconds" if seconds < 100 else f"about {seconds / 60:.0f} minutes"
-
-
-def size(length: float) -> str:
-    if length >= 1e9:
-        return f"{length / 1e9:.1f} GB"
-    return f"{length / 1e6:.1f} MB" if length >= 1e5 else f"{length / 1e3:.1f} kB"

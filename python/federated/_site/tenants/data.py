@@ -158,12 +158,12 @@ class TenantData(SiteData):
 
     def screen_header(self) -> Iterator[str]:
         examples = sum(usable(data.reading.counts) for data in self.members.values())
-        yield from screen.overview(self.tenants, len(self.members), examples, self.errors, len(self.found), self.notes)
+        yield from screen.overview(self.tenants, len(self.members), examples, self.errors, len(self.found))
         name = self.largest.member.tenant
         yield f'The counts below are of the largest tenant, "{name}". Times are for all tenants together.'
 
     def screen_footer(self) -> Iterator[str]:
-        return screen.terms(self.tenants)
+        yield from (*screen.listed(self.errors), *self.notes, *screen.terms(self.tenants))
 
     def accept(self) -> None:
         for data in self.members.values():

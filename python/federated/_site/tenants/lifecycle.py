@@ -107,7 +107,6 @@ def take_back(site: Site, given: str, request: lifecycle.Request) -> None:
             one_line(f'tenant "{tenant}" cannot take part: {data.errors.get(tenant, "it has no rows")}')
         )
     screen.show(data, request.dry_run, member)
-    say(*screen.local_training(site.settings))
     if not lifecycle.confirm(request):
         return say(lifecycle.NOT_CHANGED)
     with tenants.locked():

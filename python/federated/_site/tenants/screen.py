@@ -16,29 +16,26 @@ def listed(reasons: Mapping[str, object]) -> Iterator[str]:
         yield f"    and {len(reasons) - MOST_LISTED:,} more"
 
 
-def overview(
-    tenants: Tenants, count: int, examples: int, errors: Mapping[str, Exception], found: int, notes: list[str]
-) -> Iterator[str]:
+def overview(tenants: Tenants, count: int, examples: int, errors: Mapping[str, Exception], found: int) -> Iterator[str]:
     opted_out, tenancy = found - count - len(errors), tenants.tenancy
     others = f"{len(errors):,} skipped" + f", {opted_out:,} opted out" * bool(opted_out)
     yield f"Tenants by {tenancy.column}: {count:,} with {examples:,} examples, {others}."
-    yield from (*listed(errors), *notes)
     if count + len(tenants.served_elsewhere()) > tenancy.max_islands:
         yield f"Warning: your invitation is for {tenancy.max_islands:,} Islands, so some tenants cannot join."
 
 
 def terms(tenants: Tenants) -> Iterator[str]:
     tenancy, settings = tenants.tenancy, tenants.settings
-    yield "Each tenant is an Island of its own, and all of the above applies to it separately:"
+    yield "Each tenant is an Island of its own, and all of this screen applies to it separately:"
     yield f"    Your consent also covers future tenants, up to {tenancy.max_islands:,} at a time."
     yield f"    To opt one out, run fed leave {tenants.folder.name} --tenant ID."
     yield f"    The column {tenancy.column} is neither trained on nor sent. The coordinator sees only pseudonyms."
     if not settings.has_record_privacy:
-        yield "    The number of tenants is sent. Label counts are sent only for all tenants together."
+        yield "    Label counts are sent at most for all tenants together."
     context = [f"the role {tenancy.role}"] if tenancy.role else []
     context += [f"{tenancy.setting} set to its ID"] if tenancy.setting else []
     if context:
         yield f"    Each tenant's query runs with {' and '.join(context)}."
     yield "    This process sees all tenants' rows and updates, also with secure aggregation."
     if settings.spec.descriptor.generates_text and not settings.has_record_privacy:
-        yield "    Warning: without noise, the shared model can recite one tenant's text to another."
+        yield "Warning: without noise, the shared model can recite one tenant's text to another."

@@ -12,7 +12,7 @@ from torch import Tensor
 from tqdm.auto import tqdm
 
 from ..._bases.loading import from_files
-from ..._models.task import Task
+from ..._models.task import Task, declare_content
 from ..loop import is_exact_mean, micro_batches, round_seed
 from ..recipe import Examples, Statistic
 from ..targets import label_losses
@@ -152,6 +152,7 @@ class Classifier(BaseClassifier):
             # Secure aggregation clamps what is larger than its range.
             factor = task.config.get("secagg_range", 1) if task.config.get("secure_aggregation") else STATISTICS_FACTOR
             net.head.statistics.measure(embeddings, truth, min(factor, STATISTICS_FACTOR), round_seed(task))
+        declare_content(task, "class_means", min(self._count_labels(examples).values(), default=None))
         # This round takes no step, so there is nothing to add the term to.
         task.proximal(net)
         task.log(loss=float(loss))
@@ -163,8 +164,8 @@ class Classifier(BaseClassifier):
         yield "The first round sends the proportion and mean embedding of each label, and the embeddings' covariance."
         if few := sum(count < FEW for count in self._count_labels(examples.trained).values()):
             yield (
-                f"{few:,} of your labels {'has' if few == 1 else 'have'} fewer than {FEW} examples. Without secure"
-                " aggregation, the coordinator can infer much of the content of these examples."
+                f"Warning: {few:,} of your labels {'has' if few == 1 else 'have'} fewer than {FEW} examples. Without"
+                " secure aggregation, the coordinator can infer much of the content of these examples."
             )
 
 

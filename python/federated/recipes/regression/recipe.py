@@ -13,7 +13,7 @@ from ..._data import Sheet
 from ..._data.cells import Array
 from ..._data.sheet import WARNING, text_of_cell
 from ..._data.summary import by_cause
-from ..._models.task import Task
+from ..._models.task import Task, declare_content
 from ...errors import FederatedError
 from ..examples import fold_of, require_enough
 from ..metrics import classification_report, regression_metrics
@@ -122,8 +122,7 @@ class Regression(Design, Recipe):
         return None
 
     def _disclosures(self) -> Iterator[str]:
-        yield "They hold your gradient, your Hessian, and your numbers of rows, left-out rows and events."
-        yield "The Hessian is a cross-table of your rows by each pair of terms."
+        yield "The weights hold your gradient, your Hessian, and your numbers of rows, left-out rows and events."
         yield "All sites see the summed Hessian. Without secure aggregation, the coordinator also sees yours."
         yield "The difference of two fits, with and without your site or some of its rows, reveals that part's Hessian."
         yield (
@@ -144,6 +143,8 @@ class Regression(Design, Recipe):
         return +Counter({text_of_cell(value): int((examples.matrix[:, -1] == index).sum()) for index, value in classes})
 
     def train(self, net: Any, task: Task) -> None:
+        groups = task.data.groups
+        declare_content(task, "hessian", self.bounds(groups).smallest_cell(task.data.trained.matrix, groups))
         tensor, host_id = net.get_buffer(TENSOR).numpy(), getattr(task, "host_id", "")
         if (loss := fit_round(self, tensor, task.data, host_id, task.round <= 1)) is not None:
             task.log(loss=loss)

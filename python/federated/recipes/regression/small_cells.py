@@ -48,26 +48,30 @@ class CellBounds:
     min_rows_per_term: int
     counts_persons: bool
 
-    def rare_classes(self, matrix: Array) -> Iterator[str]:
+    def class_cells(self, matrix: Array) -> Iterator[tuple[str, int]]:
         for column, cells in zip(self.columns, matrix.T, strict=True):
-            for index, count in enumerate(np.bincount(cells.astype(int)) if column.classes else ()):
-                if 0 < count < self.min_class_rows:
-                    yield f"{column.name} is {text_of_cell(column.values[index])} in {count}"
+            for index, count in enumerate(np.bincount(cells.astype(int)).tolist() if column.classes else ()):
+                if count:
+                    yield f"{column.name} is {text_of_cell(column.values[index])} in {count}", count
 
-    def rare_numbers(self, matrix: Array, groups: Sequence[int]) -> Iterator[str]:
+    def number_cells(self, matrix: Array, groups: Sequence[int]) -> Iterator[tuple[str, int]]:
         persons = np.arange(len(matrix))
         if self.counts_persons:
             persons = np.unique(np.array(groups, np.uint64), return_inverse=True)[1]
         for column, cells in zip(self.columns, matrix.T, strict=True):
-            if not column.classes and 0 < (count := dominant_count(cells, persons)) < self.min_class_rows:
-                yield f"{column.name}: {count}"
+            if not column.classes and (count := dominant_count(cells, persons)):
+                yield f"{column.name}: {count}", count
+
+    def smallest_cell(self, matrix: Array, groups: Sequence[int]) -> int:
+        cells = [*self.class_cells(matrix), *self.number_cells(matrix, groups)]
+        return min((count for _, count in cells), default=len(matrix))
 
     def violations(self, matrix: Array, groups: Sequence[int]) -> dict[str, str]:
         """Return each violation in words, with the option that sets its bound."""
         found, least, unit = {}, self.min_class_rows, "persons" if self.counts_persons else "rows"
-        if classes := list(self.rare_classes(matrix)):
+        if classes := [text for text, count in self.class_cells(matrix) if count < least]:
             found[f"some classes occur in fewer than {least} rows ({listed(classes)})"] = "--min-class-rows"
-        if numbers := list(self.rare_numbers(matrix, groups)):
+        if numbers := [text for text, count in self.number_cells(matrix, groups) if count < least]:
             found[f"some numeric columns set fewer than {least} {unit} apart ({listed(numbers)})"] = "--min-class-rows"
         if len(matrix) < self.min_rows_per_term * self.terms:
             bound = f"{self.min_rows_per_term} for each of the {self.terms} terms"

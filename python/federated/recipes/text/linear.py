@@ -10,7 +10,7 @@ import numpy as np
 import torch
 from torch import Tensor, nn
 
-from ..._models.task import Task
+from ..._models.task import Task, declare_content
 from ...errors import FederatedError
 from ..classifier.base import Example
 from ..classifier.head import BIAS_INPUT
@@ -137,6 +137,7 @@ class NgramClassifier(TextRecipe):
         super().train(net, task)
         # With dp_sigma the centre would use up the norm to which the update is clipped.
         if net.centre is not None and not task.config.get("dp_sigma"):
+            declare_content(task, "word_counts")
             net.centre.copy_(self.own_centre)
 
 

@@ -1,0 +1,82 @@
+/*
+ * cmd_gate.c
+ *		fed island gate: gives the Python package the same gate that an Island uses.
+ */
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "commands.h"
+#include "common/json.h"
+#include "common/log.h"
+#include "options.h"
+#include "round/gate.h"
+
+static const char usage[] =
+"usage: fed island gate [--json]\n"
+"  Shows what a policy lets an Island send. Reads one JSON object from each line\n"
+"  of standard input, with the optional keys policy, task, message and journal.\n"
+"  Prints what is left of the message, or else the table of all contents.\n"
+FED_JSON_USAGE;
+
+static json_t *
+table(const FedGate *gate)
+{
+	static const char *const actions[] = {"allow", "mask", "omit", "decline"};
+	json_t	   *rows = json_array();
+
+	for (const FedDisclosure *content = fed_disclosures; content->name != NULL; content++)
+		json_array_append_new(rows, json_pack("{s:s, s:s, s:s, s:s?, s:s?, s:s}", "name", content->name,
+											  "when", content->when, "label", content->label, "note", content->note,
+											  "share", content->share,
+											  "action", actions[fed_gate_preview(gate, content)]));
+	return json_pack("{s:o}", "contents", rows);
+}
+
+static json_t *
+reply_to(const json_t *request, const FedPolicy *policy, FedError *err)
+{
+	const FedJournal journal = {.path = fed_json_text(request, "journal"), .stream = -1};
+	const FedGate gate = {policy, false, journal.path == NULL ? NULL : &journal, json_object_get(request, "task")};
+	json_t	   *message = json_object_get(request, "message");
+
+	if (message == NULL)
+		return table(&gate);
+	if (!json_is_object(message))
+		fed_error_set(err, FED_ERR_USAGE, "\"message\" must be a JSON object");
+	else if (fed_gate_release(&gate, message, err))
+		return json_pack("{s:O}", "message", message);
+	return err->kind == FED_ERR_POLICY ? json_pack("{s:s}", "declined", err->message) : NULL;
+}
+
+static bool
+answer(const char *line, FedError *err)
+{
+	json_t	   *request = fed_json_parse(line, "the request", FED_ERR_USAGE, err);
+	json_t	   *rules = json_object_get(request, "policy");
+	FedPolicy  *policy = rules == NULL ? NULL : fed_policy_of(rules, err);
+	json_t	   *reply = request != NULL && (rules == NULL || policy != NULL) ? reply_to(request, policy, err) : NULL;
+	bool		ok = reply != NULL && ((json_dumpf(reply, stdout, JSON_ENSURE_ASCII) == 0 && putchar('\n') != EOF) ||
+									   fed_error_errno(err, "could not write the reply"));
+
+	json_decref(reply);
+	fed_policy_free(policy);
+	json_decref(request);
+	return ok;
+}
+
+int
+fed_cmd_island_gate(int argc, char **argv)
+{
+	FedCommon	common = {0};
+	FedError	err = {0};
+	char	   *line = NULL;
+	size_t		room = 0;
+	bool		ok = true;
+
+	fed_options_parse(argc, argv, usage, fed_no_options, &common, NULL, 0);
+	fed_log_configure(false, common.json);
+	while (ok && getline(&line, &room, stdin) > 0)
+		ok = answer(line, &err);
+	free(line);
+	return ok ? FED_EXIT_OK : fed_fail(NULL, &err);
+}

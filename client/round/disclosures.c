@@ -1,0 +1,200 @@
+/*
+ * disclosures.c
+ *		Lists each kind of content that an Island can send, and what each safeguard does to it.
+ *
+ * A new content needs a line in the matrix and a description below it. A new safeguard needs a cell in every line.
+ * The build fails if any of them is missing.
+ */
+#include "round/disclosures.h"
+
+#define _ FED_ALLOW
+#define M FED_MASK
+#define O FED_OMIT
+#define D FED_DECLINE
+#define CELLS(a, b, c, d, e, f, g, h, i, j, k, l, m, n) {a, b, c, d, e, f, g, h, i, j, k, l, m, n}
+
+_Static_assert(FED_SAFEGUARDS == 14, "CELLS needs one argument for each safeguard");
+
+/*
+ *                                  VALIDATE_ONLY
+ *                                  |  UNSHARED
+ *                                  |  |  BEFORE_SHARE
+ *                                  |  |  |  BASIC_METRICS
+ *                                  |  |  |  |  RECORD_PRIVACY
+ *                                  |  |  |  |  |  DEMANDS_NOISE
+ *                                  |  |  |  |  |  |  POLICY_HIDES
+ *                                  |  |  |  |  |  |  |  SESSION_HIDES
+ *                                  |  |  |  |  |  |  |  |  MASKED_METRICS
+ *                                  |  |  |  |  |  |  |  |  |  NO_METRICS
+ *                                  |  |  |  |  |  |  |  |  |  |  UNLISTED
+ *                                  |  |  |  |  |  |  |  |  |  |  |  PRIVATE_ERRORS
+ *                                  |  |  |  |  |  |  |  |  |  |  |  |  SMALL_CELL
+ *                                  |  |  |  |  |  |  |  |  |  |  |  |  |  NOT_AGREED
+ */
+#define FOR_weights           CELLS(D, _, _, _, _, _, _, _, _, _, _, _, _, D)
+#define FOR_hessian           CELLS(D, _, _, _, D, _, M, _, _, _, _, _, D, D)
+#define FOR_class_means       CELLS(D, _, _, _, D, _, M, _, _, _, _, _, _, D)
+#define FOR_word_counts       CELLS(D, _, _, _, D, _, _, _, _, _, _, _, _, D)
+#define FOR_samples           CELLS(_, _, _, _, O, _, M, O, _, _, _, _, _, D)
+#define FOR_steps             CELLS(O, _, _, _, _, _, M, _, _, _, O, _, _, O)
+#define FOR_settings          CELLS(O, _, _, _, O, _, _, _, _, _, O, _, _, O)
+#define FOR_training_metrics  CELLS(O, _, _, _, O, _, _, _, M, O, O, _, _, O)
+#define FOR_metrics           CELLS(_, _, _, O, O, _, _, _, M, O, O, _, _, O)
+#define FOR_evaluated         CELLS(_, _, _, O, O, _, M, O, M, O, O, _, _, O)
+#define FOR_counts            CELLS(_, O, O, _, O, O, M, O, M, O, O, _, _, O)
+#define FOR_calibration       CELLS(D, _, _, _, _, _, _, _, _, _, _, _, _, D)
+#define FOR_noisy_accuracy    CELLS(_, _, _, _, _, _, _, _, M, O, O, _, _, O)
+#define FOR_noisy_evaluated   CELLS(_, _, _, _, _, _, M, O, M, O, O, _, _, O)
+#define FOR_validation        CELLS(_, D, D, _, D, D, _, _, M, D, _, _, _, D)
+#define FOR_folds             CELLS(D, D, D, _, D, D, _, _, M, D, _, _, _, D)
+#define FOR_site_results      CELLS(_, D, D, _, D, D, _, _, D, D, _, _, _, D)
+#define FOR_row_counts        CELLS(_, _, _, _, O, _, O, _, _, _, _, _, _, O)
+#define FOR_labels            CELLS(_, O, _, _, O, O, O, _, _, _, _, _, _, O)
+#define FOR_missing           CELLS(_, O, O, _, O, O, O, _, _, _, _, _, _, O)
+#define FOR_round_time        CELLS(_, _, _, _, O, _, _, _, _, _, _, _, _, O)
+#define FOR_tenant_count      CELLS(_, _, _, _, O, _, _, _, _, _, _, _, _, O)
+#define FOR_pseudonyms        CELLS(_, _, _, _, _, _, _, _, _, _, _, _, _, D)
+#define FOR_reason            CELLS(_, _, _, _, _, _, _, _, _, _, _, _, _, _)
+#define FOR_trainer_error     CELLS(_, _, _, _, O, _, _, _, _, _, _, O, _, O)
+
+#define CONTENT(name) #name, FOR_##name
+
+#define IN_ROUNDS "in each round"
+#define IN_EVALUATIONS "in each evaluation"
+#define AT_THE_END "at the end of a session with epsilon"
+#define IN_VALIDATIONS "in a validation"
+#define AT_CONSENT "when you agree or switch to another file"
+#define AS_NEEDED "as needed"
+
+#define NOT_AGREED "the site has not agreed to send what this task needs"
+
+const FedDisclosure fed_disclosures[] = {
+	{
+		CONTENT(weights), FED_AS_UPDATE, {"holds.weights"},
+		IN_ROUNDS, "weights",
+		.refusal = NOT_AGREED,
+	},
+	{
+		CONTENT(hessian), FED_AS_UPDATE, {"holds.hessian"},
+		IN_ROUNDS, "a regression's gradient and Hessian",
+		.note = "The Hessian is a cross-table of your rows by each pair of terms.",
+		.refusal = NOT_AGREED,
+	},
+	{
+		CONTENT(class_means), FED_AS_UPDATE, {"holds.class_means"},
+		IN_ROUNDS, "the mean embedding of each label in the first round",
+		.note = "The mean of a few examples reveals much of their content.",
+		.refusal = NOT_AGREED,
+	},
+	{
+		CONTENT(word_counts), FED_AS_UPDATE, {"holds.word_counts"},
+		IN_ROUNDS, "mean word counts",
+		.note = "They show whether a word, such as a name, is likely to occur.",
+		.refusal = NOT_AGREED,
+	},
+	{
+		CONTENT(samples), FED_AS_COUNT, {"num_samples"},
+		IN_ROUNDS, "the number of examples used",
+		.refusal = NOT_AGREED,
+	},
+	{
+		CONTENT(steps), FED_AS_METRIC, {"training.local_steps"},
+		IN_ROUNDS, "the number of steps",
+	},
+	{
+		CONTENT(settings), FED_AS_METRIC, {"training.lora_rank", "training.local_momentum"},
+		IN_ROUNDS, "the adapter's rank",
+	},
+	{
+		CONTENT(training_metrics), FED_AS_METRIC, {"training.*"},
+		IN_ROUNDS, "the training loss",
+	},
+	{
+		CONTENT(metrics), FED_AS_METRIC, {"evaluation.*"},
+		IN_EVALUATIONS, "metrics",
+	},
+	{
+		CONTENT(evaluated), FED_AS_METRIC, {"evaluation.num_examples"},
+		IN_EVALUATIONS, "the number of evaluated examples",
+	},
+	{
+		CONTENT(counts), FED_AS_METRIC, {"sums"},
+		IN_EVALUATIONS, "counts or sums that can reveal single rows",
+		.note = "Each evaluation sends counts by outcome and predicted risk, or sums of targets and errors. Counts"
+		" can reveal single rows. Without secure aggregation small bins are merged, which guarantees nothing."
+		" They also give your accuracy, AUC and other metrics, even those that your policy does not list.",
+		.share = "counts",
+	},
+	{
+		CONTENT(calibration), FED_AS_UPDATE, {"holds.calibration"},
+		AT_THE_END, "noisy counts by predicted risk and outcome",
+		.note = "They replace the last round's weights, and are within epsilon.",
+		.refusal = NOT_AGREED,
+	},
+	{
+		CONTENT(noisy_accuracy), FED_AS_METRIC, {"noisy.accuracy"},
+		AT_THE_END, "the noisy held-out accuracy",
+	},
+	{
+		CONTENT(noisy_evaluated), FED_AS_METRIC, {"noisy.num_examples"},
+		AT_THE_END, "the noisy size of the held-out set",
+	},
+	{
+		CONTENT(validation), FED_AS_METRIC, {"holds.validation"},
+		IN_VALIDATIONS, "the same figures for all rows",
+		.note = "Sessions may evaluate models on all your rows. Repeated evaluation is a way to query them, so you"
+		" evaluate a version once for each state of your data.",
+		.share = "validation", .refusal = FED_REASON_NO_VALIDATION,
+	},
+	{
+		CONTENT(folds), FED_AS_METRIC, {"holds.folds"},
+		IN_VALIDATIONS, "the updates of each fold",
+		.note = "Sessions may also cross-validate models on all your rows.",
+		.share = "validation", .refusal = FED_REASON_NO_VALIDATION,
+	},
+	{
+		CONTENT(site_results), FED_IN_THE_OPEN, {"holds.site_results"},
+		IN_VALIDATIONS, "unmasked results under your name",
+		.note = "Validation may send your results unmasked, and study reports show them under your name.",
+		.share = "site-results", .refusal = FED_REASON_NO_SITE_RESULTS,
+	},
+	{
+		CONTENT(row_counts), FED_IN_THE_OPEN, {"summary.examples", "summary.left_out", "summary.samples"},
+		AT_CONSENT, "the numbers of examples and left-out rows",
+	},
+	{
+		CONTENT(labels), FED_IN_THE_OPEN, {"summary.labels"},
+		AT_CONSENT, "the name and count of each label",
+		.note = "Study reports show your outcomes.",
+		.share = "cohort",
+	},
+	{
+		CONTENT(missing), FED_IN_THE_OPEN, {"summary.missing"},
+		AT_CONSENT, "missing cells by column",
+		.note = "Study reports show your missing cells by column.",
+		.share = "cohort",
+	},
+	{
+		CONTENT(round_time), FED_IN_THE_OPEN, {"summary.seconds_a_round"},
+		AT_CONSENT, "the time of a round",
+	},
+	{
+		CONTENT(tenant_count), FED_IN_THE_OPEN, {"summary.tenants"},
+		AT_CONSENT, "the number of tenants",
+	},
+	{
+		CONTENT(pseudonyms), FED_IN_THE_OPEN, {"pseudonym"},
+		AS_NEEDED, "tenants' pseudonyms",
+		.refusal = NOT_AGREED,
+	},
+	{
+		CONTENT(reason), FED_IN_THE_OPEN, {"reason"},
+		AS_NEEDED, "the reason for declining a task",
+	},
+	{
+		CONTENT(trainer_error), FED_IN_THE_OPEN, {"trainer_error"},
+		AS_NEEDED, "the trainer's error message",
+		.note = "It can quote your data, and is sent only with share_trainer_errors in your policy.",
+	},
+	{0}
+};

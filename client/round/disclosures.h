@@ -1,0 +1,67 @@
+/*
+ * disclosures.h
+ *		Lists each kind of content that an Island can send, and what each safeguard does to it.
+ */
+#ifndef FED_ROUND_DISCLOSURES_H
+#define FED_ROUND_DISCLOSURES_H
+
+/* Where several safeguards apply, the last of these wins. */
+typedef enum FedAction
+{
+	FED_ALLOW,
+	FED_MASK,					/* allowed only under secure aggregation's masks */
+	FED_OMIT,
+	FED_DECLINE
+} FedAction;
+
+/* The columns of the table. Of two that decline, the first gives the reason. */
+typedef enum FedSafeguard
+{
+	FED_VALIDATE_ONLY,			/* the site joined with --validate-only */
+	FED_UNSHARED,				/* its --share lacks the content's word */
+	FED_BEFORE_SHARE,			/* it agreed before --share existed */
+	FED_BASIC_METRICS,			/* it agreed with version 0.3.0, whose screen did not name this metric */
+	FED_RECORD_PRIVACY,			/* the workload has an epsilon */
+	FED_DEMANDS_NOISE,			/* the policy demands noise, and the site did not choose --share itself */
+	FED_POLICY_HIDES,			/* the policy's secagg_weights is hidden */
+	FED_SESSION_HIDES,			/* the session hides sample counts, and would not mask this content */
+	FED_MASKED_METRICS,			/* the policy's secagg_metrics is masked */
+	FED_NO_METRICS,				/* or none */
+	FED_UNLISTED,				/* the policy's metrics lack this name */
+	FED_PRIVATE_ERRORS,			/* the policy lacks share_trainer_errors */
+	FED_SMALL_CELL,				/* the result has a cell below --min-class-rows */
+	FED_NOT_AGREED,				/* the stored consent lacks the content */
+	FED_SAFEGUARDS
+} FedSafeguard;
+
+/* How a content travels. Secure aggregation masks updates always, and counts and metrics as the session says. */
+typedef enum FedChannel
+{
+	FED_IN_THE_OPEN,
+	FED_AS_UPDATE,
+	FED_AS_COUNT,
+	FED_AS_METRIC
+} FedChannel;
+
+typedef struct FedDisclosure
+{
+	const char *name;			/* in consents and journals, so it never changes */
+	FedAction	actions[FED_SAFEGUARDS];
+	FedChannel	channel;
+	const char *fields[4];		/* where a message has it; PART.* stands for all other keys of a part */
+	const char *when;			/* these three are for the consent screen and the FAQ */
+	const char *label;
+	const char *note;
+	const char *share;			/* its word in --share, or NULL */
+	const char *refusal;		/* set if a task cannot do without it: the reason where a safeguard has none */
+} FedDisclosure;
+
+/* The last entry has no name. */
+extern const FedDisclosure fed_disclosures[];
+
+/* The Python package of version 0.5.0 asks for these reasons by name. */
+#define FED_REASON_VALIDATE_ONLY "the site has joined only to validate"
+#define FED_REASON_NO_VALIDATION "the site has not agreed to validation"
+#define FED_REASON_NO_SITE_RESULTS "the site has agreed to validation only with secure aggregation"
+
+#endif							/* FED_ROUND_DISCLOSURES_H */

@@ -1,0 +1,122 @@
+"""Passes what a site tells the coordinator through fed's gate. No other module of the site sends anything of its rows.
+
+The rules are in client/round/disclosures.c. fed applies them to the results of tasks itself, from the same terms.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Mapping
+from dataclasses import dataclass
+from functools import cached_property
+from pathlib import Path
+from typing import Any
+
+from .. import _program
+from .._connections.coordinator import Coordinator
+from .._training import RECIPE_CONTENTS
+from ..errors import FederatedError
+from .consent import policy
+from .folder import Folder, write_json
+from .settings import SHARES, Settings
+
+# The metrics that the consent screen of version 0.3.0 named.
+BASIC_METRICS = ("loss", "accuracy", "error")
+
+
+@dataclass(frozen=True)
+class Disclosure:
+    """Holds one line of the gate's table, and the action that a site's terms give it."""
+
+    name: str
+    when: str
+    label: str
+    note: str | None
+    share: str | None
+    action: str
+
+
+def consent_of(settings: Settings, is_proposal: bool) -> dict[str, Any]:
+    consent = {
+        "agreed": None if is_proposal else settings.agreed,
+        "share": settings.share,
+        "chose_share": settings.chose_share or settings.validate_only,
+        "metrics": None if is_proposal or settings.sends_all_metrics or settings.spec.is_custom else BASIC_METRICS,
+        "validate_only": settings.validate_only,
+        "record_privacy": settings.has_record_privacy,
+        "min_cell": settings.min_class_rows,
+    }
+    return {key: value for key, value in consent.items() if value is not None}
+
+
+class Gate:
+    """Applies a site's terms as they are now. A proposal ignores the stored consent, as a consent screen does."""
+
+    def __init__(self, settings: Settings, is_proposal: bool = False) -> None:
+        self.settings = settings
+        self.rules = {**policy.in_force(settings), "consent": consent_of(settings, is_proposal)}
+
+    def ask(self, **request: Any) -> Any:
+        reply = json.loads(_program.run("island", "gate", given=json.dumps({"policy": self.rules, **request})))
+        if "declined" in reply:
+            raise FederatedError(reply["declined"])
+        return reply
+
+    def write_policy(self, folder: Folder) -> Path:
+        """Write the terms for fed island run, and return their file."""
+        write_json(path := folder.path / "policy-in-force.json", self.rules)
+        return path
+
+    @cached_property
+    def contents(self) -> dict[str, Disclosure]:
+        """Return the contents that can leave the site. A custom recipe may inherit those of any built-in one."""
+        spec, table = self.settings.spec, [Disclosure(**row) for row in self.ask()["contents"]]
+        foreign = set() if spec.is_custom else RECIPE_CONTENTS - set(spec.contents)
+        return {one.name: one for one in table if one.action in ("allow", "mask") and one.name not in foreign}
+
+    @property
+    def shared(self) -> list[str]:
+        """Return the words of --share that take effect."""
+        words = {one.share for one in self.contents.values()} & set(self.settings.share or ())
+        return [word for word in SHARES if word in words]
+
+    def release(self, figures: Mapping[str, Any], folder: Folder | None) -> dict[str, Any]:
+        """Return the figures that may leave. With a folder, they are about to be sent and get a line in its journal."""
+        return dict(
+            self.ask(message={"summary": figures}, journal=folder and str(folder.journal))["message"]["summary"]
+        )
+
+    def summary(self, folder: Folder | None = None, evaluations_used: int | None = None) -> dict[str, Any]:
+        """Return what the coordinator is told of the site's data and terms."""
+        figures = dict(self.settings.summary)
+        slots = figures.pop("sum_slots", 0) * ("counts" in self.shared)
+        terms = {"share": self.shared, "sum_slots": slots, "validate_only": self.settings.validate_only}
+        if evaluations_used is not None and "validation" in self.shared:
+            # With this, a cross-validation need not stop halfway.
+            terms["evaluations_left"] = max(0, self.settings.max_evaluations - evaluations_used)
+        return self.release(figures, folder) | ({"terms": terms} if self.shared else {})
+
+    def send_summary(self, coordinator: Coordinator, folder: Folder, evaluations_used: int) -> None:
+        replace_summary(coordinator, folder.host_id, self.settings.workload, self.summary(folder, evaluations_used))
+
+    def send_samples(self, coordinator: Coordinator, folder: Folder, workload_id: int, samples: int) -> None:
+        if self.release({"samples": samples}, folder):
+            coordinator.call("accept_workload", workload_id=workload_id, num_samples=samples)
+
+
+def replace_summary(coordinator: Coordinator, host_id: str, workload: str, summary: Mapping[str, Any]) -> None:
+    for island in coordinator.rows("islands", host_id=host_id):
+        capabilities = island["capabilities"]
+        data = dict(capabilities["data"]) if isinstance(capabilities.get("data"), dict) else {}
+        if data.pop(workload, {}) != summary:
+            data.update({workload: summary} if summary else {})
+            coordinator.call("heartbeat", capabilities={**capabilities, "data": data})
+
+
+def withdraw_summary(coordinator: Coordinator, host_id: str, workload: str) -> None:
+    replace_summary(coordinator, host_id, workload, {})
+
+
+def not_agreed(settings: Settings) -> list[str]:
+    """Describe the contents that only the lack of consent holds back, for example after a policy was relaxed."""
+    return [one.label for one in Gate(settings, is_proposal=True).contents.values() if one.name not in settings.agreed]
