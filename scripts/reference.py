@@ -144,6 +144,16 @@ def table(*rows: list[str]) -> list[str]:
     return [lines[0], "|" + "---|" * len(rows[0]), *lines[1:]]
 
 
+def disclosure_table(_: list[str]) -> list[str]:
+    """List everything that a site can send, from the table that its gate applies."""
+    run = subprocess.run(["fed", "island", "gate"], input="{}", check=True, capture_output=True, text=True)
+    rows = [
+        [one["when"], one["label"], f"`{one['share']}`" if one["share"] else "", one["note"] or "", f"`{one['name']}`"]
+        for one in json.loads(run.stdout)["contents"]
+    ]
+    return table(["when", "what", "needs `--share`", "note", "in the journal"], *rows)
+
+
 def code_list(names: Iterable[str]) -> str:
     return ", ".join(f"`{name}`" for name in names)
 
@@ -250,6 +260,7 @@ class Reference:
         self.listed: set[str] = set()
         self.kinds: dict[str, Callable[[list[str]], list[str]]] = {
             "config": self.config_table,
+            "disclosures": disclosure_table,
             "stages": self.stage_table,
             "pairs": self.pair_table,
             "settings": self.settings_table,
@@ -460,7 +471,7 @@ def main() -> int:
     check = sys.argv[1:] == ["--check"]
     reference = Reference()
     differences = 0
-    for page in sorted(PAGES.glob("*.md")):
+    for page in [*sorted(PAGES.glob("*.md")), TOP / "docs" / "faq.md"]:
         old = page.read_text()
         new = reference.fill(old)
         if new != old and check:

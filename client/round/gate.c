@@ -216,7 +216,8 @@ implied_contents(const FedGate *gate)
 	bool		is_site = fed_policy_consent(gate->policy)->exists;
 	bool		trains = !is_text(json_object_get(gate->task, "kind"), "evaluate");
 	bool		is_fold = is_site && json_object_get(config(gate, "validation"), "fold") != NULL;
-	bool		has_rounds = json_number_value(json_object_get(gate->task, "total_rounds")) > 0;
+	const json_t *rounds = json_object_get(gate->task, "total_rounds");
+	bool		has_rounds = rounds == NULL || json_number_value(rounds) > 0;
 	bool		validates = is_fold || (is_site && !trains && !has_rounds);
 	bool		is_pooled = is_masked_round(gate) && is_text(config(gate, "secagg_metrics"), "masked");
 
