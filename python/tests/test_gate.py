@@ -1,0 +1,187 @@
+"""Compares the gate's decisions with the manual's promises and with version 0.5.0.
+
+Both are written by hand. Never derive them from client/round/disclosures.c, or they would repeat its mistakes.
+"""
+
+import json
+from itertools import combinations
+
+import pytest
+from gate_cases import DECLINED, NOISY, NOT_AGREED, ROW_COUNTS, Case, ask, decide_all
+from sites import settings_with
+from test_web import TREE
+
+from federated._site.gate import Gate
+
+LOSSES = {"metrics/loss", "training_metrics"}
+SIZES = {"evaluated", "noisy_evaluated", "counts"}
+METRICS = {*LOSSES, *SIZES, "metrics/auc", "noisy_accuracy"}
+COHORT = {"labels", "missing"}
+WITHIN_EPSILON = {*NOISY, "calibration", "steps", "pseudonyms", "reason"}
+# A task implies these, so no field has them.
+IMPLIED = {"weights", "validation", "folds", "site_results"}
+
+
+@pytest.fixture(scope="module")
+def decisions(tmp_path_factory):
+    return decide_all(tmp_path_factory.mktemp("gate"))
+
+
+def is_refused_earlier(case):
+    """Return whether the coordinator or client/masks/checks_task.c refuses the round before the gate sees it."""
+    if case.validates and case.metrics == "none":
+        return True
+    is_open = {"hidden": not case.hides_samples, "masked": not case.hides_metrics, "no metrics": case.metrics != "none"}
+    return case.is_masked and is_open.get(case.policy, False)
+
+
+def noise_overrides_share(case):
+    return case.policy.startswith("noise") and case.has_default_share
+
+
+def promised(case):
+    """Return the fields that may leave by docs/validation.md, docs/islands.md and docs/reference/record-privacy.md."""
+    share, fields = () if noise_overrides_share(case) else case.share, set(case.fields)
+    declines = [
+        case.consent == "validate only" and case.task != "validation",
+        case.consent == "narrow" and (case.task.startswith("fold") or "word_counts" in fields),
+        case.validates and "validation" not in share,
+        case.validates and not case.is_pooled and ("site-results" not in share or case.policy == "masked"),
+        case.validates and case.policy == "no metrics",
+        # With epsilon, no session learns a sample count.
+        case.policy == "hidden" and not case.hides_samples and not case.epsilon,
+        # These tensors hold counts of rows or labels.
+        case.policy == "hidden" and not case.is_masked and fields & {"hessian", "class_means"},
+    ]
+    if case.task and any(declines):
+        return DECLINED
+    withheld = [
+        (case.epsilon, fields - WITHIN_EPSILON),
+        ("counts" not in share, {"counts"}),
+        ("cohort" not in share, {"missing"} if case.is_before_share else COHORT),
+        (case.consent == "0.3.0" and case.recipe != "custom", {"metrics/auc", "evaluated"}),
+        (case.consent == "narrow", NOT_AGREED),
+        (case.hides_samples and not case.is_masked, {"samples"}),
+        (case.hides_samples and not case.hides_metrics, SIZES),
+        (case.policy == "hidden" and not case.hides_metrics, {*SIZES, *ROW_COUNTS, *COHORT, "steps"}),
+        (case.policy == "masked" and not case.hides_metrics, METRICS),
+        (case.policy == "no metrics", METRICS),
+        (case.policy == "loss only", {*METRICS, "steps", "settings"} - LOSSES),
+        (case.policy != "errors", {"trainer_error"}),
+    ]
+    return fields.difference(*(names for applies, names in withheld if applies))
+
+
+def released_by_0_5_0(case):
+    """Transcribe the checks of version 0.5.0. The comments name its functions."""
+    share, fields = case.share, set(case.fields)
+    # Turn.check
+    if case.task and case.consent == "validate only" and case.task != "validation":
+        return DECLINED
+    if case.validates and ("validation" not in share or not (case.is_pooled or "site-results" in share)):
+        return DECLINED
+    removed = [
+        # Turn.evaluation, Settings.shared_summary and consented_evaluation
+        ("counts" not in share, {"counts"}),
+        ("cohort" not in share, {"missing"}),
+        (case.consent == "0.3.0" and case.recipe != "custom", {"metrics/auc", "evaluated"}),
+        # clean_metrics, withhold and fed_accept_workload
+        (case.policy == "loss only", {*METRICS, "steps", "settings"} - LOSSES),
+        (case.epsilon, fields - WITHIN_EPSILON - {"trainer_error"}),
+        # keep_result and fed_metrics_to_send
+        (case.hides_samples and not case.is_masked, {"samples"}),
+        (case.hides_samples and not case.hides_metrics, SIZES),
+        # choose_trainer saw only the group's terms, which lack its members' epsilon.
+        (case.policy != "errors" or (case.epsilon and not case.tenants), {"trainer_error"}),
+    ]
+    return fields.difference(*(names for applies, names in removed if applies))
+
+
+def corrections(case):
+    """Return the fields that each correction may remove in a case, by its words in the upgrade notes."""
+    hides, is_noisy = case.policy == "hidden", noise_overrides_share(case)
+    limits_metrics = case.policy in ("masked", "no metrics") and not case.is_masked
+    return {
+        "declines any session that discloses sample counts": (hides and not case.is_masked, DECLINED),
+        "withholds unmasked counts of rows, labels and steps": (
+            hides and not case.hides_metrics,
+            {*ROW_COUNTS, *COHORT, "noisy_evaluated", "steps"},
+        ),
+        "sessions without secure aggregation get no metrics": (limits_metrics, METRICS),
+        "such validations are declined": (limits_metrics and case.validates, DECLINED),
+        "demands noise** sent exact counts": (is_noisy, {"counts", *COHORT}),
+        "validated on all its rows by default": (is_noisy and case.validates, DECLINED),
+        "were sent even without `cohort`": ("cohort" not in case.share and not case.is_before_share, {"labels"}),
+        "no longer send their trainer's error messages": (case.tenants and case.epsilon, {"trainer_error"}),
+    }
+
+
+def test_the_cases_cover_all_pairs_and_contents(decisions):
+    rows = {
+        (case.consent, case.policy, case.recipe, case.tenants, case.task, (case.is_masked, case.weights, case.metrics))
+        for case in decisions
+        if case.task
+    }
+    for first, second in combinations(zip(*rows, strict=True), 2):
+        assert len(set(zip(first, second, strict=True))) == len(set(first)) * len(set(second))
+    released = {name.partition("/")[0] for fields in decisions.values() for name in fields - DECLINED}
+    assert {row["name"] for row in ask({})[0]["contents"]} == released | IMPLIED
+
+
+def test_the_gate_releases_exactly_what_the_manual_promises(decisions):
+    wrong = [(case, fields ^ promised(case)) for case, fields in decisions.items() if fields != promised(case)]
+    assert not wrong[:5], f"{len(wrong)} of {len(decisions)} cases differ"
+
+
+def test_decisions_differ_from_0_5_0_only_as_the_upgrade_notes_say(decisions):
+    seen, unexplained = set(), []
+    for case, new in decisions.items():
+        if case.consent == "narrow" or is_refused_earlier(case):
+            continue
+        old = released_by_0_5_0(case)
+        if case.metrics == "none":
+            # Neither version sends metrics in such a session.
+            old, new = old - METRICS, new - METRICS
+        assert new == DECLINED or new <= old, case
+        lost = DECLINED - old if new == DECLINED else old - new
+        used = {words: fields for words, (applies, fields) in corrections(case).items() if applies and fields & lost}
+        seen.update(used)
+        if rest := lost.difference(*used.values()):
+            unexplained.append((case, rest))
+    assert not unexplained[:5]
+    assert seen == set(corrections(case))
+    notes = (TREE / "CHANGELOG.md").read_text().split("\n## 0.6.0")[1].split("\n### ")[1]
+    assert [words for words in seen if words not in notes] == []
+
+
+def release(message, **terms):
+    return ask({"policy": Gate(settings_with(**terms)).rules, "message": message})[0]
+
+
+@pytest.mark.parametrize("part", ["", "summary", "holds", "noisy", "other"])
+def test_an_unknown_field_is_refused(part):
+    message = {part: {"oldest": 97}} if part else {"oldest": 97}
+    assert release(message) == {"declined": "a message has a content that this fed does not know"}
+
+
+@pytest.mark.parametrize(("terms", "least"), [({}, 3), ({"min_class_rows": 10}, 10)])
+def test_a_hessian_with_a_small_cell_is_declined(terms, least):
+    assert "message" in release({"holds": {"hessian": least}}, **terms)
+    assert "--min-class-rows" in release({"holds": {"hessian": least - 1}}, **terms)["declined"]
+
+
+@pytest.mark.parametrize("content", ["hessian", "class_means", "word_counts"])
+def test_exact_statistics_are_declined_with_epsilon(content):
+    assert "declined" in release({"holds": {content: 40}}, training={"privacy": {"epsilon": 3}})
+
+
+def test_the_journal_names_only_the_released_contents(tmp_path):
+    common = {"policy": Gate(settings_with(share=())).rules, "journal": str(tmp_path / "journal")}
+    for task in ("training", "fold training"):
+        request = Case("none", "no policy", False, "regression", False, task, True, "declared", "masked").request()
+        request["task"].update(session_id="nightly", round=2)
+        ask(common | request)
+    (line,) = map(json.loads, (tmp_path / "journal").read_text().splitlines())
+    assert (line["event"], line["session_id"], line["round"]) == ("released", "nightly", 2)
+    masked = ("weights", "hessian", "steps", "settings", "training_metrics", "metrics", "evaluated")
+    assert line["contents"] == {"samples": "open", **dict.fromkeys(masked, "masked")}

@@ -1,0 +1,38 @@
+"""Each built-in recipe tells the gate the contents that its descriptor puts on the consent screen."""
+
+import json
+from pathlib import Path
+
+import pytest
+from test_recipe_algorithms import INPUTS, VARIANTS
+
+from federated._island.worker import Worker
+from federated._models import adapt
+from federated._site import dataset
+from federated._training import TrainingSpec
+from federated.recipes import recipe_of
+from federated.recipes.privacy import PrivateTrainer
+
+pytestmark = pytest.mark.filterwarnings("ignore::UserWarning")
+CASES = [*VARIANTS, ("text", {"epsilon": 3}), ("table", {"recipe_revision": 2, "epsilon": 3})]
+
+
+@pytest.mark.parametrize(("name", "variant"), CASES, ids=str)
+def test_a_recipe_declares_the_contents_of_its_descriptor(server, desk, tmp_path, monkeypatch, name, variant):
+    monkeypatch.chdir(tmp_path)
+    options, file = INPUTS[name]()
+    training = server.create(f"declared-{CASES.index((name, variant))}", name, **options | variant).training
+    recipe = recipe_of(training, "salt")
+    data, model = dataset.load(recipe, file, {})[1], adapt(recipe.build())
+    task, declared = desk(model.read(model.travels()), hyperparameters={}, batch_size=32), {}
+    if recipe.privacy:
+        document, mechanism = Path(task.files["FED_TASK"]), {**recipe.privacy, "noise_multiplier": 3, "steps": 1}
+        document.write_text(json.dumps({**json.loads(document.read_text()), "record_privacy": mechanism}))
+    worker = Worker("north", model, (PrivateTrainer(recipe) if recipe.privacy else recipe).train, None, data)
+    # Statistics are sent in the first round or in the last.
+    for number in ("1", "8"):
+        worker.do({**task.files, "FED_ROUND": number})
+        declared |= task.result.get("fed_holds", {})
+    assert set(declared) == set(TrainingSpec.parse(training).contents)
+    if name == "regression":
+        assert declared["hessian"] == min(file.read_text().count(label) for label in ("yes", "no"))

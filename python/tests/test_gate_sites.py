@@ -1,0 +1,195 @@
+"""Runs real sites, and inspects what the coordinator received, the journals and the consent screen."""
+
+import json
+from contextlib import ExitStack
+from types import SimpleNamespace
+
+import pytest
+from forked import Forked
+from sites import SETTINGS_OF_0_3_0, keep_only
+from test_join import while_running
+from test_regression_sessions import NO_MODEL
+from test_site import COLUMNS, FED, clinic, patients  # noqa: F401 - a fixture
+from test_web import token
+
+import federated
+from federated._client.invitations import create_invitation
+from federated._site import runner
+from federated._site.gate import Gate
+from federated._site.site import open_site
+
+pytestmark = pytest.mark.filterwarnings("ignore::UserWarning")
+UPDATES = """
+SELECT jsonb_agg(jsonb_build_object('samples', u.num_samples, 'sums', s.sums) || u.metrics)
+FROM federated.updates u JOIN federated.rounds r ON r.id = u.round_id JOIN federated.islands i ON i.id = u.island_id
+LEFT JOIN federated.update_sums s ON s.update_id = u.id
+WHERE r.session_id = %s AND i.host_id LIKE %s
+"""
+DECLARED = "SELECT num_samples FROM federated.consents JOIN federated.islands i ON i.id = island_id WHERE host_id = %s"
+
+
+class Consortium:
+    """Runs sites with different terms for one workload."""
+
+    def __init__(self, owner, stack):
+        self.owner, self.stack, self.workload, self.processes = owner, stack, owner.name, []
+        self.admin = federated.connect(url=owner.api.url, token=token(owner.cluster, "root", "admin"))
+
+    def join(self, name, *options, max_islands=None, **policy):
+        code = create_invitation(self.admin._way, self.admin._workload(self.workload), name, None, max_islands)["code"]
+        (file := self.owner.folder / f"{name}.json").write_text(json.dumps(policy))
+        arguments = ("join", self.owner.api.url, self.owner.file, "--yes", "--compare=no", "--policy", file, *options)
+        self.processes.append(process := Forked(NO_MODEL + FED, *arguments, log=file.with_suffix(".log"), typed=code))
+        self.stack.callback(process.wait)
+        self.stack.callback(process.terminate)
+        self.until(lambda: ("are ready" if max_islands else "is ready") in process.log.read_text())
+        return name
+
+    def until(self, condition):
+        while_running(self.processes, condition)
+
+    def start(self, count, **config):
+        return self.owner.creator.start(self.workload, 1, min_participants=count, heartbeat_timeout=600, **config)
+
+    def train(self, count, **config):
+        run = self.start(count, **config)
+        self.until(lambda: run.status in ("completed", "failed"))
+        assert run.status == "completed", run.document["reason"]
+        return run
+
+    def summary(self, name):
+        query = (
+            "SELECT federated.full_capabilities(i) -> 'data' -> %s::text FROM federated.islands i WHERE host_id = %s"
+        )
+        return self.owner.sql(query, self.workload, name)
+
+    def received(self, run, name="%"):
+        """Return the parts that the coordinator can read in a session's messages, and their training metrics."""
+        updates = self.owner.sql(UPDATES, run.id, name) or []
+        return {key for one in updates for key in (*filter(one.get, one), *one.get("training", ()))}
+
+
+def journalled(name, run=None):
+    """Return the contents that a site and its tenants have released in a session, or else outside sessions."""
+    texts = [file.read_text() for file in open_site(name).folder.path.rglob("journal")]
+    # A running site may be in the middle of the last line.
+    lines = [json.loads(line) for text in texts for line in text.split("\n")[:-1]]
+    own = [line for line in lines if line["event"] == "released" and line.get("session_id") == (run and str(run.id))]
+    return {content: how for line in own for content, how in line["contents"].items()}
+
+
+@pytest.fixture
+def sites(clinic):  # noqa: F811
+    with ExitStack() as stack:
+        yield Consortium(clinic, stack)
+
+
+@pytest.fixture
+def idle(clinic, monkeypatch):  # noqa: F811
+    """Return a clinic whose commands end where the Island would start."""
+    monkeypatch.setattr(runner, "run", lambda data: None)
+    return clinic
+
+
+def test_terms_hold_with_and_without_secure_aggregation(sites):
+    control, unshared = sites.join("gate-control"), sites.join("gate-unshared", "--share=none")
+    masked, hidden = (
+        sites.join("gate-masked", secagg_metrics="masked"),
+        sites.join("gate-hidden", secagg_weights="hidden"),
+    )
+
+    # The coordinator keeps only the sums of the version that it publishes.
+    run = sites.train(3, islands=[control, unshared, masked], publish="last")
+    assert sites.received(run, control) == {"samples", "training", "local_steps", "loss", "evaluation", "sums"}
+    assert sites.received(run, unshared) == sites.received(run, control) - {"sums"}
+    assert sites.received(run, masked) == {"samples", "training", "local_steps"}
+    assert journalled(masked, run) == dict.fromkeys(("weights", "samples", "steps"), "open")
+    assert journalled(control, run).keys() - journalled(unshared, run).keys() == {"counts"}
+
+    for name in (control, unshared, masked, hidden):
+        sites.owner.fed("keys", name, "--words", sites.owner.fed("keys", name).splitlines()[1])
+    run = sites.train(4, secure_aggregation=True, secagg_weights="hidden")
+    assert not sites.received(run)
+    for name in (masked, hidden):
+        contents = journalled(name, run)
+        assert contents.keys() >= {"weights", "samples", "metrics"} and set(contents.values()) == {"masked"}
+
+    run = sites.start(1, islands=[hidden])
+    sites.until(lambda: "requires sample counts to be hidden" in sites.processes[-1].log.read_text())
+    assert not sites.received(run) and not journalled(hidden, run)
+
+    assert {"examples", "labels"} <= sites.summary(control).keys() and sites.owner.sql(DECLARED, control)
+    assert sites.summary(unshared).keys() == {"examples", "left_out", "seconds_a_round"}
+    assert sites.summary(hidden).keys() == {"seconds_a_round", "terms"} and not sites.owner.sql(DECLARED, hidden)
+    assert journalled(hidden).keys() == {"round_time", "reason"}
+
+
+def test_noise_policy_sends_counts_only_by_choice(sites):
+    default = sites.join("gate-noise", min_noise_multiplier=2)
+    chosen = sites.join("gate-chosen", "--share=all", min_noise_multiplier=2)
+    run = sites.train(2, dp_sigma=2, dp_mode="local")
+    assert "weights" in journalled(default, run) and "counts" not in journalled(default, run)
+    start = "SELECT federated_start_session(name, id, 0, %s) FROM federated.workloads WHERE name = %s"
+    config = json.dumps({"min_participants": 1, "heartbeat_timeout": 600})
+    run = SimpleNamespace(id=sites.owner.sql(start, config, sites.workload))
+    sites.until(lambda: sites.owner.sql("SELECT finished_at FROM federated.sessions WHERE id = %s", run.id))
+    assert "sums" in sites.received(run, chosen) and not sites.received(run, default)
+    assert "labels" in sites.summary(chosen) and "labels" not in sites.summary(default)
+
+
+def test_a_site_with_epsilon_sends_only_noisy_figures(sites):
+    sites.workload = "gate-epsilon"
+    sites.owner.creator.create(sites.workload, "table", columns=COLUMNS, target="ill", epsilon=3)
+    name = sites.join("gate-private")
+    run = sites.train(1)
+    assert journalled(name, run).keys() - {"steps"} == {"weights", "noisy_accuracy", "noisy_evaluated"}
+    assert {update["samples"] for update in sites.owner.sql(UPDATES, run.id, name)} == {1}
+    assert not sites.received(run) & {"loss", "sums"}
+    assert not sites.summary(name) and not sites.owner.sql(DECLARED, name)
+
+
+def test_tenants_declare_hessians_within_the_sites_terms(sites):
+    sites.workload = "gate-regression"
+    sites.owner.creator.create(sites.workload, "regression", columns=COLUMNS, target="ill")
+    header, *rows = patients(sites.owner.file, 200, wrong=range(0, 200, 5)).read_text().splitlines()
+    sites.owner.file.write_text(f"{header},ward\n" + "".join(f"{row},w{n % 2}\n" for n, row in enumerate(rows)))
+    name = sites.join("gate-wards", "--by=ward", "--share=none", max_islands=2, secagg_metrics="none")
+    run = sites.train(2)
+    assert sites.received(run) == {"samples"}
+    assert journalled(name, run) == dict.fromkeys(("weights", "hessian", "samples"), "open")
+    assert journalled(name).keys() == {"row_counts", "round_time", "tenant_count", "pseudonyms"}
+    assert sites.summary(name)["tenants"] == 2 and "labels" not in sites.summary(name)
+
+
+def test_yes_turns_on_no_counts_at_a_site_of_0_4_0(idle):
+    idle.fed("join", *idle.invitation(), "--yes")
+    keep_only(idle.home, *SETTINGS_OF_0_3_0, "split_salt", "summary", "columns")
+    idle.redefine(age={"range": [0, 120]})
+    screen = idle.fed("join", "--resume", idle.name, "--yes")
+    assert idle.events("agreed")[-1]["changes"] and "Sent in each evaluation" in screen
+    assert "counts or sums" not in screen
+    assert Gate(idle.site.settings).contents.keys() & {"counts", "validation", "missing", "labels"} == {"labels"}
+
+
+def test_a_relaxed_policy_needs_accept_changes(idle):
+    (policy := idle.folder / "policy.json").write_text('{"secagg_metrics": "none"}')
+    idle.fed("join", *idle.invitation(), "--yes", "--policy", policy)
+    before = Gate(idle.site.settings).contents
+    policy.write_text("{}")
+    for options in ([], ["--yes"]):
+        said = " ".join(idle.fed("join", "--resume", idle.name, *options).split())
+        assert "does not send the training loss, metrics" in said and "--accept-changes" in said
+        assert Gate(idle.site.settings).contents == before
+    idle.fed("join", "--resume", idle.name, "--accept-changes")
+    assert "would also send the training loss, metrics" in idle.events("agreed")[-1]["changes"][0]
+    assert Gate(idle.site.settings).contents.keys() - before.keys() >= {"training_metrics", "metrics"}
+
+
+def test_the_screen_leads_with_a_summary_and_all_warnings(idle):
+    idle.file.write_text("age,dose,ill\n" + "".join(f"{20 + n % 70},{n / 10},yes\n" for n in range(200)))
+    first, details = idle.fed("join", *idle.invitation(), "--dry-run").split("\n\n", 1)
+    assert len([line for line in first.splitlines() if not line.startswith("Warning: ")]) <= 10, first
+    for phrase in ("trains a small network", "Sent in each round: weights", "The coordinator can see your updates"):
+        assert phrase in first
+    assert 'Warning: all examples have the label "yes"' in first and first.count("Warning: ") > 1
+    assert "Warning" not in details
