@@ -35,7 +35,7 @@ _Static_assert(FED_SAFEGUARDS == 14, "CELLS needs one argument for each safeguar
 #define FOR_hessian           CELLS(D, _, _, _, D, _, M, _, _, _, _, _, D, D)
 #define FOR_class_means       CELLS(D, _, _, _, D, _, M, _, _, _, _, _, _, D)
 #define FOR_word_counts       CELLS(D, _, _, _, D, _, _, _, _, _, _, _, _, D)
-#define FOR_samples           CELLS(_, _, _, _, O, _, M, O, _, _, _, _, _, D)
+#define FOR_samples           CELLS(_, _, _, _, O, _, M, O, _, _, _, _, _, _)
 #define FOR_steps             CELLS(O, _, _, _, _, _, M, _, _, _, O, _, _, O)
 #define FOR_settings          CELLS(O, _, _, _, O, _, _, _, _, _, O, _, _, O)
 #define FOR_training_metrics  CELLS(O, _, _, _, O, _, _, _, M, O, O, _, _, O)

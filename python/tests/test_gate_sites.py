@@ -185,6 +185,24 @@ def test_a_relaxed_policy_needs_accept_changes(idle):
     assert Gate(idle.site.settings).contents.keys() - before.keys() >= {"training_metrics", "metrics"}
 
 
+@pytest.mark.parametrize(
+    ("key", "strict", "relaxed"),
+    [
+        ("secagg_metrics", "masked", "visible"),
+        ("secagg_weights", "hidden", "declared"),
+        ("metrics", ["loss"], ["loss", "auc"]),
+    ],
+)
+def test_consent_stores_how_openly_a_content_is_sent(idle, key, strict, relaxed):
+    (policy := idle.folder / "policy.json").write_text(json.dumps({key: strict}))
+    idle.fed("join", *idle.invitation(), "--yes", "--policy", policy)
+    policy.write_text(json.dumps({key: relaxed}))
+    assert f'more than "{key}"' in idle.fed("join", "--resume", idle.name, "--yes")
+    assert Gate(idle.site.settings).rules[key] == strict
+    idle.fed("join", "--resume", idle.name, "--accept-changes")
+    assert Gate(idle.site.settings).rules[key] == relaxed
+
+
 def test_the_screen_leads_with_a_summary_and_all_warnings(idle):
     idle.file.write_text("age,dose,ill\n" + "".join(f"{20 + n % 70},{n / 10},yes\n" for n in range(200)))
     first, details = idle.fed("join", *idle.invitation(), "--dry-run").split("\n\n", 1)

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import cached_property
 from pathlib import Path
 from typing import Any
@@ -54,7 +54,8 @@ class Gate:
 
     def __init__(self, settings: Settings, is_proposal: bool = False) -> None:
         self.settings = settings
-        self.rules = {**policy.in_force(settings), "consent": consent_of(settings, is_proposal)}
+        rules = policy.within(policy.in_force(settings), {} if is_proposal else settings.agreed_limits)
+        self.rules = {**rules, "consent": consent_of(settings, is_proposal)}
 
     def ask(self, **request: Any) -> Any:
         reply = json.loads(_program.run("island", "gate", given=json.dumps({"policy": self.rules, **request})))
@@ -119,4 +120,16 @@ def withdraw_summary(coordinator: Coordinator, host_id: str, workload: str) -> N
 
 def not_agreed(settings: Settings) -> list[str]:
     """Describe the contents that only the lack of consent holds back, for example after a policy was relaxed."""
-    return [one.label for one in Gate(settings, is_proposal=True).contents.values() if one.name not in settings.agreed]
+    proposal = Gate(settings, is_proposal=True)
+    limited = policy.within(proposal.rules, settings.agreed_limits)
+    relaxed = [
+        f'more than "{key}" of the earlier policy allowed' for key in limited if limited[key] != proposal.rules.get(key)
+    ]
+    return [one.label for one in proposal.contents.values() if one.name not in settings.agreed] + relaxed
+
+
+def as_agreed(settings: Settings) -> Settings:
+    """Return the settings with a consent to all that a consent screen lists now."""
+    proposal = Gate(settings, is_proposal=True)
+    limits = policy.limits_of(proposal.rules)
+    return replace(settings, agreed=tuple(proposal.contents), agreed_limits=limits, sends_all_metrics=True)

@@ -18,7 +18,7 @@ from .consent import budget, gaps, ledger, policy, screen
 from .consent.changes import is_replaced, sharing_changes, source_changes, usable, workload_change
 from .data import SiteData
 from .folder import write_file
-from .gate import Gate, not_agreed, withdraw_summary
+from .gate import Gate, as_agreed, not_agreed, withdraw_summary
 from .invitation import fetch_ca, normalize_address
 from .options import apply_options, with_default_share
 from .settings import Settings
@@ -252,10 +252,7 @@ def read(data: SiteData, request: Request) -> None:
 def ask_consent(data: SiteData, request: Request) -> bool:
     """Show the consent screen, and ask. The unsaved settings then describe what it showed."""
     data.take_baseline(data.summary(screen.show(data, request.dry_run)))
-    agreed = tuple(Gate(data.site.settings, is_proposal=True).contents)
-    data.site.settings = replace(
-        data.site.settings, consent=secrets.token_hex(8), agreed=agreed, sends_all_metrics=True
-    )
+    data.site.settings = replace(as_agreed(data.site.settings), consent=secrets.token_hex(8))
     return confirm_values(data, request) and confirm(request)
 
 

@@ -95,6 +95,8 @@ class Settings(Baseline):
     chose_share: bool = False
     # The contents of the gate's table that the last consent covers.
     agreed: Sequence[str] = EARLIER_CONTENTS
+    # The rules of the policy that limited these contents then.
+    agreed_limits: Mapping[str, Any] = field(default_factory=dict)
     validate_only: bool = option("--validate-only", False)
     max_evaluations: int = option("--max-evaluations", 100)
     device: str | None = option("--device")

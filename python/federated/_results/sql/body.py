@@ -15,7 +15,7 @@ from ..._data import Sheet
 from ..._data.cells import Array
 from ...recipes.table.formula import MAX_EXPONENT, Formula, Term
 from ...recipes.table.schema import Schema
-from .cells import UNKNOWN, CellSource, Input, NumberInput, input_class, json_source, typed_source
+from .cells import UNKNOWN, CellSource, NumberInput, SqlInput, input_class, json_source, typed_source
 from .syntax import array, case, identifier, literal, number, truncated
 
 # With more terms, planning an inlined query costs more than it saves.
@@ -64,7 +64,7 @@ def lines_of(cell: NumberInput, term: Term) -> Lines:
     return Lines(f"({cell.clamped()} - {number(origin)})", knots[1:-1], intercepts, slopes)
 
 
-def linear_term(cell: Input, term: Term, unit: int) -> str:
+def linear_term(cell: SqlInput, term: Term, unit: int) -> str:
     if not isinstance(cell, NumberInput):
         return f"{array(by_class(term)[:, unit], UNKNOWN)}[{cell.name}]"
     lines = lines_of(cell, term)
@@ -72,7 +72,7 @@ def linear_term(cell: Input, term: Term, unit: int) -> str:
     return case([(cell.is_missing, number(term.missing[unit]))], line)
 
 
-def indexed_term(cell: Input, term: Term) -> tuple[list[Variable], str]:
+def indexed_term(cell: SqlInput, term: Term) -> tuple[list[Variable], str]:
     """Return the variables that locate a cell's weights, and what the cell adds to the unit with the index `unit`."""
     units, start, distance = len(term.missing), f"{cell.name}_start", f"{cell.name}_distance"
     if not isinstance(cell, NumberInput):

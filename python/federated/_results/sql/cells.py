@@ -98,7 +98,7 @@ def json_source(row: str, name: str) -> CellSource:
     return CellSource(cell, [(is_number, case([(f"octet_length({cell}) < 200", f"{cell}::float8")], bounded))])
 
 
-class Input(ABC):
+class SqlInput(ABC):
     """Reads a cell into the variable `name`. The sheet has the site's answers, and no rows."""
 
     type: str
@@ -133,7 +133,7 @@ class Input(ABC):
         return self.gaps()
 
 
-class ClassInput(Input):
+class ClassInput(SqlInput):
     type = "integer"
 
     def __init__(self, *arguments: Any) -> None:
@@ -160,7 +160,7 @@ class ClassInput(Input):
         ]
 
 
-class NumberInput(Input):
+class NumberInput(SqlInput):
     """Reads a number in the site's unit, which for percentages may be a fraction."""
 
     type, expected = "float8", "a plain number"
@@ -254,5 +254,5 @@ class DateInput(NumberInput):
         return case(branches, self.known_text(text))
 
 
-def input_class(column: Column) -> type[Input]:
+def input_class(column: Column) -> type[SqlInput]:
     return ClassInput if column.classes else DateInput if column.is_date else NumberInput

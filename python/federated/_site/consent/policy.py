@@ -18,6 +18,8 @@ from ..settings import Settings
 PROTECTIONS = {"noise": "differential_privacy", "secure-aggregation": "secure_aggregation"}
 # The default limit on local epochs is twice the workload's own setting, and at least this.
 MIN_EPOCH_LIMIT = 5
+# The values of the rules that say how openly a content may be sent, the strictest first.
+OPENNESS = {"secagg_weights": ("hidden", "declared"), "secagg_metrics": ("none", "masked", "visible")}
 
 
 def read(path: str | Path) -> dict[str, Any]:
@@ -54,6 +56,23 @@ def in_force(settings: Settings) -> dict[str, Any]:
     if required:
         rules["require"] = sorted({*rules.get("require", ()), *(PROTECTIONS[name] for name in required)})
     return rules
+
+
+def limits_of(rules: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the rules that a consent screen shows as part of what is sent."""
+    limits = {key: rules[key] for key, values in OPENNESS.items() if rules.get(key) in values[:-1]}
+    return limits | ({"metrics": rules["metrics"]} if "metrics" in rules else {})
+
+
+def within(rules: Mapping[str, Any], limits: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the rules, made at least as strict as the limits."""
+    merged = {**limits, **rules}
+    for key, limit in limits.items():
+        if key in OPENNESS:
+            merged[key] = min(merged[key], limit, key=OPENNESS[key].index)
+        else:
+            merged[key] = [name for name in merged[key] if name in limit]
+    return merged
 
 
 def refuse_unnamed(recipe: str, named: str | None) -> None:
