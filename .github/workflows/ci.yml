@@ -65,7 +65,7 @@ jobs:
       - name: Install git
         run: |
           apt-get -qq update
-          apt-get -qq install -y --no-install-recommends bzip2 ca-certificates git procps zstd
+          apt-get -qq install -y --no-install-recommends bzip2 ca-certificates git procps python3 zstd
           git config --global --add safe.directory '*'
       - uses: actions/checkout@v4
         with:
@@ -82,6 +82,13 @@ jobs:
             ~/.cache/federated/releases
           key: build-${{ matrix.part }}-${{ matrix.postgres }}-${{ github.sha }}
           restore-keys: build-${{ matrix.part }}-${{ matrix.postgres }}-
+      # Without this the tests would use their stand-in. It is not on the PATH, because some tests need its absence.
+      - name: Install PostgREST
+        run: |
+          python3 -I python/federated/_serve/postgrest.py http/postgrest-release.conf /opt
+          echo POSTGREST=/opt/postgrest >>"$GITHUB_ENV"
+        env:
+          XDG_CACHE_HOME: /var/cache
       - name: Test
         env:
           PART: ${{ matrix.part }}

@@ -5,7 +5,8 @@
  * The login is a folder with login.json, the token and, if needed, the CA.
  * login.json is removed first and written last, so an interrupted fed login
  * cannot leave one coordinator's address with another's token. fed serve writes
- * a login.json with a connection string in place of the address.
+ * a login.json with a connection string in place of the address, and with the
+ * addresses of its API, for which that connection stands in.
  */
 #include "login.h"
 
@@ -90,11 +91,25 @@ database_variable(void)
 }
 
 static bool
-is_saved_url(const char *url)
+is_same_url(const char *url, const char *known)
 {
-	size_t		length = strlen(saved.url);
+	size_t		length = known == NULL ? 0 : strlen(known);
 
-	return length > 0 && strncmp(url, saved.url, length) == 0 && url[length + strspn(url + length, "/")] == '\0';
+	return length > 0 && strncmp(url, known, length) == 0 && url[length + strspn(url + length, "/")] == '\0';
+}
+
+/* The dashboard's commands have --url. Without a token of their own, they use the login of fed serve. */
+static bool
+names_trial(const FedCommon *common, const json_t *login)
+{
+	const json_t *urls = json_object_get(login, "api_urls");
+
+	for (size_t i = 0; common->url != NULL && fed_token_file(common) == NULL && i < json_array_size(urls); i++)
+	{
+		if (is_same_url(common->url, json_string_value(json_array_get(urls, i))))
+			return true;
+	}
+	return false;
 }
 
 /*
@@ -115,6 +130,8 @@ apply_login(FedCommon *common, FedError *err)
 	fed_json_copy(login, "url", saved.url, sizeof(saved.url));
 	fed_json_copy(login, "dsn", saved.dsn, sizeof(saved.dsn));
 	insecure = json_is_true(json_object_get(login, "insecure"));
+	if (names_trial(common, login))
+		common->url = common->ca_file = NULL;
 	json_decref(login);
 	if (common->url == NULL && saved.dsn[0] != '\0')
 	{
@@ -126,7 +143,7 @@ apply_login(FedCommon *common, FedError *err)
 		fed_error_set(err, FED_ERR_LOCAL, "could not read the saved login in \"%s\"", saved.settings);
 		return fed_error_hint(err, "run fed login again, or fed logout");
 	}
-	if (common->url != NULL && !is_saved_url(common->url))
+	if (common->url != NULL && !is_same_url(common->url, saved.url))
 		return true;
 	/* FED_TOKEN_FILE belongs to --url: without that option it may be meant for another coordinator. */
 	if (common->url == NULL ? common->token_file == NULL : fed_token_file(common) == NULL)

@@ -164,7 +164,7 @@ remove_federation() {
 	stop_islands "$1"
 	http_stop "$1/http"
 	cluster_stop "$1/server"
-	(cd "$1" && rm -rf installation server http islands examples data versions creator viewer standin venv base.safetensors stop)
+	(cd "$1" && rm -rf installation server http islands examples data versions creator viewer postgrest venv base.safetensors stop)
 	rmdir "$1" 2>/dev/null || true
 }
 

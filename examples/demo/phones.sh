@@ -43,12 +43,6 @@ require_node() {
 # run_phones ROUNDS
 run_phones() {
 	local session
-	if [ -z "${POSTGREST:-}" ] && ! postgrest_command >/dev/null; then
-		say "PostgREST is not installed, so the demo uses the tests' stand-in for it"
-		install_packages standin
-		cp -r "$top/test/http" "$work/standin"
-		POSTGREST=$work/standin/postgrest-standin
-	fi
 	say "Starting a coordinator, and building the package federated-island"
 	prepare_phones "$work" 4
 	start_phones_server "$work" --proxy

@@ -70,9 +70,11 @@ build_wheel() {
 	say "fetching PostgreSQL and a compiler from conda-forge"
 	install_tools "$tools" postgresql=18 c-compiler "sysroot_linux-${HOSTTYPE/x86_64/64}=$glibc" \
 		make pkg-config jansson libcurl libunistring zlib python=3.12 pip hatchling auditwheel patchelf wheel
+	# Node has an environment of its own, so that it does not decide the versions of the libraries in the wheel.
+	install_tools "$work/node" nodejs make
 	say "building the wheel"
 	copy_tree "$tree"
-	if [ -d "$top/http/dashboard/dist" ]; then cp -r "$top/http/dashboard/dist" "$tree/http/dashboard/"; fi # for fed serve
+	quietly micromamba run -p "$work/node" make -C "$tree" dashboard
 	with_tools make -C "$tree" -j"$(nproc)" -o client -o install-client install PG_CONFIG="$tools/bin/pg_config"
 	forget_place
 	use_timezones

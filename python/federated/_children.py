@@ -5,13 +5,31 @@ from __future__ import annotations
 import os
 import subprocess
 import weakref
+from collections.abc import Sequence
 from typing import Any
 
+# A shell script that ends the program when standard input closes, and exits when the program does.
+KEEPER = """
+exec 3<&0
+"$@" 3<&- &
+program=$!
+{ cat <&3 >/dev/null; kill $program 2>/dev/null; } &
+wait $program
+"""
 _WATCHING: weakref.WeakSet[subprocess.Popen[Any]] = weakref.WeakSet()
 
 
 def ends_with_this(process: subprocess.Popen[Any]) -> None:
     _WATCHING.add(process)
+
+
+def start_kept(command: Sequence[str], **options: Any) -> subprocess.Popen[bytes]:
+    """Start a program that does not watch its standard input itself. Closing that of the result ends the program."""
+    keeper = subprocess.Popen(
+        ["sh", "-c", KEEPER, "sh", *command], stdin=subprocess.PIPE, start_new_session=True, **options
+    )
+    ends_with_this(keeper)
+    return keeper
 
 
 def _let_go() -> None:

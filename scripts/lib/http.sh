@@ -27,6 +27,25 @@ require_postgrest() {
 	exit 2
 }
 
+# provide_postgrest DIR: unless there is a PostgREST, sets POSTGREST to the pinned release or, offline, to the stand-in.
+provide_postgrest() {
+	local problem status=0
+	if [ -n "${POSTGREST:-}" ]; then require_postgrest; fi
+	if postgrest_command >/dev/null; then return; fi
+	mkdir --mode=755 "$1"
+	problem=$(/usr/bin/python3 -I "$top/python/federated/_serve/postgrest.py" "$top/http/postgrest-release.conf" "$1" \
+		2>&1) || status=$?
+	POSTGREST=$1/postgrest
+	if [ "$status" = 0 ]; then return; fi
+	# The stand-in is a test tool, which must not face a network.
+	[[ $status == 3 && $http_host == 127.* ]] || die "$problem"
+	say "${0##*/}: ${problem%%$'\n'*} The tests' stand-in for it is used instead, on loopback only."
+	install_packages standin
+	cp -r "$top/test/http/." "$1"
+	chmod -R a+rX "$1"
+	POSTGREST=$1/postgrest-standin
+}
+
 # Debian keeps it where the PATH of ordinary users does not look.
 nginx_command() { command -v nginx || command -v /usr/sbin/nginx || die "there is no nginx here"; }
 
@@ -100,6 +119,16 @@ render_http() {
 		/etc/federated/tls/ "$dir/tls/" 'root /var/lib/federated;' "root $dir;" \
 		/usr/share/postgresql/15/federated/dashboard/ "$("${PG_CONFIG:-pg_config}" --sharedir)/federated/dashboard/"
 	printf 'https://%s:%s\n' "$http_host" "${ports[3]}" >"$dir/url"
+	if [ -n "${loopback_port:-}" ]; then
+		render nginx-loopback.conf "$dir" 8080 "$loopback_port"
+		sed -i 's/absolute_redirect off;/& include nginx-loopback.conf;/' "$dir/nginx-site.conf"
+	fi
+	# This adapts the files to conda-forge's nginx, as python/federated/_serve/http.py does.
+	if [[ $("$(nginx_command)" -V 2>&1) != *http_slice_module* ]]; then
+		sed -i -e '/^\s*slice /d' -e '/X-Federated-Cache redirect/d' -e '/[$]slice_range/d' "$dir/nginx-site.conf"
+		sed -i 's|/etc/nginx/mime.types|nginx-types.conf|' "$dir/nginx.conf"
+		render nginx-types.conf "$dir"
+	fi
 }
 
 # http_prepare DIR SOCKET DATABASE: everything that http_start needs. The caller's libpq settings are

@@ -83,7 +83,7 @@ install_nginx() {
 	as_root update-rc.d nginx disable
 }
 
-# install_packages [bench] [http] [standin] [test] [browser] [torch] [slow] [containers]: everything that the named kinds of work need.
+# install_packages [KIND]...: installs what the tree and the named kinds of work need.
 install_packages() {
 	local wanted=$base_packages kind major updated=no missing
 	for kind in "$@"; do
@@ -92,6 +92,8 @@ install_packages() {
 				wanted+=" $http_packages"
 				nginx_installed || wanted+=" nginx"
 				;;
+			tls) wanted+=" ca-certificates openssl" ;;
+			npm) command -v npm >/dev/null || wanted+=" npm" ;;
 			standin) wanted+=" python3-psycopg python3-jwt" ;;
 			test) wanted+=" $test_packages" ;;
 			browser)

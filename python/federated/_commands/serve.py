@@ -9,16 +9,18 @@ import os
 import re
 import shlex
 import signal
+import sys
 import time
 from contextlib import ExitStack, suppress
 from pathlib import Path
 
 from psycopg.conninfo import conninfo_to_dict
 
-from .._serve import http
-from .._serve.network import is_address, own_address
+from .._serve import http, tokens
+from .._serve.network import free_port, is_address, own_address
 from .._serve.trial import TrialCoordinator, dump
 from .._signals import resending_lost
+from .._simulation.cluster import find_programs
 from .._text import warn
 from ..errors import FederatedError
 from .connection import settings_of
@@ -26,6 +28,7 @@ from .options import Parser, given_options
 
 PORT = 7432
 TIDY_SECONDS = 5.0
+LINK = "dashboard-link"
 
 
 def parser() -> Parser:
@@ -37,6 +40,9 @@ def parser() -> Parser:
     add("--listen", metavar="ADDRESS", help="IP address to listen on; 0.0.0.0 for all (default: 127.0.0.1)")
     add("--port", help=f"port for the sites; the API and the dashboard use the next one (default: {PORT})")
     add("--host", help="name or address by which the sites reach this machine (default: its own address)")
+    add("--dashboard", action="store_true", help="serve the dashboard to this machine; downloads PostgREST if needed")
+    # Releases took this prefix for --dump.
+    add("--d", dest="dump", type=Path, help=argparse.SUPPRESS)
     add("--dump", metavar="FILE", type=Path, help="write the data as an SQL script for another coordinator, and exit")
     return found
 
@@ -45,17 +51,22 @@ def command(arguments: list[str]) -> int:
     cli = parser()
     options = cli.parse_args(arguments)
     if options.dump is not None:
-        if unused := given_options(options, "--listen", "--port", "--host"):
+        if unused := given_options(options, "--listen", "--port", "--host", "--dashboard"):
             cli.error(f"{unused[0]} cannot be used with --dump")
         dump(options.directory, options.dump)
         print(f"Wrote {options.dump}. Restore it into an empty database with psql.")
         return 0
     listen, port, host = endpoint(cli, options)
+    if options.dashboard:
+        http.prepare_dashboard(find_programs(options.directory / "data", TrialCoordinator.version))
     with ExitStack() as stack, suppress(KeyboardInterrupt), resending_lost(signal.SIGTERM, KeyboardInterrupt):
         stack.callback(signal.signal, signal.SIGTERM, signal.signal(signal.SIGTERM, signal.default_int_handler))
         trial = TrialCoordinator(options.directory, listen, port, host)
         stack.callback(trial.close)
-        lines = [log_in(trial), serve_http(trial, stack), *reach(trial), "Ctrl-C stops it."]
+        tokens.end_temporary_token(trial)
+        plain_port = free_port() if options.dashboard else None
+        web = serve_dashboard(trial, stack, plain_port) if plain_port else serve_http(trial, stack)
+        lines = [log_in(trial, plain_port), web, *reach(trial), "Ctrl-C stops it."]
         print(
             f"The coordinator is running at {trial.address}, with its data in {options.directory}.",
             *lines,
@@ -101,22 +112,33 @@ def reach(trial: TrialCoordinator) -> list[str]:
     return ["Only this machine can reach it. For other sites, add --listen 0.0.0.0."] * is_local
 
 
-def log_in(trial: TrialCoordinator) -> str:
+def log_in(trial: TrialCoordinator, plain_port: int | None = None) -> str:
     """Write the login that client/fed/login.c reads, unless that is one for another coordinator."""
     config = os.environ.get("XDG_CONFIG_HOME", "")
     file = Path(config if config.startswith("/") else Path.home() / ".config", "federated/login/login.json")
     option = f"--dsn {shlex.quote(trial.user_dsn())}"
-    if is_elsewhere(file, trial):
+    is_here = is_https_login(file, trial)
+    if is_here and tokens.is_valid(trial, file.with_name("token")):
+        return f"You are logged in to {trial.url}."
+    if not is_here and is_elsewhere(file, trial):
         return f"You are still logged in to another coordinator. To use this one, add {option} to your commands."
     file.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
     new = file.with_suffix(f".{os.getpid()}")
     new.touch(0o600)
-    new.write_text(json.dumps({"dsn": trial.user_dsn()}) + "\n")
+    urls = [url for url in (trial.url, plain_port and f"http://127.0.0.1:{plain_port}") if url]
+    new.write_text(json.dumps({"dsn": trial.user_dsn(), "api_urls": urls}) + "\n")
     new.replace(file)
     with suppress(FederatedError):
         if settings_of([])["source"] == "fed serve":
             return f"You are logged in as {trial.user}. Next, in another terminal: fed workload create --help"
     return f"The PG* variables take precedence over your login. Unset them, or add {option} to your commands."
+
+
+def is_https_login(file: Path, trial: TrialCoordinator) -> bool:
+    """Return whether the user has run fed login for this coordinator."""
+    with suppress(OSError, ValueError, KeyError, TypeError):
+        return bool(json.loads(file.read_text())["url"] == trial.url)
+    return False
 
 
 def is_elsewhere(file: Path, trial: TrialCoordinator) -> bool:
@@ -133,18 +155,31 @@ def is_elsewhere(file: Path, trial: TrialCoordinator) -> bool:
 def serve_http(trial: TrialCoordinator, stack: ExitStack) -> str:
     """Start the API and the dashboard, and say where they are. The trial goes on without them if that fails."""
     if not trial.url:
-        return f"The API and the dashboard are not available: {trial.no_http}."
+        return f"The API and the dashboard are not available: {trial.no_http}. To get them, add --dashboard."
     try:
         stack.enter_context(http.serving(trial, trial.tls, trial.listen, trial.port + 1))
     except FederatedError as error:
         return f"The API and the dashboard are not available: {error}."
-    api = f"The API is at {trial.url}, and its CA certificate is {trial.tls}/ca.pem."
+    api = api_line(trial)
     if not (http.shared(trial.programs) / "dashboard").is_dir():
         return f"{api} This installation was built without the dashboard."
-    with trial.connect() as admin:
-        ((token,),) = admin.execute("SELECT federated_issue_token(%s, 'admin')", [trial.user])
     # The link has a token, and standard output may be a log.
-    link = trial.directory / "dashboard-link"
-    link.touch(0o600)
-    link.write_text(f"{trial.url}/training/#token={token}\n")
-    return f"{api} Your link to the dashboard is in {link}."
+    tokens.write_secret(file := trial.directory / LINK, f"{trial.url}/training/#token={tokens.lasting_token(trial)}")
+    return f"{api} Your link to the dashboard is in {file}. With --dashboard, the browser shows no warning."
+
+
+def serve_dashboard(trial: TrialCoordinator, stack: ExitStack, plain_port: int) -> str:
+    """Start the API with a listener for this machine's browser. The user has asked for it, so a failure is an error."""
+    if not trial.url:
+        raise FederatedError(f"cannot serve the dashboard: {trial.no_http}")
+    stack.enter_context(http.serving(trial, trial.tls, trial.listen, trial.port + 1, plain_port))
+    page = f"http://127.0.0.1:{plain_port}/training/"
+    link = f"{page}#token={stack.enter_context(tokens.temporary_token(trial))}"
+    tokens.write_secret(file := trial.directory / LINK, link)
+    stack.callback(file.unlink, missing_ok=True)
+    where = f"This link signs you in:\n  {link}" if sys.stdout.isatty() else f"The link that signs you in is in {file}."
+    return f"{api_line(trial)}\nThe dashboard is at {page}. {where}"
+
+
+def api_line(trial: TrialCoordinator) -> str:
+    return f"The API is at {trial.url}, and its CA certificate is {trial.tls}/ca.pem."

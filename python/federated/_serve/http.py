@@ -6,24 +6,24 @@ import os
 import re
 import shutil
 import subprocess
+import threading
 import time
 from collections.abc import Iterator
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 
-from .._children import ends_with_this
+from .._children import start_kept
 from .._simulation.cluster import Cluster, ask, end, give_to_server, server_user
+from .._text import warn
 from ..errors import FederatedError
 from .network import host_and_port, require_free
+from .postgrest import PinnedRelease, ReleaseUnavailable, WrongChecksum
 
-# A shell script that kills the program when standard input closes, and exits when the program does.
-KEEPER = """
-exec 3<&0
-"$@" 3<&- &
-program=$!
-{ cat <&3 >/dev/null; kill $program 2>/dev/null; } &
-wait $program
-"""
+NO_NGINX = (
+    "nginx is not installed. Install it with apt-get install nginx, or without root:\n"
+    '  micromamba create -y -p ~/nginx -c conda-forge nginx && export PATH="$PATH:$HOME/nginx/bin"'
+)
+LONGEST_PAUSE = 60.0
 
 
 def find(name: str) -> str | None:
@@ -37,9 +37,35 @@ def shared(programs: Path) -> Path:
     return ask(str(programs / "pg_config"), "--sharedir") / "federated"
 
 
+def pinned_release(programs: Path) -> PinnedRelease:
+    return PinnedRelease.read(shared(programs) / "http/postgrest-release.conf")
+
+
+def has_postgrest(programs: Path) -> bool:
+    """Return whether it is on the PATH or was downloaded earlier. Sites that joined over HTTPS depend on it."""
+    with suppress(ReleaseUnavailable, OSError):
+        return bool(find("postgrest")) or pinned_release(programs).cached.exists()
+    return False
+
+
+def prepare_dashboard(programs: Path) -> None:
+    """Download PostgREST if it is missing. Raise with the remedies for all else that the dashboard lacks."""
+    problems = [] if find("nginx") else [NO_NGINX]
+    if not (shared(programs) / "dashboard").is_dir():
+        problems.append("this installation lacks the dashboard. Use the wheel, or run: make dashboard && make install")
+    try:
+        if not find("postgrest") and (shared(programs) / "http").is_dir():
+            (release := pinned_release(programs)).download()
+            release.archive()
+    except (ReleaseUnavailable, WrongChecksum) as error:
+        problems.append(str(error))
+    if problems:
+        raise FederatedError("\nfed: ".join(problems))
+
+
 def obstacle(programs: Path, listen: str, port: int) -> str | None:
     """Return the reason why the API cannot be served, or None if it can."""
-    if missing := [name for name in ("nginx", "postgrest") if not find(name)]:
+    if missing := ["nginx"] * (not find("nginx")) + ["postgrest"] * (not has_postgrest(programs)):
         return f"{' and '.join(missing)} {'are' if missing[1:] else 'is'} not installed"
     if not (shared(programs) / "http").is_dir():
         return f"{shared(programs)}/http is missing"
@@ -60,13 +86,15 @@ def render(template: Path, folder: Path, replacements: dict[str, str]) -> None:
     (folder / template.name).write_text(text)
 
 
-def configure(cluster: Cluster, folder: Path, listen: str) -> None:
+def configure(cluster: Cluster, folder: Path, listen: str, plain_port: int | None) -> None:
     """Write the configuration with the trial's ports and paths. No other user can reach PostgREST's socket."""
     share = shared(cluster.programs)
     database = f'db-uri = "{cluster.dsn("federated_authenticator")}"\nserver-unix-socket = "{folder}/api"'
     render(share / "http/postgrest.conf", folder, {r"(?m)^db-uri = .*": database, r"(?m)^admin-server-.*": ""})
     main = {r"access_log syslog:.*": "access_log off;", r"worker_processes auto": "worker_processes 1"}
-    render(share / "http/nginx.conf", folder, {**main, r"worker_rlimit_nofile .*": ""})
+    main |= {r"worker_rlimit_nofile .*": "", r"/etc/nginx/mime\.types": "nginx-types.conf"}
+    render(share / "http/nginx.conf", folder, main)
+    render(share / "http/nginx-types.conf", folder, {})
     site = {
         r"server 127\.0\.0\.1:3000;": f"server unix:{folder}/api;",
         r"/run/federated-postgrest/": f"{folder}/",
@@ -78,46 +106,78 @@ def configure(cluster: Cluster, folder: Path, listen: str) -> None:
         r"/etc/federated/tls/": f"{folder}/",
         r"root /var/lib/federated;": f"root {folder};",
         r"alias /usr/share/postgresql/\d+/federated/dashboard/;": f'alias "{share}/dashboard/";',
+        # Status 497 is a request without TLS.
+        r"error_page 400 414 497": "error_page 497 =308 https://$federated_host$request_uri; error_page 400 414",
     }
+    if plain_port:
+        render(share / "http/nginx-loopback.conf", folder, {"8080": str(plain_port)})
+        site["absolute_redirect off;"] = "absolute_redirect off; include nginx-loopback.conf;"
+    if b"http_slice_module" not in subprocess.run([str(find("nginx")), "-V"], capture_output=True).stderr:
+        # conda-forge's nginx cannot cache models in parts. fed then downloads those above 4 MiB slice by slice.
+        site[r"(?m)^.*(\tslice |X-Federated-Cache redirect|\$slice_range).*"] = ""
     render(share / "http/nginx-site.conf", folder, site)
 
 
+class Daemon:
+    """Runs a program that creates a file once it listens."""
+
+    def __init__(self, command: list[str], ready_file: Path, log: Path) -> None:
+        self.command, self.ready_file, self.log = command, ready_file, log
+        self.start()
+
+    def start(self) -> None:
+        # These variables would override the configuration file.
+        env = {name: value for name, value in os.environ.items() if not name.startswith("PG")}
+        self.ready_file.unlink(missing_ok=True)
+        with self.log.open("ab") as output:
+            self.keeper = start_kept(self.command, stdout=output, stderr=output, env=env, cwd="/", **server_user())
+        self.started = time.monotonic()
+
+    def wait_until_ready(self) -> None:
+        while not self.ready_file.exists():
+            if self.keeper.poll() is not None or time.monotonic() > self.started + 60:
+                raise FederatedError(f"{self.command[0]} did not start; see {self.log}")
+            time.sleep(0.05)
+
+    def stop(self) -> None:
+        end(self.keeper)
+
+    def supervise(self, stopping: threading.Event) -> None:
+        """Restart the program whenever it exits, with longer pauses while it keeps failing."""
+        pause = 1.0
+        while not stopping.wait(pause):
+            has_exited = self.keeper.poll() is not None
+            pause = min(2 * pause, LONGEST_PAUSE) if has_exited else 1.0
+            if has_exited:
+                warn(f"{Path(self.command[0]).name} has exited and is restarted; see {self.log}")
+                self.stop()
+                self.start()
+
+
 @contextmanager
-def serving(cluster: Cluster, tls: Path, listen: str, port: int) -> Iterator[None]:
+def serving(cluster: Cluster, tls: Path, listen: str, port: int, plain_port: int | None = None) -> Iterator[None]:
     """Run PostgREST and nginx for the duration of the context, which is entered once both listen."""
     folder, log = cluster.folder / "http", cluster.directory / "http.log"
     folder.mkdir(mode=0o700)
-    configure(cluster, folder, host_and_port(listen, port))
+    configure(cluster, folder, host_and_port(listen, port), plain_port)
     for name in ("cert.pem", "key.pem"):
         shutil.copy(tls / name, folder)
+    try:
+        postgrest = find("postgrest") or pinned_release(cluster.programs).unpack(folder)
+    except WrongChecksum as error:
+        raise FederatedError(str(error)) from None
     give_to_server(folder, *folder.iterdir())
     with cluster.connect() as admin:
         admin.execute("ALTER ROLE federated_authenticator LOGIN")
-    commands = {
-        "api": [str(find("postgrest")), str(folder / "postgrest.conf")],
-        "nginx.pid": [str(find("nginx")), "-e", "stderr", "-p", f"{folder}/", "-c", str(folder / "nginx.conf")],
-    }
-    # These variables would override the configuration file.
-    env = {name: value for name, value in os.environ.items() if not name.startswith("PG")}
+    nginx = [str(find("nginx")), "-e", "stderr", "-p", f"{folder}/", "-c", str(folder / "nginx.conf")]
     log.touch(0o600)
     with ExitStack() as stack:
-        output = stack.enter_context(log.open("ab"))
-        for ready_file, command in commands.items():
-            keeper = subprocess.Popen(
-                ["sh", "-c", KEEPER, "sh", *command],
-                stdin=subprocess.PIPE,
-                stdout=output,
-                stderr=output,
-                env=env,
-                cwd="/",
-                start_new_session=True,
-                **server_user(),
-            )
-            ends_with_this(keeper)
-            stack.callback(end, keeper)
-            deadline = time.monotonic() + 60
-            while not (folder / ready_file).exists():
-                if keeper.poll() is not None or time.monotonic() > deadline:
-                    raise FederatedError(f"{command[0]} did not start; see {log}")
-                time.sleep(0.05)
+        stack.callback((api := Daemon([str(postgrest), str(folder / "postgrest.conf")], folder / "api", log)).stop)
+        api.wait_until_ready()
+        stack.callback((web := Daemon(nginx, folder / "nginx.pid", log)).stop)
+        web.wait_until_ready()
+        # nginx restarts its own workers.
+        (supervisor := threading.Thread(target=api.supervise, args=[stopping := threading.Event()])).start()
+        stack.callback(supervisor.join)
+        stack.callback(stopping.set)
         yield

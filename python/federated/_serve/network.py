@@ -47,3 +47,8 @@ def require_free(listen: str, port: int) -> None:
             errno.EACCES: "only root may use this port. Choose one above 1023 with --port",
         }.get(error.errno or 0, error.strerror)
         raise FederatedError(f"could not listen on {host_and_port(listen, port)}: {problem}") from None
+
+
+def free_port() -> int:
+    with socket.create_server(("127.0.0.1", 0)) as probe:
+        return int(probe.getsockname()[1])

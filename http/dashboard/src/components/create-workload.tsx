@@ -1,7 +1,8 @@
 // The command that creates a workload, made from a few answers. It runs in a terminal, where the files and the base model are.
 import { useState } from 'preact/hooks';
 import type { Account } from '../account';
-import { createCommand, serverUrl, WORKLOAD_KINDS } from '../commands';
+import { createCommand, WORKLOAD_KINDS } from '../commands';
+import { useServerUrl } from '../server-url';
 import { Chips } from './chips';
 import { Command } from './command';
 import { FedSetup } from './fed-setup';
@@ -14,6 +15,7 @@ const PRIVACY_FIELDS = [
 ];
 
 export function CreateWorkload({ who }: { who: Account }) {
+  const url = useServerUrl();
   const [id, choose] = useState(WORKLOAD_KINDS[0]!.id);
   const [typed, setTyped] = useState<Record<string, string>>({});
   const [protection, protect] = useState('no');
@@ -45,7 +47,7 @@ export function CreateWorkload({ who }: { who: Account }) {
       <FedSetup who={who} />
       <div>
         <p>Run this command in a terminal. The workload then appears here.</p>
-        <Command label="Create a workload">{createCommand(kind, name!, values, serverUrl(), options)}</Command>
+        <Command label="Create a workload">{createCommand(kind, name!, values, url, options)}</Command>
       </div>
     </div>
   );

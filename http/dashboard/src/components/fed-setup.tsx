@@ -1,15 +1,16 @@
 // What a machine needs once before the commands of these pages work there.
 import type { Account } from '../account';
 import { getAddress, hasInstaller } from '../calls';
-import { serverUrl, setupCommand } from '../commands';
+import { setupCommand } from '../commands';
 import { useOnce } from '../poll';
+import { lastingUrl } from '../server-url';
 import { Alert } from './alert';
 import { Command, CopyButton } from './command';
 
 export function FedSetup({ who }: { who: Account }) {
   const { data: reach, error } = useOnce('reach', async () => {
-    const [{ ca }, installer] = await Promise.all([getAddress(), hasInstaller()]);
-    return { url: serverUrl(), ca, hasInstaller: installer };
+    const [{ url, ca }, installer] = await Promise.all([getAddress(), hasInstaller()]);
+    return { url: lastingUrl(url), ca, hasInstaller: installer };
   });
   return (
     <details class="prose setup">

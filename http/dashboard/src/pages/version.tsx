@@ -1,7 +1,8 @@
 // One model version: how to use it, and its model card.
 import { mayDownload, type Account } from '../account';
 import { getProvenance, getVersion, getWorkload, sessionNames } from '../calls';
-import { serverUrl, usesOf } from '../commands';
+import { usesOf } from '../commands';
+import { useServerUrl } from '../server-url';
 import { Alert } from '../components/alert';
 import { Command } from '../components/command';
 import { Download } from '../components/download';
@@ -27,6 +28,7 @@ async function load(workloadId: number, number: number, signal: AbortSignal) {
 }
 
 function Uses({ workload, version, recipe, who }: { workload: Workload; version: Version; recipe: string | null; who: Account }) {
+  const url = useServerUrl();
   if (isPart(version) && !version.current) return <p class="empty">Use the version that was validated instead.</p>;
   if (version.status !== 'ready') return <p class="empty">The weights of this version are not available.</p>;
   if (!mayDownload(who, version, workload)) return <p class="empty">Only {workload.owner}, administrators and the creator who trained this version can download it.</p>;
@@ -40,7 +42,7 @@ function Uses({ workload, version, recipe, who }: { workload: Workload; version:
         <span class="muted">The weights, as a safetensors file</span>
       </div>
       <FedSetup who={who} />
-      {usesOf(workload.name, recipe, version.version, serverUrl()).map(({ title, command }) => (
+      {usesOf(workload.name, recipe, version.version, url).map(({ title, command }) => (
         <div key={title}>
           <h3>{title}</h3>
           <Command label={title}>{command}</Command>

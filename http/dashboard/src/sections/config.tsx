@@ -1,6 +1,7 @@
 // The config that the session runs with: what was given, completed by defaults.
 import { getWorkload } from '../calls';
-import { quoted, serverUrl } from '../commands';
+import { quoted } from '../commands';
+import { useServerUrl } from '../server-url';
 import { Icon } from '../components/icon';
 import { Panel } from '../components/panel';
 import { labelOf } from '../config-labels';
@@ -11,6 +12,7 @@ import { requestOf } from '../session-request';
 import type { SectionProps } from './section';
 
 export function ConfigList({ session }: SectionProps) {
+  const url = useServerUrl();
   const { data: workload } = usePoll(`workload of ${session.id}`, (signal) => getWorkload(session.workload_id, signal), () => SELDOM);
   const keys = Object.keys(applicableConfig(session.config, workload?.training?.recipe)).sort((a, b) => labelOf(a).localeCompare(labelOf(b)));
   return (
@@ -30,7 +32,7 @@ export function ConfigList({ session }: SectionProps) {
         </button>
       </p>
       <p class="note">
-        To start a session from the file: <code>{`fed session start --config ${quoted(`@${fileName(session.name)}.json`)} --url ${serverUrl()}`}</code>
+        To start a session from the file: <code>{`fed session start --config ${quoted(`@${fileName(session.name)}.json`)} --url ${url}`}</code>
       </p>
     </Panel>
   );
