@@ -18,6 +18,7 @@ const FedCommand fed_commands[] = {
 	{NULL, "leave", NULL, "withdraw consent to train"},
 
 	{"Workloads and models", "workload create", NULL, "create a workload that sites train with a recipe"},
+	{NULL, "simulate", NULL, "try federation on your own data, with simulated sites"},
 	{NULL, "workload invite", NULL, "print an invitation code for a site", fed_cmd_workload_invite},
 	{NULL, "workload revoke", fed_cmd_workload_revoke, "revoke a site's unused invitation code"},
 	{NULL, "workload list", fed_cmd_workload_list, "list workloads"},

@@ -34,6 +34,7 @@ LAYERS = (
     "_client",
     "_simulation _site",
     "_serve flower writers",
+    "_study",
     "_commands",
 )
 

@@ -32,6 +32,7 @@ COMMANDS = {
     "new": "new",
     "install-model": "keep",
     "serve": "serve",
+    "simulate": "simulate",
     # fed model export --as
     "export": "export",
     # The name of install-model in 0.3.0.

@@ -26,6 +26,7 @@ from .options import given_options
 
 if TYPE_CHECKING:
     from ..recipes.classifier.sample import LabelDraft
+    from ..recipes.table.draft import Draft
 
 T = TypeVar("T")
 VISIBLE = (
@@ -37,7 +38,7 @@ UNPROTECTED = (
 )
 
 
-def add_options(create: argparse.ArgumentParser) -> None:
+def add_options(create: argparse.ArgumentParser) -> argparse._ArgumentGroup:
     table = create.add_argument_group("Drafting from a sample")
     table.add_argument(
         "--like",
@@ -61,10 +62,7 @@ def add_options(create: argparse.ArgumentParser) -> None:
         "--ignore", action="append", default=[], metavar="COLUMN", help="column that the model must not use"
     )
     add_answers(table)
-    table.add_argument(
-        "--draft", type=Path, metavar="FILE", help="write the draft to a file instead of creating the workload"
-    )
-    table.add_argument("--yes", action="store_true", help="accept the draft without being asked")
+    return table
 
 
 def unused_option(args: argparse.Namespace, options: Mapping[str, Any]) -> str | None:
@@ -93,9 +91,7 @@ def unused_option(args: argparse.Namespace, options: Mapping[str, Any]) -> str |
     return None
 
 
-def drafted(args: argparse.Namespace, options: Mapping[str, Any]) -> dict[str, Any]:
-    """Draft and print the columns, and return the recipe's options with them."""
-    from ..recipes import new_training, recipe_of
+def draft_columns(args: argparse.Namespace, options: Mapping[str, Any]) -> Draft:
     from ..recipes.regression.draft import draft as regression_draft
     from ..recipes.table.draft import Wishes, draft
 
@@ -117,8 +113,16 @@ def drafted(args: argparse.Namespace, options: Mapping[str, Any]) -> dict[str, A
     else:
         result = answering(args, partial(draft, args.like, wishes))
         result.options |= {name: value for name, value in options.items() if name not in ("target", "group")}
+    return result
+
+
+def drafted(args: argparse.Namespace, options: Mapping[str, Any]) -> dict[str, Any]:
+    """Draft and print the columns, and return the recipe's options with them."""
+    from ..recipes import new_training, recipe_of
+
+    result = draft_columns(args, options)
     print(f"Columns, drafted from {args.like}:\n{as_json(result.options['columns'])}", end="")
-    print(*map(one_line, result.notes), VISIBLE, *[UNPROTECTED] * wishes.is_private, sep="\n")
+    print(*map(one_line, result.notes), VISIBLE, *[UNPROTECTED] * (args.epsilon is not None), sep="\n")
     recipe_of(new_training(args.recipe, **result.options))
     return result.options
 
@@ -161,6 +165,18 @@ def with_labels(args: argparse.Namespace, options: Mapping[str, Any]) -> dict[st
             )
             return confirmed_labels(args, options, list(common))
     return confirmed_labels(args, options, list(counts))
+
+
+def unreviewed(args: argparse.Namespace, options: Mapping[str, Any]) -> tuple[dict[str, Any], list[str]]:
+    """Return the recipe's options with a draft that no other site will see, and the notes on it."""
+    recipe = descriptor_named(args.recipe, args.recipe_revision)
+    if recipe.is_tabular:
+        return (draft := draft_columns(args, options)).options, draft.notes
+    sample = (image_sample if recipe.input is Input.IMAGES else text_sample)(args, options)
+    found = {"labels": list(sample.counts), **(sample.ranges if recipe.has_brightness_range else {})}
+    return {**found, **({"multi_label": True} if sample.is_multi_label else {}), **options}, [
+        *filter(None, sample.notes)
+    ]
 
 
 def image_sample(args: argparse.Namespace, options: Mapping[str, Any]) -> LabelDraft:

@@ -10,6 +10,8 @@ from contextlib import redirect_stdout, suppress
 from pathlib import Path
 from typing import Any
 
+from .._client.server import Server
+from .._client.versions import Version
 from .._text import warn
 from .._training import descriptor_named
 from ..errors import FederatedError
@@ -23,6 +25,19 @@ def parser() -> Parser:
     add = cli.add_argument
     add("name", metavar="NAME")
     add("--recipe", required=True, help="chat, text, image, table, regression, or MODULE:CLASS")
+    add_recipe_options(cli)
+    add("--config", action="append", default=[], metavar="KEY=VALUE", help="default for a config key of its sessions")
+    # Version 0.4.0 took this prefix for --epsilon.
+    add("--e", dest="epsilon", type=epsilon, help=argparse.SUPPRESS)
+    add = drafting.add_options(cli).add_argument
+    add("--draft", type=Path, metavar="FILE", help="write the draft to a file instead of creating the workload")
+    add("--yes", action="store_true", help="accept the draft without being asked")
+    add_server(cli)
+    return cli
+
+
+def add_recipe_options(cli: Parser) -> None:
+    add = cli.add_argument
     add(
         "--recipe-revision",
         type=int,
@@ -32,18 +47,12 @@ def parser() -> Parser:
     add("--base", metavar="MODEL", help="base model: a name on the Hugging Face Hub, or a folder")
     add("--revision", help="revision of the base model (default: the newest)")
     add("--option", action="append", default=[], metavar="KEY=VALUE", help="option of the recipe: text, JSON or @FILE")
-    add("--config", action="append", default=[], metavar="KEY=VALUE", help="default for a config key of its sessions")
     add(
         "--group",
         metavar="COLUMN",
         help="column that identifies the patient or customer, so that their rows are not split up",
     )
     add("--epsilon", type=epsilon, metavar="E", help="total differential privacy budget for each row or group")
-    # Version 0.4.0 took this prefix for --epsilon.
-    add("--e", dest="epsilon", type=epsilon, help=argparse.SUPPRESS)
-    drafting.add_options(cli)
-    add_server(cli)
-    return cli
 
 
 def epsilon(text: str) -> float:
@@ -56,10 +65,7 @@ def epsilon(text: str) -> float:
 def command(arguments: list[str]) -> int:
     cli = parser()
     args = cli.parse_args(arguments)
-    recipe_args = recipe_options(args)
-    args.privacy = recipe_args.pop("privacy", None)
-    if args.privacy is not None and not (args.epsilon and isinstance(args.privacy, dict)):
-        cli.error('--option privacy needs --epsilon and a JSON object, such as {"delta": 1e-7}')
+    recipe_args = checked_options(cli, args)
     if problem := drafting.unused_option(args, recipe_args):
         cli.error(problem)
     if descriptor_named(args.recipe).has_no_base:
@@ -73,6 +79,15 @@ def command(arguments: list[str]) -> int:
     if args.json and result:
         print_json(**result)
     return 0
+
+
+def checked_options(cli: Parser, args: argparse.Namespace) -> dict[str, Any]:
+    """Return the options of the recipe, and move those of record-level privacy to `args.privacy`."""
+    recipe_args = recipe_options(args)
+    args.privacy = recipe_args.pop("privacy", None)
+    if args.privacy is not None and not (args.epsilon and isinstance(args.privacy, dict)):
+        cli.error('--option privacy needs --epsilon and a JSON object, such as {"delta": 1e-7}')
+    return recipe_args
 
 
 def recipe_options(args: argparse.Namespace) -> dict[str, Any]:
@@ -98,7 +113,21 @@ def create(args: argparse.Namespace, recipe_args: dict[str, Any]) -> dict[str, A
             print("No workload was created.")
             return None
         recipe_args = accepted
-    version = server.create(
+    version = create_version(server, args, recipe_args, config)
+    number = server._workload(args.name)
+    if args.epsilon and not recipe_args.get("group"):
+        print("Epsilon protects each example separately. If a person can have several, use a workload with --group.")
+    print(
+        f'Workload "{args.name}" (ID {number}) now has version {version.number}.'
+        f" To invite a site: fed workload invite {shlex.quote(args.name)} SITE"
+    )
+    return {"workload_id": number, "workload": args.name, "version": version.number}
+
+
+def create_version(
+    server: Server, args: argparse.Namespace, recipe_args: dict[str, Any], config: dict[str, Any]
+) -> Version:
+    return server.create(
         args.name,
         args.recipe,
         base=args.base,
@@ -109,14 +138,6 @@ def create(args: argparse.Namespace, recipe_args: dict[str, Any]) -> dict[str, A
         recipe_revision=args.recipe_revision,
         **recipe_args,
     )
-    number = server._workload(args.name)
-    if args.epsilon and not recipe_args.get("group"):
-        print("Epsilon protects each example separately. If a person can have several, use a workload with --group.")
-    print(
-        f'Workload "{args.name}" (ID {number}) now has version {version.number}.'
-        f" To invite a site: fed workload invite {shlex.quote(args.name)} SITE"
-    )
-    return {"workload_id": number, "workload": args.name, "version": version.number}
 
 
 def pairs(option: str, arguments: list[str]) -> dict[str, Any]:

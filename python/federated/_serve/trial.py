@@ -46,12 +46,12 @@ class TrialCoordinator(Cluster):
 
     version = VERSION
 
-    def __init__(self, directory: Path, listen: str, port: int, host: str) -> None:
-        if not (directory / "data/PG_VERSION").exists() and {path.name for path in directory.glob("*")} - OWN:
+    def __init__(self, directory: Path | None, listen: str, port: int, host: str) -> None:
+        is_new = directory and not (directory / "data/PG_VERSION").exists()
+        if directory and is_new and {path.name for path in directory.glob("*")} - OWN:
             raise FederatedError(f'"{directory}" is not empty and was not created by fed serve. Choose a new folder')
         self.listen, self.port, self.host = listen, port, host
         self.address = host_and_port(host, port)
-        self.tls = directory.absolute() / "tls"
         # The URL of the API and the dashboard, and the reason if they are not served.
         self.url, self.no_http = "", ""
         self.user = user_name(os.geteuid())
@@ -60,6 +60,10 @@ class TrialCoordinator(Cluster):
             install_logins(admin)
             if not admin.execute("SELECT FROM pg_roles WHERE rolname = %s", [self.user]).rowcount:
                 admin.execute(sql.SQL("CREATE ROLE {} LOGIN IN ROLE federated_admin").format(sql.Identifier(self.user)))
+
+    @property
+    def tls(self) -> Path:
+        return self.directory / "tls"
 
     def configure(self) -> dict[str, str]:
         require_free(self.listen, self.port)

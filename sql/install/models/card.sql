@@ -71,6 +71,7 @@ AS $$
 		CASE WHEN (facts -> 'imported')::boolean THEN 'An imported model.'
 			 WHEN facts ->> 'kind' IN ('fold', 'left_out') THEN 'One part of a cross-validation, not a model to use.'
 			 WHEN facts @> '{"converged": false}' THEN 'A regression that has not converged, and is provisional.'
+			 WHEN federated.is_simulation() THEN 'A model from fed simulate, whose sites all ran on one machine.'
 			 ELSE 'A model trained with federated learning: Islands sent weight updates, never their data.' END || E'\n',
 		federated.card_estimate(facts -> 'validated') || E'\n',
 		'| | |', '|---|---|',
@@ -202,6 +203,8 @@ LANGUAGE sql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
 	SELECT CASE
+		WHEN federated.is_simulation() THEN 'This training was simulated: no privacy guarantee. One machine had all the'
+			' data, and no privacy ledger was charged.'
 		WHEN (facts -> 'imported')::boolean THEN 'This version was imported, so nothing is known here about its training data.'
 		WHEN jsonb_typeof(facts -> 'privacy') = 'object' THEN concat_ws(' ', facts #>> '{privacy,statement}',
 			(SELECT 'Outside the guarantee: ' || string_agg(format('(%s) %s.', e.place, e.item), ' ')
@@ -218,7 +221,7 @@ CREATE OR REPLACE FUNCTION federated.card_privacy(facts jsonb) RETURNS text
 LANGUAGE sql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
-	SELECT E'## Privacy\n\n' || CASE WHEN jsonb_typeof(facts -> 'privacy') = 'object'
+	SELECT E'## Privacy\n\n' || CASE WHEN jsonb_typeof(facts -> 'privacy') = 'object' AND NOT federated.is_simulation()
 		THEN federated.markdown(federated.privacy_text(facts)) || E'\n\n```json\n' || jsonb_pretty((facts -> 'privacy') - '{statement,outside_epsilon,calibration}'::text[]) || E'\n```'
 		ELSE federated.privacy_text(facts) END
 $$;

@@ -368,6 +368,15 @@ COMMENT ON FUNCTION @extschema@.federated_import_model(bigint, bytea) IS
 	'Import a safetensors file of less than 1 GB. It becomes the current version of the workload; returns its number. For any size use "fed model import"';
 GRANT EXECUTE ON FUNCTION @extschema@.federated_import_model(bigint, bytea) TO federated_creator;
 
+CREATE OR REPLACE FUNCTION federated.is_simulation() RETURNS boolean
+LANGUAGE sql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+	SELECT current_setting('federated_trial.simulated', true) IS NOT DISTINCT FROM 'on'
+$$;
+COMMENT ON FUNCTION federated.is_simulation() IS
+	'Return whether this is the temporary coordinator of fed simulate, whose models have no privacy guarantee';
+
 -- An import goes out as it came in. What was trained says so: facts that are
 -- fixed when a version is ready, so that its file is the same whenever it is written.
 CREATE OR REPLACE FUNCTION federated.export_header(version federated.model_versions) RETURNS bytea
@@ -379,7 +388,8 @@ AS $$
 			'{workload,version,digest,import_version,base_version,session,rounds,algorithm,participants,updates,samples,privacy,training}',
 			ARRAY[w.name, version.version::text, encode(version.digest, 'hex'), s.version::text, version.provenance ->> 'base_version',
 				  version.session_id::text, version.round_no::text, version.provenance ->> 'algorithm', version.provenance ->> 'participants',
-				  version.provenance ->> 'updates', version.provenance ->> 'samples', version.provenance ->> 'privacy',
+				  version.provenance ->> 'updates', version.provenance ->> 'samples',
+				  CASE WHEN NOT federated.is_simulation() THEN version.provenance ->> 'privacy' END,
 				  -- The file of a version never changes, so that of an earlier release stays without its recipe.
 				  CASE WHEN version.provenance #>> '{software,federated}' !~ '^0[.][1-4][.]'
 					   THEN (federated.training_of(w, version.version) - '{config,metric_bounds,requires_fed}'::text[])::text END]) END

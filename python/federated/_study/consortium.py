@@ -1,0 +1,113 @@
+"""Runs the coordinator of fed serve and a process of fed join for each site, all in one temporary folder."""
+
+from __future__ import annotations
+
+import os
+import subprocess
+import sys
+import time
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import ExitStack
+from pathlib import Path
+from typing import Any
+
+from .._children import start_kept
+from .._client.run import Run
+from .._client.server import Server
+from .._serve.network import free_port
+from .._serve.trial import TrialCoordinator
+from .._simulation.cluster import end
+from .._site import keys
+from .._site.folder import Folder
+from .._site.site import Site
+from .._text import say
+from ..errors import FederatedError
+
+# The sites share this machine's cores, so none is dropped for being slow.
+PATIENT = {"round_timeout": 7 * 86400, "heartbeat_timeout": 3600}
+
+
+class SimulatedCoordinator(TrialCoordinator):
+    """Keeps nothing: its folder is removed when this process ends, however that happens."""
+
+    def configure(self) -> dict[str, str]:
+        return {**super().configure(), "federated.public_url": "", "federated_trial.simulated": "on"}
+
+
+class Consortium:
+    def __init__(self, stack: ExitStack, workload: str) -> None:
+        self.workload, self.sites = workload, dict[str, "subprocess.Popen[bytes]"]()
+        self.coordinator = SimulatedCoordinator(None, "127.0.0.1", free_port(), "127.0.0.1")
+        stack.callback(self.coordinator.close)
+        stack.callback(self.stop_sites)
+        self.folder = self.coordinator.folder / "study"
+        self.folder.mkdir(mode=0o700)
+        self.server = Server(self.coordinator.user_dsn())
+
+    def home(self, site: str) -> Path:
+        return self.folder / "homes" / site
+
+    def join(self, arguments: Mapping[str, Sequence[str]]) -> None:
+        """Start each site with its file and options, and wait until all are ready and trust each other's keys."""
+        threads = str(max(1, len(os.sched_getaffinity(0)) // len(arguments)))
+        env = {name: value for name, value in os.environ.items() if not name.startswith(("PG", "FED_"))}
+        for site, own in arguments.items():
+            (home := self.home(site)).mkdir(parents=True)
+            (home / "code").write_text(self.server.invite(self.workload, site))
+            command = [sys.executable, "-m", "federated._commands", "join", self.coordinator.address, *own]
+            command += ["--yes", "--compare=no", "--max-epochs=10000", f"--code-file={home}/code"]
+            # With a home of its own, a site has its own privacy ledger.
+            private = dict.fromkeys(("XDG_DATA_HOME", "XDG_CONFIG_HOME", "TMPDIR"), str(home))
+            with (home / "log").open("wb") as log:
+                variables = {"OMP_NUM_THREADS": threads, **env, **private}
+                self.sites[site] = start_kept(command, stdout=log, stderr=log, env=variables)
+        self.wait_until(lambda: sum(row["ready"] for row in self.server.islands(self.workload)) == len(self.sites))
+
+    def verify_keys(self) -> None:
+        sites = [Site(Folder(self.home(name) / "federated" / name)) for name in self.sites]
+        for site in sites:
+            keys.trust(site, keys.keys_to_compare(site))
+
+    def wait_until(self, condition: Callable[[], bool]) -> None:
+        while not condition():
+            for site, process in self.sites.items():
+                if process.poll() is not None:
+                    killed = "it was killed, perhaps because the sites together ran out of memory"
+                    cause = killed if process.returncode > 128 else self.last_line(site)
+                    raise FederatedError(f'the site "{site}" has stopped: {cause}')
+            time.sleep(0.2)
+
+    def last_line(self, site: str) -> str:
+        text = (self.home(site) / "log").read_text(errors="replace")
+        return text.strip().rpartition("\n")[2].removeprefix("fed: ")
+
+    def start(self, rounds: int, config: Mapping[str, Any]) -> Run:
+        # Sites install a current version, even into the user's Ollama.
+        given = {"min_participants": len(self.sites), **PATIENT, **config, "make_current": "never"}
+        if given.get("secure_aggregation"):
+            self.verify_keys()
+        return self.server.start(self.workload, rounds, **given)
+
+    def follow(self, run: Run) -> None:
+        """Print each round as it begins, and raise unless the session completes with all sites."""
+        shown = 0
+
+        def has_ended() -> bool:
+            nonlocal shown
+            if (document := run.document)["current_round"] > shown:
+                say(f"  round {(shown := document['current_round'])} of {document['total_rounds']}")
+            return document["status"] in ("completed", "failed", "cancelled")
+
+        self.wait_until(has_ended)
+        if run.status != "completed":
+            # A site keeps the cause of its failure from the coordinator, but here the user owns them all.
+            logs = "".join(f"\n  {site}: {self.last_line(site)}" for site in self.sites)
+            raise FederatedError(f"the session has failed: {run.document['reason']}{logs}")
+        self.stop_sites()
+
+    def stop_sites(self) -> None:
+        for process in self.sites.values():
+            assert process.stdin is not None
+            process.stdin.close()
+        for process in self.sites.values():
+            end(process)

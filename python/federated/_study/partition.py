@@ -1,0 +1,132 @@
+"""Divides rows among sites, sets test rows aside, and writes each part to a file."""
+
+from __future__ import annotations
+
+import csv
+import json
+import math
+import random
+import re
+from collections import Counter
+from collections.abc import Hashable, Iterable, Mapping, Sequence
+from dataclasses import replace
+from pathlib import Path
+
+from .._data.classes import plain_class
+from .._data.numbers import is_missing
+from .._data.sheet import Percent, Row, Sheet, text_of_cell
+from .._data.tenants import Source
+from .._text import say
+from ..errors import FederatedError
+from .reading import IDENTITY, group_column
+
+TEST_SHARE = 0.2
+# Each site is a process with its own copy of the model.
+MAX_SITES = 32
+MIN_SITE_ROWS = 15
+
+Sites = dict[str, Sheet]
+
+
+def island_names(names: Iterable[str]) -> list[str]:
+    """Turn any texts into distinct names that the coordinator accepts."""
+    found: list[str] = []
+    for name in names:
+        stem = unique = re.sub(r"[^A-Za-z0-9._-]+", "-", name).strip("._-")[:60] or "site"
+        number = 1
+        while unique in found:
+            unique = f"{stem}-{(number := number + 1)}"
+        found.append(unique)
+    return found
+
+
+def by_file(paths: Sequence[Path], sheets: Sequence[Sheet]) -> Sites:
+    """Name each site by the parts of its path that the others do not share."""
+    parts = [re.split(r"[/.]", str(path.resolve().with_suffix(""))) for path in paths]
+    shared = set(parts[0]).intersection(*parts)
+    names = ("-".join(part for part in own if part not in shared) or own[-1] for own in parts)
+    return dict(zip(island_names(names), sheets, strict=True))
+
+
+def by_column(sheet: Sheet, column: str) -> Sites:
+    division = Source(Path(), (), {}, column).split(replace(sheet, notes=[]), None)
+    say(*division.notes)
+    sheets = {name: part for name, part in division.sheets.items() if isinstance(part, Sheet)}
+    names = sorted(sheets, key=lambda name: name.zfill(20) if name.isdigit() else name)
+    labels = (f"{division.column}-{name}" if name.isdigit() else name for name in names)
+    return {label: sheets[name] for label, name in zip(island_names(labels), names, strict=True)}
+
+
+def at_random(sheet: Sheet, count: int, group: str | None) -> Sites:
+    units = shuffled_units({"": sheet}, group)
+    places = {id(row): number % count for number, unit in enumerate(units) for _, row in unit}
+    parts = [[row for row in sheet.rows if places[id(row)] == number] for number in range(count)]
+    return {f"site-{number}": replace(sheet, rows=rows, rejected=[]) for number, rows in enumerate(parts, 1)}
+
+
+def usable_sites(sites: Sites) -> Sites:
+    """Leave out the sites that are too small, and raise unless a simulation can run with the rest."""
+    usable = {name: sheet for name, sheet in sites.items() if len(sheet.rows) >= MIN_SITE_ROWS}
+    if not 2 <= len(usable) <= MAX_SITES:
+        raise FederatedError(
+            f"a simulation needs 2 to {MAX_SITES} sites with at least {MIN_SITE_ROWS} rows each, but {len(usable):,}"
+            f" of {len(sites):,} have so many. Choose other files, another column for --by, or another --sites"
+        )
+    if small := [name for name in sites if name not in usable]:
+        more = f" and {len(small) - 10:,} more" * (len(small) > 10)
+        say(f"Left out, because they have fewer than {MIN_SITE_ROWS} rows: {', '.join(small[:10])}{more}.")
+    return usable
+
+
+def shuffled_units(sites: Sites, group: str | None) -> list[list[tuple[str, Row]]]:
+    """Return the rows that must stay together, each with its site. One person may have rows at several sites."""
+    units: dict[Hashable, list[tuple[str, Row]]] = {}
+    for name, sheet in sites.items():
+        column = group_column(sheet, group)
+        for row in sheet.rows:
+            person = row.values.get(column or "\0")
+            key = row.values.get(IDENTITY) or id(row) if is_missing(person) else (plain_class(person).casefold(),)
+            units.setdefault(key, []).append((name, row))
+    return random.Random(0).sample(list(units.values()), len(units))
+
+
+def set_aside(sites: Sites, group: str | None) -> tuple[Sites, list[Sheet]]:
+    """Return the sites without up to a fifth of their rows, and those rows with one sheet for each layout of file."""
+    room = Counter({name: math.ceil(TEST_SHARE * len(sheet.rows)) for name, sheet in sites.items()})
+    chosen: set[int] = set()
+    for unit in shuffled_units(sites, group):
+        needed = Counter(name for name, _ in unit)
+        if all(count <= room[name] for name, count in needed.items()):
+            room.subtract(needed)
+            chosen.update(id(row) for _, row in unit)
+    kept, tests = {}, dict[Hashable, Sheet]()
+    for name, sheet in sites.items():
+        kept[name] = replace(sheet, rows=[row for row in sheet.rows if id(row) not in chosen])
+        layout = frozenset(sheet.columns), sheet.separator, frozenset(sheet.answers.items())
+        tests.setdefault(layout, replace(sheet, rows=[])).rows += [row for row in sheet.rows if id(row) in chosen]
+    return kept, list(tests.values())
+
+
+def pooled(sheets: Sequence[Sheet]) -> Sheet:
+    """Concatenate sheets, with the first one's spelling of each column."""
+    whole = replace(sheets[0], columns=list(sheets[0].columns), rows=list(sheets[0].rows))
+    for sheet in sheets[1:]:
+        names = {name: name if name in whole.columns else [*whole.matches(name), name][0] for name in sheet.columns}
+        whole.columns += [name for name in names.values() if name not in whole.columns]
+        whole.rows += [Row(line, {names.get(key, key): cell for key, cell in row.items()}) for line, row in sheet.rows]
+    return whole
+
+
+def write_part(sheet: Sheet, folder: Path, name: str) -> tuple[Path, Mapping[str, str]]:
+    """Write rows so that the reader finds the same cells, and return the file with the answers that it needs."""
+    rows = [[row.get(column) for column in sheet.columns] for _, row in sheet.rows]
+    is_text = all(isinstance(cell, str) for row in rows for cell in row)
+    path = folder / f"{name}.{'csv' if is_text else 'jsonl'}"
+    with path.open("w", encoding="utf-8", errors="replace", newline="") as file:
+        if is_text:
+            # The separator is evidence of the decimal mark.
+            csv.writer(file, delimiter=";" if sheet.separator == ";" else ",").writerows([sheet.columns, *rows])
+        for row in () if is_text else rows:
+            cells = (text_of_cell(cell) if isinstance(cell, Percent) else cell for cell in row)
+            print(json.dumps(dict(zip(sheet.columns, cells, strict=True)), default=text_of_cell), file=file)
+    return path, {**sheet.answers, "header": "yes"} if is_text else sheet.answers

@@ -1,0 +1,107 @@
+"""Reads a user's data as rows that can be moved between files, before any workload describes them."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Mapping, Sequence
+from dataclasses import replace
+from pathlib import Path
+
+from .._data.cache import Cache
+from .._data.classes import plain_class
+from .._data.file_sheet import FileSheet
+from .._data.numbers import is_missing
+from .._data.reader import read
+from .._data.sheet import GROUP, Row, Sheet
+from .._data.text_files import CONTENT
+from .._training import Input
+
+# A row has under this key what it must stay together with if it has no person: its text, or its pixels.
+IDENTITY = "\0identity"
+# These answers describe the original file, not the parts that are written from its rows.
+FORMAT_ANSWERS = ("encoding", "header", "separator", "sheet")
+PERSONS = [f"{who}{end}" for who in ("patient", "subject", "person", "customer") for end in (" id", "id")] + ["patient"]
+# A column with fewer values is more likely a category.
+MIN_PERSONS = 10
+
+
+def read_rows(
+    path: Path, kind: Input | None, wanted: Sequence[str], names: Sequence[str], answers: Mapping[str, str]
+) -> Sheet:
+    """Read a file or folder. `wanted` identifies the header, and `names` replace a missing one."""
+    from ..recipes.table.draft import Wishes, read_sample
+
+    if kind is Input.ROWS:
+        sheet = read_sample(path, Wishes(wanted[0], names), answers)
+    elif kind is Input.IMAGES:
+        sheet = read_images(path, answers)
+    elif kind is Input.TEXTS:
+        sheet = read_texts(path, wanted, answers)
+    else:
+        sheet = read(path, wanted, answers)
+    if isinstance(sheet, FileSheet):
+        for line, row in sheet.rows:
+            row[sheet.found["path"]] = str(sheet.paths[line].absolute())
+            row.pop(CONTENT, None)
+        sheet.answers = {**sheet.answers, "path": sheet.found["path"]}
+    sheet.answers = {key: value for key, value in sheet.answers.items() if key not in FORMAT_ANSWERS}
+    return sheet
+
+
+def read_texts(path: Path, wanted: Sequence[str], answers: Mapping[str, str]) -> Sheet:
+    from ..recipes.text.texts import read_labelled, texts_of
+
+    sheet = read_labelled(path, wanted, answers)
+    texts, _ = texts_of(sheet)
+    for line, row in sheet.rows:
+        row[IDENTITY] = texts.get(line)
+    return sheet
+
+
+def read_images(path: Path, answers: Mapping[str, str]) -> Sheet:
+    from .._data.image_sheet import PATIENT_COLUMNS, list_images, scan
+    from .._data.intensity import Scale
+    from ..recipes.image.labels import add_dicom_patients, merge_patients
+
+    sheet = list_images(path, answers)
+    add_dicom_patients(sheet, scan(sheet, Cache(None, "files"), Scale()))
+    if column := sheet.find(GROUP, *PATIENT_COLUMNS):
+        merge_patients(sheet, column)
+    for line, row in sheet.rows:
+        row[IDENTITY] = sheet.pictures[line].digest
+    return sheet
+
+
+def with_whole_conversations(sheet: Sheet, group: str | None) -> Sheet:
+    """Return a sheet with one row for each conversation, so that no split runs through one."""
+    from ..recipes.chat.formats import conversations, has_row_for_each_message
+
+    person = group_column(sheet, group)
+    found, left_out = conversations(replace(sheet, found={}), person)
+    if has_row_for_each_message(sheet):
+        kept = [person] if person else []
+        rows = [
+            Row(line, {"messages": found[line], **{name: row.get(name) for name in kept}})
+            for line, row in sheet.rows
+            if line in found
+        ]
+        sheet = Sheet(["messages", *kept], rows, rejected=[(Row(line, {}), why) for line, why in left_out.items()])
+    for line, row in sheet.rows:
+        row[IDENTITY] = json.dumps(found.get(line), default=str)
+    return sheet
+
+
+def group_column(sheet: Sheet, group: str | None) -> str | None:
+    return replace(sheet, answers={GROUP: group}).answered(GROUP) if group else None
+
+
+def repeated_person(sheets: Sequence[Sheet]) -> str | None:
+    """Return a column of all sheets whose name and repeated values suggest that it identifies people."""
+    for name in (*filter(None, [sheets[0].found.get(GROUP)]), *PERSONS):
+        if all(sheet.matches(name) for sheet in sheets):
+            columns = [(sheet, sheet.matches(name)[0]) for sheet in sheets]
+            cells = [(id(sheet), row.get(column)) for sheet, column in columns for _, row in sheet.rows]
+            people = [(place, plain_class(cell)) for place, cell in cells if not is_missing(cell)]
+            if MIN_PERSONS <= len(set(people)) < len(people):
+                return columns[0][1]
+    return None

@@ -1,0 +1,111 @@
+"""Takes a simulation from the sites' rows to the folder with its results."""
+
+from __future__ import annotations
+
+import html
+import json
+from collections import Counter
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Any
+
+from .._bases.memory import free_memory
+from .._client.versions import Version
+from .._comparison.training import numbered
+from .._data import Question, Sheet
+from .._data.sheet import WARNING
+from .._site import dataset
+from .._site.consent.gaps import repeated_people
+from .._text import say
+from ..errors import FederatedError
+from ..recipes import Examples, Recipe
+from ..recipes.examples import all_held_out
+from .baselines import Baselines, concatenated, tested_version
+from .figures import FEDERATED, POOLED, comparison_of, comparison_table, conclusions
+from .partition import write_part
+
+
+@dataclass
+class Study:
+    """Holds the examples of the sites and of the test, as a recipe without noise reads them."""
+
+    workload: str
+    recipe: Recipe
+    folder: Path
+    settle: Callable[[Question, dict[str, str]], None]
+    sites: dict[str, dataset.Reading] = field(default_factory=dict)
+    test: Examples | None = None
+
+    def read(self, sheet: Sheet, name: str) -> dataset.Reading:
+        file, known = write_part(sheet, self.folder, name)
+        answers = dict(known)
+        while True:
+            try:
+                return dataset.Reading(file, *dataset.load(self.recipe, file, answers))
+            except Question as question:
+                self.settle(question, answers)
+
+    def add_site(self, name: str, sheet: Sheet) -> None:
+        """Read a site's rows before its process does, so that questions and errors reach the user."""
+        # With the salt of fed join, the baselines hold out the same rows as the site.
+        self.recipe.split_salt = f"{self.workload}/{name}"
+        try:
+            self.sites[name] = reading = self.read(sheet, f"site {name}")
+        except FederatedError as error:
+            raise FederatedError(f'at the site "{name}": {error}') from None
+        notes = [*reading.sheet.notes, *reading.examples.note.splitlines(), *repeated_people(self.recipe, reading)]
+        say(f"  {name}: {counts_text(reading.examples)}", *(f"    {one}" for one in notes if one.startswith(WARNING)))
+
+    def add_test(self, sheets: Sequence[Sheet]) -> None:
+        try:
+            parts = [self.read(sheet, f"test {number}").examples for number, sheet in enumerate(sheets)]
+        except FederatedError as error:
+            raise FederatedError(f"in the test rows: {error}. To do without them, add --compare no") from None
+        say(*(f"  set aside for the test: {counts_text(part)}" for part in parts))
+        self.test = all_held_out(concatenated(parts))
+
+    def join_arguments(self, options: Sequence[str]) -> dict[str, list[str]]:
+        return {
+            name: [str(one.file), *(f"--answer={key}={value}" for key, value in one.sheet.answers.items()), *options]
+            for name, one in self.sites.items()
+        }
+
+    def compare(self, version: Version, rounds: int, config: Mapping[str, Any]) -> dict[str, Any]:
+        assert self.test is not None
+        examples = self.test.held_out
+        federated = tested_version(version, examples)
+        free_memory()
+        data = {f"{name} alone": reading.examples for name, reading in self.sites.items()}
+        data |= dict.fromkeys((FEDERATED, POOLED), concatenated(list(data.values())))
+        baselines, models = Baselines(self.recipe, rounds, config, self.folder), {}
+        for name, own in data.items():
+            say(*[f"  {name}"] * (name != FEDERATED))
+            models[name] = federated if name == FEDERATED else baselines.train_and_test(own, examples)
+        sizes = {name: len(own) + len(own.held_out) for name, own in data.items()}
+        return comparison_of(models, sizes, numbered(self.test.held_out_groups or range(len(examples))))
+
+
+def counts_text(examples: Examples) -> str:
+    """Count the examples. Line numbers are not shown, because they are those of a temporary file."""
+    text = f"{len(examples) + len(examples.held_out):,} examples"
+    for reason, _ in Counter(examples.left_out.values()).most_common(1):
+        text += f", {len(examples.left_out):,} left out (most often: {reason})"
+    return text
+
+
+def save_model(version: Version, out: Path) -> None:
+    version.save(out, format="merged" if "base" in version.training else None)
+    (out / "report.html").write_text(version._way.ask("report", version_id=version.facts["version_id"]), "utf-8")
+
+
+def save_comparison(comparison: Mapping[str, Any], out: Path, is_noisy: bool) -> None:
+    """Print the comparison, and put it at the top of the report."""
+    title = f"On the same {comparison['test_rows']:,} test rows, with 95% intervals"
+    table = comparison_table(comparison)
+    notes = [*conclusions(comparison), *["Only the federated model was trained with noise."] * is_noisy]
+    say("", f"{title}:", *(f"  {line}" for line in str(table).splitlines()), *notes)
+    (out / "comparison.json").write_text(json.dumps(comparison, indent=2) + "\n")
+    section = f"<h2>Would federation pay?</h2><p>{title}:</p>{table._repr_html_()}<p>{html.escape(' '.join(notes))}</p>"
+    report = out / "report.html"
+    report.write_text(report.read_text("utf-8").replace("</h1>", f"</h1><section>{section}</section>", 1), "utf-8")
