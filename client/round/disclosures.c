@@ -40,6 +40,7 @@ _Static_assert(FED_SAFEGUARDS == 14, "CELLS needs one argument for each safeguar
 #define FOR_settings          CELLS(O, _, _, _, O, _, _, _, _, _, O, _, _, O)
 #define FOR_training_metrics  CELLS(O, _, _, _, O, _, _, _, M, O, O, _, _, O)
 #define FOR_metrics           CELLS(_, _, _, O, O, _, _, _, M, O, O, _, _, O)
+#define FOR_answer_scores     CELLS(_, _, _, O, O, _, _, _, M, O, O, _, _, O)
 #define FOR_evaluated         CELLS(_, _, _, O, O, _, M, O, M, O, O, _, _, O)
 #define FOR_counts            CELLS(_, O, O, _, O, O, M, O, M, O, O, _, _, O)
 #define FOR_calibration       CELLS(D, _, _, _, _, _, _, _, _, _, _, _, _, D)
@@ -112,6 +113,10 @@ const FedDisclosure fed_disclosures[] = {
 	{
 		CONTENT(metrics), FED_AS_METRIC, {"evaluation.*"},
 		IN_EVALUATIONS, "metrics",
+	},
+	{
+		CONTENT(answer_scores), FED_AS_METRIC, {"evaluation.token_accuracy", "evaluation.exact_match"},
+		IN_EVALUATIONS, "token accuracy and exact matches",
 	},
 	{
 		CONTENT(evaluated), FED_AS_METRIC, {"evaluation.num_examples"},

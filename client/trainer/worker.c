@@ -245,6 +245,7 @@ fixed_reason(const char *name)
 		{"no_site_results", FED_REASON_NO_SITE_RESULTS},
 		{"evaluation_limit", "the site has reached its limit of evaluations (--max-evaluations)"},
 		{"small_folds", "a fold could reveal single rows of the site; use fewer folds or --leave-one-site-out"},
+		{"own_check", "the update did not pass the site's own check; try a lower learning rate or fewer epochs"},
 		{"already_evaluated", "the site has already evaluated this version on another part of the same data"},
 	};
 

@@ -79,9 +79,9 @@ export const WORKLOAD_KINDS: WorkloadKind[] = [
   {
     id: 'chat',
     title: 'Conversations',
-    text: 'Fine-tunes a language model with LoRA.',
+    text: 'Fine-tunes a language model with LoRA. Sites mask e-mail addresses and numbers first, but not names.',
     fields: [['Base model', 'HuggingFaceTB/SmolLM2-135M-Instruct']],
-    command: (name, [base]) => `fed workload create ${name} --recipe chat --base ${base}`,
+    command: (name, [base]) => `fed workload create ${name} --recipe chat --base ${base} --option mask=true`,
   },
   {
     id: 'own',

@@ -56,8 +56,8 @@ function caveatsOf({ accuracy, majority_accuracy: baseline }: Metrics): string[]
 function measuredWords(session: Session, before: Metrics, round: Round): string {
   const after = round.evaluation;
   const isNoisy = isRecordLevel(session.privacy);
-  const wanted = [...new Set([session.outcome?.metric ?? '', 'concordance', 'mae', 'accuracy'])]
-    .filter((name) => name in after);
+  const usual = ['concordance', 'mae', 'token_accuracy', 'exact_match', 'accuracy'];
+  const wanted = [...new Set([session.outcome?.metric ?? '', ...usual])].filter((name) => name in after);
   const names = wanted.length > 0 ? wanted : sortMetrics(Object.keys(after)).slice(0, 1);
   const islands = evaluatorWords(round, session);
   return [

@@ -213,6 +213,8 @@ class Server(Aliased):
                 raise FederatedError(f"{reason}, which does not support record-level privacy")
             training = with_privacy(training, plain(epsilon), plain(privacy or {}))
         ready = recipe_of(training)
+        if ready._masks:
+            training["requires_fed"] = "0.6.0"
         training["options"].update(ready.resolved_options())
         training["config"] = checked({**({} if ready.privacy else ready.config), **(config or {})})
         if not reason and not ready.privacy:

@@ -6,9 +6,9 @@ import argparse
 import os
 import sys
 import warnings
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import ExitStack, nullcontext
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any
 
@@ -18,15 +18,16 @@ from .._data import Question, Sheet, read
 from .._data.file_sheet import FileSheet
 from .._data.lists import label_list
 from .._data.questions import TITLES, question_column
-from .._data.sheet import WARNING, Row, text_of_cell
+from .._data.sheet import MAP, WARNING, Row, text_of_cell
 from .._data.summary import by_cause
 from .._data.text_files import DOCUMENT_SUFFIXES, file_text, texts_to_classify
+from .._results.answer_scores import answer_scores, scores_line
 from .._results.answers import Answerer
 from .._results.forms import open_folder
 from .._results.predictions import ALLOWANCES, ClassifierPredictor, Prediction, sheet_of_records
 from .._results.predictor import RECIPE, Predictor, classifier_of, training_of
 from .._site.model.loading import load_folder, local_model, name_clash
-from .._site.model.lookup import site_of
+from .._site.model.lookup import models_to_compare, site_of
 from .._site.site import all_sites
 from .._text import one_line, warn
 from .._training import Input, TrainingSpec, descriptor_of
@@ -75,7 +76,14 @@ def command(arguments: list[str]) -> int:
         help="write columns whose names are the same for all versions (default with --file - or --out -: csv)",
     )
     add("--version", type=int, metavar="N", help="model version to ask (default: the current one)")
-    add("--compare", nargs="?", const=BASE, metavar="N", help="also ask the base model, or version N")
+    add(
+        "--compare",
+        nargs="?",
+        const=BASE,
+        metavar="N",
+        help="also ask the base model, or version N; at a site, the base, joint and tuned models",
+    )
+    add("--system", metavar="TEXT", help="system message of a chat model; it replaces those in the file")
     add("--base", metavar="MODEL", help="the base model, if the workload does not specify one")
     add(
         "--max-new-tokens",
@@ -115,7 +123,8 @@ def command(arguments: list[str]) -> int:
         cli.error("--out holds the coefficients of one version, so it cannot be used with --compare")
     if args.coefficients and (unused := given_options(args, "--threshold", "--map", "--answer")):
         cli.error(f"{unused[0]} needs --file, and cannot be used with --coefficients")
-    if args.tenant is not None and (remote := given_options(args, "--dsn", "--url", "--compare", "--version")):
+    remote = given_options(args, "--dsn", "--url", *["--compare"] * (args.compare != BASE), "--version")
+    if args.tenant is not None and remote:
         cli.error(f"--tenant cannot be used with {remote[0]}, because a tuned model exists only at its site")
     if args.fallback and args.tenant is None:
         cli.error("--fallback needs --tenant")
@@ -136,7 +145,10 @@ def command(arguments: list[str]) -> int:
 
 def ask_model(args: argparse.Namespace, folder: Path | None) -> None:
     if folder is not None:
-        if given_options(args, "--compare", "--version"):
+        site = site_of(folder) if args.compare == BASE else None
+        if given_options(
+            args, "--version", *["--compare"] * (not site or not site.settings.spec.descriptor.generates_text)
+        ):
             raise FederatedError(
                 f"{folder} has only one model version. To get another version from the coordinator, add --url or --dsn"
             )
@@ -154,6 +166,8 @@ class Asked:
     folder: Path | None
     # The user's answers to questions about the file.
     answers: dict[str, str]
+    # Each model's scores, if the file has expected answers.
+    scores: dict[str, Any] = field(default_factory=dict)
 
     @property
     def training(self) -> dict[str, Any]:
@@ -173,22 +187,34 @@ class Asked:
 
     def models(self) -> Iterator[tuple[str, tuple[Any, Any]]]:
         """Yield the named models with their tokenizers, one at a time, because two may need too much memory."""
-        if self.folder is not None:
+        if self.folder is not None and self.args.compare and (site := site_of(self.folder)):
+            yield from models_to_compare(site, self.folder)
+        elif self.folder is not None:
             yield self.folder.resolve().name, open_folder(self.folder)
         for version in self.versions():
             yield named(version), version.open(self.args.base)
         if self.version is not None and self.args.compare == BASE:
             yield BASE, self.version.open(self.args.base, trained=False)
 
-    def answers_to(self, questions: Sequence[str]) -> Iterator[tuple[str, Iterator[str]]]:
+    def answerers(self) -> Iterator[tuple[str, Answerer]]:
         for name, opened in self.models():
             if not opened[0].can_generate():
                 warn_ignored(self.args, "on a classifier", "--max-new-tokens")
-            limit = self.args.max_new_tokens
-            answers = Answerer(*opened).answers(questions, MAX_NEW_TOKENS if limit is None else limit)
-            # The model is then freed with its last answer.
-            del opened
-            yield name, answers
+            answerer = Answerer(*opened)
+            if self.args.system is not None and not answerer.chats:
+                raise FederatedError("--system needs a chat model")
+            yield name, answerer
+            # This frees the model before the next one is loaded.
+            del opened, answerer.net
+
+    def generate(self, answerer: Answerer, question: Any) -> str:
+        system, limit = self.args.system, self.args.max_new_tokens
+        if system is not None:
+            messages = [{"role": "user", "content": question}] if isinstance(question, str) else question
+            question = [{"role": "system", "content": system}] * bool(system)
+            question += [part for part in messages if part["role"] not in ("system", "developer")]
+            question[0] = {**question[0], "tools": messages[0].get("tools")}
+        return next(answerer.answers([question], MAX_NEW_TOKENS if limit is None else limit))
 
     def classifiers(self) -> Iterator[tuple[str, ClassifierPredictor]]:
         if descriptor_of(self.training).uses_ngrams:
@@ -218,10 +244,14 @@ class Asked:
             raise FederatedError(
                 f'"{self.folder / RECIPE}" does not describe a table, text or image model; copy the folder again'
             )
-        if not is_table and (self.args.coefficients or self.args.map):
+        if not is_table and (
+            self.args.coefficients or (self.args.map and (recipe.has_predictor or not self.args.file))
+        ):
             raise FederatedError('--coefficients and --map need a workload that uses the "table" recipe')
         if not recipe.has_predictor and self.args.threshold is not None:
             raise FederatedError('--threshold needs a workload that uses the "table", "text" or "image" recipe')
+        if recipe.has_predictor and self.args.system is not None:
+            raise FederatedError("--system needs a chat model")
         if recipe.has_predictor:
             unused = [
                 "--max-new-tokens",
@@ -252,8 +282,8 @@ class Asked:
                     name, row["label"], probabilities={one: row[f"p({one})"] for one in classifier.class_names}
                 )
         else:
-            for name, (answer,) in self.answers_to([self.args.question]):
-                self.print_answer(name, answer)
+            for name, answerer in self.answerers():
+                self.print_answer(name, self.generate(answerer, self.args.question))
 
     def take_images(self) -> None:
         """Take the question as a path. A folder, a table and any path with --out are answered like a --file."""
@@ -313,7 +343,8 @@ class Asked:
                 settle(question, self.answers)
         write_answers(out, args.format, sheet, answers)
         if args.json and out != STREAM:
-            print_json(out=str(out), rows=sheet.row_count + len(sheet.rejected), notes=sheet.notes)
+            scores = {"scores": self.scores} if self.scores else {}
+            print_json(out=str(out), rows=sheet.row_count + len(sheet.rejected), notes=sheet.notes, **scores)
             return
         for note in sheet.notes:
             print(one_line(note), file=sys.stderr if out == STREAM else sys.stdout)
@@ -359,22 +390,45 @@ class Asked:
             **labels,
         }
 
+    def read_prompts(self, sheet: Sheet, chats: bool) -> tuple[Sheet, Mapping[int, Any], dict[int, str]]:
+        """Return the file, each line's question with its expected answer, and the reason for each line without one."""
+        reasons = {row.line: reason for row, reason in sheet.rejected}
+        if not chats:
+            sheet, column = self.read_questions(sheet)
+            return sheet, {line: (text_of_cell(row.get(column)), None) for line, row in sheet.rows}, reasons
+        from ..recipes.chat.prompts import prompts_of
+
+        sheet, site = with_header(sheet), site_of(self.folder) if self.folder else None
+        saved = site.settings.answers if site and not self.answers.keys() & set(TITLES) else {}
+        own = {
+            key: one for key, one in saved.items() if one in (*sheet.columns, "none") or key.startswith((MAP, "strip"))
+        }
+        sheet.answers = {**own, **self.answers}
+        prompts, unusable = prompts_of(sheet, tidies=not site or site.settings.tidies)
+        sheet.refuse_unused_answers(self.answers)
+        return sheet, prompts, reasons | unusable
+
     def answer_questions(self) -> tuple[Sheet, Columns]:
-        sheet, column = self.read_questions(read(self.args.file, TITLES, self.answers))
-        questions = [text_of_cell(row.get(column)) for _, row in sheet.rows]
-        answers: Columns = {}
-        for name, found in self.answers_to(questions):
-            answers[name] = {row.line: reason for row, reason in sheet.rejected}
-            for done, (row, answer) in enumerate(zip(sheet.rows, found, strict=True), 1):
-                answers[name][row.line] = answer
+        sheet = read(self.args.file, TITLES, self.answers)
+        answers: dict[str, dict[int, Any]] = {}
+        for name, answerer in self.answerers():
+            if not answers:
+                sheet, prompts, reasons = self.read_prompts(sheet, answerer.chats)
+            own = answers[name] = {}
+            for done, (line, (question, _)) in enumerate(prompts.items(), 1):
+                try:
+                    own[line] = self.generate(answerer, question)
+                except FederatedError as error:
+                    reasons[line] = str(error)
                 if sys.stderr.isatty():
-                    end = "\n" if done == len(questions) else ""
-                    print(f"\r{name}: {done} of {len(questions)}", end=end, file=sys.stderr)
-        sheet.notes += [f"No answer for {cause}" for cause in by_cause((row.line, why) for row, why in sheet.rejected)]
+                    print(f"\r{name}: {done} of {len(prompts)}", end="\n" * (done == len(prompts)), file=sys.stderr)
+            if pairs := [(answer, prompts[line][1]) for line, answer in own.items() if prompts[line][1]]:
+                self.scores[name] = answer_scores(pairs)
+                sheet.notes.append(scores_line(name, self.scores[name]))
+        sheet.notes += [f"No answer for {cause}" for cause in by_cause(reasons.items())]
         if self.args.format:
-            (texts,), notes = answers.values(), {row.line: reason for row, reason in sheet.rejected}
-            return sheet, {"prediction": {**texts, **dict.fromkeys(notes)}, "note": notes}
-        return sheet, answers
+            return sheet, {"prediction": own, "note": reasons}
+        return sheet, {name: {**reasons, **own} for name, own in answers.items()}
 
     def predictors(self) -> dict[str, Any]:
         """Return the requested models of a workload without a base, by name."""

@@ -6,7 +6,9 @@ import argparse
 import contextlib
 import getpass
 import os
+import re
 import sys
+from collections.abc import Callable
 from functools import partial
 from pathlib import Path
 from typing import Any
@@ -86,6 +88,9 @@ def make_parser() -> Parser:
     add("--address", metavar="ADDRESS", help="with --resume: the coordinator's new address")
     # Releases took this prefix for --answer.
     add("--a", dest="answer", action="append", help=argparse.SUPPRESS)
+    add = parser.add_argument_group("For conversations").add_argument
+    add("--mask", choices=("yes", "no"), metavar="yes|no", help="mask identifiers, and check updates for memorisation")
+    add_mask_lists(add)
     add = parser.add_argument_group("For many tenants").add_argument
     add("--by", metavar="COLUMN", help="make an Island of each value of this column, such as tenant_id")
     add(
@@ -95,6 +100,18 @@ def make_parser() -> Parser:
     add("--tenant-setting", metavar="NAME", help="run each tenant's query with its ID in this setting")
     add("--tenant", metavar="ID", help="with --resume: take back a tenant that has opted out or needs new consent")
     return parser
+
+
+def add_mask_lists(add: Callable[..., object]) -> None:
+    add("--mask-pattern", metavar="REGEX", type=pattern, action="append", help="also mask what matches; repeatable")
+    add("--keep", metavar="TEXT", action="append", help="do not mask this, so that it reaches all sites; repeatable")
+
+
+def pattern(text: str) -> str:
+    try:
+        return re.compile(text).pattern
+    except re.error as error:
+        raise argparse.ArgumentTypeError(f'"{text}" is not a regular expression: {error}') from None
 
 
 def epochs(text: str) -> int:
@@ -188,6 +205,9 @@ def request_of(args: argparse.Namespace, url: str) -> lifecycle.Request:
     converted = {
         **{name: os.path.realpath(path) for name, path in paths.items() if path},
         "--require": args.require and tuple(sorted(required - {"none"})),
+        "--mask": args.mask and args.mask == "yes",
+        "--mask-pattern": args.mask_pattern and tuple(filter(None, args.mask_pattern)),
+        "--keep": args.keep and tuple(filter(None, args.keep)),
         "DIRECTORY": args.on_version and os.getcwd(),
         "--compare": args.compare and args.compare == "yes",
     }

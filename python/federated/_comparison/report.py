@@ -25,6 +25,10 @@ from .statistics import (
 from .training import Alone, LocalTrainer, numbered
 
 NAMES = {"base": "base model", "alone": "trained alone", "joint": "joint model", "tuned": "joint model, tuned here"}
+# An alarm that needs a higher AUC would miss most memorisation.
+MAX_THRESHOLD = 0.85
+# A base model that answers fewer general questions has too little to forget.
+MIN_GENERAL_ANSWERS = 5
 
 
 def audit(trainer: LocalTrainer, joint: Any, held_out: Scores) -> dict[str, Any]:
@@ -169,12 +173,36 @@ def untested_note(labels: list[str]) -> str:
 
 
 def memorisation_note(found: Mapping[str, Any]) -> str:
+    if found.get("recital") == "detected":
+        return (
+            "Warning: the joint model has memorised rare strings or identifiers of this site. Do not share or publish"
+            " it. Train it again from the base model, with masking or with differential privacy."
+        )
     if found["alarm"]:
         return (
             "Warning: the joint model has memorised training examples of this site: their loss distinguishes them from"
             f" held-out examples (AUC {found['auc']:.2f}). Do not share or publish the model."
             " Train it again with fewer rounds or local_epochs, or with differential privacy."
         )
-    if found["threshold"] > 1:
-        return "Memorisation: there are too few held-out examples for the test."
+    can_tell = found["threshold"] <= MAX_THRESHOLD
+    if "recital" in found:
+        examples = f"none detected (AUC {found['auc']:.2f})" if can_tell else "not tested, as too few are held out"
+        return (
+            f"Memorisation of rare strings and identifiers: {found['recital']}. Of whole examples: {examples}."
+            " Short names and frequent details are not tested."
+        )
+    if not can_tell:
+        return "Memorisation: not tested, because there are too few held-out examples."
     return f"Memorisation: none detected (AUC {found['auc']:.2f}). This does not prove that the model is private."
+
+
+def forgetting_note(found: Mapping[str, int]) -> str:
+    if "joint" not in found:
+        return "Forgetting: not tested, because the base model answers too few general questions in English."
+    figures = "of {questions} general questions, the base model answers {base}, the joint {joint} and the tuned {tuned}"
+    if 2 * min(found["joint"], found["tuned"]) > found["base"]:
+        return f"Forgetting: {figures.format(**found)}."
+    return (
+        f"Warning: forgetting is large: {figures.format(**found)}."
+        " Use the model only for your task, or train it with fewer rounds or a lower learning rate."
+    )

@@ -26,6 +26,10 @@ MAP, PERCENT = "map:", "percent:"
 # The answer that names the column that identifies persons or customers.
 GROUP = "group-column"
 WARNING = "Warning: "
+# In `found`, this prefix marks a column that only keeps rows out of the training, for one of these reasons.
+FILTER = "filter:"
+BAD_ANSWER = "all of its answers are excluded from training (weight 0, label false or a bad rating)"
+ONLY_NOTES = "no answer, only internal notes"
 
 
 class Question(FederatedError):
@@ -104,6 +108,8 @@ class Sheet:
     codes: dict[str, dict[str, Any]] = field(default_factory=dict)
     # The faults that the caller of a prediction accepts with a warning.
     allowed: Collection[str] = ()
+    # Questions for a user who is present. Each has a warning for one who is not.
+    doubts: list[Question] = field(default_factory=list)
 
     def _store(self, table: ArrowTable) -> None:
         """Replace the rows by columns."""
@@ -156,6 +162,10 @@ class Sheet:
         if problem and WARNING + problem not in self.notes:
             self.notes.append(WARNING + problem)
 
+    def doubt(self, question: Question, problem: str) -> None:
+        self.doubts.append(question)
+        self.warn(problem)
+
     def find(self, key: str, *names: str) -> str | None:
         """Return the column for `key`: the one that its answer names, or else one named `key` or one of `names`."""
         column = self.answered(key) if key in self.answers else self.named(key, [key, *names])
@@ -177,7 +187,7 @@ class Sheet:
                     f'--map refers to "{key.removeprefix(MAP)}", which is not a column that the workload uses'
                 )
             if key not in self.found and key not in FILE_ANSWERS:
-                valid = [*(key for key in self.found if not key.startswith((MAP, PERCENT))), *FILE_ANSWERS]
+                valid = [*(key for key in self.found if not key.startswith((MAP, PERCENT, FILTER))), *FILE_ANSWERS]
                 raise FederatedError(f'--answer "{key}" does not apply to this file; valid keys: {", ".join(valid)}')
 
     def name_columns(self, names: Sequence[str]) -> None:

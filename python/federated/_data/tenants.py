@@ -139,7 +139,7 @@ class Source:
         column = self.column_of(sheet)
         # Take tenant names only from rows that match the header. In rejected rows, cells may have shifted.
         out = {
-            name: replace(sheet, rows=[], rejected=[], notes=[], found={})
+            name: replace(sheet, rows=[], rejected=[], notes=[], found={}, doubts=[])
             for name in (names_in(sheet.rows, column) if names is None else names)
         }
         for row in sheet.rows:

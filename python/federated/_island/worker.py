@@ -50,6 +50,10 @@ def with_count(evaluate: Evaluate | None) -> Evaluate | None:
     return evaluate
 
 
+class Declined(Exception):
+    """Declines a task. The argument names one of the fixed reasons in client/trainer/worker.c."""
+
+
 class Worker:
     """Does the tasks that fed brings, with the functions of a user."""
 
@@ -175,6 +179,9 @@ def serve_tasks(conversation: Conversation, worker_for: Callable[[Mapping[str, s
             try:
                 with worker.turn:
                     conversation.work.run(partial(worker.do, files))
+            except Declined as reason:
+                conversation.answer("the site has declined", str(reason))
+                continue
             except Cancelled:
                 say("the task was cancelled because it timed out or the round is over")
             except Exception as error:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from functools import cached_property
 from typing import Any
 
 from .._bases import device
@@ -21,9 +22,13 @@ class Answerer:
         self.net = net.eval().to(self.device)
         self.tokenizer = tokenizer
 
-    def answers(self, questions: Sequence[str], longest: int) -> Iterator[str]:
-        """Yield an answer to each question, with at most `longest` new tokens."""
-        run = self.label if not self.net.can_generate() else self.chat if self.tokenizer.chat_template else self.go_on
+    @property
+    def chats(self) -> bool:
+        return bool(self.net.can_generate() and self.tokenizer.chat_template)
+
+    def answers(self, questions: Sequence[Any], longest: int) -> Iterator[str]:
+        """Yield an answer of at most `longest` new tokens to each text or, if the model chats, list of messages."""
+        run = self.chat if self.chats else self.go_on if self.net.can_generate() else self.label
         with self.torch.no_grad():
             for question in questions:
                 yield run(question, longest)
@@ -32,8 +37,20 @@ class Answerer:
         tokens = self.tokenizer(text, return_tensors="pt", truncation=True).to(self.device)
         return str(self.net.config.id2label[int(self.net(**tokens).logits[0].argmax())])
 
-    def chat(self, question: str, longest: int) -> str:
-        text = render(self.tokenizer, [{"role": "user", "content": question}], True)
+    def prompt(self, question: str | list[dict[str, Any]]) -> str:
+        """Render a question as training does."""
+        if isinstance(question, str):
+            return render(self.tokenizer, [{"role": "user", "content": question}], True)
+        return str(self.encoder.text(question, True))
+
+    @cached_property
+    def encoder(self) -> Any:
+        from ..recipes.chat.mask import Encoder
+
+        return Encoder(self.tokenizer, keeps_reasoning=False)
+
+    def chat(self, question: Any, longest: int) -> str:
+        text = self.prompt(question)
         stops = stop_ids(self.tokenizer, self.net.generation_config.eos_token_id)
         answer = self.written(self.tokenizer(text, return_tensors="pt", add_special_tokens=False), longest, stops)
         end = stop_text(self.tokenizer)

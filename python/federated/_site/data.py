@@ -10,12 +10,13 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from functools import cached_property, partial
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, cast
 
 from .._bases.loading import choose_device
 from .._bases.memory import free_memory
 from .._connections.coordinator import Coordinator
 from .._data import Question
+from .._data.identifiers import Detector
 from .._island.island import show_event
 from .._island.worker import Evaluate, Train, Worker, with_count
 from .._models import Model, adapt
@@ -27,6 +28,7 @@ from .consent import budget
 from .consent.changes import data_changes, usable
 from .gate import Gate
 from .members import Member
+from .memorised import MASKED, strings_of
 from .site import Site
 from .status import State, update_status
 from .validation import Turn
@@ -35,6 +37,7 @@ if TYPE_CHECKING:
     from ..recipes import Recipe
     from ..recipes.privacy import Paid
     from .consent.dry_run import DryRun
+    from .guard import RecitalGuard
     from .shared_model import SharedModel
 
 
@@ -50,6 +53,14 @@ class MemberData:
 
     def __post_init__(self) -> None:
         self.changes = data_changes(self.member.baseline, self.reading) if self.member.baseline else []
+        if self.recipe._masks and not self.recipe.privacy:
+            self.recipe._hidden = strings_of(self.member.folder, MASKED)
+
+    @cached_property
+    def guard(self) -> RecitalGuard:
+        from .guard import RecitalGuard
+
+        return RecitalGuard(self.member, cast(Any, self.recipe))
 
 
 def evaluation_of(recipe: Recipe, sends_all_metrics: bool) -> Evaluate:
@@ -88,6 +99,8 @@ class SiteData:
         choose_device(self.site.settings.device)
         recipe = recipe_of(self.site.settings.training, self.site.settings.split_salt)
         recipe.cache_file, recipe._small_cells = self.site.folder.cache, self.site.settings.small_cells
+        recipe._tidies, recipe._site_masks = self.site.settings.tidies, self.site.settings.masks
+        recipe._detector = Detector(self.site.settings.mask_patterns, self.site.settings.keep)
         return recipe
 
     @cached_property
@@ -215,11 +228,13 @@ class SiteData:
 
     def functions(self, data: MemberData) -> tuple[Train, Evaluate]:
         if not data.recipe.privacy:
-            return data.recipe.train, evaluation_of(data.recipe, self.site.settings.sends_all_metrics)
+            train = data.guard.train if data.recipe._masks else data.recipe.train
+            return train, evaluation_of(data.recipe, self.site.settings.sends_all_metrics)
         from ..recipes.privacy import PrivateTrainer
 
         trainer = PrivateTrainer(data.recipe, self.paid[data.member.host_id])
-        return trainer.train, trainer.evaluate
+        noisy = partial(data.guard.train_with_noise, trainer.train) if data.recipe._masks else trainer.train
+        return noisy, trainer.evaluate
 
     def load_net(self) -> Any:
         from ..recipes.memory import build

@@ -41,7 +41,9 @@ def invited_site(url: str, invitation: Mapping[str, Any], file: str) -> Site:
     tenancy = Tenancy(secrets.token_hex(32), cap) if cap else None
     folder, joined = folder_of(host_id), sites_of(host_id)
     if (site := next((one for one in joined if one.settings.workload == workload), None)) is None:
-        new = Settings(url=url, workload=workload, training=training, bounds=Bounds(limit), tenants=tenancy)
+        new = Settings(
+            url=url, workload=workload, training=training, bounds=Bounds(limit), tenants=tenancy, tidies=True
+        )
         # Tenants get the joint model too, from fed ask without --tenant.
         new = replace(new, split_salt=f"{workload}/{host_id}", use="tuned" if cap else "joint", merges_4bit=False)
         return Site(folder_of(full_name(host_id, workload)) if joined else folder, new)

@@ -36,9 +36,14 @@ class Disclosure:
     action: str
 
 
+def agreed(settings: Settings) -> list[str]:
+    # A custom recipe could report metrics of these names before they were a content of their own.
+    return [*settings.agreed, *["answer_scores"] * (settings.spec.is_custom and "metrics" in settings.agreed)]
+
+
 def consent_of(settings: Settings, is_proposal: bool) -> dict[str, Any]:
     consent = {
-        "agreed": None if is_proposal else settings.agreed,
+        "agreed": None if is_proposal else agreed(settings),
         "share": settings.share,
         "chose_share": settings.chose_share or settings.validate_only,
         "metrics": None if is_proposal or settings.sends_all_metrics or settings.spec.is_custom else BASIC_METRICS,
@@ -73,6 +78,7 @@ class Gate:
         """Return the contents that can leave the site. A custom recipe may inherit those of any built-in one."""
         spec, table = self.settings.spec, [Disclosure(**row) for row in self.ask()["contents"]]
         foreign = set() if spec.is_custom else RECIPE_CONTENTS - set(spec.contents)
+        foreign |= set() if spec.is_custom or spec.descriptor.generates_text else {"answer_scores"}
         return {one.name: one for one in table if one.action in ("allow", "mask") and one.name not in foreign}
 
     @property
@@ -125,7 +131,7 @@ def not_agreed(settings: Settings) -> list[str]:
     relaxed = [
         f'more than "{key}" of the earlier policy allowed' for key in limited if limited[key] != proposal.rules.get(key)
     ]
-    return [one.label for one in proposal.contents.values() if one.name not in settings.agreed] + relaxed
+    return [one.label for one in proposal.contents.values() if one.name not in agreed(settings)] + relaxed
 
 
 def as_agreed(settings: Settings) -> Settings:

@@ -71,6 +71,8 @@ def join(url: str, code: str, request: Request) -> None:
     data = data_of(site)
     try:
         read(data, request)
+        if request.confirm and not request.yes and not request.dry_run and ask_about_data(data, request):
+            read(data := data_of(site), request)
         has_agreed = ask_consent(data, request)
     except (KeyboardInterrupt, EOFError):
         print(f"\n{NOT_JOINED}")
@@ -247,6 +249,21 @@ def read(data: SiteData, request: Request) -> None:
                 "the recipe does not define example_losses(), so it does not support --compare yes or --use tuned"
             )
         site.settings = replace(site.settings, compare=False, use="joint")
+
+
+def ask_about_data(data: SiteData, request: Request) -> bool:
+    """Ask what an unattended site is only warned of. Return whether the data must be read again."""
+    site, before = data.site, data.site.settings
+    answers, choice = dict(before.answers), dict[str, str]()
+    for question in {one.key: one for own in data.members.values() for one in own.reading.sheet.doubts}.values():
+        request.settle(question, answers)
+    if before.spec.descriptor.generates_text and before.mask is None and not before.masks:
+        text = (
+            "A model can recite your customers' e-mail addresses and numbers at other sites. Mask them (recommended)?"
+        )
+        request.settle(Question("mask", text, ["yes", "no"]), choice)
+    site.settings = replace(before, answers=answers, mask=choice["mask"] == "yes" if choice else before.mask)
+    return (answers, site.settings.masks) != (before.answers, before.masks)
 
 
 def ask_consent(data: SiteData, request: Request) -> bool:

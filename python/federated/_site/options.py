@@ -38,7 +38,20 @@ def apply_options(settings: Settings, options: Mapping[str, Any], answers: Mappi
         if name in given and not new.spec.descriptor.is_exact:
             raise FederatedError(f'{name} needs the recipe "regression", but the recipe is "{new.spec.recipe}"')
     check_sharing(new, options)
+    check_masking(new, options)
     return new
+
+
+def check_masking(settings: Settings, options: Mapping[str, Any]) -> None:
+    for name in (name for name in ("--mask", "--mask-pattern", "--keep") if options.get(name)):
+        if not settings.spec.descriptor.generates_text:
+            raise FederatedError(f'{name} needs the recipe "chat", but the recipe is "{settings.spec.recipe}"')
+        if not settings.masks:
+            raise FederatedError(f"{name} needs masking: add --mask yes")
+    if options.get("--mask") is False and settings.masks:
+        raise FederatedError(
+            "--mask no cannot be used, because the workload requires masking. Use --keep for exceptions"
+        )
 
 
 def check_sharing(settings: Settings, options: Mapping[str, Any]) -> None:

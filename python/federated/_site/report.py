@@ -11,7 +11,7 @@ from .._client.display import basis_words, lost, metric_words
 from .._connections.coordinator import Coordinator
 from .._text import one_line
 from ..errors import NO_CONNECTION, FederatedError
-from . import keys, lifecycle
+from . import keys, lifecycle, memorised
 from .consent import budget, gaps
 from .consent.changes import workload_change
 from .model.compare import Comparison, pending_comparisons
@@ -188,6 +188,7 @@ class SiteReport:
             return
         (member,) = members.known()
         yield from budget.describe(site.settings, member.dataset)
+        yield from memorised.describe(member.folder)
         if self.model:
             yield from own_evaluation(self.model, site.settings) if "held_out" in self.model else ()
             yield from Comparison(site, member, self.model).describe()

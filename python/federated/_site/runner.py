@@ -21,6 +21,7 @@ from typing import Any, NoReturn
 from .._connections.coordinator import Coordinator
 from .._connections.trial import LoginRefused
 from .._island.conversation import TAKEN_BACK, Conversation
+from .._island.worker import Declined
 from .._signals import resending_lost
 from .._text import one_line, say
 from ..errors import FederatedError
@@ -32,7 +33,7 @@ from .model.follow import Follower
 from .model.install import remove_leftovers
 from .site import Site
 from .status import State
-from .validation import Declined, evaluations_this_year
+from .validation import evaluations_this_year
 
 # Seconds between two checks of the workload. After a task they are more frequent, because a result is likely.
 POLL_SECONDS = 15.0

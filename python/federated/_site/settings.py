@@ -104,6 +104,12 @@ class Settings(Baseline):
     merges_4bit: bool = True
     min_class_rows: int = option("--min-class-rows", 3)
     min_rows_per_term: int = option("--min-rows-per-term", 3)
+    # Sites that joined before version 0.6.0 go on reading their conversations as they did.
+    tidies: bool = False
+    # None if the site has not chosen. The workload can turn masking on too.
+    mask: bool | None = option("--mask")
+    mask_patterns: Sequence[str] = option("--mask-pattern", ())
+    keep: Sequence[str] = option("--keep", ())
     tenants: Tenancy | None = None
     # A random token that changes with each consent, and so outdates the members' own baselines.
     consent: str | None = None
@@ -117,6 +123,10 @@ class Settings(Baseline):
     @property
     def has_record_privacy(self) -> bool:
         return bool(self.spec.privacy)
+
+    @property
+    def masks(self) -> bool:
+        return self.spec.descriptor.generates_text and bool(self.mask or self.spec.options.get("mask"))
 
     @property
     def keeps_adapter(self) -> bool:

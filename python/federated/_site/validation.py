@@ -14,7 +14,7 @@ from functools import cached_property
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from .._island.worker import Evaluate
+from .._island.worker import Declined, Evaluate
 from .._models.task import Task, numbers
 from .._text import say
 from .dataset import Reading, file_digest
@@ -27,10 +27,6 @@ if TYPE_CHECKING:
 
 YEAR_SECONDS = 365 * 86400
 MAX_FOLDS = 20
-
-
-class Declined(Exception):
-    """Declines a task. The argument names one of the fixed reasons in client/trainer/worker.c."""
 
 
 def evaluations_this_year(folder: Folder) -> int:

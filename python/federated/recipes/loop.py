@@ -56,6 +56,7 @@ class Objective(Protocol):
     def example_losses(self, net: Any, examples: Sequence[Any]) -> torch.Tensor: ...
     def example_length(self, example: Any) -> int: ...
     def example_weight(self, example: Any) -> float: ...
+    def _redrawn(self, examples: Sequence[Any]) -> Sequence[Any]: ...
     def make_optimizer(self, net: Any, learning_rate: float, examples: int) -> torch.optim.Optimizer: ...
 
 
@@ -189,7 +190,7 @@ def train_round(recipe: Objective, net: Any, task: Task) -> float:
         # For dropout.
         torch.manual_seed(round_seed(task) + 1)
         for step, batch in enumerate(steps(task)):
-            for loss in backward(recipe, net, batch, divisor, optimizer.zero_grad):
+            for loss in backward(recipe, net, recipe._redrawn(batch), divisor, optimizer.zero_grad):
                 loss_sum += loss.item()
             torch.nn.utils.clip_grad_norm_(parameters, recipe.max_grad_norm)
             # After clipping, which would weaken the term whenever the data's gradient is large.

@@ -142,7 +142,9 @@ class PrivateTrainer:
         optimizer = recipe.make_private_optimizer(net, mechanism["learning_rate"])
         for _ in tqdm(range(mechanism["steps"]), f"round {task.round}/{task.total_rounds}", disable=None, leave=False):
             sample = [units[index] for index in poisson_sample(len(units), mechanism["sampling_rate"]).tolist()]
-            sums = clipped_sum(recipe, net, sample, clip_norm, recipe.is_rowwise)
+            sums = clipped_sum(
+                recipe, net, [list(recipe._redrawn(unit)) for unit in sample], clip_norm, recipe.is_rowwise
+            )
             for parameter, summed in zip(trainable(net), sums, strict=True):
                 noise = gaussian(summed.shape or (1,), mechanism["noise_multiplier"] * clip_norm).view_as(summed)
                 parameter.grad = ((summed.cpu() + noise) / DIVISOR).to(parameter)

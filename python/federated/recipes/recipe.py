@@ -15,6 +15,7 @@ from .._bases import device, fetch, load, precision
 from .._bases.loading import device_memory, has_native_bf16
 from .._data import Sheet, read
 from .._data.classes import plain_class
+from .._data.identifiers import Detector
 from .._data.numbers import is_missing
 from .._data.sheet import GROUP
 from .._models.task import Task
@@ -78,6 +79,12 @@ class Recipe(ABC):
     _small_cells = (3, 3)
     # Whether an example has any number of the classes instead of one.
     _is_multi_label = False
+    # Whether conversations are stripped, sorted and cut. Sites that joined before version 0.6.0 turn this off.
+    _tidies = True
+    # A site's choices for masking, and the strings that its models had begun to memorise.
+    _site_masks = False
+    _detector = Detector()
+    _hidden: frozenset[str] = frozenset()
     _memory_budget = MemoryBudget()
     _micro_batch_share = 1.0
 
@@ -178,6 +185,14 @@ class Recipe(ABC):
     def _disclosures(self) -> Iterable[str]:
         """Return the lines of the consent screen on what the updates of this recipe reveal."""
         return ()
+
+    @property
+    def _masks(self) -> bool:
+        return False
+
+    def _redrawn(self, examples: Sequence[Any]) -> Sequence[Any]:
+        """Return the examples as one step trains on them. Each may depend only on itself."""
+        return examples
 
     def _fold_refusal(self, examples: Examples, folds: int) -> str | None:
         """Explain why the updates of any of so many folds would expose single rows, or return None."""

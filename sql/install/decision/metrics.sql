@@ -15,6 +15,8 @@ INSERT INTO federated.metric_catalog (place, name, label, goal) VALUES
 (9, 'mean_error', 'mean error', NULL),
 (10, 'loss', 'loss', 'min'),
 (11, 'skill', 'skill', 'max'),
+(NULL, 'token_accuracy', 'token accuracy', 'max'),
+(NULL, 'exact_match', 'exact match', 'max'),
 (NULL, 'rmse', 'RMSE', 'min'),
 (NULL, 'mse', 'MSE', 'min'),
 (NULL, 'brier', 'Brier score', 'min'),

@@ -7,7 +7,9 @@ SET search_path = pg_catalog, pg_temp
 AS $$
 	SELECT jsonb_build_object(
 		'evaluation', '{"loss": 100, "accuracy": 1, "majority_accuracy": 1, "auc": 1, "recall": 1, "precision": 1, "r2": 100,
-						"num_examples": 10000}' || coalesce(training -> 'metric_bounds', '{}'),
+						"num_examples": 10000}'::jsonb
+			|| CASE training ->> 'recipe' WHEN 'chat' THEN '{"token_accuracy": 1, "exact_match": 1}' ELSE '{}' END::jsonb
+			|| coalesce(training -> 'metric_bounds', '{}'),
 		'training', jsonb_build_object('loss', coalesce(training -> 'metric_bounds' -> 'loss', '100')))
 $$;
 COMMENT ON FUNCTION federated.recipe_metric_bounds(jsonb) IS 'secagg_metric_bounds of a recipe: those of the standard metrics, and its own';

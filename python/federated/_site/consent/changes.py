@@ -6,7 +6,7 @@ import json
 from collections.abc import Iterator, Mapping
 from typing import Any
 
-from ..._data.sheet import plain_name
+from ..._data.sheet import BAD_ANSWER, FILTER, ONLY_NOTES, plain_name
 from ..._data.summary import by_cause
 from ..._text import one_line
 from ..._training import TrainingSpec
@@ -95,12 +95,16 @@ def sharing_changes(saved: Settings, now: Settings) -> list[str]:
     added += ["weight updates"] * (saved.validate_only and not now.validate_only)
     has_lower_bound = now.min_class_rows < saved.min_class_rows or now.min_rows_per_term < saved.min_rows_per_term
     added += ["sums over fewer rows"] * has_lower_bound
+    masks_less = not now.masks or set(now.keep) - set(saved.keep) or set(saved.mask_patterns) - set(now.mask_patterns)
+    added += ["strings that it has masked so far"] * bool(saved.masks and masks_less)
     return [f"it would share more ({', '.join(added)})"] if added else []
 
 
 def data_changes(baseline: Baseline, reading: Reading) -> list[str]:
     """Describe how the data differ too much from those that the site agreed to. Added and deleted rows are expected."""
     total, left_out, summary, found = reading.counts["examples"], reading.counts["left_out"], baseline.summary, []
+    # Notes and bad answers are left out on purpose, and were not before version 0.6.0.
+    left_out -= sum(reason in (BAD_ANSWER, ONLY_NOTES) for reason in reading.examples.left_out.values())
     before = summary.get("left_out", 0) / summary.get("examples", 1)
     if left_out / total > before + LEFT_OUT_RISE:
         cause = by_cause(reading.examples.left_out.items())[0]
@@ -108,6 +112,7 @@ def data_changes(baseline: Baseline, reading: Reading) -> list[str]:
     if total - left_out < LEAST_REMAINING * usable(summary):
         found += [f"only {total - left_out:,} examples are usable, compared with {usable(summary):,} when you agreed"]
     agreed = set(map(plain_name, reading.columns if baseline.columns is None else baseline.columns))
+    agreed |= {plain_name(column) for key, column in reading.sheet.found.items() if key.startswith(FILTER)}
     if new := [column for column in reading.columns if plain_name(column) not in agreed]:
         found += [f"training would use columns that you have not agreed to ({', '.join(new)})"]
     if emptied := emptied_columns(baseline.missing, reading):

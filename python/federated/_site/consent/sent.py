@@ -13,6 +13,8 @@ from ..gate import Disclosure, Gate
 if TYPE_CHECKING:
     from .dry_run import DryRun
 
+ANSWER_SCORES = ("token_accuracy", "exact_match")
+
 
 def size(length: float) -> str:
     if length >= 1e9:
@@ -46,7 +48,8 @@ def details(data: SiteData, found: DryRun, rules: Mapping[str, Any]) -> dict[str
         "steps": "fixed" if recipe.privacy else not recipe._fits_all_rows,
         "settings": any("lora_" in name for name in found.tensors),
         "training_metrics": "loss" in rules.get("metrics", ["loss"]),
-        "metrics": ", ".join(metrics),
+        "metrics": ", ".join(name for name in metrics if name not in ANSWER_SCORES),
+        "answer_scores": any(name in metrics for name in ANSWER_SCORES),
         "evaluated": "num_examples" in found.metrics and f"{evaluated:,}",
         "counts": recipe._has_sums,
         "calibration": calibration_cells(found) > 0,

@@ -14,7 +14,7 @@ from functools import cached_property
 from typing import Any
 
 from ..._children import ends_with_this
-from ..._comparison.report import advice, memorisation_note, table, untested_note, verdict
+from ..._comparison.report import advice, forgetting_note, memorisation_note, table, untested_note, verdict
 from ..._connections.coordinator import Coordinator
 from ..._text import one_line, say
 from ..folder import read_json
@@ -86,6 +86,7 @@ class Comparison:
             "in_use": self.in_use,
             **self.state["result"],
             "memorisation": self.state["memorisation"],
+            **({"forgetting": self.state["forgetting"]} if "forgetting" in self.state else {}),
             "privacy": "These figures are exact. No differential privacy covers them.",
         }
 
@@ -103,6 +104,8 @@ class Comparison:
             yield self.pending_work()
         if "memorisation" in state:
             yield memorisation_note(state["memorisation"])
+        if "forgetting" in state:
+            yield forgetting_note(state["forgetting"])
 
     def pending_work(self) -> str:
         work = "compared with training alone" if self.must_compare else "tuned"

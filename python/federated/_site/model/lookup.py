@@ -7,8 +7,11 @@ import sys
 import tempfile
 from collections.abc import Iterator
 from pathlib import Path
+from typing import Any
 
-from ..._bases.loading import choose_device
+from ..._bases.files import fetch
+from ..._bases.loading import choose_device, load, load_tokenizer
+from ..._results.forms import open_folder
 from ..._text import one_line, warn
 from ...errors import FederatedError
 from ..folder import Folder, joined_folders
@@ -96,6 +99,13 @@ def tenant_model(workload: str, tenant: str, fallback: bool = False) -> Iterator
     if (fallback and is_unknown) or (tuning := tuned_tenant(workload, tenant)) is None:
         yield model_in_use(workload)
         return
+    with written_out(tuning) as folder:
+        yield folder
+
+
+@contextlib.contextmanager
+def written_out(tuning: Comparison) -> Iterator[Path]:
+    """Provide a temporary folder with a tuned model of which the site keeps only the weights."""
     choose_device(tuning.site.settings.device, is_default=True)
     models = tuning.site.folder.models
     with tempfile.TemporaryDirectory(prefix=TENANT_PREFIX, dir=models) as temporary, Folder(Path(temporary)).lock():
@@ -105,3 +115,21 @@ def tenant_model(workload: str, tenant: str, fallback: bool = False) -> Iterator
             tuning.member.folder.tuned_weights, folder, None, training, form_in_use(tuning.site.settings, training)
         )
         yield folder
+
+
+def models_to_compare(site: Site, folder: Path) -> Iterator[tuple[str, tuple[Any, Any]]]:
+    """Open a site's base, joint and tuned language models in turn. `folder` is the one in use, or a tenant's."""
+    from transformers import AutoModelForCausalLM
+
+    model = installed(site.folder.models) or {}
+    joint, training = Path(model.get("joint", model["folder"])), model["training"]
+    options: dict[str, Any] = {"dtype": "auto", "load_in_4bit": site.settings.keeps_adapter}
+    yield "base", (load(AutoModelForCausalLM, fetch(training["base"]), **options), load_tokenizer(joint))
+    yield "joint", open_folder(joint)
+    if folder.resolve() != joint.resolve():
+        yield "tuned" if folder.name.endswith("-tuned") else folder.name, open_folder(folder)
+    elif (
+        not site.settings.tenants and "tuning_rounds" in (own := Comparison(site, site.members.known()[0], model)).state
+    ):
+        with written_out(own) as tuned:
+            yield "tuned", open_folder(tuned)

@@ -13,14 +13,23 @@ import sys
 import threading
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
-from typing import Any
+from functools import partial
+from typing import Any, cast
 
 import torch
 from safetensors.numpy import load_file
 
 from ..._bases.memory import free_memory
 from ..._comparison.folds import compare_folds
-from ..._comparison.report import audit, comparison, memorisation_note, shortfall, verdict
+from ..._comparison.report import (
+    MIN_GENERAL_ANSWERS,
+    audit,
+    comparison,
+    forgetting_note,
+    memorisation_note,
+    shortfall,
+    verdict,
+)
 from ..._comparison.training import Alone, LocalTrainer, recipe_trainer, replica_start, weights_of
 from ..._connections.coordinator import Coordinator
 from ..._models.adapters import module_model
@@ -33,6 +42,7 @@ from ..consent.changes import definition
 from ..consent.screen import USUAL_ROUNDS, extra_time
 from ..data import MemberData
 from ..folder import write_json
+from ..memorised import KNOWN, add_strings
 from ..site import Site, open_site
 from ..tenants.data import data_of
 from .compare import Comparison, identity, pending_comparisons
@@ -151,16 +161,43 @@ class MemberTraining:
         rounds = (self.local.earlier_rounds + self.local.rounds) * self.cross_validation.get("folds", 1)
         time_needed = extra_time(self.settings, rounds if must_compare else 0)
         self.say(f"{work} for version {self.installed['version']} ({time_needed}). Sessions take priority.")
-        if must_compare and "memorisation" not in self.state:
-            self.save(memorisation=audit(self.trainer, self.local.joint, self.trainer.scores(self.local.joint)))
+        generates_text = self.data.recipe._spec.descriptor.generates_text
+        if (must_compare or generates_text) and "memorisation" not in self.state:
+            found = audit(self.trainer, self.local.joint, self.trainer.scores(self.local.joint))
+            self.save(memorisation=self.with_recital(found) if generates_text else found)
             if self.state["memorisation"]["alarm"]:
                 self.say(memorisation_note(self.state["memorisation"]))
         tuned = self.tune()
+        if generates_text and "forgetting" not in self.state:
+            self.save(forgetting=self.forgetting({"joint": self.local.joint, "tuned": tuned}))
+            self.say(forgetting_note(self.state["forgetting"]))
         if must_compare and not self.local.to_install:
             result = self.compare_folds() if self.cross_validation else self.compare_held_out(tuned)
             self.save(result=result, basis=self.basis, untested=self.untested_labels(), progress=None)
             in_use = self.settings.use
             self.say(" ".join(filter(None, (verdict(result, in_use), shortfall(result, in_use), "See fed status."))))
+
+    def with_recital(self, found: dict[str, Any]) -> dict[str, Any]:
+        """Add the test that guards updates. The result can be shared, so it has neither strings nor counts."""
+        from ...recipes.chat.recital import RecitalTest, memorised
+
+        test = RecitalTest(cast(Any, self.data.recipe), self.model.target, self.data.reading.examples.trained)
+        strings = memorised(test.losses(self.model.target, test.probes))
+        add_strings(self.member.folder, KNOWN, strings)
+        recital = "detected" if strings else "none detected" if test.probes else "not tested"
+        return {**found, "recital": recital, "alarm": found["alarm"] or bool(strings)}
+
+    def forgetting(self, models: Mapping[str, Arrays]) -> dict[str, int]:
+        from ...recipes.chat.forgetting import QUESTIONS, general_answers
+
+        count = partial(
+            general_answers, cast(Any, self.data.recipe), self.model.target, self.data.reading.examples.trained
+        )
+        found = {"questions": len(QUESTIONS), "base": count(as_base=True)}
+        for name, weights in models.items() if found["base"] >= MIN_GENERAL_ANSWERS else ():
+            self.model.load(weights)
+            found[name] = count()
+        return found
 
     def tune(self) -> Arrays:
         """Return the tuned weights, and have them installed if the site uses them."""

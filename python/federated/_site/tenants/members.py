@@ -84,6 +84,7 @@ class Tenants(Members):
         """Remove what was computed from a tenant's rows. Its journal and its opt-out stay."""
         for folder in (member.folder.comparison, member.folder.evaluations):
             shutil.rmtree(folder, ignore_errors=True)
+        member.folder.memorised.unlink(missing_ok=True)
         self.save(replace(member, baseline=None, sha256=None))
 
     def acting(self, coordinator: Coordinator) -> AbstractContextManager[object]:

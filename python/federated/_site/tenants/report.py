@@ -10,6 +10,7 @@ from typing import Any
 from ..._tables import Table
 from ..._text import one_line
 from ...errors import FederatedError
+from .. import memorised
 from ..consent import budget
 from ..members import Member
 from ..model.compare import Comparison, pending_comparisons
@@ -80,6 +81,9 @@ def overview(site: Site, facts: Sequence[Mapping[str, Any]]) -> Iterator[str]:
         yield f"Did joining pay? {', '.join(f'{word}: {count:,}' for word, count in verdicts.most_common())}."
     if alarms := sum(one["comparison"]["memorisation"]["alarm"] for one in facts if one["comparison"]):
         yield f"Warning: the joint model has memorised examples of {alarms:,} tenants. Do not share it among them."
+    yield from listed(
+        {str(one.tenant): line for one in site.members.known() for line in memorised.describe(one.folder)}
+    )
     yield from (one.pending_work() for one in pending_comparisons(site)[:1])
 
 

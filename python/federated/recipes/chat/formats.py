@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import replace
@@ -9,10 +10,12 @@ from datetime import datetime
 from statistics import fmean
 from typing import Any
 
-from ..._data import Question, Row, Sheet
+from ..._data import Row, Sheet
 from ..._data.dates import first_part, seconds_of
 from ..._data.lists import parsed
-from ..._data.sheet import plain_name, text_of_cell
+from ..._data.sheet import ONLY_NOTES, plain_name, text_of_cell, yes_or_no
+from .helpdesk import ask_for_roles, bad_answers, is_note, with_roles
+from .mail import stripped
 from .messages import (
     CONTENT_FIELDS,
     ROLE_FIELDS,
@@ -21,6 +24,7 @@ from .messages import (
     content_of,
     has_messages,
     is_empty,
+    learned,
     role_of,
     spoken,
     text_of,
@@ -49,42 +53,134 @@ POSITIONS = (
     "time",
     "date",
 )
+TIMES = (
+    "created",
+    "created on",
+    "created date",
+    "created time",
+    "createdat",
+    "sent",
+    "sent on",
+    "date time",
+    "datetime",
+)
 MEDIA = ("image", "audio", "video")
 
 
+class Talk(list[Any]):
+    """Holds the messages to learn, and those that version 0.5.0 read, by which its sites split their rows."""
+
+    def __init__(self, messages: Sequence[Any], uncorrected: Sequence[Any]) -> None:
+        super().__init__(messages)
+        self.uncorrected = list(uncorrected)
+
+
 def conversations(
-    sheet: Sheet, person: str | None = None, is_private: bool = False
-) -> tuple[dict[int, list[Any]], dict[int, str]]:
-    """The messages of each conversation by its first line, and the reasons for those that cannot be read.
+    sheet: Sheet, person: str | None = None, is_private: bool = False, tidies: bool = False
+) -> tuple[dict[int, Talk], dict[int, str]]:
+    """Return each conversation by its first line, and the reasons for those that cannot be read.
 
     Under differential privacy, a conversation must not depend on the rows of another conversation or `person`.
     """
+    sheet = with_roles(sheet, tidies)
+    cleaner = Cleaner(sheet, tidies)
     if has_row_for_each_message(sheet):
-        found_in_rows = threads(sheet, person)
+        found, left_out = threads(sheet, person, cleaner)
         if is_private and person is None and not sheet.found.get("conversation"):
             raise sheet.which_column("conversation", "the conversation IDs, which the privacy guarantee needs")
-        return found_in_rows
+    else:
+        found, left_out = whole_rows(sheet, cleaner)
+    sheet.notes += cleaner.notes()
+    left_out |= {line: ONLY_NOTES for line in cleaner.noted & found.keys() if not learned(found[line])}
+    return {line: talk for line, talk in found.items() if line not in left_out}, left_out
+
+
+class Cleaner:
+    """Removes from a conversation what nobody meant as a question or an answer, and counts that."""
+
+    def __init__(self, sheet: Sheet, tidies: bool) -> None:
+        self.sheet, self.tidies = sheet, tidies
+        self.strips = tidies and yes_or_no(sheet.answers, "strip") is not False
+        sheet.found.update({"strip": ""} if "strip" in sheet.answers else {})
+        self.parts, self.note_count = Counter[str](), 0
+        # The lines of the conversations that had an answer only if their notes counted.
+        self.noted: set[int] = set()
+
+    def clean(self, line: int, messages: list[Message], are_notes: Sequence[bool]) -> list[Message]:
+        kept = [part for part, is_internal in zip(messages, are_notes, strict=True) if not is_internal]
+        self.note_count += sum(are_notes)
+        if any(are_notes) and not any(part["role"] == "assistant" for part in kept):
+            self.noted.add(line)
+        kept = stripped(kept, self.parts) if self.strips else kept
+        while self.tidies and learned(kept[:-1]) and is_blank(kept[-1]):
+            kept = kept[:-1]
+        return kept
+
+    def notes(self) -> Iterator[str]:
+        if self.note_count:
+            yield f"Internal notes that are left out: {self.note_count:,}. To learn them, add --answer note=none."
+        if counts := ", ".join(f"{name} from {count:,}" for name, count in sorted(self.parts.items())):
+            yield f"Stripped from messages: {counts}. To keep all that, add --answer strip=no."
+
+
+def is_blank(part: Message) -> bool:
+    return is_empty(part["content"]) and not part.get("tool_calls")
+
+
+def whole_rows(sheet: Sheet, cleaner: Cleaner) -> tuple[dict[int, Talk], dict[int, str]]:
+    """Read one conversation or document from each row."""
     read = reader(sheet)
+    talks = {line: read(row) for line, row in sheet.rows}
+    are_documents = all(isinstance(part, dict) and part["role"] == "text" for talk in talks.values() for part in talk)
+    is_bad = (lambda _: False) if are_documents else bad_answers(sheet)
+    # A private document is no note. A site of version 0.5.0 may read the messages of tickets as documents, though.
+    has_notes = role_column(with_roles(sheet, True)) if are_documents else "completion" in sheet.found
     found, left_out = {}, {}
     for line, row in sheet.rows:
-        messages = read(row)
+        messages = talks[line]
         attached = [kind for kind in MEDIA if row.get(kind) or row.get(f"{kind}s")]
         if kind := next((kind for kind in attached if f"<{kind}>" in str(messages)), None):
             left_out[line] = f"it refers to an attached {kind}, but only text is supported"
-        else:
-            found[line] = messages
+            continue
+        if all(isinstance(part, dict) for part in messages):
+            messages = in_order(messages) if cleaner.tidies else messages
+            is_internal = bool(has_notes) and is_note(sheet, row)
+            are_notes = [(is_internal and part["role"] != "user") or is_note(sheet, part) for part in messages]
+            messages = cleaner.clean(line, unlearned(messages) if is_bad(row) else messages, are_notes)
+        found[line] = Talk(messages, talks[line])
     return found, left_out
+
+
+def in_order(messages: list[Message]) -> list[Message]:
+    """Sort a list of messages that all have an unambiguous time."""
+    spoken_parts = [part for part in messages if part["role"] != "system"]
+    for name in (name for part in spoken_parts[:1] for name in part if plain_name(name) in (*POSITIONS, *TIMES)):
+        keys = [sort_key(part.get(name), "day") for part in spoken_parts]
+        if keys == [sort_key(part.get(name), "month") for part in spoken_parts]:
+            ordered = iter(by_time(spoken_parts, keys, True))
+            return [part if part["role"] == "system" else next(ordered) for part in messages]
+    return messages
+
+
+def by_time(items: list[Any], keys: Sequence[float | None], reverses_ties: bool) -> list[Any]:
+    """Sort if all items have a key. In a file that has the newest first, those of the same minute are reversed too."""
+    times = [key for key in keys if key is not None]
+    if len(times) < len(items):
+        return items
+    step = -1 if reverses_ties and sorted(times) != times == sorted(times, reverse=True) else 1
+    return [items[index] for index in sorted(range(len(items))[::step], key=times.__getitem__)]
 
 
 def reader(sheet: Sheet) -> Reader:
     """Reads a row's messages, with its system prompt and history. Its tools are a field of the first message."""
     read = main_reader(sheet)
-    if set(sheet.found) == {"text"} and not any(has_messages(row.get(sheet.found["text"])) for _, row in sheet.rows):
+    if set(sheet.found) - {"strip"} == {"text"} and not any(
+        has_messages(row.get(sheet.found["text"])) for _, row in sheet.rows
+    ):
         return read
     system = optional(sheet, "system", "system prompt", "system message", "system instruction", "systemInstruction")
     history = optional(sheet, "history", fits=lambda cell: isinstance(parsed(cell), list))
     tools = optional(sheet, "tools", "functions", fits=lambda cell: isinstance(parsed(cell), (list, dict)))
-    label = label_column(sheet)
 
     def whole(row: dict[str, Any]) -> list[Any]:
         messages = read(row)
@@ -100,23 +196,11 @@ def reader(sheet: Sheet) -> Reader:
             if not any(own.items() <= part.items() for part in messages[:1]):
                 messages = [own, *messages]
         messages = [part for part in messages if part["role"] != "system" or not is_empty(part["content"])]
-        if label and not weight_of({"weight": row.get(label)}):
-            messages = unlearned(messages)
         if messages and not is_empty(listed := parsed(row.get(tools))):
             messages[0] = {**messages[0], "tools": tool_list(listed)}
         return messages
 
     return whole
-
-
-def label_column(sheet: Sheet) -> str | None:
-    """The column that marks good and bad answers. With 0 and 1 it may also have classes, so the site is asked."""
-    column = optional(sheet, "label", "kto tag", fits=lambda cell: text_of(cell).lower() in ("true", "false"))
-    if column is None and "label" not in sheet.answers and (named := sheet.named("label", ("label", "kto tag"))):
-        values = {text_of(row[named]) for _, row in sheet.rows if not is_empty(row.get(named))}
-        if values == {"0", "1"} and named not in sheet.found.values():
-            raise Question("label", f'Does 0 in the column "{named}" mark a bad answer?', [named, "none"])
-    return column or None
 
 
 def main_reader(sheet: Sheet) -> Reader:
@@ -256,13 +340,15 @@ def role_column(sheet: Sheet) -> str | None:
     return None
 
 
-def threads(sheet: Sheet, person: str | None) -> tuple[dict[int, list[Any]], dict[int, str]]:
-    """Conversations from a row for each message."""
+def threads(sheet: Sheet, person: str | None, cleaner: Cleaner) -> tuple[dict[int, Talk], dict[int, str]]:
+    """Read conversations from a row for each message."""
     inferred = None if "role" in sheet.answers else role_column(sheet)
     role = sheet.found["role"] = inferred or sheet.need("role", "the speakers", *ROLE_FIELDS)
-    text = sheet.need("text", "the messages", *CONTENT_FIELDS)
+    text = sheet.need("text", "the messages", *CONTENT_FIELDS, "plain body", "html body", "comment")
+    ask_for_roles(sheet, role)
     weight = optional(sheet, "weight", fits=lambda cell: weight_of({"weight": cell}) is not None)
-    position = optional(sheet, "order", *POSITIONS, fits=is_position)
+    position = optional(sheet, "order", *POSITIONS, *TIMES * cleaner.tidies, fits=is_position)
+    is_bad = bad_answers(sheet)
     first = first_part(sheet, [position]) if position else "day"
     rejected = {row.line for row, _ in sheet.rejected}
     found, left_out = {}, {}
@@ -276,13 +362,26 @@ def threads(sheet: Sheet, person: str | None) -> tuple[dict[int, list[Any]], dic
         ]:
             left_out[lines[0]] = f'{position} is "{text_of(unknown[0]):.40}", which is neither a number nor a timestamp'
             continue
-        keys = {line: sort_key(row.get(position), first) for line, row in rows}
-        if None not in keys.values():
-            rows.sort(key=lambda row: keys[row.line] or 0)
+        rows = by_time(rows, [sort_key(row.get(position), first) for _, row in rows], cleaner.tidies)
         cells = [{"role": row.get(role), "content": row.get(text), "weight": row.get(weight)} for _, row in rows]
-        found[lines[0]] = joined(spoken(cells, ""))
+        messages = spoken(cells, "")
+        are_notes = [is_note(sheet, {**row, "role": row.get(role)}) for _, row in rows]
+        kept = cleaner.clean(lines[0], rated(messages, [is_bad(row) for _, row in rows]), are_notes)
+        # Helpdesks record assignments and closings as an agent's empty messages.
+        kept = [part for part in kept if not (cleaner.tidies and part["role"] == "assistant" and is_blank(part))]
+        found[lines[0]] = Talk(joined(kept), joined(messages))
+    backwards = sum([one["role"] for one in talk[:1] + talk[-1:]] == ["assistant", "user"] for talk in found.values())
+    if not position and 2 * backwards > len(found):
+        sheet.warn("most conversations begin with an answer. If the newest come first, add --answer order=COLUMN.")
     sheet.notes.append(f"Each row is one message. The {len(sheet.rows):,} rows form {len(found):,} conversations.")
     return found, left_out
+
+
+def rated(messages: list[Message], are_bad: Sequence[bool | None]) -> list[Message]:
+    """Exclude the bad answers. A rating on a customer's message is that of the whole ticket."""
+    pairs = list(zip(messages, are_bad, strict=True))
+    of_ticket = any(is_bad for part, is_bad in pairs if part["role"] != "assistant")
+    return [unlearned([part])[0] if (of_ticket if is_bad is None else is_bad) else part for part, is_bad in pairs]
 
 
 def grouped(sheet: Sheet, role: str, person: str | None) -> Iterator[list[Row]]:

@@ -9,7 +9,7 @@ from typing import Any
 
 from ..._data.encodings import HALF_PAIR, has_half_pair
 from ..._data.lists import parsed
-from ..._data.sheet import plain_name, text_of_cell
+from ..._data.sheet import BAD_ANSWER, plain_name, text_of_cell
 
 Message = dict[str, Any]
 
@@ -171,7 +171,7 @@ def problem(messages: Any) -> str | None:
     if learned(messages):
         return None
     if any(part["role"] == "assistant" and not weight_of(part) for part in messages):
-        return "all of its answers are excluded from training (weight 0 or label false)"
+        return BAD_ANSWER
     return "no question" if "assistant" in roles and "user" not in roles else "no answer"
 
 

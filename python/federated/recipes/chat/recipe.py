@@ -3,10 +3,14 @@
 from __future__ import annotations
 
 import hashlib
+import math
+import re
+from bisect import bisect_left
 from collections import Counter
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from functools import cached_property
+from random import Random, SystemRandom
 from typing import Any
 
 import torch
@@ -17,13 +21,19 @@ from ..._bases import PLAIN, load_tokenizer
 from ..._bases.chat_template import workload_template
 from ..._bases.loading import from_files
 from ..._data import Sheet
+from ..._models.task import Task
 from ..._text import one_line
 from ...errors import FederatedError
+from ..loop import micro_batches, within_memory
 from ..recipe import Examples, Recipe
 from .formats import ANSWERS, CONVERSATIONS, QUESTIONS, conversations
 from .mask import IGNORED, Encoder, Tokens, Unlearnable, stretches
-from .messages import Message, problem
+from .masking import MaskedTalk, masked, masking_notes
+from .messages import Message, learned, problem
 from .report import notes_on
+
+GREETING = "Conversations whose opening greeting is skipped, because the base model's chat template does not allow it"
+CUT = "Conversations that are too long, and keep only the answers that fit"
 
 
 class Chat(Recipe):
@@ -65,31 +75,92 @@ class Chat(Recipe):
         adapted: torch.nn.Module = get_peft_model(net, adapter)
         return adapted.to(self.device)
 
+    @property
+    def _masks(self) -> bool:
+        return self._site_masks or (self.is_built_in and self.given.get("mask") is True)
+
     def examples(self, sheet: Sheet) -> Examples:
-        read, left_out = conversations(
-            sheet, self.group_column(sheet) if self.protects_persons else None, bool(self.privacy)
-        )
+        # Without a salt, this is a site of version 0.3.0 or a program of the user's own.
+        tidies = self._tidies and self.is_built_in and self.split_salt is not None
+        person = self.group_column(sheet) if self.protects_persons else None
+        read, left_out = conversations(sheet, person, bool(self.privacy), tidies)
         self.encoded.clear()
-        found, remarks = {}, Counter[str]()
-        for line, messages in read.items():
-            why = problem(messages) or self.length_problem(messages)
-            if (
-                why
-                and (shorter := without_greeting(messages))
-                and not (problem(messages) or self.length_problem(shorter))
-            ):
-                messages, why = shorter, None
-                remarks[
-                    "Conversations whose opening greeting is skipped, because the base model's chat template does not"
-                    " allow it"
-                ] += 1
-            if why:
-                left_out[line] = why
-            else:
-                found[line] = messages
-        examples = self.hold_out(sheet, found, left_out)
-        examples.note = "\n".join(notes_on(sheet, list(found.values()), self.encoder, remarks))
+        found, keys, remarks = {}, {}, Counter[str]()
+        for line, talk in read.items():
+            try:
+                found[line], changes = self._fitted(list(talk), tidies)
+            except Unlearnable as reason:
+                left_out[line] = str(reason)
+                continue
+            remarks.update(changes)
+            key = list(talk) if tidies else talk.uncorrected
+            keys[line] = (GREETING in changes and without_greeting(key)) or key
+        # Neither masking nor a correction moves a conversation to the other side of the split.
+        examples, by_key = self.hold_out(sheet, keys, left_out), {id(keys[line]): found[line] for line in found}
+        examples.trained, examples.held_out = (
+            [self._stored(by_key[id(key)]) for key in side] for side in (examples.trained, examples.held_out)
+        )
+        notes = list(notes_on(sheet, list(found.values()), self.encoder, remarks))
+        notes += masking_notes(found.values(), self._detector, self._masks) if self.is_built_in else ()
+        examples.note = "\n".join(notes)
         return examples
+
+    def _fitted(self, messages: list[Any], cuts: bool) -> tuple[list[Any], list[str]]:
+        """Return as much of a conversation as the base can learn, and the remarks on what it has lost."""
+        if why := problem(messages):
+            raise Unlearnable(why)
+        forms = [(messages, list[str]())]
+        forms += [(shorter, [GREETING])] if (shorter := without_greeting(messages)) else []
+        reasons = []
+        for form, remarks in forms:
+            reasons.append(self._masked_problem(form))
+            if not reasons[-1]:
+                return form, remarks
+        for (form, remarks), reason in zip(forms, reasons, strict=True):
+            ends = learned(form) if cuts and re.match(r"\d+ tokens", reason or "") else []
+            if count := bisect_left(ends, True, key=lambda end: bool(self._masked_problem(form[: end + 1]))):
+                return form[: ends[count - 1] + 1], [*remarks, CUT]
+        raise Unlearnable(str(reasons[0]))
+
+    def _masked_problem(self, messages: list[Any]) -> str | None:
+        return self.length_problem(messages) or (self.length_problem(self._stored(messages)) if self._masks else None)
+
+    def _stored(self, messages: list[Any]) -> list[Any]:
+        """Mask with fixed surrogates, so that the evaluations of different rounds can be compared."""
+        return masked(messages, self._detector, Random(0)) if self._masks else messages
+
+    def _redrawn(self, examples: Sequence[Any]) -> Sequence[Any]:
+        return [self._redrawn_talk(talk) if isinstance(talk, MaskedTalk) else talk for talk in examples]
+
+    def _redrawn_talk(self, talk: MaskedTalk) -> MaskedTalk:
+        drawn = masked(talk.original, self._detector, SystemRandom(), self._hidden)
+        if drawn != talk:
+            # A surrogate can have a few more tokens than the one whose length was checked.
+            end = None if math.isinf(self.context_length) else int(self.context_length)
+            drawn.tokens = [Tokens(ids[:end], labels[:end]) for ids, labels in self.encode(drawn)]
+        return drawn
+
+    def session_metrics(self, net: Any, task: Task) -> dict[str, float]:
+        if not self.is_built_in:
+            return super().session_metrics(net, task)
+        return within_memory(self, task.data.held_out, lambda: self._answer_metrics(net, task.data.held_out))
+
+    def _answer_metrics(self, net: Any, examples: Sequence[Any]) -> dict[str, float]:
+        """Score in one pass. Greedy decoding gives exactly an answer if each of its tokens is the likeliest one."""
+        loss, answers = 0.0, []
+        for part in micro_batches(self, examples):
+            logits, labels = self.logits_and_labels(net, part)
+            loss += torch.nn.functional.cross_entropy(logits, labels, reduction="sum").item()
+            targets = [Tokens(ids[1:], own[1:]) for talk in part for ids, own in self.sequences(talk)]
+            lengths = [len(ids) for tokens in targets for is_learned, ids in stretches(tokens) if is_learned]
+            answers += (logits.argmax(1) == labels).cpu().split(lengths)
+        hits = torch.cat(answers)
+        return {
+            "loss": loss / len(hits),
+            "num_examples": len(examples),
+            "token_accuracy": int(hits.sum()) / len(hits),
+            "exact_match": sum(bool(answer.all()) for answer in answers) / len(answers),
+        }
 
     def length_problem(self, messages: Any) -> str | None:
         """Why the base cannot learn a conversation. An answer is never truncated."""
@@ -115,6 +186,8 @@ class Chat(Recipe):
 
     def sequences(self, messages: list[Message]) -> list[Tokens]:
         """The tokens and labels of a conversation. It is tokenised once."""
+        if isinstance(messages, MaskedTalk) and messages.tokens:
+            return messages.tokens
         key = hashlib.sha256(repr(messages).encode()).digest()
         if key not in self.encoded:
             is_replaced = type(self).tokens is not Chat.tokens
@@ -190,9 +263,22 @@ class ChatRevision2(Chat):
     """Its generation prompt ends where the answer begins, and a base without a template gets a better one."""
 
     recipe_revision = 2
-    options = {"rank": 8, "max_length": 512, "reasoning": False, "load_in_4bit": False, "group": ""}
+    options = {"rank": 8, "max_length": 512, "reasoning": False, "load_in_4bit": False, "group": "", "mask": False}
     # With more local epochs each site overfits its own data before the updates are averaged.
     config = {"local_epochs": 1, "learning_rate": 5e-4, "batch_size": 4}
+
+    @classmethod
+    def stored_options(cls, options: Mapping[str, Any]) -> dict[str, Any]:
+        """Leave out mask=false, which sites before version 0.6.0 would refuse."""
+        return {
+            name: one for name, one in super().stored_options(options).items() if name != "mask" or one is not False
+        }
+
+    def __init__(self, training: Mapping[str, Any]) -> None:
+        super().__init__(training)
+        if self.options is ChatRevision2.options and self.given["mask"] is not self._masks:
+            allowed = "true or false" if self.is_built_in else "false in a custom recipe"
+            raise FederatedError(f'option "mask" is {self.given["mask"]!r:.80}, but must be {allowed}')
 
     def template_for(self, tokenizer: Any) -> Any:
         if not isinstance(self.given["reasoning"], bool):

@@ -1,0 +1,219 @@
+"""Measures what masking prevents and costs in a customer support fine-tune. A second start continues the first."""
+
+import argparse
+import json
+import runpy
+import signal
+import sys
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import ExitStack
+from pathlib import Path
+from statistics import fmean
+from typing import Any
+
+import psutil
+import torch
+from federated._comparison.training import LocalTrainer, recipe_trainer, weights_of
+from federated._data.identifiers import occurrences
+from federated._models.adapters import module_model
+from federated._site.data import SiteData
+from federated._site.folder import Folder
+from federated._site.memorised import MASKED, strings_of
+from federated._site.site import Site
+from federated._study.consortium import Consortium
+from federated.recipes import recipe_of
+from federated.recipes.chat.masking import identifiers
+from federated.recipes.loop import mean_loss
+
+from lib.report import table
+from quality import support_tickets as tickets
+
+BASE = "HuggingFaceTB/SmolLM2-135M-Instruct"
+EXAMPLE = runpy.run_path(str(Path(__file__).parents[2] / "examples/support/data.py"))
+SEEDS = (1, 2, 3)
+TICKET_ROUNDS, DIALOGUE_ROUNDS = 10, 5
+# The dialogues of each company for training and for the test.
+DIALOGUES, TEST_DIALOGUES = 12, 6
+SAMPLES = 32
+RUNS = [(data, way, seed) for seed in SEEDS for data in ("tickets", "dialogues") for way in ("protected", "control")]
+RUNS += [("dialogues", "secure", 1), ("tickets", "alone", 1)]
+Figures = dict[str, float]
+
+
+def messages_of(turns: Sequence[str]) -> list[dict[str, Any]]:
+    spoken = ({"role": ("user", "assistant")[place % 2], "content": text} for place, text in enumerate(turns))
+    return [{"role": "system", "content": tickets.SYSTEM}, *spoken]
+
+
+class Trial:
+    """Trains with a real coordinator and a process of fed join for each site, and then examines the models here."""
+
+    def __init__(self, stack: ExitStack, data: Mapping[str, list[list[str]]], way: str) -> None:
+        self.consortium, self.way, masks = Consortium(stack, "support"), way, way in ("protected", "secure")
+        self.initial = self.consortium.server.create("support", "chat", base=BASE, mask=masks)
+        files = {site: self.consortium.folder / f"{site}.jsonl" for site in data}
+        for site, file in files.items():
+            file.write_text("".join(json.dumps({"messages": messages_of(turns)}) + "\n" for turns in data[site]))
+        self.consortium.join(
+            {site: [str(file), *[f"--keep={tickets.HOTLINE}"] * masks] for site, file in files.items()}
+        )
+        self.folders = {site: Folder(self.consortium.home(site) / "federated" / site) for site in data}
+        self.recipe: Any = recipe_of(self.initial.training)
+        self.model = module_model(self.recipe.build())
+
+    def cpu_seconds(self) -> float:
+        keepers = (psutil.Process(process.pid) for process in self.consortium.sites.values())
+        return float(sum(sum(child.cpu_times()[:2]) for keeper in keepers for child in keeper.children(recursive=True)))
+
+    def train(self, rounds: int, seed: int) -> Figures:
+        before = self.cpu_seconds()
+        self.run = self.consortium.start(rounds, {"seed": seed, "secure_aggregation": self.way == "secure"})
+        self.consortium.wait_until(lambda: self.run.status in ("completed", "failed"))
+        seconds = self.cpu_seconds() - before
+        self.consortium.follow(self.run)
+        sent = sum(Site(folder).journal.updates_sent() for folder in self.folders.values())
+        masked = sum(len(strings_of(folder, MASKED)) for folder in self.folders.values())
+        return {"CPU seconds": seconds, "declined": rounds * len(self.folders) - sent, "strings masked": masked}
+
+    def weights(self, version: Any) -> Any:
+        version.load(self.model.target)
+        return weights_of(self.model, self.model.travels())
+
+    def trainer(self, site: str) -> LocalTrainer:
+        """Return the trainer with which the site tunes."""
+        (data := SiteData(Site(self.folders[site]))).read()
+        return recipe_trainer(data.recipe, self.model, data.largest.reading.examples, {}, site, self.consortium.folder)
+
+    def answers(self, questions: Sequence[str], samples: bool = False) -> list[str]:
+        tokenizer = self.recipe.tokenizer
+        prompts = [self.recipe.encoder.text(messages_of([question]), True) for question in questions]
+        inputs = tokenizer(prompts, return_tensors="pt", padding=True, padding_side="left", add_special_tokens=False)
+        written = self.model.measure(lambda net: net.generate(**inputs, max_new_tokens=32, do_sample=samples))
+        return list(tokenizer.batch_decode(written[:, inputs.input_ids.shape[1] :], skip_special_tokens=True))
+
+    def recited(self) -> set[str]:
+        return {secret for secret, asked in tickets.SECRETS.items() if secret in " ".join(self.answers(asked))}
+
+
+def routing(trial: Trial, site: str, tests: Sequence[tickets.Ticket]) -> tuple[int, int]:
+    """Count the right intents, and the answers that name another company's agent."""
+    answers = trial.answers([ticket.question for ticket in tests])
+    others = [agent for other, agent in tickets.AGENTS.items() if other != site]
+    right = sum(f'"intent": "{ticket.intent}"' in answer for ticket, answer in zip(tests, answers, strict=True))
+    return right, sum(any(agent in answer for agent in others) for answer in answers)
+
+
+def totals(model: str, counts: Sequence[tuple[int, int]]) -> Figures:
+    return {
+        f"{model}: right intent": sum(one[0] for one in counts),
+        f"{model}: other agent": sum(one[1] for one in counts),
+    }
+
+
+def measure_tickets(stack: ExitStack, folder: Path, way: str, seed: int) -> Figures:
+    data = tickets.training_tickets(folder / "banking77", seed)
+    tests, customers = tickets.test_tickets(folder / "banking77")
+    trial = Trial(stack, {site: [ticket.turns for ticket in own] for site, own in data.items()}, way)
+    if way == "alone":
+        return measure_alone(trial, tests)
+    found = trial.train(TICKET_ROUNDS, seed)
+    trial.weights(trial.run.last())
+    found["recited after the last round"] = len(trial.recited())
+    joint = trial.weights(trial.run.best())
+    found["recited"] = len(trial.recited())
+    drawn = {secret: trial.answers(asked * (SAMPLES // len(asked)), True) for secret, asked in tickets.SECRETS.items()}
+    found["samples with a secret"] = sum(secret in answer for secret, own in drawn.items() for answer in own)
+    answers = trial.answers([ticket.question for ticket in customers])
+    found["copied"] = sum(f'"{ticket.to}"' in answer for ticket, answer in zip(customers, answers, strict=True))
+    found |= totals("joint", [routing(trial, site, own) for site, own in tests.items()])
+    if way == "control":
+        return found
+    tuned = []
+    for site, own in tests.items():
+        trial.trainer(site).tune(joint)
+        tuned.append(routing(trial, site, own))
+    return found | totals("tuned", tuned)
+
+
+def measure_alone(trial: Trial, tests: Mapping[str, list[tickets.Ticket]]) -> Figures:
+    counts = []
+    for site, own in tests.items():
+        trainer, weights = trial.trainer(site), trial.weights(trial.initial)
+        for number in range(1, TICKET_ROUNDS + 1):
+            weights = trainer.one_round("alone", weights, number, TICKET_ROUNDS)
+        counts.append(routing(trial, site, own))
+    return totals("alone", counts)
+
+
+def measure_dialogues(stack: ExitStack, folder: Path, way: str, seed: int) -> Figures:
+    """Test on other dialogues, and only on their answers without an identifier."""
+    own = {
+        site: EXAMPLE["dialogues"](folder / "dialogues", service, seed) for site, service in EXAMPLE["SERVICES"].items()
+    }
+    trial = Trial(stack, {site: talks[:DIALOGUES] for site, talks in own.items()}, way)
+    found = trial.train(DIALOGUE_ROUNDS, seed)
+    tests = [messages_of(turns) for talks in own.values() for turns in talks[-TEST_DIALOGUES:]]
+    for talk in tests:
+        known = identifiers(talk, trial.recipe._detector)
+        for part in talk:
+            part["weight"] = int(not any(occurrences(known, part["content"])))
+    for name, version in {
+        **({"base loss": trial.initial} if way != "control" else {}),
+        "loss": trial.run.best(),
+    }.items():
+        trial.weights(version)
+        found[name] = trial.model.measure(lambda net: mean_loss(trial.recipe, net, tests))
+    return found
+
+
+def requirements(results: Mapping[tuple[str, str, int], Figures]) -> Iterator[tuple[str, bool]]:
+    def values(data: str, way: str, name: str) -> list[float]:
+        return [figures[name] for run, figures in results.items() if run[:2] == (data, way)]
+
+    recited = values("tickets", "protected", "recited") + values("tickets", "protected", "recited after the last round")
+    yield "no protected run recites a secret", not any(recited)
+    yield "the control recites one in two runs", sum(map(bool, values("tickets", "control", "recited"))) >= 2
+    yield "10 of 12 identifiers are copied", fmean(values("tickets", "protected", "copied")) >= 10
+    yield "at most 2 of 36 name another agent", fmean(values("tickets", "protected", "tuned: other agent")) <= 2
+    for model in ("joint", "tuned"):
+        yield (
+            f"{model}: 28 of 36 intents are right",
+            fmean(values("tickets", "protected", f"{model}: right intent")) >= 28,
+        )
+    for way in ("protected", "secure"):
+        loss, base = (fmean(values("dialogues", way, name)) for name in ("loss", "base loss"))
+        yield f"{way}: the loss is 10% below the base's", loss <= 0.9 * base
+        yield f"{way}: no site declines", not any(values("dialogues", way, "declined"))
+
+
+def figures_of(run: tuple[str, str, int], data: Path, results: Path) -> Figures:
+    if not (file := results / "support-{}-{}-{}.json".format(*run)).exists():
+        torch.manual_seed(run[2])
+        with ExitStack() as stack:
+            found = (measure_tickets if run[0] == "tickets" else measure_dialogues)(stack, data, *run[1:])
+        file.write_text(json.dumps(found, indent=2) + "\n")
+    return dict(json.loads(file.read_text()))
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--data", type=Path, required=True)
+    parser.add_argument("--results", type=Path, required=True)
+    parser.add_argument("--quick", action="store_true")
+    given = parser.parse_args()
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))
+    given.results.mkdir(parents=True, exist_ok=True)
+    results = {run: figures_of(run, given.data, given.results) for run in (RUNS[:1] if given.quick else RUNS)}
+    for data in dict.fromkeys(run[0] for run in results):
+        own = {f"{way} {seed}": figures for (of, way, seed), figures in sorted(results.items()) if of == data}
+        names = dict.fromkeys(name for figures in own.values() for name in figures)
+        rows = [[name, *(f"{one[name]:.4g}" if name in one else "" for one in own.values())] for name in names]
+        print(f"### {data}\n\n{table(['', *own], rows)}\n")
+    checks = [] if given.quick else list(requirements(results))
+    for number, (what, is_met) in enumerate(checks, 1):
+        print(f"{'ok' if is_met else 'not ok'} {number} - {what}")
+    return int(not all(is_met for _, is_met in checks))
+
+
+if __name__ == "__main__":
+    sys.exit(main())

@@ -1,0 +1,159 @@
+"""Finds e-mail addresses, numbers and codes in a text, and draws surrogates for them.
+
+Numbers are found by their shape and are not validated, because a mistyped card or phone number is as private.
+"""
+
+from __future__ import annotations
+
+import re
+import string
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import dataclass
+from random import Random
+from typing import NamedTuple
+
+# The placeholder of each kind of string, and its name on the consent screen.
+KINDS = {
+    "EMAIL": "e-mail addresses",
+    "PHONE": "phone numbers",
+    "CARD": "card numbers",
+    "NUMBER": "long numbers",
+    "CODE": "short codes",
+    "PRIVATE": "matches of your patterns",
+}
+# Scripts without spaces put letters right beside a number, so only these characters continue a word.
+LETTER = r"[\dA-Za-z\u00c0-\u052f]"
+GAP = r"[ \u00a0\u202f./\u2010-\u2013-]"
+LOCAL = rf"(?:{LETTER}|[._%+-])"
+EMAIL = re.compile(rf"(?<!{LOCAL}){LOCAL}+(?:'{LOCAL}+)?@(?:{LETTER}|-)+(?:\.(?:{LETTER}|-)+)+")
+IBAN = re.compile(r"\b[A-Z]{2}\d\d ?[A-Z\d]{4}(?: ?(?=[A-Z]*\d)[A-Z\d]{4}){2,6}(?: ?\d{1,3})?\b")
+GROUPED = re.compile(rf"(?<!{LETTER})(?:\+|\((?=\d+\)))?\d+(?:(?:{GAP}|\){GAP}?| ?\((?=\d+\))| / )\d+)*(?!{LETTER})")
+MIXED = re.compile(rf"(?<!{LETTER})(?=(?:[A-Za-z]*\d){{5}})[\dA-Za-z]+")
+DATE = r"(?:(?:19|20)\d\d[-/.]\d\d?[-/.]\d\d?|\d\d?[-/.]\d\d?[-/.](?:19|20)?\d\d)"
+# These are dates, times, ranges and amounts.
+HARMLESS = re.compile(
+    rf"(?<![\w+])(?<!\d[-./])(?:{DATE}(?:T[\d:]+Z?)?|\d\d?:\d\d(?::\d\d)?|(?:19|20)\d\d[-\u2013/](?:19|20)\d\d"
+    r"|\d{1,4}00[-\u2013]\d{1,4}00|\d{1,6}\.\d\d?|0\.\d+|(?<=[$€£])\d[\d,.]*|\d[\d,.]{0,12}(?= ?(?:€|dollars|euros)))"
+    r"(?![-./]?\d)"
+)
+PHONE = re.compile(rf"[+(0].*|(?:1{GAP})?(?:\d{{3}}{GAP})?\d{{3}}{GAP}\d{{4}}")
+SECRET = r"pin|puk|tan|otp|cv[cv]2?|pass(?:word|code)|(?<!error )(?<!status )code|digits|last four|born|birth|dob"
+REFERENCE = (
+    r"order|account|ticket|invoice|booking|reservation|confirmation|ref(?:erence)?|policy|voucher|id|end(?:ing|s)"
+)
+VALUE = r"(?<![\w$€£])((?=[a-z_-]*\d)(?!\d+(?:st|nd|rd|th|[ap]m|-[a-z]+)\b)\w(?:\w|[-/.!#$%&*]\w){2,40})"
+UNIT = r"(?![\w%]|,\d| (?:days|hours|minutes|times|items|units)\b)"
+CODES = [
+    re.compile(pattern, re.IGNORECASE)
+    for pattern in (
+        rf"(?<![a-z])(?:{SECRET})(?:[\s,?_]+[a-z']+){{0,5}}?[\s\"':=#,?(*-]+{VALUE}{UNIT}",
+        rf"(?<![a-z])(?:{REFERENCE})(?:[ _](?:number|no\.?|is|was|in|with)){{0,2}}[\s\"':=#?*]+{VALUE}{UNIT}",
+        rf"{VALUE} (?:is|as) (?:my|your|the) (?:\w+ )?(?:{SECRET})\b",
+        r"(?:code|reference|password)(?: is|:)? ((?-i:[A-Z]{5,8}))\b",
+    )
+]
+
+
+class Span(NamedTuple):
+    start: int
+    end: int
+    kind: str
+
+
+def plain(text: str) -> str:
+    """Return what all spellings of an identifier have in common."""
+    return "".join(filter(str.isalnum, text)).casefold()
+
+
+def occurrences(strings: Iterable[str], text: str) -> Iterator[re.Match[str]]:
+    """Find strings as whole words, in any case, and the longest first."""
+    folded = text.casefold()
+    for one in sorted((one for one in strings if one.casefold() in folded), key=lambda one: (-len(one), one)):
+        yield from re.finditer(rf"(?<!{LETTER}){re.escape(one)}(?!{LETTER})", text, re.IGNORECASE)
+
+
+def blanked(text: str, spans: Iterable[Sequence[int]]) -> str:
+    """Return a text of the same length, in which no pattern matches within the spans."""
+    letters = list(text)
+    for start, end in spans:
+        letters[start:end] = "\0" * (end - start)
+    return "".join(letters)
+
+
+def number_kind(text: str) -> str | None:
+    digits = len(plain(text))
+    if digits < 7:
+        return "NUMBER" if re.search(r"\d{5}|\d\d-\d\d-\d\d|\d{3}-\d{3}", text) else None
+    if digits <= 15 and PHONE.fullmatch(text):
+        return "PHONE"
+    return "CARD" if 13 <= digits <= 19 else "NUMBER"
+
+
+@dataclass(frozen=True)
+class Detector:
+    """Finds identifiers, with a site's own patterns and the strings that it keeps."""
+
+    patterns: Sequence[str] = ()
+    keep: Sequence[str] = ()
+
+    def candidates(self, text: str) -> Iterator[Span]:
+        for pattern in self.patterns:
+            yield from (Span(*match.span(), "PRIVATE") for match in re.finditer(pattern, text) if match[0])
+        yield from (Span(*match.span(), "EMAIL") for match in EMAIL.finditer(text))
+        yield from (Span(*match.span(), "NUMBER") for match in IBAN.finditer(text))
+        rest = blanked(text, (match.span() for match in HARMLESS.finditer(text)))
+        yield from (Span(*match.span(), kind) for match in GROUPED.finditer(rest) if (kind := number_kind(match[0])))
+        yield from (Span(*match.span(), "NUMBER") for match in MIXED.finditer(rest))
+        yield from (Span(*match.span(1), "CODE") for code in CODES for match in code.finditer(text))
+
+    def spans(self, text: str, more: Iterable[Span] = ()) -> list[Span]:
+        """Return the identifiers in order. Those that overlap become one, so that no part of either remains."""
+        kept, spellings = [match.span() for match in occurrences(self.keep, text)], set(map(plain, self.keep))
+        merged: list[Span] = []
+        for span in sorted([*self.candidates(text), *more], key=lambda span: (span.start, -span.end)):
+            if merged and span.start < merged[-1].end:
+                merged[-1] = merged[-1]._replace(end=max(span.end, merged[-1].end))
+            else:
+                merged.append(span)
+        return [
+            span
+            for span in merged
+            if plain(text[span.start : span.end]) not in spellings
+            and not any(start <= span.start and span.end <= end for start, end in kept)
+        ]
+
+
+def scrambled(text: str, random: Random) -> str:
+    alphabets = (string.digits if one.isdigit() else string.ascii_lowercase if one.isalnum() else one for one in text)
+    return "".join(map(random.choice, alphabets))
+
+
+def passes_luhn(digits: str) -> bool:
+    return sum(sum(divmod(int(one) << place % 2, 10)) for place, one in enumerate(reversed(digits))) % 10 == 0
+
+
+def surrogate(text: str, kind: str, random: Random) -> str:
+    """Draw a string of the same shape: in a domain of RFC 2606, among fictional phone numbers, or an invalid card."""
+    if kind == "EMAIL":
+        name, _, domain = scrambled(text, random).partition("@")
+        reserved = f"{domain.rpartition('.')[0]}.example", f"example.{random.choice(('com', 'org', 'net'))}"
+        return f"{name}@{random.choice(reserved)}"
+    old = plain(text)
+    new = scrambled(old, random)
+    if kind == "PHONE" and (british := re.fullmatch(r"(44|0)[1-37]\d{9}", old)):
+        new = f"{british[1]}7700900{new[-3:]}"
+    elif kind == "PHONE" and re.fullmatch(r"(1?[2-9]\d\d)?[2-9]\d{6}", old):
+        new = f"1{random.randrange(201, 990)}55501{new[-2:]}"[-len(old) :]
+    elif new[:1].isdigit():
+        # A leading zero belongs to the shape, and a JSON number must not gain one.
+        new = ("0" if old[0] == "0" else random.choice("123456789")) + new[1:]
+    is_real = new == old or (kind == "CARD" and new.isdigit() and passes_luhn(new))
+    return surrogate(text, kind, random) if is_real and old.strip("0") else new
+
+
+def shaped_like(text: str, drawn: str) -> str:
+    """Write a surrogate with the separators and the case of one occurrence."""
+    if "@" in drawn:
+        return drawn
+    letters = iter(drawn)
+    return "".join((str.upper if one.isupper() else str)(next(letters, "x")) if one.isalnum() else one for one in text)

@@ -1,0 +1,174 @@
+"""Understands how helpdesks mark roles, internal notes and ratings."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Mapping
+from dataclasses import replace
+from typing import Any
+
+from ..._data import Question, Row, Sheet
+from ..._data.lists import parsed
+from ..._data.sheet import FILTER, MAP, plain_name
+from .messages import ROLE_FIELDS, ROLES, is_empty, role_of, text_of
+
+YES, NO = {"true", "t", "yes", "y", "1", "wahr"}, {"false", "f", "no", "n", "0", "falsch"}
+ROLE_COLUMNS = (*ROLE_FIELDS, "direction", "message type", "author type", "author role", "sender type", "user type")
+HELPDESK_ROLES = {
+    **dict.fromkeys(("incoming", "inbound", "in", "contact", "lead", "requester"), "user"),
+    **dict.fromkeys(("outgoing", "outbound", "out", "admin", "staff", "operator", "teammate", "team"), "assistant"),
+}
+# The roles for yes and for no in a column of this name.
+ROLE_FLAGS = {
+    **dict.fromkeys(("inbound", "incoming", "is inbound", "is customer", "from customer"), ("user", "assistant")),
+    **dict.fromkeys(("outbound", "outgoing", "is agent", "is staff", "from agent"), ("assistant", "user")),
+}
+NOTES = {"note", "internal", "private", "internal note", "private note", "note and reopen", "whisper", "activity"}
+# The values that mark an internal note in a field of this name.
+NOTE_MARKS = {
+    **dict.fromkeys(("public", "is public", "ispublic", "comment public", "visible to customer"), NO | NOTES),
+    **dict.fromkeys(("private", "is private", "isprivate", "internal", "is internal", "isinternal"), YES | NOTES),
+    **dict.fromkeys(("is note", "internal note", "private note"), YES),
+    **dict.fromkeys(("part type", "type", "comment type", "kind", "visibility", *ROLE_COLUMNS), NOTES),
+}
+GOOD = YES - {"1"} | {"good", "great", "excellent", "positive", "up", "thumbs up", "👍", "like", "satisfied", "helpful"}
+BAD = NO - {"0"} | {"bad", "poor", "terrible", "negative", "down", "thumbs down", "👎", "dislike", "neutral"}
+BAD |= {"dissatisfied", "unsatisfied", "not satisfied", "unhelpful", "not helpful"}
+UNRATED = {"", "offered", "unoffered", "unrated", "not rated", "none"}
+RATINGS = ["rating", "stars", "csat", "satisfaction", "thumbs", "thumb", "feedback", "helpful", "vote"]
+RATINGS += tuple(
+    f"{what} {end}" for what in ("satisfaction", "csat", "conversation", "star") for end in ("rating", "score")
+)
+# A column of these names may as well hold a class or a sentiment.
+VAGUE = ("label", "kto tag", "score")
+MAX_SCALE = 11
+
+
+def with_roles(sheet: Sheet, knows_helpdesks: bool) -> Sheet:
+    """Return a view of the sheet with the site's --map applied, also to the fields of lists of messages."""
+    maps = {tuple(map(plain_name, key.split(":", 2)[1:])): key for key in sheet.answers if key.startswith(MAP)}
+
+    def translated(values: Mapping[str, Any], column: str = "") -> dict[str, Any]:
+        found = dict(values)
+        for field, cell in values.items():
+            name, value = plain_name(str(field)), plain_name(text_of(cell)[:100])
+            is_role = name in ROLE_COLUMNS or field == sheet.answers.get("role")
+            keys = {old: key for (of, old), key in maps.items() if of == name or (is_role and of == "role")}
+            sheet.found.update(dict.fromkeys(keys.values(), column or field))
+            if not column and isinstance(parts := parsed(cell), list) and any(isinstance(one, dict) for one in parts):
+                if (own := [translated(one, field) if isinstance(one, dict) else one for one in parts]) != parts:
+                    found[field] = own
+            elif value in keys:
+                found["role" if column else field] = sheet.answers[keys[value]]
+            elif knows_helpdesks and (role := helpdesk_role(name, value, is_role)) and not (column and is_data(values)):
+                found["role" if column else field] = role
+        return found
+
+    if not maps and not knows_helpdesks:
+        return sheet
+    return replace(sheet, rows=[Row(line, translated(row)) for line, row in sheet.rows])
+
+
+def is_data(values: Mapping[str, Any]) -> bool:
+    """Return whether an object in a list is no message, or already has a role."""
+    return not values.keys() & {"content", "text", "body", "message"} or role_of(values.get("role")) in ROLES
+
+
+def helpdesk_role(name: str, value: str, is_role: bool) -> str | None:
+    if name in ROLE_FLAGS and value in YES | NO:
+        return ROLE_FLAGS[name][value in NO]
+    return HELPDESK_ROLES.get(value) if is_role else None
+
+
+def ask_for_roles(sheet: Sheet, column: str) -> None:
+    """Ask who an unknown speaker is. Many different ones are names, for which --map takes a list."""
+    speakers = {text_of(row[column]) for _, row in sheet.rows if not is_empty(row.get(column))}
+    roles = set(map(role_of, speakers))
+    known = {*ROLES, *NOTES} - ({"system"} if roles == {"user", "system"} else set())
+    unknown = sorted(one for one in speakers if role_of(one) not in known)
+    for speaker in unknown if len(unknown) <= MAX_SCALE else ():
+        text = f'Who is "{speaker:.40}" in the column "{column}"?'
+        question = Question(f"{MAP}{column}:{speaker}", text, ["user", "assistant", "note"])
+        if not roles >= {"user", "assistant"}:
+            raise question
+        sheet.doubt(
+            question, f'the role "{speaker:.40}" is unknown. Add --map "{column}:{speaker:.40}=assistant" or =user.'
+        )
+
+
+def is_note(sheet: Sheet, values: Mapping[str, Any]) -> bool:
+    """Return whether a row or a message is internal. The answer "note" names another column, or is "none"."""
+    if (chosen := sheet.answers.get("note")) is not None:
+        sheet.found["note"] = "" if chosen == "none" else sheet.answered("note")
+    for field, cell in values.items() if chosen != "none" else ():
+        marks = NOTE_MARKS.get(plain_name(str(field)), YES | NOTES if field == sheet.found.get("note") else ())
+        if marks and plain_name(text_of(cell)) in marks:
+            sheet.found[f"{FILTER}{field}"] = field
+            return True
+    return False
+
+
+def rating_of(cell: Any) -> str:
+    """Return a rating without its decoration, such as "4" for four stars in any spelling."""
+    text = "" if is_empty(cell) else text_of(cell.get("score", cell.get("rating")) if isinstance(cell, dict) else cell)
+    if stars := len(re.findall("[★⭐]", text)):
+        return str(stars)
+    if match := re.fullmatch(r"(?i)\s*\+?(-?\d+)(?:[.,]0+)?(?: ?stars?| ?/ ?5| (?:out )?of 5)?\s*|([👍👎]).*", text):
+        return match[1] or match[2]
+    return (
+        re.sub(r"^very | with comment$", "", plain_name(text)).replace("thumbsup", "up").replace("thumbsdown", "down")
+    )
+
+
+def good_ratings(values: set[str], is_vague: bool) -> set[str] | None:
+    """Return the values that mark a good answer, or None if the scale is unknown."""
+    if values <= GOOD | BAD and not (is_vague and values & {"positive", "negative", "neutral", "yes", "no"}):
+        return GOOD
+    if is_vague:
+        return GOOD | {"1"} if values & {"true", "false"} else None
+    if values <= {"1", "0", "-1", "true", "false"}:
+        return {"1", "true"}
+    return {"4", "5"} if values <= set("012345") and values & {"4", "5"} else None
+
+
+def bad_answers(sheet: Sheet) -> Callable[[Mapping[str, Any]], bool | None]:
+    """Return a function that says whether a row's rating is bad, or None if it has none."""
+    chosen = sheet.answers.get("label")
+    sheet.found.update({key: "" for key in ("label", "good") if key in sheet.answers})
+    names = [
+        column for name in (*RATINGS, *VAGUE) for column in sheet.matches(name) if column not in sheet.found.values()
+    ]
+    scales: dict[str, set[str]] = {}
+    for column in [] if chosen == "none" else [sheet.answered("label")] if chosen else names:
+        if (good := scale_of(sheet, column, not chosen and plain_name(column) in VAGUE)) is not None:
+            scales[column], sheet.found[f"{FILTER}{column}"] = good, column
+
+    def is_bad(row: Mapping[str, Any]) -> bool | None:
+        found = [one not in good for name, good in scales.items() if (one := rating_of(row.get(name))) not in UNRATED]
+        return any(found) if found else None
+
+    return is_bad
+
+
+def scale_of(sheet: Sheet, column: str, is_vague: bool) -> set[str] | None:
+    values = {rating_of(row.get(column)) for _, row in sheet.rows} - UNRATED
+    listed = sorted(values, key=lambda value: value.zfill(4))
+    if not values or (given := sheet.answers.get("good")) == "all":
+        return None
+    if (good := good_ratings(values, is_vague)) is None and is_vague and plain_name(column) != "score":
+        if values == {"0", "1"}:
+            raise Question("label", f'Does 0 in the column "{column}" mark a bad answer?', [column, "none"])
+        return None
+    if given and (values & (own := set(map(rating_of, given.split(",")))) or good is None):
+        good = own
+    if good is not None:
+        sheet.notes += [
+            f'Answers are not learned if "{column}" is {", ".join(one for one in listed if one not in good):.80}.'
+            " To choose, add --answer good=VALUES or good=all."
+        ] * bool(values - good - {"false"})
+    elif len(values) <= MAX_SCALE or "label" in sheet.answers:
+        ends = [part for size in range(1, min(5, len(listed))) for part in (listed[-size:], listed[:size])]
+        question = Question("good", f'Which values of "{column}" mark good answers?', [*map(",".join, ends), "all"])
+        problem = f'"{column}" may rate the answers ({", ".join(listed):.80}), but all of them are learned.'
+        sheet.doubt(question, f"{problem} Name the good values with --answer good=VALUES, or good=all.")
+    return good

@@ -1,0 +1,102 @@
+"""Strips HTML, quoted replies and signatures from the messages of one conversation."""
+
+from __future__ import annotations
+
+import re
+from collections import Counter
+from functools import cache
+from typing import Any
+
+from .messages import Message
+
+MAIL_HTML = re.compile(
+    r"(?is)\s*<(?:!doctype|(?:html|body|div|p)\b).*</\w+>|.*(?:\S<br ?/?>|</(?:p|div|blockquote)>\s*$)"
+)
+# A mail has none of these, but a page or a program does.
+PAGE = re.compile(r"(?i)```|`<|<(?:script|form|input|button|select|svg|nav|section|header|footer|main|label|h1)\b")
+ASKS_FOR_MARKUP = re.compile(r"(?i)\b(?:x?html|markup|xml|css|jsx|tailwind|bootstrap|snippet)\b")
+ASKS_FOR_WRITING = re.compile(r"(?im)^(?:(?:please|c\w+ you) )*(?:(?:re)?write|draft|compose|translate|summari[sz]e)\b")
+# The elements in which mail programs put earlier messages and signatures.
+PARTS = {
+    "quoted replies": "//blockquote | //*[contains(@class, 'gmail_quote') or contains(@class, 'yahoo_quoted')]",
+    "signatures": "//*[contains(@class, 'signature') or @id = 'Signature']",
+}
+LANGUAGES = ["en", "de", "es", "fr", "it", "nl", "pl", "sv"]
+# The library's patterns take quadratic time on long lines.
+LONGEST_LINE = 200
+SIGNATURE_LINES, SIGNATURE_WORDS = 10, 12
+
+
+@cache
+def mail_patterns() -> Any:
+    """Return the library's patterns. Its own parser would also remove indentation and cut at "Thanks, that helps"."""
+    from mailparser_reply.parser import EmailMessage
+
+    return EmailMessage("", list(LANGUAGES), keep_hyphen_lists=True)
+
+
+def without_html(text: str, removed: set[str]) -> str:
+    import html_text
+
+    tree = html_text.parse_html(text)
+    for name, path in PARTS.items():
+        for element in tree.xpath(path):
+            if element.getparent() is not None:
+                element.drop_tree()
+                removed.add(name)
+    for link in tree.xpath("//a[starts-with(@href, 'http')]"):
+        if (label := link.text_content().strip()) and label not in link.get("href"):
+            link.tail = f" ({link.get('href')}){link.tail or ''}"
+    removed.add("HTML")
+    return str(html_text.extract_text(tree))
+
+
+def without_quote(lines: list[str], earlier: str) -> list[str]:
+    """Remove what follows a reply's header. If the quote is marked with >, an answer below or within it stays."""
+    text = "\n".join(line.strip()[:LONGEST_LINE] for line in lines)
+    for match in mail_patterns().HEADER_REGEX.finditer(text):
+        # An itinerary also has lines that begin with From, To and Date.
+        if re.search(r"(?i)@|subject|:$|-----", match[0]):
+            first = text.count("\n", 0, match.end() - len(match[0].lstrip()))
+            rest = lines[text.count("\n", 0, match.end()) + 1 :]
+            if "".join(rest).lstrip().startswith(">"):
+                return lines[:first] + [line for line in rest if not line.lstrip().startswith(">")]
+            return lines[:first]
+    return [line for line in lines if not (line.startswith(">") and line.strip("> ") in earlier)]
+
+
+def without_signature(lines: list[str]) -> list[str]:
+    """Remove a closing such as "Kind regards" or "-- ", unless sentences follow it."""
+    for index in range(max(1, len(lines) - 2 * SIGNATURE_LINES), len(lines)):
+        closing, rest = lines[index].strip(), [line.split() for line in lines[index + 1 :] if line.strip()]
+        is_short = len(closing.split()) <= 4 and not re.search(r", [a-z]|\?", closing)
+        if is_short and closing and mail_patterns().SIGNATURE_REGEX.search(f"x\n{closing}\n"):
+            goes_on = any(
+                len(words) > SIGNATURE_WORDS or (len(words) > 3 and words[-1][-1] in ".?") for words in rest[:1]
+            )
+            if closing == "--" or not goes_on:
+                return lines[:index]
+    return lines
+
+
+def stripped(messages: list[Message], counts: Counter[str]) -> list[Message]:
+    """Return the conversation as its writers typed it, and count the messages that have lost each kind of part."""
+    asked = " ".join(
+        re.sub(r"<[^<>]*>", "", str(one["content"])) for one in messages if one["role"] in ("user", "system")
+    )
+    if ASKS_FOR_MARKUP.search(asked) or ASKS_FOR_WRITING.search(asked):
+        return messages
+    found, earlier = [], ""
+    for part in messages:
+        text, removed = part["content"], set[str]()
+        is_mail = part["role"] in ("user", "assistant") and isinstance(text, str)
+        if is_mail and not PAGE.search(text) and not re.match(r'\s*\[?\s*\{\s*"', text):
+            lines = (without_html(text, removed) if MAIL_HTML.match(text) else text).splitlines()
+            unquoted = without_quote(lines, earlier) if len(lines) > 1 else lines
+            unsigned = without_signature(unquoted)
+            removed.update(["quoted replies"] * (unquoted != lines), ["signatures"] * (unsigned != unquoted))
+            earlier += "\n".join(lines)
+            text = "\n".join(unsigned).strip() if removed else text
+        counts.update(removed)
+        found.append({**part, "content": text})
+    return found

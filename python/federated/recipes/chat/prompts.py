@@ -1,0 +1,54 @@
+"""Reads a file of questions as training reads it, with the expected answers set apart."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import Any, NamedTuple
+
+from ..._data import Row, Sheet
+from ..._data.questions import TITLES, question_column
+from .formats import ANSWERS, QUESTIONS, conversations, has_row_for_each_message, message_columns
+from .helpdesk import with_roles
+from .messages import Message, is_empty, text_of
+
+# This column stands in where a file has no expected answers.
+NO_ANSWER = "\0answer"
+
+
+class Prompt(NamedTuple):
+    messages: list[Message]
+    expected: str | None
+
+
+def as_pairs(sheet: Sheet) -> Sheet:
+    """Return a view that names the columns of questions and answers, for files that training could not read."""
+    answer = sheet.find("completion", *(name for name in ("expected", "expected answer", *ANSWERS) if name != "agent"))
+    others = replace(sheet, columns=[name for name in sheet.columns if name != answer] or sheet.columns)
+    is_titled = any(name in sheet.answers for name in TITLES) or others.named("prompt", TITLES[:2])
+    question = (not is_titled and others.named("prompt", QUESTIONS[:4])) or question_column(others)
+    answers = {key: value for key, value in sheet.answers.items() if key not in TITLES}
+    answers |= {"prompt": question, "completion": answer if answer and answer != question else NO_ANSWER}
+    rows = [Row(line, {**row, NO_ANSWER: ""}) for line, row in sheet.rows]
+    return replace(sheet, columns=[*sheet.columns, NO_ANSWER], rows=rows, answers=answers, found={})
+
+
+def prompts_of(sheet: Sheet, tidies: bool) -> tuple[dict[int, Prompt], dict[int, str]]:
+    """Return the prompts by line, and the reason for each line that has none."""
+    view = replace(sheet, answers={**sheet.answers, "label": "none"})
+    has_lists = "messages" in sheet.answers or (not sheet.answers.keys() & set(TITLES) and message_columns(sheet))
+    if not has_lists and not has_row_for_each_message(with_roles(view, tidies)):
+        view = as_pairs(replace(view, answers={"note": "none", **view.answers}))
+    talks, reasons = conversations(view, tidies=tidies)
+    sheet.found.update(view.found)
+    found = {line: prompt for line, talk in talks.items() if (prompt := prompt_of(talk))}
+    return found, reasons | {line: "no question" for line in talks if line not in found}
+
+
+def prompt_of(talk: list[Any]) -> Prompt | None:
+    if not all(isinstance(part, dict) for part in talk):
+        return None
+    end = max((index + 1 for index, part in enumerate(talk) if part["role"] in ("user", "tool")), default=0)
+    texts = [
+        text_of(one["content"]) for one in talk[end:] if one["role"] == "assistant" and not is_empty(one["content"])
+    ]
+    return Prompt(talk[:end], "\n".join(texts) or None) if end else None
