@@ -20,6 +20,7 @@ import pytest
 
 import federated
 from federated._moved import MOVED, new_paths
+from federated._training import DESCRIPTORS
 from federated._version import VERSION
 
 ROOT = Path(federated.__file__).parent
@@ -98,6 +99,51 @@ def test_no_two_classes_share_a_name() -> None:
     nodes = (node for path in files().values() for node in ast.walk(ast.parse(path.read_text())))
     names = Counter(node.name for node in nodes if isinstance(node, ast.ClassDef))
     assert [name for name, count in names.items() if count > 1] == []
+
+
+def is_recipe_identity(node: ast.AST) -> bool:
+    """Return whether an expression reads a recipe's name or revision."""
+    attribute, key = r"(.*[._])?(recipe(_name|_revision)?|spec\.revision)", r".*(\[|\.get\()'recipe(_revision)?'.*"
+    return bool(
+        re.fullmatch(f"{attribute}|{key}", ast.unparse(node.value if isinstance(node, ast.NamedExpr) else node))
+    )
+
+
+def recipe_comparisons(source: str) -> Iterator[str]:
+    """Yield the comparisons that involve a recipe's name or revision, except tests for None."""
+    for node in ast.walk(ast.parse(source)):
+        if isinstance(node, ast.Match) and is_recipe_identity(node.subject):
+            yield f"match {ast.unparse(node.subject)}"
+        elif isinstance(node, ast.Compare) and not isinstance(node.ops[0], ast.Is | ast.IsNot):
+            sides = [one for side in (node.left, *node.comparators) for one in getattr(side, "elts", [side])]
+            names = {*map(repr, DESCRIPTORS), "DESCRIPTORS", "RECIPES", "RELEASES", "SUPERSEDED", "TABULAR"}
+            if any(is_recipe_identity(side) or ast.unparse(side) in names for side in sides):
+                yield ast.unparse(node)
+
+
+@pytest.mark.parametrize(
+    "source",
+    ["name in ('image', 'text')", "name in TABULAR", "spec.revision > 1", "training.get('recipe_revision', 1) > 2"],
+)
+def test_a_comparison_of_recipes_is_detected(source: str) -> None:
+    assert list(recipe_comparisons(source)) == [source]
+
+
+def test_only_recipes_and_descriptors_compare_names_and_revisions() -> None:
+    found = {
+        f"{name.removeprefix('federated.')}: {comparison}"
+        for name, path in files().items()
+        if not name.startswith(("federated.recipes", "federated._training"))
+        for comparison in recipe_comparisons(path.read_text())
+    }
+    # These ask whether a recipe is custom, or is the one that the site has named. None singles out a built-in recipe.
+    allowed = {
+        "_commands.invite: ':' in self.recipe",
+        "_site.consent.policy: ':' in recipe",
+        "_site.consent.policy: named != recipe",
+        "_site.lifecycle: site.settings.spec.recipe != saved_recipe",
+    }
+    assert found - allowed == set(), "ask the recipe's descriptor instead"
 
 
 def public(thing: object) -> list[str]:
