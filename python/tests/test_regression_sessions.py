@@ -20,6 +20,8 @@ NAME = "survival"
 SITES = [f"cox-{number}" for number in range(4)]
 # Installing a model takes seconds.
 NO_MODEL = "from federated._site.model.follow import Follower; Follower.follow = lambda *_: None\n"
+# The smallest site has so few rows of stage c that one of two folds gets fewer than the default bound of 3.
+ALLOW_RARE_CLASSES = "--min-class-rows=1"
 # The last site fails from the third round on in sessions with this seed.
 FAILING = """
 from federated.recipes.regression.recipe import Regression
@@ -50,6 +52,7 @@ def study(cluster, url, tmp_path_factory):  # noqa: F811
                     file := folder / f"{name}.csv", index=False
                 )
                 arguments = (FAILING * (number == 3) + NO_MODEL * (number > 0) + FED, "join", url, file, "--yes")
+                arguments += (ALLOW_RARE_CLASSES,) * (number == 3)
                 sites.append(Forked(*arguments, log=folder / f"{name}.log", typed=f"{admin.invite(NAME, name)}\n"))
             run = start(algorithm="fed_avg", local_epochs=3, learning_rate=0.001, batch_size=32)
             yield SimpleNamespace(folder=folder, creator=creator, sites=sites, run=run, start=start)
@@ -166,7 +169,9 @@ def test_tenants_are_sites_with_pooled_metrics_and_a_small_one_is_skipped(study,
     code = create_invitation(admin._way, admin._workload(name), name, None, 5)["code"]
     rows = pd.concat([patients(), patients(11).rename(lambda _: 9)])
     rows.to_csv(file := study.folder / f"{name}.csv", index_label="ward")
-    site = Forked(NO_MODEL + FED, "join", url, file, "--yes", "--by=ward", log=file.with_suffix(".log"), typed=code)
+    # The small tenant still has too few rows for each term.
+    arguments = ("join", url, file, "--yes", "--by=ward", ALLOW_RARE_CLASSES)
+    site = Forked(NO_MODEL + FED, *arguments, log=file.with_suffix(".log"), typed=code)
     try:
         run = study.creator.start(name, 12, min_participants=4, heartbeat_timeout=600)
         while_running([site], lambda: run.status in ("completed", "failed"))
