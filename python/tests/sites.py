@@ -7,12 +7,18 @@ from pathlib import Path
 from typing import Any
 
 from federated._site.folder import Folder, write_json
+from federated._site.gate import Gate
 from federated._site.settings import Settings
 from federated._site.site import Site, folder_of
 
 
 def settings_with(**values: Any) -> Settings:
     return Settings(**{"url": "https://127.0.0.1:9", "workload": "risk", "training": {}, **values})
+
+
+def released_metrics(metrics: Any, **settings: Any) -> Any:
+    """Return the metrics of an evaluation that pass the gate of a site with these settings."""
+    return Gate(settings_with(**settings)).ask(message={"evaluation": metrics})["message"]["evaluation"]
 
 
 def saved_site(name: str, **values: Any) -> Site:

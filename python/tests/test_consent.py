@@ -25,6 +25,7 @@ from federated._bases import Base, files, loading
 from federated._results import forms
 from federated._site import keys, report
 from federated._site.consent import policy, screen
+from federated._site.gate import Gate
 from federated._site.settings import Bounds
 from federated._site.site import Site, open_site
 
@@ -80,7 +81,7 @@ def test_bounds_are_saved(joined: Clinic) -> None:
     keep_only(joined.home, *SETTINGS_OF_0_3_0)
     joined.redefine(dose={"unit": "g"})
     assert "Local epochs: no limit" in joined.fed(*resume, "--accept-changes")
-    assert policy.file_for(joined.home, joined.site.settings) is None
+    assert json.loads(Gate(joined.site.settings).write_policy(joined.home).read_text()).keys() == {"consent"}
 
 
 def test_record_level_privacy_is_noise_but_satisfies_no_policy(tmp_path: Path) -> None:

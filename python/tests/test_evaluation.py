@@ -11,6 +11,7 @@ import numpy as np
 import pytest
 import torch
 from conftest import add_island, in_background
+from sites import released_metrics
 from test_loop import POINTS, Line
 
 import federated
@@ -18,9 +19,10 @@ from federated import FederatedError
 from federated._client.display import picture, words
 from federated._data import read
 from federated._island.worker import with_count
-from federated._site.data import consented_evaluation
+from federated._site.data import evaluation_of
 from federated._site.migrate import migrate_settings
 from federated._tables import Table
+from federated._training import TrainingSpec
 from federated.recipes import Examples, add_evaluation, recipe_of
 
 MODES: dict[str, dict[str, Any]] = {
@@ -87,11 +89,11 @@ def test_a_site_of_0_3_0_sends_no_count(name: str) -> None:
     def sent(**settings: Any) -> Any:
         recipe = Line()
         recipe.training = {"recipe": name}
-        evaluate = consented_evaluation(
-            recipe, migrate_settings({"summary": {}, **settings}, None)["sends_all_metrics"]
-        )
+        recipe._spec = TrainingSpec.parse(recipe.training)
+        sends_all = migrate_settings({"summary": {}, **settings}, None)["sends_all_metrics"]
         task = SimpleNamespace(data=Examples([], POINTS[:1], {}))
-        return with_count(evaluate)(recipe.build(), task)
+        metrics = with_count(evaluation_of(recipe, sends_all))(recipe.build(), task)
+        return released_metrics(metrics, training=recipe.training, sends_all_metrics=sends_all)
 
     assert sent() == {"loss": 1}
     assert sent(split_salt=None) == {"loss": 1, "num_examples": 1}, "unless it has consented again"

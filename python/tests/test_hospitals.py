@@ -91,12 +91,14 @@ def check_journal(lines, screen):
     assert [line["told"] for line in lines if line["event"] == "agreed"] == [{}]
     *updates, evaluation = [line for line in lines if line["event"] == "sending"]
     assert [line["round"] for line in updates] == list(range(1, 11)) and evaluation["bytes"] == 0
-    assert f"Sent in each round: {updates[0]['bytes'] / 1000:.1f} kB of weights, trained with noise" in screen
+    assert f"Sent in each round: weights ({updates[0]['bytes'] / 1000:.1f} kB, trained with noise)" in screen
     assert all(line["record_noise_multiplier"] > 3.2 for line in updates)
     # All are masked, and so are the noisy accuracy and its count.
     assert all("attempt" in line and line["num_samples"] == 1 for line in (*updates, evaluation))
     assert not any(any((line["metrics"] or {}).values()) for line in (*updates, evaluation))
-    local = {"data", "agreed", "keys", "accepted"}
+    released = {name for line in lines if line["event"] == "released" for name in line["contents"]}
+    assert released == {"weights", "steps", "calibration", "noisy_accuracy", "noisy_evaluated"}
+    local = {"data", "agreed", "keys", "accepted", "released"}
     assert {line["event"] for line in lines} <= {"sending", "secure_aggregation", *local}
 
 

@@ -187,10 +187,13 @@ def test_a_dry_run_keeps_the_code_and_writes_nothing(study: Study, monkeypatch: 
     command = [sys.executable, "-m", "federated.commands", "join", f"{study.url}/get/", file, "--rehearse"]
     env = {**os.environ, "XDG_DATA_HOME": str(study.home), "PYTHONIOENCODING": "latin-1"}
     screen = subprocess.check_output(command, input=code, env=env, stderr=subprocess.STDOUT, text=True)
-    assert "61 examples, 1 left out.\n    line 63: age is 450, outside the range 0 to 100 years" in screen
+    assert "61 examples, 1 left out.\n" in screen
+    assert "Your data:\n    line 63: age is 450, outside the range 0 to 100 years" in screen
     assert "The model will see:\n    age " in screen and "linear.weight  2 x 4" in screen
-    assert "Sent in each round: 34.6 kB of weights, the number of training examples (" in screen
-    assert "Your rows are not sent, but" in screen and "the code is still valid" in screen
+    assert "Sent in each round: weights (34.6 kB), the number of examples used (" in screen
+    assert (
+        "Your rows are not sent. The coordinator can see your updates" in screen and "the code is still valid" in screen
+    )
     assert not study.home.exists()
     monkeypatch.setattr("federated._site.runner.run", lambda data: print("started"))
     assert study.run("join", study.url, file, "--yes", code=code).endswith("started\n")
@@ -218,7 +221,8 @@ def test_only_the_same_site_can_use_a_code_again_after_a_lost_response(study: St
     arguments, token_file = (study.url, file, "--yes"), study.home / "federated" / name / "token"
     request = f'(umask 077; printf %064d 7 >"{token_file}.request")'
     lose = f'{request}; {_program.path()} "$@"; rm "{token_file}"; {request}; echo response lost >&2; exit 3'
-    failing, elsewhere = script(study.folder / "fed", lose), str(study.folder / "elsewhere")
+    gate = f'[ "$2" != gate ] || exec {_program.path()} "$@"'
+    failing, elsewhere = script(study.folder / "fed", f"{gate}; {lose}"), str(study.folder / "elsewhere")
     assert "response lost" in study.run("join", *arguments, code=code, status=3, FEDERATED_FED=failing)
     assert "has already been used" in study.run("join", *arguments, code=code, status=1, XDG_DATA_HOME=elsewhere)
     study.start(name, *arguments, code=code)

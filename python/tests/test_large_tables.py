@@ -11,6 +11,7 @@ import numpy as np
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
+from sites import settings_with
 
 from federated import FederatedError
 from federated._data import encodings, memory, read, separated
@@ -338,7 +339,7 @@ def test_a_wrong_scale_is_refused(change, target, message):
 
 def site_data(path):
     recipe, member = table(), SimpleNamespace(host_id="north", baseline=None)
-    settings = SimpleNamespace(file=path, answers={}, training=recipe.training, validate_only=False)
+    settings = settings_with(file=path, training=recipe.training)
     data = SiteData(SimpleNamespace(name="north", settings=settings, members=SimpleNamespace(known=lambda: [member])))
     data.recipe = recipe
     return data

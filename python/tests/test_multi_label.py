@@ -168,6 +168,6 @@ def test_few_rows_start_no_worse_than_the_class_frequencies(statistics):
 
 def test_only_new_workloads_calibrate_their_start():
     for name, revision in (("text", 2), ("image", 1)):
-        training = {"recipe": name, "base": {}, "options": {"labels": NAMES}}
+        training = {"recipe": name, "base": {"name": "unused"}, "options": {"labels": NAMES}}
         kinds = [recipe_of({**training, "recipe_revision": one}).statistics for one in (revision, revision + 1)]
         assert kinds == [Statistics, CountedStatistics]

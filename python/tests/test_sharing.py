@@ -14,6 +14,7 @@ from test_web import token
 import federated
 from federated._site import dataset, runner
 from federated._site.folder import Folder
+from federated._site.gate import Gate
 from federated._site.validation import Turn
 from federated.recipes import new_training, recipe_of
 
@@ -81,17 +82,20 @@ def with_missing_cells(file):
 
 
 @pytest.mark.parametrize("recipe_name", ["table", "regression"])
-def test_only_cohort_adds_missing_cells_to_the_summary(tmp_path, recipe_name):
+def test_only_cohort_adds_labels_and_missing_cells_to_the_summary(tmp_path, recipe_name):
     recipe, reading = read_file(recipe_name, with_missing_cells(patients(tmp_path / "a.csv", 60)))
     summary = dataset.summary_of([reading], recipe, 1)
     subsets = [share for size in range(5) for share in itertools.combinations(SHARES, size)]
     for share, validate_only in itertools.product([None, *subsets], [False, True]):
         terms = {"summary": summary, "share": share, "validate_only": validate_only}
-        sent = settings_with(**terms).shared_summary
+        sent = Gate(settings_with(**terms)).summary()
         if share and "cohort" in share:
             assert sent.pop("missing") == MISSING
-        assert sent.keys() - {"terms"} == {"examples", "left_out", "labels", "seconds_a_round"}, share
-        assert settings_with(**terms, training={"privacy": {"epsilon": 3}}).shared_summary == {}
+        # A site that joined before --share existed has agreed to send its label counts.
+        if share is None or "cohort" in share:
+            assert sent.pop("labels") == summary["labels"]
+        assert sent.keys() - {"terms"} == {"examples", "left_out", "seconds_a_round"}, share
+        assert Gate(settings_with(**terms, training={"privacy": {"epsilon": 3}})).summary() == {}
 
 
 def test_missing_cells_reach_the_coordinator_only_with_cohort(clinic, monkeypatch):  # noqa: F811
@@ -104,7 +108,7 @@ def test_missing_cells_reach_the_coordinator_only_with_cohort(clinic, monkeypatc
     with_missing_cells(clinic.file)
     without_cohort = "--share=counts,validation,site-results"
     clinic.fed("join", *clinic.invitation(), "--yes", without_cohort)
-    assert received()["examples"] == 205 and "missing" not in received()
+    assert received()["examples"] == 205 and not received().keys() & {"labels", "missing"}
     assert "missing" not in clinic.events("agreed")[-1]["told"]
 
     # Joining a second workload sends the summaries of both.

@@ -30,6 +30,7 @@ from federated import _commands as commands
 from federated._simulation.cluster import Cluster
 from federated._site import runner, service
 from federated._site.consent.changes import differences
+from federated._site.gate import Gate
 from federated._site.model import evaluate, follow, lookup
 from federated._site.report import progress
 from federated._site.site import Site, folder_of
@@ -427,7 +428,7 @@ def test_a_new_file_has_a_new_summary(joined: Clinic, tmp_path: Path) -> None:
     assert "consent" not in joined.fed("join", "--resume", joined.name, patients(tmp_path / "new.csv", 300, 290))
     told = joined.events("agreed")[-1]["told"]
     assert (told["examples"], told["left_out"], sum(told["labels"].values())) == (300, 10, 290)
-    assert told == joined.site.settings.shared_summary
+    assert told == Gate(joined.site.settings).summary()
 
 
 def test_a_policy_is_checked_and_shown(joined: Clinic, tmp_path: Path) -> None:
@@ -440,7 +441,8 @@ def test_a_policy_is_checked_and_shown(joined: Clinic, tmp_path: Path) -> None:
     policy.write_text('{"metrics": ["loss"]}')
     joined.fed(*resume, "--policy", policy)
     said = joined.fed(*join, "--yes")
-    assert "the number of steps, and loss.\n" in said and f"Your policy in {policy} applies" in said
+    assert "Sent in each evaluation: metrics (loss).\n" in said and "the number of steps" not in said
+    assert f"Your policy in {policy} applies" in said
 
 
 def test_consent_covers_the_connection(joined: Clinic, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -10,6 +10,7 @@ import numpy as np
 import pandas
 import pytest
 import torch
+from sites import released_metrics
 from sklearn import metrics as reference
 
 import federated
@@ -19,7 +20,7 @@ from federated._data import Question, read
 from federated._data.mapping import as_answers, parse_maps
 from federated._results.predictor import Predictor
 from federated._site import dataset
-from federated._site.data import consented_evaluation
+from federated._site.data import evaluation_of
 from federated._site.model.report import held_out
 from federated.recipes import new_training, recipe_of
 from federated.recipes.metrics import classification_metrics, regression_metrics
@@ -228,9 +229,10 @@ def test_revisions(loaded):
 
 def test_a_site_of_0_3_0_sends_only_the_metrics_that_it_was_shown():
     recipe = SimpleNamespace(session_metrics=lambda net, task: {"loss": 1, "auc": math.nan, "recall": 0.5})
-    recipe.training = {"recipe": "table"}
-    assert consented_evaluation(recipe, True)(None, None) == {"loss": 1, "recall": 0.5}
-    assert consented_evaluation(recipe, False)(None, None) == {"loss": 1}
+    recipe.is_built_in = True
+    for sends_all, expected in ((True, {"loss": 1, "recall": 0.5}), (False, {"loss": 1})):
+        metrics = evaluation_of(recipe, sends_all)(None, None)
+        assert released_metrics(metrics, training={"recipe": "table"}, sends_all_metrics=sends_all) == expected
 
 
 @pytest.mark.parametrize("classes", [2, 4])

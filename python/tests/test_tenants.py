@@ -149,7 +149,7 @@ def test_the_manual(page: Page) -> None:
     assert "--max-islands 100" in page.blocks[0] and "--by COLUMN\n" in page.run_next_block()
     screen = page.run_next_block()
     assert "Tenants by tenant_id: 8 with 480 examples, 1 skipped." in screen and 'Tenant "tiny": found only 1' in screen
-    assert "Columns used: replies, hours, escalated.\nColumns not used: none." in screen
+    assert "Columns used: replies, hours, escalated.\n  Columns not used: none." in screen
     assert "completed" in page.run_next_block()
     site = open_site("acme")
     page.until(lambda: (site.folder.models / "newest.json").exists() and not pending_comparisons(site))
@@ -337,7 +337,7 @@ def test_bad_rows_stop_only_their_tenant() -> None:
     assert [name for name, problem in found.items() if problem is None] == ["good", "caf\u00e9"]
     assert "found only 3 examples" in str(found["few"]) and "Is the unit wrong?" in str(found["months"])
     assert "Does that mean" in str(found["unsure"])
-    assert "because they have no tenant: 22." in "\n".join(site.screen_header())
+    assert "because they have no tenant: 22." in "\n".join(site.screen_footer())
     assert (
         site.largest.reading.sheet.columns == ["age", "dose", "ill"]
         and "tenant" not in site.largest.reading.sheet.rows[0].values

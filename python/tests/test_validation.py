@@ -4,6 +4,7 @@ import json
 import os
 import re
 import signal
+from functools import partial
 from types import SimpleNamespace
 
 import numpy as np
@@ -19,6 +20,7 @@ from federated import _commands as commands
 from federated._client.validation import Validation
 from federated._site import dataset
 from federated._site.folder import Folder
+from federated._site.gate import Gate
 from federated._site.settings import SHARES, Settings
 from federated._site.site import open_site
 from federated._site.validation import Declined, Turn, evaluations_this_year
@@ -183,9 +185,14 @@ def ask(tmp_path):
         files["FED_TASK"].write_text(json.dumps(usual | document))
         files["FED_MODEL"].write_text(weights)
         settings = Settings(url="", workload="w", **{"training": {}, "share": SHARES, **terms})
+        release = partial(Gate(settings).ask, task=usual | document)
+        # As in fed, the gate sees the task before the trainer does, and then its result.
+        release(message={})
         (turn := Turn(settings, Folder(tmp_path), recipe, reading, files)).check()
         task = SimpleNamespace(data=turn.examples(), _sums=None)
-        return turn.evaluation(lambda *_: {"loss": loss})(recipe.build(), task), task._sums
+        metrics = turn.evaluation(lambda *_: {"loss": loss})(recipe.build(), task)
+        sent = release(message={"evaluation": metrics, "sums": task._sums})["message"]
+        return sent["evaluation"], sent.get("sums")
 
     return run
 
@@ -193,19 +200,23 @@ def ask(tmp_path):
 @pytest.mark.parametrize(
     ("document", "terms", "reason"),
     [
-        ({}, {"share": None}, "no_validation"),
-        (FOLD | {"kind": "train"}, {"share": ["counts", "site-results"]}, "no_validation"),
-        ({}, {"training": {"privacy": {"epsilon": 3}}}, "no_validation"),
-        ({"config": {"validation": {"fold": 1, "parts": 21}}}, {}, "no_validation"),
-        ({}, {"share": ["validation"]}, "no_site_results"),
-        ({"config": {"secagg_metrics": "masked"}}, {"share": ["validation"]}, "no_site_results"),
-        ({"kind": "train"}, {"validate_only": True}, "validate_only"),
-        (FOLD, {"validate_only": True}, "validate_only"),
+        ({}, {"share": None}, "has not agreed to validation"),
+        (FOLD | {"kind": "train"}, {"share": ["counts", "site-results"]}, "has not agreed to validation"),
+        ({}, {"training": {"privacy": {"epsilon": 3}}}, "has not agreed to validation"),
+        ({}, {"share": ["validation"]}, "only with secure aggregation"),
+        ({"config": {"secagg_metrics": "masked"}}, {"share": ["validation"]}, "only with secure aggregation"),
+        ({"kind": "train"}, {"validate_only": True}, "joined only to validate"),
+        (FOLD, {"validate_only": True}, "joined only to validate"),
     ],
 )
 def test_the_site_itself_declines_without_consent(ask, document, terms, reason):
-    with pytest.raises(Declined, match=reason):
+    with pytest.raises(federated.FederatedError, match=reason):
         ask(document, **terms)
+
+
+def test_the_site_itself_declines_too_many_folds(ask):
+    with pytest.raises(Declined, match="no_validation"):
+        ask({"config": {"validation": {"fold": 1, "parts": 21}}})
 
 
 def test_the_site_itself_withholds_counts_and_training_rows(ask):
