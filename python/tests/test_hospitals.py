@@ -79,7 +79,8 @@ def test_four_hospitals(cluster, url, tmp_path, capsys):  # noqa: F811
             site.wait()
     said(fed(tmp_path, "ask", "heart", "--file", files["hungarian"], "--answer=header=no", "--out", tmp_path / "a.csv"))
     _, *rows = csv.reader((tmp_path / "a.csv").read_text("utf-8-sig").splitlines())
-    assert len(rows) == 294 and all((float(row[16]) > 0.5) == (row[14] == "yes") for row in rows)
+    # A probability that is rounded to 0.5 fits either class.
+    assert len(rows) == 294 and all((float(row[16]) > 0.5) == (row[14] == "yes") for row in rows if row[16] != "0.5")
     # The majority class has 0.64.
     assert sum((row[13] != "0") == (row[14] == "yes") for row in rows) / len(rows) > 0.78
 

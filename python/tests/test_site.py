@@ -151,6 +151,11 @@ class Clinic:
     def make_folder_old(self) -> None:
         """As version 0.3.0 would have left it. test/upgrade has folders that the release itself made."""
         keep_only(self.home, *SETTINGS_OF_0_3_0)
+        # The migration takes the summary from the journal, where that version wrote no terms.
+        lines = self.site.journal.events()
+        for line in lines:
+            line.get("told", {}).pop("terms", None)
+        self.home.journal.write_text("".join(json.dumps(line) + "\n" for line in lines))
         model = json.loads((file := self.home.models / "newest.json").read_text())
         file.write_text(json.dumps({key: value for key, value in model.items() if key not in ("digest", "previous")}))
         (self.home.models / "current").unlink()
