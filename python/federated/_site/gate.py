@@ -24,6 +24,10 @@ from .settings import SHARES, Settings
 BASIC_METRICS = ("loss", "accuracy", "error")
 
 
+class GateRefusal(FederatedError):
+    """Says why the gate lets nothing of a message out. Unlike an outage, this does not pass by itself."""
+
+
 @dataclass(frozen=True)
 class Disclosure:
     """Holds one line of the gate's table, and the action that a site's terms give it."""
@@ -65,7 +69,7 @@ class Gate:
     def ask(self, **request: Any) -> Any:
         reply = json.loads(_program.run("island", "gate", given=json.dumps({"policy": self.rules, **request})))
         if "declined" in reply:
-            raise FederatedError(reply["declined"])
+            raise GateRefusal(reply["declined"])
         return reply
 
     def write_policy(self, folder: Folder) -> Path:
@@ -95,7 +99,7 @@ class Gate:
 
     def summary(self, folder: Folder | None = None, evaluations_used: int | None = None) -> dict[str, Any]:
         """Return what the coordinator is told of the site's data and terms."""
-        figures = dict(self.settings.summary)
+        figures = {key: value for key, value in self.settings.summary.items() if key != "terms"}
         slots = figures.pop("sum_slots", 0) * ("counts" in self.shared)
         terms = {"share": self.shared, "sum_slots": slots, "validate_only": self.settings.validate_only}
         if evaluations_used is not None and "validation" in self.shared:

@@ -29,6 +29,7 @@ from . import keys, service
 from .consent import gaps
 from .consent.changes import workload_change
 from .data import SiteData
+from .gate import GateRefusal
 from .model.follow import Follower
 from .model.install import remove_leftovers
 from .site import Site
@@ -228,7 +229,10 @@ class CheckedTasks(Conversation):
         """Send the site's summary at the start, and again when it has used more of its evaluations."""
         used = max((evaluations_this_year(one.member.folder) for one in self.data.members.values()), default=0)
         if used != self.reported_evaluations:
-            self.data.gate.send_summary(coordinator, self.site.folder, used)
+            try:
+                self.data.gate.send_summary(coordinator, self.site.folder, used)
+            except GateRefusal as refusal:
+                self.update_status(problem=f"the summary of the data is not sent: {refusal}")
             self.reported_evaluations = used
 
     def poll(self) -> None:

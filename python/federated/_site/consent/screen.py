@@ -179,6 +179,7 @@ def base_line(base: Mapping[str, Any], folder: Path) -> str:
 
 def exposure(recipe: Recipe, rules: Mapping[str, Any]) -> Iterator[str]:
     """Describe who can learn what from the things that are sent."""
+    yield "The weights are computed from your rows."
     yield from recipe._disclosures()
     if "secure_aggregation" in rules.get("require", ()):
         yield "The coordinator's administrators can read the sum of the sites' updates, but not yours alone."

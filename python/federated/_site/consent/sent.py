@@ -38,7 +38,8 @@ def details(data: SiteData, found: DryRun, rules: Mapping[str, Any]) -> dict[str
     settings, recipe, examples = data.site.settings, data.recipe, data.largest.reading.examples
     summary, total = data.summary(found.seconds), len(examples) + len(examples.held_out)
     metrics = [name for name in found.metrics if name != "num_examples" and name in rules.get("metrics", [name])]
-    evaluated = total if settings.validate_only else len(examples.held_out) or total
+    uses_all = settings.validate_only or not examples.held_out
+    evaluated = f"all {total:,}" if uses_all else f"{len(examples.held_out):,} held out"
     return {
         **{name: name in settings.spec.contents for name in RECIPE_CONTENTS},
         **dict.fromkeys(("noisy_accuracy", "noisy_evaluated"), bool(recipe.privacy and recipe.class_names)),
@@ -50,7 +51,7 @@ def details(data: SiteData, found: DryRun, rules: Mapping[str, Any]) -> dict[str
         "training_metrics": "loss" in rules.get("metrics", ["loss"]),
         "metrics": ", ".join(name for name in metrics if name not in ANSWER_SCORES),
         "answer_scores": any(name in metrics for name in ANSWER_SCORES),
-        "evaluated": "num_examples" in found.metrics and f"{evaluated:,}",
+        "evaluated": "num_examples" in found.metrics and evaluated,
         "counts": recipe._has_sums,
         "calibration": calibration_cells(found) > 0,
         "labels": "labels" in summary,
