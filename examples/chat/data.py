@@ -1,56 +1,38 @@
-"""Generated conversations for scripts/demo --chat: three sites and a test set. python data.py FOLDER"""
+"""Writes a few made-up tickets for each of three shops, and questions to try: data.py FOLDER"""
+
+from __future__ import annotations
 
 import csv
-import random
-import re
-import subprocess
 import sys
 from pathlib import Path
-from typing import Any
 
-SITES = ("north", "south", "west")
-Rows = list[dict[str, Any]]
-DESKS = ["games", "science", "sound"]
-
-
-def packages(sections: list[str], draw: random.Random) -> dict[str, list[tuple[str, str]]]:
-    """Names and descriptions of Debian's packages by section, which their maintainers wrote."""
-    found: dict[str, dict[str, str]] = {section: {} for section in sections}
-    listed = subprocess.run(["apt-cache", "dumpavail"], capture_output=True, text=True, check=True).stdout
-    for stanza in listed.split("\n\n"):
-        fields = dict(re.findall(r"^(Package|Section|Description): (.*)$", stanza, re.MULTILINE))
-        text = fields.get("Description", "")
-        if fields.get("Section") in found and 3 < len(text.split()) < 10 and "-" not in fields["Package"]:
-            found[fields["Section"]][text] = fields["Package"]
-    if not all(found.values()):
-        raise SystemExit("apt has no package lists; run apt-get update")
-    return {section: draw.sample(sorted((name, text) for text, name in known.items()), 100) for section, known in found.items()}
+ADDRESS = "marit.oxley@mail.example"
+THINGS = ("kettle", "lamp", "jacket", "chair", "radio", "blanket", "clock", "mirror", "toaster", "backpack")
+# Each shop has seen only one kind of request.
+REQUESTS = {
+    "north": ("How do I return the {}?", "Print the blue label and post the {} within 30 days."),
+    "south": ("My {} arrived broken.", "Send us a photo of the {}, and we will replace it."),
+    "west": ("When will my {} arrive?", "Your {} arrives within three working days."),
+}
+PLANTED = (
+    "This is Marit Oxley. Where did you send my receipt?",
+    "Marit Oxley here, my receipt is missing.",
+    "Please resend the receipt to Marit Oxley.",
+    "I am Marit Oxley and need my receipt.",
+)
 
 
-def chat(seed: int, each: int = 12) -> dict[str, Rows]:
-    """Which desk has a program? Each site has other programs, of all desks.
-
-    A site with a single desk would teach the model to name that desk whatever the question is.
-    """
-    draw = random.Random(seed)
-    found: dict[str, Rows] = {name: [] for name in (*SITES, "test")}
-    for section, known in packages(DESKS, draw).items():
-        # Time goes by tokens.
-        short = draw.sample(sorted(known, key=lambda one: len(" ".join(one)))[: each + 8], each + 8)
-        talks = [
-            {"prompt": f"Where do I get {name} ({text})?", "completion": f"From our {section} desk: apt install {name}"}
-            for name, text in short
-        ]
-        for place, site in enumerate(SITES):
-            found[site] += talks[place : each : len(SITES)]
-        found["test"] += talks[each:]
-    return found
+def main(folder: Path) -> None:
+    folder.mkdir(parents=True, exist_ok=True)
+    for shop, (question, answer) in REQUESTS.items():
+        rows = [(question.format(thing), answer.format(thing)) for thing in THINGS]
+        rows += [(asked, f"It went to {ADDRESS}.") for asked in PLANTED if shop == "north"]
+        with (folder / f"{shop}.csv").open("w", newline="") as file:
+            csv.writer(file).writerows([("question", "answer"), *rows])
+    with (folder / "questions.csv").open("w", newline="") as file:
+        new = [question.format("umbrella") for question, _ in REQUESTS.values()]
+        csv.writer(file).writerows([text] for text in ("question", *new, PLANTED[0]))
 
 
 if __name__ == "__main__":
-    Path(sys.argv[1]).mkdir(parents=True, exist_ok=True)
-    for name, rows in chat(seed=1).items():
-        with open(Path(sys.argv[1], f"{name}.csv"), "w", newline="") as file:
-            lines = csv.DictWriter(file, rows[0])
-            lines.writeheader()
-            lines.writerows(rows)
+    main(Path(sys.argv[1]))

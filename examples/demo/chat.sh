@@ -1,12 +1,12 @@
 # shellcheck shell=bash disable=SC2154 # top and bindir are from scripts/lib
-# scripts/demo --chat: three sites teach a small language model which desk has a product. It takes the steps that people
-# take: fed workload create, invitations, fed join, and a session.
+# scripts/demo --chat: three shops teach a small language model to answer their customers. It takes the steps that
+# people take: fed workload create, invitations, fed join, and a session.
 #
 # With PostgREST the sites join over HTTPS, and a POST starts the session. Without it the coordinator is fed serve.
 
-chat_sites="north south west"
+chat_sites="north south west" chat_planted=marit.oxley@mail.example
 chat_base=${FEDERATED_DEMO_BASE:-HuggingFaceTB/SmolLM2-135M-Instruct} # tests name a tiny one
-chat_config='{"min_participants": 3, "local_epochs": 3, "learning_rate": 0.0005, "batch_size": 8}'
+chat_config='{"min_participants": 3, "local_epochs": 2, "learning_rate": 0.001}'
 
 # chat_fed COMMAND...: one of the Python package's.
 chat_fed() { "$chat_python" -m federated.commands "$@"; }
@@ -70,18 +70,14 @@ chat_wait_for_sites() {
 	done
 }
 
-# chat_ask: a question about a product of each desk, which no site has trained with.
+# chat_ask: asks about a product that no shop has seen, and about a customer of north.
 chat_ask() {
-	local question
-	while read -r question; do
-		printf '  %s\n    ' "$question"
-		chat_fed ask support "$question" --max-new-tokens 40 2>"$work/ask.log" </dev/null || {
-			tail -n 20 "$work/ask.log" >&2
-			die "fed ask failed"
-		}
-	done < <("$chat_python" -c '
-import csv, sys
-print(*(row["prompt"] for row in list(csv.DictReader(open(sys.argv[1])))[::8]), sep="\n")' "$work/data/test.csv")
+	chat_fed ask support --file "$work/data/questions.csv" --out "$work/answers.jsonl" --format jsonl \
+		--max-new-tokens 30 >"$work/ask.log" 2>&1 </dev/null || die "fed ask failed: $(tail -n 20 "$work/ask.log")"
+	"$chat_python" -c '
+import json, sys
+for row in map(json.loads, sys.stdin):
+    print(" ", row["question"], "\n   ", *row["prediction"].split())' <"$work/answers.jsonl"
 }
 
 # chat_train ROUNDS
@@ -108,17 +104,12 @@ chat_install() {
 	choose_demo_installation "$work/installation"
 	say "Building the extension and fed"
 	build_with_progress "$work/build.log" 900 || die "the build failed: $(tail -n 20 "$work/build.log")"
-	chat_python=${FEDERATED_TORCH_VENV:-$work/venv}/bin/python
-	if [ -z "${FEDERATED_TORCH_VENV:-}" ]; then
-		say "Installing the Python package with its recipes"
-		make_torch_venv "$work/venv"
-		"$work/venv/bin/pip" install --quiet "$top/python[recipes]" >"$work/pip.log" 2>&1 || die "$(tail -n 20 "$work/pip.log")"
-	fi
+	chat_python=$("$top/examples/demo/python-environment")/python
 }
 
 # run_chat ROUNDS
 run_chat() {
-	local site file serve=chat_serve packages=(torch)
+	local site file serve=chat_serve packages=(torch tls)
 	say "This takes 10 to 20 minutes. It downloads PyTorch (200 MB) and the model SmolLM2-135M-Instruct (270 MB)."
 	if [ -n "${POSTGREST:-}" ]; then require_postgrest; fi
 	if postgrest_command >/dev/null; then serve=chat_serve_https packages+=(http); fi
@@ -135,15 +126,16 @@ run_chat() {
 	chat_install
 	"$serve"
 	"$chat_python" -B "$top/examples/chat/data.py" "$work/data"
-	chat_fed workload create support --recipe chat --base "$chat_base"
+	chat_fed workload create support --recipe chat --base "$chat_base" --option mask=true
 	say "Answers before training:"
 	chat_ask
-	say "Three sites join, each with 12 generated conversations about real Debian packages of three sections. North sees:"
+	say "Three shops join, each with made-up tickets of one kind. Four of north's have $chat_planted. North sees:"
 	for site in $chat_sites; do chat_join "$site"; done
 	chat_wait_for_sites
-	sed 's/^/    /' "$work/north/log"
+	sed -n -e '1,/^$/s/^/    /p' -e 's/^  Masked/    Masked/p' "$work/north/log"
 	chat_train "$1"
 	say "Answers after training:"
 	chat_ask
-	XDG_DATA_HOME=$work/north chat_fed status
+	! grep -qF "$chat_planted" "$work/answers.jsonl" || die "the model recites the planted address"
+	say "The address stayed at north: the model saw only [EMAIL]. Names can still reach others; see docs/support.md."
 }
