@@ -1,17 +1,19 @@
-"""Runs the coordinator of fed serve and a process of fed join for each site, all in one temporary folder."""
+"""Runs the coordinator of fed serve and a process of fed join for each site, in temporary folders."""
 
 from __future__ import annotations
 
 import os
 import subprocess
 import sys
+import tempfile
 import time
+import warnings
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import ExitStack
 from pathlib import Path
 from typing import Any
 
-from .._children import start_kept
+from .._children import ends_with_this, start_kept
 from .._client.run import Run
 from .._client.server import Server
 from .._serve.network import free_port
@@ -34,14 +36,25 @@ class SimulatedCoordinator(TrialCoordinator):
         return {**super().configure(), "federated.public_url": "", "federated_trial.simulated": "on"}
 
 
+def remove_at_exit(folder: Path, stack: ExitStack) -> int:
+    """Remove a folder when the stack closes or this process dies. Children with the returned descriptor delay that."""
+    command = ["sh", "-c", 'cat >/dev/null; rm -rf "$1"', "sh", str(folder)]
+    remover = subprocess.Popen(command, stdin=subprocess.PIPE, start_new_session=True)
+    ends_with_this(remover)
+    stack.callback(end, remover)
+    assert remover.stdin is not None
+    return remover.stdin.fileno()
+
+
 class Consortium:
     def __init__(self, stack: ExitStack, workload: str) -> None:
         self.workload, self.sites = workload, dict[str, "subprocess.Popen[bytes]"]()
         self.coordinator = SimulatedCoordinator(None, "127.0.0.1", free_port(), "127.0.0.1")
         stack.callback(self.coordinator.close)
+        # The coordinator's folder is removed by the server's user, who cannot remove the files of root.
+        self.folder = Path(tempfile.mkdtemp(prefix="federated-study-", dir=self.coordinator.folder.parent))
+        self.cleanup_pipe = remove_at_exit(self.folder, stack)
         stack.callback(self.stop_sites)
-        self.folder = self.coordinator.folder / "study"
-        self.folder.mkdir(mode=0o700)
         self.server = Server(self.coordinator.user_dsn())
 
     def home(self, site: str) -> Path:
@@ -60,7 +73,9 @@ class Consortium:
             private = dict.fromkeys(("XDG_DATA_HOME", "XDG_CONFIG_HOME", "TMPDIR"), str(home))
             with (home / "log").open("wb") as log:
                 variables = {"OMP_NUM_THREADS": threads, **env, **private}
-                self.sites[site] = start_kept(command, stdout=log, stderr=log, env=variables)
+                self.sites[site] = start_kept(
+                    command, stdout=log, stderr=log, env=variables, pass_fds=[self.cleanup_pipe]
+                )
         self.wait_until(lambda: sum(row["ready"] for row in self.server.islands(self.workload)) == len(self.sites))
 
     def verify_keys(self) -> None:
@@ -86,7 +101,11 @@ class Consortium:
         given = {"min_participants": len(self.sites), **PATIENT, **config, "make_current": "never"}
         if given.get("secure_aggregation"):
             self.verify_keys()
-        return self.server.start(self.workload, rounds, **given)
+        with warnings.catch_warnings(record=True) as notices:
+            warnings.simplefilter("always", UserWarning)
+            run = self.server.start(self.workload, rounds, **given)
+        say(*(f"  Note: {notice.message}." for notice in notices))
+        return run
 
     def follow(self, run: Run) -> None:
         """Print each round as it begins, and raise unless the session completes with all sites."""
