@@ -75,6 +75,8 @@ def parse(cli: Parser, arguments: list[str]) -> argparse.Namespace:
     args.descriptor = recipe = descriptor_named(args.recipe, args.recipe_revision)
     if args.by and args.sites:
         cli.error("--by cannot be used with --sites")
+    if args.sites and not 2 <= args.sites <= partition.MAX_SITES:
+        cli.error(f"--sites must be between 2 and {partition.MAX_SITES}, but is {args.sites}")
     if len(args.data) == 1 and not (args.by or args.sites):
         cli.error("one file or folder is one site; add --by COLUMN or --sites N, or give one for each site")
     if len({path.resolve() for path in args.data}) < len(args.data):

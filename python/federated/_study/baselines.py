@@ -15,6 +15,7 @@ from .._comparison.scores import TEMPERATURES, recipe_scores
 from .._comparison.training import TEMPERATURE_PRIOR, recipe_trainer, weights_of
 from .._models import Model
 from .._models.adapters import module_model
+from .._training import descriptor_of
 from ..recipes import Examples, Recipe, recipe_of
 from ..recipes.examples import ExampleArray
 from ..recipes.memory import build
@@ -58,9 +59,11 @@ class Baselines:
         trainer = recipe_trainer(self.recipe, self.model, data, self.config, "baseline", self.folder)
         weights = best = self.initial
         least, temperature = np.inf, 0
+        # A session never calibrates a language model, so a tuned temperature would favour the baselines.
+        temperatures = 1 if descriptor_of(self.recipe.training).generates_text else len(TEMPERATURES)
         for number in range(1, self.rounds + 1):
             weights = trainer.one_round("baseline", weights, number, self.rounds)
-            losses = trainer.scores().mean_losses
+            losses = trainer.scores().mean_losses[:temperatures]
             losses += (np.log(TEMPERATURES[: len(losses)]) / TEMPERATURE_PRIOR) ** 2 / 2 / len(data.held_out)
             if losses.min() < least:
                 best, least, temperature = weights, losses.min(), int(losses.argmin())

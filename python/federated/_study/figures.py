@@ -14,6 +14,8 @@ from .._tables import Table
 from ..recipes.sums import Predictions
 
 FEDERATED, POOLED = "federated", "all data pooled"
+# With fewer persons in the rarer class, DeLong's interval is too narrow: with 5, its coverage is about 85%.
+MIN_AUC_CASES = 20
 HEADINGS = {"accuracy": "accuracy", "auc": "AUC", "mae": "mean absolute error", "loss": "loss"}
 
 
@@ -58,7 +60,7 @@ def auc_figure(scores: Array, is_positive: Array, groups: Array) -> dict[str, fl
         placements[side] = (others.searchsorted(own, "left") + others.searchsorted(own, "right")) / 2 / len(others)
     auc, sizes = float(placements[is_positive].mean()), np.where(is_positive, is_positive.sum(), (~is_positive).sum())
     rarer = min(len(set(groups[side])) for side in (is_positive, ~is_positive))
-    if auc in (0, 1) or rarer < 5:
+    if auc in (0, 1) or rarer < MIN_AUC_CASES:
         # The variance cannot be estimated. That of a share of the rarer class is its upper bound.
         return wilson(auc, rarer)
     error = math.sqrt(np.square(np.bincount(groups, (placements - auc) / np.sqrt(sizes * (sizes - 1)))).sum())
@@ -107,6 +109,8 @@ def conclusions(comparison: Mapping[str, Any]) -> Iterator[str]:
     """Say what the paired differences in loss show. They are far more precise than two intervals of the table."""
     if comparison["test_groups"] < MIN_GROUPS:
         yield f"With fewer than {MIN_GROUPS} independent test rows, this cannot tell whether federation would pay."
+        if comparison["test_rows"] >= MIN_GROUPS:
+            yield "The rows of one person or group are not independent, and count as one."
         return
     *alone, pooled = (
         "better" if (gap["low"] or 0) > 0 else "worse" if (gap["high"] or 0) < 0 else ""

@@ -7,6 +7,7 @@ import json
 import math
 import random
 import re
+import unicodedata
 from collections import Counter
 from collections.abc import Hashable, Iterable, Mapping, Sequence
 from dataclasses import replace
@@ -32,10 +33,13 @@ def island_names(names: Iterable[str]) -> list[str]:
     """Turn any texts into distinct names that the coordinator accepts."""
     found: list[str] = []
     for name in names:
-        stem = unique = re.sub(r"[^A-Za-z0-9._-]+", "-", name).strip("._-")[:60] or "site"
+        unaccented = "".join(char for char in unicodedata.normalize("NFKD", name) if not unicodedata.combining(char))
+        stem = unique = re.sub(r"[^A-Za-z0-9._-]+", "-", unaccented).strip("._-")[:60] or "site"
         number = 1
         while unique in found:
             unique = f"{stem}-{(number := number + 1)}"
+        if number > 1 or not unaccented.isascii():
+            say(f'The site "{name}" is called {unique}.')
         found.append(unique)
     return found
 
@@ -50,7 +54,7 @@ def by_file(paths: Sequence[Path], sheets: Sequence[Sheet]) -> Sites:
 
 def by_column(sheet: Sheet, column: str) -> Sites:
     division = Source(Path(), (), {}, column).split(replace(sheet, notes=[]), None)
-    say(*division.notes)
+    say(*(note.replace("no tenant", f'no value in "{division.column}"') for note in division.notes))
     sheets = {name: part for name, part in division.sheets.items() if isinstance(part, Sheet)}
     names = sorted(sheets, key=lambda name: name.zfill(20) if name.isdigit() else name)
     labels = (f"{division.column}-{name}" if name.isdigit() else name for name in names)

@@ -62,7 +62,7 @@ class Study:
             parts = [self.read(sheet, f"test {number}").examples for number, sheet in enumerate(sheets)]
         except FederatedError as error:
             raise FederatedError(f"in the test rows: {error}. To do without them, add --compare no") from None
-        say(*(f"  set aside for the test: {counts_text(part)}" for part in parts))
+        say(f"  set aside for the test: {counts_text(*parts)}")
         self.test = all_held_out(concatenated(parts))
 
     def join_arguments(self, options: Sequence[str]) -> dict[str, list[str]]:
@@ -86,11 +86,12 @@ class Study:
         return comparison_of(models, sizes, numbered(self.test.held_out_groups or range(len(examples))))
 
 
-def counts_text(examples: Examples) -> str:
+def counts_text(*parts: Examples) -> str:
     """Count the examples. Line numbers are not shown, because they are those of a temporary file."""
-    text = f"{len(examples) + len(examples.held_out):,} examples"
-    for reason, _ in Counter(examples.left_out.values()).most_common(1):
-        text += f", {len(examples.left_out):,} left out (most often: {reason})"
+    text = f"{sum(len(part) + len(part.held_out) for part in parts):,} examples"
+    reasons = [reason for part in parts for reason in part.left_out.values()]
+    for reason, _ in Counter(reasons).most_common(1):
+        text += f", {len(reasons):,} left out (most often: {reason})"
     return text
 
 
