@@ -11,6 +11,7 @@ KEY = "d75a980182b10ab7d54bfed3c964073a0ee172f3daa62325af021a68f707511a"
 IGNORED = "warning: OPTION has no effect"
 REFUSED = r"exit [12]\n(?s:.*)^fed: .*OPTION"
 JSON = r"exit \d\n[\[{]"
+STUDY = "python/tests/test_study.py"
 TENANTS = "python/tests/test_tenants.py"
 VALIDATION = "python/tests/test_validation.py"
 
@@ -150,6 +151,21 @@ SITE_DATA = {
 }
 
 MODES = [
+    # This run ends before a coordinator starts, because its sites are too small.
+    Mode(
+        "simulate",
+        "sample.csv --by site --target ill",
+        {
+            **all_of(REFUSED, "--out rows.csv", "--config {", "--min-class-rows 1", "--min-rows-per-term 1"),
+            **all_of(REFUSED, "--option target=age"),
+            "--sites 2": "--by cannot be used with --sites",
+            "--recipe none": 'no recipe "none"',
+            "--recipe-revision": STUDY,
+            **all_of(STUDY, "--rounds", "--compare", "--base", "--revision", "--group", "--epsilon", "--like"),
+            **all_of(STUDY, "--time", "--exposure", "--columns", "--map", "--missing", "--ignore", "--answer"),
+        },
+        exit_code=1,
+    ),
     Mode(
         "join",
         f"{JOIN} --yes",

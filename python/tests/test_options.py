@@ -298,7 +298,7 @@ def test_conventions_of_the_command_line(mode: Mode, fed: Fed) -> None:
     assert "docs/" not in shown.out, "sites have no such folder"
     assert max(map(len, shown.out.splitlines())) <= 120
     mistakes = {("--colour",): "unknown option --colour\n", ("--colour=red",): "unknown option --colour\n"}
-    if mode.command != "status":
+    if mode.command not in ("status", "simulate"):
         mistakes[("a", "b", "c", "d")] = "unexpected argument "
     for name, takes_value in options_of(fed, mode).items():
         mistakes[(name,) if takes_value else (f"{name}=",)] = f"{name} needs a value\n" if takes_value else ""

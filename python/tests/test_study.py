@@ -1,0 +1,320 @@
+"""Tests fed simulate: how it divides rows, its figures, a small run of each recipe, and what it leaves behind."""
+
+import json
+import os
+import re
+import shlex
+import signal
+import subprocess
+import sys
+import tempfile
+from contextlib import suppress
+from pathlib import Path
+
+import numpy as np
+import pandas as pd
+import pytest
+from conftest import package_programs
+from scipy import stats
+from sklearn.metrics import log_loss, roc_auc_score
+from test_web import TREE
+from waiting import until
+
+from federated._commands import run, simulate
+from federated._study import figures, partition
+from federated._study.consortium import Consortium
+
+SLOW = os.environ.get("FEDERATED_TEST_SLOW") == "1"
+slow = pytest.mark.skipif(not SLOW, reason="needs FEDERATED_TEST_SLOW=1")
+HOSPITALS = "patients.csv --by hospital --target died"
+
+
+@pytest.fixture(autouse=True)
+def workspace(monkeypatch):
+    """Work in a folder that the server's user can enter, with a home and an Ollama that must stay untouched."""
+    with tempfile.TemporaryDirectory(dir="/tmp") as name, monkeypatch.context() as patch:
+        os.chmod(name, 0o755)
+        patch.chdir(name)
+        patch.setenv("PATH", f"{package_programs(Path(name, 'bin'))}:{os.environ['PATH']}")
+        Path("bin/ollama").write_text(f"#!/bin/sh\ntouch {name}/home/ollama\n")
+        Path("bin/ollama").chmod(0o755)
+        for variable, folder in {"XDG_CONFIG_HOME": "home", "XDG_DATA_HOME": "home", "TMPDIR": "tmp"}.items():
+            Path(folder).mkdir(exist_ok=True)
+            patch.setenv(variable, f"{name}/{folder}")
+        Path("tmp").chmod(0o1777)
+        patch.setattr(tempfile, "tempdir", f"{name}/tmp")
+        patch.setenv("TORCHINDUCTOR_CACHE_DIR", f"{name}/torch")
+        yield
+
+
+@pytest.fixture
+def patients():
+    """Write two rows for each patient. Half of the patients visit both hospitals."""
+    draw = np.random.default_rng(0)
+    rows = pd.DataFrame({"patient_id": np.arange(440) // 2, "hospital": draw.choice(["north", "Zürich"], 440)})
+    rows["age"] = draw.uniform(20, 90, 440).round(1)
+    rows["died"] = np.where(rows.age + draw.normal(0, 15, 440) > 60, "yes", "no")
+    rows.to_csv("patients.csv", index=False)
+    return rows
+
+
+def leftovers():
+    """Return the files in the home and the temporary folder, and the processes that name the latter."""
+    found = [*Path("home").iterdir(), *Path("tmp").iterdir()]
+    for file in Path("/proc").glob("[0-9]*/cmdline"):
+        with suppress(OSError):
+            if bytes(Path("tmp").absolute()) in (command := file.read_bytes()):
+                found.append(command)
+    return found
+
+
+def check_result(folder="simulation"):
+    """Check the promises of every run, and return the comparison by model."""
+    assert leftovers() == []
+    for name in ("README.md", "report.html"):
+        assert "simulated: no privacy guarantee" in Path(folder, name).read_text()
+    file = Path(folder, "comparison.json")
+    return {row["model"]: row for row in json.loads(file.read_text())["models"]} if file.exists() else {}
+
+
+def printed_command(page, test="test_study.py"):
+    return re.search(rf"{test} -->\n```sh\n(.*?)\n```", (TREE / page).read_text(), re.DOTALL)[1]
+
+
+def fed(arguments):
+    return run(shlex.split(arguments))
+
+
+def sites_of(arguments):
+    return simulate.read_sites(simulate.parse(simulate.parser(), shlex.split(arguments)))
+
+
+def cells(sheets, column):
+    return [row.values[column] for sheet in sheets for row in sheet.rows]
+
+
+@pytest.mark.parametrize("division", ["--by hospital", "--sites 3"])
+def test_no_person_is_on_both_sides(patients, division):
+    sites = sites_of(f"patients.csv --target died {division}")
+    kept, tests = partition.set_aside(sites, "patient_id")
+    trained, tested = cells(kept.values(), "patient_id"), cells(tests, "patient_id")
+    assert set(trained).isdisjoint(tested) and sorted(map(int, trained + tested)) == list(patients.patient_id)
+    assert all(abs(len(kept[name].rows) - 0.8 * len(sites[name].rows)) <= 2 for name in sites)
+    assert cells(partition.set_aside(sites, "patient_id")[1], "patient_id") == tested
+
+
+def test_random_sites_share_no_person(patients):
+    sites = sites_of("patients.csv --target died --sites 3")
+    assert sorted(len(set(cells([sheet], "patient_id"))) for sheet in sites.values()) == [73, 73, 74]
+
+
+def test_identical_texts_stay_together():
+    Path("notes.csv").write_text("text,label\n" + "".join(f"note {n % 30},{'ab'[n % 2]}\n" for n in range(90)))
+    kept, tests = partition.set_aside(sites_of("notes.csv --recipe text --sites 2"), None)
+    assert len(cells(tests, "text")) == 18 and set(cells(tests, "text")).isdisjoint(cells(kept.values(), "text"))
+
+
+def test_renamed_sites_and_unused_rows_are_reported(patients, capsys):
+    patients.loc[:29, "hospital"] = ["東京"] * 20 + ["tiny"] * 6 + [""] * 4
+    patients.to_csv("patients.csv", index=False)
+    assert list(sites_of(HOSPITALS)) == ["Zurich", "north", "site"]
+    output = capsys.readouterr().out
+    assert 'no value in "hospital": 4.' in output and "15 rows: tiny." in output and '"東京" is called site' in output
+
+
+def test_accuracy_has_wilsons_interval_and_copies_add_nothing():
+    correct = np.arange(50.0) < 41
+    expected = pytest.approx([0.82, *stats.binomtest(41, 50).proportion_ci(method="wilson")], abs=1e-4)
+    for copies in (1, 4):
+        assert [*figures.accuracy_figure(correct.repeat(copies), np.arange(50).repeat(copies)).values()] == expected
+
+
+def test_auc_has_delongs_interval_with_ties():
+    positive = np.arange(80) < 25
+    scores = np.random.default_rng(0).normal(positive).round()
+    wins = (np.sign(scores[positive, None] - scores[~positive]) + 1) / 2
+    auc, error = roc_auc_score(positive, scores), np.hypot(stats.sem(wins.mean(0)), stats.sem(wins.mean(1)))
+    bounds = stats.logistic.cdf(stats.norm.interval(0.95, stats.logistic.ppf(auc), error / auc / (1 - auc)))
+    assert [*figures.auc_figure(scores, positive, np.arange(80)).values()] == pytest.approx([auc, *bounds], abs=1e-4)
+
+
+@pytest.mark.parametrize("effect", [0, 1.5])
+@pytest.mark.parametrize(
+    ("persons", "cases", "visits"), [(100, 50, 1), (50, 20, 5), (150, 3, 1), (150, 6, 1), (99, 5, 4)]
+)
+def test_intervals_cover_the_truth(persons, cases, visits, effect):
+    draw, groups = np.random.default_rng(0), np.arange(persons).repeat(visits)
+    positive, covered = groups < cases, []
+    truths = stats.norm.cdf(effect / 2**0.5), stats.norm.cdf(effect / 2), 1
+    for _ in range(1000):
+        noise = 0.9**0.5 * draw.normal(size=persons)[groups] + 0.1**0.5 * draw.normal(size=len(groups))
+        scores = effect * positive + noise
+        found = (
+            figures.auc_figure(scores, positive, groups),
+            figures.accuracy_figure((scores > effect / 2) == positive, groups),
+            figures.mean_figure(noise**2, np.ones(len(groups)), groups),
+        )
+        covered.append([one["low"] <= truth <= one["high"] for one, truth in zip(found, truths, strict=True)])
+    assert min(np.mean(covered, axis=0)) > 0.92
+
+
+@pytest.mark.parametrize(
+    ("persons", "gain", "verdict"),
+    [
+        (60, 0, "better than 0 of the 1 sites alone, and clearly worse than none"),
+        (60, 1, "clearly better than 1"),
+        (60, -1, "clearly worse than 1"),
+        (39, 1, "cannot tell whether federation would pay. The rows of one person"),
+    ],
+)
+def test_the_verdict_is_usually_right(persons, gain, verdict):
+    draw, groups, right = np.random.default_rng(0), np.arange(persons).repeat(4), 0
+    ones, shifts = np.ones(len(groups)), {"north alone": gain, figures.FEDERATED: 0, figures.POOLED: 0}
+    for _ in range(400):
+        models = {
+            name: figures.Tested(draw.gamma(4, 0.25, persons)[groups] + shift, ones, ones * np.nan, None)
+            for name, shift in shifts.items()
+        }
+        comparison = figures.comparison_of(models, dict.fromkeys(models, 1), groups)
+        right += verdict in " ".join(figures.conclusions(comparison))
+    assert right > 0.92 * 400
+
+
+def test_the_manuals_command_scores_the_saved_model_on_unseen_persons(patients, monkeypatch, capsys):
+    parts, join = {}, Consortium.join
+
+    def record_and_join(consortium, arguments):
+        files = {name: words[0] for name, words in arguments.items()} | {"draft": consortium.folder / "sample.csv"}
+        parts.update({name: set(pd.read_csv(file).patient_id) for name, file in files.items()})
+        join(consortium, arguments)
+
+    monkeypatch.setattr(Consortium, "join", record_and_join)
+    assert fed(printed_command("docs/simulate.md").removeprefix("fed ")) == 0
+    models = check_result("result")
+    assert list(models) == ["Zurich alone", "north alone", "federated", "all data pooled"]
+    assert parts["draft"] == parts["north"] | parts["Zurich"]
+    unseen = patients[~patients.patient_id.isin(parts["draft"])]
+    assert f"On the same {len(unseen)} test rows" in capsys.readouterr().out
+    assert all(model["auc"]["low"] > 0.6 for model in models.values())
+
+    unseen[["age"]].to_csv("new.csv", index=False)
+    assert fed("ask result/ --file new.csv") == 0
+    risk, died = pd.read_csv("new-answers.csv").filter(like="yes").squeeze(), (unseen.died == "yes").to_numpy()
+    expected = {
+        "accuracy": np.mean((risk > 0.5) == died),
+        "auc": roc_auc_score(died, risk),
+        "loss": log_loss(died, risk),
+    }
+    assert {name: models["federated"][name]["value"] for name in expected} == pytest.approx(expected, abs=0.002)
+    assert figures.figure_text(models["federated"]["loss"]) in Path("result/report.html").read_text()
+
+
+def test_the_demo_runs_a_table_with_noise_and_secure_aggregation(patients):
+    patients.loc[:139, "hospital"] = "south"
+    patients.to_csv("patients.csv", index=False)
+    program, *arguments = printed_command("README.md").split()
+    arguments += ["--rounds=1", "--epsilon=3", "--config=secure_aggregation=true"]
+    env = {**os.environ, "FEDERATED_TORCH_VENV": sys.prefix, "FEDERATED_BUILT": "yes"}
+    done = subprocess.run([TREE / program, *arguments], env=env, capture_output=True, text=True)
+    assert done.returncode == 0 and "UserWarning" not in done.stderr, done.stderr
+    assert len(check_result("result")) == 5 and '"secure_aggregation": true' in Path("result/README.md").read_text()
+    for text in ("spends record-level epsilon 3", "was trained with noise", "--like PUBLIC_SAMPLE", "fed keys"):
+        assert text in done.stdout
+
+
+def test_a_regression_on_mixed_files_equals_the_pooled_fit(patients, capsys):
+    rows = pd.DataFrame({"age": patients.age, "dose": np.random.default_rng(1).normal(patients.age / 2, 9).round(2)})
+    rows[:200].to_excel("north.xlsx", index=False)
+    rows[200:].to_csv("south.csv", sep=";", decimal=",", index=False)
+    Path("simulation").write_text("earlier")
+    assert fed("simulate north.xlsx south.csv --recipe regression --target dose") == 0
+    assert check_result("simulation-2") == {} and Path("simulation").read_text() == "earlier"
+    found = re.search(r"^age +(\S+) +(\S+)", capsys.readouterr().out, re.MULTILINE).groups()
+    fit = stats.linregress(rows.age, rows.dose)
+    assert [*map(float, found)] == pytest.approx([fit.slope, fit.stderr], rel=0.001)
+
+
+def test_texts_without_a_comparison_train_on_all_rows(capsys):
+    from test_text import notes
+
+    pd.DataFrame(notes(0, 80), columns=["text", "label"]).drop_duplicates()[:60].to_csv("notes.csv", index=False)
+    assert fed("simulate notes.csv --sites 2 --recipe text --rounds 1 --compare no") == 0
+    assert check_result() == {} and capsys.readouterr().out.count(": 30 examples") == 2
+    assert fed("ask simulation/ cough") == 0
+
+
+def test_folders_of_images():
+    from test_image import write_base, write_images
+
+    write_base(Path("base"), "dinov2")
+    for seed, name in enumerate(("north", "south")):
+        write_images(Path(name), 10, seed)
+    assert fed("simulate north south --recipe image --base base --rounds 1") == 0
+    assert check_result()["federated"]["rows"] == 2 * len([*Path("north").glob("*/*")]) * 4 // 5
+    assert fed("ask simulation/ north") == 0
+
+
+def test_chat_with_one_row_for_each_message():
+    from chat_bases import TEMPLATES, write_base
+
+    write_base(Path("base"), TEMPLATES["turns"][0])
+    rows = (f"{n},{'xy'[n % 2]},{role},Hello {n}\n" for n in range(50) for role in ("user", "assistant"))
+    Path("chat.csv").write_text("conversation_id,shop,role,content\n" + "".join(rows))
+    assert fed("simulate chat.csv --by shop --recipe chat --base base --rounds 1") == 0
+    models = check_result()
+    assert [model["rows"] for model in models.values()] == [20, 20, 40, 40]
+    assert abs(models["x alone"]["loss_above_federated"]["value"]) < 0.6, "both took the same steps on similar data"
+    assert fed("ask simulation/ Hello") == 0
+
+
+@pytest.mark.parametrize(
+    "options",
+    [
+        "--recipe regression --group id --target y --time days --like s.csv --columns id,y,days --map y:2=1",
+        "--recipe regression --target y --exposure years --like s.csv --missing x=0 --ignore z --answer header=yes",
+        "--recipe chat --recipe-revision 1 --base some/model --revision v1",
+    ],
+)
+def test_the_commands_for_real_sites_repeat_the_options(options):
+    args = simulate.parse(simulate.parser(), ["a.csv", "b.csv", *options.split()])
+    assert f"  fed workload create study {options}" in simulate.next_steps(args, {}, Path("out"), ["a", "b"])
+
+
+@pytest.mark.parametrize(
+    "number", [signal.SIGINT, pytest.param(signal.SIGTERM, marks=slow), pytest.param(signal.SIGKILL, marks=slow)]
+)
+def test_a_signal_leaves_nothing_behind(patients, number):
+    command = ["fed", "simulate", *HOSPITALS.split(), "--rounds=10000"]
+    with subprocess.Popen(command, stdout=subprocess.PIPE, text=True, start_new_session=True) as process:
+        try:
+            assert any(line.startswith("  round ") for line in process.stdout) and leftovers()
+        finally:
+            os.killpg(process.pid, number)
+        process.communicate()
+    if number == signal.SIGKILL:
+        until(lambda: not leftovers(), log=leftovers)
+    else:
+        assert process.returncode == 130 and leftovers() == [] and not Path("simulation").exists()
+
+
+def test_an_earlier_result_is_not_overwritten(patients, capsys):
+    Path("result").mkdir()
+    Path("result/report.html").write_text("earlier")
+    assert fed(f"simulate {HOSPITALS} --out result") == 1 and "already exists" in capsys.readouterr().err
+    assert [file.read_text() for file in Path("result").iterdir()] == ["earlier"]
+
+
+@pytest.mark.parametrize(
+    ("options", "message"),
+    [
+        ("", "one file or folder is one site"),
+        ("./patients.csv", "is given twice"),
+        ("--sites 1", "--sites must be between 2 and 32, but is 1"),
+        ("--by clinic", 'no column "clinic"'),
+        ("--by age", "at least 15 rows each"),
+    ],
+)
+def test_a_mistake_is_explained(patients, options, message, capsys):
+    with suppress(SystemExit):
+        assert fed(f"simulate patients.csv {options} --target died") != 0
+    assert message in capsys.readouterr().err and not Path("simulation").exists()
