@@ -146,20 +146,20 @@ const FedDisclosure fed_disclosures[] = {
 	},
 	{
 		CONTENT(validation), FED_AS_METRIC, {"holds.validation"},
-		IN_VALIDATIONS, "the same figures for all rows",
+		IN_VALIDATIONS, "an evaluation on all your rows",
 		.note = "Sessions may evaluate models on all your rows. Repeated evaluation is a way to query them, so you"
 		" evaluate a version once for each state of your data.",
 		.share = "validation", .refusal = FED_REASON_NO_VALIDATION,
 	},
 	{
 		CONTENT(folds), FED_AS_METRIC, {"holds.folds"},
-		IN_VALIDATIONS, "the updates of each fold",
+		IN_VALIDATIONS, "the updates of a cross-validation",
 		.note = "Sessions may also cross-validate models on all your rows.",
 		.share = "validation", .refusal = FED_REASON_NO_VALIDATION,
 	},
 	{
 		CONTENT(site_results), FED_IN_THE_OPEN, {"holds.site_results"},
-		IN_VALIDATIONS, "unmasked results under your name",
+		IN_VALIDATIONS, "results that reports show under your name",
 		.note = "Validation may send your results unmasked, and study reports show them under your name.",
 		.share = "site-results", .refusal = FED_REASON_NO_SITE_RESULTS,
 	},

@@ -71,6 +71,11 @@ class Descriptor:
         return self.input is Input.CONVERSATIONS
 
     @property
+    def can_mask(self) -> bool:
+        """Return whether a workload can require masking. The options of version 0.3.0 cannot be extended."""
+        return self.generates_text and self.release != "0.3.0"
+
+    @property
     def uses_ngrams(self) -> bool:
         return self.input is Input.TEXTS and self.has_no_base
 

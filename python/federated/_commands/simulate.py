@@ -15,6 +15,8 @@ from pathlib import Path
 from typing import Any
 
 from .._client.versions import Version
+from .._data.identifiers import Detector
+from .._data.mapping import as_answers, parse_maps
 from .._data.sheet import Sheet
 from .._data.summary import by_cause
 from .._study import partition, reading
@@ -30,6 +32,7 @@ from .options import Parser, given_options
 WORKLOAD = "study"
 # A regression stops by itself when it has converged.
 ROUNDS, CHAT_ROUNDS, REGRESSION_ROUNDS = 10, 3, 25
+MASK_LISTS = ("--mask-pattern", "--keep")
 CELL_BOUNDS = ("--min-class-rows", "--min-rows-per-term")
 
 
@@ -46,6 +49,7 @@ def parser() -> Parser:
     add("--config", action="append", default=[], metavar="SETTING", help="session config: KEY=VALUE, JSON or @FILE")
     for name in CELL_BOUNDS:
         add(name, metavar="N", type=join.row_count, help="regression: the sites' bound, as for fed join (default: 3)")
+    join.add_mask_lists(add)
     add("--recipe", default="table", help="table (the default), regression, text, image, chat, or MODULE:CLASS")
     workload.add_recipe_options(cli)
     drafting.add_options(cli)
@@ -85,9 +89,16 @@ def parse(cli: Parser, arguments: list[str]) -> argparse.Namespace:
         cli.error(f"{bounds[0]} needs --recipe regression")
     if args.compare == "yes" and recipe.is_exact:
         cli.error("--compare yes does not apply to a regression, whose result equals that of the pooled data")
+    if recipe.can_mask and not any(option.startswith("mask=") for option in args.option):
+        args.option.append("mask=true")
     args.options = workload.checked_options(cli, args)
+    if (lists := given_options(args, *MASK_LISTS)) and not (recipe.can_mask and args.options.get("mask")):
+        cli.error(f"{lists[0]} needs --recipe chat, with masking")
     if recipe.is_tabular and "target" not in args.options:
         cli.error("name the column to predict with --target COLUMN, or choose --recipe text, image or chat")
+    if recipe.generates_text:
+        args.answer += [f"{key}={text}" for key, text in as_answers(parse_maps(args.map)).items()]
+        args.map = []
     args.drafts = recipe.has_predictor and not args.options.keys() & {"columns", "labels"}
     # Here --answer and --columns describe the data, with or without a draft.
     own: dict[str, Any] = {"like": args.like or args.drafts or None, "answer": []}
@@ -192,6 +203,7 @@ def simulate(
     recipe = recipe_of({key: value for key, value in training.items() if key != "privacy"})
     bounds = [3 if bound is None else bound for bound in (args.min_class_rows, args.min_rows_per_term)]
     recipe._small_cells = bounds[0], bounds[1]
+    recipe._detector = Detector(args.mask_pattern or (), args.keep or ())
     study = Study(WORKLOAD, recipe, consortium.folder, partial(settle, confirms=True))
     say(f"Starting {len(sites)} sites:")
     for name, sheet in sites.items():
@@ -219,7 +231,7 @@ def repeated(args: argparse.Namespace, *names: str) -> list[str]:
 
 
 def site_options(args: argparse.Namespace) -> list[str]:
-    return repeated(args, *CELL_BOUNDS, *["--recipe"] * (not args.descriptor.trainer))
+    return repeated(args, *CELL_BOUNDS, *MASK_LISTS, *["--recipe"] * (not args.descriptor.trainer))
 
 
 def next_steps(args: argparse.Namespace, config: dict[str, Any], out: Path, sites: list[str]) -> Iterator[str]:

@@ -14,6 +14,7 @@ from .._data.numbers import is_missing
 from .._data.reader import read
 from .._data.sheet import GROUP, Row, Sheet
 from .._data.text_files import CONTENT
+from .._text import say
 from .._training import Input
 
 # A row has under this key what it must stay together with if it has no person: its text, or its pixels.
@@ -75,17 +76,22 @@ def read_images(path: Path, answers: Mapping[str, str]) -> Sheet:
 def with_whole_conversations(sheet: Sheet, group: str | None) -> Sheet:
     """Return a sheet with one row for each conversation, so that no split runs through one."""
     from ..recipes.chat.formats import conversations, has_row_for_each_message
+    from ..recipes.chat.helpdesk import with_roles
 
     person = group_column(sheet, group)
-    found, left_out = conversations(replace(sheet, found={}), person)
-    if has_row_for_each_message(sheet):
+    found, left_out = conversations(view := replace(sheet, found={}, notes=[]), person, tidies=True)
+    if has_row_for_each_message(with_roles(view, True)):
+        say(*view.notes)
+        answers = {key: text for key, text in sheet.answers.items() if key == "strip"}
         kept = [person] if person else []
         rows = [
             Row(line, {"messages": found[line], **{name: row.get(name) for name in kept}})
             for line, row in sheet.rows
             if line in found
         ]
-        sheet = Sheet(["messages", *kept], rows, rejected=[(Row(line, {}), why) for line, why in left_out.items()])
+        sheet = Sheet(
+            ["messages", *kept], rows, answers, rejected=[(Row(line, {}), why) for line, why in left_out.items()]
+        )
     for line, row in sheet.rows:
         row[IDENTITY] = json.dumps(found.get(line), default=str)
     return sheet

@@ -83,7 +83,7 @@ class Sent:
                 yield f"{one.label[0].upper()}{one.label[1:]}: {one.note}"
         if self.gate.settings.has_record_privacy:
             yield "Not sent: the number of examples, the counts of labels, and any other metric."
-        yield "Also sent: a new public key, and the keys of other sites that you verify."
+        yield "Also sent: a new public key, the keys that you verify, your terms, and how many evaluations are left."
 
     def shares(self) -> Iterator[str]:
         """Yield a line for each word of --share that takes effect."""
