@@ -464,7 +464,7 @@ MODES = [
     Mode(
         "serve",
         "project/none --dump trial.sql",
-        all_of(REFUSED, "--listen 127.0.0.1", "--port 7000", "--host here"),
+        all_of(REFUSED, "--listen 127.0.0.1", "--port 7000", "--host here", "--dashboard"),
         exit_code=1,
     ),
     Mode("logout", "", {"--json": JSON}),

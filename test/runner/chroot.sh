@@ -52,6 +52,7 @@ in_chroot() {
 			mount --bind -o ro "$PIP_FIND_LINKS" "$dir$wheels"
 		fi
 		env -i PATH=/usr/sbin:/usr/bin:/sbin:/bin HOME=/root LANG=C.UTF-8 ${wheels:+PIP_FIND_LINKS=$wheels} \
+			FEDERATED_POSTGREST_MIRROR=http://127.0.0.1:1 \
 			$(env | grep -E "^(HF_HUB_DISABLE_XET|(HF_HUB|PIP)_[A-Z]*_TIMEOUT)=") \
 			${trusted:+SSL_CERT_FILE=$trusted PIP_CERT=$trusted NODE_EXTRA_CA_CERTS=$trusted} \
 			${http_proxy:+http_proxy=$http_proxy} chroot "$dir" sh -c "cd /root/federated && exec \"\$@\"" sh "$@"
@@ -99,12 +100,12 @@ test_in_chroots() {
 			failed=1
 			continue
 		fi
-		for script in demo test; do
-			log=$logs/debian-$suite-$script.txt # outlives the chroot
-			if in_chroot "$root" "scripts/$script" >"$log" 2>&1; then
-				printf 'ok %d - %s: scripts/%s\n' $((number += 1)) "$suite" "$script"
+		for script in scripts/demo test/demo/first-steps scripts/test; do
+			log=$logs/debian-$suite-${script##*/}.txt # outlives the chroot
+			if in_chroot "$root" "$script" >"$log" 2>&1; then
+				printf 'ok %d - %s: %s\n' $((number += 1)) "$suite" "$script"
 			else
-				printf 'not ok %d - %s: scripts/%s\n' $((number += 1)) "$suite" "$script"
+				printf 'not ok %d - %s: %s\n' $((number += 1)) "$suite" "$script"
 				tail -n 40 "$log" | sed 's/^/# /'
 				failed=1
 			fi

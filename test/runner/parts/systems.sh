@@ -38,6 +38,8 @@ part_get() {
 part_bare() {
 	local dir=$work/bare suite root way status=0
 	"$top/scripts/get" "$dir/get" wheel conda
+	/usr/bin/python3 -m zipfile --list "$dir"/get/federated-*.whl | grep /federated/dashboard/index.html ||
+		die "the wheel lacks the dashboard"
 	serve_get "$dir"
 	for suite in $package_suites; do
 		root=$work/chroots/$suite
