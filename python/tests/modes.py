@@ -157,7 +157,7 @@ MODES = [
         "sample.csv --by site --target ill",
         {
             **all_of(REFUSED, "--out rows.csv", "--config {", "--min-class-rows 1", "--min-rows-per-term 1"),
-            **all_of(REFUSED, "--option target=age"),
+            **all_of(REFUSED, "--option target=age", "--keep 1", "--mask-pattern x"),
             "--sites 2": "--by cannot be used with --sites",
             "--recipe none": 'no recipe "none"',
             "--recipe-revision": STUDY,
