@@ -106,3 +106,15 @@ halves() {
 	done
 	return "$status"
 }
+
+# report_failures LOGS: repeats what has failed, because the start of a long output is easily lost.
+report_failures() {
+	local counts failed
+	for counts in "$1"/*.counts; do
+		read -r _ failed _ <"$counts"
+		if [ "$failed" = 0 ]; then continue; fi
+		say "failed: $(basename "$counts" .counts)"
+		{ grep -E -m 5 '^ *not ok|FAILED|^ERROR|Wstat|✘' "${counts%.counts}.log" || true; } | cut -c 1-200 | sed 's/^/    /'
+	done
+	say "logs: $1"
+}
