@@ -25,31 +25,50 @@ KINDS = {
 LETTER = r"[\dA-Za-z\u00c0-\u052f]"
 GAP = r"[ \u00a0\u202f./\u2010-\u2013-]"
 LOCAL = rf"(?:{LETTER}|[._%+-])"
-EMAIL = re.compile(rf"(?<!{LOCAL}){LOCAL}+(?:'{LOCAL}+)?@(?:{LETTER}|-)+(?:\.(?:{LETTER}|-)+)+")
-IBAN = re.compile(r"\b[A-Z]{2}\d\d ?[A-Z\d]{4}(?: ?(?=[A-Z]*\d)[A-Z\d]{4}){2,6}(?: ?\d{1,3})?\b")
-GROUPED = re.compile(rf"(?<!{LETTER})(?:\+|\((?=\d+\)))?\d+(?:(?:{GAP}|\){GAP}?| ?\((?=\d+\))| / )\d+)*(?!{LETTER})")
+AT = r"(?:[@\uff20]|%40| ?[\[(]at[\])] ?)"
+EMAIL = re.compile(
+    rf"(?<!{LOCAL}){LOCAL}+(?:'{LOCAL}+)?{AT}(?:{LETTER}|-)+(?:\.(?:{LETTER}|-)+)+"
+    r"|[^\W\x00-\u052f]{1,16}@[\w-]+(?:\.[A-Za-z]+)+"
+)
+IBAN = re.compile(r"(?i)\b[A-Z]{2}\d\d ?[A-Z\d]{4}(?: ?(?=[A-Z]{0,3}\d)[A-Z\d]{4}){2,6}(?: ?\d{1,3})?\b")
+UUID = re.compile(r"(?i)\b[\da-f]{8}(?:-[\da-f]{4}){3}-[\da-f]{12}\b")
+# A group of three or more digits may touch a word, as in tel415-555-2671x12.
+GROUPED = re.compile(
+    rf"(?:(?<!{LETTER})|(?<!\d)(?=\d{{3}}))(?:\+|\((?=\d+\)))?\d+"
+    rf"(?:(?:{GAP}|\){GAP}?| ?\((?=\d+\))| / |(?<=\d{{3}})(?: - |  )(?=\d{{3}}))\d+)*"
+    rf"(?:(?!{LETTER})|(?<=\d{{3}})(?!\d))"
+)
 MIXED = re.compile(rf"(?<!{LETTER})(?=(?:[A-Za-z]*\d){{5}})[\dA-Za-z]+")
 DATE = r"(?:(?:19|20)\d\d[-/.]\d\d?[-/.]\d\d?|\d\d?[-/.]\d\d?[-/.](?:19|20)?\d\d)"
-# These are dates, times, ranges and amounts.
+MONEY = "€|dollars|euros|pounds|USD|EUR|GBP|CHF"
+# These are dates, times, ranges and amounts, unless they follow an area code.
 HARMLESS = re.compile(
-    rf"(?<![\w+])(?<!\d[-./])(?:{DATE}(?:T[\d:]+Z?)?|\d\d?:\d\d(?::\d\d)?|(?:19|20)\d\d[-\u2013/](?:19|20)\d\d"
-    r"|\d{1,4}00[-\u2013]\d{1,4}00|\d{1,6}\.\d\d?|0\.\d+|(?<=[$€£])\d[\d,.]*|\d[\d,.]{0,12}(?= ?(?:€|dollars|euros)))"
-    r"(?![-./]?\d)"
+    rf"(?<![\w+])(?<!\d[-./])(?<!\b0\d\d )(?<!\b0\d\d\d )(?:{DATE}(?:T[\d:]+Z?)?|\d\d?:\d\d(?::\d\d)?"
+    r"|(?:19|20)\d\d ?[-\u2013/] ?(?:19|20)\d\d|(?<![\d)] )\d{1,4}00 ?[-\u2013] ?\d{1,4}00(?! -)"
+    r"|\d\d?\.[03]0[-\u2013]\d\d?\.[03]0|\d{1,6}\.\d\d?|\d\.\d{1,6}|0\.\d+"
+    r"|(?:(?<=[$€£])|(?<=USD |EUR |GBP |CHF ))\d[\d,.]{0,12}"
+    rf"|(?:\d{{1,3}}-)?\d[\d,.]{{0,12}}(?= ?(?:{MONEY}|mg|ml|kg|km)(?!\w)))(?![-./]?\d)"
 )
 PHONE = re.compile(rf"[+(0].*|(?:1{GAP})?(?:\d{{3}}{GAP})?\d{{3}}{GAP}\d{{4}}")
-SECRET = r"pin|puk|tan|otp|cv[cv]2?|pass(?:word|code)|(?<!error )(?<!status )code|digits|last four|born|birth|dob"
+SECRET = r"pin|puk|tan|otp|cv[cv]2?|pass(?:word|code)|(?<!error )(?<!status )code|digits|last four"
 REFERENCE = (
     r"order|account|ticket|invoice|booking|reservation|confirmation|ref(?:erence)?|policy|voucher|id|end(?:ing|s)"
+    r"|(?:customer|member|case|claim|tracking|serial)(?= ?#|[ _]?(?:n[uo]|id))|token"
 )
-VALUE = r"(?<![\w$€£])((?=[a-z_-]*\d)(?!\d+(?:st|nd|rd|th|[ap]m|-[a-z]+)\b)\w(?:\w|[-/.!#$%&*]\w){2,40})"
+VALUE = (
+    r"(?<![\w$€£])((?=[a-z_@!#$%&*-]{0,40}\d)(?!\d+(?:st|nd|rd|th|[ap]m|-[a-z]+)\b)"
+    r"(?:\w(?:\w|[-/.!@#$%&*]\w){2,40}|\d\d?(?: \d\d?){1,5}))"
+)
 UNIT = r"(?![\w%]|,\d| (?:days|hours|minutes|times|items|units)\b)"
 CODES = [
     re.compile(pattern, re.IGNORECASE)
     for pattern in (
-        rf"(?<![a-z])(?:{SECRET})(?:[\s,?_]+[a-z']+){{0,5}}?[\s\"':=#,?(*-]+{VALUE}{UNIT}",
-        rf"(?<![a-z])(?:{REFERENCE})(?:[ _](?:number|no\.?|is|was|in|with)){{0,2}}[\s\"':=#?*]+{VALUE}{UNIT}",
+        rf"(?<![a-z])(?:{SECRET})(?:[\s,?_]{{1,9}}[a-z']+){{0,5}}?[\s\"':=#,?(*-]+{VALUE}{UNIT}",
+        rf"(?<![a-z])(?:{REFERENCE})(?:[ _]?(?:number|id|no\.?|is|was|in|with)){{0,2}}[\s\"':=#?*]+{VALUE}{UNIT}",
+        rf"(?<![a-z])(?:born|birth|dob)[^\d.]{{1,20}}({DATE}|\d{{4}}\b)",
         rf"{VALUE} (?:is|as) (?:my|your|the) (?:\w+ )?(?:{SECRET})\b",
-        r"(?:code|reference|password)(?: is|:)? ((?-i:[A-Z]{5,8}))\b",
+        r"(?:[*•x]{4}[ -]?|\bpin)(\d{4})\b(?!\*)",
+        r"(?:code|ref|reference|password)(?: is|:)? ((?-i:[A-Z]{5,8}))\b",
     )
 ]
 
@@ -69,7 +88,13 @@ def occurrences(strings: Iterable[str], text: str) -> Iterator[re.Match[str]]:
     """Find strings as whole words, in any case, and the longest first."""
     folded = text.casefold()
     for one in sorted((one for one in strings if one.casefold() in folded), key=lambda one: (-len(one), one)):
-        yield from re.finditer(rf"(?<!{LETTER}){re.escape(one)}(?!{LETTER})", text, re.IGNORECASE)
+        yield from re.finditer(rf"(?:(?<!{LETTER})|(?<=\\[nrt])){re.escape(one)}(?!{LETTER})", text, re.IGNORECASE)
+
+
+def without_escapes(text: str) -> str:
+    """Return a text of the same length, in which the escapes of JSON and Markdown count as letters or line ends."""
+    text = re.sub(r"\\(?:u0[0-4][\da-f]{2}|_)", lambda match: "é" * len(match[0]), text)
+    return re.sub(r"\\(?:u[\da-f]{4}|[nrt\\])", lambda match: "\n" * len(match[0]), text)
 
 
 def blanked(text: str, spans: Iterable[Sequence[int]]) -> str:
@@ -86,7 +111,8 @@ def number_kind(text: str) -> str | None:
         return "NUMBER" if re.search(r"\d{5}|\d\d-\d\d-\d\d|\d{3}-\d{3}", text) else None
     if digits <= 15 and PHONE.fullmatch(text):
         return "PHONE"
-    return "CARD" if 13 <= digits <= 19 else "NUMBER"
+    has_expiry = re.fullmatch(r"(?:\d{4}[ -]*){4}\d\d/\d+", text)
+    return "CARD" if 13 <= digits <= 19 or has_expiry else "NUMBER"
 
 
 @dataclass(frozen=True)
@@ -99,8 +125,9 @@ class Detector:
     def candidates(self, text: str) -> Iterator[Span]:
         for pattern in self.patterns:
             yield from (Span(*match.span(), "PRIVATE") for match in re.finditer(pattern, text) if match[0])
+        text = without_escapes(text)
         yield from (Span(*match.span(), "EMAIL") for match in EMAIL.finditer(text))
-        yield from (Span(*match.span(), "NUMBER") for match in IBAN.finditer(text))
+        yield from (Span(*match.span(), "NUMBER") for shape in (IBAN, UUID) for match in shape.finditer(text))
         rest = blanked(text, (match.span() for match in HARMLESS.finditer(text)))
         yield from (Span(*match.span(), kind) for match in GROUPED.finditer(rest) if (kind := number_kind(match[0])))
         yield from (Span(*match.span(), "NUMBER") for match in MIXED.finditer(rest))
@@ -135,19 +162,19 @@ def passes_luhn(digits: str) -> bool:
 def surrogate(text: str, kind: str, random: Random) -> str:
     """Draw a string of the same shape: in a domain of RFC 2606, among fictional phone numbers, or an invalid card."""
     if kind == "EMAIL":
-        name, _, domain = scrambled(text, random).partition("@")
+        name, _, domain = scrambled(re.sub(AT, "@", text).replace("\\", ""), random).partition("@")
         reserved = f"{domain.rpartition('.')[0]}.example", f"example.{random.choice(('com', 'org', 'net'))}"
         return f"{name}@{random.choice(reserved)}"
     old = plain(text)
     new = scrambled(old, random)
-    if kind == "PHONE" and (british := re.fullmatch(r"(44|0)[1-37]\d{9}", old)):
+    if kind == "PHONE" and (british := re.fullmatch(r"((?:00)?440?|0)[1-37]\d{9}", old)):
         new = f"{british[1]}7700900{new[-3:]}"
     elif kind == "PHONE" and re.fullmatch(r"(1?[2-9]\d\d)?[2-9]\d{6}", old):
         new = f"1{random.randrange(201, 990)}55501{new[-2:]}"[-len(old) :]
     elif new[:1].isdigit():
         # A leading zero belongs to the shape, and a JSON number must not gain one.
         new = ("0" if old[0] == "0" else random.choice("123456789")) + new[1:]
-    is_real = new == old or (kind == "CARD" and new.isdigit() and passes_luhn(new))
+    is_real = new == old or (kind == "CARD" and new.isdigit() and (passes_luhn(new) or passes_luhn(new[:16])))
     return surrogate(text, kind, random) if is_real and old.strip("0") else new
 
 

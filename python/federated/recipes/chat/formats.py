@@ -2,20 +2,17 @@
 
 from __future__ import annotations
 
-from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import suppress
 from dataclasses import replace
-from datetime import datetime
 from statistics import fmean
 from typing import Any
 
 from ..._data import Row, Sheet
-from ..._data.dates import first_part, seconds_of
+from ..._data.dates import first_part
 from ..._data.lists import parsed
-from ..._data.sheet import ONLY_NOTES, plain_name, text_of_cell, yes_or_no
-from .helpdesk import ask_for_roles, bad_answers, is_note, with_roles
-from .mail import stripped
+from ..._data.sheet import ONLY_NOTES, plain_name
+from .cleaning import Cleaner, is_blank
+from .helpdesk import ROLE_FLAGS, ask_for_roles, bad_answers, is_note, with_roles
 from .messages import (
     CONTENT_FIELDS,
     ROLE_FIELDS,
@@ -30,6 +27,7 @@ from .messages import (
     text_of,
     weight_of,
 )
+from .order import POSITIONS, TIMES, by_time, in_order, is_position, sort_key
 
 # From a row's cells to its messages.
 Reader = Callable[[dict[str, Any]], list[Any]]
@@ -41,29 +39,6 @@ ANSWERS = ("answer", "response", "reply", "output", "chosen", "assistant", "agen
 # These may also hold who spoke, instead of what was said.
 SPEAKERS = ("customer", "user", "human", "assistant", "agent", "bot")
 THREADS = ("conversation", "dialogue", "dialog", "chat", "thread", "ticket", "session", "conv", "case")
-POSITIONS = (
-    "turn",
-    "turn id",
-    "turn index",
-    "position",
-    "sequence",
-    "timestamp",
-    "created at",
-    "sent at",
-    "time",
-    "date",
-)
-TIMES = (
-    "created",
-    "created on",
-    "created date",
-    "created time",
-    "createdat",
-    "sent",
-    "sent on",
-    "date time",
-    "datetime",
-)
 MEDIA = ("image", "audio", "video")
 
 
@@ -95,38 +70,6 @@ def conversations(
     return {line: talk for line, talk in found.items() if line not in left_out}, left_out
 
 
-class Cleaner:
-    """Removes from a conversation what nobody meant as a question or an answer, and counts that."""
-
-    def __init__(self, sheet: Sheet, tidies: bool) -> None:
-        self.sheet, self.tidies = sheet, tidies
-        self.strips = tidies and yes_or_no(sheet.answers, "strip") is not False
-        sheet.found.update({"strip": ""} if "strip" in sheet.answers else {})
-        self.parts, self.note_count = Counter[str](), 0
-        # The lines of the conversations that had an answer only if their notes counted.
-        self.noted: set[int] = set()
-
-    def clean(self, line: int, messages: list[Message], are_notes: Sequence[bool]) -> list[Message]:
-        kept = [part for part, is_internal in zip(messages, are_notes, strict=True) if not is_internal]
-        self.note_count += sum(are_notes)
-        if any(are_notes) and not any(part["role"] == "assistant" for part in kept):
-            self.noted.add(line)
-        kept = stripped(kept, self.parts) if self.strips else kept
-        while self.tidies and learned(kept[:-1]) and is_blank(kept[-1]):
-            kept = kept[:-1]
-        return kept
-
-    def notes(self) -> Iterator[str]:
-        if self.note_count:
-            yield f"Internal notes that are left out: {self.note_count:,}. To learn them, add --answer note=none."
-        if counts := ", ".join(f"{name} from {count:,}" for name, count in sorted(self.parts.items())):
-            yield f"Stripped from messages: {counts}. To keep all that, add --answer strip=no."
-
-
-def is_blank(part: Message) -> bool:
-    return is_empty(part["content"]) and not part.get("tool_calls")
-
-
 def whole_rows(sheet: Sheet, cleaner: Cleaner) -> tuple[dict[int, Talk], dict[int, str]]:
     """Read one conversation or document from each row."""
     read = reader(sheet)
@@ -149,26 +92,6 @@ def whole_rows(sheet: Sheet, cleaner: Cleaner) -> tuple[dict[int, Talk], dict[in
             messages = cleaner.clean(line, unlearned(messages) if is_bad(row) else messages, are_notes)
         found[line] = Talk(messages, talks[line])
     return found, left_out
-
-
-def in_order(messages: list[Message]) -> list[Message]:
-    """Sort a list of messages that all have an unambiguous time."""
-    spoken_parts = [part for part in messages if part["role"] != "system"]
-    for name in (name for part in spoken_parts[:1] for name in part if plain_name(name) in (*POSITIONS, *TIMES)):
-        keys = [sort_key(part.get(name), "day") for part in spoken_parts]
-        if keys == [sort_key(part.get(name), "month") for part in spoken_parts]:
-            ordered = iter(by_time(spoken_parts, keys, True))
-            return [part if part["role"] == "system" else next(ordered) for part in messages]
-    return messages
-
-
-def by_time(items: list[Any], keys: Sequence[float | None], reverses_ties: bool) -> list[Any]:
-    """Sort if all items have a key. In a file that has the newest first, those of the same minute are reversed too."""
-    times = [key for key in keys if key is not None]
-    if len(times) < len(items):
-        return items
-    step = -1 if reverses_ties and sorted(times) != times == sorted(times, reverse=True) else 1
-    return [items[index] for index in sorted(range(len(items))[::step], key=times.__getitem__)]
 
 
 def reader(sheet: Sheet) -> Reader:
@@ -333,7 +256,8 @@ def has_row_for_each_message(sheet: Sheet) -> bool:
 
 def role_column(sheet: Sheet) -> str | None:
     """The column that mostly has roles, whatever its name is."""
-    for column in sheet.columns:
+    # Beside a column of speakers, the direction may be that of the whole ticket.
+    for column in sorted(sheet.columns, key=lambda name: plain_name(name) in ("direction", *ROLE_FLAGS)):
         roles = [role_of(row.get(column)) for _, row in sheet.rows[:1000]]
         if {"user", "assistant"} <= {*roles} and 2 * sum(role in ROLES for role in roles) > len(roles):
             return column
@@ -414,19 +338,6 @@ def split_conversations(rows: list[Row], column: str | None, role: str) -> Itera
             key = row.line if is_answered else key
         groups.setdefault(key, []).append(row)
     return iter(groups.values())
-
-
-def is_position(cell: Any) -> bool:
-    return any(sort_key(cell, first) is not None for first in ("day", "month"))
-
-
-def sort_key(cell: Any, first: str) -> float | None:
-    """Of a number or a timestamp. `first` is what a date begins with if not with its year: the day or the month."""
-    with suppress(ValueError):
-        return float(text_of_cell(cell))
-    with suppress(ValueError, OverflowError):
-        return datetime.fromisoformat(text_of_cell(cell).replace("Z", "+00:00")).timestamp()
-    return seconds_of(text_of_cell(cell), first)
 
 
 def joined(messages: Sequence[Message]) -> list[Message]:

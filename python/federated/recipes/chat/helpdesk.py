@@ -12,7 +12,7 @@ from ..._data.lists import parsed
 from ..._data.sheet import FILTER, MAP, plain_name
 from .messages import ROLE_FIELDS, ROLES, is_empty, role_of, text_of
 
-YES, NO = {"true", "t", "yes", "y", "1", "wahr"}, {"false", "f", "no", "n", "0", "falsch"}
+YES, NO = {"true", "t", "yes", "y", "1", "wahr", "ja"}, {"false", "f", "no", "n", "0", "falsch", "nein"}
 ROLE_COLUMNS = (*ROLE_FIELDS, "direction", "message type", "author type", "author role", "sender type", "user type")
 HELPDESK_ROLES = {
     **dict.fromkeys(("incoming", "inbound", "in", "contact", "lead", "requester"), "user"),
@@ -44,24 +44,39 @@ VAGUE = ("label", "kto tag", "score")
 MAX_SCALE = 11
 
 
+def field_name(field: Any) -> str:
+    """Return a field's name as words, also from camel case."""
+    return plain_name(re.sub(r"(?<=[a-z])(?=[A-Z])", " ", str(field)))
+
+
 def with_roles(sheet: Sheet, knows_helpdesks: bool) -> Sheet:
     """Return a view of the sheet with the site's --map applied, also to the fields of lists of messages."""
     maps = {tuple(map(plain_name, key.split(":", 2)[1:])): key for key in sheet.answers if key.startswith(MAP)}
+    texts = {sheet.answers.get(key) for key in ("prompt", "completion", "text", "input")}
 
     def translated(values: Mapping[str, Any], column: str = "") -> dict[str, Any]:
         found = dict(values)
         for field, cell in values.items():
-            name, value = plain_name(str(field)), plain_name(text_of(cell)[:100])
+            name = field_name(field)
             is_role = name in ROLE_COLUMNS or field == sheet.answers.get("role")
-            keys = {old: key for (of, old), key in maps.items() if of == name or (is_role and of == "role")}
+            # Intercom describes an author by an object.
+            author = cell.get("type", cell.get("role")) if is_role and isinstance(cell, dict) else None
+            value = plain_name(text_of(author or cell)[:100])
+            keys = {
+                old: key
+                for (of, old), key in maps.items()
+                if of == plain_name(str(field)) or (is_role and of == "role")
+            }
             sheet.found.update(dict.fromkeys(keys.values(), column or field))
             if not column and isinstance(parts := parsed(cell), list) and any(isinstance(one, dict) for one in parts):
                 if (own := [translated(one, field) if isinstance(one, dict) else one for one in parts]) != parts:
                     found[field] = own
             elif value in keys:
                 found["role" if column else field] = sheet.answers[keys[value]]
-            elif knows_helpdesks and (role := helpdesk_role(name, value, is_role)) and not (column and is_data(values)):
-                found["role" if column else field] = role
+            elif knows_helpdesks and not (is_data(values) if column else field in texts):
+                needs_role = is_role and (author or (column and name not in ROLE_FIELDS)) and role_of(value) in ROLES
+                if role := role_of(value) if needs_role else helpdesk_role(name, value, is_role):
+                    found["role" if column else field] = role
         return found
 
     if not maps and not knows_helpdesks:
@@ -97,12 +112,12 @@ def ask_for_roles(sheet: Sheet, column: str) -> None:
 
 
 def is_note(sheet: Sheet, values: Mapping[str, Any]) -> bool:
-    """Return whether a row or a message is internal. The answer "note" names another column, or is "none"."""
-    if (chosen := sheet.answers.get("note")) is not None:
-        sheet.found["note"] = "" if chosen == "none" else sheet.answered("note")
+    """Return whether a row or a message is internal. The answer "internal" names another column, or is "none"."""
+    if (chosen := sheet.answers.get("internal")) is not None:
+        sheet.found["internal"] = "" if chosen == "none" else sheet.answered("internal")
     for field, cell in values.items() if chosen != "none" else ():
-        marks = NOTE_MARKS.get(plain_name(str(field)), YES | NOTES if field == sheet.found.get("note") else ())
-        if marks and plain_name(text_of(cell)) in marks:
+        marks = NOTE_MARKS.get(field_name(field), YES | NOTES if field == sheet.found.get("internal") else ())
+        if marks and plain_name(text_of(cell).removesuffix(".0")) in marks:
             sheet.found[f"{FILTER}{field}"] = field
             return True
     return False
@@ -157,7 +172,11 @@ def scale_of(sheet: Sheet, column: str, is_vague: bool) -> set[str] | None:
         return None
     if (good := good_ratings(values, is_vague)) is None and is_vague and plain_name(column) != "score":
         if values == {"0", "1"}:
-            raise Question("label", f'Does 0 in the column "{column}" mark a bad answer?', [column, "none"])
+            question = Question("label", f'Does 0 in the column "{column}" mark a bad answer?', [column, "none"])
+            # Version 0.5.0 did not ask about a row for each message, and its sites must resume.
+            if "role" not in sheet.found:
+                raise question
+            sheet.doubt(question, f'if 0 in "{column}" marks a bad answer, add --answer label={column}.')
         return None
     if given and (values & (own := set(map(rating_of, given.split(",")))) or good is None):
         good = own

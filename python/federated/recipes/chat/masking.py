@@ -6,18 +6,23 @@ placeholder, so that the model does not learn to invent it.
 
 from __future__ import annotations
 
+import re
 from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Iterator
 from random import Random
 from typing import Any
 
 from ..._data.identifiers import KINDS, Detector, Span, occurrences, plain, shaped_like, surrogate
+from ..._data.lists import parsed
 from ..._data.sheet import WARNING
 from .mask import REASONING_FIELDS, Tokens
 from .messages import Message
 
 # The fields of a message whose text a chat template can show.
 FIELDS = ("content", "name", "tools", "tool_calls", *REASONING_FIELDS)
+STRING_OR_PLACEHOLDER = re.compile(r""""(?:\\.|[^"\\])*"|'(?:\\.|[^'\\])*'|-?(\[[A-Z]+\])""")
+# Spellings of a phone number with and without its country code share this many last digits.
+NATIONAL_DIGITS = 9
 
 
 class MaskedTalk(list[Message]):
@@ -39,8 +44,8 @@ def rewritten(value: Any, change: Callable[[str, str], str], key: str = "") -> A
         }
     if isinstance(value, list):
         return [rewritten(part, change, key) for part in value]
-    if type(value) is int:
-        return int(text) if (text := change(key, str(value))).lstrip("-").isdecimal() else text
+    if type(value) is int or (type(value) is float and value.is_integer()):
+        return type(value)(text) if (text := change(key, str(int(value)))).lstrip("-").isdecimal() else text
     return change(key, value) if isinstance(value, str) else value
 
 
@@ -63,21 +68,36 @@ def identifiers(messages: list[Message], detector: Detector) -> dict[str, str]:
     return found
 
 
+def respelled_phone(digits: str, drawn: dict[str, str]) -> str | None:
+    """Return the replacement of a number that has already occurred with another prefix, such as +44 for 0."""
+    for other, new in drawn.items():
+        shared = sum(digits[-size:] == other[-size:] for size in range(1, len(digits) + 1))
+        if shared >= max(NATIONAL_DIGITS, len(digits) - 5):
+            return digits[:-shared] + new[-shared:] if new.isdigit() else new
+    return None
+
+
 def masked(messages: list[Message], detector: Detector, random: Random, hidden: Collection[str] = ()) -> MaskedTalk:
     """Mask a conversation. `hidden` are further strings, which the model had begun to memorise."""
     known = identifiers(messages, detector)
     kinds, drawn = {plain(text): kind for text, kind in known.items()}, dict[str, str]()
 
+    def replacement(old: str, kind: str) -> str:
+        if (key := old.casefold() if kind == "EMAIL" else plain(old)) not in drawn:
+            new = f"[{kind}]" if part["role"] in ("assistant", "text") else surrogate(old, kind, random)
+            drawn[key] = (kind == "PHONE" and respelled_phone(key, drawn)) or new
+        return drawn[key] if "[" in drawn[key] else shaped_like(old, drawn[key])
+
     def mask(_: str, text: str) -> str:
         repeated = (
             Span(*one.span(), kinds.get(plain(one[0]), "PRIVATE")) for one in occurrences([*known, *hidden], text)
         )
-        for start, end, kind in reversed(detector.spans(text, repeated)):
-            old = text[start:end]
-            if (key := plain(old)) not in drawn:
-                drawn[key] = f"[{kind}]" if part["role"] in ("assistant", "text") else surrogate(old, kind, random)
-            text = text[:start] + (drawn[key] if "[" in drawn[key] else shaped_like(old, drawn[key])) + text[end:]
-        return text
+        spans = detector.spans(text, repeated)
+        is_json = bool(spans) and isinstance(parsed(text), (dict, list))
+        for start, end, kind in reversed(spans):
+            text = text[:start] + replacement(text[start:end], kind) + text[end:]
+        # In place of a JSON number, a placeholder needs quotes.
+        return STRING_OR_PLACEHOLDER.sub(lambda one: f'"{one[1]}"' if one[1] else one[0], text) if is_json else text
 
     talk = MaskedTalk()
     for part in messages:

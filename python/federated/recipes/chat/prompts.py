@@ -7,7 +7,8 @@ from typing import Any, NamedTuple
 
 from ..._data import Row, Sheet
 from ..._data.questions import TITLES, question_column
-from .formats import ANSWERS, QUESTIONS, conversations, has_row_for_each_message, message_columns
+from ..._data.sheet import plain_name
+from .formats import ANSWERS, QUESTIONS, SPEAKERS, conversations, has_row_for_each_message, message_columns, role_column
 from .helpdesk import with_roles
 from .messages import Message, is_empty, text_of
 
@@ -22,10 +23,15 @@ class Prompt(NamedTuple):
 
 def as_pairs(sheet: Sheet) -> Sheet:
     """Return a view that names the columns of questions and answers, for files that training could not read."""
-    answer = sheet.find("completion", *(name for name in ("expected", "expected answer", *ANSWERS) if name != "agent"))
+    # Beside other columns, "agent" and "customer" may hold names.
+    is_dialogue = {*map(plain_name, sheet.columns)} - {"id"} <= {*SPEAKERS}
+    names = (name for name in ANSWERS if name != "agent" or is_dialogue)
+    answer = sheet.find("completion", "expected", "expected answer", *names)
     others = replace(sheet, columns=[name for name in sheet.columns if name != answer] or sheet.columns)
     is_titled = any(name in sheet.answers for name in TITLES) or others.named("prompt", TITLES[:2])
-    question = (not is_titled and others.named("prompt", QUESTIONS[:4])) or question_column(others)
+    question = (
+        not is_titled and others.named("prompt", QUESTIONS if is_dialogue else QUESTIONS[:4])
+    ) or question_column(others)
     answers = {key: value for key, value in sheet.answers.items() if key not in TITLES}
     answers |= {"prompt": question, "completion": answer if answer and answer != question else NO_ANSWER}
     rows = [Row(line, {**row, NO_ANSWER: ""}) for line, row in sheet.rows]
@@ -36,8 +42,10 @@ def prompts_of(sheet: Sheet, tidies: bool) -> tuple[dict[int, Prompt], dict[int,
     """Return the prompts by line, and the reason for each line that has none."""
     view = replace(sheet, answers={**sheet.answers, "label": "none"})
     has_lists = "messages" in sheet.answers or (not sheet.answers.keys() & set(TITLES) and message_columns(sheet))
-    if not has_lists and not has_row_for_each_message(with_roles(view, tidies)):
-        view = as_pairs(replace(view, answers={"note": "none", **view.answers}))
+    roles = with_roles(view, tidies)
+    has_threads = has_row_for_each_message(roles) and ("role" in sheet.answers or role_column(roles))
+    if not has_lists and not has_threads:
+        view = as_pairs(replace(view, answers={"internal": "none", **view.answers}))
     talks, reasons = conversations(view, tidies=tidies)
     sheet.found.update(view.found)
     found = {line: prompt for line, talk in talks.items() if (prompt := prompt_of(talk))}
