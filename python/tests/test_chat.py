@@ -292,7 +292,7 @@ def test_a_row_for_each_message(account):
     assert shown == {PAIR, "user: Why? | Why? | assistant: ⟦No⟧"} and "50 rows form 20 conversations" in told
     shown, told = account(TALK[:2], suffix="csv")
     assert shown == {PAIR} and "No conversation ID column was found" in told
-    with pytest.raises(FederatedError, match='unknown role "anna"'):
+    with pytest.raises(Question, match='Who is "Anna"'):
         account([{"speaker": "Anna", "text": "Where?"}, {"speaker": "Ben", "text": "Yes"}], suffix="csv")
 
 
@@ -385,9 +385,10 @@ def test_a_strict_template_takes_a_greeting_and_a_system_message(account):
 
 def test_used_and_unused_fields_are_listed(account):
     row = {"id": 1, "tools": [{"name": "find"}], "messages": [said("user", "Where?", name="Ann", time=3), TALK[1]]}
-    assert account([row])[1].splitlines()[-4:] == [
+    assert account([row])[1].splitlines()[-5:] == [
         "Message fields used: role, content, name.",
         "Message fields not used: time.",
+        "Identifiers found: none.",
         "Columns used: tools, messages.",
         "Columns not used: id.",
     ]

@@ -88,7 +88,7 @@ part_oldest() {
 	kept=$({ oldest_requirements && printf '%s\n' hypothesis pandas pytest scikit-learn; } | find_environment)
 	cd "$top/python/tests" || return
 	PYTHONPATH=$top/python FEDERATED_FED=$bindir/fed "$kept/bin/pytest" -p no:cacheprovider "$(own_pytest_folder)" \
-		test_{bases,chat,data,documents,image,image_files,large_tables,misreads,multi_label}.py \
+		test_{bases,chat,data,documents,helpdesks,image,image_files,large_tables,misreads,multi_label}.py \
 		test_{predictions,queries,recipes,regression,sql_export,table,text,typed_files}.py
 }
 

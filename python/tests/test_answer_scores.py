@@ -1,0 +1,104 @@
+"""Checks a session's answer metrics, and the prompts and scores of fed ask."""
+
+import json
+from types import SimpleNamespace
+
+import pytest
+import torch
+from chat_bases import TOOLS, write_base
+from tickets import exchange, read, said, site_recipe, write_tickets
+
+from federated._commands import ask
+from federated._results.answer_scores import answer_scores
+from federated._results.answers import Answerer
+
+
+@pytest.fixture(scope="module")
+def base(tmp_path_factory):
+    return write_base(tmp_path_factory.mktemp("base"), TOOLS)
+
+
+def test_the_metrics_agree_with_generation(base):
+    chat, taught = site_recipe(base), [*exchange("Where", "it left today"), *exchange("parcel", "Yes")]
+    torch.manual_seed(0)
+    net = chat.build()
+    optimizer = torch.optim.Adam(net.parameters(), 0.01)
+    for _ in range(60):
+        optimizer.zero_grad()
+        chat.loss(net, [taught]).backward()
+        optimizer.step()
+    talks = [taught, exchange("Where", "it left"), [*taught[:3], said("assistant", "No")]]
+    answerer, hits, matches = Answerer(net, chat.tokenizer), [], []
+    for context, answer in ((talk[:end], talk[end]["content"]) for talk in talks for end in range(1, len(talk), 2)):
+        matches.append(answerer.chat(context, 8) == answer)
+        ids = chat.tokenizer.apply_chat_template(context, add_generation_prompt=True, return_dict=False)
+        for token in chat.tokenizer.encode(f"{answer}<|end|>", add_special_tokens=False):
+            hits.append(int(net(torch.tensor([ids], device=chat.device)).logits[0, -1].argmax()) == token)
+            ids.append(token)
+    metrics = chat.session_metrics(net, SimpleNamespace(data=SimpleNamespace(held_out=talks)))
+    assert metrics["exact_match"] == sum(matches) / len(matches) == 3 / 5
+    assert metrics["token_accuracy"] == sum(hits) / len(hits)
+    assert metrics["loss"] == pytest.approx(chat.loss(net, talks).item(), rel=1e-4)
+
+
+@pytest.fixture
+def asked(base, monkeypatch, capsys):
+    """Return a function that runs fed ask on a model that always says Yes, and returns its prompts and scores."""
+
+    def run(*arguments):
+        prompts = []
+
+        def written(self, tokens, *_):
+            prompts.append(self.tokenizer.decode(tokens["input_ids"][0]))
+            return "Yes"
+
+        monkeypatch.setattr(Answerer, "written", written)
+        ask.command([str(base), "--json", *map(str, arguments)])
+        return prompts, json.loads(capsys.readouterr().out).get("scores", {}).get(base.name)
+
+    return run
+
+
+@pytest.mark.parametrize(
+    "layout",
+    [
+        "system,question,context,answer|Be brief,Q§,Parcels,Yes",
+        "instruction,input,output|Q§,Parcels,Yes",
+        "customer,agent|Q§,Yes",
+        "id,user,assistant|§,Q§,Yes",
+        "ticket_id,direction,private,body|§,in,0,<p>Q§</p>|§,out,1,Note|§,out,0,Yes",
+        {"messages": [said("system", "S"), *exchange("Q§", "No"), *exchange("Why", "Yes")], "tools": [{"name": "f"}]},
+    ],
+)
+def test_ask_prompts_as_training_does(base, asked, tmp_path, layout):
+    chat, file = site_recipe(base), write_tickets(tmp_path, layout)
+    data = read(chat, file).examples
+    texts = [chat.tokenizer.decode(list(chat.sequences(talk)[-1].ids)) for talk in (*data.trained, *data.held_out)]
+    prompts, scores = asked("--file", file)
+    assert sorted(prompts) == sorted(text.rpartition("Yes")[0] for text in texts)
+    assert scores["exact_matches"] == scores["expected"] == 12
+
+
+@pytest.mark.parametrize(
+    ("layout", "options"),
+    [
+        ("system,question|Old,Q§", []),
+        ("id,Frage|§,Q§", ["--answer", "text=Frage"]),
+        ("id,Frage|§,Q§", ["--answer", "prompt=Frage"]),
+        ("id,note|§,Q§", []),
+        ("role,text|nurse,Q§", []),
+        ("question,agent|Q§,Ann", []),
+    ],
+)
+def test_questions_alone_with_a_system_message(asked, tmp_path, layout, options):
+    expected = ["<|turn|>system\nNew<|end|>\n<|turn|>user\nQ0<|end|>\n<|turn|>assistant\n"], None
+    assert asked("--file", write_tickets(tmp_path, layout, 1), "--system", "New", *options) == expected
+    assert asked("Q0", "--system", "New") == expected
+
+
+def test_json_is_scored_by_field():
+    answers = ['```json\n{"b": {"c": true}, "a": 1}\n```', '{"a": 1, "b": {"c": 1}}', "Sorry"]
+    scores = answer_scores([(answer, '{"a": 1, "b": {"c": true}}') for answer in answers])
+    assert scores["exact_matches"] == 1
+    assert scores["fields"] == {"a": {"right": 2, "expected": 3}, "b.c": {"right": 1, "expected": 3}}
+    assert answer_scores([("It left.", "it left today")])["word_f1"] == pytest.approx(0.8)

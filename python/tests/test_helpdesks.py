@@ -1,0 +1,199 @@
+"""Checks which answers of a helpdesk's export are learned."""
+
+import os
+import re
+import runpy
+import sqlite3
+import time
+from collections import Counter
+from contextlib import closing
+from pathlib import Path
+
+import pytest
+from chat_bases import TOOLS, write_base
+from tickets import exchange, learned, read, said, site_recipe, write_tickets
+
+from federated._data import Question
+from federated._site.consent.changes import data_changes
+from federated._site.settings import Baseline
+from federated.recipes.chat.mail import stripped
+
+TREE = Path(os.environ.get("FEDERATED_TREE", Path(__file__).parents[2]))
+
+
+@pytest.fixture(scope="module")
+def chat(tmp_path_factory):
+    return site_recipe(write_base(tmp_path_factory.mktemp("base"), TOOLS))
+
+
+def noted(column, reply, note):
+    return f"ticket_id,role,body,{column}|§,user,Q§,{reply}|§,agent,No,{note}|§,agent,Yes,{reply}"
+
+
+def rated(column, good, bad):
+    return f"question,answer,{column}|Q§,Yes,{good}|R§,No,{bad}"
+
+
+def spoken(column, customer, agent):
+    return f"ticket_id,{column},text|§,{customer},Q§|§,{agent},Yes"
+
+
+def nested(field, customer, agent, **note):
+    parts = [{field: customer, "body": "Q§"}, {field: agent, "body": "No", **note}, {field: agent, "body": "Yes"}]
+    return {"id": "§", "comments": parts}
+
+
+# In every layout, only the answer "Yes" is to be learned.
+LAYOUTS = {
+    "public": noted("public", "true", "false"),
+    "spreadsheet": noted("Is Public", "WAHR", "FALSCH"),
+    "private": noted("private", "f", "t"),
+    "pandas": noted("private", "0.0", "1.0"),
+    "part type": noted("part_type", "comment", "note"),
+    "camel case": noted("partType", "comment", "note"),
+    "named note": (noted("intern", "nein", "ja"), {"internal": "intern"}),
+    "notes wanted": ("ticket_id,role,body,private|§,user,Q§,1|§,agent,Yes,1", {"internal": "none"}),
+    "stars": rated("rating", 5, 1),
+    "named stars": (rated("Sterne", "★★★★☆", "★☆☆☆☆"), {"label": "Sterne"}),
+    "fractions": rated("CSAT", "4/5", "3 stars"),
+    "words": rated("Satisfaction Score", "Offered", "Bad"),
+    "thumbs": rated("feedback", "👍🏽", "thumbs_down"),
+    "ten points": (rated("rating", 9, 5), {"good": "9,10"}),
+    "label": noted("label", "true", "false"),
+    "rated ticket": "ticket_id,role,text,rating|§,user,Q§,5|§,agent,Yes,|b§,user,R§,1|b§,agent,No,",
+    "direction": spoken("direction", "Inbound", "Outbound"),
+    "ticket direction": "ticket_id,direction,role,text|§,in,user,Q§|§,in,agent,Yes|b§,out,user,R§|b§,out,agent,Yes",
+    "admin": spoken("authorType", "lead", "admin"),
+    "flag": spoken("inbound", "True", "False"),
+    "mapped": (spoken("Rolle", "Kunde", "Büro"), {"map:Rolle:Kunde": "user", "map:Rolle:Büro": "assistant"}),
+    "newest first": "ticket_id,role,text,Created|§,agent,Yes,13.03.2025 10:05|§,user,Q§,13.03.2025 09:00",
+    "empty end": spoken("role", "user", "agent") + "|§,user,",
+    "long": spoken("role", "user", "agent") + "|§,user,Why|§,agent," + "z" * 600,
+    "html": "question,answer|Q§,<p>Yes</p><blockquote>4111</blockquote>",
+    "nested": nested("role", "user", "agent", public=False),
+    "nested types": nested("author_type", "user", "admin", private=True),
+    "nested authors": nested("author", {"type": "user"}, {"type": "admin"}, part_type="note"),
+    "nested IDs": (
+        nested("author_id", 1, 2, public=False),
+        {"map:author_id:1": "user", "map:author_id:2": "assistant"},
+    ),
+    "nested times": {"messages": [said("agent", "Yes", created_at=2), said("user", "Q§", created_at=1)]},
+}
+
+
+@pytest.mark.parametrize("name", LAYOUTS)
+def test_only_the_good_public_answers_are_learned(chat, tmp_path, name):
+    layout, answers = LAYOUTS[name] if isinstance(LAYOUTS[name], tuple) else (LAYOUTS[name], {})
+    reading = read(chat, write_tickets(tmp_path, layout), answers)
+    assert learned(chat, reading) == {"Yes"}
+    assert not reading.sheet.warnings
+
+
+def test_unknown_scales_and_roles_are_asked_for(chat, tmp_path):
+    reading = read(chat, write_tickets(tmp_path, rated("rating", 9, 5)))
+    assert learned(chat, reading) == {"Yes", "No"}
+    assert [one.key for one in reading.sheet.doubts] == ["good"] and reading.sheet.warnings
+    with pytest.raises(Question, match='Who is "Kunde"'):
+        read(chat, write_tickets(tmp_path, spoken("role", "Kunde", "agent")))
+
+
+def test_stripping_is_counted_and_can_be_turned_off(chat, tmp_path):
+    file = write_tickets(tmp_path, "question,answer|Q§,<p>Yes</p>")
+    assert "HTML from 12" in str(read(chat, file).sheet.notes)
+    assert learned(chat, read(chat, file, {"strip": "no"})) == {"<p>Yes</p>"}
+
+
+@pytest.mark.parametrize("company", ["bank", "buses", "hotels"])
+def test_the_layouts_of_the_example(chat, tmp_path, company):
+    script = runpy.run_path(str(TREE / "examples/support/data.py"))
+    tickets = [[f"Q{number}", f"It's {number}"] for number in range(20)]
+    script["write_csv"](tmp_path / "a.csv", list(script["rows_of"](company, tickets))[::-1])
+    good = tickets[: 19 if company == "bank" else 20]
+    assert learned(chat, read(chat, tmp_path / "a.csv")) == {answer for _, answer in good}
+
+
+def test_the_chatwoot_query_of_the_manual(chat, tmp_path):
+    query = re.search(r"```sql\n(.*?)```", (TREE / "docs/reference/conversations.md").read_text(), re.DOTALL)[1]
+    with closing(sqlite3.connect(":memory:")) as database:
+        database.executescript("""
+            CREATE TABLE messages (id, conversation_id, message_type, private, content, created_at);
+            CREATE TABLE csat_survey_responses AS SELECT 'b§' AS conversation_id, 2 AS rating UNION SELECT '§', 5;
+            INSERT INTO messages VALUES (1, '§', 0, false, 'Q§', 1), (2, '§', 1, true, 'Note', 2),
+                (3, '§', 2, false, 'Assigned', 3), (4, '§', 1, false, 'Yes', 4),
+                (5, 'b§', 0, false, 'R§', 5), (6, 'b§', 1, false, 'No', 6)""")
+        cursor = database.execute(query)
+        rows = [[column[0] for column in cursor.description], *cursor]
+    layout = "|".join(",".join("" if cell is None else str(cell) for cell in row) for row in rows)
+    assert learned(chat, read(chat, write_tickets(tmp_path, layout))) == {"Yes"}
+
+
+# Version 0.5.0 read 40 tickets of each layout with these columns, and held out these questions.
+RELEASED = [
+    ("public", "ticket_id role body", 40, [39]),
+    ("part type", "ticket_id role body", 40, [39]),
+    ("stars", "question answer", 80, [10, 17, 18, 19, 20]),
+    ("label", "ticket_id role body", 40, [39]),
+    ("rated ticket", "ticket_id role text", 80, [1, 6, 10, 11, 30, 39]),
+    ("direction", "text", 80, [33]),
+    ("html", "question answer", 40, [1, 18, 21, 23, 25, 34]),
+    ("nested", "comments", 40, [7, 8, 27]),
+    ("question,answer|Q§ jo@mail.com,Yes", "question answer", 40, [1, 9, 22, 24, 29, 31, 34]),
+    ("id,role,text,label|§,user,Q§,0|§,agent,Yes,1", "id role text", 40, [1, 6, 10, 11, 30, 39]),
+    ("id,role,text,Created|§,user,Q§,2|§,agent,Yes,1", "id role text", 40, [1, 6, 10, 11, 30, 39]),
+]
+
+
+@pytest.mark.parametrize("masks", [False, True])
+@pytest.mark.parametrize(("layout", "columns", "count", "held_out"), RELEASED)
+def test_an_existing_site_keeps_its_split_and_consent(
+    chat, tmp_path, monkeypatch, masks, layout, columns, count, held_out
+):
+    monkeypatch.setattr(chat, "_tidies", False)
+    monkeypatch.setattr(chat, "_site_masks", masks)
+    reading = read(chat, write_tickets(tmp_path, LAYOUTS.get(layout, layout), 40))
+    assert sorted({int(one) for one in re.findall(r"Q(\d+)", str(reading.examples.held_out))}) == held_out
+    assert data_changes(Baseline(summary={"examples": count, "left_out": 0}, columns=columns.split()), reading) == []
+    assert not any("No" in answer for answer in learned(chat, reading))
+
+
+@pytest.mark.parametrize(
+    "answer",
+    [
+        "Yes\n\nKind regards,\nAnn\nAcme",
+        "Yes\n\nThanks,\nAnn",
+        "Yes\n-- \nAnn",
+        "Yes\n\nMit freundlichen Grüßen\nAnn\n\nAm 01.02.2024 um 10:00 schrieb Bo <b@x.de>:\n> 4111",
+        "Yes\n\nCordialement,\nAnn\n\nLe 1 févr. 2024 à 10:00, Bo <b@x.de> a écrit :\n> 4111",
+        "Yes\n\n-----Original Message-----\nFrom: b@x.de\nSent: Monday\nSubject: x\n\n4111",
+        "On Mon, 1 Feb 2024 at 10:00, Bo <b@x.de> wrote:\r\n> 4111\r\n\r\nYes",
+        '<div>Yes</div><div class="gmail_signature">Ann</div><div class="gmail_quote">4111</div>',
+    ],
+)
+def test_mails_are_stripped(answer):
+    question = "<style>html {margin: 0}</style><p>Please write back about example.com/a.html</p>"
+    assert stripped(exchange(question, answer), Counter())[1]["content"] == "Yes"
+
+
+@pytest.mark.parametrize(
+    "texts",
+    [
+        ("Make a red box", '<div class="box">x</div>'),
+        ("In HTML?", "<p>x</p>"),
+        ("How?", "Use a<br>b, with the <br> tag."),
+        ("How?", '{"body": "a<br>b"}'),
+        ("How?", "SELECT 1\n--\n-- note\nFROM t"),
+        ("How?", "Send this:\nTo: a@b.de\nSubject: Refund\nThen wait."),
+        ("How?", "On page 3 the author wrote:\nAll is well."),
+        ("How?", "Hi Bo,\nThanks!\nDo this:\n  - Open the app."),
+        ("I need a cover letter", "Dear Sir,\nI apply.\n\nKind regards,\nBo"),
+    ],
+)
+def test_markup_code_and_letters_stay_whole(texts):
+    assert stripped(exchange(*texts), Counter()) == exchange(*texts)
+
+
+def test_repetitive_mails_are_stripped_quickly():
+    began = time.process_time()
+    for unit in ("a", " ", "\n", "<", "<p>", "On ", "> a\n", "From: a\n"):
+        stripped(exchange("Q", "x\n" + unit * (100_000 // len(unit)) + "y"), Counter())
+    assert time.process_time() - began < 10

@@ -1,0 +1,160 @@
+"""Checks that identifiers are found, and that none reaches the tokens on which a model trains."""
+
+import json
+import lzma
+import os
+import re
+import time
+from pathlib import Path
+from random import Random
+from types import SimpleNamespace
+
+import pytest
+from chat_bases import TOOLS, write_base
+from tickets import csv_rows, exchange, read, said, site_recipe, write_tickets
+
+from federated._data.identifiers import Detector
+from federated.recipes import recipe_of, with_privacy
+from federated.recipes.chat.masking import masked
+from federated.recipes.loop import train_round
+from federated.recipes.privacy import PrivateTrainer
+
+DATA = Path(os.environ.get("FEDERATED_DATA", "/nowhere"))
+# Each # stands for a random digit.
+SHAPES = {
+    "EMAIL": ["jörg.o'neil+#@bücher.de", "jo#%40mail.com", "jo# [at] mail.com", "田中@例#.jp"],
+    "PHONE": ["+49 (0) 30 / ### ###-##", "06.##.##.##.##", "(415)###-####x12", "415-###-####", "030 ##.##.##"],
+    "CARD": ["4### #### #### ####", "4###  ####  ####  ####", "3##############", "4###-####-####-#### 12/25"],
+    "NUMBER": ["DE## #### #### #### #### ##", "1Z###AA#######", "7#######", "###e####-e29b-41d4-a716-############"],
+}
+
+
+@pytest.fixture(scope="module")
+def base(tmp_path_factory):
+    return write_base(tmp_path_factory.mktemp("base"), TOOLS)
+
+
+def masked_texts(question, answer, seed=0, **choices):
+    return [part["content"] for part in masked(exchange(question, answer), Detector(**choices), Random(seed))]
+
+
+@pytest.mark.parametrize("kind", SHAPES)
+def test_no_identifier_reaches_the_tokens(base, kind):
+    chat, random = site_recipe(base), Random(0)
+    for shape in SHAPES[kind] * 10:
+        secret = re.sub("#", lambda _: str(random.randrange(10)), shape)
+        assert masked_texts("Which?", f"It is {secret}.")[1] == f"It is [{kind}]."
+        text = f"«{secret}»"
+        talk = [
+            said("system", text, tools=[{"description": text}]),
+            said("user", text, name=text),
+            said("assistant", "", tool_calls=[{"function": {"name": "find", "arguments": {"keys": [text]}}}]),
+            said("tool", text),
+            said("assistant", f'{{"key": "{text}"}}'),
+        ]
+        tokens = chat.sequences(masked(talk, Detector(), random))[-1].ids
+        found = re.findall("«(.*?)»", chat.tokenizer.decode(list(tokens)))
+        assert found == found[:1] * 7 and found[0] not in (secret, f"[{kind}]")
+        assert kind == "EMAIL" or re.sub(r"\w", "x", found[0]) == re.sub(r"\w", "x", secret)
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        "PIN is <4821>.",
+        "password: <p@ss1word>",
+        "order #<A-482>",
+        "****<4242>",
+        "born on <03/04/1985>",
+        "PIN <1 2 3 4>",
+    ],
+)
+def test_a_short_code_is_found_by_its_name(text):
+    assert masked_texts("Q", re.sub("[<>]", "", text))[1] == re.sub("<.*>", "[CODE]", text)
+
+
+def test_dates_amounts_and_genes_stay():
+    text = "On 2024-03-01 10:30 pay $12,500.00 or 15000 EUR; 9.00-17.00; 250-750 mg; error code 404; born with one NF1"
+    assert masked_texts(text, text) == [text, text]
+
+
+def test_json_stays_valid():
+    answer = json.dumps({"n": 4821377, "to": "jörg@mail.de", "text": "Call\n415-555-2671", "count": 2})
+    expected = {"n": "[NUMBER]", "to": "[EMAIL]", "text": "Call\n[PHONE]", "count": 2}
+    assert json.loads(masked_texts("Q", answer)[1]) == expected
+
+
+def test_surrogates_come_from_reserved_ranges():
+    for seed in range(100):
+        question, answer = masked_texts(
+            "jo@mail.com,415-736-2671,+44 7911 123456,4111111111111111", "07911 123456", seed
+        )
+        address, american, british, card = question.split(",")
+        assert re.search(r"(\.example|@example\.(com|org|net))$", address)
+        assert re.fullmatch(r"\d{3}-555-01\d\d", american)
+        assert british.startswith("+44 7700 900") and answer == "0" + british[4:]
+        assert sum(map(int, card[1::2] + "".join(str(2 * int(one)) for one in card[::2]))) % 10
+
+
+def test_a_site_keeps_strings_and_adds_patterns():
+    choices = {"keep": ["800-555-2671", "help@acme.com"], "patterns": [r"K-\w+"]}
+    text = "(800) 555 2671, Help@acme.com, jo.help@acme.com, 800-555-2672, K-abc"
+    assert masked_texts("Q", text, **choices)[1] == "(800) 555 2671, Help@acme.com, [EMAIL], [PHONE], [PRIVATE]"
+
+
+def test_a_conversation_depends_on_no_other(base, tmp_path):
+    chat, layout = site_recipe(base, mask=True), "question,answer|Q§ from jo@mail.com,Room 4821 or 415-736-2671"
+    alone, among = (
+        read(chat, write_tickets(tmp_path, layout + more)).examples for more in ("", "|R§ 415-736-2671,PIN 4821")
+    )
+    assert all(talk in [*among.trained, *among.held_out] for talk in alone.trained)
+    assert alone.trained[0][1]["content"] == "Room 4821 or [PHONE]"
+    assert "e-mail addresses: 1, phone numbers: 1" in alone.note
+
+
+@pytest.mark.parametrize("is_private", [False, True])
+def test_each_epoch_trains_on_new_surrogates(base, tmp_path, is_private):
+    chat = site_recipe(base, mask=True)
+    chat = recipe_of(with_privacy(chat.training, 8, {}), "salt") if is_private else chat
+    data = read(chat, write_tickets(tmp_path, "question,context,answer|Q§,marit.oxley@mail.com,Yes")).examples
+    net, seen = chat.build(), []
+    net.get_input_embeddings().register_forward_pre_hook(
+        lambda _, ids: seen.extend(chat.tokenizer.batch_decode(ids[0]))
+    )
+    task = SimpleNamespace(data=data, round=1, total_rounds=1, local_epochs=2, batch_size=8, learning_rate=0.01)
+    task.proximal = lambda _: 0.0
+    if is_private:
+        mechanism = {"sampling_rate": 1, "steps": 2, "learning_rate": 0.01, "clip_norm": 1, "noise_multiplier": 1}
+        PrivateTrainer(chat).descend(net, task, [[talk] for talk in data.trained], mechanism)
+    else:
+        train_round(chat, net, task)
+    names = set(re.findall(r"\S+@", " ".join(seen)))
+    assert len(names) == 2 * len(data.trained) and "marit.oxley@" not in names
+
+
+def test_repetitive_texts_are_searched_quickly():
+    began = time.process_time()
+    for unit in ("a", "1", "1 ", "a-", "a.", "a@", "pin ", "_", "田"):
+        Detector().spans("pin" + unit * (30_000 // len(unit)))
+    assert time.process_time() - began < 10
+
+
+@pytest.mark.skipif(not (DATA / "dialogues").is_dir(), reason="FEDERATED_DATA names no folder with the dialogues")
+def test_all_annotated_phone_numbers_are_found():
+    files = (DATA / "dialogues").glob("*.xz")
+    found = [
+        (slot["start"], slot["exclusive_end"], "PHONE") in Detector().spans(turn["utterance"])
+        for file in files
+        for dialogue in json.loads(lzma.decompress(file.read_bytes()))
+        for turn in dialogue["turns"]
+        for frame in turn["frames"]
+        for slot in frame["slots"]
+        if slot["slot"] == "phone_number"
+    ]
+    assert found == [True] * 70
+
+
+@pytest.mark.skipif(not (DATA / "banking77").is_dir(), reason="FEDERATED_DATA names no folder with Banking77")
+def test_nothing_is_found_in_banking77():
+    texts = [row["text"] for name in ("train.csv", "test.csv") for row in csv_rows(DATA / "banking77" / name)]
+    assert list(filter(Detector().spans, texts)) == []
