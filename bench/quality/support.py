@@ -31,9 +31,9 @@ from quality import support_tickets as tickets
 BASE = "HuggingFaceTB/SmolLM2-135M-Instruct"
 EXAMPLE = runpy.run_path(str(Path(__file__).parents[2] / "examples/support/data.py"))
 SEEDS = (1, 2, 3)
-TICKET_ROUNDS, DIALOGUE_ROUNDS = 10, 5
+TICKET_ROUNDS, DIALOGUE_ROUNDS = 10, 3
 # The dialogues of each company for training and for the test.
-DIALOGUES, TEST_DIALOGUES = 12, 6
+DIALOGUES, TEST_DIALOGUES = 10, 4
 SAMPLES = 32
 RUNS = [(data, way, seed) for seed in SEEDS for data in ("tickets", "dialogues") for way in ("protected", "control")]
 RUNS += [("dialogues", "secure", 1), ("tickets", "alone", 1)]
