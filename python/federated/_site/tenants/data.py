@@ -181,6 +181,9 @@ class TenantData(SiteData):
             gone = set(filter(tenants.has_opted_out, self.found))
             for tenant in (one for one in gone if not tenants.opt_out_marker(one).exists()):
                 tenants.mark_opt_out(tenant)
+            for tenant in gone:
+                # A turn that was running during the opt-out may have written the list again.
+                tenants.folder_of(tenant).memorised.unlink(missing_ok=True)
             self.members = {host_id: data for host_id, data in self.members.items() if name_of(data) not in gone}
             self.errors = {tenant: error for tenant, error in self.errors.items() if tenant not in gone}
             for data in self.members.values():

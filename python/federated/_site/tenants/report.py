@@ -106,5 +106,6 @@ def describe(tenants: Tenants, member: Member, facts: Mapping[str, Any]) -> Iter
     if model := installed(tenants.folder.models):
         yield f"It uses version {model['version']}{', tuned on its data' * (facts['model'] == 'tuned')}."
     yield from budget.describe(tenants.settings, member.dataset)
+    yield from memorised.describe(member.folder)
     if model and tenants.serves(member):
         yield from Comparison(Site(tenants.folder, tenants.settings), member, model).describe()
