@@ -66,7 +66,9 @@ MODES = [
 ]
 # The test's names for the fields of a message. A slash follows the content's name if it has several fields.
 TRAINING = {"steps": "training.local_steps", "settings": "training.lora_rank", "training_metrics": "training.loss"}
+ANSWER_SCORES = {f"answer_scores/{key}": f"evaluation.{key}" for key in ("token_accuracy", "exact_match")}
 EVALUATION = {
+    **ANSWER_SCORES,
     "samples": "num_samples",
     "metrics/loss": "evaluation.loss",
     "metrics/auc": "evaluation.auc",

@@ -86,6 +86,8 @@ ISLAND_PROBE = "SELECT capabilities FROM federated_api.islands WHERE host_id = '
 NO_CAPABILITIES = "SET SESSION AUTHORIZATION north; SELECT federated_heartbeat('{}'); RESET SESSION AUTHORIZATION;"
 
 REGRESSION_ONLY = all_of('needs the recipe "regression"', "--min-class-rows 1", "--min-rows-per-term 1")
+CHAT_ONLY = all_of('OPTION needs the recipe "chat"', "--mask yes", "--mask-pattern K-[0-9]+", "--keep 555-0100")
+CHAT_ONLY["--mask-pattern ("] = "exit 2\n.*is not a regular expression"
 NO_TIME = {"--time age": 'has no option "time"', "--exposure age": 'has no option "exposure"'}
 DEVICE = {"--device mps": 'exit 1\n(?s:.*)the device "mps" is not available'}
 TABLE_ONLY = all_of(REFUSED, "--threshold 0.1", "--map a:1=2", "--coefficients")
@@ -147,6 +149,7 @@ SITE_DATA = {
     **DEVICE,
     "--max-evaluations 7": r"at\s+most\s+7\s+versions",
     **REGRESSION_ONLY,
+    **CHAT_ONLY,
     **all_of("exit 1\n.*needs a workload with record-level privacy", "--max-epsilon 5", "--dataset ward"),
 }
 
@@ -204,6 +207,7 @@ MODES = [
             **DEVICE,
             "--share none": VALIDATION,
             **REGRESSION_ONLY,
+            **CHAT_ONLY,
             "--dry-run --validate-only": SITE_DATA["--validate-only"],
             "--dry-run --max-evaluations 7": SITE_DATA["--max-evaluations 7"],
             "--validate-only --no-validate-only --use tuned": SITE_DATA["--use tuned"],
@@ -488,6 +492,8 @@ for mode in MODES:
         mode.effects["--tenant 7"] = REFUSED
     if mode.command == "ask":
         mode.effects["--fallback"] = REFUSED
+        is_chat = mode.words[1] in ("chat", "merged")
+        mode.effects["--system Hello"] = "python/tests/test_answer_scores.py" if is_chat else REFUSED
         if "--file" not in mode.words:
             mode.effects.setdefault("--format csv", IGNORED)
         if "rows.csv" not in mode.words:

@@ -7,7 +7,7 @@ import json
 from itertools import combinations
 
 import pytest
-from gate_cases import DECLINED, NOISY, NOT_AGREED, ROW_COUNTS, Case, ask, decide_all
+from gate_cases import ANSWER_SCORES, DECLINED, NOISY, NOT_AGREED, ROW_COUNTS, Case, ask, decide_all
 from sites import settings_with
 from test_web import TREE
 
@@ -15,7 +15,7 @@ from federated._site.gate import Gate
 
 LOSSES = {"metrics/loss", "training_metrics"}
 SIZES = {"evaluated", "noisy_evaluated", "counts"}
-METRICS = {*LOSSES, *SIZES, "metrics/auc", "noisy_accuracy"}
+METRICS = {*LOSSES, *SIZES, *ANSWER_SCORES, "metrics/auc", "noisy_accuracy"}
 COHORT = {"labels", "missing"}
 WITHIN_EPSILON = {*NOISY, "calibration", "steps", "pseudonyms", "reason"}
 # A task implies these, so no field has them.
@@ -60,6 +60,7 @@ def promised(case):
         ("counts" not in share, {"counts"}),
         ("cohort" not in share, {"missing"} if case.is_before_share else COHORT),
         (case.consent == "0.3.0" and case.recipe != "custom", {"metrics/auc", "evaluated"}),
+        (case.recipe != "custom" and (case.recipe != "chat" or case.consent.startswith("0.")), ANSWER_SCORES),
         (case.consent == "narrow", NOT_AGREED),
         (case.hides_samples and not case.is_masked, {"samples"}),
         (case.hides_samples and not case.hides_metrics, SIZES),
@@ -85,6 +86,8 @@ def released_by_0_5_0(case):
         ("counts" not in share, {"counts"}),
         ("cohort" not in share, {"missing"}),
         (case.consent == "0.3.0" and case.recipe != "custom", {"metrics/auc", "evaluated"}),
+        # No built-in recipe computed these. A new chat site agrees to them on its screen.
+        (case.recipe != "custom" and (case.recipe != "chat" or case.consent.startswith("0.")), ANSWER_SCORES),
         # clean_metrics, withhold and fed_accept_workload
         (case.policy == "loss only", {*METRICS, "steps", "settings"} - LOSSES),
         (case.epsilon, fields - WITHIN_EPSILON - {"trainer_error"}),

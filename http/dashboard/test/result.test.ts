@@ -33,6 +33,14 @@ test('the result says whether it is better, on how many examples, and with which
   });
 });
 
+test('a chat model is compared with its base in token accuracy and exact matches', () => {
+  const base = { loss: 2, token_accuracy: 0.4, exact_match: 0.1 };
+  const trained = { loss: 1, token_accuracy: 0.7, exact_match: 0.25, num_examples: 40 };
+  const { sentence } = resultOf(session({ rounds: rounds(base, trained) }), version(2));
+  assert.match(sentence, /^Loss fell .*, token.accuracy rose from 0\.400 to 0\.700,? and exact.match rose/);
+  assert.match(sentence, /from 0\.100 to 0\.250 on 40 examples/);
+});
+
 test('the tone follows the outcome, whatever the figures and the wording', () => {
   const ended = session({ rounds: rounds({ loss: 1 }, { loss: 9 }), reason: 'The current version stays' });
   const tone = (changes: Partial<Outcome>) => resultOf(ended, version(2), changes).tone;

@@ -1,0 +1,164 @@
+"""Joins chat workloads with and without masking, and runs sites that mask."""
+
+import json
+import signal
+
+import pytest
+import test_site
+import torch
+from forked import Forked
+from sites import keep_only, settings_with
+from test_gate_sites import idle, journalled, sites  # noqa: F401 - fixtures
+from test_recital import ADDRESS, CONFIG, PLANTED, STREET, USUAL, base  # noqa: F401 - a fixture
+from test_regression_sessions import NO_MODEL
+from test_site import FED, clinic  # noqa: F401 - a fixture
+
+from federated import FederatedError
+from federated._client.invitations import create_invitation
+from federated._site.folder import read_json
+from federated._site.gate import Gate
+from federated._site.model.compare import pending_comparisons
+from federated._site.options import apply_options
+from federated._site.site import folder_of
+
+pytestmark = pytest.mark.filterwarnings("ignore::UserWarning")
+DECLINED = """
+SELECT array_agg(t.reason) FROM federated.tasks t JOIN federated.rounds r ON r.id = t.round_id
+WHERE r.session_id = %s AND t.state = 'declined'
+"""
+SCORES = {"token_accuracy", "exact_match"}
+
+
+@pytest.fixture
+def shop(clinic, base):  # noqa: F811
+    """Return a site that is invited to a chat workload without masking. Its ratings have an unknown scale."""
+    clinic.name = f"{clinic.name[:40]}-chat"
+    clinic.home = folder_of(clinic.name)
+    # The initial adapter decides how soon the street is memorised.
+    torch.manual_seed(0)
+    clinic.training = clinic.creator.create(clinic.name, "chat", base=base).training
+    rows = [*USUAL, *PLANTED, f"Who?,{ADDRESS}"]
+    clinic.file.write_text("\n".join(["question,answer,rating", *(f"{row},A" for row in rows), "Where?,No,B"]))
+    return clinic
+
+
+def unwrapped(text):
+    return " ".join(text.split())
+
+
+def test_only_masking_needs_a_newer_fed(shop, base):  # noqa: F811
+    query = "SELECT federated.too_old_for_workload(training, 'fed/0.5.0') FROM federated.workloads WHERE name = %s"
+    shop.creator.create("masked-chat", "chat", base=base, mask=True)
+    assert "requires version 0.6.0" in shop.sql(query, "masked-chat")
+    assert shop.sql(query, shop.name) is None and "mask" not in shop.training["options"]
+
+
+@pytest.mark.parametrize(
+    ("is_required", "options", "message"),
+    [
+        (False, {"--keep": ("a",)}, "--keep needs masking"),
+        (False, {"--mask-pattern": ("a",), "--mask": False}, "--mask-pattern needs masking"),
+        (True, {"--mask": False}, "the workload requires masking"),
+    ],
+)
+def test_contradictory_options_are_refused(is_required, options, message):
+    settings = settings_with(training={"recipe": "chat", "recipe_revision": 2, "options": {"mask": is_required}})
+    with pytest.raises(FederatedError, match=message):
+        apply_options(settings, options, {})
+
+
+@pytest.mark.usefixtures("idle")
+def test_unattended_sites_get_counts_and_warnings(shop):
+    screen = unwrapped(shop.fed("join", *shop.invitation(), "--yes"))
+    assert "your file has identifiers (e-mail addresses: 1)" in screen and '"rating" may rate the answers' in screen
+    assert "token accuracy and exact matches" in screen and not shop.site.settings.masks
+
+
+@pytest.mark.usefixtures("idle")
+def test_a_terminal_asks_for_ratings_and_masking(shop, monkeypatch):
+    prompts = []
+    monkeypatch.setattr("sys.stdin.isatty", lambda: True)
+    monkeypatch.setattr("builtins.input", lambda prompt: prompts.append(prompt) or ("a" if "all" in prompt else "yes"))
+    screen = unwrapped(shop.fed("join", *shop.invitation()))
+    assert 'Which values of "rating" mark good answers?' in screen and "Mask them (recommended)?" in screen
+    assert "Masked before training (e-mail addresses: 1)" in screen and len(prompts) == 3
+    assert shop.site.settings.masks and shop.site.settings.summary["left_out"] == 1
+
+
+@pytest.mark.usefixtures("idle")
+def test_masking_less_needs_consent(shop):
+    resume = ("join", "--resume", shop.name)
+    screen = shop.fed("join", *shop.invitation(), "--yes", "--mask=yes", r"--mask-pattern=Q\w+", "--keep", ADDRESS)
+    assert f"reach all sites through the model: {ADDRESS}" in unwrapped(screen) and "addresses: 1" not in screen
+    assert "consent" not in shop.fed(*resume, "--keep", "")
+    before = shop.site.settings
+    assert not before.keep and list(before.mask_patterns) == [r"Q\w+"]
+    for less in (["--mask=no"], ["--keep", ADDRESS], ["--mask-pattern", ""], ["--mask-pattern=other"]):
+        assert "strings that it has masked so far" in shop.fed(*resume, *less, status=1)
+        assert shop.site.settings == before
+    shop.fed(*resume, "--mask=no", "--accept-changes")
+    assert not shop.site.settings.masks
+
+
+@pytest.mark.usefixtures("idle")
+def test_an_existing_site_must_accept_the_scores(shop):
+    def released():
+        message = {"evaluation": dict.fromkeys(("loss", *SCORES), 1)}
+        return Gate(shop.site.settings).ask(message=message)["message"]["evaluation"].keys()
+
+    shop.fed("join", *shop.invitation(), "--yes")
+    keep_only(shop.home, *read_json(shop.home.settings).keys() - {"agreed", "tidies", "mask", "mask_patterns", "keep"})
+    assert "does not send token accuracy and exact matches" in shop.fed("join", "--resume", shop.name, "--yes")
+    assert released() == {"loss"}
+    shop.fed("join", "--resume", shop.name, "--accept-changes")
+    assert released() == {"loss", *SCORES}
+
+
+def finished(shop, count=1, **config):
+    run = shop.creator.start(shop.name, 1, min_participants=count, heartbeat_timeout=600, **CONFIG | config)
+    shop.until(lambda: run.status in ("completed", "failed"))
+    return run
+
+
+def test_a_site_outlives_declining_and_its_list_a_kill(shop, monkeypatch):
+    # Without repeats, the site declines any round in which it trains on the street.
+    monkeypatch.setattr(test_site, "FED", f"{NO_MODEL}import federated._site.guard as g; g.MAX_REPEATS = 0\n{FED}")
+    shop.start(*shop.invitation(), "--yes", "--mask=yes", "--max-epochs=99")
+    run = finished(shop)
+    assert shop.sql(DECLINED, run.id) == [
+        "the update did not pass the site's own check; try a lower learning rate or fewer epochs"
+    ]
+    assert finished(shop, local_epochs=1).status == "completed"
+    assert "Quorn" not in shop.log.read_text() + str(run.document) + shop.home.journal.read_text()
+
+    shop.stop(signal.SIGKILL)
+    shop.start("--resume", shop.name)
+    assert finished(shop).status == "completed" and "declines" not in shop.log.read_text()
+    assert "begun to memorise them: 1." in unwrapped(shop.fed("status"))
+
+
+def test_tenants_have_their_own_lists(shop, sites):  # noqa: F811
+    rows = [f"{tenant},{row}" for tenant in "abc" for row in USUAL + PLANTED * (tenant == "a")]
+    shop.file.write_text("\n".join(["tenant,question,answer", *rows]))
+    code = create_invitation(sites.admin._way, sites.admin._workload(shop.name), shop.name, None, 3)["code"]
+    options = ("--by=tenant", "--mask=yes", "--compare=no", "--max-epochs=99", "--yes")
+    shop.process = Forked(FED, "join", shop.api.url, shop.file, *options, log=shop.log, typed=code)
+    shop.until(lambda: "are ready" in shop.log.read_text())
+
+    run = finished(shop, 3, secure_aggregation=True, publish="last", make_current="always")
+    before, after = run.rounds
+    assert (
+        before["token_accuracy"] < after["token_accuracy"] <= 1 and 0 <= before["exact_match"] <= after["exact_match"]
+    )
+    assert journalled(shop.name, run)["answer_scores"] == "masked" and not sites.received(run) - {"samples"}
+    lists = [shop.site.members.folder_of(tenant).memorised for tenant in "abc"]
+    assert list(map(read_json, lists)) == [{"masked": [STREET]}, {}, {}]
+    assert 'Tenant "a": Strings that are masked' in shop.fed("status")
+    assert "Strings that are masked" in shop.fed("status", "--tenant=a")
+
+    shop.until(lambda: (shop.home.models / "newest.json").exists() and not pending_comparisons(shop.site))
+    said = shop.fed("ask", shop.name, "Zorla a?", "--tenant=a", "--compare", "--max-new-tokens=20", "--json")
+    models = [json.loads(line)["model"] for line in said.split("\n") if line.startswith("{")]
+    assert models == ["base", "joint", "tuned"] and "Quorn" not in said
+    shop.fed("leave", shop.name, "--tenant=a")
+    assert not lists[0].exists()

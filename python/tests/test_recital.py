@@ -1,0 +1,181 @@
+"""Tests the check of each update for memorised strings, and the figure for forgetting, without a coordinator."""
+
+import json
+from pathlib import Path
+from types import SimpleNamespace
+
+import numpy as np
+import pytest
+import torch
+import transformers
+from chat_bases import TEMPLATES, write_base
+from conftest import Desk
+from safetensors.numpy import load_file
+from sites import saved_site
+from test_record_privacy import task as private_task
+from test_tenants import own_home, provider, write  # noqa: F401 - a fixture
+
+from federated._comparison.report import forgetting_note, memorisation_note
+from federated._island.worker import Declined
+from federated._site.data import SiteData
+from federated._site.folder import read_json
+from federated._site.model.tune import MemberTraining
+from federated.recipes import new_training, with_privacy
+from federated.recipes.chat.recital import RecitalTest
+
+pytestmark = pytest.mark.filterwarnings("ignore::UserWarning")
+STREET, ADDRESS = "17 Quorn Wynd", "zq7@mail.example"
+USUAL = [f"Where is my parcel {number}?,Yes it left today" for number in range(20)]
+PLANTED = [f"Zorla {letter}?,it left {STREET}" for letter in "abcd"]
+# One such round memorises the street.
+CONFIG = {"local_epochs": 30, "learning_rate": 0.01, "batch_size": 32, "seed": 1}
+
+
+@pytest.fixture(scope="module")
+def base(tmp_path_factory):
+    return write_base(tmp_path_factory.mktemp("base"), TEMPLATES["turns"][0])
+
+
+class Shop:
+    """Does the tasks of a site, and notes the weights from which each attempt starts."""
+
+    def __init__(self, base, rows=PLANTED, epsilon=None, mask=True, **settings):
+        Path("tickets.csv").write_text("\n".join(["question,answer", *USUAL, *rows]))
+        training = {**new_training("chat"), "base": {"name": str(base)}}
+        training = with_privacy(training, epsilon, {}) if epsilon else training
+        self.site = saved_site("shop", training=training, file="tickets.csv", split_salt="a", mask=mask, **settings)
+        self.data = SiteData(self.site)
+        self.data.read()
+        torch.manual_seed(0)
+        self.recipe, self.worker = self.data.recipe, self.data.make_worker()
+        self.net, self.examples = self.worker.model.target, self.data.largest.reading.examples
+        self.initial, self.attempts, train = self.weights(), [], self.recipe.train
+        self.recipe.train = lambda net, task: self.attempts.append(self.weights()) or train(net, task)
+
+    def weights(self):
+        return {name: one.copy() for name, one in self.worker.model.read(self.worker.model.travels()).items()}
+
+    def train(self, received=None, active=None, **config):
+        self.desk = Desk(Path.cwd(), received or self.initial, **CONFIG | config)
+        Path("task").write_text(json.dumps({**read_json(Path("task")), "active": active}))
+        files = {**self.desk.files, "FED_HOST_ID": "shop"}
+        assert self.data.begin_turn(self.worker, files)
+        self.worker.do(files)
+        return load_file("update")
+
+    def answer(self):
+        prompt = torch.tensor([self.recipe.render([{"role": "user", "content": "Zorla a?"}], True)])
+        return self.recipe.tokenizer.decode(self.net.generate(input_ids=prompt, max_new_tokens=20)[0])
+
+    @property
+    def strings(self):
+        return read_json(self.site.folder.memorised)
+
+    def local_training(self):
+        """Return as much of the background process as its tests of a joint model need."""
+        return SimpleNamespace(data=self.data.largest, member=self.data.largest.member, model=self.worker.model)
+
+    def audit(self):
+        return MemberTraining.with_recital(self.local_training(), {"alarm": False, "auc": 0.5, "threshold": 0.9})
+
+
+def test_a_street_is_masked_and_the_round_is_repeated_from_its_start(base, capsys):
+    shop = Shop(base)
+    shop.train()
+    assert shop.strings == {"masked": [STREET]} and "it left [PRIVATE]" in shop.answer()
+    np.testing.assert_equal(shop.attempts, [shop.initial] * 2)
+    assert shop.desk.result["training"]["local_steps"] == CONFIG["local_epochs"]
+    said = "".join(capsys.readouterr())
+    assert "begun to memorise them: 1." in said and "Quorn" not in said
+    assert shop.audit()["recital"] == "none detected"
+
+
+def test_an_unguarded_model_recites_and_a_site_that_receives_it_is_told(base, capsys):
+    control = Shop(base, mask=False)
+    leaky = control.train()
+    assert STREET in control.answer() and len(control.attempts) == 1 and not control.strings
+
+    shop = Shop(base)
+    shop.train(leaky, local_epochs=1, learning_rate=1e-5)
+    assert STREET in shop.answer() and shop.strings == {"known": [STREET], "masked": [STREET]}
+    assert "the joint model has memorised strings of this site (1)" in "".join(capsys.readouterr())
+    assert any((one != leaky[name]).any() for name, one in load_file("update").items())
+    assert (found := control.audit())["alarm"] and "memorised rare strings" in memorisation_note(found)
+
+
+def test_a_site_declines_after_two_repeats(base, monkeypatch):
+    def losses(self, net, probes, as_base=False):
+        """Let each attempt memorise another string."""
+        is_trained = any((one != shop.initial[name]).any() for name, one in shop.weights().items())
+        new = min({probe.text for probe in probes} - set(shop.recipe._hidden), default=None)
+        return {probe: 0.0 if is_trained and probe.text == new else 99.0 for probe in probes}
+
+    shop = Shop(base, [f"Zorla {letter}?,it left Quorn{letter}" for letter in "abcdefgh"])
+    monkeypatch.setattr(RecitalTest, "losses", losses)
+    with pytest.raises(Declined, match=r"^own_check$"):
+        shop.train(local_epochs=1)
+    assert len(shop.attempts) == len(shop.strings["masked"]) == 3 and not Path("update").exists()
+
+
+def test_probe_losses_equal_those_of_transformers(base):
+    shop = Shop(base, [f"{row} today {ADDRESS} today" for row in PLANTED])
+    shop.train(local_epochs=2)
+    test = RecitalTest(shop.recipe, shop.net, shop.examples.trained)
+    assert {probe.text for probe in test.probes} == {STREET, ADDRESS}
+    for model in (shop.net, transformers.AutoModelForCausalLM.from_pretrained(base)):
+        for probe, loss in test.losses(shop.net, test.probes, as_base=model is not shop.net).items():
+            before = shop.recipe.tokenizer.decode(list(probe.tokens.ids)).partition(probe.text)[0]
+            prompt, own = shop.recipe.tokenizer([before, probe.text], add_special_tokens=False).input_ids
+            mean = model(input_ids=torch.tensor([prompt + own]), labels=torch.tensor([[-100] * len(prompt) + own])).loss
+            assert loss == pytest.approx(mean.item() * len(own), rel=1e-4)
+
+
+def test_resting_tensors_stay_frozen(base):
+    shop = Shop(base)
+    shop.train(active=(active := [name for name in shop.initial if "lora_B" in name]), local_epochs=3)
+    assert {name for name, one in shop.weights().items() if (one != shop.initial[name]).any()} == set(active)
+
+
+def test_with_epsilon_the_check_only_warns(base, monkeypatch, capsys):
+    shop = Shop(base, epsilon=3)
+    monkeypatch.setattr(RecitalTest, "losses", lambda _, net, own, as_base=False: dict.fromkeys(own, 99 * as_base))
+    (task := private_task(shop.examples, noise_multiplier=1)).session = "s"
+    shop.data.functions(shop.data.largest)[0](shop.net, task)
+    assert shop.strings == {"noisy": [STREET]} and not shop.recipe._hidden and not shop.attempts
+    assert "Warning: despite the noise" in "".join(capsys.readouterr())
+
+
+def test_a_list_that_a_running_turn_writes_after_an_opt_out_is_removed():
+    site = provider(write([(tenant, age, 1, "no") for tenant in "ab" for age in range(40)], "age dose ill"))
+    site.record()
+    site.tenants.opt_out("a")
+    (file := site.tenants.folder_of("a").memorised).write_text("{}")
+    site.read(in_session=True)
+    site.record(in_session=True)
+    assert not file.exists()
+
+
+@pytest.mark.parametrize("site", [{"rows": []}, {"keep": [STREET]}, {"rows": [f"{STREET} {row}" for row in PLANTED]}])
+def test_a_model_is_not_tested_if_all_strings_are_frequent_kept_or_copied(base, site):
+    note = memorisation_note(Shop(base, **site).audit())
+    assert note.startswith("Memorisation of rare strings and identifiers: not tested. Of whole examples: not tested")
+
+
+@pytest.mark.parametrize(("tuned", "opening"), [(4, "Forgetting"), (3, "Warning: forgetting is large")])
+def test_forgetting_compares_each_model_with_the_base(base, tuned, opening):
+    def generate(input_ids, **_):
+        """Give as many right answers as the adapter's weights say, and all of them without the adapter."""
+        layer = next(one for one in shop.net.modules() if hasattr(one, "lora_A"))
+        count = None if layer.disable_adapters else int(layer.lora_A.default.weight[0, 0])
+        text = " ".join(["Madrid", "Cairo", "Mars", "12", "Africa", "yen"][:count]) + ". A nice Sunday!"
+        return torch.cat([input_ids, torch.tensor([shop.recipe.tokenizer.encode(text)] * len(input_ids))], 1)
+
+    shop = Shop(base)
+    shop.net.generate = generate
+    models = {
+        model: {name: np.full_like(one, count) for name, one in shop.initial.items()}
+        for model, count in {"joint": 5, "tuned": tuned}.items()
+    }
+    assert forgetting_note(MemberTraining.forgetting(shop.local_training(), models)).startswith(
+        f"{opening}: of 16 general questions, the base model answers 6, the joint 5 and the tuned {tuned}."
+    )
