@@ -114,7 +114,8 @@ report_failures() {
 		read -r _ failed _ <"$counts"
 		if [ "$failed" = 0 ]; then continue; fi
 		say "failed: $(basename "$counts" .counts)"
-		{ grep -E -m 5 '^ *not ok|FAILED|^ERROR|Wstat|✘' "${counts%.counts}.log" || true; } | cut -c 1-200 | sed 's/^/    /'
+		{ grep -E -m 5 '^ *not ok|FAILED|^ERROR|Wstat|✘' "${counts%.counts}.log" || true; } |
+			cut -c 1-200 | sed 's/^/    /'
 	done
 	say "logs: $1"
 }

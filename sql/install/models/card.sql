@@ -265,7 +265,8 @@ DECLARE
 BEGIN
 	RETURN concat_ws(E'\n\n', federated.card_facts(facts), federated.card_lineage(facts), federated.card_training(facts), federated.card_evaluation(facts),
 		federated.card_privacy(facts),
-		CASE WHEN version.status = 'ready' AND NOT federated.is_simulation() THEN federated.card_use(version) END) || E'\n';
+		CASE WHEN version.status = 'ready' AND NOT federated.is_simulation() THEN federated.card_use(version) END)
+		|| E'\n';
 END
 $$;
 COMMENT ON FUNCTION @extschema@.federated_model_card(bigint) IS
