@@ -7,6 +7,7 @@
 
 #include <sys/mman.h>
 
+#include "round/gate.h"
 #include "secagg_server.h"
 
 /* What an Island trains; another thing each time, so that it shows when it trains twice. */
@@ -41,6 +42,23 @@ fetch(void *arg, const FedTask *task, uint8_t base[FED_SHA256_BYTES], FedManifes
 	return *manifest != NULL;
 }
 
+/* Returns what the gate leaves of a trainer's metrics. The text lasts until the next call. */
+static const char *
+released_metrics(const char *document)
+{
+	static char text[200];
+	json_t	   *task = json_loads(document, 0, NULL);
+	json_t	   *metrics = json_pack("{s:{s:f, s:i}, s:{s:f, s:i}}", "evaluation", "accuracy", 0.5, "num_examples", 7,
+									"training", "loss", 2.5, "other", 1);
+
+	if (!fed_gate_release(&(FedGate) {.task = task}, metrics, NULL))
+		abort();
+	text[json_dumpb(metrics, text, sizeof(text) - 1, JSON_COMPACT)] = '\0';
+	json_decref(metrics);
+	json_decref(task);
+	return text;
+}
+
 static bool
 train(void *arg, const FedTask *task, const char *document, FedOutcome *out, FedError *err)
 {
@@ -49,7 +67,6 @@ train(void *arg, const FedTask *task, const char *document, FedOutcome *out, Fed
 	float	   *delta = malloc(4 * n);
 	bool		ok = true;
 
-	(void) document;
 	host->trained++;
 	if (host->during != NULL)
 		host->during(host);
@@ -58,8 +75,7 @@ train(void *arg, const FedTask *task, const char *document, FedOutcome *out, Fed
 	if (!task->evaluate_only)
 		ok = fed_write_file(host->delta_path, delta, 4 * n, err);
 	free(delta);
-	*out = (FedOutcome) {task->evaluate_only ? NULL : host->delta_path, samples_of(host),
-	"{\"evaluation\":{\"accuracy\":0.5,\"num_examples\":7},\"training\":{\"loss\":2.5,\"other\":1}}"};
+	*out = (FedOutcome) {task->evaluate_only ? NULL : host->delta_path, samples_of(host), released_metrics(document)};
 	return ok;
 }
 
