@@ -529,6 +529,27 @@ tidy(Group *group)
 	json_decref(sessions.ended);
 }
 
+/* A member may have been removed, retired and listed again between two readings of the file. It then joins again. */
+static void
+notice_retirements(Group *group)
+{
+	FedError	ignored = {0};
+	json_t	   *rows;
+
+	act_as(group, NULL);
+	rows = fed_list_members(group->t, &ignored);
+	for (size_t i = 0; i < json_array_size(rows); i++)
+	{
+		const json_t *row = json_array_get(rows, i);
+		const char *host_id = fed_json_text(row, "host_id");
+		FedGroupMember *member = host_id == NULL ? NULL : fed_group_members_find(&group->members, host_id);
+
+		if (member != NULL && json_is_true(json_object_get(row, "retired")))
+			member->joined = false;
+	}
+	json_decref(rows);
+}
+
 static bool
 reload_members(Group *group)
 {
@@ -536,6 +557,8 @@ reload_members(Group *group)
 
 	if (!fed_file_changed(group->path, &group->loaded))
 		return false;
+	/* This comes first, because a member is retired only after it has left the file. */
+	notice_retirements(group);
 	if (fed_group_members_load(&group->members, group->path, group->lead, dismiss, group, &why))
 		return true;
 	fed_log_warning("could not reload \"%s\", so the members stay as they are: %s", group->path, why.message);

@@ -80,3 +80,15 @@ fed_member_tasks(FedTransport *t, FedError *err)
 	free(document);
 	return tasks;
 }
+
+json_t *
+fed_list_members(FedTransport *t, FedError *err)
+{
+	char	   *document = NULL;
+	json_t	   *members = NULL;
+
+	if (fed_named_call(t, &(FedNamedCall) {"members", 0}, &document, err))
+		members = fed_json_value(document, "the list of members", FED_ERR_PROTOCOL, err);
+	free(document);
+	return members;
+}

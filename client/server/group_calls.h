@@ -23,4 +23,7 @@ extern bool fed_heartbeat_members(FedTransport *t, const char *const *host_ids, 
 /* A new array of {host_id, session_id, urgent}, for the transport's workload. NULL, and err filled, on failure. */
 extern json_t *fed_member_tasks(FedTransport *t, FedError *err);
 
+/* Returns the array of federated_members(), or NULL. */
+extern json_t *fed_list_members(FedTransport *t, FedError *err);
+
 #endif							/* FED_SERVER_GROUP_CALLS_H */

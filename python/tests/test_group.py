@@ -186,3 +186,14 @@ def test_a_pooler_mixes_up_no_members(cluster: Cluster, request: pytest.FixtureR
         database.connection.close()
         assert released_client.execute(SESSION_STATE).fetchone() == before
         assert released_client.execute("SELECT federated_heartbeat() ->> 'host_id'").fetchone() == ("pooled.1",)
+
+
+def test_a_member_that_was_retired_between_two_readings_joins_again(group: Group) -> None:
+    def is_ready() -> bool:
+        return any(row["host_id"] == "acme.1" and row["ready"] for row in group.server.islands("grouped"))
+
+    group.serve(1, 2)
+    with psycopg.connect(group.cluster.dsn("acme"), autocommit=True) as connection:
+        connection.execute("SELECT federated_retire_member('acme.1')")
+    assert not is_ready()
+    assert not group.serve(1) and is_ready()
