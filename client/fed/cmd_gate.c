@@ -7,16 +7,14 @@
 
 #include "commands.h"
 #include "common/json.h"
-#include "common/log.h"
 #include "options.h"
 #include "round/gate.h"
 
 static const char usage[] =
-"usage: fed island gate [--json]\n"
+"usage: fed island gate\n"
 "  Shows what a policy lets an Island send. Reads one JSON object from each line\n"
 "  of standard input, with the optional keys policy, task, message and journal.\n"
-"  Prints what is left of the message, or else the table of all contents.\n"
-FED_JSON_USAGE;
+"  Prints what is left of the message, or else the table of all contents.\n";
 
 static json_t *
 table(const FedGate *gate)
@@ -74,7 +72,6 @@ fed_cmd_island_gate(int argc, char **argv)
 	bool		ok = true;
 
 	fed_options_parse(argc, argv, usage, fed_no_options, &common, NULL, 0);
-	fed_log_configure(false, common.json);
 	while (ok && getline(&line, &room, stdin) > 0)
 		ok = answer(line, &err);
 	free(line);

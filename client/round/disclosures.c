@@ -170,13 +170,13 @@ const FedDisclosure fed_disclosures[] = {
 	{
 		CONTENT(labels), FED_IN_THE_OPEN, {"summary.labels"},
 		AT_CONSENT, "the name and count of each label",
-		.note = "Study reports show your outcomes.",
+		.note = "Your label counts are sent for study reports.",
 		.share = "cohort",
 	},
 	{
 		CONTENT(missing), FED_IN_THE_OPEN, {"summary.missing"},
 		AT_CONSENT, "missing cells by column",
-		.note = "Study reports show your missing cells by column.",
+		.note = "Your missing cells are counted by column.",
 		.share = "cohort",
 	},
 	{

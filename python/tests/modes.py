@@ -454,7 +454,7 @@ MODES = [
     ),
     Mode("island budget", "{}", exit_code=2),
     Mode("island policy", "columns.json", {"--json": JSON}, exit_code=2),
-    Mode("island gate", "extra", exit_code=2),
+    Mode("island gate", ""),
     Mode("island keygen", "key", {"--json": JSON, **all_of(IGNORED, "--url u", "--dsn d", "--insecure")}),
     Mode("island trust", f"new-trust south {KEY}", {"--json": JSON, **all_of(REFUSED, "--list", "--remove west")}),
     Mode("island trust", "trust --list", {"--json": JSON, "--remove west": REFUSED}),

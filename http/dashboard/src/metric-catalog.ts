@@ -6,6 +6,8 @@ export const NON_METRICS = ['num_examples', 'pooled_cases', 'auc_is_mean', 'effe
 export const METRIC_LABELS = new Map([
   ['auc', 'AUC'],
   ['mae', 'MAE'],
+  ['token_accuracy', 'token accuracy'],
+  ['exact_match', 'exact match'],
   ['r2', 'R-squared'],
   ['observed_over_expected', 'observed/expected'],
   ['mean_error', 'mean error'],

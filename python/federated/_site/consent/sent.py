@@ -88,7 +88,7 @@ class Sent:
     def shares(self) -> Iterator[str]:
         """Yield a line for each word of --share that takes effect."""
         limit = f"You evaluate at most {self.gate.settings.max_evaluations:,} versions a year (--max-evaluations)."
-        additions = {"validation": [limit], "cohort": ["Study reports show your number of rows."]}
+        additions = {"validation": [limit], "cohort": ["Study reports describe your cohort, with your number of rows."]}
         for word in self.gate.shared:
             if notes := [one.note or "" for one in self.contents if one.share == word] + additions.get(word, []):
                 yield f"{word}: {' '.join(notes)}"
