@@ -149,12 +149,22 @@ check_task(FedGate gate, FedError *err)
 	return ok;
 }
 
+static bool
+check_steps(const FedGate *gate, const FedResult *result, FedError *err)
+{
+	int64_t		samples = 1;
+
+	fed_json_int(result->message, "num_samples", &samples);
+	return fed_policy_allows_steps(gate->policy, json_object_get(gate->task, "config"), samples, err);
+}
+
 bool
 fed_training_run(FedTraining *training, const char *document, FedError *err)
 {
 	json_t	   *task = fed_json_parse(document, "the task", FED_ERR_PROTOCOL, err);
 	const FedGate gate = fed_island_gate(training->island, task);
 	bool		ok = task != NULL && check_task(gate, err) && run_within_budget(training, document, err) &&
+		(training->task->evaluate_only || check_steps(&gate, &training->result, err)) &&
 		fed_result_release(&training->result, &gate, err);
 
 	json_decref(task);

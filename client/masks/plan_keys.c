@@ -14,7 +14,7 @@ static const char *const known[] = {
 	"correction", "download_encoding", "dp_adaptive_clip.initial", "dp_adaptive_clip.learning_rate",
 	"dp_adaptive_clip.quantile", "dp_clip_norm", "dp_delta", "dp_divisor", "dp_mode", "dp_sampling", "dp_sigma",
 	"dp_weighting", "dyn_alpha", "hyperparameters.", "keep_every", "keep_versions", "learning_rate",
-	"learning_rate_schedule", "local_epochs", "manifest_sha256", "max_participants", "min_learning_rate",
+	"learning_rate_schedule", "local_epochs", "local_steps", "manifest_sha256", "max_participants", "min_learning_rate",
 	"min_participants", "min_updates", "participation_fraction", "patience", "protocol", "proximal_mu",
 	"running_statistics", "secagg_max_attempts", "secagg_max_cohort", "secagg_max_colluding", "secagg_max_local_steps", FED_PLAN_BOUNDS,
 	"secagg_metrics", "secagg_mode", "secagg_range", "secagg_sample_cap", "secagg_weights", "secure_aggregation", "seed",

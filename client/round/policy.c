@@ -384,6 +384,21 @@ fed_policy_allows_epochs(const FedPolicy *policy, int64_t local_epochs, FedError
 }
 
 bool
+fed_policy_allows_steps(const FedPolicy *policy, const json_t *config, int64_t samples, FedError *err)
+{
+	double		epochs;
+	double		steps;
+	double		batch;
+
+	if (policy == NULL || !fed_json_number(policy->rules, "max_local_epochs", &epochs) ||
+		!fed_json_number(config, "local_steps", &steps))
+		return true;
+	if (!fed_json_number(config, "batch_size", &batch) || batch > (double) samples)
+		batch = (double) samples;
+	return steps * batch <= epochs * (double) samples || fed_error_set(err, FED_ERR_POLICY, FED_REASON_STEPS);
+}
+
+bool
 fed_policy_allows(const FedPolicy *policy, const FedTask *task, const FedSpent *spent, FedError *err)
 {
 	int64_t		cohort;

@@ -17,6 +17,7 @@
 #include "common/log.h"
 #include "common/stop.h"
 #include "round/disclosures.h"
+#include "round/policy.h"
 #include "trainer/child.h"
 #include "trainer/contract.h"
 #include "trainer/textlines.h"
@@ -245,6 +246,7 @@ fixed_reason(const char *name)
 		{"no_site_results", FED_REASON_NO_SITE_RESULTS},
 		{"evaluation_limit", "the site has reached its limit of evaluations (--max-evaluations)"},
 		{"small_folds", "a fold could reveal single rows of the site; use fewer folds or --leave-one-site-out"},
+		{"too_many_steps", FED_REASON_STEPS},
 		{"own_check", "the update did not pass the site's own check; try a lower learning rate or fewer epochs"},
 		{"already_evaluated", "the site has already evaluated this version on another part of the same data"},
 	};

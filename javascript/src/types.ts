@@ -18,6 +18,8 @@ export interface Task {
   config: {
     learning_rate: number;
     local_epochs: number;
+    /** If present, train this many batches instead of `local_epochs`. */
+    local_steps?: number;
     batch_size: number;
     heartbeat_timeout: number;
     proximal_mu?: number;

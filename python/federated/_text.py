@@ -21,3 +21,9 @@ def say(*lines: str) -> None:
 
 def warn(message: str) -> None:
     print(one_line(f"fed: warning: {message}"), file=sys.stderr)
+
+
+def size_text(length: float) -> str:
+    if length >= 1e9:
+        return f"{length / 1e9:.1f} GB"
+    return f"{length / 1e6:.1f} MB" if length >= 1e5 else f"{length / 1e3:.1f} kB"

@@ -156,12 +156,14 @@ class TrainingSpec:
     config: Mapping[str, Any]
     base: Mapping[str, Any]
     privacy: Mapping[str, Any]
+    # The layers and the end token that suit the base, as resolved at creation. None in a workload from before 0.6.0.
+    adapter: Mapping[str, Any] | None = None
 
     @classmethod
     def parse(cls, training: Mapping[str, Any] | None) -> TrainingSpec:
         given = training or {}
         parts = {key: given.get(key) or {} for key in ("options", "config", "base", "privacy")}
-        return cls(given.get("recipe") or "", given.get("recipe_revision", 1), **parts)
+        return cls(given.get("recipe") or "", given.get("recipe_revision", 1), adapter=given.get("adapter"), **parts)
 
     @property
     def is_custom(self) -> bool:

@@ -3,6 +3,7 @@ import { humanize } from './format';
 
 export const LABELS: Record<string, string> = {
   local_epochs: 'Local epochs',
+  local_steps: 'Steps per round',
   min_participants: 'Minimum number of Islands',
   max_participants: 'Maximum number of Islands',
   round_timeout: 'Round timeout (seconds)',

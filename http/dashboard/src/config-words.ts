@@ -44,7 +44,7 @@ export function configWords(key: string, value: unknown): string {
 }
 
 // A regression takes one exact Newton step in each round.
-const NOT_IN_REGRESSION = /^(algorithm|aggregation|weighting|server_.*|local_epochs|.*learning_rate.*|warmup_rounds|batch_size|hyperparameters|evaluate_every|secagg_range)$/;
+const NOT_IN_REGRESSION = /^(algorithm|aggregation|weighting|server_.*|local_.*|.*learning_rate.*|warmup_rounds|batch_size|hyperparameters|evaluate_every|secagg_range)$/;
 
 export function applicableConfig(config: Config, recipe?: string): Config {
   const isIdle = (key: string, value: unknown): boolean =>

@@ -23,7 +23,7 @@ export const recordFacts = (privacy: SessionPrivacy): [name: string, value: stri
 // A browser test compares both lists with its rules.
 const UNAVAILABLE_KEYS = new RegExp(
   `^(${[
-    'local_epochs|batch_size|learning_rate|learning_rate_schedule|min_learning_rate|warmup_rounds',
+    'local_epochs|local_steps|batch_size|learning_rate|learning_rate_schedule|min_learning_rate|warmup_rounds',
     'weighting|sample_cap|secagg_sample_cap|secagg_metric_bounds',
     'dp_(?!sigma$).*',
     'patience|target|best_metric|best_goal|publish|make_current|evaluate_every',

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-import json
 import re
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from typing import Any
 
 # Placeholders for message contents. No template contains these characters.
@@ -12,12 +12,6 @@ QUESTION, ANSWER, OTHER = "\ue000", "\ue001", "\ue002"
 EXCHANGE = ({"role": "user", "content": QUESTION}, {"role": "assistant", "content": ANSWER})
 # A generation prompt that makes the model reason before it answers.
 OPEN_REASONING = re.compile(r"<((?:\w+:)?(?:think|thinking|thought|reason|reasoning))>(\s*)\Z")
-# For a base without a template. An answer starts on a new line, so that no space is split from its first word.
-DEFAULT = (
-    "{% for message in messages %}{{ message.role + ':\\n' + message.content }}"
-    "{{ eos_token if message.role == 'assistant' else '' }}{{ '\\n' }}{% endfor %}"
-    "{% if add_generation_prompt %}{{ 'assistant:\\n' }}{% endif %}"
-)
 
 
 def render(tokenizer: Any, messages: Sequence[Mapping[str, Any]], is_prompt: bool, **options: Any) -> str:
@@ -29,31 +23,6 @@ def render(tokenizer: Any, messages: Sequence[Mapping[str, Any]], is_prompt: boo
 
 def adds_bos(tokenizer: Any) -> bool:
     return tokenizer.bos_token is not None and tokenizer("a")["input_ids"][0] == tokenizer.bos_token_id
-
-
-def workload_template(tokenizer: Any, keeps_reasoning: bool) -> Any:
-    """Return the base's template, extended so that the generation prompt ends where the answer begins.
-
-    Otherwise the model would have to learn the text in between, such as an empty reasoning block, or to skip it.
-    """
-    if not tokenizer.chat_template:
-        return ("{{ bos_token }}" if adds_bos(tokenizer) else "") + DEFAULT
-    opening = "" if keeps_reasoning else answer_opening(tokenizer)
-    if not opening:
-        return tokenizer.chat_template
-    template, literal = tokenizer.get_chat_template().removesuffix("\n"), json.dumps(opening, ensure_ascii=False)
-    # With enable_thinking=False some templates write the opening themselves.
-    return (
-        f"{{% set base_text %}}{template}{{% endset %}}{{{{ base_text }}}}"
-        f"{{% if add_generation_prompt and not base_text.endswith({literal}) %}}{{{{ {literal} }}}}{{% endif %}}"
-    )
-
-
-def answer_opening(tokenizer: Any) -> str:
-    """Return the text between the generation prompt and an answer. A final space belongs to the answer's first word."""
-    prompt = render(tokenizer, EXCHANGE[:1], True).partition(QUESTION)[2]
-    before, answer, _ = render(tokenizer, EXCHANGE, False).partition(QUESTION)[2].partition(ANSWER)
-    return before[len(prompt) :].rstrip(" ") if answer and before.startswith(prompt) else reasoning_end(prompt)
 
 
 def reasoning_end(prompt: str) -> str:
@@ -87,3 +56,22 @@ def takes_system(tokenizer: Any) -> bool:
         return OTHER in render(tokenizer, [{"role": "system", "content": OTHER}, EXCHANGE[0]], True)
     except Exception:
         return False
+
+
+def rendered_call(tokenizer: Any, **fields: Any) -> str:
+    """Render a question and a tool call whose message has these fields, or return "" if the call does not appear."""
+    call = {"id": "call12345", "type": "function", "function": {"name": ANSWER, "arguments": {}}}
+    for function in (call, {**call, "function": {"name": ANSWER, "arguments": "{}"}}):
+        message = {"role": "assistant", "content": "", "tool_calls": [function], **fields}
+        with suppress(Exception):
+            if ANSWER in (text := render(tokenizer, [EXCHANGE[0], message], False)):
+                return text
+    return ""
+
+
+def reasoning_block(tokenizer: Any) -> str:
+    """Return the block, around OTHER, in which reasoning precedes a tool call. Some templates write it only there."""
+    prompt, plain = render(tokenizer, EXCHANGE[:1], True), rendered_call(tokenizer)
+    reasoned, call = rendered_call(tokenizer, reasoning_content=OTHER), plain.removeprefix(prompt)
+    is_inserted = plain.startswith(prompt) and reasoned.startswith(prompt) and reasoned.endswith(call)
+    return reasoned[len(prompt) : -len(call)] if is_inserted else ""

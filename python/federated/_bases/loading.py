@@ -184,7 +184,13 @@ def load(
     import torch
 
     options.setdefault("dtype", torch.float32)
-    if load_in_4bit:
+    if unpacking := dequantizing(folder):
+        if load_in_4bit:
+            raise FederatedError(
+                f"the model in {folder} is stored quantized, so load_in_4bit does not apply; choose its BF16 variant"
+            )
+        options["quantization_config"] = unpacking
+    elif load_in_4bit:
         options.update(quantization_config=four_bits(options["dtype"], unquantized), device_map={"": device()})
     with torch.random.fork_rng([]):
         torch.default_generator.manual_seed(0)
@@ -201,6 +207,19 @@ def load(
         if hasattr(layer, "support_avx512bf16_for_cpu"):
             layer.support_avx512bf16_for_cpu = False
     return net
+
+
+def dequantizing(folder: Path) -> Any:
+    """Return a config that unpacks weights stored as FP8 or MXFP4, whose kernels cannot train, or else None."""
+    from transformers.quantizers import AutoQuantizationConfig
+
+    # from_files() reports a config that cannot be read.
+    with suppress(OSError, ValueError, KeyError, ImportError, AttributeError):
+        stored = json.loads((folder / "config.json").read_text())["quantization_config"]
+        if hasattr(config := AutoQuantizationConfig.from_dict(stored), "dequantize"):
+            config.dequantize = True
+            return config
+    return None
 
 
 def four_bits(dtype: Any, unquantized: list[str] | None) -> Any:

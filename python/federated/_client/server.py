@@ -68,6 +68,9 @@ class Server(Aliased):
 
     _aliases = ("call", "cluster", "connection", "database", "env", "fed", "judge", "models", "open", "way", "workload")
 
+    # fed workload create prints these before it loads the base, which can take long or exhaust the memory.
+    _on_creation_notes: Callable[..., None] | None = None
+
     def __init__(
         self, dsn: str = "", *, env: Mapping[str, object] | None = None, way: Coordinator | None = None
     ) -> None:
@@ -196,6 +199,7 @@ class Server(Aliased):
             **options: Options of the recipe, such as `max_length=512`.
         """
         from ..recipes import add_evaluation, describe, recipe_of, with_privacy
+        from ..recipes.creation import settle_adapter, tried_model
         from ..recipes.revisions import required_coordinator, training_for
 
         chosen = f"revision {recipe_revision} of " if recipe_revision else ""
@@ -212,8 +216,9 @@ class Server(Aliased):
             if reason:
                 raise FederatedError(f"{reason}, which does not support record-level privacy")
             training = with_privacy(training, plain(epsilon), plain(privacy or {}))
+        settle_adapter(training, existing, release, recipe_revision is not None)
         ready = recipe_of(training)
-        if ready._masks:
+        if ready._masks or "local_steps" in (config or {}):
             training["requires_fed"] = "0.6.0"
         training["options"].update(ready.resolved_options())
         training["config"] = checked({**({} if ready.privacy else ready.config), **(config or {})})
@@ -224,7 +229,11 @@ class Server(Aliased):
         if unknown := sorted(training["config"].keys() - set(allowed)):
             hint = "".join(f'. Did you mean "{key}"?' for key in difflib.get_close_matches(unknown[0], allowed, 1))
             raise FederatedError(f'unknown config key "{unknown[0]}"; valid keys: {", ".join(allowed)}{hint}')
-        net = ready.build()
+        if ready.privacy and "local_steps" in training["config"]:
+            raise FederatedError("local_steps cannot be used with epsilon, whose accounting fixes the steps of a round")
+        if ready.is_built_in and self._on_creation_notes:
+            self._on_creation_notes(*ready._creation_notes())
+        net = tried_model(ready)
         if ready.is_built_in and getattr(net, "calibration", None) is not None:
             self._way.require("0.5.0", 'the option "calibrate"')
         version = self.publish(workload, net)

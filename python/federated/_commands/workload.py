@@ -12,7 +12,7 @@ from typing import Any
 
 from .._client.server import Server
 from .._client.versions import Version
-from .._text import warn
+from .._text import say, warn
 from .._training import descriptor_named
 from ..errors import FederatedError
 from . import drafting
@@ -113,6 +113,7 @@ def create(args: argparse.Namespace, recipe_args: dict[str, Any]) -> dict[str, A
             print("No workload was created.")
             return None
         recipe_args = accepted
+    server._on_creation_notes = say
     version = create_version(server, args, recipe_args, config)
     number = server._workload(args.name)
     if args.epsilon and not recipe_args.get("group"):

@@ -148,7 +148,8 @@ def recipe_trainer(
 
     is_private = "privacy" in recipe.training
     chosen = {} if is_private else {**recipe.training.get("config", {}), **config}
-    local = {key: value for key, value in {**DEFAULTS, **type(recipe).config, **chosen}.items() if key in DEFAULTS}
+    merged = {**DEFAULTS, **type(recipe).config, **chosen}
+    local = {key: merged[key] for key in (*DEFAULTS, "local_steps") if key in merged}
 
     def subset(rows: Sequence[int]) -> Examples:
         return Examples(take(data.trained, np.asarray(rows, int)), [], {})

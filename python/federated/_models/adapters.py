@@ -157,8 +157,7 @@ class AdapterModel(ModuleModel):
         config: Any = getattr(self.module, "config", None)
         if self.base is None or not hasattr(config, "vocab_size"):
             return set()
-        base_config = json.loads((self.base / "config.json").read_text())
-        if type(config).from_dict(base_config).vocab_size == config.vocab_size:
+        if type(config).from_pretrained(self.base).vocab_size == config.vocab_size:
             return set()
         layers = [self.module.get_input_embeddings(), self.module.get_output_embeddings()]
         return {p.data_ptr() for layer in layers if layer is not None for p in layer.parameters()}

@@ -87,7 +87,11 @@ class TrainerModel(Model):
             scale = self.own_rate / DEFAULT_RATE if is_default else 1
             trainer.args.learning_rate = task.learning_rate * scale
         trainer.args.num_train_epochs = task.local_epochs
-        if trainer.args.max_steps > 0:
+        own = trainer.args.max_steps, trainer.args.data_seed
+        if "local_steps" in task.config:
+            # With one seed for all rounds, each would train on the same first batches.
+            trainer.args.max_steps, trainer.args.data_seed = task.config["local_steps"], trainer.args.seed + task.round
+        elif trainer.args.max_steps > 0:
             warnings.warn(
                 f"the Trainer's max_steps={trainer.args.max_steps} overrides the session's local_epochs", stacklevel=2
             )
@@ -97,6 +101,7 @@ class TrainerModel(Model):
         try:
             loss = trainer.train().training_loss
         finally:
+            trainer.args.max_steps, trainer.args.data_seed = own
             if pull is not None:
                 trainer.remove_callback(pull)
         return {"loss": loss, "learning_rate": self.rate_used()}

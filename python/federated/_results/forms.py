@@ -13,18 +13,20 @@ from typing import Any
 from safetensors import safe_open
 
 from .._bases import Base, load, load_tokenizer, quiet
-from .._bases.chat_template import stop_ids, workload_template
+from .._bases.chat_template import stop_ids
 from .._bases.loading import from_files, load_image_processor
+from .._bases.workload_template import workload_template
 from ..errors import FederatedError
 from .classifiers import open_classifier, write_classifier, write_classifier_adapter
+from .layout import add_multimodal_names, add_unloaded_tensors, merged_config
 from .ollama import write_modelfile
 from .unmerged import UNMERGED, open_unmerged
 
 ADAPTER, CONFIG = "adapter_config.json", "config.json"
-# The base's files that an export includes: the tokenizer, the generation settings and the license.
+# The base's files that an export includes: the tokenizer, the processors, the generation settings and the license.
 COMPANIONS = (
     "tokenizer*", "special_tokens_map.json", "added_tokens.json", "vocab.*", "merges.txt", "*.model",
-    "chat_template.*", "generation_config.json", "LICENSE*", "NOTICE*",
+    "tekken.json", "*processor_config.json", "chat_template.*", "generation_config.json", "LICENSE*", "NOTICE*",
 )  # fmt: skip
 # The transformers class for each task type of an adapter.
 CLASSES = {
@@ -58,8 +60,10 @@ def write_adapter(source: Path, folder: Path, base: Base) -> None:
     config = json.loads((source / ADAPTER).read_text())
     config.update(base_model_name_or_path=base.place, revision=base.revision)
     folder.mkdir(parents=True, exist_ok=True)
+    weights = Path(shutil.copy(source / "adapter_model.safetensors", folder))
+    if base.spec.descriptor.generates_text and not config.get("target_parameters"):
+        add_multimodal_names(base.folder, weights, config)
     (folder / ADAPTER).write_text(json.dumps(config, indent=2))
-    shutil.copy(source / "adapter_model.safetensors", folder)
     copy_companions(base, folder)
 
 
@@ -70,13 +74,16 @@ def write_merged(source: Path, folder: Path, base: Base) -> None:
     if base.has_head:
         return write_classifier(source, folder, base)
     if (source / ADAPTER).exists():
-        merge(source, base).save_pretrained(folder)
+        net = merge(source, base)
+        net.save_pretrained(folder)
+        if net.can_generate():
+            add_unloaded_tensors(base_folder, folder, net.state_dict().keys())
     else:
         for name in (CONFIG, "model.safetensors"):
             shutil.copy(source / name, folder)
     copy_companions(base, folder)
     put_template_inside(folder)
-    config = {**json.loads((base_folder / CONFIG).read_text()), **json.loads((folder / CONFIG).read_text())}
+    config = merged_config(*(json.loads((one / CONFIG).read_text()) for one in (base_folder, folder)))
     (folder / CONFIG).write_text(json.dumps(with_older_names(config), indent=2))
 
 
@@ -128,6 +135,8 @@ def load_base(adapter: Path, base: Base) -> Any:
     """Load an adapter's base model, with the number of classes and tokens that the adapter was trained for."""
     import transformers
 
+    from .._bases.layers import language_model_class
+
     quiet()
     config = json.loads((adapter / ADAPTER).read_text())
     (kind, *_) = json.loads((base.folder / CONFIG).read_text()).get("architectures") or ["AutoModel"]
@@ -137,7 +146,9 @@ def load_base(adapter: Path, base: Base) -> Any:
     if config.get("task_type") in ("SEQ_CLS", "TOKEN_CLS") and heads:
         classes["id2label"] = dict(enumerate(base.labels or (f"LABEL_{number}" for number in range(heads[-1]))))
         classes["ignore_mismatched_sizes"] = True
-    net = load(getattr(transformers, CLASSES.get(config.get("task_type"), kind)), base.folder, dtype="auto", **classes)
+    task = config.get("task_type")
+    auto = language_model_class(base.folder) if task == "CAUSAL_LM" else getattr(transformers, CLASSES.get(task, kind))
+    net = load(auto, base.folder, dtype="auto", **classes)
     vocab_sizes = [shape[0] for name, shape in shapes.items() if name.endswith(("embed_tokens.weight", "wte.weight"))]
     if vocab_sizes and vocab_sizes[0] != net.get_input_embeddings().weight.shape[0]:
         net.resize_token_embeddings(vocab_sizes[0])
@@ -156,14 +167,18 @@ def merge(adapter: Path, base: Base) -> Any:
     import peft
 
     net = load_base(adapter, base)
-    dtype = net.dtype
+    # A model in bfloat16 keeps some tensors in float32, such as a router's bias and the rotary frequencies.
+    usual, dtypes = net.dtype, {name: one.dtype for name, one in (*net.named_parameters(), *net.named_buffers())}
     net = peft.PeftModel.from_pretrained(net.float(), adapter)
     if not hasattr(net, "merge_and_unload"):
         kind = net.peft_config["default"].peft_type
         raise FederatedError(
             f'an adapter of type {kind} cannot be merged into its base model; export it in the format "peft"'
         )
-    return net.merge_and_unload().to(dtype)
+    net = net.merge_and_unload()
+    for name, tensor in (*net.named_parameters(), *net.named_buffers()):
+        tensor.data = tensor.data.to(dtypes.get(name, usual))
+    return net
 
 
 def shapes_of(path: Path) -> dict[str, list[int]]:
@@ -184,7 +199,7 @@ def copy_companions(base: Base, folder: Path) -> None:
 def template_of(base: Base, tokenizer: Any) -> Any:
     """Return the chat template that the model was trained with."""
     if base.spec.descriptor.adapts_chat_template:
-        return workload_template(tokenizer, base.spec.options.get("reasoning", False))
+        return workload_template(tokenizer, base.spec.options.get("reasoning", False), base.spec.adapter)
     return tokenizer.chat_template or base.template
 
 
@@ -196,6 +211,8 @@ def write_chat_settings(base: Base, folder: Path) -> None:
     if (template := template_of(base, tokenizer)) != tokenizer.chat_template:
         tokenizer.chat_template = template
         (folder / "chat_template.jinja").write_text(template, "utf-8")
+        # A processor would prefer this older file.
+        (folder / "chat_template.json").unlink(missing_ok=True)
     path = folder / "generation_config.json"
     settings = json.loads(path.read_text()) if path.exists() else {}
     eos_ids = settings.get("eos_token_id", json.loads((base.folder / CONFIG).read_text()).get("eos_token_id"))

@@ -8,6 +8,7 @@ import re
 import subprocess
 import sys
 from collections.abc import Iterator, Sequence
+from datetime import datetime, timedelta
 from itertools import count
 from pathlib import Path
 from typing import Any
@@ -20,6 +21,9 @@ from ..errors import FederatedError
 FOLLOW_UP = "\ue003"
 SYSTEM = {"role": "system", "content": OTHER}
 TWO_QUESTIONS = (*EXCHANGE, {"role": "user", "content": FOLLOW_UP})
+# A date that no template mentions by itself, and Ollama's function for the real one.
+SOME_DAY, TODAY = datetime(2345, 11, 23), "{{ currentDate }}"
+CLOCK = re.compile(r"""strftime_now\(\s*['"]([^'"]*)['"]\s*\)""")
 # The weights file in the format of llama.cpp and Ollama.
 GGUF = "model.gguf"
 
@@ -70,7 +74,8 @@ def write_modelfile(folder: Path) -> None:
         declare_bos(folder, tokenizer)
         lines.append(f'TEMPLATE """{template(tokenizer)}"""')
         lines += [f'PARAMETER stop "{end}"' for end in [stop_text(tokenizer)] if end]
-        if system := own_instructions(tokenizer):
+        # SYSTEM is plain text. Without it, the template writes the default message itself.
+        if (system := own_instructions(tokenizer)) and TODAY not in system:
             lines.append(f'SYSTEM """{system}"""')
     (folder / "Modelfile").write_text("\n".join([f"FROM {weights(folder)}", *lines, *sampling(folder)]) + "\n")
 
@@ -103,9 +108,21 @@ def weights(folder: Path) -> str:
     return f"./{GGUF}"
 
 
+def with_live_dates(tokenizer: Any, messages: Sequence[dict[str, str]]) -> str:
+    """Render a prompt with Ollama's functions in place of the dates that the template derives from the clock."""
+    source = tokenizer.get_chat_template()
+    fixed = CLOCK.sub(lambda call: json.dumps(SOME_DAY.strftime(call[1])), source)
+    text = render(tokenizer, messages, True, chat_template=fixed)
+    for spec in sorted({"%Y-%m-%d", *CLOCK.findall(source)}, key=len, reverse=True):
+        if str(SOME_DAY.year) in SOME_DAY.strftime(spec):
+            text = text.replace(SOME_DAY.strftime(spec), TODAY)
+            text = text.replace((SOME_DAY - timedelta(days=1)).strftime(spec), "{{ yesterdayDate }}")
+    return text
+
+
 def between(tokenizer: Any, *messages: dict[str, str]) -> list[str]:
     """Return the prompt's text before, between and after the messages, without the BOS token, which Ollama adds."""
-    text = render(tokenizer, messages, True).removeprefix(tokenizer.bos_token or "")
+    text = with_live_dates(tokenizer, messages).removeprefix(tokenizer.bos_token or "")
     return re.split(f"[{QUESTION}{ANSWER}{OTHER}{FOLLOW_UP}]", text)
 
 

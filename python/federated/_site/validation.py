@@ -17,6 +17,7 @@ from typing import TYPE_CHECKING, Any
 from .._island.worker import Declined, Evaluate
 from .._models.task import Task, numbers
 from .._text import say
+from .consent.policy import in_force
 from .dataset import Reading, file_digest
 from .folder import Folder, read_json, write_file
 from .model.folds import keep_fold
@@ -52,10 +53,12 @@ class Turn:
 
     def check(self) -> None:
         """Raise Declined for the limits that need the site's rows or earlier answers. fed's gate checks the rest."""
-        if not self.validates:
-            return
         if self.fold and not 1 <= self.fold[0] <= self.fold[1] <= MAX_FOLDS:
             raise Declined("no_validation")
+        if self.trains and "local_steps" in self.document["config"]:
+            self.check_steps(self.document["config"])
+        if not self.validates:
+            return
         if self.fold and (refusal := self.recipe._fold_refusal(self.reading.examples, self.fold[1])):
             # The details name rare values, so they stay at the site.
             say(f"Declined a cross-validation: {refusal}.")
@@ -65,6 +68,14 @@ class Turn:
             raise Declined("already_evaluated")
         if not answer and evaluations_this_year(self.folder) >= self.settings.max_evaluations:
             raise Declined("evaluation_limit")
+
+    def check_steps(self, config: Mapping[str, Any]) -> None:
+        """Decline at once what fed, which learns the number of examples from the result, would refuse afterwards."""
+        count, limit = len(self.examples()), in_force(self.settings).get("max_local_epochs")
+        epochs = config["local_steps"] * min(config["batch_size"], count) / count
+        if limit and epochs > limit:
+            say(f"Declined a round: its local_steps are {epochs:.1f} epochs here, but --max-epochs is {limit}.")
+            raise Declined("too_many_steps")
 
     @property
     def rows(self) -> str:

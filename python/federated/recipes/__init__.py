@@ -122,6 +122,8 @@ def new_training(recipe: str, **options: Any) -> dict[str, Any]:
     training = {"recipe": recipe, "recipe_revision": found.recipe_revision, "options": found.stored_options(options)}
     if recipe in RELEASES:
         training["requires_fed"] = RELEASES[recipe][found.recipe_revision - 1]
+        if DESCRIPTORS[recipe][-1].adapts_chat_template:
+            training["adapter"] = {}
     elif found.recipe_revision > 1 or found.train is Recipe.train:
         # Version 0.3.0 ignores the revision, and lacks the shared training loop.
         training["requires_fed"] = "0.4.0"

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import itertools
 import math
 import zlib
 from collections.abc import Callable, Iterator, Sequence
@@ -76,22 +77,48 @@ def round_seed(task: Task) -> int:
     return zlib.crc32(f"{seed} {getattr(task, 'host_id', '')} {task.round}".encode())
 
 
+def local_steps(task: Task) -> int | None:
+    # As an attribute, the name could also be that of a user's hyperparameter.
+    return getattr(task, "config", {}).get("local_steps")
+
+
 def step_count(task: Task) -> int:
-    return int(task.local_epochs * math.ceil(len(task.data.trained) / task.batch_size))
+    return local_steps(task) or int(task.local_epochs * math.ceil(len(task.data.trained) / task.batch_size))
+
+
+def epoch_batches(task: Task, count: int) -> Iterator[Array]:
+    # Not the global generator: the coordinator knows the seed, and a caller may draw noise from that one.
+    generator = torch.Generator().manual_seed(round_seed(task))
+    for _ in range(task.local_epochs):
+        order = torch.randperm(count, generator=generator).numpy()
+        yield from (order[begin : begin + task.batch_size] for begin in range(0, count, task.batch_size))
+
+
+def continued_batches(task: Task, count: int) -> Iterator[Array]:
+    """Yield a round's stretch of an endless series of shuffled epochs.
+
+    The position follows from the round's number, so a restarted or repeated round needs no stored state.
+    """
+    size, total = min(task.batch_size, count), step_count(task)
+    seed = zlib.crc32(f"{getattr(task, 'seed', 0)} {getattr(task, 'host_id', '')}".encode())
+    epoch, position = divmod(max(0, task.round - 1) * total * size, count)
+    epochs = (np.random.default_rng([seed, number]).permutation(count) for number in itertools.count(epoch))
+    pending = next(epochs)[position:]
+    for _ in range(total):
+        if len(pending) < size:
+            pending = np.concatenate([pending, next(epochs)])
+        yield pending[:size]
+        pending = pending[size:]
 
 
 def steps(task: Task) -> Iterator[Sequence[Any]]:
-    """The batches of a round, shuffled for each epoch by the session's seed. A terminal shows the time that is left."""
+    """Yield the batches of a round, shuffled by the session's seed. A terminal shows the time that is left."""
     data = task.data.trained
-    # Not the global generator: the coordinator knows the seed, and a caller may draw noise from that one.
-    generator = torch.Generator().manual_seed(round_seed(task))
     # None: only on a terminal.
     with tqdm(total=step_count(task), desc=f"round {task.round}/{task.total_rounds}", disable=None, leave=False) as bar:
-        for _ in range(task.local_epochs):
-            order = torch.randperm(len(data), generator=generator).numpy()
-            for begin in range(0, len(data), task.batch_size):
-                yield take(data, order[begin : begin + task.batch_size])
-                bar.update()
+        for indexes in (continued_batches if local_steps(task) else epoch_batches)(task, len(data)):
+            yield take(data, indexes)
+            bar.update()
 
 
 def lengths_of(recipe: Objective, examples: Sequence[Any]) -> Array:
@@ -185,13 +212,14 @@ def train_round(recipe: Objective, net: Any, task: Task) -> float:
     weight = float(weights_of(recipe, data).sum())
     # The same divisor for every batch, so that the few examples of an epoch's last batch count no more than others.
     divisor = weight * min(1, task.batch_size / len(data))
-    loss_sum = 0.0
+    loss_sum = weight_sum = 0.0
     with torch.random.fork_rng({parameter.device for parameter in parameters if parameter.is_cuda}):
         # For dropout.
         torch.manual_seed(round_seed(task) + 1)
         for step, batch in enumerate(steps(task)):
             for loss in backward(recipe, net, recipe._redrawn(batch), divisor, optimizer.zero_grad):
                 loss_sum += loss.item()
+            weight_sum += weights_of(recipe, batch).sum() if local_steps(task) else 0
             torch.nn.utils.clip_grad_norm_(parameters, recipe.max_grad_norm)
             # After clipping, which would weaken the term whenever the data's gradient is large.
             if isinstance(proximal := task.proximal(net), torch.Tensor):
@@ -203,4 +231,4 @@ def train_round(recipe: Objective, net: Any, task: Task) -> float:
             if not isinstance(optimizer, torch.optim.Optimizer):
                 report_step(parameters)
     optimizer.zero_grad()
-    return float(loss_sum / (weight * task.local_epochs))
+    return float(loss_sum / (weight_sum or weight * task.local_epochs))

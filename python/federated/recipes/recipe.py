@@ -142,6 +142,18 @@ class Recipe(ABC):
         """Options that depend on the creator's copy of the base. A new workload stores them, so all sites agree."""
         return {}
 
+    def _resolved_adapter(self) -> dict[str, Any] | None:
+        """Return the part "adapter" of a new workload's `training`, if the recipe puts LoRA on a language model."""
+        return None
+
+    def _creation_notes(self) -> Iterable[str]:
+        """Return the lines that tell a workload's creator what it asks of a site. No model is loaded for them."""
+        return ()
+
+    def _trial_examples(self) -> Sequence[Any]:
+        """Return made-up examples on which a base is tried before its workload is created."""
+        return ()
+
     @property
     def memory(self) -> int:
         """Bytes that the device has."""

@@ -69,7 +69,9 @@ AS $$
 BEGIN
 	RETURN federated.price_part(config, 'per_round')
 		+ coalesce(div(federated.price_part(config, 'per_thousand_samples')
-					   * CASE WHEN samples IS NOT NULL THEN least(samples, (config -> 'price' ->> 'max_samples')::numeric::bigint) END, 1000), 0);
+					   * CASE WHEN samples IS NOT NULL THEN least(samples,
+							(config -> 'price' ->> 'max_samples')::numeric::bigint,
+							(config -> 'local_steps')::bigint * (config -> 'batch_size')::bigint) END, 1000), 0);
 END
 $$;
 COMMENT ON FUNCTION federated.update_price(jsonb, bigint) IS

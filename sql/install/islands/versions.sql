@@ -57,6 +57,9 @@ AS $$
 DECLARE
 	version CONSTANT text := federated.fed_version(client);
 BEGIN
+	IF session.config ? 'local_steps' AND federated.may_be_older(client, '0.6.0') THEN
+		RETURN 'update fed: the session requires version 0.6.0 or later for local_steps';
+	END IF;
 	IF version IS NULL OR federated.version_parts(version) >= '{0,3,0}' THEN
 		RETURN NULL;
 	END IF;
@@ -135,3 +138,28 @@ LANGUAGE plpgsql IMMUTABLE
 SET search_path = pg_catalog, pg_temp
 AS $$ BEGIN RETURN coalesce(client = 'fed' OR federated.version_parts(federated.fed_version(client)) < federated.version_parts(version), false); END $$;
 COMMENT ON FUNCTION federated.may_be_older(text, text) IS 'Whether a client is a fed before this version, or a fed that does not report its version';
+
+CREATE OR REPLACE FUNCTION federated.check_local_steps(session federated.sessions) RETURNS void
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+DECLARE
+	outdated CONSTANT text := (
+		SELECT string_agg(DISTINCT coalesce(i.group_name, i.host_id), ', ')
+		FROM federated.consents c JOIN federated.islands i ON i.id = c.island_id
+		JOIN federated.heartbeats h ON h.island_id = i.id
+		WHERE c.workload_id = session.workload_id AND h.client LIKE '%fed%'
+		  AND federated.may_be_older(h.client, '0.6.0') AND federated.is_wanted(session.config, i.host_id));
+BEGIN
+	IF outdated IS NOT NULL THEN
+		RAISE EXCEPTION USING
+			ERRCODE = 'object_not_in_prerequisite_state',
+			MESSAGE = 'config key "local_steps" requires fed 0.6.0 or later at every site',
+			DETAIL = format('These sites run an older version, which would train whole epochs: %s.',
+							left(outdated, 500)),
+			HINT = 'Ask them to update, use local_epochs, or list the other sites in config key "islands".';
+	END IF;
+END
+$$;
+COMMENT ON FUNCTION federated.check_local_steps(federated.sessions) IS
+	'Refuse (55000) a new session with local_steps that would have to leave out a site for its version';

@@ -73,6 +73,8 @@ INSERT INTO federated.config_conflicts (stage, key, condition, allowed) VALUES
 ('given', 'dp_mode', '$.dp_mode == "record"', 'central, local or distributed. The mode record needs a workload that was created with --epsilon');
 INSERT INTO federated.config_conflicts (private, stage, key, condition, allowed) VALUES
 (true, 'record', 'dp_mode', '$.dp_mode != "record"', 'the workload has record-level privacy, so the mode must be record'),
+(true, 'record', 'local_steps', 'exists($.local_steps)',
+ 'the privacy accounting of the workload''s epsilon fixes the steps of a round'),
 (true, 'record', 'buffer_size', 'exists($.buffer_size)', 'an Island may train more often than there are buffered rounds, which the budget does not cover');
 INSERT INTO federated.config_conflicts (private, stage, key, condition, allowed)
 SELECT true, 'record', k.key, format('exists($.%s)', k.key)::jsonpath, 'it belongs to participant-level privacy, and the workload has record-level privacy'

@@ -9,7 +9,8 @@ LANGUAGE sql IMMUTABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
 	SELECT coalesce((SELECT jsonb_object_agg(k.key, k.value) FROM jsonb_each(task -> 'config') k
-					 WHERE k.key = ANY ('{local_epochs,learning_rate,batch_size,hyperparameters,proximal_mu,seed,lora,train_turns}')), '{}')
+					 WHERE k.key = ANY ('{local_epochs,local_steps,learning_rate,batch_size,hyperparameters,
+										  proximal_mu,seed,lora,train_turns}')), '{}')
 		-- done before the round above has its deadline
 		|| CASE WHEN task -> 'config' ? 'round_timeout'
 			THEN jsonb_build_object('round_timeout', (task -> 'config' -> 'round_timeout')::numeric * 0.8) ELSE '{}' END

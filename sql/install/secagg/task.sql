@@ -9,7 +9,7 @@ AS $$
 	SELECT '{secure_aggregation,algorithm,aggregation,min_updates,local_epochs,learning_rate,batch_size,proximal_mu,seed,
 			 update_encoding,download_encoding,hyperparameters,secagg_mode,secagg_weights,secagg_max_cohort,secagg_sample_cap,
 			 secagg_range,secagg_metrics,secagg_metric_bounds,secagg_max_attempts,secagg_max_colluding,
-			 learning_rate_schedule,min_learning_rate,warmup_rounds,dyn_alpha,secagg_max_local_steps,
+			 learning_rate_schedule,min_learning_rate,warmup_rounds,dyn_alpha,secagg_max_local_steps,local_steps,
 			 dp_mode,dp_sigma,dp_clip_norm,dp_adaptive_clip,dp_delta,dp_divisor,dp_sampling,dp_weighting}'::text[]
 $$;
 COMMENT ON FUNCTION federated.task_keys() IS 'Keys of a session''s config that are in its canonical task text';

@@ -11,6 +11,8 @@ DELETE FROM federated.aggregation_rules;
 INSERT INTO federated.config_keys (key, type, minimum, exclusive, maximum, choices, default_value, description) VALUES
 ('algorithm', 'text', NULL, false, NULL, NULL, '"fed_avg"', 'Preset of aggregation, server_optimizer and proximal_mu. Keys that you set yourself take precedence'),
 ('local_epochs', 'integer', 1, false, 10000, NULL, '1', 'For the trainer: number of local epochs per round'),
+('local_steps', 'integer', 1, false, 1000000, NULL, NULL, 'For the trainer: number of batches per round, in place of'
+ ' local_epochs. Successive rounds continue through the data'),
 ('learning_rate', 'number', 0, true, 1000, NULL, '0.01', 'For the trainer: learning rate of local training'),
 ('learning_rate_schedule', 'text', NULL, false, NULL, '{constant,cosine,linear}', NULL, 'For the trainer: schedule by which learning_rate decays to min_learning_rate over the rounds. If not set: constant'),
 ('min_learning_rate', 'number', 0, false, 1000, NULL, NULL, 'Learning rate at the end of learning_rate_schedule. If not set: 0'),

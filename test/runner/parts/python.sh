@@ -84,6 +84,10 @@ part_examples() {
 	PYTHONPATH=$dir/oldest ../bin/python -m pytest -p no:cacheprovider test_flower.py
 }
 
+part_families() {
+	FEDERATED_TEST_SLOW=1 test_modules "$top/python/tests/test_families.py"
+}
+
 part_oldest() {
 	kept=$({ oldest_requirements && printf '%s\n' hypothesis pandas pytest scikit-learn; } | find_environment)
 	cd "$top/python/tests" || return

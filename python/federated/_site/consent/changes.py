@@ -28,6 +28,7 @@ def definition(training: Mapping[str, Any]) -> dict[str, Any]:
         "record-level privacy": spec.privacy or None,
         "base model": spec.base.get("name"),
         "files of the base model": (spec.base.get("revision"), spec.base.get("files")),
+        **({"adapter": spec.adapter} if spec.adapter else {}),
         **{f"option {name}": value for name, value in spec.options.items()},
     }
 

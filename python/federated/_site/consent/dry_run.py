@@ -76,6 +76,8 @@ def dry_run(
     config = recipe._scaled_config(config, examples or len(data))
     if recipe.privacy:
         config["local_epochs"] = recipe.privacy["sampling_rate"] * recipe.privacy["steps"]
+    elif steps := config.pop("local_steps", None):
+        config["local_epochs"] = steps * min(1, config["batch_size"] / (examples or len(data)))
     peaks: dict[str, int] = {}
     idle = resident_memory() - (0 if net is None else sum(one.nbytes for one in net.parameters() if one.is_cpu))
     with recording_peak(recipe.device, peaks, "loading"):
@@ -140,5 +142,5 @@ def timing_notes(seconds: float, first_seconds: float, timeout: float) -> Iterat
         yield (
             f"Warning: a round takes about {seconds + first_seconds:,.0f} seconds here, but round_timeout is"
             f" {timeout:,g}, so this site's update would be late. Use a faster machine, or ask the workload's owner"
-            " for a higher round_timeout or fewer local_epochs."
+            " for a higher round_timeout, or for fewer local_epochs or local_steps."
         )

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any
 from ..._bases import files
 from ..._bases.loading import stored_weights
 from ..._data.sheet import WARNING
-from ..._text import one_line, say
+from ..._text import one_line, say, size_text
 from ..._training import TrainingSpec
 from ..data import SiteData
 from ..dataset import Reading, account
@@ -20,7 +20,7 @@ from ..gate import Gate
 from ..members import Member
 from ..settings import Settings
 from . import budget, gaps, policy
-from .sent import Sent, size
+from .sent import Sent
 
 if TYPE_CHECKING:
     from ...recipes import Recipe
@@ -173,7 +173,7 @@ def base_line(base: Mapping[str, Any], folder: Path) -> str:
     unpinned = "" if base.get("files") else " The workload has no digests of its files, so they are not verified."
     return screen_line(
         f'Base model: "{base["name"]}" {origin}; license {license_name:.80};'
-        f" {sum(stored_weights(folder).values()):,} parameters, {size(length)}.{unpinned}"
+        f" {sum(stored_weights(folder).values()):,} parameters, {size_text(length)}.{unpinned}"
     )
 
 

@@ -6,6 +6,7 @@ from collections.abc import Iterator, Mapping
 from itertools import groupby
 from typing import TYPE_CHECKING, Any
 
+from ..._text import size_text
 from ..._training import RECIPE_CONTENTS
 from ..data import SiteData
 from ..gate import Disclosure, Gate
@@ -16,19 +17,13 @@ if TYPE_CHECKING:
 ANSWER_SCORES = ("token_accuracy", "exact_match")
 
 
-def size(length: float) -> str:
-    if length >= 1e9:
-        return f"{length / 1e9:.1f} GB"
-    return f"{length / 1e6:.1f} MB" if length >= 1e5 else f"{length / 1e3:.1f} kB"
-
-
 def calibration_cells(found: DryRun) -> int:
     return sum(found.tensors.get("calibration.running_mean", ()))
 
 
 def update_size(found: DryRun, rules: Mapping[str, Any]) -> str:
     # Secure aggregation adds a 128-bit integer for each cell of the calibration histogram.
-    plain, masked = size(found.size), size(found.size + 16 * calibration_cells(found))
+    plain, masked = size_text(found.size), size_text(found.size + 16 * calibration_cells(found))
     is_certain = plain == masked or "secure_aggregation" in rules.get("require", ())
     return masked if is_certain else f"{plain}, or {masked} with secure aggregation"
 

@@ -119,12 +119,13 @@ def written_out(tuning: Comparison) -> Iterator[Path]:
 
 def models_to_compare(site: Site, folder: Path) -> Iterator[tuple[str, tuple[Any, Any]]]:
     """Open a site's base, joint and tuned language models in turn. `folder` is the one in use, or a tenant's."""
-    from transformers import AutoModelForCausalLM
+    from ..._bases.layers import language_model_class
 
     model = installed(site.folder.models) or {}
     joint, training = Path(model.get("joint", model["folder"])), model["training"]
     options: dict[str, Any] = {"dtype": "auto", "load_in_4bit": site.settings.keeps_adapter}
-    yield "base", (load(AutoModelForCausalLM, fetch(training["base"]), **options), load_tokenizer(joint))
+    base = fetch(training["base"])
+    yield "base", (load(language_model_class(base), base, **options), load_tokenizer(joint))
     yield "joint", open_folder(joint)
     if folder.resolve() != joint.resolve():
         yield "tuned" if folder.name.endswith("-tuned") else folder.name, open_folder(folder)

@@ -116,9 +116,11 @@ class Encoder:
         if whole.startswith(prompt):
             text = whole[len(prompt) :]
         else:
-            text = self.after_header(context, prompt, whole)
+            text = self.after_header(context, prompt, whole, bool(answer.get("tool_calls")))
             if end := chat_template.reasoning_end(prompt):
                 text = (reasoning if self.keeps_reasoning else "") + end + text
+        if self.keeps_reasoning and reasoning not in text:
+            text = chat_template.reasoning_block(self.tokenizer).replace(OTHER, reasoning) + text
         text = self.ended(text, bool(answer.get("tool_calls")))
         if any(call["function"]["name"] not in text for call in answer.get("tool_calls") or ()):
             raise Unlearnable("the base model's chat template does not support tool calls")
@@ -126,12 +128,14 @@ class Encoder:
             raise Unlearnable("the base model's chat template changes or drops the text of an answer")
         return text
 
-    def after_header(self, context: list[Message], prompt: str, whole: str) -> str:
+    def after_header(self, context: list[Message], prompt: str, whole: str, is_call: bool) -> str:
         """The last answer and what follows it, where a finished conversation does not begin with its prompt."""
         header, marker, _ = self.text([*context, EXCHANGE[1]], False).rpartition(ANSWER)
         # The space belongs to the first word, unless the prompt has it.
         header = header if prompt[-1:].isspace() else header.rstrip(" ")
         if not marker or not whole.startswith(header):
+            if is_call and not context[0].get("tools"):
+                raise Unlearnable('this base model calls only tools that the conversation defines in a field "tools"')
             raise Unlearnable("the base model's chat template does not place this answer after its generation prompt")
         return whole[len(header) :]
 

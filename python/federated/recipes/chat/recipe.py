@@ -11,20 +11,30 @@ from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from functools import cached_property
 from random import Random, SystemRandom
-from typing import Any
+from typing import Any, cast
 
 import torch
 from peft import LoraConfig, get_peft_model
-from transformers import AutoConfig, AutoModelForCausalLM
 
 from ..._bases import PLAIN, load_tokenizer
-from ..._bases.chat_template import workload_template
-from ..._bases.loading import from_files
+from ..._bases.end_token import substitute_end
+from ..._bases.layers import (
+    ALL_LINEAR,
+    adapter_shapes,
+    language_model_class,
+    linear_layers,
+    load_config,
+    matching,
+    skeleton,
+)
+from ..._bases.sizes import size_notes
+from ..._bases.workload_template import workload_template
 from ..._data import Sheet
 from ..._models.task import Task
 from ..._text import one_line
 from ...errors import FederatedError
 from ..loop import micro_batches, within_memory
+from ..lora import resolve_targets
 from ..recipe import Examples, Recipe
 from .formats import ANSWERS, CONVERSATIONS, QUESTIONS, conversations
 from .mask import IGNORED, Encoder, Tokens, Unlearnable, stretches
@@ -69,11 +79,38 @@ class Chat(Recipe):
 
     def build(self) -> torch.nn.Module:
         assert self.encoder, "a base without a usable chat template fails here, before there are sites"
-        net = self.load_base(AutoModelForCausalLM, may_lack=lambda _: self.recipe_revision == 1)
-        rank = self.given["rank"]
-        adapter = LoraConfig(r=rank, lora_alpha=2 * rank, target_modules="all-linear", task_type="CAUSAL_LM")
-        adapted: torch.nn.Module = get_peft_model(net, adapter)
-        return adapted.to(self.device)
+        net = self.load_base(language_model_class(self.folder), may_lack=lambda _: self.recipe_revision == 1)
+        rank, targets = self.given["rank"], self._target_layers(net)
+        adapter = LoraConfig(r=rank, lora_alpha=2 * rank, target_modules=targets, task_type="CAUSAL_LM")
+        adapted: Any = get_peft_model(net, adapter)
+        if targets != ALL_LINEAR:
+            # PEFT shortens the list to suffixes such as down_proj, which it would apply to routed experts on loading.
+            adapted.active_peft_config.target_modules = targets
+        return cast(torch.nn.Module, adapted.to(self.device))
+
+    @cached_property
+    def _skeleton(self) -> Any:
+        return skeleton(language_model_class(self.folder), self.folder)
+
+    @cached_property
+    def _adapter(self) -> Mapping[str, Any] | None:
+        # new_training() leaves it empty, because it does not know the base.
+        return self._resolved_adapter() if self._spec.adapter == {} else self._spec.adapter
+
+    def _target_layers(self, net: Any) -> str | list[str]:
+        patterns = (self._adapter or {}).get("target_modules", [ALL_LINEAR])
+        return ALL_LINEAR if patterns == [ALL_LINEAR] else matching(linear_layers(net), patterns)
+
+    def _creation_notes(self) -> Iterator[str]:
+        shapes = adapter_shapes(self._skeleton, self._target_layers(self._skeleton), self.given["rank"])
+        trained = sum(shape.numel() for shape in shapes.values())
+        tokens = min(self.given.get("longest") or self.given["max_length"], self.context_length)
+        yield from size_notes(self._skeleton, trained, int(tokens), self.given.get("load_in_4bit", False))
+
+    def _trial_examples(self) -> Sequence[Any]:
+        question = {"role": "user", "content": "Is it here?"}
+        talks = [[question, {"role": "assistant", "content": text}] for text in ("Yes.", "No, not yet.")]
+        return [talk for talk in talks if self.example_length(talk) <= self.context_length]
 
     @property
     def _masks(self) -> bool:
@@ -176,7 +213,7 @@ class Chat(Recipe):
     @cached_property
     def context_length(self) -> float:
         with suppress(FederatedError, AttributeError):
-            return int(from_files(AutoConfig, self.folder).get_text_config().max_position_embeddings)
+            return int(load_config(self.folder).get_text_config().max_position_embeddings)
         return float("inf")
 
     @cached_property
@@ -263,7 +300,15 @@ class ChatRevision2(Chat):
     """Its generation prompt ends where the answer begins, and a base without a template gets a better one."""
 
     recipe_revision = 2
-    options = {"rank": 8, "max_length": 512, "reasoning": False, "load_in_4bit": False, "group": "", "mask": False}
+    options = {
+        "rank": 8,
+        "max_length": 512,
+        "reasoning": False,
+        "load_in_4bit": False,
+        "group": "",
+        "mask": False,
+        "target_modules": "",
+    }
     # With more local epochs each site overfits its own data before the updates are averaged.
     config = {"local_epochs": 1, "learning_rate": 5e-4, "batch_size": 4}
 
@@ -283,11 +328,32 @@ class ChatRevision2(Chat):
     def template_for(self, tokenizer: Any) -> Any:
         if not isinstance(self.given["reasoning"], bool):
             raise FederatedError(f'option "reasoning" is {self.given["reasoning"]!r:.80}, but must be true or false')
+        adapter = self._adapter
         try:
-            return workload_template(tokenizer, self.given["reasoning"])
+            return workload_template(tokenizer, self.given["reasoning"], adapter)
         except Exception:
             # The encoder reports why the template fails.
             return tokenizer.chat_template
+
+    def _resolved_adapter(self) -> dict[str, Any] | None:
+        net = self._skeleton
+        layers = [name for name in linear_layers(net) if net.get_submodule(name) is not net.get_output_embeddings()]
+        targets = resolve_targets(net, layers, self.given.get("target_modules", ""), ALL_LINEAR)
+        end = substitute_end(load_tokenizer(self.folder), net, self.folder)
+        return {"target_modules": targets, **({"end_token": end} if end else {})}
+
+    def _creation_notes(self) -> Iterator[str]:
+        template = self.encoder.tokenizer.chat_template
+        yield from super()._creation_notes()
+        if end := (self._adapter or {}).get("end_token"):
+            yield f'The base was never trained to write its template\'s end token, so answers end with "{end}".'
+        if self.training.get("requires_fed") == "0.6.0":
+            yield "Sites need fed 0.6.0 or later."
+        elif template != workload_template(load_tokenizer(self.folder), self.given["reasoning"]):
+            yield (
+                "Sites before fed 0.6.0 can join, but mishandle this base's reasoning, tool calls or end token."
+                " Ask them to update."
+            )
 
 
 def without_greeting(messages: list[Any]) -> list[Any] | None:

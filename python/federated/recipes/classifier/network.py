@@ -3,20 +3,16 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Sequence
 from typing import Any
 
 import torch
 from torch import Tensor, nn
 
+from ..._bases.layers import linear_layers, matching
+
 # PEFT puts an adapter's name into the names of its tensors, and leaves it out of files.
 IN_MODULE, IN_FILE = re.compile(r"(\.lora_[AB])\.default(\.weight)$"), re.compile(r"(\.lora_[AB])(\.weight)$")
-
-
-def linear_layers(module: nn.Module) -> list[str]:
-    """In the order of their definition. GPT-2 calls them Conv1D."""
-    return [
-        name for name, part in module.named_modules() if isinstance(part, nn.Linear) or type(part).__name__ == "Conv1D"
-    ]
 
 
 class Network(nn.Module):
@@ -24,17 +20,26 @@ class Network(nn.Module):
 
     Training and export thus run the same code of transformers. Only the head and LoRA are in the state dict: all else
     comes from the base's files, or is in `added_modules`, which are set the same way everywhere. `head` is the head's
-    class, and `rank` that of LoRA, or 0.
+    class, and `rank` that of LoRA, or 0. LoRA adapts the layers that match `targets`.
     """
 
     def __init__(
-        self, classifier: Any, offset: float, scale: float, added_modules: list[str], head: Any, rank: int
+        self,
+        classifier: Any,
+        offset: float,
+        scale: float,
+        added_modules: list[str],
+        head: Any,
+        rank: int,
+        targets: Sequence[str] = ("*",),
     ) -> None:
         super().__init__()
         self.last_name = linear_layers(classifier)[-1]
         self.added_modules = added_modules
         added = tuple(f"{name}." for name in added_modules)
-        self.base_layers = [name for name in linear_layers(classifier) if not f"{name}.".startswith(added)]
+        self.base_layers = [
+            name for name in matching(linear_layers(classifier), targets) if not f"{name}.".startswith(added)
+        ]
         self.is_transposed = any(
             not isinstance(classifier.get_submodule(name), nn.Linear) for name in self.base_layers[:1]
         )

@@ -9,8 +9,8 @@ import torch
 from PIL import Image
 from torch import nn
 
+from ..._bases.layers import linear_layers
 from ...errors import FederatedError
-from ..classifier.network import linear_layers
 
 
 def is_last_layer(name: str) -> bool:

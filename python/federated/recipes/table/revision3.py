@@ -127,7 +127,7 @@ class ColumnarTabular(Tabular, SchemaRevision3):
         return net.make_optimizer(learning_rate, examples, FunctionalAdamW)
 
     def _scaled_config(self, config: Mapping[str, Any], examples: int, given: Collection[str] = ()) -> dict[str, Any]:
-        if self.privacy:
+        if self.privacy or "local_steps" in config:
             return dict(config)
         epochs, size = config["local_epochs"], config["batch_size"]
         if "batch_size" not in given and size == self.config["batch_size"]:

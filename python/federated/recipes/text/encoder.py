@@ -15,7 +15,7 @@ from typing import Any
 from torch import nn
 
 from ..._bases.files import POOLING
-from ..classifier.network import linear_layers
+from ..._bases.layers import linear_layers
 
 # Architectures in which one more layer can compute the mean: attention without queries weighs all tokens equally.
 MEAN_BY_LAYER = ("bert", "camembert", "deberta-v2", "distilbert", "electra", "roberta", "xlm-roberta")
@@ -84,5 +84,6 @@ def pass_embedding(classifier: Any, mean_layer: str | None) -> tuple[float, floa
                 # ReLU follows, and would drop the negative half.
                 offset = 0.5
                 part.bias.fill_(offset)
-    largest = 1.0 if norm is None else float(norm.weight.abs().max())
+    # Some norms store their weights less 1, so all may be 0.
+    largest = 1.0 if norm is None else float(norm.weight.abs().max()) or 1.0
     return offset, gain * largest * math.sqrt(classifier.get_submodule(last).in_features)

@@ -9,10 +9,12 @@ from typing import Any, ClassVar
 from torch import Tensor
 
 from ..._bases import load, load_tokenizer
-from ..._bases.loading import from_files
+from ..._bases.layers import ALL_LINEAR, adapter_shapes, linear_layers, load_config, matching, skeleton
+from ..._bases.sizes import size_notes
 from ...errors import FederatedError
 from ..classifier import Classifier, Network
 from ..classifier.head import Head, PlainHead
+from ..lora import resolve_targets
 from ..recipe import Examples
 from .encoder import added_modules, added_patterns, is_added, own_pooling, pass_embedding, set_pooling
 from .texts import TextRecipe, length_note
@@ -44,9 +46,47 @@ class TextClassifier(TextRecipe, Classifier):
     @cached_property
     def base_config(self) -> Any:
         # The model without a base needs no transformers, which takes seconds to import.
-        from transformers import AutoConfig
+        import transformers
 
-        return from_files(AutoConfig, self.folder)
+        config = load_config(self.folder)
+        if type(config) not in transformers.MODEL_FOR_SEQUENCE_CLASSIFICATION_MAPPING:
+            raise FederatedError(
+                f"transformers {transformers.__version__} has no text classifier for models of the type"
+                f' "{config.model_type}", so nobody could load an export. Choose a text encoder, such as'
+                ' sentence-transformers/all-MiniLM-L6-v2, or use the recipe "chat" with the labels as answers'
+            )
+        return config
+
+    def _skeleton(self) -> tuple[Any, list[str]]:
+        """Return the classifier without its weights, and the linear layers that come from the base."""
+        from transformers import AutoModelForSequenceClassification
+
+        assert self.base_config, "a base without a classifier is refused here"
+        net = skeleton(AutoModelForSequenceClassification, self.folder)
+        return net, [name for name in linear_layers(net) if not is_added(name, None)]
+
+    @property
+    def _targets(self) -> list[str]:
+        stored = (self._spec.adapter or {}).get("target_modules", [ALL_LINEAR])
+        return ["*"] if stored == [ALL_LINEAR] else stored
+
+    def _resolved_adapter(self) -> dict[str, Any] | None:
+        if not self.given["rank"]:
+            return None
+        net, layers = self._skeleton()
+        return {"target_modules": resolve_targets(net, layers, self.given.get("target_modules", ""), layers)}
+
+    def _creation_notes(self) -> Iterator[str]:
+        if self.given["rank"]:
+            net, layers = self._skeleton()
+            shapes = adapter_shapes(net, matching(layers, self._targets), self.given["rank"])
+            trained = sum(shape.numel() for shape in shapes.values())
+            yield from size_notes(net, trained, self.given["max_length"], self.given["load_in_4bit"])
+            yield "The classifier's head adds to the update."
+
+    def _trial_examples(self) -> Sequence[Any]:
+        label = (0,) * len(self.class_names) if self._is_multi_label else 0
+        return [("Where is my parcel?", label), ("Thanks.", label)]
 
     @cached_property
     def tokenizer(self) -> Any:
@@ -76,7 +116,7 @@ class TextClassifier(TextRecipe, Classifier):
         from transformers import AutoModelForSequenceClassification
 
         config = self.labelled_config()
-        config.pad_token_id = self.tokenizer.pad_token_id
+        config.pad_token_id = config.get_text_config().pad_token_id = self.tokenizer.pad_token_id
         mean_layer = set_pooling(config, self.resolved_options()["pooling"] == "mean")
         options = {
             "config": config,
@@ -88,7 +128,8 @@ class TextClassifier(TextRecipe, Classifier):
         classifier = load(kind, self.folder, **options) if for_export else self.load_base(kind, True, **options)
         offset, scale = pass_embedding(classifier, mean_layer)
         head = PlainHead if self.privacy else partial(Head, statistics=self.statistics)
-        return Network(classifier, offset, scale, added_modules(classifier, mean_layer), head, self.given["rank"])
+        added = added_modules(classifier, mean_layer)
+        return Network(classifier, offset, scale, added, head, self.given["rank"], self._targets)
 
     def retain(self, texts: Collection[str]) -> None:
         self.embeddings = {text: known for text, known in self.embeddings.items() if text in texts}
@@ -114,4 +155,4 @@ class TextRevision3(TextClassifier):
 
     recipe_revision = 3
     calibrates_start = True
-    options: ClassVar[Mapping[str, Any]] = {**TextClassifier.options, "multi_label": False}
+    options: ClassVar[Mapping[str, Any]] = {**TextClassifier.options, "multi_label": False, "target_modules": ""}

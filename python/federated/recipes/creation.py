@@ -1,0 +1,80 @@
+"""Fits a new workload to its base model, and tries the base before any site has to."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any
+
+import torch
+
+from .._bases.layers import ALL_LINEAR
+from .._bases.memory import is_out_of_memory
+from .._text import one_line
+from .._version import is_older
+from ..errors import FederatedError
+from . import recipe_of
+from .lora import requested_targets
+from .recipe import Recipe
+
+
+def settle_adapter(training: dict[str, Any], existing: Mapping[str, Any], coordinator: str, is_pinned: bool) -> None:
+    """Store the part "adapter" in a new workload's `training`, and require a new fed only if the targets need it.
+
+    `existing` is the untrained workload of that name, if any. `is_pinned` says that the creator chose a revision, and
+    with it the sites of that revision's release.
+    """
+    training.pop("adapter", None)
+    recipe = recipe_of(training)
+    if not recipe.is_built_in or "target_modules" not in recipe.options:
+        return
+    is_custom = requested_targets(recipe.given["target_modules"]) not in ([], [ALL_LINEAR])
+    if not is_custom:
+        # Sites before version 0.6.0 refuse an option that they do not know.
+        training["options"].pop("target_modules", None)
+    elif not recipe.given["rank"]:
+        raise FederatedError('the option "target_modules" needs an adapter; set the option "rank" to at least 1')
+    elif is_older(coordinator, "0.6.0"):
+        raise FederatedError(f'the option "target_modules" needs a coordinator of 0.6.0 or later, not {coordinator}')
+    predates = existing.get("training") and "adapter" not in existing["training"]
+    if not is_custom and (is_pinned or predates or is_older(coordinator, "0.6.0")):
+        return
+    if adapter := recipe._resolved_adapter():
+        training["adapter"] = adapter
+        if is_custom or adapter["target_modules"] != [ALL_LINEAR]:
+            training["requires_fed"] = "0.6.0"
+
+
+def tried_model(recipe: Recipe) -> Any:
+    """Build a workload's first model. Refuse a base on which a built-in recipe cannot compute a gradient."""
+    if not recipe.is_built_in or "base" not in recipe.training:
+        return recipe.build()
+    try:
+        net = recipe.build()
+        try_gradient(recipe, net)
+    except FederatedError:
+        raise
+    except Exception as error:
+        # An architecture that the libraries support only in part fails with any exception.
+        reason = one_line(f"{type(error).__name__}: {error!s:.300}").rstrip(".")
+        raise FederatedError(
+            f'the recipe "{recipe._spec.recipe}" cannot train the base model "{recipe._spec.base["name"]}": {reason}.'
+            " Choose another base model"
+        ) from error
+    return net
+
+
+def try_gradient(recipe: Recipe, net: Any) -> None:
+    if not (examples := recipe._trial_examples()):
+        return
+    trained = [parameter for parameter in net.parameters() if parameter.requires_grad]
+    try:
+        with torch.enable_grad():
+            loss = recipe.example_losses(net, examples).sum()
+            gradients = torch.autograd.grad(loss, trained, allow_unused=True)
+    except RuntimeError as error:
+        # The sites may have more memory than the creator.
+        if is_out_of_memory(error):
+            return
+        raise
+    if not all(value.isfinite().all() for value in (loss, *gradients) if value is not None):
+        raise ArithmeticError("its loss or gradient on a short example is not finite")

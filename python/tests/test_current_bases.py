@@ -1,0 +1,157 @@
+"""New workloads fit their layers and chat template to the base, and existing ones stay as they are."""
+
+import json
+import shutil
+from datetime import date
+
+import pytest
+import torch
+import transformers
+from chat_bases import PROMPT, TURNS, chat_on, write_base
+from families import published_tokenizer, write_family
+from safetensors.torch import load_file, save_file
+from test_forms import ask, create, ollama  # noqa: F401
+
+from federated._bases.workload_template import workload_template
+from federated._results.layout import add_unloaded_tensors
+from federated._results.ollama import write_modelfile
+from federated.errors import FederatedError
+from federated.recipes import recipe_of
+from federated.recipes.chat.mask import Encoder, Unlearnable, stretches
+
+QUESTION = {"role": "user", "content": "Where?"}
+REASONED = [QUESTION, {"role": "assistant", "content": "Here.", "reasoning_content": "It left."}]
+TOOL = {"name": "track", "description": "Find a parcel.", "parameters": {"type": "object", "properties": {}}}
+CALL = {"id": "call12345", "type": "function", "function": {"name": "track", "arguments": {"number": "7"}}}
+CALLED = [
+    {**QUESTION, "tools": [{"type": "function", "function": TOOL}]},
+    {"role": "assistant", "content": "", "tool_calls": [CALL]},
+    {"role": "tool", "name": "track", "tool_call_id": "call12345", "content": "delivered"},
+    {"role": "assistant", "content": "Here."},
+]
+
+
+def adapted(training):
+    return {name.split(".lora_")[0] for name, _ in recipe_of(training).build().named_parameters() if ".lora_" in name}
+
+
+def test_the_option_restores_or_narrows_the_layers(server, tmp_path):
+    base = str(write_family("Qwen3-MoE", tmp_path))
+    new = server.create("experts", "chat", base=base).training
+    restored = server.create("all experts", "chat", base=base, target_modules="all-linear").training
+    pinned = server.create("pinned experts", "chat", base=base, recipe_revision=2).training
+    narrow = server.create("queries", "chat", base=base, target_modules="q_proj").training
+    assert new["adapter"] == {"target_modules": [f"model.layers.*.self_attn.{name}_proj" for name in "qkvo"]}
+    assert "adapter" not in pinned and adapted(pinned) == adapted(restored) > adapted(new) > adapted(narrow)
+    assert (restored["requires_fed"], restored["options"], narrow["requires_fed"]) == ("0.4.0", {}, "0.6.0")
+    assert server.create("pinned experts", "chat", base=base).training == pinned
+    for value, message in (("query", "any of: q_proj, k_proj, v_proj, o_proj"), (7, "is 7, but must be all-linear")):
+        with pytest.raises(FederatedError, match=message):
+            server.create("no layers", "chat", base=base, target_modules=value)
+
+
+def test_sizes_come_from_the_config_alone(tmp_path):
+    transformers.Qwen3MoeConfig(num_hidden_layers=48, head_dim=128).save_pretrained(tmp_path)
+    published_tokenizer("qwen3").save_pretrained(tmp_path)
+    size, quantization = chat_on(tmp_path, load_in_4bit=True)._creation_notes()
+    assert f"An update has {48 * 8 * (2 * (2048 + 4096) + 2 * (2048 + 512)) * 4 / 1e6:.1f} MB" in size
+    assert f"routed experts ({48 * 128 * 3 * 2048 * 768 * 2 / 1e9:.1f} GB)" in quantization
+
+
+def rewrite(folder, change):
+    weights = {name: value.clone() for name, value in load_file(folder / "model.safetensors").items()}
+    change(weights)
+    save_file(weights, folder / "model.safetensors", {"format": "pt"})
+
+
+def test_the_trial_refuses_a_base_that_cannot_learn(server, tmp_path):
+    rewrite(write_base(tmp_path, TURNS + PROMPT), lambda weights: weights["model.norm.weight"].fill_(torch.inf))
+    with pytest.raises(FederatedError, match=r"cannot train the base model .* is not finite"):
+        server.create("overflows", "chat", base=str(tmp_path))
+    assert not server._way.rows("workloads", name="overflows")
+
+
+def test_an_untrained_end_token_gives_way_to_eos(server, tmp_path):
+    base = write_base(tmp_path / "base", TURNS + PROMPT)
+    assert "end_token" not in chat_on(base)._adapter
+    rewrite(base, lambda weights: weights["lm_head.weight"][3:9].normal_(0.1, 0.001))
+    version = server.create("never ends", "chat", base=str(base))
+    recipe = recipe_of(version.training)
+    assert learned(recipe.encoder, [*REASONED, *REASONED]) == ["Here.</s>"] * 2
+    assert "Ask them to update" in list(recipe._creation_notes())[-1]
+    assert 'stop "</s>"' in (version.save(tmp_path / "out", "ollama") / "Modelfile").read_text()
+    rewrite(base, lambda weights: weights["lm_head.weight"][:9].fill_(0.1))
+    with pytest.raises(FederatedError, match="cannot learn to end an answer"):
+        chat_on(base).build()
+
+
+def test_weights_in_fp8_are_unpacked(server, tmp_path):
+    base, name = write_base(tmp_path / "base", TURNS + PROMPT), "model.layers.0.mlp.up_proj.weight"
+    packed = (load_file(base / "model.safetensors")[name] * 64).to(torch.float8_e4m3fn)
+    rewrite(base, lambda weights: weights.update({name: packed, f"{name}_scale_inv": torch.full((1, 1), 1 / 64)}))
+    config = json.loads((base / "config.json").read_text())
+    config["quantization_config"] = {"quant_method": "fp8", "weight_block_size": [64, 64]}
+    (base / "config.json").write_text(json.dumps(config))
+    merged = server.create("fp8", "chat", base=str(base)).save(tmp_path / "out", "merged")
+    assert "quantization_config" not in (merged / "config.json").read_text()
+    assert torch.equal(
+        transformers.AutoModelForCausalLM.from_pretrained(merged).state_dict()[name], packed.float() / 64
+    )
+
+
+def test_a_sharded_export_lists_the_tower(tmp_path):
+    base, out = write_family("Qwen 3.5", tmp_path / "base"), tmp_path / "out"
+    net = transformers.AutoModelForCausalLM.from_pretrained(base)
+    net.save_pretrained(out, max_shard_size="50KB")
+    add_unloaded_tensors(base, out, net.state_dict())
+    shutil.copy(base / "config.json", out)
+    _, report = transformers.AutoModelForImageTextToText.from_pretrained(out, output_loading_info=True)
+    index = json.loads((out / "model.safetensors.index.json").read_text())
+    assert not report["missing_keys"] and index["weight_map"].keys() == load_file(base / "model.safetensors").keys()
+
+
+def encoder_for(name, reasoning):
+    tokenizer = published_tokenizer(name)
+    tokenizer.chat_template = workload_template(tokenizer, reasoning, {})
+    (encoder := Encoder(tokenizer, reasoning)).verify()
+    return encoder
+
+
+def learned(encoder, talk):
+    parts = [part for tokens in encoder.sequences(talk, encoder.prompt) for part in stretches(tokens)]
+    return [encoder.tokenizer.decode(ids) for is_learned, ids in parts if is_learned]
+
+
+@pytest.mark.parametrize("is_on", [False, True])
+@pytest.mark.parametrize("name", ["qwen3", "qwen3_5_nothink", "qwen3_5_think", "gemma4_v9", "nemotron_3_nano"])
+def test_reasoning_follows_the_switch(name, is_on):
+    encoder, options = encoder_for(name, is_on), {"tokenize": False, "add_generation_prompt": True}
+    expected = published_tokenizer(name).apply_chat_template([QUESTION], enable_thinking=is_on, **options)
+    assert encoder.text([QUESTION], True) == expected
+    assert ("It left." in learned(encoder, REASONED)[0]) == is_on
+
+
+def test_an_existing_workload_keeps_its_template():
+    tokenizer = published_tokenizer("qwen3_5_nothink")
+    assert workload_template(tokenizer, True) == tokenizer.chat_template != workload_template(tokenizer, True, {})
+
+
+@pytest.mark.parametrize("reasoning", [False, True])
+@pytest.mark.parametrize("name", ["gptoss", "gemma4_v10", "llama3_2", "qwen3_5_think", "mistral_medium_3_5"])
+def test_tool_calls_are_learned(name, reasoning):
+    call, answer = learned(encoder_for(name, reasoning), CALLED)
+    assert "track" in call and "7" in call and "Here." in answer and "delivered" not in call + answer
+
+
+def test_a_call_of_an_undefined_tool_names_the_remedy():
+    with pytest.raises(Unlearnable, match='in a field "tools"'):
+        learned(encoder_for("gptoss", False), [QUESTION, *CALLED[1:]])
+
+
+def test_a_modelfile_has_the_date_of_the_question(ollama, tmp_path):  # noqa: F811
+    write_modelfile(write_base(tmp_path, "Today is {{ strftime_now('%d %b %Y') }}.\n" + TURNS + PROMPT))
+    before = date.today()
+    assert str(before.year) not in (tmp_path / "Modelfile").read_text()
+    create(ollama, "dated", tmp_path)
+    shown = ask(f"http://{ollama}/api/chat", model="dated", messages=[QUESTION], _debug_render_only=True)
+    assert shown["_debug_info"]["rendered_template"].startswith((f"Today is {before}.", f"Today is {date.today()}."))
