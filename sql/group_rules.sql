@@ -114,6 +114,7 @@ INSERT INTO test.rules (entries, for_group, for_member, probe) VALUES
 	SELECT test.call($who, 'report_trust(%L)', (SELECT string_agg(identity_pk, '')::text FROM federated.island_identities));
 	SELECT string_agg(host_id, ' ' ORDER BY host_id) FROM federated.key_readiness(federated_find_workload('w')) WHERE keys_verified $$),
 (ARRAY['next_task()'], 'returns NULL; use `member_tasks`', NULL, $$ SELECT test.call($who, $quoted)::json ->> 'session' $$),
+(ARRAY['check_in(''w'')'], 'returns no task', NULL, $$ SELECT test.call($who, $quoted)::json #>> '{task,session}' $$),
 (ARRAY['remember_round(test.sid(''open''), 3)'], 'returns false', 'members that pay one owner do not confirm each other', $$ SELECT test.call($who, $quoted) $$),
 (ARRAY['identity_keys(federated_find_workload(''w'')) > ''{}''', 'leave(test.sid(''open''))', 'decline_task($round, ''busy'')',
 	   'release_epsilon($round)',

@@ -170,4 +170,5 @@ WHERE island_id = (SELECT id FROM federated.islands WHERE host_id = 'island-c');
 UPDATE federated.heartbeats SET last_seen = now() + interval '1 hour'
 WHERE island_id = (SELECT id FROM federated.islands WHERE host_id = 'island-d');
 SELECT test.run_as('regress_a', format('SELECT federated_leave(%L)', :'sid'));
-SELECT host_id FROM federated.sessions s, federated.invitable_islands(s) WHERE s.id = :'sid';
+SELECT host_id FROM federated.sessions s, federated.islands i
+WHERE s.id = :'sid' AND i.id = ANY (federated.invitable_islands(s, federated.newcomers(s), 100));

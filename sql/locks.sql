@@ -12,7 +12,7 @@ WITH RECURSIVE work AS (
 	WHERE p.provolatile = 'v' AND p.prosecdef AND (p.proname LIKE 'federated\_%' OR p.pronamespace = 'federated'::regnamespace)
 	UNION
 	SELECT w.entry, c.called FROM work w JOIN test.calls c ON c.caller = w.oid
-	WHERE c.called::regproc::text <> 'federated.log_event' -- it waits for nobody, and nobody for it
+	WHERE c.called::regproc::text !~ '^federated.log_events?$' -- they wait for nobody, and nobody for them
 )
 TABLE work;
 CREATE TABLE test.locks AS

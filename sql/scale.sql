@@ -37,7 +37,8 @@ SELECT count(*) AS uncounted FROM federated.rounds WHERE state IN ('closed', 'ab
 SELECT json_agg(p ORDER BY p)::text = :'counted' AS same FROM (SELECT session_id, island_id, rounds_completed, most_samples, last_update_id, measured_update_id FROM federated.participants) p;
 
 -- What a page or a scraper asks for again and again is not compiled each time
-SELECT p.proname FROM pg_proc p WHERE p.pronamespace = 'federated'::regnamespace AND p.proconfig @> '{jit=off}' ORDER BY 1;
+SELECT p.proname FROM pg_proc p WHERE p.pronamespace = 'federated'::regnamespace AND p.proconfig @> '{jit=off}'
+   AND NOT p.proconfig @> '{enable_seqscan=off}' ORDER BY 1;
 
 -- Tables that refer to another one, without an index by which a row that is deleted there could be looked up. Those here are
 -- small, or nothing is deleted there

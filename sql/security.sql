@@ -166,7 +166,7 @@ JOIN pg_extension e ON e.oid = d.refobjid AND e.extname = 'federated';
 SELECT count(*) > 100 AS functions_found FROM test.functions;
 SELECT oid::regprocedure AS executable_by_public FROM test.functions p, aclexplode(coalesce(proacl, acldefault('f', proowner))) a WHERE a.grantee = 0;
 SELECT oid::regprocedure AS search_path_not_pinned FROM test.functions
-WHERE prokind <> 'a' AND (prosecdef OR prolang <> (SELECT oid FROM pg_language WHERE lanname = 'c')) AND NOT coalesce('search_path=pg_catalog, pg_temp' = ANY (proconfig), false);
+WHERE prokind <> 'a' AND (prosecdef OR prosqlbody IS NULL AND prolang <> (SELECT oid FROM pg_language WHERE lanname = 'c')) AND NOT coalesce('search_path=pg_catalog, pg_temp' = ANY (proconfig), false);
 -- One, whose checks are in SQL nevertheless: federated.readable_vector().
 SELECT oid::regprocedure AS c_function_that_is_security_definer FROM test.functions
 WHERE prolang = (SELECT oid FROM pg_language WHERE lanname = 'c') AND prosecdef;

@@ -393,9 +393,9 @@ fed_policy_allows_steps(const FedPolicy *policy, const json_t *config, int64_t s
 	if (policy == NULL || !fed_json_number(policy->rules, "max_local_epochs", &epochs) ||
 		!fed_json_number(config, "local_steps", &steps))
 		return true;
-	if (!fed_json_number(config, "batch_size", &batch) || batch > (double) samples)
+	if (!fed_json_number(config, "batch_size", &batch) || batch < 1)
 		batch = (double) samples;
-	return steps * batch <= epochs * (double) samples || fed_error_set(err, FED_ERR_POLICY, FED_REASON_STEPS);
+	return steps <= epochs * ceil((double) samples / batch) || fed_error_set(err, FED_ERR_POLICY, FED_REASON_STEPS);
 }
 
 bool

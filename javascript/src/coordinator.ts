@@ -41,22 +41,42 @@ function responseError(path: string, response: Response, body: ArrayBuffer): Coo
 
 /** Makes the HTTP requests of one turn, until its signal aborts. */
 export class Coordinator {
-  constructor(readonly url: string, readonly credentials: Credentials, readonly signal: AbortSignal) {}
+  /** Is true for a coordinator, or its proxy, from before version 0.6.0. */
+  isLegacy = false;
+
+  constructor(
+    readonly url: string,
+    private readonly credentials: () => Credentials,
+    private readonly hostId: string,
+    readonly signal: AbortSignal,
+  ) {}
+
+  /** Returns a token of the device that began the turn. One user's update must never go out under another's name. */
+  async token(): Promise<string> {
+    const { text, hostId } = await this.credentials().get(this.signal);
+    this.signal.throwIfAborted();
+    if (hostId !== this.hostId) throw new Paused('token', `the token now names Island "${hostId}", so the task ends`);
+    return text;
+  }
+
+  async hasOtherUser(): Promise<boolean> {
+    const { hostId } = this.credentials().current ?? (await this.credentials().get(this.signal));
+    return hostId !== this.hostId;
+  }
 
   async call<T>(name: string, args: object = {}): Promise<T> {
     return parseJson(await this.request(name, JSON.stringify(args)));
   }
 
   async request(path: string, body?: BodyInit, headers?: Record<string, string>): Promise<ArrayBuffer> {
-    const token = await this.credentials.get();
-    this.signal.throwIfAborted();
+    const token = await this.token();
     const controller = new AbortController();
     const abort = () => controller.abort();
     const timer = setTimeout(abort, typeof body === 'string' ? CALL_TIMEOUT_MS : TRANSFER_TIMEOUT_MS);
     this.signal.addEventListener('abort', abort);
     let response: Response, content: ArrayBuffer;
     try {
-      response = await fetch(this.url + path, { ...requestInit(token.text, body, headers), signal: controller.signal });
+      response = await fetch(this.url + path, { ...requestInit(token, body, headers), signal: controller.signal });
       content = await response.arrayBuffer();
     } catch (error) {
       // Browsers do not tell a script which of these it was.
@@ -69,7 +89,7 @@ export class Coordinator {
     if (response.ok) return content;
     const error = responseError(path, response, content);
     if (response.status !== 401) throw error;
-    this.credentials.invalidate();
+    this.credentials().invalidate();
     throw new Paused('token', error.message);
   }
 }

@@ -50,9 +50,8 @@ export async function startHeartbeats(coordinator: Coordinator, ms: number, warn
   const { signal } = coordinator;
   const id = crypto.randomUUID();
   const postpone = async () => {
-    const token = await coordinator.credentials.get();
-    signal.throwIfAborted();
-    thread?.postMessage({ id, url: `${coordinator.url}heartbeat`, init: requestInit(token.text, '{}'), ms: 1.25 * ms });
+    const token = await coordinator.token();
+    thread?.postMessage({ id, url: `${coordinator.url}heartbeat`, init: requestInit(token, '{}'), ms: 1.25 * ms });
   };
   signal.throwIfAborted();
   // A failed heartbeat must not interrupt training. The upload reports the same failure if it lasts.

@@ -1,7 +1,7 @@
 import { Coordinator, rpcUrl } from './coordinator.js';
 import { CoordinatorError, Paused, toError, UsageError } from './errors.js';
 import { startHeartbeats } from './heartbeat.js';
-import type { TaskDocument } from './protocol.js';
+import { checkIn, type Download } from './protocol.js';
 import { defaultStore, tryWithLock } from './storage.js';
 import { runTask } from './task.js';
 import { Credentials, type DeviceToken } from './token.js';
@@ -32,6 +32,9 @@ export class Island {
   private turn = new AbortController();
   private endSleep = () => {};
   private joinedWith?: DeviceToken;
+  private isLegacy = false;
+  private returnIn = 0;
+  private readonly download: Download = { digest: '', slices: [] };
   private lastStatus = '';
 
   constructor(private readonly options: IslandOptions) {
@@ -76,9 +79,13 @@ export class Island {
     if (this.state === 'running') void this.abortIfPaused(this.turn);
   }
 
-  /** Replaces the token, which resumes an Island whose token has expired. */
+  /** Replaces the token, which resumes an Island whose token has expired. Another device's ends the task. */
   setToken(token: TokenSource): void {
+    const wasKnown = this.credentials.current;
     this.credentials = new Credentials(token, this.options.workload);
+    // A function's device is not known yet, so the next request checks it.
+    const hostId = this.credentials.current?.hostId ?? wasKnown?.hostId;
+    if (!wasKnown || hostId !== wasKnown.hostId) this.turn.abort();
     this.wake();
   }
 
@@ -88,6 +95,7 @@ export class Island {
       // It is created first, so that a wake() during the turn is not lost.
       const sleep = new Promise<void>((resolve) => (this.endSleep = resolve));
       let retryAfter = 0;
+      this.returnIn = 0;
       this.turn = new AbortController();
       try {
         await this.takeTurn();
@@ -105,7 +113,8 @@ export class Island {
       }
       // The first retries come sooner than a poll, to save the task. Jitter keeps a fleet from calling in step.
       const seconds = Math.min(this.pollSeconds, this.heartbeatSeconds, failures ? 2 ** failures : Infinity);
-      const timer = setTimeout(this.endSleep, 1000 * (retryAfter + seconds * (0.9 + 0.2 * Math.random())));
+      const pause = this.returnIn >= seconds ? this.returnIn : retryAfter + seconds * (0.9 + 0.2 * Math.random());
+      const timer = setTimeout(this.endSleep, 1000 * pause);
       await sleep;
       clearTimeout(timer);
     }
@@ -131,21 +140,25 @@ export class Island {
 
   private async takeTurn(): Promise<void> {
     await this.requireActive();
-    const token = await this.credentials.get();
+    const token = await this.credentials.get(this.turn.signal);
     const key = `${this.url} ${token.hostId}`;
     if (!(await tryWithLock(key, () => this.poll(token, key)))) this.emit({ type: 'paused', reason: 'other-tab' });
   }
 
   private async poll(token: DeviceToken, storeKey: string): Promise<void> {
-    const { options: app, store, emit, requireActive, turn } = this;
-    const coordinator = new Coordinator(this.url, this.credentials, turn.signal);
+    const { options: app, store, emit, requireActive, turn, download } = this;
+    const coordinator = new Coordinator(this.url, () => this.credentials, token.hostId, turn.signal);
     // A new token may have brought back a retired member, which has lost its consent.
     if (this.joinedWith !== token) {
       if (app.capabilities) await coordinator.call('heartbeat', { capabilities: app.capabilities });
       await coordinator.call('accept_workload', { workload_id: token.workloadId });
       this.joinedWith = token;
+      this.isLegacy = false;
     }
-    const task = await coordinator.call<TaskDocument | null>('next_task', { workload: app.workload });
+    coordinator.isLegacy = this.isLegacy;
+    const { task, return_in } = await checkIn(coordinator, app.workload);
+    this.isLegacy = coordinator.isLegacy;
+    this.returnIn = Math.min(return_in ?? 0, 3600);
     if (!task) return emit({ type: 'waiting' });
     if (task.host_id !== token.hostId || task.workload !== app.workload) {
       throw new Error(`refused a task that is meant for Island "${task.host_id}" and workload "${task.workload}"`);
@@ -153,7 +166,8 @@ export class Island {
     this.heartbeatSeconds = Math.min(task.config.heartbeat_timeout / 3, 86400);
     await startHeartbeats(coordinator, 1000 * this.heartbeatSeconds, (error) => emit({ type: 'error', error }));
     const watch = setInterval(() => void this.abortIfPaused(turn), 1000);
-    await runTask({ app, coordinator, store, storeKey, emit, requireActive }, task).finally(() => clearInterval(watch));
+    const context = { app, coordinator, store, storeKey, download, emit, requireActive };
+    await runTask(context, task).finally(() => clearInterval(watch));
   }
 
   private readonly emit = (event: IslandEvent): void => {

@@ -1,9 +1,11 @@
 // Tasks, downloads and uploads of the Island protocol. Typed arrays are little-endian on every platform with a current browser.
 import type { Coordinator } from './coordinator.js';
-import { Declined } from './errors.js';
+import { CoordinatorError, Declined, Paused } from './errors.js';
 import type { Task, Update } from './types.js';
 
 const SLICE_BYTES = 1_048_320;
+// Proxies commonly refuse a header above 8 kB.
+const MAX_METRICS_HEADER = 4000;
 
 export interface TaskDocument extends Omit<Task, 'shapes' | 'signal'> {
   round_id: number;
@@ -20,6 +22,28 @@ export interface TaskDocument extends Omit<Task, 'shapes' | 'signal'> {
 export interface Model {
   values: Float32Array;
   tensors: { name: string; shape: number[]; start: number; end: number }[];
+}
+
+/** Holds the slices of an interrupted download. */
+export interface Download {
+  digest: string;
+  slices: Uint8Array[];
+}
+
+type CheckIn = { task: TaskDocument | null; return_in?: number | null };
+
+/** Asks for a task, or for the time to return. */
+export async function checkIn(coordinator: Coordinator, workload: string): Promise<CheckIn> {
+  try {
+    if (!coordinator.isLegacy) return await coordinator.call('check_in', { workload });
+  } catch (error) {
+    // From another origin, a call that the coordinator does not know looks like a lost network.
+    const isUnknown = error instanceof CoordinatorError && [403, 404].includes(error.status);
+    if (!isUnknown && !(error instanceof Paused && error.reason === 'offline')) throw error;
+  }
+  const task = await coordinator.call<TaskDocument | null>('next_task', { workload });
+  coordinator.isLegacy = true;
+  return { task };
 }
 
 /** Declines a task that needs a missing feature. A safeguard must not rely on the coordinator's own check. */
@@ -50,7 +74,7 @@ async function digestOf(slices: BufferSource[]): Promise<string> {
 }
 
 /** Downloads the trainable tensors, and verifies them against the task's digest. */
-export async function downloadModel(coordinator: Coordinator, task: TaskDocument): Promise<Model> {
+export async function downloadModel(coordinator: Coordinator, task: TaskDocument, kept: Download): Promise<Model> {
   type Manifest = { tensors: { name: string; shape: number[]; trainable: boolean }[] };
   const manifest = await coordinator.call<Manifest>('model', { version_id: task.version_id });
   let end = 0;
@@ -63,13 +87,19 @@ export async function downloadModel(coordinator: Coordinator, task: TaskDocument
 
   const values = new Float32Array(end);
   const slices = slicesOf(values);
+  if (kept.digest !== task.model_digest) Object.assign(kept, { digest: task.model_digest, slices: [] });
   for (const [n, slice] of slices.entries()) {
-    const bytes = new Uint8Array(await coordinator.request(`model_slice?version_id=${task.version_id}&slice=${n}`));
-    slice.set(bytes.subarray(0, slice.length));
+    const path = `model_slice?version_id=${task.version_id}&slice=${n}`;
+    slice.set((kept.slices[n] ?? new Uint8Array(await coordinator.request(path))).subarray(0, slice.length));
+    kept.slices[n] = slice;
   }
+  kept.slices = [];
   if ((await digestOf(slices)) !== task.model_digest) throw new Error(`the download of version ${task.version} does not match its digest`);
   return { values, tensors };
 }
+
+const asciiJson = (value: object): string =>
+  JSON.stringify(value).replace(/[^ -~]/g, (char) => `\\u${char.charCodeAt(0).toString(16).padStart(4, '0')}`);
 
 /** Sends what the coordinator lacks of an update. Repeating it is safe, because the digest identifies the update. */
 export async function uploadUpdate(coordinator: Coordinator, { round_id }: TaskDocument, update: Update): Promise<void> {
@@ -78,6 +108,16 @@ export async function uploadUpdate(coordinator: Coordinator, { round_id }: TaskD
 
   type Upload = { status: 'accepted' } | { status: 'uploading'; update_id: number; present: number[] };
   const slices = slicesOf(update.delta);
+  const metrics = asciiJson(update.metrics);
+  if (slices.length === 1 && metrics.length <= MAX_METRICS_HEADER && !coordinator.isLegacy) {
+    await coordinator.request('submit_update', slices[0], {
+      'Content-Type': 'application/octet-stream',
+      'X-Federated-Round': String(round_id),
+      'X-Federated-Samples': String(update.numSamples),
+      'X-Federated-Metrics': metrics,
+    });
+    return;
+  }
   const digest = await digestOf(slices);
   const upload = await coordinator.call<Upload>('begin_update', { round_id, digest });
   if (upload.status === 'accepted') return;

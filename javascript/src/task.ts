@@ -1,7 +1,7 @@
 // One task, from the download to the coordinator's verdict.
 import type { Coordinator } from './coordinator.js';
-import { CoordinatorError, Declined } from './errors.js';
-import { downloadModel, requireSupported, type TaskDocument, uploadUpdate } from './protocol.js';
+import { CoordinatorError, Declined, Paused } from './errors.js';
+import { type Download, downloadModel, requireSupported, type TaskDocument, uploadUpdate } from './protocol.js';
 import { computeUpdate, copyWeights } from './training.js';
 import type { IslandEvent, IslandOptions, Store, Update } from './types.js';
 
@@ -14,6 +14,7 @@ export interface TaskContext {
   coordinator: Coordinator;
   store: Store;
   storeKey: string;
+  download: Download;
   emit(event: IslandEvent): void;
   /** Throws if the Island has been paused or stopped. */
   requireActive(): Promise<void>;
@@ -28,16 +29,19 @@ async function orDecline<T>(operation: () => T): Promise<Awaited<T>> {
 }
 
 // An accepted update stays in the store until the next task, because a coordinator can lose it in a failover.
-async function loadOrCompute({ app, coordinator, store, storeKey, emit, requireActive }: TaskContext, task: TaskDocument): Promise<Update> {
+async function loadOrCompute(context: TaskContext, task: TaskDocument): Promise<Update> {
+  const { app, coordinator, store, storeKey, download, emit, requireActive } = context;
   const taskKey = [task.session_id, task.round_id, task.kind, task.model_digest].join(' ');
   const stored = await orDecline(() => store.get(storeKey));
   if (stored?.taskKey === taskKey) return stored;
 
-  const model = await downloadModel(coordinator, task);
+  const model = await downloadModel(coordinator, task, download);
   emit({ type: 'model', round: task.round, version: task.version, weights: copyWeights(model) });
   await requireActive();
   const shapes = Object.fromEntries(model.tensors.map(({ name, shape }) => [name, shape]));
   const update = await computeUpdate(app, model, { ...task, shapes, signal: coordinator.signal });
+  // If the user has changed meanwhile, the update may come from the new user's data.
+  if (await coordinator.hasOtherUser()) throw new Paused('token', 'the token names another Island, so the task ends');
   await orDecline(() => store.set(storeKey, { ...update, taskKey }));
   return update;
 }

@@ -30,9 +30,25 @@ function parseToken(text: string, workload: string): DeviceToken {
   return { text: text.trim(), hostId: String(claims.host_id), workloadId: claims.workload_id, renewAt: Date.now() + lifetimeMs / 2 };
 }
 
+const TIMEOUT_SECONDS = 30;
+
+function askApp(source: () => string | Promise<string>, signal: AbortSignal): Promise<string> {
+  let timer: ReturnType<typeof setTimeout>, abort: () => void;
+  return new Promise<string>((resolve, reject) => {
+    abort = () => reject(signal.reason ?? new Error(`the token function did not return within ${TIMEOUT_SECONDS} s`));
+    timer = setTimeout(abort, 1000 * TIMEOUT_SECONDS);
+    signal.addEventListener('abort', abort);
+    signal.throwIfAborted();
+    Promise.resolve(source()).then(resolve, reject);
+  }).finally(() => {
+    clearTimeout(timer);
+    signal.removeEventListener('abort', abort);
+  });
+}
+
 /** Holds the device's token, and asks the app for a new one after half of its lifetime. */
 export class Credentials {
-  private current: DeviceToken | undefined;
+  current: DeviceToken | undefined;
 
   constructor(private readonly source: TokenSource, private readonly workload: string) {
     if (typeof source === 'function') return;
@@ -43,15 +59,16 @@ export class Credentials {
     }
   }
 
-  async get(): Promise<DeviceToken> {
+  async get(signal: AbortSignal): Promise<DeviceToken> {
     const { source } = this;
     let failure: unknown;
     if (typeof source === 'function' && Date.now() >= (this.current?.renewAt ?? 0)) {
       try {
-        this.current = parseToken(await source(), this.workload);
+        this.current = parseToken(await askApp(source, signal), this.workload);
       } catch (error) {
         if (error instanceof UsageError) throw error;
         failure = error; // The old token may outlast an outage of the app's server.
+        if (this.current) this.current.renewAt = Date.now() + 1000 * TIMEOUT_SECONDS;
       }
     }
     if (!this.current) throw new Paused('token', `could not get a device token: ${failure}`, failure);

@@ -63,6 +63,7 @@ def test_chat(name, server, cluster, tmp_path, capsys):
     merged, adapter = version.save(tmp_path / "merged", "ollama"), version.save(tmp_path / "adapter", "peft")
     assert {path.name for path in base.iterdir()} <= {path.name for path in merged.iterdir()}
     assert load_file(merged / "model.safetensors").keys() == load_file(base / "model.safetensors").keys()
+    assert (merged / "model.safetensors").stat().st_mode == (merged / "config.json").stat().st_mode
     for kind in (language_model_class(base), getattr(transformers, FAMILIES[name].architecture)):
         adapted = peft.PeftModel.from_pretrained(kind.from_pretrained(base), adapter)
         for loaded in (kind.from_pretrained(merged), kind.from_pretrained(adapter), adapted):

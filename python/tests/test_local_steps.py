@@ -62,9 +62,9 @@ def test_sites_take_the_same_steps_and_keep_their_weights(cluster, server, tmp_p
 def test_a_policy_limits_the_epochs(cluster, server, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     (policy := tmp_path / "policy.json").write_text('{"max_local_epochs": 2}')
-    run, _ = train(cluster, server, "limited", (9, 10, 70), policy, local_steps=5, local_epochs=1)
+    run, _ = train(cluster, server, "limited", (8, 10, 70), policy, local_steps=5, local_epochs=1)
     done = {one["host_id"]: one["rounds_completed"] for one in run.document["participants"]}
-    assert done == {"limited-9": 0, "limited-10": 2, "limited-70": 2}
+    assert done == {"limited-8": 0, "limited-10": 2, "limited-70": 2}
     assert "would exceed the site's limit on local epochs" in json.dumps(run.document)
 
 
@@ -78,8 +78,8 @@ def test_a_site_declines_before_it_trains(tmp_path, capsys):
 
     check(10)
     with pytest.raises(Declined, match="too_many_steps"):
-        check(9)
-    assert "2.2 epochs here, but --max-epochs is 2" in capsys.readouterr().out
+        check(8)
+    assert "5 steps: --max-epochs 2 allows 4 here" in capsys.readouterr().out
 
 
 def test_credits_count_the_samples_processed(cluster):

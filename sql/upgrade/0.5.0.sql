@@ -40,4 +40,13 @@ CREATE TABLE federated.kept_estimates (
 DROP FUNCTION IF EXISTS federated.too_few_left, federated.target_reached, federated.too_many_declined,
 	federated.eligibility, federated.session_notices, federated.record_notices, federated.objection_by_base,
 	federated.objection_by_current, federated.unevaluated_result, federated.left_out,
-	federated.idle_keys, federated.session_idle_keys;
+	federated.idle_keys, federated.session_idle_keys, federated.ready_participants;
+
+ALTER TABLE federated.heartbeats ADD due_at timestamptz;
+ALTER TABLE federated.devices ADD logged_at timestamptz;
+CREATE INDEX ON federated.islands (id) WHERE suspended_at IS NOT NULL;
+
+CREATE TABLE federated.group_sizes (
+	island_id	bigint PRIMARY KEY REFERENCES federated.islands ON DELETE CASCADE,
+	at_most		integer NOT NULL
+);

@@ -29,6 +29,7 @@ int			fed_setting_event_retention = -1;
 bool		fed_setting_failover_keeps_books = false;
 int			fed_setting_import_retention = -1;
 int			fed_setting_island_timeout = 60;
+int			fed_setting_poll_rate = 200;
 int			fed_setting_max_storage = 0;
 char	   *fed_setting_node_addresses = NULL;
 int			fed_setting_outage_timeout = 86400;
@@ -295,6 +296,13 @@ define_worker_settings(void)
 							&fed_setting_import_retention,
 							-1, -1, INT_MAX,
 							PGC_SUSET, GUC_UNIT_S, NULL, NULL, NULL);
+
+	DefineCustomIntVariable("federated.poll_rate",
+							"Polls per second above which devices are told to return later.",
+							"0 turns pacing off.",
+							&fed_setting_poll_rate,
+							200, 0, 100000,
+							PGC_SUSET, 0, NULL, NULL, NULL);
 
 	DefineCustomIntVariable("federated.island_timeout",
 							"How long an Island counts as reachable after its last contact.",

@@ -20,6 +20,7 @@ extern char *fed_setting_dp_test_seed;		/* "" = noise from the operating system 
 extern int	fed_setting_event_retention;	/* seconds, -1 = for ever */
 extern bool fed_setting_failover_keeps_books;	/* nothing committed is ever lost */
 extern int	fed_setting_import_retention;	/* seconds, -1 = for ever */
+extern int	fed_setting_poll_rate;			/* per second */
 extern int	fed_setting_island_timeout;		/* seconds */
 extern int	fed_setting_max_storage;		/* MB, 0 = unlimited */
 extern char *fed_setting_node_addresses;	/* "" = as Citus has them, or "none" */

@@ -32,6 +32,13 @@ typedef enum FedWorkerState
 	FED_WORKER_BACKOFF,			/* died; launched again at retry_after */
 } FedWorkerState;
 
+/* See due_times.c. */
+typedef struct FedUpdateCounter
+{
+	uint64		count;
+	uint64		wake_at;
+} FedUpdateCounter;
+
 typedef struct FedSlot
 {
 	Oid			database;		/* InvalidOid: the slot is free */
@@ -48,6 +55,8 @@ typedef struct FedSlot
 	TimestampTz started_at;
 	TimestampTz last_turn;		/* 0: none yet */
 	int64		turns;
+	uint64		changes;		/* commits that may concern any session */
+	FedUpdateCounter updates[64];	/* accepted updates, by a hash of their session */
 	pid_t		webhook_pid;	/* of the process that sends webhooks, or 0 */
 	Latch	   *webhook_latch;	/* that process's; NULL when webhook_pid is 0 */
 	bool		webhook_woken;	/* something was queued since somebody last looked */
@@ -68,6 +77,7 @@ typedef struct FedShared
 	bool		out_of_processes;	/* the latest worker could not be registered */
 	bool		slots_exhausted;	/* somebody found no free slot; not yet logged */
 	TimestampTz postgrest_at;	/* when a PostgREST last began to listen; 0: none yet */
+	TimestampTz last_poll_slot; /* the latest time at which a device was told to return */
 	FedSlot		slots[FED_MAX_DATABASES];
 } FedShared;
 

@@ -18,6 +18,7 @@
 #include "utils/timestamp.h"
 #include "base/settings.h"
 #include "worker/calls.h"
+#include "worker/due_times.h"
 #include "worker/signals.h"
 #include "worker/slots.h"
 #include "worker/step.h"
@@ -71,7 +72,10 @@ read_agenda(Agenda *agenda, FedExtension *extension, MemoryContext context)
 	if (fed_setting_worker)
 	{
 		if (started_for != extension->oid)
+		{
 			fed_calls_worker_start();
+			fed_due_times_note_change();
+		}
 		fed_calls_worker_seen();
 		agenda->n_due = fed_calls_agenda(context, &agenda->due, &agenda->active, &agenda->next_due);
 	}

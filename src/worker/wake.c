@@ -20,15 +20,19 @@
 #include "miscadmin.h"
 #include "nodes/pg_list.h"
 #include "utils/memutils.h"
+#include "worker/due_times.h"
 #include "worker/shmem.h"
 #include "worker/slots.h"
 #include "worker/wake.h"
 #include "worker/webhook_slot.h"
 
 static int	pending = 0;
+static pg_uuid_t updated_session;	/* valid with FED_WAKE_UPDATE */
 static List *held_databases = NIL;	/* Oids, in TopMemoryContext */
 
 PG_FUNCTION_INFO_V1(federated_launch_worker);
+PG_FUNCTION_INFO_V1(federated_note_update);
+PG_FUNCTION_INFO_V1(federated_request_turn);
 PG_FUNCTION_INFO_V1(federated_wake_webhook);
 PG_FUNCTION_INFO_V1(federated_wake_worker);
 
@@ -59,7 +63,11 @@ at_transaction_end(XactEvent event, void *arg)
 	if (event != XACT_EVENT_COMMIT)
 		return;
 
+	if (wishes & FED_WAKE_UPDATE)
+		fed_due_times_note_update(&updated_session);
 	if (wishes & FED_WAKE_WORKER)
+		fed_due_times_note_change();
+	if (wishes & (FED_WAKE_WORKER | FED_WAKE_TURN))
 		fed_slots_wake(MyDatabaseId);
 	if (wishes & FED_WAKE_LAUNCH)
 		fed_slots_request(MyDatabaseId);
@@ -140,5 +148,22 @@ Datum
 federated_wake_webhook(PG_FUNCTION_ARGS)
 {
 	fed_wake_at_commit(FED_WAKE_WEBHOOK);
+	PG_RETURN_VOID();
+}
+
+/* federated.request_turn() has the worker do its routine work at commit, such as chaining queued events. */
+Datum
+federated_request_turn(PG_FUNCTION_ARGS)
+{
+	fed_wake_at_commit(FED_WAKE_TURN);
+	PG_RETURN_VOID();
+}
+
+/* federated.note_update(uuid) counts an update at commit. Several in one transaction simply wake the worker. */
+Datum
+federated_note_update(PG_FUNCTION_ARGS)
+{
+	updated_session = *PG_GETARG_UUID_P(0);
+	fed_wake_at_commit(pending & FED_WAKE_UPDATE ? FED_WAKE_WORKER : FED_WAKE_UPDATE);
 	PG_RETURN_VOID();
 }

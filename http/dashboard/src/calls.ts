@@ -13,7 +13,7 @@ import type {
   EligibleIsland,
   Estimate, Fit, FedEvent,
   IslandMetrics,
-  IslandRow,
+  IslandOverview,
   Participant,
   ParticipantPrivacy,
   Preset,
@@ -25,6 +25,7 @@ import type {
   SessionRow,
   Stages,
   StatementLine,
+  StatusCount,
   UsualPrice,
   ValidationPlan,
   ValidationRequest,
@@ -77,14 +78,19 @@ export const listSessions = ({ status, workload, search, order, limit }: ListQue
 // Answers 401 for a token that is not accepted.
 export const tryToken = (token: string): Promise<unknown> => get(`${API}/sessions`, { query: { select: 'id', limit: 1 }, token });
 
-export const getSession = (id: string, signal: AbortSignal): Promise<Session> => get(`${API}/sessions/${id}`, { signal });
+// Returns the document with a page of the participants whose names contain `search`, and the counts of them all.
+export async function getSession(id: string, signal: AbortSignal, part: Record<string, string | number> = {}) {
+  type Overview = { session: Session; counts: StatusCount };
+  const { session, counts } = await get<Overview>('/rpc/session_overview', { query: { id, ...part }, signal });
+  return { ...session, counts } as Session;
+}
 
 // The same, but rounds that have ended are asked for once: they do not change, and there can be thousands.
 export async function followSession(id: string, known: Session | undefined, signal: AbortSignal): Promise<Session> {
   const going = known?.rounds.findIndex(({ state }) => state === 'open' || state === 'aggregating') ?? 0;
   const ended = going < 0 ? known!.rounds : (known?.rounds.slice(0, going) ?? []);
   if (ended.length === 0) return getSession(id, signal);
-  const session = await get<Session>('/rpc/session', { query: { id, skip_rounds: ended.length }, signal });
+  const session = await getSession(id, signal, { skip_rounds: ended.length });
   if (session.current_round < ended.at(-1)!.round) return getSession(id, signal); // the server was restored
   return { ...session, rounds: [...ended, ...session.rounds] };
 }
@@ -238,7 +244,7 @@ export async function listStages(): Promise<Stages> {
 }
 
 export const listEligible = (workloadId: number, signal: AbortSignal): Promise<EligibleIsland[]> =>
-  get('/rpc/island_readiness', { query: { workload_id: workloadId }, signal });
+  get('/rpc/workload_overview', { query: { workload_id: workloadId }, signal });
 
 export const listSiteData = (workloadId: number, signal: AbortSignal): Promise<{ host_id: string; data: Record<string, unknown> }[]> =>
   get('/rpc/site_data', { query: { workload_id: workloadId }, signal });
@@ -254,14 +260,8 @@ export const hasInstaller = (): Promise<boolean> =>
     () => false,
   );
 
-const listMemberships = (signal: AbortSignal): Promise<Pick<IslandRow, 'host_id' | 'group_name' | 'max_islands' | 'retired_at'>[]> =>
-  getRows('/islands', Infinity, { select: 'host_id,group_name,max_islands,retired_at' }, signal);
-
-export async function listIslands(signal: AbortSignal): Promise<IslandRow[]> {
-  const [states, memberships] = await Promise.all([get<IslandRow[]>('/rpc/island_states', { signal }), listMemberships(signal)]);
-  const byName = new Map(memberships.map((membership) => [membership.host_id, membership]));
-  return states.map((state) => ({ ...byName.get(state.host_id), ...state }));
-}
+export const listIslands = (search: string, skip: number, signal: AbortSignal): Promise<IslandOverview> =>
+  get('/rpc/island_overview', { query: { search, skip }, signal });
 
 export async function listHealth(signal: AbortSignal): Promise<Check[]> {
   const checks = await get<Check[]>('/rpc/health', { signal });

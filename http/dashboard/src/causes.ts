@@ -1,4 +1,5 @@
 // Many Islands often fail for one cause, and the coordinator records it in many places. A page shows it once.
+import { listsAll } from './counts';
 import { someNames } from './format';
 import { isActive, type FedEvent, type IslandRow, type Session } from './types';
 
@@ -15,7 +16,9 @@ export const causeOf = (reason: string): string => reason.replace(/ [0-9a-f]{16}
 // Returns the causes for the top of the page: those of a failure, or those that several Islands share.
 export function mainCauses(session: Session): Cause[] {
   const reasons = new Map(session.reason_details?.flatMap(({ causes }) => Object.entries(causes ?? {})));
-  for (const { host_id, status, reason } of session.participants) if (status === 'dropped' && reason) reasons.set(host_id, reason);
+  // A page of a large fleet would give wrong counts.
+  const listed = listsAll(session) ? session.participants : [];
+  for (const { host_id, status, reason } of listed) if (status === 'dropped' && reason) reasons.set(host_id, reason);
   const islandsByCause = new Map<string, string[]>();
   for (const [host, reason] of reasons) islandsByCause.set(causeOf(reason), [...(islandsByCause.get(causeOf(reason)) ?? []), host]);
   return [...islandsByCause]

@@ -28,7 +28,7 @@ const PLANS: Plan[] = [
     title: 'Island selection and stragglers',
     text: 'By default, every eligible Island is invited and trains in every round.',
     keys: ['islands', 'participation_fraction', 'grace', 'intermittent', 'buffer_size'],
-    others: /^(min_updates|allow_join|max_staleness|max_extensions|(recruit|heartbeat)_timeout)$/,
+    others: /^(min_updates|allow_join|max_concurrency|max_staleness|max_extensions|(recruit|heartbeat)_timeout)$/,
   },
   {
     id: 'trainer',

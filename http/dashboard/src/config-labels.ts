@@ -15,6 +15,7 @@ export const LABELS: Record<string, string> = {
   min_updates: 'Minimum updates per round',
   grace: 'Grace period for stragglers (seconds)',
   buffer_size: 'Asynchronous buffer size',
+  max_concurrency: 'Most Islands that train at once',
   max_staleness: 'Maximum staleness (versions)',
   recruit_timeout: 'Recruiting timeout (seconds)',
   heartbeat_timeout: 'Heartbeat timeout (seconds)',

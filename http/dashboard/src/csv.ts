@@ -1,4 +1,5 @@
 // The evaluations of sessions as CSV: a row for each session and round, with all digits.
+import { participantCount } from './counts';
 import { sortMetrics } from './evaluation';
 import { roundsTrained } from './metrics';
 import type { Session } from './types';
@@ -19,7 +20,7 @@ export function evaluationsCsv(sessions: Session[]): string {
     session.base_version,
     roundsTrained(round),
     round.updates,
-    session.participants.length,
+    participantCount(session),
     ...names.map((name) => round.evaluation[name]),
   ]);
   return [header, ...rows].map((row) => `${row.map(cell).join(',')}\r\n`).join('');

@@ -1,4 +1,5 @@
 // What a session is doing right now, in words.
+import { listsAll } from './counts';
 import { roundEvaluationWords } from './evaluation';
 import { formatCount, plural } from './format';
 import type { IslandRow, ParticipantStatus, Round, Session, SessionStatus } from './types';
@@ -100,7 +101,7 @@ export function changes(before: Session, after: Session): string[] {
     said.push(`Round ${closed.round} of ${after.total_rounds} is done${roundEvaluationWords(closed.round, closed.evaluation, 2)}.`);
   }
   const earlier = new Map(before.participants.map((p) => [p.host_id, p.status]));
-  for (const p of after.participants) {
+  for (const p of listsAll(after) ? after.participants : []) {
     const was = earlier.get(p.host_id);
     if (was === undefined) said.push(`${p.host_id} has joined.`);
     else if (was !== 'dropped' && p.status === 'dropped') said.push(`${p.host_id} has dropped out${p.reason ? `: ${p.reason}` : ''}.`);

@@ -1,5 +1,6 @@
 // Shows the coordinator's outcome of a session, with the figures and the privacy protections behind it.
 import { withoutSql } from './advice';
+import { participantCount } from './counts';
 import { countWords, intervalWords, metricName, sortMetrics } from './evaluation';
 import { formatCount, formatEpsilon, formatScore, humanize, listWords, plural, sentence } from './format';
 import { roundsTrained } from './metrics';
@@ -21,9 +22,9 @@ export const partialWords = (evaluators: number | null | undefined, participants
 // Where the provenance does not name them, the number of updates is the best estimate.
 export const evaluatorCount = (round: Round): number | null => round.evaluators?.length ?? round.updates;
 
-export function evaluatorWords(round: Round, { participants }: Session): string {
+export function evaluatorWords(round: Round, session: Session): string {
   const count = evaluatorCount(round);
-  return count === null ? '' : partialWords(count, participants.length) || plural(count, 'Island');
+  return count === null ? '' : partialWords(count, participantCount(session)) || plural(count, 'Island');
 }
 
 function changeWords(name: string, before: number | undefined, after: number): string {

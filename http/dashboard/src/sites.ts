@@ -1,6 +1,6 @@
 // The sites of a workload: whether each is ready, and how its data fit those of the others.
 import { ifAllowed } from './api';
-import { listEligible, listInvited, listIslands, listSiteData } from './calls';
+import { listEligible, listInvited, listSiteData } from './calls';
 import type { EligibleIsland } from './types';
 
 export interface Site extends EligibleIsland {
@@ -19,8 +19,7 @@ export async function loadSites(workloadId: number, isOwner: boolean, signal: Ab
   const data = new Map(reports.map((report) => [report.host_id, report.data]));
   const waiting = new Set(invited.map(({ host_id }) => host_id));
   // A suspension hides whether the Island has accepted the workload.
-  const states = islands.some(({ code }) => code === 'suspended') ? await ifAllowed(listIslands(signal)) : [];
-  const accepted = states.filter(({ workloads }) => workloads.some(({ workload_id }) => workload_id === workloadId)).map(({ host_id }) => host_id);
+  const accepted = islands.filter((island) => island.accepted).map(({ host_id }) => host_id);
   const sites = islands
     .map((island): Site => ({ ...island, status: island.eligible ? 'ready' : waiting.has(island.host_id) ? 'unseen' : 'unready', data: data.get(island.host_id) ?? null }))
     .sort((a, b) => ORDER.indexOf(a.status) - ORDER.indexOf(b.status));

@@ -112,7 +112,8 @@ export interface Round {
 export type Config = Record<string, unknown>;
 
 export interface Session extends Omit<SessionRow, 'rounds_done' | 'evaluation' | 'evaluated_by' | 'participant_count' | 'dp_mode'> {
-  participants: Participant[];
+  participants: Participant[]; // with `counts`, at most a page
+  counts?: StatusCount;
   config: Config;
   given?: Config | null; // of the config; null where nobody has kept it
   base_version: number | null;
@@ -132,7 +133,10 @@ export interface Recruiting {
   needed: number;
   ready: number;
   missing: AbsentIsland[];
+  unlisted?: number;
 }
+
+export type StatusCount = Partial<Record<ParticipantStatus, number>>;
 
 // Of secure aggregation, with where the newest attempt stands.
 export interface SecureAggregation {
@@ -460,7 +464,12 @@ export interface IslandRow {
   problem: { at: string; reason: string; session_id: string; round: number } | null;
   group_name?: string | null; // of a member
   max_islands?: number | null; // only a group has it
-  retired_at?: string | null;
+}
+
+export interface IslandOverview {
+  total: number; // that match the search
+  islands: IslandRow[];
+  counts: { group_name: string | null; state: IslandRow['state'] | 'unseen'; count: number }[];
 }
 
 // One line of health().
@@ -480,6 +489,9 @@ export interface AbsentIsland {
 
 export interface EligibleIsland extends AbsentIsland {
   eligible: boolean;
+  accepted?: boolean;
+  members?: number; // only a large group has these two
+  ready?: number;
 }
 
 export const ACTIVE: readonly SessionStatus[] = ['recruiting', 'training', 'paused'];

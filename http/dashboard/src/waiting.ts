@@ -1,4 +1,5 @@
 // What an active session is waiting for, how long it will take, and what to do about it.
+import { listsAll, participantCount } from './counts';
 import { formatDuration, plural, someNames } from './format';
 import { openRound, roundsDone } from './phase';
 import type { AbsentIsland, Participant, ParticipantStatus, Round, Session } from './types';
@@ -59,6 +60,10 @@ export function waitingFor(session: Session, now: number): Waiting | null {
   if (session.status === 'paused') return { text: 'Training continues when the owner or an administrator resumes the session.', isStuck: false };
   const round = openRound(session);
   if (round?.state !== 'open') return null;
+  if (!listsAll(session)) {
+    const training = participantCount(session, 'training');
+    return training > 0 ? { text: `Waiting for ${plural(training, 'Island')}.`, isStuck: false } : null;
+  }
   const shortage = shortageWords(session, round);
   if (shortage) return { text: shortage, isStuck: true };
   const awaited = awaitedIn(round, session);

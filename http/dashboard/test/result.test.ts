@@ -3,10 +3,10 @@ import { test } from 'node:test';
 import { evaluationsCsv } from '../src/csv';
 import { withEvaluators } from '../src/evaluators';
 import { eventText } from '../src/event-words';
-import { listed, membersOf } from '../src/island-list';
+import { listsAll, participantCount, readyCount } from '../src/counts';
 import { earlierRoundWords, reasonWords, resultOf as shown } from '../src/result';
 import { allLabels, labelCounts, ownSites, type Site } from '../src/sites';
-import type { IslandRow, Metrics, Outcome, Round, Session, Version } from '../src/types';
+import type { Metrics, Outcome, Round, Session, Version } from '../src/types';
 import { absencesOf, secondsLeft, timeLeftWords, waitingFor } from '../src/waiting';
 
 // Round n evaluates version n.
@@ -166,14 +166,10 @@ test('the Islands of other workloads are not listed', () => {
   assert.deepEqual(ownSites([...own, site('other', reason), site('another', 'suspended')], ['known']), own);
 });
 
-test('a group of tenants is one row, and a search finds its members', () => {
-  const island = (host_id: string, more: object = {}) => ({ host_id, state: 'alive', ...more }) as IslandRow;
-  const members = Array.from({ length: 200 }, (_, n) => island(`shop.${n}`, { group_name: 'shop', retired_at: n === 0 ? at(0) : null }));
-  const all = [island('north'), island('shop', { max_islands: 500 }), ...members];
-  assert.deepEqual(listed(all, '').map(({ host_id }) => host_id), ['north', 'shop']);
-  assert.deepEqual([membersOf(all[1]!, all).length, listed(all, 'SHOP.').length], [199, 199]);
-  const devices = Array.from({ length: 200 }, (_, n) => island(`d${n}`, n === 150 ? { state: 'silent' } : {}));
-  assert.equal(listed(devices, '')[0]!.host_id, 'd150');
+test('counts come from the coordinator, not from the page that it lists', () => {
+  const page = { participants: [], counts: { invited: 99_900, training: 100 } };
+  assert.deepEqual([participantCount(page), participantCount(page, 'dropped'), listsAll(page)], [100_000, 0, false]);
+  assert.equal(readyCount([{ eligible: true }, { eligible: false }, { eligible: true, ready: 500 }] as Site[]), 501);
 });
 
 test('label counts, whatever an Island reports', () => {

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+import shutil
 import tempfile
 from collections.abc import Mapping
 from contextlib import suppress
@@ -187,6 +188,9 @@ class Version(Aliased):
                 write_training(Path(new), self.training)
                 write_origin(Path(new), {name: str(self.facts[name]) for name in FACTS})
                 self._write_card(Path(new), tuned)
+                # safetensors ignores the umask, so a server of another user could not read the weights.
+                for weights in Path(new).glob("*.safetensors"):
+                    shutil.copymode(Path(new, "adapter_config.json" if form == "peft" else "config.json"), weights)
                 replace_export(path, Path(new))
         return path
 

@@ -58,7 +58,7 @@ def tried_model(recipe: Recipe) -> Any:
         reason = one_line(f"{type(error).__name__}: {error!s:.300}").rstrip(".")
         raise FederatedError(
             f'the recipe "{recipe._spec.recipe}" cannot train the base model "{recipe._spec.base["name"]}": {reason}.'
-            " Choose another base model"
+            " Choose another base model, or leave out the option target_modules if you have set it"
         ) from error
     return net
 

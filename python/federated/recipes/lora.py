@@ -11,7 +11,7 @@ from ..errors import FederatedError
 
 def requested_targets(option: Any) -> list[str]:
     """Return the option as a list, which is empty for the default."""
-    names = ([option] if option else []) if isinstance(option, str) else option
+    names = (option.split(",") if option else []) if isinstance(option, str) else option
     if not isinstance(names, list) or not all(isinstance(name, str) and name.strip() for name in names):
         raise FederatedError(
             f'option "target_modules" is {option!r:.80}, but must be {ALL_LINEAR} or names such as q_proj,v_proj'

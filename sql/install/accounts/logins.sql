@@ -30,14 +30,17 @@ LANGUAGE plpgsql VOLATILE
 SET search_path = pg_catalog, pg_temp
 AS $$
 DECLARE
-	here CONSTANT bigint := (federated.server_identity()).system_identifier;
+	here bigint;
 	own CONSTANT oid := to_regrole(quote_ident(role));
 BEGIN
-	IF own IS NULL OR role = 'federated_authenticator' OR EXISTS (SELECT FROM federated.logins l WHERE l.role_oid = own AND l.system_identifier = here)
-		OR NOT pg_try_advisory_xact_lock(hashtextextended('federated.logins', own::bigint)) THEN
+	IF own IS NULL OR role = 'federated_authenticator' THEN
 		RETURN;
 	END IF;
-	INSERT INTO federated.logins VALUES (federated.login_name(role), role, own, here) ON CONFLICT DO NOTHING;
+	here := (federated.server_identity()).system_identifier;
+	PERFORM FROM federated.logins l WHERE l.role_oid = own AND l.system_identifier = here;
+	IF NOT FOUND AND pg_try_advisory_xact_lock(hashtextextended('federated.logins', own::bigint)) THEN
+		INSERT INTO federated.logins VALUES (federated.login_name(role), role, own, here) ON CONFLICT DO NOTHING;
+	END IF;
 END
 $$;
 COMMENT ON FUNCTION federated.note_login(name) IS 'Remember which role acts under this name from now on';

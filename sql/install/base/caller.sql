@@ -8,27 +8,15 @@
 -- in SQL with a search_path of its own is neither inlined nor planned only once.
 
 CREATE OR REPLACE FUNCTION federated.caller_role() RETURNS name
-LANGUAGE plpgsql STABLE
-SET search_path = pg_catalog, pg_temp
-AS $$
-BEGIN
-	RETURN CASE WHEN session_user = 'federated_authenticator'
-				THEN current_setting('role')::name
-				ELSE session_user END;
-END
-$$;
+LANGUAGE sql STABLE
+RETURN CASE WHEN session_user = 'federated_authenticator' THEN current_setting('role')::name ELSE session_user END;
 COMMENT ON FUNCTION federated.caller_role() IS
 	'Database role on whose behalf the current call is made';
 
 CREATE OR REPLACE FUNCTION federated.caller_claims() RETURNS jsonb
-LANGUAGE plpgsql STABLE
-SET search_path = pg_catalog, pg_temp
-AS $$
-BEGIN
-	RETURN CASE WHEN session_user = 'federated_authenticator'
-				THEN nullif(current_setting('request.jwt.claims', true), '')::jsonb END;
-END
-$$;
+LANGUAGE sql STABLE
+RETURN CASE WHEN session_user = 'federated_authenticator'
+			THEN nullif(current_setting('request.jwt.claims', true), '')::jsonb END;
 COMMENT ON FUNCTION federated.caller_claims() IS
 	'Claims of the token that PostgREST verified; NULL for a direct connection';
 

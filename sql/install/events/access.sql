@@ -6,12 +6,8 @@ CREATE OR REPLACE TRIGGER only_purged AFTER DELETE ON federated.events REFERENCI
 	FOR EACH STATEMENT EXECUTE FUNCTION federated.refuse_event_loss();
 CREATE OR REPLACE TRIGGER append_only BEFORE DELETE OR TRUNCATE ON federated.event_chains
 	FOR EACH STATEMENT EXECUTE FUNCTION federated.refuse_event_change();
--- By one event, or all that it has is purged.
 CREATE OR REPLACE TRIGGER only_grow BEFORE UPDATE ON federated.event_chains
-	FOR EACH ROW WHEN (new.chain <> old.chain
-					   OR (new.position, new.purged_position, new.purged_hash) IS DISTINCT FROM (old.position + 1, old.purged_position, old.purged_hash)
-					   AND (new.position, new.hash, new.purged_position, new.purged_hash) IS DISTINCT FROM (old.position, old.hash, old.position, old.hash))
-	EXECUTE FUNCTION federated.refuse_event_change();
+	FOR EACH ROW EXECUTE FUNCTION federated.check_chain_change();
 
 ALTER TABLE federated.event_chains ENABLE ROW LEVEL SECURITY;
 CREATE POLICY read_all ON federated.event_chains FOR SELECT

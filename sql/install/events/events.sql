@@ -13,12 +13,37 @@ END
 $$;
 COMMENT ON FUNCTION federated.refuse_event_change() IS 'Trigger: rows of an append-only table are never changed or removed, and chains only grow';
 
+CREATE OR REPLACE FUNCTION federated.check_chain_change() RETURNS trigger
+LANGUAGE plpgsql
+SET search_path = pg_catalog, pg_temp
+AS $$
+BEGIN
+	IF new = ROW(old.chain, old.position + 1, new.hash, old.purged_position, old.purged_hash)
+		OR new = ROW(old.chain, old.position, old.hash, old.position, old.hash) THEN
+		RETURN new;
+	ELSIF new.position > old.position AND new = (
+		SELECT ROW(old.chain, e.position, e.hash, old.purged_position, old.purged_hash)
+		FROM federated.events e WHERE e.session_id = old.chain ORDER BY e.id DESC LIMIT 1) THEN
+		RETURN new;
+	END IF;
+	RAISE EXCEPTION USING
+		ERRCODE = 'object_not_in_prerequisite_state',
+		MESSAGE = 'federated.event_chains is append-only',
+		DETAIL = 'UPDATE is not allowed.';
+END
+$$;
+COMMENT ON FUNCTION federated.check_chain_change() IS
+	'Allow a chain only to grow by one event or up to its newest, or to be purged as a whole';
+
 -- Our processes run as a superuser that no person is.
 CREATE OR REPLACE FUNCTION federated.current_actor() RETURNS text
 LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
 BEGIN
+	IF NOT starts_with(current_setting('application_name'), 'federated w') THEN
+		RETURN federated.caller_name();
+	END IF;
 	RETURN CASE WHEN current_setting('application_name') IN ('federated worker', 'federated webhook')
 					 AND EXISTS (SELECT FROM pg_stat_get_activity(pg_backend_pid()) a
 								 WHERE a.backend_type = current_setting('application_name'))
@@ -38,27 +63,18 @@ COMMENT ON FUNCTION federated.current_actor() IS 'Actor to write into an event: 
 --   actor, kind, detail, each 4 bytes of length and so many bytes of UTF-8;
 --   detail is what PostgreSQL writes of a jsonb.
 
-CREATE OR REPLACE FUNCTION federated.counted_text(given text) RETURNS bytea
-LANGUAGE plpgsql STABLE
-SET search_path = pg_catalog, pg_temp
-AS $$
-DECLARE
-	bytes CONSTANT bytea := convert_to(given, 'UTF8');
-BEGIN
-	RETURN int4send(octet_length(bytes)) || bytes;
-END
-$$;
-COMMENT ON FUNCTION federated.counted_text(text) IS 'Length and bytes of a text in UTF-8, so that one text cannot run into the next';
-
 CREATE OR REPLACE FUNCTION federated.event_hash(event federated.events, previous bytea) RETURNS bytea
 LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
+DECLARE
+	actor CONSTANT bytea := convert_to(event.actor, 'UTF8');
+	kind CONSTANT bytea := convert_to(event.kind, 'UTF8');
+	detail CONSTANT bytea := convert_to(event.detail::text, 'UTF8');
 BEGIN
 	RETURN sha256(E'\\x01'::bytea || previous || int8send(event.position) || int8send(event.id)
 		|| coalesce(E'\\x01'::bytea || uuid_send(event.session_id), E'\\x00'::bytea) || timestamptz_send(event.at)
-		|| federated.counted_text(event.actor) || federated.counted_text(event.kind)
-		|| federated.counted_text(event.detail::text));
+		|| int4send(length(actor)) || actor || int4send(length(kind)) || kind || int4send(length(detail)) || detail);
 END
 $$;
 COMMENT ON FUNCTION federated.event_hash(federated.events, bytea) IS
@@ -159,7 +175,7 @@ BEGIN
 	IF NOT FOUND THEN
 		IF EXISTS (SELECT FROM federated.event_chains c WHERE c.chain = federated.chain_of(session_id)) THEN
 			INSERT INTO federated.event_queue (session_id, actor, kind, detail) VALUES (session_id, actor, kind, detail);
-			PERFORM federated.wake_worker();
+			PERFORM federated.request_turn();
 			RETURN;
 		END IF;
 		head := federated.lock_chain(session_id);
@@ -169,6 +185,43 @@ END
 $$;
 COMMENT ON FUNCTION federated.log_event(uuid, text, jsonb) IS
 	'Log one event in the current transaction: at the end of its chain or, while another transaction has that, in the queue';
+
+-- Updating the chain's row for each event would be quadratic within one transaction.
+CREATE OR REPLACE FUNCTION federated.log_events(session_id uuid, kind text, details jsonb[]) RETURNS void
+LANGUAGE plpgsql VOLATILE
+SET search_path = pg_catalog, pg_temp
+AS $$
+DECLARE
+	head federated.event_chains;
+	event federated.events := ROW(NULL, session_id, NULL, federated.current_actor(), kind, NULL, NULL, NULL);
+	events federated.events[] := '{}';
+	detail jsonb;
+BEGIN
+	IF cardinality(details) > 1 THEN
+		SELECT * INTO head FROM federated.event_chains c WHERE c.chain = session_id FOR UPDATE SKIP LOCKED;
+	END IF;
+	IF head.chain IS NULL THEN
+		PERFORM federated.log_event(session_id, kind, d) FROM unnest(details) d;
+		RETURN;
+	END IF;
+	PERFORM federated.note_login(session_user) WHERE event.actor <> 'worker';
+	head := federated.append_queued(head);
+	event.position := head.position;
+	event.hash := head.hash;
+	event.at := clock_timestamp();
+	FOREACH detail IN ARRAY details LOOP
+		event.id := nextval('federated.events_id_seq');
+		event.detail := detail;
+		event.position := event.position + 1;
+		event.hash := federated.event_hash(event, event.hash);
+		events := array_append(events, event);
+	END LOOP;
+	INSERT INTO federated.events OVERRIDING SYSTEM VALUE SELECT * FROM unnest(events);
+	UPDATE federated.event_chains c SET position = event.position, hash = event.hash WHERE c.chain = head.chain;
+	PERFORM federated.queue_webhooks(e) FROM unnest(events) e WHERE EXISTS (SELECT FROM federated.webhooks);
+END
+$$;
+COMMENT ON FUNCTION federated.log_events(uuid, text, jsonb[]) IS 'Log an event of a session for each detail';
 
 -- A worker that waited here would keep all sessions waiting: what somebody holds is left for a later turn.
 CREATE OR REPLACE FUNCTION federated.chain_queued_events() RETURNS void

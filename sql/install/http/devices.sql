@@ -9,35 +9,80 @@ SET search_path = pg_catalog, pg_temp
 AS $$
 DECLARE
 	own CONSTANT federated.islands := federated.require_group();
-	is_new boolean;
-	member federated.islands;
+	member federated.islands := (SELECT i FROM federated.islands i WHERE i.host_id = add_device.host_id);
+	known bigint;
 BEGIN
-	-- Two tabs may ask at once. The lock also makes a suspension of the group wait, and then revoke this token.
-	PERFORM FROM federated.islands i WHERE i.id = own.id FOR NO KEY UPDATE;
-	is_new := NOT EXISTS (SELECT FROM federated.islands i WHERE i.host_id = add_device.host_id);
-	PERFORM @extschema@.federated_add_member(host_id);
-	member := federated.get_island(host_id);
-	PERFORM federated.refuse_suspended(member);
-	IF is_new THEN
-		INSERT INTO federated.devices VALUES (member.id, workload.id, max_samples);
+	PERFORM federated.require_read_committed(), federated.limit_idle();
+	-- Either lock makes a suspension of the group wait, and then revoke this token. Renewals share it.
+	IF member.group_name = own.host_id AND member.retired_at IS NULL THEN
+		PERFORM FROM federated.islands i WHERE i.id = own.id FOR SHARE;
+		PERFORM FROM federated.islands i WHERE i.id = member.id FOR SHARE;
+		PERFORM federated.require_member(host_id);
 	ELSE
-		UPDATE federated.devices d SET max_samples = add_device.max_samples WHERE d.island_id = member.id AND d.workload_id = workload.id;
+		PERFORM FROM federated.islands i WHERE i.id = own.id FOR NO KEY UPDATE;
+		-- Two tabs may ask at once.
+		member := (SELECT i FROM federated.islands i WHERE i.host_id = add_device.host_id);
+		PERFORM @extschema@.federated_add_member(host_id);
 	END IF;
+	IF member.id IS NULL THEN
+		INSERT INTO federated.devices VALUES ((federated.get_island(host_id)).id, workload.id, max_samples);
+		RETURN;
+	END IF;
+	PERFORM federated.refuse_suspended(federated.get_island(host_id));
+	SELECT d.workload_id INTO known FROM federated.devices d WHERE d.island_id = member.id FOR NO KEY UPDATE;
 	-- The token would otherwise reach the tasks and models of the member's other workloads.
-	IF NOT FOUND THEN
+	IF known IS NULL OR known <> workload.id AND EXISTS (SELECT FROM federated.workloads w WHERE w.id = known) THEN
 		RAISE EXCEPTION USING
 			ERRCODE = 'object_not_in_prerequisite_state',
 			MESSAGE = format('Island "%s" already exists and is not a device of workload "%s"', host_id, workload.name),
 			HINT = 'Give a device a separate name for each workload.';
+	ELSIF known <> workload.id THEN
+		PERFORM federated.revoke_device_tokens(member), federated.withdraw_consent(member, known);
 	END IF;
+	UPDATE federated.devices d SET workload_id = workload.id, max_samples = add_device.max_samples
+	WHERE d.island_id = member.id AND (d.workload_id, d.max_samples) <> (workload.id, add_device.max_samples);
 END
 $$;
 COMMENT ON FUNCTION federated.add_device(text, federated.workloads, bigint) IS 'Add a device to the calling group, or change its sample cap';
+
+CREATE OR REPLACE FUNCTION federated.is_device(island_id bigint) RETURNS boolean
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+BEGIN
+	RETURN EXISTS (SELECT FROM federated.devices d WHERE d.island_id = is_device.island_id);
+END
+$$;
+COMMENT ON FUNCTION federated.is_device(bigint) IS 'Test whether an Island is a phone or browser';
+
+-- Every user of an app holds a token, so a device gets one small event an hour, in a chain that can be purged.
+CREATE OR REPLACE FUNCTION federated.log_change(island federated.islands, chain uuid, kind text, detail jsonb)
+RETURNS void
+LANGUAGE plpgsql VOLATILE
+SET search_path = pg_catalog, pg_temp
+AS $$
+BEGIN
+	IF federated.is_device(island.id) THEN
+		UPDATE federated.devices d SET logged_at = clock_timestamp()
+		WHERE d.island_id = island.id AND (d.logged_at > clock_timestamp() - interval '1 hour') IS NOT TRUE;
+		IF NOT FOUND THEN
+			RETURN;
+		END IF;
+		chain := federated.daily_chain();
+		detail := CASE WHEN octet_length(detail::text) > 2000 THEN detail - 'capabilities' ELSE detail END;
+	END IF;
+	PERFORM federated.log_event(chain, kind, detail);
+END
+$$;
+COMMENT ON FUNCTION federated.log_change(federated.islands, uuid, text, jsonb) IS
+	'Log a change that an Island has made to itself';
 
 CREATE OR REPLACE FUNCTION @extschema@.federated_device_token(host_id text, workload text, max_samples bigint, ttl interval DEFAULT '1 hour')
 RETURNS json
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pg_catalog, pg_temp
+-- A plan from the time when the group was small would scan all its members.
+SET enable_seqscan = off SET plan_cache_mode = force_generic_plan SET jit = off
 AS $$
 DECLARE
 	own CONSTANT federated.islands := federated.require_group();
@@ -50,7 +95,7 @@ BEGIN
 			ERRCODE = 'invalid_parameter_value',
 			MESSAGE = 'argument "max_samples" is out of range',
 			DETAIL = format('The value must be between 1 and 1000000000000, but is %s.', max_samples);
-	ELSIF ttl NOT BETWEEN interval '1 second' AND interval '1 day' THEN
+	ELSIF NOT federated.lasts_at_most(ttl, '1 day') THEN
 		RAISE EXCEPTION USING
 			ERRCODE = 'invalid_parameter_value',
 			MESSAGE = 'argument "ttl" is out of range',
@@ -87,13 +132,18 @@ LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
 DECLARE
-	calls CONSTANT text[] := '{accept_workload,heartbeat,next_task,decline_task,model,model_slice,begin_update,put_slice,commit_update,submit_evaluation}';
+	calls CONSTANT text[] := '{accept_workload,heartbeat,next_task,check_in,decline_task,model,model_slice,
+							   submit_update,begin_update,put_slice,commit_update,submit_evaluation}';
+	path CONSTANT text := current_setting('request.path', true);
 BEGIN
+	IF token.parent_jti IS NOT NULL THEN
+		PERFORM FROM federated.tokens t WHERE t.jti = token.parent_jti AND t.revoked_at IS NOT NULL;
+	END IF;
 	IF token.revoked_at IS NOT NULL THEN
 		PERFORM federated.refuse_token('It has been revoked, or the device or its group was suspended.');
-	ELSIF EXISTS (SELECT FROM federated.tokens t WHERE t.jti = token.parent_jti AND t.revoked_at IS NOT NULL) THEN
+	ELSIF FOUND THEN
 		PERFORM federated.refuse_token('The group''s token that issued it has been revoked.');
-	ELSIF (substring(current_setting('request.path', true) FROM '^/rpc/(.*)') = ANY (calls)) IS NOT TRUE THEN
+	ELSIF (starts_with(path, '/rpc/') AND substr(path, 6) = ANY (calls)) IS NOT TRUE THEN
 		PERFORM federated.raise_http(ROW('42501', 'permission denied for a device token',
 										 format('It may only call %s.', array_to_string(calls, ', ')), NULL)::federated.failure);
 	END IF;

@@ -20,7 +20,8 @@ BEGIN
 				MESSAGE = format('argument "%s" is missing', name);
 		END IF;
 		RETURN NULL;
-	ELSIF type = 'text' THEN
+	ELSIF type = 'text'
+		OR type IN ('integer', 'bigint') AND length(given) BETWEEN 1 AND 9 AND ltrim(given, '0123456789') = '' THEN
 		RETURN given;
 	END IF;
 	BEGIN
@@ -118,8 +119,9 @@ BEGIN
 		-- A GET that lacks an argument finds no function, so one that only reads asks for it itself.
 		SELECT string_agg(format('%I text%s', part[1], coalesce(' DEFAULT ' || part[3], CASE volatility WHEN 'STABLE' THEN ' DEFAULT NULL' END)),
 						  ', ' ORDER BY place),
-			   string_agg(format('%I %s := federated.read_argument(%L, $%s, %L, %L);', part[1], part[2], part[1], place, part[2],
-								 part[3] IS NULL AND volatility = 'STABLE'), ' ' ORDER BY place),
+			   string_agg(format('%I %s := CASE WHEN %4$L OR $%3$s IS NOT NULL AND %2$L <> ''text'''
+								 ' THEN federated.read_argument(%1$L, $%3$s, %2$L, %4$L) ELSE $%3$s END;', part[1],
+								 part[2], place, part[3] IS NULL AND volatility = 'STABLE'), ' ' ORDER BY place),
 			   coalesce(array_agg(part[1] ORDER BY place) FILTER (WHERE part[3] IS NULL), '{}'),
 			   coalesce(array_agg(part[1] ORDER BY place) FILTER (WHERE part[3] IS NOT NULL), '{}')
 		INTO STRICT signature, variables, needed, optional

@@ -75,8 +75,10 @@ COMMENT ON COLUMN federated.invitations.ca_mac IS 'HMAC-SHA-256 of ca under anot
 CREATE TABLE federated.devices (
 	island_id	bigint PRIMARY KEY REFERENCES federated.islands ON DELETE CASCADE,
 	workload_id	bigint NOT NULL,
-	max_samples	bigint NOT NULL CHECK (max_samples > 0)
+	max_samples	bigint NOT NULL CHECK (max_samples > 0),
+	logged_at	timestamptz
 );
 COMMENT ON TABLE federated.devices IS 'Members of groups that are phones or browsers';
 COMMENT ON COLUMN federated.devices.workload_id IS 'The only workload that the device trains. No foreign key: the limit outlasts the workload';
 COMMENT ON COLUMN federated.devices.max_samples IS 'Sample cap that the group gave with the device''s latest token';
+COMMENT ON COLUMN federated.devices.logged_at IS 'When a change that the device made was last logged';

@@ -59,12 +59,12 @@ $$;
 COMMENT ON FUNCTION federated.token_document(federated.tokens, text) IS 'A token that is handed out, and what its holder must know of it';
 
 CREATE OR REPLACE FUNCTION federated.require_ttl(ttl interval) RETURNS void
-LANGUAGE plpgsql IMMUTABLE
+LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
 BEGIN
 	PERFORM federated.require_argument('ttl', ttl);
-	IF ttl < interval '1 second' OR ttl > interval '366 days' THEN
+	IF NOT federated.lasts_at_most(ttl, '366 days') THEN
 		RAISE EXCEPTION USING
 			ERRCODE = 'invalid_parameter_value',
 			MESSAGE = 'argument "ttl" is out of range',
@@ -73,6 +73,20 @@ BEGIN
 END
 $$;
 COMMENT ON FUNCTION federated.require_ttl(interval) IS 'Refuse (22004, 22023) a lifetime that no token may have';
+
+-- Comparing intervals is not enough: it counts a year as 360 days, so "100 years -35999 days" equals one day.
+CREATE OR REPLACE FUNCTION federated.lasts_at_most(ttl interval, longest interval) RETURNS boolean
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+DECLARE
+	now CONSTANT timestamp := statement_timestamp() AT TIME ZONE 'UTC';
+BEGIN
+	RETURN ttl BETWEEN '1 second' AND longest AND now + ttl BETWEEN now + '1 second' AND now + longest;
+END
+$$;
+COMMENT ON FUNCTION federated.lasts_at_most(interval, interval) IS
+	'Test whether a lifetime is at least a second, and at most the longest';
 
 -- Rotation waits for those who sign with a key, and takes it away from those who come later.
 CREATE OR REPLACE FUNCTION federated.hold_secret() RETURNS bigint
@@ -249,11 +263,16 @@ GRANT EXECUTE ON FUNCTION federated.coordinator_proof(uuid, text) TO federated_a
 -- The caller's own token
 
 CREATE OR REPLACE FUNCTION federated.caller_jti() RETURNS uuid
-LANGUAGE sql STABLE
+LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
-	SELECT CASE WHEN federated.caller_claims() ->> 'jti' ~ '^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$'
-				THEN (federated.caller_claims() ->> 'jti')::uuid END
+DECLARE
+	jti CONSTANT text := federated.caller_claims() ->> 'jti';
+BEGIN
+	-- Every request comes here, and a regular expression would take longer than the lookup of its token.
+	RETURN CASE WHEN jti LIKE '________-____-____-____-____________' AND ltrim(jti, '-0123456789abcdef') = ''
+					 AND length(replace(jti, '-', '')) = 32 THEN jti::uuid END;
+END
 $$;
 COMMENT ON FUNCTION federated.caller_jti() IS 'Identifier of the token of the request; NULL when there is none';
 

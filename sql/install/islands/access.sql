@@ -11,6 +11,19 @@ FROM federated.islands i LEFT JOIN federated.islands g ON g.host_id = i.group_na
 COMMENT ON VIEW federated.effective_islands IS
 	'Islands with what they inherit from their group: its suspension, and the owner that it pays unless the member pays another';
 
+CREATE OR REPLACE VIEW federated.island_presence AS
+SELECT i.id, i.host_id, i.group_name, i.max_islands, i.retired_at, h.client,
+	   greatest(h.last_seen, s.last_seen) AS last_seen,
+	   CASE WHEN i.suspended_at IS NOT NULL
+				 OR i.group_name IN (SELECT g.host_id FROM federated.islands g WHERE g.suspended_at IS NOT NULL)
+			THEN 'suspended'
+			WHEN greatest(h.last_seen, s.last_seen, h.due_at) > (SELECT now() - federated.island_timeout()) THEN 'alive'
+			ELSE 'silent' END AS state
+FROM federated.islands i LEFT JOIN federated.heartbeats h ON h.island_id = i.id
+LEFT JOIN (SELECT o.island_id, max(o.last_seen) FROM federated.spare_heartbeats o GROUP BY 1) s (id, last_seen)
+	USING (id);
+COMMENT ON VIEW federated.island_presence IS 'Whether each Island is alive, silent or suspended';
+
 -- A creator may know who takes part in its sessions, and how many samples count there; nothing else of an Island.
 CREATE POLICY read_participants ON federated.islands FOR SELECT TO federated_creator
 	USING (EXISTS (SELECT FROM federated.participants p WHERE p.island_id = id));
@@ -19,6 +32,7 @@ GRANT SELECT (id, host_id) ON federated.islands TO federated_creator;
 ALTER TABLE federated.islands ENABLE ROW LEVEL SECURITY;
 ALTER TABLE federated.heartbeats ENABLE ROW LEVEL SECURITY;
 ALTER TABLE federated.spare_heartbeats ENABLE ROW LEVEL SECURITY;
+ALTER TABLE federated.group_sizes ENABLE ROW LEVEL SECURITY;
 ALTER TABLE federated.consents ENABLE ROW LEVEL SECURITY;
 CREATE POLICY read_all ON federated.islands FOR SELECT TO federated_admin, federated_viewer, federated_auditor USING (true);
 CREATE POLICY read_all ON federated.heartbeats FOR SELECT TO federated_admin, federated_viewer, federated_auditor USING (true);

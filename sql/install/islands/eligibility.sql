@@ -9,6 +9,9 @@ AS $$
 DECLARE
 	me federated.islands := federated.require_island();
 	workload federated.workloads := federated.get_workload(workload_id);
+	is_repeated CONSTANT boolean := federated.consenting_islands(workload.id, ARRAY[me.id]) <> '{}';
+	detail CONSTANT jsonb := jsonb_build_object('host_id', me.host_id, 'workload', workload.name,
+												'num_samples', num_samples);
 BEGIN
 	IF me.max_islands IS NOT NULL THEN
 		RAISE EXCEPTION USING
@@ -28,9 +31,10 @@ BEGIN
 	VALUES (me.id, workload.id, num_samples)
 	ON CONFLICT ON CONSTRAINT consents_pkey DO UPDATE SET num_samples = excluded.num_samples
 		WHERE c.num_samples IS DISTINCT FROM excluded.num_samples;
-	IF FOUND THEN
-		PERFORM federated.log_event(NULL, 'workload_accepted',
-			jsonb_build_object('host_id', me.host_id, 'workload', workload.name, 'num_samples', num_samples));
+	IF FOUND AND is_repeated THEN
+		PERFORM federated.log_change(me, NULL, 'workload_accepted', detail);
+	ELSIF FOUND THEN
+		PERFORM federated.log_event(NULL, 'workload_accepted', detail);
 		PERFORM federated.wake_worker();
 	END IF;
 END
@@ -138,63 +142,114 @@ $$;
 COMMENT ON FUNCTION federated.unmet_requirement(jsonb, jsonb) IS
 	'Why capabilities do not meet requirements; NULL when they do';
 
--- What a creator wrote is evaluated in steps of its sessions, never for all sessions at once, and once for each change. Some
--- at a time, so that other sessions get their turns. Rows that an Island's call holds are left for later.
-CREATE OR REPLACE FUNCTION federated.judge_islands(workload_id bigint) RETURNS bigint
+CREATE OR REPLACE FUNCTION federated.judged_islands(workload_id bigint, among bigint[], must_meet boolean)
+RETURNS bigint[]
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+SET enable_seqscan = off SET plan_cache_mode = force_generic_plan SET jit = off
+AS $$
+BEGIN
+	IF (SELECT w.requirements = '{}' FROM federated.workloads w WHERE w.id = workload_id) THEN
+		RETURN among;
+	END IF;
+	RETURN ARRAY(
+		SELECT i.id
+		FROM (SELECT c.judged, array_agg(c.island_id) AS ids
+			  FROM (SELECT * FROM federated.consents a WHERE a.island_id = ANY (among) OFFSET 0) c
+			  WHERE c.workload_id = judged_islands.workload_id AND (c.unmet IS NULL OR NOT must_meet) GROUP BY 1) r,
+			LATERAL (SELECT a.id FROM federated.islands a WHERE a.id = ANY (r.ids) AND a.revision = r.judged OFFSET 0) i);
+END
+$$;
+COMMENT ON FUNCTION federated.judged_islands(bigint, bigint[], boolean) IS
+	'List those of some Islands whose present capabilities were checked against a workload''s requirements';
+
+-- A creator's predicate can be slow, so it runs only in steps of the workload's sessions, for a limited time, and once
+-- for each change. Rows that an Island's call holds are left for later.
+CREATE OR REPLACE FUNCTION federated.judge_islands(workload_id bigint, among bigint[]) RETURNS bigint
 LANGUAGE plpgsql VOLATILE
 SET search_path = pg_catalog, pg_temp
+SET enable_seqscan = off SET plan_cache_mode = force_generic_plan SET jit = off
 AS $$
 DECLARE
 	enough CONSTANT timestamptz := clock_timestamp() + interval '0.5 seconds';
-	judged bigint := 0;
+	pending CONSTANT bigint[] := federated.ids_except(among, federated.judged_islands(workload_id, among, false));
+	wanted CONSTANT jsonb := (SELECT w.requirements FROM federated.workloads w WHERE w.id = workload_id);
+	count_now bigint := 0;
 	asked record;
 BEGIN
-	FOR asked IN
-		SELECT c.island_id, i.revision, w.requirements, i.capabilities
-		FROM federated.consents c JOIN federated.islands i ON i.id = c.island_id JOIN federated.workloads w ON w.id = c.workload_id
-		WHERE c.workload_id = judge_islands.workload_id AND c.judged IS DISTINCT FROM i.revision
-		FOR NO KEY UPDATE OF c SKIP LOCKED
+	FOR asked IN SELECT i.id, i.revision, i.capabilities FROM federated.islands i WHERE i.id = ANY (pending)
 	LOOP
-		UPDATE federated.consents c SET judged = asked.revision, unmet = federated.unmet_requirement(asked.requirements, asked.capabilities)
-		WHERE c.workload_id = judge_islands.workload_id AND c.island_id = asked.island_id;
-		judged := judged + 1;
+		UPDATE federated.consents c
+		SET judged = asked.revision, unmet = federated.unmet_requirement(wanted, asked.capabilities)
+		WHERE c.ctid = (SELECT a.ctid FROM federated.consents a
+						WHERE a.island_id = asked.id AND a.workload_id = judge_islands.workload_id
+						FOR NO KEY UPDATE SKIP LOCKED)
+		  AND wanted = (SELECT w.requirements FROM federated.workloads w WHERE w.id = c.workload_id);
+		count_now := count_now + FOUND::integer;
 		EXIT WHEN clock_timestamp() > enough;
 	END LOOP;
-	RETURN judged;
+	RETURN count_now;
 END
 $$;
-COMMENT ON FUNCTION federated.judge_islands(bigint) IS
-	'Compare Islands that accept a workload with its requirements, where that was not done or they have changed; returns how many';
+COMMENT ON FUNCTION federated.judge_islands(bigint, bigint[]) IS
+	'Check those of some Islands whose capabilities have changed against a workload''s requirements, and count them';
 
-CREATE OR REPLACE FUNCTION federated.eligibility(workload_id bigint, OUT island_id bigint, OUT host_id text,
-												 OUT reason text, OUT code text)
-RETURNS SETOF record
-LANGUAGE sql STABLE
+CREATE OR REPLACE FUNCTION federated.qualified_islands(workload_id bigint, among bigint[]) RETURNS bigint[]
+LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
+SET enable_seqscan = off SET plan_cache_mode = force_generic_plan SET jit = off
 AS $$
+DECLARE
+	online CONSTANT bigint[] := federated.online_islands(among, federated.island_timeout(), NULL);
+	unjudged CONSTANT bigint[] := federated.ids_except(online, federated.judged_islands(workload_id, online, false));
+	wanted CONSTANT jsonb := (SELECT w.requirements FROM federated.workloads w WHERE w.id = workload_id);
+BEGIN
+	RETURN federated.judged_islands(workload_id, online, true) || ARRAY(
+		SELECT i.id FROM federated.islands i
+		WHERE i.id = ANY (unjudged) AND federated.unmet_requirement(wanted, i.capabilities) IS NULL);
+END
+$$;
+COMMENT ON FUNCTION federated.qualified_islands(bigint, bigint[]) IS
+	'List those of a workload''s Islands that are online and meet its requirements';
+
+CREATE OR REPLACE FUNCTION federated.eligibility(workload_id bigint, among bigint[] DEFAULT NULL)
+RETURNS TABLE (island_id bigint, host_id text, reason text, code text)
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+SET enable_seqscan = off SET plan_cache_mode = force_generic_plan SET jit = off
+AS $$
+DECLARE
+	workload CONSTANT federated.workloads := (SELECT w FROM federated.workloads w WHERE w.id = workload_id);
+	since CONSTANT timestamptz := clock_timestamp() - federated.island_timeout();
+BEGIN
+	among := coalesce(among, ARRAY(SELECT i.id FROM federated.islands i));
+	RETURN QUERY
 	SELECT i.id, i.host_id, absence.why[2], absence.why[1]
-	FROM federated.workloads w
-	CROSS JOIN federated.effective_islands i
-	LEFT JOIN federated.consents c ON c.island_id = i.id AND c.workload_id = w.id
-	LEFT JOIN federated.last_calls() h ON h.island_id = i.id
-	CROSS JOIN LATERAL (SELECT CASE WHEN c.judged = i.revision THEN c.unmet
-									WHEN c.island_id IS NOT NULL AND w.requirements <> '{}' THEN federated.unmet_requirement(w.requirements, i.capabilities) END OFFSET 0) u (unmet)
-	CROSS JOIN LATERAL (SELECT CASE WHEN c.island_id IS NOT NULL AND w.training ? 'requires_fed' THEN federated.too_old_for_workload(
-									w.training, (SELECT b.client FROM federated.heartbeats b WHERE b.island_id = i.id)) END OFFSET 0) o (outdated)
+	FROM (SELECT e.id, e.host_id, e.revision, e.capabilities, e.suspended_at FROM federated.effective_islands e
+		  WHERE e.id = ANY (among) AND e.max_islands IS NULL AND e.retired_at IS NULL AND workload.id IS NOT NULL) i
+	LEFT JOIN LATERAL (
+		SELECT a.island_id, CASE WHEN workload.requirements = '{}' THEN NULL WHEN a.judged = i.revision THEN a.unmet
+								 ELSE federated.unmet_requirement(workload.requirements, i.capabilities) END AS unmet
+		FROM federated.consents a WHERE a.island_id = i.id AND a.workload_id = workload.id OFFSET 0) c ON true
+	LEFT JOIN LATERAL (SELECT * FROM federated.heartbeats a WHERE a.island_id = c.island_id OFFSET 0) b ON true
+	CROSS JOIN LATERAL (
+		SELECT greatest(b.last_seen, (SELECT max(s.last_seen) FROM federated.spare_heartbeats s WHERE s.island_id = i.id)),
+			   CASE WHEN c.island_id IS NOT NULL AND workload.training ? 'requires_fed'
+					THEN federated.too_old_for_workload(workload.training, b.client) END OFFSET 0) h (at, outdated)
 	CROSS JOIN LATERAL (SELECT CASE
 		WHEN i.suspended_at IS NOT NULL THEN ARRAY['suspended', 'suspended']
 		WHEN c.island_id IS NULL THEN ARRAY['not_accepted', 'has not accepted the workload']
-		WHEN u.unmet IS NOT NULL THEN ARRAY['requirements', u.unmet]
+		WHEN c.unmet IS NOT NULL THEN ARRAY['requirements', c.unmet]
 		WHEN h.at IS NULL THEN ARRAY['never_connected', 'has never connected']
-		WHEN o.outdated IS NOT NULL THEN ARRAY['outdated', o.outdated]
-		WHEN h.at < clock_timestamp() - (SELECT federated.island_timeout()) THEN ARRAY['offline',
+		WHEN h.outdated IS NOT NULL THEN ARRAY['outdated', h.outdated]
+		WHEN greatest(h.at, b.due_at) < since THEN ARRAY['offline',
 			format('has not connected for %s s', floor(extract(epoch FROM clock_timestamp() - h.at))::bigint)]
-		END) absence (why)
-	WHERE w.id = eligibility.workload_id AND i.max_islands IS NULL AND i.retired_at IS NULL
-	ORDER BY i.host_id COLLATE "C"
+		END OFFSET 0) absence (why)
+	ORDER BY i.host_id COLLATE "C";
+END
 $$;
-COMMENT ON FUNCTION federated.eligibility(bigint) IS
-	'Every Island, and why it may not take part in sessions of a workload (NULL: it may)';
+COMMENT ON FUNCTION federated.eligibility(bigint, bigint[]) IS
+	'For some Islands (NULL: all), say why each cannot train a workload now; the reason is NULL if it can';
 
 CREATE OR REPLACE FUNCTION @extschema@.federated_island_readiness(workload_id bigint)
 RETURNS TABLE (host_id text, eligible boolean, reason text, code text)

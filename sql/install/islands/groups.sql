@@ -146,15 +146,22 @@ COMMENT ON FUNCTION federated.check_group_prefix(text) IS
 
 -- A retired member counts until its sessions end, or a group could send any number of updates to one round.
 CREATE OR REPLACE FUNCTION federated.require_room(own federated.islands, newcomer text) RETURNS void
-LANGUAGE plpgsql STABLE
+LANGUAGE plpgsql VOLATILE
 SET search_path = pg_catalog, pg_temp
 AS $$
+DECLARE
+	others bigint := (SELECT g.at_most FROM federated.group_sizes g WHERE g.island_id = own.id);
 BEGIN
-	IF (SELECT count(*) FROM federated.islands i
+	IF others IS NULL OR others >= own.max_islands THEN
+		SELECT count(*) INTO others FROM federated.islands i
 		WHERE i.group_name = own.host_id AND i.host_id <> newcomer
-		  AND (i.retired_at IS NULL OR i.suspended_at IS NOT NULL
-			   OR i.id IN (SELECT p.island_id FROM federated.sessions s JOIN federated.participants p ON p.session_id = s.id
-						   WHERE s.finished_at IS NULL))) >= own.max_islands THEN
+		  AND (i.retired_at IS NULL OR i.suspended_at IS NOT NULL OR EXISTS (
+				SELECT FROM federated.participants p JOIN federated.sessions s ON s.id = p.session_id
+				WHERE p.island_id = i.id AND s.finished_at IS NULL));
+	END IF;
+	INSERT INTO federated.group_sizes VALUES (own.id, others + 1)
+	ON CONFLICT (island_id) DO UPDATE SET at_most = excluded.at_most;
+	IF others >= own.max_islands THEN
 		RAISE EXCEPTION USING
 			ERRCODE = 'object_not_in_prerequisite_state',
 			MESSAGE = format('group "%s" has reached its cap of %s Islands', own.host_id, own.max_islands),
@@ -231,6 +238,7 @@ BEGIN
 	FROM (SELECT c.workload_id FROM federated.consents c WHERE c.island_id = member.id
 		  UNION SELECT t.workload_id FROM federated.trash t WHERE t.version IS NULL) w (id);
 	UPDATE federated.islands i SET retired_at = now(), capabilities = '{}', revision = i.revision + 1 WHERE i.id = member.id;
+	PERFORM federated.revoke_device_tokens(member);
 	PERFORM federated.log_event(NULL, 'member_retired', jsonb_build_object('host_id', host_id, 'group', own.host_id));
 	PERFORM federated.make_durable();
 END

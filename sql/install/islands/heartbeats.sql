@@ -24,49 +24,54 @@ END
 $$;
 COMMENT ON FUNCTION federated.why_out(bigint) IS 'Why an Island gets no tasks, however short its silence; NULL: it may get some';
 
-CREATE OR REPLACE FUNCTION federated.last_calls() RETURNS TABLE (island_id bigint, at timestamptz)
+CREATE OR REPLACE FUNCTION federated.claimed_program() RETURNS text
 LANGUAGE sql STABLE
-SET search_path = pg_catalog, pg_temp
-AS $$
-	SELECT c.island_id, max(c.last_seen)
-	FROM (SELECT h.island_id, h.last_seen FROM federated.heartbeats h UNION ALL SELECT s.island_id, s.last_seen FROM federated.spare_heartbeats s) c
-	GROUP BY c.island_id
-$$;
-COMMENT ON FUNCTION federated.last_calls() IS 'last_heard() of all Islands that have ever called, for queries about many';
+RETURN coalesce(nullif(current_setting('request.headers', true), '')::json ->> 'user-agent',
+				current_setting('application_name'));
+COMMENT ON FUNCTION federated.claimed_program() IS 'Return the User-Agent or application_name as the caller sent it';
 
 CREATE OR REPLACE FUNCTION federated.calling_program() RETURNS text
 LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
 BEGIN
-	RETURN federated.one_line(coalesce(nullif(current_setting('request.headers', true), '')::json ->> 'user-agent',
-									   current_setting('application_name')), 100);
+	RETURN federated.one_line(federated.claimed_program(), 100);
 END
 $$;
-COMMENT ON FUNCTION federated.calling_program() IS 'Program and version that the caller says it is';
+COMMENT ON FUNCTION federated.calling_program() IS
+	'Return the name and version of the caller''s program, made safe to print';
 
 CREATE OR REPLACE FUNCTION federated.note_heartbeat(island_id bigint) RETURNS void
 LANGUAGE plpgsql VOLATILE
 SET search_path = pg_catalog, pg_temp
 AS $$
 DECLARE
-	before CONSTANT timestamptz := federated.last_heard(island_id);
-	last_client text;
+	before record;
+	program text;
 BEGIN
-	IF before BETWEEN clock_timestamp() - interval '1 second' AND clock_timestamp() THEN
+	SELECT h.last_seen, h.due_at, h.client INTO before
+	FROM federated.heartbeats h WHERE h.island_id = note_heartbeat.island_id;
+	IF before.last_seen BETWEEN clock_timestamp() - interval '1 second' AND clock_timestamp() THEN
 		RETURN;
 	END IF;
-	SELECT h.client INTO last_client FROM federated.heartbeats h WHERE h.island_id = note_heartbeat.island_id;
+	program := left(federated.claimed_program(), 100);
+	IF program IS DISTINCT FROM before.client THEN
+		program := federated.calling_program();
+	END IF;
 	-- Many clients open a transaction with their first call and leave it open while they train.
-	IF pg_try_advisory_xact_lock(hashtextextended('federated.heartbeats', island_id)) THEN
-		INSERT INTO federated.heartbeats VALUES (island_id, clock_timestamp(), federated.calling_program())
-		ON CONFLICT ON CONSTRAINT heartbeats_pkey DO UPDATE SET last_seen = excluded.last_seen, client = excluded.client, gone = false;
-	ELSE
+	IF NOT pg_try_advisory_xact_lock(hashtextextended('federated.heartbeats', island_id)) THEN
+		before.last_seen := federated.last_heard(island_id);
 		INSERT INTO federated.spare_heartbeats VALUES (island_id, pg_backend_pid(), clock_timestamp())
 		ON CONFLICT ON CONSTRAINT spare_heartbeats_pkey DO UPDATE SET last_seen = excluded.last_seen;
+	ELSIF FOUND THEN
+		UPDATE federated.heartbeats h SET last_seen = clock_timestamp(), client = program, gone = false
+		WHERE h.island_id = note_heartbeat.island_id;
+	ELSE
+		INSERT INTO federated.heartbeats VALUES (island_id, clock_timestamp(), program) ON CONFLICT DO NOTHING;
 	END IF;
-	-- New, back after a silence, or updated: a session may be waiting for it.
-	IF before IS NULL OR before < clock_timestamp() - federated.island_timeout() OR last_client <> federated.calling_program() THEN
+	-- A session may be waiting for an Island that is new, back after a silence, or updated.
+	IF greatest(before.last_seen, before.due_at, '-infinity') < clock_timestamp() - federated.island_timeout()
+		OR before.client <> program THEN
 		PERFORM federated.wake_worker();
 	END IF;
 END
@@ -85,9 +90,8 @@ COMMENT ON FUNCTION federated.forget_spare_heartbeats(timestamptz, timestamptz) 
 	'Housekeeping: those before and after these times that no open call holds';
 
 CREATE OR REPLACE FUNCTION federated.island_timeout() RETURNS interval
-LANGUAGE plpgsql STABLE
-SET search_path = pg_catalog, pg_temp
-AS $$ BEGIN RETURN make_interval(secs => federated.setting('island_timeout')::integer); END $$;
+LANGUAGE sql STABLE
+RETURN make_interval(secs => federated.setting('island_timeout')::integer);
 COMMENT ON FUNCTION federated.island_timeout() IS 'federated.island_timeout as an interval';
 
 CREATE OR REPLACE FUNCTION @extschema@.federated_heartbeat(capabilities jsonb DEFAULT NULL) RETURNS json
@@ -100,7 +104,7 @@ BEGIN
 	IF capabilities IS NOT NULL AND capabilities <> federated.full_capabilities(me) THEN
 		PERFORM federated.require_capabilities(capabilities);
 		UPDATE federated.islands i SET capabilities = federated_heartbeat.capabilities, revision = i.revision + 1 WHERE i.id = me.id;
-		PERFORM federated.log_event(federated.daily_chain(), 'island_changed',
+		PERFORM federated.log_change(me, federated.daily_chain(), 'island_changed',
 			jsonb_build_object('host_id', me.host_id, 'capabilities', federated.without_labels(capabilities)));
 		PERFORM federated.wake_worker();
 	ELSE
@@ -133,7 +137,8 @@ BEGIN
 	END IF;
 	INSERT INTO federated.heartbeats (island_id, last_seen, gone, stopped_at)
 	VALUES (me.id, clock_timestamp() + make_interval(secs => coalesce(seconds, -86400)), seconds IS NULL, CASE WHEN seconds IS NULL THEN clock_timestamp() END)
-	ON CONFLICT ON CONSTRAINT heartbeats_pkey DO UPDATE SET last_seen = excluded.last_seen, gone = excluded.gone, stopped_at = excluded.stopped_at;
+	ON CONFLICT ON CONSTRAINT heartbeats_pkey DO UPDATE SET last_seen = excluded.last_seen, gone = excluded.gone, stopped_at = excluded.stopped_at,
+		due_at = NULL;
 	DELETE FROM federated.spare_heartbeats s WHERE s.island_id = me.id AND s.pid IN
 		(SELECT o.pid FROM federated.spare_heartbeats o WHERE o.island_id = me.id FOR UPDATE SKIP LOCKED);
 	PERFORM federated.wake_worker();

@@ -1,21 +1,46 @@
 -- Islands: who is calling, registration and removal.
 
+CREATE OR REPLACE FUNCTION federated.authenticated_row() RETURNS federated.islands
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+DECLARE
+	claimed text;
+	own federated.islands;
+BEGIN
+	-- Two queries, so that each finds its row by an index: every call of every Island comes here.
+	IF NOT federated.caller_is('federated_island') THEN
+		RETURN NULL;
+	ELSIF session_user = 'federated_authenticator' THEN
+		claimed := federated.caller_claims() ->> 'host_id';
+		SELECT * INTO own FROM federated.islands i WHERE i.host_id = claimed;
+	ELSE
+		claimed := federated.login_name(session_user);
+		SELECT * INTO own FROM federated.islands i WHERE i.role_name = claimed::name;
+	END IF;
+	RETURN own;
+END
+$$;
+COMMENT ON FUNCTION federated.authenticated_row() IS
+	'Return the Island or group that the caller has logged in as, or NULL';
+
 CREATE OR REPLACE FUNCTION federated.authenticated_island() RETURNS bigint
 LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
 BEGIN
-	IF NOT federated.caller_is('federated_island') THEN
-		RETURN NULL;
-	END IF;
-	-- Two queries, so that each finds its row by an index: every call of every Island comes here.
-	IF session_user = 'federated_authenticator' THEN
-		RETURN (SELECT i.id FROM federated.islands i WHERE i.host_id = federated.caller_claims() ->> 'host_id');
-	END IF;
-	RETURN (SELECT i.id FROM federated.islands i WHERE i.role_name = federated.login_name(session_user)::name);
+	RETURN (federated.authenticated_row()).id;
 END
 $$;
-COMMENT ON FUNCTION federated.authenticated_island() IS 'The Island or group that the caller''s token or role identifies; NULL if none';
+COMMENT ON FUNCTION federated.authenticated_island() IS
+	'Return the id of the Island or group that the caller has logged in as, or NULL';
+
+CREATE OR REPLACE FUNCTION federated.named_member() RETURNS text
+LANGUAGE sql STABLE
+RETURN coalesce(nullif(current_setting('federated_group.member', true), ''),
+				CASE WHEN session_user = 'federated_authenticator'
+					 THEN nullif(current_setting('request.headers', true), '')::json ->> 'x-federated-member' END);
+COMMENT ON FUNCTION federated.named_member() IS 'Return the member for which a group claims to act, or NULL';
 
 -- A name that is not a member is an error and not NULL, because callers that are no Island may see more.
 CREATE OR REPLACE FUNCTION federated.caller_island() RETURNS bigint
@@ -23,12 +48,9 @@ LANGUAGE plpgsql STABLE SECURITY DEFINER
 SET search_path = pg_catalog, pg_temp
 AS $$
 DECLARE
-	member text := nullif(current_setting('federated_group.member', true), '');
+	member CONSTANT text := federated.named_member();
 BEGIN
-	IF member IS NULL AND session_user = 'federated_authenticator' THEN
-		member := nullif(current_setting('request.headers', true), '')::json ->> 'x-federated-member';
-	END IF;
-	RETURN CASE WHEN member IS NULL THEN federated.authenticated_island() ELSE federated.require_member(member) END;
+	RETURN CASE WHEN member IS NULL THEN (federated.authenticated_row()).id ELSE federated.require_member(member) END;
 END
 $$;
 COMMENT ON FUNCTION federated.caller_island() IS
@@ -85,8 +107,13 @@ AS $$
 DECLARE
 	me federated.islands;
 BEGIN
-	SELECT * INTO me FROM federated.islands i WHERE i.id = federated.caller_island();
-	IF NOT FOUND THEN
+	IF federated.named_member() IS NULL THEN
+		me := federated.authenticated_row();
+	ELSE
+		me.id := federated.caller_island();
+		SELECT * INTO me FROM federated.islands i WHERE i.id = me.id;
+	END IF;
+	IF me.id IS NULL THEN
 		-- Who was one before, and finds a list that is still to be restored, asks again after such a code.
 		RAISE EXCEPTION USING
 			ERRCODE = CASE WHEN federated.restoring() OR NOT (SELECT q.is_called FROM federated.islands_id_seq q)
@@ -97,8 +124,12 @@ BEGIN
 									' federated_move_login(%1$L, %1$L);', session_user)
 						ELSE 'An administrator can register it with federated_register_island(host_id, capabilities, role_name).' END;
 	END IF;
-	me := federated.effective_island(me);
-	PERFORM federated.refuse_suspended(me);
+	IF me.group_name IS NOT NULL AND me.suspended_at IS NULL THEN
+		SELECT g.suspended_at INTO me.suspended_at FROM federated.islands g WHERE g.host_id = me.group_name;
+	END IF;
+	IF me.suspended_at IS NOT NULL THEN
+		PERFORM federated.refuse_suspended(federated.effective_island(me));
+	END IF;
 	-- A member may have a token of its own.
 	IF me.retired_at IS NOT NULL THEN
 		RAISE EXCEPTION USING
@@ -137,6 +168,8 @@ LANGUAGE plpgsql VOLATILE
 SET search_path = pg_catalog, pg_temp
 AS $$
 DECLARE
+	-- Beside an argument of type name, host_id has the collation "C", with which no index can find it.
+	host CONSTANT text COLLATE "default" := host_id;
 	new_id bigint;
 BEGIN
 	PERFORM federated.require_argument('host_id', host_id);
@@ -159,14 +192,14 @@ BEGIN
 
 	PERFORM federated.note_login(role_name) WHERE role_name IS NOT NULL;
 	INSERT INTO federated.islands (host_id, capabilities, role_name, account_id)
-	VALUES (host_id, capabilities, federated.login_name(role_name), federated.open_account('island', host_id))
+	VALUES (host_id, capabilities, federated.login_name(role_name), federated.open_account('island', host))
 	ON CONFLICT DO NOTHING RETURNING id INTO new_id;
 	IF new_id IS NULL THEN
 		RAISE EXCEPTION USING
 			ERRCODE = 'unique_violation',
 			MESSAGE = concat('Island "', host_id, '"', ' or one with role "' || role_name || '"', ' already exists');
 	END IF;
-	PERFORM federated.check_group_prefix(host_id);
+	PERFORM federated.check_group_prefix(host);
 	PERFORM federated.log_event(NULL, 'island_registered', jsonb_build_object('host_id', host_id, 'role_name', role_name));
 	RETURN new_id;
 END
@@ -220,6 +253,9 @@ BEGIN
 	UPDATE federated.islands i SET suspended_at = now(), suspend_reason = reason
 	WHERE i.id = island.id AND i.suspended_at IS NULL;
 	IF FOUND THEN
+		-- A retired member counts against its group's cap again.
+		DELETE FROM federated.group_sizes z USING federated.islands g
+		WHERE g.host_id = island.group_name AND z.island_id = g.id AND island.retired_at IS NOT NULL;
 		PERFORM federated.revoke_device_tokens(island);
 		PERFORM federated.log_event(NULL, 'island_suspended', jsonb_build_object('host_id', host_id, 'reason', reason));
 		PERFORM federated.wake_worker();

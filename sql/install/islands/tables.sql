@@ -41,7 +41,8 @@ CREATE TABLE federated.heartbeats (
 	last_seen	timestamptz NOT NULL,
 	client		text,
 	gone		boolean NOT NULL DEFAULT false,
-	stopped_at	timestamptz
+	stopped_at	timestamptz,
+	due_at		timestamptz
 ) WITH (fillfactor = 50);
 COMMENT ON TABLE federated.heartbeats IS 'Time of each Island''s last contact';
 COMMENT ON COLUMN federated.heartbeats.client IS 'Name and version of the client program';
@@ -71,3 +72,13 @@ COMMENT ON TABLE federated.consents IS 'Workloads that each Island has accepted'
 COMMENT ON COLUMN federated.consents.num_samples IS 'Size of its data for the workload, as declared';
 COMMENT ON COLUMN federated.consents.judged IS 'Revision of the Island''s capabilities that were last compared with the workload''s requirements';
 COMMENT ON COLUMN federated.consents.unmet IS 'The requirement that they did not meet; NULL if all were met';
+
+CREATE INDEX ON federated.islands (id) WHERE suspended_at IS NOT NULL;
+
+CREATE TABLE federated.group_sizes (
+	island_id	bigint PRIMARY KEY REFERENCES federated.islands ON DELETE CASCADE,
+	at_most		integer NOT NULL
+);
+COMMENT ON TABLE federated.group_sizes IS
+	'Upper bounds on the members that count against a group''s cap. A missing row is counted again, so dumps omit these';
+COMMENT ON COLUMN federated.heartbeats.due_at IS 'When federated_check_in() last told the device to return';

@@ -105,6 +105,9 @@ LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
 BEGIN
+	IF NOT federated.needs_local_steps(session.config) THEN
+		RETURN;
+	END IF;
 	RETURN QUERY
 	SELECT federated.message('outdated_sites',
 		'these sites are left out until they update fed to 0.6.0, which this recipe needs for SCAFFOLD and FedNova: '
@@ -112,7 +115,7 @@ BEGIN
 		array_agg(DISTINCT coalesce(i.group_name, i.host_id)))
 	FROM federated.workloads w JOIN federated.consents c ON c.workload_id = w.id
 	JOIN federated.islands i ON i.id = c.island_id JOIN federated.heartbeats h ON h.island_id = i.id
-	WHERE w.id = session.workload_id AND federated.needs_local_steps(session.config)
+	WHERE w.id = session.workload_id
 	  AND federated.is_wanted(session.config, i.host_id) AND federated.uncounted_steps(session, w, h) IS NOT NULL
 	HAVING count(*) > 0;
 END

@@ -21,15 +21,20 @@ $$;
 COMMENT ON FUNCTION federated.check_stopped() IS 'Checks of federated.health(): sessions that wait for an administrator, and those that have failed';
 
 CREATE OR REPLACE FUNCTION federated.silent_islands(OUT host_id text, OUT seconds float8) RETURNS SETOF record
-LANGUAGE sql STABLE
+LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
-	SELECT i.host_id, extract(epoch FROM statement_timestamp() - h.at)::float8
-	FROM federated.effective_islands i CROSS JOIN LATERAL federated.last_heard(i.id) h (at)
-	WHERE i.suspended_at IS NULL AND coalesce(h.at < statement_timestamp() - federated.island_timeout(), true)
-	  AND i.id IN (SELECT c.island_id FROM federated.consents c JOIN federated.sessions s ON s.workload_id = c.workload_id
-				   WHERE s.status IN ('recruiting', 'training') AND NOT federated.is_intermittent(s.config))
-	ORDER BY 2 DESC NULLS FIRST, i.host_id COLLATE "C"
+DECLARE
+	expected CONSTANT bigint[] := ARRAY(
+		SELECT unnest(ARRAY(SELECT c.island_id FROM federated.consents c WHERE c.workload_id = s.workload_id))
+		FROM federated.sessions s
+		WHERE s.status IN ('recruiting', 'training') AND NOT federated.is_intermittent(s.config));
+BEGIN
+	RETURN QUERY
+	SELECT i.host_id, extract(epoch FROM statement_timestamp() - i.last_seen)::float8
+	FROM federated.island_presence i WHERE i.id = ANY (expected) AND i.state = 'silent'
+	ORDER BY 2 DESC NULLS FIRST, i.host_id COLLATE "C";
+END
 $$;
 COMMENT ON FUNCTION federated.silent_islands() IS
 	'Islands that accept the workload of an active session, unless it is intermittent, and were not heard from for federated.island_timeout; seconds: NULL for never';

@@ -1,46 +1,64 @@
 -- The session document.
 
--- Of a private session, what a single Island sent is for the administrator and
--- the Island (update_secret); where Islands are drawn, so is what tells when it
--- took part (cohort_secret).
-CREATE OR REPLACE FUNCTION federated.participant_cards(session_id uuid) RETURNS json
-LANGUAGE sql STABLE
+CREATE OR REPLACE FUNCTION federated.shown_status(status text, left_at timestamptz, session_status text, secret boolean)
+RETURNS text
+LANGUAGE sql IMMUTABLE
+RETURN CASE WHEN NOT secret THEN status WHEN left_at IS NOT NULL THEN 'dropped'
+			WHEN session_status = 'completed' THEN 'completed' ELSE 'invited' END;
+COMMENT ON FUNCTION federated.shown_status(text, timestamptz, text, boolean) IS
+	'Return a participant''s status, without revealing whether a secret sample has drawn it';
+
+-- In a differentially private session, only administrators and the Island itself see what it sent. With a secret
+-- sample, that also holds for anything that tells when it took part.
+CREATE OR REPLACE FUNCTION federated.participant_cards(session federated.sessions, among bigint[]) RETURNS json
+LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
+SET enable_seqscan = off SET plan_cache_mode = force_generic_plan SET jit = off
 AS $$
-	-- What rounds that have ended left is kept with each participant; beside it is what the open one has so far.
-	-- Who calls and what is secret is asked once, not for each of hundreds of Islands.
-	WITH shown AS MATERIALIZED (
-		SELECT p.*, i.host_id, s.status AS session_status, s.workload_id, newest.id AS newest_id, newest.kind AS newest_kind,
-			   p.island_id IS DISTINCT FROM (SELECT federated.caller_island()) AND s.id IN (SELECT federated.secret_sessions(false)) AS update_secret,
-			   p.island_id IS DISTINCT FROM (SELECT federated.caller_island()) AND s.id IN (SELECT federated.secret_sessions(true)) AS cohort_secret
-		FROM federated.participants p JOIN federated.islands i ON i.id = p.island_id JOIN federated.sessions s ON s.id = p.session_id
-		LEFT JOIN (SELECT u.id, u.island_id, r.kind FROM federated.open_round_of(participant_cards.session_id) r
-				   JOIN federated.updates u ON u.round_id = r.id AND u.state = 'accepted' AND NOT r.compares) newest ON newest.island_id = p.island_id
-		WHERE p.session_id = participant_cards.session_id
-		  -- an Island sees itself and no other
-		  AND (p.island_id = (SELECT federated.caller_island()) OR (SELECT federated.caller_island()) IS NULL)
-	)
-	SELECT coalesce(json_agg(json_build_object(
-			   'host_id', p.host_id,
-			   'status', CASE WHEN NOT p.cohort_secret THEN p.status WHEN p.left_at IS NOT NULL THEN 'dropped'
-							  WHEN p.session_status = 'completed' THEN 'completed' ELSE 'invited' END,
-			   'rounds_completed', CASE WHEN NOT p.cohort_secret THEN p.rounds_completed + coalesce(p.newest_kind = 'train', false)::integer END,
-			   'total_samples', coalesce(CASE WHEN NOT p.cohort_secret THEN p.total_samples ELSE
-					(SELECT c.num_samples FROM federated.consents c WHERE c.workload_id = p.workload_id AND c.island_id = p.island_id) END, 0),
-			   'approved_samples', federated.approved_samples(p.island_id, p.workload_id),
-			   'reason', CASE WHEN NOT p.cohort_secret THEN p.reason END,
-			   'last_seen', federated.last_heard(p.island_id),
-			   'metrics', CASE WHEN NOT p.update_secret THEN
-					(SELECT u.metrics FROM federated.updates u WHERE u.id = coalesce(p.newest_id, p.last_update_id)) END,
-			   'contribution', CASE WHEN NOT p.update_secret THEN
-					(SELECT json_build_object('round', r.round_no, 'cosine', u.cosine, 'norm_share', u.norm_share,
-											  'leave_one_out', u.leave_one_out)
-					 FROM federated.updates u JOIN federated.rounds r ON r.id = u.round_id WHERE u.id = p.measured_update_id) END)
-		   ORDER BY p.host_id COLLATE "C"), '[]')
-	FROM shown p
+DECLARE
+	me CONSTANT bigint := federated.caller_island();
+	update_secret CONSTANT boolean := me IS NULL AND session.id IN (SELECT federated.secret_sessions(false));
+	cohort_secret CONSTANT boolean := me IS NULL AND session.id IN (SELECT federated.secret_sessions(true));
+	round CONSTANT federated.rounds := federated.open_round_of(session.id);
+	-- Few Islands have a cap of their own, or a second connection.
+	caps CONSTANT jsonb := (SELECT jsonb_object_agg(i.host_id, federated.approved_samples(i.id, session.workload_id))
+							FROM federated.islands i
+							WHERE i.id = ANY (ARRAY(SELECT c.island_id FROM federated.sample_ceilings c)));
+	spare CONSTANT bigint[] := ARRAY(SELECT DISTINCT s.island_id FROM federated.spare_heartbeats s);
+	-- A participant's row has the results of closed rounds only.
+	newest CONSTANT jsonb := (SELECT jsonb_object_agg(u.island_id, u.id) FROM federated.updates u
+							  WHERE u.round_id = round.id AND u.state = 'accepted' AND NOT round.compares);
+BEGIN
+	among := CASE WHEN me IS NOT NULL THEN ARRAY[me] ELSE coalesce(among,
+		ARRAY(SELECT p.island_id FROM federated.participants p WHERE p.session_id = session.id)) END;
+	RETURN (SELECT coalesce(json_agg(json_build_object(
+			'host_id', p.host_id, 'status', federated.shown_status(p.status, p.left_at, session.status, cohort_secret),
+			'rounds_completed', CASE WHEN NOT cohort_secret THEN
+				p.rounds_completed + (p.newest_id IS NOT NULL AND round.kind = 'train')::integer END,
+			'total_samples', coalesce(CASE WHEN NOT cohort_secret THEN p.total_samples ELSE
+				(SELECT c.num_samples FROM federated.consents c
+				 WHERE c.workload_id = session.workload_id AND c.island_id = p.island_id) END, 0),
+			'approved_samples', least(p.max_samples, (caps ->> p.host_id)::bigint, (caps ->> p.group_name)::bigint),
+			'reason', CASE WHEN NOT cohort_secret THEN p.reason END,
+			'last_seen', CASE WHEN p.island_id = ANY (spare) THEN federated.last_heard(p.island_id) ELSE p.last_seen END,
+			'metrics', CASE WHEN NOT update_secret AND coalesce(p.newest_id, p.last_update_id) IS NOT NULL THEN
+				(SELECT u.metrics FROM federated.updates u WHERE u.id = coalesce(p.newest_id, p.last_update_id)) END,
+			'contribution', CASE WHEN NOT update_secret AND p.measured_update_id IS NOT NULL THEN
+				(SELECT json_build_object('round', r.round_no, 'cosine', u.cosine, 'norm_share', u.norm_share,
+										  'leave_one_out', u.leave_one_out)
+				 FROM federated.updates u JOIN federated.rounds r ON r.id = u.round_id
+				 WHERE u.id = p.measured_update_id) END)), '[]')
+		FROM (SELECT a.*, i.host_id, i.group_name, (newest -> a.island_id::text)::bigint AS newest_id,
+					 (SELECT d.max_samples FROM federated.devices d WHERE d.island_id = a.island_id),
+					 (SELECT h.last_seen FROM federated.heartbeats h WHERE h.island_id = a.island_id)
+			  FROM federated.participants a,
+				   LATERAL (SELECT e.host_id, e.group_name FROM federated.islands e WHERE e.id = a.island_id OFFSET 0) i
+			  WHERE a.session_id = session.id AND a.island_id = ANY (among) ORDER BY i.host_id COLLATE "C") p);
+END
 $$;
-COMMENT ON FUNCTION federated.participant_cards(uuid) IS
-	'Participants of a session as JSON, as far as the caller may know them; an Island sees only its own';
+COMMENT ON FUNCTION federated.participant_cards(federated.sessions, bigint[]) IS
+	'Describe some participants of a session (NULL: all) as far as the caller may know them; an Island sees only'
+	' itself';
 
 CREATE OR REPLACE FUNCTION federated.round_list(session_id uuid, skipped integer) RETURNS json
 LANGUAGE sql STABLE
@@ -61,20 +79,48 @@ AS $$
 $$;
 COMMENT ON FUNCTION federated.round_list(uuid, integer) IS 'Rounds of a session as JSON, without so many of the first';
 
-CREATE OR REPLACE FUNCTION federated.islands_of_other_workloads(workload_id bigint) RETURNS SETOF bigint
-LANGUAGE sql STABLE
+CREATE OR REPLACE FUNCTION federated.concerned_islands(workload_id bigint) RETURNS bigint[]
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+SET enable_seqscan = off SET plan_cache_mode = force_generic_plan SET jit = off
+AS $$
+DECLARE
+	own CONSTANT bigint[] := ARRAY(SELECT c.island_id FROM federated.consents c
+								   WHERE c.workload_id = concerned_islands.workload_id);
+	-- Devices belong to one workload. Taking a fleet out at once spares the sites of another workload its cost.
+	others CONSTANT bigint[] := federated.ids_except(ARRAY(SELECT i.id FROM federated.islands i), own || ARRAY(
+		SELECT d.island_id FROM federated.devices d WHERE d.workload_id <> concerned_islands.workload_id));
+BEGIN
+	RETURN own || ARRAY(
+		SELECT i.id FROM federated.islands i WHERE i.id = ANY (others) AND (
+			SELECT bool_and(tie.id <> concerned_islands.workload_id) IS NOT TRUE
+			FROM (SELECT c.workload_id FROM federated.consents c WHERE c.island_id = i.id
+				  UNION ALL SELECT i.invited_to
+				  UNION ALL SELECT t.workload_id FROM federated.tokens t WHERE t.host_id = coalesce(i.group_name, i.host_id)
+					 AND t.revoked_at IS NULL AND t.expires_at > now()) tie (id)));
+END
+$$;
+COMMENT ON FUNCTION federated.concerned_islands(bigint) IS
+	'List all Islands except those that have accepted or were invited to other workloads only';
+
+CREATE OR REPLACE FUNCTION federated.unready_islands(session federated.sessions) RETURNS bigint[]
+LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
-	SELECT tie.island_id
-	FROM (SELECT c.island_id, c.workload_id FROM federated.consents c
-		  UNION ALL SELECT i.id, i.invited_to FROM federated.islands i
-		  UNION ALL SELECT i.id, t.workload_id FROM federated.tokens t JOIN federated.islands i ON coalesce(i.group_name, i.host_id) = t.host_id
-					WHERE t.revoked_at IS NULL AND t.expires_at > now()) tie
-	GROUP BY tie.island_id HAVING bool_and(tie.workload_id <> islands_of_other_workloads.workload_id)
+DECLARE
+	listed CONSTANT text[] := ARRAY(SELECT jsonb_array_elements_text(session.config -> 'islands'));
+BEGIN
+	RETURN federated.ids_except(CASE WHEN session.config ? 'islands'
+		THEN ARRAY(SELECT i.id FROM federated.islands i WHERE i.host_id = ANY (listed) OR i.group_name = ANY (listed))
+		ELSE federated.concerned_islands(session.workload_id)
+			|| ARRAY(SELECT i.id FROM federated.islands i WHERE i.host_id = session.config ->> 'trusted_island') END,
+		federated.eligible_for(session));
+END
 $$;
-COMMENT ON FUNCTION federated.islands_of_other_workloads(bigint) IS 'Islands that have accepted or were invited to other workloads, but not this one';
+COMMENT ON FUNCTION federated.unready_islands(federated.sessions) IS
+	'List the registered Islands that a session wants and cannot invite now';
 
-CREATE OR REPLACE FUNCTION federated.absent_islands(session federated.sessions)
+CREATE OR REPLACE FUNCTION federated.absent_islands(session federated.sessions, among bigint[] DEFAULT NULL)
 RETURNS TABLE (host_id text, reason text, code text)
 LANGUAGE sql STABLE
 SET search_path = pg_catalog, pg_temp
@@ -86,10 +132,7 @@ AS $$
 					federated.message('unfit_device', federated.unfit_device(session, e.island_id)),
 					CASE WHEN NOT federated.accepts_island(session, e.island_id) THEN federated.message('no_identity',
 						'has no identity key, which secure aggregation requires in mode active') END)
-		  FROM federated.eligibility(session.workload_id) e
-		  WHERE federated.is_wanted(session.config, e.host_id)
-			AND (session.config ? 'islands' OR e.host_id = session.config ->> 'trusted_island'
-				 OR e.island_id NOT IN (SELECT federated.islands_of_other_workloads(session.workload_id)))
+		  FROM federated.eligibility(session.workload_id, coalesce(among, federated.unready_islands(session))) e
 		  UNION ALL
 		  SELECT w.host_id, CASE WHEN i.id IS NULL THEN federated.message('not_registered', 'is not registered')
 					WHEN i.retired_at IS NOT NULL THEN federated.message('retired', 'was retired by its group')
@@ -99,38 +142,45 @@ AS $$
 		  LEFT JOIN federated.islands i ON i.host_id = w.host_id OFFSET 0) m (host_id, why)
 	WHERE m.why IS NOT NULL
 $$;
-COMMENT ON FUNCTION federated.absent_islands(federated.sessions) IS
+COMMENT ON FUNCTION federated.absent_islands(federated.sessions, bigint[]) IS
 	'List the Islands that a session wants and cannot invite now, except those of other workloads';
 
-CREATE OR REPLACE FUNCTION federated.missing_participants(session federated.sessions) RETURNS json
+CREATE OR REPLACE FUNCTION federated.missing_participants(session federated.sessions, most integer) RETURNS json
 LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
+SET enable_seqscan = off SET plan_cache_mode = force_generic_plan SET jit = off
 AS $$
+DECLARE
+	unready bigint[];
 BEGIN
 	IF session.status <> 'recruiting' OR session.queued_after IS NOT NULL OR federated.caller_island() IS NOT NULL THEN
 		RETURN NULL;
 	END IF;
+	unready := federated.unready_islands(session);
 	RETURN json_build_object(
 		'needed', (session.config -> 'min_participants')::integer,
-		'ready', (SELECT count(*) FROM federated.ready_participants(session)),
+		'ready', cardinality(federated.ready_participants(session)),
 		'missing', (SELECT coalesce(json_agg(row_to_json(a) ORDER BY a.host_id COLLATE "C"), '[]')
-					FROM federated.absent_islands(session) a));
+					FROM federated.absent_islands(session, coalesce(unready[: most], unready)) a),
+		'unlisted', (SELECT count(*) FROM federated.islands i
+					 WHERE i.id = ANY (unready[most + 1 :]) AND i.max_islands IS NULL AND i.retired_at IS NULL));
 END
 $$;
-COMMENT ON FUNCTION federated.missing_participants(federated.sessions) IS
-	'Of a session that recruits: how many participants it needs, how many are ready, and why each other Island is not, except those of other workloads; NULL otherwise, and for Islands';
+COMMENT ON FUNCTION federated.missing_participants(federated.sessions, integer) IS
+	'Say how many participants a recruiting session needs and has, and why up to this many (NULL: all) other Islands'
+	' are not ready. Return NULL for other sessions, and to Islands';
 
-CREATE OR REPLACE FUNCTION federated.session_document(id uuid, skip_rounds integer) RETURNS json
-LANGUAGE plpgsql STABLE SECURITY DEFINER
+CREATE OR REPLACE FUNCTION federated.describe_session(session federated.sessions, skip_rounds integer, among bigint[])
+RETURNS json
+LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
 DECLARE
-	session federated.sessions := federated.get_session(id);
 	notices CONSTANT jsonb[] := ARRAY(SELECT federated.session_notices(session));
 BEGIN
 	RETURN json_build_object(
 		'id', session.id, 'name', session.name, 'status', session.status, 'current_round', session.current_round,
-		'total_rounds', session.total_rounds, 'participants', federated.participant_cards(session.id),
+		'total_rounds', session.total_rounds, 'participants', federated.participant_cards(session, among),
 		'reason', federated.shown_reason(session), 'owner', session.owner_role, 'workload_id', session.workload_id,
 		'workload', (SELECT w.name FROM federated.workloads w WHERE w.id = session.workload_id),
 		'config', session.config,
@@ -140,10 +190,23 @@ BEGIN
 		'last_error', CASE WHEN federated.caller_island() IS NULL THEN (federated.full_session(session)).last_error END, 'secure_aggregation', federated.secagg_summary(session),
 		'credits', federated.session_credits(session), 'rounds', federated.round_list(session.id, greatest(skip_rounds, 0)),
 		'privacy', federated.session_privacy_report(session),
-		'recruiting', federated.missing_participants(session), 'notices', federated.notice_texts(notices),
+		'recruiting', federated.missing_participants(session,
+			CASE WHEN among IS NOT NULL THEN federated.page_size() END),
+		'notices', federated.notice_texts(notices),
 		'upper_session', session.upper_session, 'given', session.given, 'kind', session.kind,
 		'outcome', federated.session_outcome(session), 'reason_details', federated.shown_reasons(session),
 		'notice_details', notices);
+END
+$$;
+COMMENT ON FUNCTION federated.describe_session(federated.sessions, integer, bigint[]) IS
+	'Return the session document with some participants and a page of the missing Islands, or with NULL all of both';
+
+CREATE OR REPLACE FUNCTION federated.session_document(id uuid, skip_rounds integer) RETURNS json
+LANGUAGE plpgsql STABLE SECURITY DEFINER
+SET search_path = pg_catalog, pg_temp
+AS $$
+BEGIN
+	RETURN federated.describe_session(federated.get_session(id), skip_rounds, NULL);
 END
 $$;
 COMMENT ON FUNCTION federated.session_document(uuid, integer) IS

@@ -1,16 +1,5 @@
 -- How the Islands are.
 
-CREATE OR REPLACE FUNCTION federated.island_state(island federated.islands) RETURNS text
-LANGUAGE plpgsql STABLE
-SET search_path = pg_catalog, pg_temp
-AS $$
-BEGIN
-	RETURN CASE WHEN (federated.effective_island(island)).suspended_at IS NOT NULL THEN 'suspended'
-				WHEN federated.last_heard(island.id) > now() - federated.island_timeout() THEN 'alive' ELSE 'silent' END;
-END
-$$;
-COMMENT ON FUNCTION federated.island_state(federated.islands) IS 'alive, silent for longer than federated.island_timeout, or suspended';
-
 -- Looks at the newest rounds only: what went wrong long before helps nobody.
 CREATE OR REPLACE FUNCTION federated.newest_problems() RETURNS TABLE (island_id bigint, problem json)
 LANGUAGE sql STABLE
@@ -32,7 +21,8 @@ AS $$
 	SELECT p.island_id, json_build_object('session_id', p.session_id, 'evaluation', u.metrics -> 'evaluation', 'mean', (federated.full_round(r)).evaluation, 'cosine', c.cosine,
 										  'noisy', (SELECT federated.protects_records(s.config) FROM federated.sessions s WHERE s.id = p.session_id))
 	FROM (SELECT max(p.last_update_id) AS update_id FROM federated.participants p
-		  WHERE p.session_id IN (SELECT r.session_id FROM federated.rounds r ORDER BY r.id DESC LIMIT 200)
+		  WHERE p.last_update_id IS NOT NULL
+			AND p.session_id IN (SELECT r.session_id FROM federated.rounds r ORDER BY r.id DESC LIMIT 200)
 			AND p.session_id NOT IN (SELECT federated.secret_sessions(false))
 		  GROUP BY p.island_id) newest
 	JOIN federated.updates u ON u.id = newest.update_id JOIN federated.rounds r ON r.id = u.round_id
@@ -41,6 +31,47 @@ AS $$
 $$;
 COMMENT ON FUNCTION federated.newest_measures() IS
 	'How the model did on the data of each Island beside all together, and the direction of its update, in the newest session whose metrics the caller may know';
+
+CREATE OR REPLACE FUNCTION federated.describe_islands(among bigint[])
+RETURNS TABLE (host_id text, state text, registered_at timestamptz, last_seen timestamptz, suspend_reason text,
+			   client text, removable boolean, workloads json, measured json, problem json)
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+SET plan_cache_mode = force_custom_plan SET jit = off
+AS $$
+BEGIN
+	RETURN QUERY
+	WITH readiness AS MATERIALIZED (
+		SELECT w.id AS workload_id, r.island_id, r.keys_verified FROM federated.workloads w CROSS JOIN LATERAL federated.key_readiness(w.id) r),
+	accepted AS (
+		SELECT c.island_id, json_agg(json_build_object('workload_id', w.id, 'name', w.name, 'samples', c.num_samples, 'reason', e.reason,
+																 'keys_verified', k.keys_verified,
+																 'data', coalesce(d.capabilities, i.capabilities) #> ARRAY['data', w.name]) ORDER BY w.name) AS workloads
+		FROM federated.workloads w CROSS JOIN LATERAL federated.eligibility(w.id, ARRAY(
+			SELECT a.island_id FROM federated.consents a
+			WHERE a.workload_id = w.id AND (among IS NULL OR a.island_id = ANY (among)))) e
+		JOIN federated.consents c ON c.workload_id = w.id AND c.island_id = e.island_id
+		JOIN federated.islands i ON i.id = c.island_id
+		LEFT JOIN readiness k ON k.workload_id = w.id AND k.island_id = i.id
+		LEFT JOIN federated.island_details d ON d.island_id = i.id
+			AND ((SELECT federated.caller_is('federated_admin')) OR w.owner_role = (SELECT federated.caller_name()))
+		GROUP BY c.island_id)
+	SELECT i.host_id, h.state, i.registered_at, h.last_seen,
+		   CASE h.state WHEN 'suspended' THEN (federated.effective_island(i)).suspend_reason END, h.client,
+		   NOT EXISTS (SELECT FROM federated.participants took_part WHERE took_part.island_id = i.id)
+			   AND NOT EXISTS (SELECT FROM federated.islands member WHERE member.group_name = i.host_id)
+			   AND NOT EXISTS (SELECT FROM federated.accounts own JOIN federated.ledger l ON l.from_account = own.id OR l.to_account = own.id
+							   WHERE own.kind = 'island' AND own.holder = i.host_id),
+		   coalesce(a.workloads, '[]'), m.measured, p.problem
+	FROM federated.islands i JOIN federated.island_presence h ON h.id = i.id
+	LEFT JOIN accepted a ON a.island_id = i.id LEFT JOIN federated.newest_measures() m ON m.island_id = i.id
+	LEFT JOIN federated.newest_problems() p ON p.island_id = i.id
+	WHERE among IS NULL OR i.id = ANY (among) AND h.id = ANY (among)
+	ORDER BY i.host_id COLLATE "C";
+END
+$$;
+COMMENT ON FUNCTION federated.describe_islands(bigint[]) IS
+	'Return the rows of island_states() for some Islands, or with NULL for all';
 
 -- Without the compiler, as metrics().
 CREATE OR REPLACE FUNCTION federated.island_states()
@@ -54,30 +85,7 @@ BEGIN
 	IF NOT federated.caller_is('federated_viewer') THEN
 		PERFORM federated.require_role('federated_admin', 'view the status of Islands');
 	END IF;
-	RETURN QUERY
-	WITH readiness AS MATERIALIZED (
-		SELECT w.id AS workload_id, r.island_id, r.keys_verified FROM federated.workloads w CROSS JOIN LATERAL federated.key_readiness(w.id) r),
-	accepted AS (
-		SELECT c.island_id, json_agg(json_build_object('workload_id', w.id, 'name', w.name, 'samples', c.num_samples, 'reason', e.reason,
-																 'keys_verified', k.keys_verified,
-																 'data', coalesce(d.capabilities, i.capabilities) #> ARRAY['data', w.name]) ORDER BY w.name) AS workloads
-		FROM federated.workloads w CROSS JOIN LATERAL federated.eligibility(w.id) e
-		JOIN federated.consents c ON c.workload_id = w.id AND c.island_id = e.island_id
-		JOIN federated.islands i ON i.id = c.island_id
-		LEFT JOIN readiness k ON k.workload_id = w.id AND k.island_id = i.id
-		LEFT JOIN federated.island_details d ON d.island_id = i.id
-			AND ((SELECT federated.caller_is('federated_admin')) OR w.owner_role = (SELECT federated.caller_name()))
-		GROUP BY c.island_id)
-	SELECT i.host_id, federated.island_state(i), i.registered_at, called.at, (federated.effective_island(i)).suspend_reason, h.client,
-		   NOT EXISTS (SELECT FROM federated.participants took_part WHERE took_part.island_id = i.id)
-			   AND NOT EXISTS (SELECT FROM federated.islands member WHERE member.group_name = i.host_id)
-			   AND NOT EXISTS (SELECT FROM federated.accounts own JOIN federated.ledger l ON l.from_account = own.id OR l.to_account = own.id
-							   WHERE own.kind = 'island' AND own.holder = i.host_id),
-		   coalesce(a.workloads, '[]'), m.measured, p.problem
-	FROM federated.islands i LEFT JOIN federated.heartbeats h ON h.island_id = i.id LEFT JOIN federated.last_calls() called ON called.island_id = i.id
-	LEFT JOIN accepted a ON a.island_id = i.id LEFT JOIN federated.newest_measures() m ON m.island_id = i.id
-	LEFT JOIN federated.newest_problems() p ON p.island_id = i.id
-	ORDER BY i.host_id COLLATE "C";
+	RETURN QUERY SELECT * FROM federated.describe_islands(NULL);
 END
 $$;
 COMMENT ON FUNCTION federated.island_states() IS

@@ -78,7 +78,7 @@ AS $$
 		' or suspended.',
 		   jsonb_build_object('state', state), count(i.id)
 	FROM unnest('{alive,silent,suspended}'::text[]) state
-	LEFT JOIN (SELECT i.id, federated.island_state(i) AS state FROM federated.islands i WHERE i.max_islands IS NULL AND i.retired_at IS NULL) i USING (state) GROUP BY state
+	LEFT JOIN (SELECT i.id, i.state FROM federated.island_presence i WHERE i.max_islands IS NULL AND i.retired_at IS NULL) i USING (state) GROUP BY state
 	UNION ALL
 	SELECT 'retired_tables', 'gauge', 'Tables that are waiting to be dropped.', '{}', count(*) FROM federated.retired_tables
 	UNION ALL

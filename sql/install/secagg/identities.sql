@@ -22,11 +22,13 @@ COMMENT ON FUNCTION federated.require_bytes(text, bytea, integer) IS 'Refuse (22
 
 -- A site that lost its folder comes back with a new key. The other Islands still verify that key themselves.
 CREATE OR REPLACE FUNCTION federated.allow_new_identity(host_id text) RETURNS void
-LANGUAGE sql VOLATILE
+LANGUAGE plpgsql VOLATILE
 SET search_path = pg_catalog, pg_temp
 AS $$
+BEGIN
 	UPDATE federated.island_identities d SET replaceable = true
-	FROM federated.islands i WHERE i.id = d.island_id AND i.host_id = allow_new_identity.host_id
+	FROM federated.islands i WHERE i.id = d.island_id AND i.host_id = allow_new_identity.host_id;
+END
 $$;
 COMMENT ON FUNCTION federated.allow_new_identity(text) IS 'Let an Island that has redeemed an invitation code replace its identity key once';
 

@@ -19,6 +19,9 @@ AS $$
 BEGIN
 	SELECT * INTO attempt FROM federated.secagg_attempts a
 	WHERE a.round_id = round.id ORDER BY a.attempt DESC LIMIT 1 FOR SHARE;
+	IF NOT FOUND THEN
+		RETURN;
+	END IF;
 	SELECT * INTO own FROM federated.secagg_members m
 	WHERE m.attempt_id = attempt.id AND m.island_id = masking_member.island_id AND m.u IS NOT NULL;
 END

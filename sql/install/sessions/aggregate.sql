@@ -117,7 +117,7 @@ BEGIN
 	SELECT round.id, first, count(*), began, clock_timestamp(), sum(m.compute_seconds), sum(m.write_seconds), pg_backend_pid()
 	FROM made m;
 	-- It may have been the last one that the worker waits for.
-	PERFORM federated.wake_worker();
+	PERFORM federated.wake_worker() WHERE federated.current_actor() <> 'worker';
 	RETURN true;
 END
 $$;

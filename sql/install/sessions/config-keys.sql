@@ -86,6 +86,8 @@ INSERT INTO federated.config_keys (key, type, minimum, exclusive, maximum, choic
 ('buffer_size', 'integer', 1, false, 100000, NULL, NULL, 'Asynchronous rounds: a round closes when it has this many updates. Islands that are still training count in a later round. If not set: rounds wait for their Islands, except with algorithm fed_buff, where the default is half of min_participants, at most 10'),
 ('max_staleness', 'integer', 0, false, 1000000, NULL, NULL, 'With buffer_size: maximum staleness of an Island''s model, in versions. Beyond that, the Island restarts from the newest version. If not set: no limit'),
 ('max_extensions', 'integer', 0, false, 1000, NULL, '10', 'Maximum number of extensions of a round with too few updates. After that, the session fails'),
+('max_concurrency', 'integer', 1, false, 100000, NULL, NULL, 'With buffer_size: maximum number of Islands that train at'
+ ' once. Each round samples idle Islands for the free places. If not set: no limit'),
 ('heartbeat_timeout', 'number', 0, true, 31536000, NULL, '60', 'Seconds without a heartbeat after which an Island with a task is dropped from the round'),
 ('recruit_timeout', 'number', 0, false, 31536000, NULL, '0', 'Seconds to wait for min_participants before the session fails. 0: no limit'),
 ('price', 'object', NULL, false, NULL, NULL, NULL, 'Payment for updates, in credits: {"per_round", "per_thousand_samples", "max_samples", "contribution_pool", "contribution"}. If not set: the price of the workload'),
@@ -229,6 +231,11 @@ INSERT INTO federated.config_conflicts (stage, key, condition, allowed) VALUES
 
 -- With all defaults
 INSERT INTO federated.config_conflicts (stage, key, condition, allowed) VALUES
+('complete', 'max_concurrency', 'exists($.max_concurrency) && !exists($.buffer_size)',
+ 'only with buffer_size; other sessions sample by participation_fraction'),
+('complete', 'max_concurrency', '$.max_concurrency < $.buffer_size', 'at least buffer_size, which is {buffer_size}'),
+('complete', 'max_concurrency', 'exists($.max_concurrency) && $.given.dp_sampling != "none"',
+ 'only with dp_sampling none, because its sample is not secret'),
 ('complete', 'min_updates', '$.min_updates > $.max_participants', 'at most max_participants, which is {max_participants}'),
 ('complete', 'max_participants', '$.max_participants < $.min_participants', 'at least min_participants, which is {min_participants}'),
 ('complete', 'update_encoding', 'exists($.step.correction) && ($.update_encoding == "int8" || $.update_encoding == "top_k")',

@@ -39,8 +39,11 @@ LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
 BEGIN
-	RETURN NOT federated.is_packed(encoding)
-		OR EXISTS (SELECT FROM federated.sessions s WHERE s.id = round.session_id AND s.config ->> 'update_encoding' = encoding);
+	IF NOT federated.is_packed(encoding) THEN
+		RETURN true;
+	END IF;
+	RETURN EXISTS (SELECT FROM federated.sessions s
+				   WHERE s.id = round.session_id AND s.config ->> 'update_encoding' = encoding);
 END
 $$;
 COMMENT ON FUNCTION federated.takes_encoding(federated.rounds, text) IS 'Whether a round takes updates in an encoding, masks aside';

@@ -107,7 +107,7 @@ SET search_path = pg_catalog, pg_temp
 AS $$
 #variable_conflict use_variable
 DECLARE
-	me CONSTANT federated.islands := federated.require_island();
+	me CONSTANT federated.islands := federated.effective_island(federated.require_island());
 	session federated.sessions;
 	news text;
 BEGIN

@@ -50,21 +50,45 @@ $$;
 COMMENT ON FUNCTION federated.lacking_islands(federated.sessions, federated.rounds) IS
 	'How many more intermittent Islands an open round needs to reach min_updates; 0 in other sessions';
 
+-- fed reports a restart. A device cannot, so it is asked again after pauses that double.
+CREATE OR REPLACE FUNCTION federated.may_have_recovered(task federated.tasks) RETURNS boolean
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+BEGIN
+	RETURN (SELECT h.stopped_at >= task.finished_at OR federated.is_device(task.island_id)
+				   AND h.last_seen - task.finished_at >= greatest(task.finished_at - task.assigned_at, '15 seconds')
+			FROM federated.heartbeats h WHERE h.island_id = task.island_id);
+END
+$$;
+COMMENT ON FUNCTION federated.may_have_recovered(federated.tasks) IS
+	'Test whether an Island that has declined a task is worth asking again';
+
 -- Never more than are lacking, so the round stays within the cost that was checked when it opened.
 CREATE OR REPLACE FUNCTION federated.callable_islands(session federated.sessions, round federated.rounds, retry_declined boolean)
 RETURNS SETOF bigint
 LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
+DECLARE
+	lacking CONSTANT bigint := federated.lacking_islands(session, round);
+	idle bigint[];
+	declined bigint[];
+	again bigint[];
+	called bigint[];
 BEGIN
-	RETURN QUERY
-	SELECT p FROM federated.present_participants(session) p
-	JOIN federated.islands i ON i.id = p
-	LEFT JOIN federated.heartbeats h ON h.island_id = p
-	LEFT JOIN federated.tasks t ON t.round_id = round.id AND t.island_id = p
-	WHERE t.state IS NULL OR t.state = 'dropped' OR t.state = 'declined' AND (retry_declined OR h.stopped_at >= t.finished_at)
-	ORDER BY t.state IS NOT DISTINCT FROM 'declined', federated.sample_rank(session, round.round_no, i.host_id)
-	LIMIT federated.lacking_islands(session, round);
+	IF lacking = 0 THEN
+		RETURN;
+	END IF;
+	idle := federated.ids_except(federated.present_islands(session, federated.drawing_window(session)), ARRAY(
+		SELECT t.island_id FROM federated.tasks t WHERE t.round_id = round.id AND t.state IN ('assigned', 'done')));
+	declined := ARRAY(SELECT t.island_id FROM federated.tasks t WHERE t.round_id = round.id AND t.state = 'declined');
+	again := ARRAY(SELECT t.island_id FROM federated.tasks t WHERE t.round_id = round.id AND t.state = 'declined'
+				   AND (retry_declined OR federated.may_have_recovered(t)));
+	again := federated.ids_except(again, federated.ids_except(again, idle));
+	called := federated.first_ranked(session, round.round_no, federated.ids_except(idle, declined), lacking);
+	called := called || federated.first_ranked(session, round.round_no, again, lacking - cardinality(called));
+	RETURN QUERY SELECT unnest(called);
 END
 $$;
 COMMENT ON FUNCTION federated.callable_islands(federated.sessions, federated.rounds, boolean) IS
@@ -121,8 +145,14 @@ LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
 DECLARE
-	participants CONSTANT bigint := (SELECT count(*) FROM federated.counted_participants(session.id));
+	declined CONSTANT bigint := count(*) FROM federated.tasks t WHERE t.round_id = round.id AND t.state = 'declined';
+	participants bigint;
 BEGIN
+	IF EXISTS (SELECT FROM federated.participants p
+			   WHERE p.session_id = session.id AND p.left_at IS NULL OFFSET 2 * declined) THEN
+		RETURN NULL;
+	END IF;
+	participants := count(*) FROM federated.counted_participants(session.id);
 	RETURN (
 		SELECT federated.dropout_reason(count(*), participants, jsonb_object_agg(i.host_id, t.reason), 5)
 		FROM federated.tasks t JOIN federated.islands i ON i.id = t.island_id
@@ -166,8 +196,14 @@ SET search_path = pg_catalog, pg_temp
 AS $$
 DECLARE
 	needed CONSTANT bigint := session.config -> 'min_updates';
-	joiners CONSTANT bigint := federated.possible_joiners(session);
+	joiners bigint;
 BEGIN
+	IF EXISTS (SELECT FROM federated.participants p WHERE p.session_id = session.id AND p.left_at IS NULL
+			   AND (SELECT i.suspended_at IS NULL FROM federated.effective_islands i WHERE i.id = p.island_id)
+			   OFFSET needed - 1) THEN
+		RETURN NULL;
+	END IF;
+	joiners := federated.possible_joiners(session);
 	IF joiners >= needed THEN
 		RETURN NULL;
 	END IF;
@@ -196,8 +232,7 @@ BEGIN
 	due_at := statement_timestamp();
 	IF EXISTS (SELECT FROM federated.callable_islands(session, round, false)) THEN
 		step := 'call_islands';
-	ELSIF round.deadline > due_at AND (session.config -> 'allow_join')::boolean
-		AND (EXISTS (SELECT FROM federated.invitable_islands(session)) OR federated.has_unjudged_islands(session.workload_id)) THEN
+	ELSIF round.deadline > due_at AND (session.config -> 'allow_join')::boolean AND federated.can_invite(session) THEN
 		step := 'invite_islands';
 	ELSIF round.kind = 'evaluate' THEN
 		step := 'freeze';

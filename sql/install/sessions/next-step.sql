@@ -3,62 +3,27 @@
 -- The worker sleeps until the earliest of these times, and advance() takes the step. Both ask next_step(), so a step
 -- cannot be due and then not be taken.
 
-CREATE OR REPLACE FUNCTION federated.invitable_islands(session federated.sessions, OUT island_id bigint,
-													   OUT host_id text, OUT num_samples bigint)
-RETURNS SETOF record
-LANGUAGE sql STABLE
-SET search_path = pg_catalog, pg_temp
-AS $$
-	WITH candidates AS (
-		SELECT i.id AS island_id, i.host_id, c.num_samples, i.host_id IS NOT DISTINCT FROM session.config ->> 'trusted_island' AS trusted
-		FROM federated.consents c
-		JOIN federated.effective_islands i ON i.id = c.island_id AND i.suspended_at IS NULL
-		WHERE c.workload_id = session.workload_id AND c.judged = i.revision AND c.unmet IS NULL
-		  AND NOT EXISTS (SELECT FROM federated.participants p WHERE p.session_id = session.id AND p.island_id = i.id)
-		  AND federated.last_heard(i.id) >= clock_timestamp() - federated.island_timeout()
-		  AND federated.accepts_island(session, i.id)
-	)
-	SELECT c.island_id, c.host_id, c.num_samples FROM candidates c
-	-- An offline device would keep its place.
-	ORDER BY c.trusted DESC, CASE WHEN federated.is_intermittent(session.config) THEN federated.is_alive(session, c.island_id) END DESC,
-			 c.host_id COLLATE "C"
-	-- The place that is kept for the trusted Island is there for it.
-	LIMIT federated.places_left(session) + (SELECT count(*) FROM candidates WHERE trusted)
-$$;
-COMMENT ON FUNCTION federated.invitable_islands(federated.sessions) IS
-	'Eligible Islands that are not in a session yet and for which it has room';
-
-CREATE OR REPLACE FUNCTION federated.has_unjudged_islands(workload_id bigint) RETURNS boolean
-LANGUAGE plpgsql STABLE
-SET search_path = pg_catalog, pg_temp
-AS $$
-BEGIN
-	RETURN EXISTS (SELECT FROM federated.consents c JOIN federated.islands i ON i.id = c.island_id
-				   WHERE c.workload_id = has_unjudged_islands.workload_id AND c.judged IS DISTINCT FROM i.revision);
-END
-$$;
-COMMENT ON FUNCTION federated.has_unjudged_islands(bigint) IS
-	'Whether Islands that accept a workload have yet to be compared with its requirements';
-
--- Asked of each open round at every turn of the worker: one look at all tasks, and at more only where somebody seems silent.
 CREATE OR REPLACE FUNCTION federated.task_counts(session federated.sessions, round federated.rounds, OUT waiting bigint,
 												 OUT accepted bigint, OUT silent_at timestamptz)
 LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
+SET enable_seqscan = off SET plan_cache_mode = force_generic_plan SET jit = off
 AS $$
 DECLARE
 	heard timestamptz;
 	gone boolean;
 BEGIN
 	SELECT count(*) FILTER (WHERE t.state = 'assigned'), count(*) FILTER (WHERE t.state = 'done'),
-		   min(coalesce(h.last_seen, '-infinity')) FILTER (WHERE t.state = 'assigned'), bool_or(h.gone) FILTER (WHERE t.state = 'assigned')
+		   min(greatest(h.last_seen, h.due_at, '-infinity')) FILTER (WHERE t.state = 'assigned'), bool_or(h.gone)
 	INTO waiting, accepted, heard, gone
-	FROM federated.tasks t LEFT JOIN federated.heartbeats h ON h.island_id = t.island_id WHERE t.round_id = round.id;
+	FROM federated.tasks t LEFT JOIN LATERAL (
+		SELECT * FROM federated.heartbeats b WHERE b.island_id = t.island_id AND t.state = 'assigned' OFFSET 0) h ON true
+	WHERE t.round_id = round.id;
 	IF waiting = 0 THEN
 		RETURN;
-	ELSIF EXISTS (SELECT FROM federated.effective_islands i JOIN federated.tasks t ON t.round_id = round.id AND t.island_id = i.id
-				  WHERE i.suspended_at IS NOT NULL AND t.state = 'assigned')
-		OR gone AND EXISTS (SELECT FROM federated.tasks t WHERE t.round_id = round.id AND t.state = 'assigned' AND federated.why_out(t.island_id) IS NOT NULL) THEN
+	ELSIF (gone OR EXISTS (SELECT FROM federated.islands i WHERE i.suspended_at IS NOT NULL)) AND EXISTS (
+		SELECT FROM federated.tasks t
+		WHERE t.round_id = round.id AND t.state = 'assigned' AND federated.why_out(t.island_id) IS NOT NULL) THEN
 		silent_at := statement_timestamp();
 		RETURN;
 	END IF;
@@ -79,12 +44,15 @@ SET search_path = pg_catalog, pg_temp
 AS $$
 DECLARE
 	wanted CONSTANT integer := (session.config -> 'min_participants')::integer;
-	ready CONSTANT bigint := (SELECT count(*) FROM federated.ready_participants(session));
+	ready bigint;
 BEGIN
 	due_at := statement_timestamp();
-	IF EXISTS (SELECT FROM federated.invitable_islands(session)) OR NOT held AND federated.has_unjudged_islands(session.workload_id) THEN
+	IF federated.can_invite(session, NOT held) THEN
 		step := 'invite_islands';
-	ELSIF ready >= wanted AND federated.trusted_is_ready(session) THEN
+		RETURN;
+	END IF;
+	ready := cardinality(federated.ready_participants(session));
+	IF ready >= wanted AND federated.trusted_is_ready(session) THEN
 		step := 'start_training';
 	ELSE
 		step := 'fail_recruiting';
@@ -227,27 +195,3 @@ END
 $$;
 COMMENT ON FUNCTION federated.planned_step(federated.sessions) IS
 	'See next_step(). An error is a step that is due: advance() meets it again, where it is this session''s alone';
-
--- Asked once each turn: with many sessions this is most of what waiting costs. What has to wait is not worked out.
-CREATE OR REPLACE FUNCTION federated.agenda() RETURNS TABLE (session_id uuid, due_at timestamptz)
-LANGUAGE plpgsql STABLE
-SET search_path = pg_catalog, pg_temp
-AS $$
-#variable_conflict use_column
-BEGIN
-	RETURN QUERY
-	WITH planned AS MATERIALIZED (
-		SELECT d.session_id, coalesce(d.due_at, 'infinity') AS due_at FROM federated.due d
-		WHERE coalesce(d.retry_after <= statement_timestamp(), true)
-	), next (due_at) AS (
-		SELECT least((SELECT min(p.due_at) FROM planned p),
-					 (SELECT min(s.retry_after) FROM federated.sessions s
-					  WHERE s.status IN ('recruiting', 'training') AND s.retry_after > statement_timestamp()))
-	)
-	(SELECT p.session_id, p.due_at FROM planned p WHERE p.due_at <= statement_timestamp() ORDER BY p.due_at)
-	UNION ALL
-	SELECT NULL, n.due_at FROM next n;
-END
-$$;
-COMMENT ON FUNCTION federated.agenda() IS
-	'Sessions with a step that is due now, and in the last row, without a session, when the next one is: infinity when only a call can bring one, NULL when no session is active';

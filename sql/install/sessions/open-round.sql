@@ -1,121 +1,7 @@
--- State machine: recruiting and opening rounds.
+-- State machine: opening rounds.
 --
 -- Each function takes one step of a session whose row the caller has locked,
 -- and says which.
-
-CREATE OR REPLACE FUNCTION federated.places_left(session federated.sessions) RETURNS bigint
-LANGUAGE plpgsql STABLE
-SET search_path = pg_catalog, pg_temp
-AS $$
-BEGIN
-	IF session.status = 'recruiting' THEN
-		RETURN greatest(0, federated.most_participants(session.config) - (SELECT count(*) FROM federated.ready_participants(session))
-						   - (NOT federated.trusted_is_ready(session))::integer);
-	END IF;
-	RETURN (
-		SELECT greatest(0, federated.most_participants(session.config) - count(*))
-		FROM federated.participants p WHERE p.session_id = session.id AND p.left_at IS NULL
-	);
-END
-$$;
-COMMENT ON FUNCTION federated.places_left(federated.sessions) IS
-	'How many more Islands a session may invite; one that has left permanently frees its place, and so does an unreachable one during recruiting';
-
-CREATE OR REPLACE FUNCTION federated.is_wanted(config jsonb, host_id text) RETURNS boolean
-LANGUAGE plpgsql STABLE
-SET search_path = pg_catalog, pg_temp
-AS $$
-BEGIN
-	IF NOT config ? 'islands' OR config -> 'islands' ? host_id THEN
-		RETURN true;
-	END IF;
-	RETURN EXISTS (SELECT FROM federated.islands i WHERE i.host_id = is_wanted.host_id AND config -> 'islands' ? i.group_name);
-END
-$$;
-COMMENT ON FUNCTION federated.is_wanted(jsonb, text) IS 'Whether a config lists an Island or its group, or has no list';
-
-CREATE OR REPLACE FUNCTION federated.lists_group(config jsonb) RETURNS boolean
-LANGUAGE plpgsql STABLE
-SET search_path = pg_catalog, pg_temp
-AS $$
-BEGIN
-	RETURN EXISTS (SELECT FROM jsonb_array_elements_text(config -> 'islands') listed JOIN federated.islands i ON i.host_id = listed
-				   WHERE i.max_islands IS NOT NULL);
-END
-$$;
-COMMENT ON FUNCTION federated.lists_group(jsonb) IS 'Whether config key "islands" names a group, which stands for any number of Islands';
-
-CREATE OR REPLACE FUNCTION federated.accepts_island(session federated.sessions, island_id bigint) RETURNS boolean
-LANGUAGE plpgsql STABLE
-SET search_path = pg_catalog, pg_temp
-AS $$
-BEGIN
-	RETURN federated.is_wanted(session.config, (SELECT i.host_id FROM federated.islands i WHERE i.id = accepts_island.island_id))
-		AND federated.outdated_fed(session, island_id) IS NULL AND federated.missing_consent(session, island_id) IS NULL
-		AND federated.unfit_device(session, island_id) IS NULL
-		AND (session.config ->> 'secagg_mode' IS DISTINCT FROM 'active'
-			 OR EXISTS (SELECT FROM federated.island_identities i WHERE i.island_id = accepts_island.island_id));
-END
-$$;
-COMMENT ON FUNCTION federated.accepts_island(federated.sessions, bigint) IS
-	'Whether a session takes an eligible Island: only those that its config lists and whose fed is new enough, and in mode active of secure aggregation only one with an identity';
-
--- It has had no task, so it is no drop-out. When it is back it is invited again.
-CREATE OR REPLACE FUNCTION federated.uninvite_absent(session federated.sessions) RETURNS void
-LANGUAGE plpgsql VOLATILE
-SET search_path = pg_catalog, pg_temp
-AS $$
-DECLARE
-	island record;
-BEGIN
-	FOR island IN
-		DELETE FROM federated.participants p USING federated.islands i
-		WHERE p.session_id = session.id AND p.left_at IS NULL AND i.id = p.island_id
-		  AND p.island_id NOT IN (SELECT federated.ready_participants(session))
-		RETURNING i.id, i.host_id
-	LOOP
-		PERFORM federated.log_event(session.id, 'participant_uninvited', jsonb_build_object('host_id', island.host_id, 'reason',
-			CASE WHEN federated.is_alive(session, island.id) THEN 'no longer accepts the workload'
-				 ELSE federated.absence_reason(session, island.id) END));
-	END LOOP;
-END
-$$;
-COMMENT ON FUNCTION federated.uninvite_absent(federated.sessions) IS
-	'Forget those who were invited to a session that still recruits, and with whom it cannot start';
-
-CREATE OR REPLACE FUNCTION federated.invite_islands(session federated.sessions) RETURNS text
-LANGUAGE plpgsql VOLATILE
-SET search_path = pg_catalog, pg_temp
-AS $$
-DECLARE
-	island record;
-	step text := CASE WHEN federated.judge_islands(session.workload_id) > 0 THEN 'islands_judged' END;
-	next record;
-BEGIN
-	PERFORM federated.uninvite_absent(session) WHERE session.status = 'recruiting';
-	FOR island IN SELECT * FROM federated.invitable_islands(session)
-	LOOP
-		INSERT INTO federated.participants (session_id, island_id, total_samples)
-		VALUES (session.id, island.island_id,
-				CASE WHEN coalesce(session.config ->> 'secagg_weights', 'declared') = 'declared' THEN island.num_samples END);
-		PERFORM federated.log_event(session.id, 'participant_invited', jsonb_build_object('host_id', island.host_id));
-		step := 'islands_invited';
-	END LOOP;
-	IF step IS NOT NULL OR session.status <> 'recruiting' THEN
-		RETURN step;
-	END IF;
-	-- An Island's open call holds what is to be judged. The others do not wait for it.
-	SELECT * INTO next FROM federated.next_while_recruiting(session, true);
-	IF next.due_at <= statement_timestamp() AND next.step = 'start_training' THEN
-		RETURN federated.start_training(session);
-	ELSIF next.due_at <= statement_timestamp() AND next.step = 'fail_recruiting' THEN
-		RETURN federated.fail_session(session, federated.message('recruit_timeout', next.reason));
-	END IF;
-	UPDATE federated.sessions s SET retry_after = statement_timestamp() + interval '1 second' WHERE s.id = session.id;
-	RETURN NULL;
-END
-$$;
-COMMENT ON FUNCTION federated.invite_islands(federated.sessions) IS 'Take in every eligible Island that there is room for';
 
 CREATE OR REPLACE FUNCTION federated.is_alive(session federated.sessions, island_id bigint) RETURNS boolean
 LANGUAGE plpgsql STABLE
@@ -145,7 +31,7 @@ BEGIN
 		RETURN federated.fail_session(session, federated.message('privacy_refused', problem));
 	END IF;
 	PERFORM federated.log_event(session.id, 'session_started',
-		jsonb_build_object('participants', (SELECT count(*) FROM federated.present_participants(session))));
+		jsonb_build_object('participants', cardinality(federated.present_islands(session))));
 	RETURN federated.open_round(session);
 END
 $$;
@@ -155,17 +41,20 @@ COMMENT ON FUNCTION federated.start_training(federated.sessions) IS 'End recruit
 CREATE OR REPLACE FUNCTION federated.drop_silent(session federated.sessions) RETURNS void
 LANGUAGE plpgsql VOLATILE
 SET search_path = pg_catalog, pg_temp
+SET enable_seqscan = off SET plan_cache_mode = force_generic_plan SET jit = off
 AS $$
 DECLARE
-	island_id bigint;
+	intermittent CONSTANT boolean := federated.is_intermittent(session.config);
+	silent bigint[] := CASE WHEN intermittent THEN federated.task_holders(session.id) ELSE ARRAY(
+		SELECT p.island_id FROM federated.participants p WHERE p.session_id = session.id AND p.status <> 'dropped') END;
+	silent_id bigint;
 BEGIN
-	FOR island_id IN
-		SELECT p.island_id FROM federated.participants p JOIN federated.islands i ON i.id = p.island_id
-		WHERE p.session_id = session.id AND p.status <> 'dropped' AND NOT federated.is_alive(session, p.island_id)
-		  AND (NOT federated.is_intermittent(session.config) OR (federated.pending_task(session.id, p.island_id)).fetched_at IS NOT NULL)
-		ORDER BY i.host_id COLLATE "C"
+	silent := federated.ids_except(silent, federated.online_islands(silent, federated.heartbeat_timeout(session), NULL));
+	FOR silent_id IN SELECT i.id FROM federated.islands i WHERE i.id = ANY (silent) ORDER BY i.host_id COLLATE "C"
 	LOOP
-		PERFORM federated.mark_dropped(session.id, island_id, federated.absence_reason(session, island_id));
+		CONTINUE WHEN federated.is_alive(session, silent_id)
+			OR intermittent AND (federated.pending_task(session.id, silent_id)).fetched_at IS NULL;
+		PERFORM federated.mark_dropped(session.id, silent_id, federated.absence_reason(session, silent_id));
 	END LOOP;
 END
 $$;
@@ -205,28 +94,28 @@ $$;
 COMMENT ON FUNCTION federated.assign_task(federated.rounds, bigint) IS
 	'Give a participant its task in a round; one that had dropped out is back with it';
 
--- Otherwise drop-outs of many rounds would add up to more than half, with everybody there.
-CREATE OR REPLACE FUNCTION federated.readmit_participants(session federated.sessions) RETURNS void
+-- Otherwise the drop-outs of many rounds would add up to more than half, although all are online.
+CREATE OR REPLACE FUNCTION federated.readmit_participants(session federated.sessions, present bigint[]) RETURNS void
 LANGUAGE plpgsql VOLATILE
 SET search_path = pg_catalog, pg_temp
+SET enable_seqscan = off SET plan_cache_mode = force_generic_plan SET jit = off
 AS $$
 DECLARE
-	island record;
+	returned bigint[] := ARRAY(SELECT p.island_id FROM federated.participants p
+							   WHERE p.session_id = session.id AND p.left_at IS NULL AND p.status = 'dropped');
 BEGIN
-	FOR island IN
-		SELECT p.island_id, i.host_id FROM federated.participants p JOIN federated.islands i ON i.id = p.island_id
-		WHERE p.session_id = session.id AND p.left_at IS NULL AND p.status = 'dropped'
-		  AND federated.is_alive(session, p.island_id)
-		ORDER BY i.host_id COLLATE "C"
-	LOOP
+	returned := federated.ids_except(returned, federated.ids_except(returned, present));
+	IF returned <> '{}' THEN
 		UPDATE federated.participants p SET status = 'invited', reason = NULL
-		WHERE p.session_id = session.id AND p.island_id = island.island_id AND p.status = 'dropped';
-		PERFORM federated.log_event(session.id, 'participant_returned', jsonb_build_object('host_id', island.host_id));
-	END LOOP;
+		WHERE p.session_id = session.id AND p.island_id = ANY (returned) AND p.status = 'dropped';
+		PERFORM federated.log_events(session.id, 'participant_returned', ARRAY(
+			SELECT jsonb_build_object('host_id', i.host_id) FROM federated.islands i WHERE i.id = ANY (returned)
+			ORDER BY i.host_id COLLATE "C"));
+	END IF;
 END
 $$;
-COMMENT ON FUNCTION federated.readmit_participants(federated.sessions) IS
-	'Who dropped out earlier and is there again, but was not chosen, waits for the next round';
+COMMENT ON FUNCTION federated.readmit_participants(federated.sessions, bigint[]) IS
+	'Take back the participants that dropped out earlier and are present again';
 
 CREATE OR REPLACE FUNCTION federated.trains_next(session federated.sessions) RETURNS boolean
 LANGUAGE plpgsql IMMUTABLE
@@ -288,7 +177,7 @@ BEGIN
 	END IF;
 	PERFORM federated.drop_silent(session);
 	-- One sample for all: what the round can cost, and who has a task in it.
-	present := ARRAY(SELECT federated.present_participants(session));
+	present := federated.present_islands(session, federated.drawing_window(session));
 	wanted := ARRAY(SELECT federated.choose_participants(session, session.current_round + 1, present));
 	IF NOT intermittent AND (cardinality(present) = 0 OR federated.is_deserted(session)) THEN
 		-- Trained is trained: without Islands the last version is not evaluated.
@@ -316,16 +205,19 @@ BEGIN
 	PERFORM federated.carry_tasks(session, round) WHERE federated.is_buffered(session.config);
 	IF round.kind = 'evaluate' THEN
 		wanted := CASE WHEN federated.validates(session) THEN present ELSE ARRAY(SELECT * FROM federated.sample_participants(session, round.round_no)) END;
+	ELSIF session.config ? 'max_concurrency' THEN
+		wanted := federated.within_concurrency(session, round, present);
 	END IF;
 	-- Who is not chosen waits.
 	UPDATE federated.participants p SET status = 'invited', reason = NULL
 	WHERE p.session_id = session.id AND p.left_at IS NULL
-	  AND (p.status = 'gradient_sent' OR intermittent AND p.status = 'training' AND (federated.pending_task(session.id, p.island_id)).round_id IS NULL);
+	  AND (p.status = 'gradient_sent' OR p.status = 'training' AND (intermittent OR session.config ? 'max_concurrency')
+		   AND (federated.pending_task(session.id, p.island_id)).round_id IS NULL);
 	FOREACH island_id IN ARRAY wanted
 	LOOP
 		PERFORM federated.assign_task(round, island_id);
 	END LOOP;
-	PERFORM federated.readmit_participants(session);
+	PERFORM federated.readmit_participants(session, present);
 	PERFORM federated.at_opening(session, round);
 
 	PERFORM federated.log_opened(session, round);

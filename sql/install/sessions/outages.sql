@@ -56,6 +56,30 @@ END
 $$;
 COMMENT ON FUNCTION federated.server_trouble() IS 'Why Islands cannot work with the server just now, as far as it knows; NULL: it knows of nothing';
 
+CREATE OR REPLACE FUNCTION federated.fleet_last_heard(session federated.sessions) RETURNS timestamptz
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+DECLARE
+	recent CONSTANT timestamptz := greatest(statement_timestamp() - federated.heartbeat_timeout(session) / 2,
+											session.silence_from);
+	now CONSTANT timestamptz := clock_timestamp();
+BEGIN
+	-- Any recent heartbeat rules an outage out. Only without one does the latest matter.
+	RETURN coalesce(
+		(SELECT at FROM unnest(federated.task_holders(session.id)) id, federated.last_heard(id) at
+		 WHERE at BETWEEN recent AND now LIMIT 1),
+		(SELECT h.last_seen
+		 FROM (SELECT b.island_id, b.last_seen FROM federated.heartbeats b
+			   UNION ALL SELECT b.island_id, b.last_seen FROM federated.spare_heartbeats b ORDER BY 2 DESC OFFSET 0) h
+		 WHERE h.last_seen <= now AND EXISTS (
+			SELECT FROM federated.consents c
+			WHERE c.island_id = h.island_id AND c.workload_id = session.workload_id OFFSET 0) LIMIT 1), '-infinity');
+END
+$$;
+COMMENT ON FUNCTION federated.fleet_last_heard(federated.sessions) IS
+	'Return a recent heartbeat of an Island that accepts a session''s workload, or else the latest';
+
 -- Each session is judged by its own Islands. Those of other sessions may be switched off, or may use another route to the server.
 -- Only in small sessions are three of four Islands unresponsive by chance, and there a single heartbeat is enough.
 CREATE OR REPLACE FUNCTION federated.last_reached() RETURNS TABLE (session_id uuid, at timestamptz)
@@ -69,19 +93,20 @@ BEGIN
 		SELECT p.session_id, heard.at
 		FROM (SELECT s.id FROM federated.sessions s
 			  WHERE s.status = 'training' AND federated.at_home(s) AND NOT federated.is_intermittent(s.config) OFFSET 0) s
-		JOIN federated.participants p ON p.session_id = s.id AND p.left_at IS NULL AND p.status <> 'dropped'
-		JOIN federated.effective_islands i ON i.id = p.island_id AND i.suspended_at IS NULL
-		LEFT JOIN federated.heartbeats h ON h.island_id = p.island_id
-		CROSS JOIN LATERAL (SELECT coalesce(greatest(h.last_seen, (SELECT max(o.last_seen) FROM federated.spare_heartbeats o
-																   WHERE o.island_id = p.island_id)), '-infinity')) heard (at)
+		CROSS JOIN LATERAL (SELECT * FROM federated.participants a
+							WHERE a.session_id = s.id AND a.left_at IS NULL AND a.status <> 'dropped' OFFSET 0) p
+		CROSS JOIN LATERAL (SELECT FROM federated.effective_islands a
+							WHERE a.id = p.island_id AND a.suspended_at IS NULL OFFSET 0) i
+		LEFT JOIN LATERAL (SELECT * FROM federated.heartbeats a WHERE a.island_id = p.island_id OFFSET 0) h ON true
+		CROSS JOIN LATERAL (SELECT greatest(h.last_seen, h.due_at, '-infinity',
+			(SELECT max(o.last_seen) FROM federated.spare_heartbeats o WHERE o.island_id = p.island_id))) heard (at)
 		-- A time in the future is an announced absence.
 		WHERE h.gone IS NOT TRUE AND heard.at <= clock_timestamp()
 	), training AS (
 		SELECT e.session_id, (array_agg(e.at ORDER BY e.at DESC))[(count(*) - 1) / 4 + 1] AS at FROM expected e GROUP BY e.session_id
 		UNION ALL
 		-- Most intermittent Islands are offline, so any heartbeat rules an outage out. Only Islands that train have work to lose.
-		SELECT s.id, coalesce((SELECT max(h.at) FROM federated.consents c JOIN federated.last_calls() h ON h.island_id = c.island_id
-							   WHERE c.workload_id = s.workload_id AND h.at <= clock_timestamp()), '-infinity')
+		SELECT s.id, federated.fleet_last_heard(s)
 		FROM federated.sessions s
 		WHERE s.status = 'training' AND federated.is_intermittent(s.config) AND federated.at_home(s)
 		  AND EXISTS (SELECT FROM federated.open_round_of(s.id) r JOIN federated.tasks t ON t.round_id = r.id

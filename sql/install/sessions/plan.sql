@@ -76,12 +76,28 @@ $$;
 COMMENT ON FUNCTION federated.planned_session(federated.workloads, integer, jsonb) IS
 	'Check the caller''s request for a session, and return the row that it would have';
 
-CREATE OR REPLACE FUNCTION federated.ready_islands(session federated.sessions) RETURNS text[]
-LANGUAGE sql STABLE
+CREATE OR REPLACE FUNCTION federated.eligible_for(session federated.sessions) RETURNS bigint[]
+LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
-	SELECT ARRAY(SELECT e.host_id FROM federated.eligibility(session.workload_id) e
-				 WHERE e.reason IS NULL AND federated.accepts_island(session, e.island_id))
+BEGIN
+	RETURN federated.accepted_islands(session, federated.qualified_islands(session.workload_id,
+		ARRAY(SELECT c.island_id FROM federated.consents c WHERE c.workload_id = session.workload_id)));
+END
+$$;
+COMMENT ON FUNCTION federated.eligible_for(federated.sessions) IS
+	'List the Islands that could join a session now, whether or not it has invited them';
+
+CREATE OR REPLACE FUNCTION federated.ready_islands(session federated.sessions) RETURNS text[]
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+SET enable_seqscan = off SET plan_cache_mode = force_generic_plan SET jit = off
+AS $$
+DECLARE
+	ready CONSTANT bigint[] := federated.eligible_for(session);
+BEGIN
+	RETURN ARRAY(SELECT i.host_id FROM federated.islands i WHERE i.id = ANY (ready) ORDER BY i.host_id COLLATE "C");
+END
 $$;
 COMMENT ON FUNCTION federated.ready_islands(federated.sessions) IS 'The Islands that a new session could invite now';
 
@@ -92,7 +108,7 @@ SET search_path = pg_catalog, pg_temp
 AS $$
 DECLARE
 	needed CONSTANT bigint := session.config -> 'min_participants';
-	ready CONSTANT integer := cardinality(federated.ready_islands(session));
+	ready CONSTANT integer := cardinality(federated.eligible_for(session));
 BEGIN
 	IF ready < needed THEN
 		RAISE NOTICE USING
@@ -200,8 +216,9 @@ BEGIN
 		'config', planned.config, 'notices', federated.notice_texts(notices), 'notice_details', notices,
 		'ready', ready, 'unverified', federated.unverified_islands(planned), 'participants', participants,
 		'not_agreed', (SELECT json_object_agg(i.host_id, reason ORDER BY i.host_id COLLATE "C")
-					   FROM federated.consents c JOIN federated.islands i ON i.id = c.island_id, federated.missing_consent(planned, i.id) reason
-					   WHERE c.workload_id = workload.id AND reason IS NOT NULL AND federated.is_wanted(planned.config, i.host_id)),
+					   FROM unnest(federated.consenting_islands(workload.id, federated.unready_islands(planned))) u (id)
+					   JOIN federated.islands i ON i.id = u.id, federated.missing_consent(planned, i.id) reason
+					   WHERE reason IS NOT NULL),
 		'spends_all', CASE WHEN federated.protects_records(planned.config)
 						   THEN federated.epsilon_left(workload) - (planned.config #> '{dp_record,epsilon_budget}')::float8 < 0.05 END,
 		'credits', federated.planned_credits(planned, participants),

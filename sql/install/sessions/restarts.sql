@@ -6,6 +6,7 @@
 CREATE OR REPLACE FUNCTION federated.restart_deadline(session federated.sessions, round federated.rounds) RETURNS timestamptz
 LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
+SET enable_seqscan = off SET plan_cache_mode = force_generic_plan SET jit = off
 AS $$
 DECLARE
 	patience CONSTANT interval := federated.heartbeat_timeout(session);

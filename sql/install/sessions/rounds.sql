@@ -29,14 +29,17 @@ CREATE OR REPLACE FUNCTION federated.last_sign(session federated.sessions, islan
 LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
+DECLARE
+	sign CONSTANT timestamptz := greatest(federated.last_heard(island_id),
+		(SELECT h.due_at FROM federated.heartbeats h WHERE h.island_id = last_sign.island_id));
 BEGIN
 	-- Otherwise all offline devices would be sampled after a restart of the coordinator.
 	IF federated.is_intermittent(session.config) THEN
 		IF (federated.pending_task(session.id, island_id)).round_id IS NULL THEN
-			RETURN coalesce(federated.last_heard(island_id), '-infinity');
+			RETURN coalesce(sign, '-infinity');
 		END IF;
 	END IF;
-	RETURN greatest(session.silence_from, federated.last_heard(island_id));
+	RETURN greatest(session.silence_from, sign);
 END
 $$;
 COMMENT ON FUNCTION federated.last_sign(federated.sessions, bigint) IS

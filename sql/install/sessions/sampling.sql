@@ -18,7 +18,8 @@ LANGUAGE plpgsql IMMUTABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
 BEGIN
-	RETURN least(participants, greatest(ceil(participants * (config -> 'participation_fraction')::numeric), (config -> 'min_updates')::numeric))::bigint;
+	RETURN least(participants, (config -> 'max_concurrency')::numeric, greatest(
+		ceil(participants * (config -> 'participation_fraction')::numeric), (config -> 'min_updates')::numeric));
 END
 $$;
 COMMENT ON FUNCTION federated.sample_size(jsonb, bigint) IS 'Islands of a round, of so many participants';
@@ -35,49 +36,38 @@ $$;
 COMMENT ON FUNCTION federated.drawn_rate(jsonb, bigint) IS
 	'Probability that one of so many participants is drawn; 1 where nothing may be gained from it';
 
-CREATE OR REPLACE FUNCTION federated.present_participants(session federated.sessions) RETURNS SETOF bigint
-LANGUAGE plpgsql STABLE
-SET search_path = pg_catalog, pg_temp
-AS $$
-BEGIN
-	RETURN QUERY
-	SELECT p.island_id FROM federated.participants p
-	WHERE p.session_id = session.id AND p.left_at IS NULL AND federated.is_alive(session, p.island_id);
-END
-$$;
-COMMENT ON FUNCTION federated.present_participants(federated.sessions) IS 'Participants that are there';
-
--- Invitations bind nobody: who has gone away since, or has taken its consent back, is not counted on.
-CREATE OR REPLACE FUNCTION federated.ready_participants(session federated.sessions) RETURNS SETOF bigint
-LANGUAGE plpgsql STABLE
-SET search_path = pg_catalog, pg_temp
-AS $$
-BEGIN
-	RETURN QUERY
-	SELECT c.island_id FROM federated.consents c
-	WHERE c.workload_id = session.workload_id AND c.island_id IN (SELECT federated.present_participants(session));
-END
-$$;
-COMMENT ON FUNCTION federated.ready_participants(federated.sessions) IS 'Participants of a session that recruits with whom it could start now';
-
 CREATE OR REPLACE FUNCTION federated.trusted_is_ready(session federated.sessions) RETURNS boolean
 LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
 BEGIN
-	RETURN NOT session.config ? 'trusted_island'
-		OR EXISTS (SELECT FROM federated.islands i WHERE i.host_id = session.config ->> 'trusted_island'
-				   AND i.id IN (SELECT federated.ready_participants(session)));
+	IF NOT session.config ? 'trusted_island' THEN
+		RETURN true;
+	END IF;
+	RETURN ARRAY(SELECT i.id FROM federated.islands i WHERE i.host_id = session.config ->> 'trusted_island')
+		&& federated.ready_participants(session);
 END
 $$;
 COMMENT ON FUNCTION federated.trusted_is_ready(federated.sessions) IS
 	'Whether the Island by which the others are judged is there, where a session names one: no round ends without it';
 
-CREATE OR REPLACE FUNCTION federated.sample_rank(session federated.sessions, round_no integer, host_id text) RETURNS bytea
+CREATE OR REPLACE FUNCTION federated.first_ranked(session federated.sessions, round_no integer, among bigint[],
+												  wanted bigint) RETURNS bigint[]
 LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
-AS $$ BEGIN RETURN sha256(convert_to(format('%s/%s/%s', session.seed, round_no, host_id), 'UTF8')); END $$;
-COMMENT ON FUNCTION federated.sample_rank(federated.sessions, integer, text) IS 'Sort key by which a round samples Islands, lowest first';
+SET enable_seqscan = off SET plan_cache_mode = force_generic_plan SET jit = off
+AS $$
+DECLARE
+	prefix CONSTANT text := format('%s/%s/', session.seed, round_no);
+BEGIN
+	-- A host_id has only ASCII and no backslash, so the cast gives its UTF-8.
+	RETURN ARRAY(SELECT i.id FROM federated.islands i WHERE i.id = ANY (among)
+				 ORDER BY sha256((prefix || i.host_id)::bytea) LIMIT wanted);
+END
+$$;
+COMMENT ON FUNCTION federated.first_ranked(federated.sessions, integer, bigint[], bigint) IS
+	'Return the first of some Islands in an order that depends only on the session''s seed, the round and their'
+	' names';
 
 -- Seeded: the same session, seed, round and participants choose the same Islands.
 CREATE OR REPLACE FUNCTION federated.sample_participants(session federated.sessions, round_no integer)
@@ -85,17 +75,11 @@ RETURNS SETOF bigint
 LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
+DECLARE
+	present CONSTANT bigint[] := federated.present_islands(session, federated.drawing_window(session));
 BEGIN
-	RETURN QUERY
-	WITH candidates AS (
-		SELECT p.island_id,
-			   row_number() OVER (ORDER BY federated.sample_rank(session, round_no, i.host_id)) AS place,
-			   count(*) OVER () AS total
-		FROM federated.participants p JOIN federated.islands i ON i.id = p.island_id
-		WHERE p.session_id = session.id AND p.left_at IS NULL AND federated.is_alive(session, p.island_id)
-	)
-	SELECT c.island_id FROM candidates c
-	WHERE c.place <= federated.sample_size(session.config, c.total);
+	RETURN QUERY SELECT unnest(federated.first_ranked(session, round_no, present,
+													  federated.sample_size(session.config, cardinality(present))));
 END
 $$;
 COMMENT ON FUNCTION federated.sample_participants(federated.sessions, integer) IS
@@ -113,12 +97,13 @@ BEGIN
 	SELECT count(*), (session.config -> 'min_updates')::bigint - count(*) FILTER (WHERE t.state IN ('assigned', 'done'))
 	INTO asked, lacking FROM federated.tasks t WHERE t.round_id = round.id;
 	-- Those who are lost may come back with their updates, and are paid, too.
-	IF lacking <= 0 OR NOT federated.can_pay_round(session, asked + lacking) OR federated.is_buffered(session.config)
+	IF lacking <= 0 OR NOT federated.can_pay_round(session, asked + lacking)
+		OR federated.is_buffered(session.config) AND NOT session.config ? 'max_concurrency'
 		OR federated.draws_islands(session.config) OR federated.masks_round(session, round.kind) THEN
 		RETURN;
 	END IF;
 	RETURN QUERY
-	SELECT p FROM federated.present_participants(session) p JOIN federated.islands i ON i.id = p
+	SELECT p FROM unnest(federated.present_islands(session)) p JOIN federated.islands i ON i.id = p
 	WHERE NOT EXISTS (SELECT FROM federated.tasks t WHERE t.round_id = round.id AND t.island_id = p)
 	ORDER BY i.host_id COLLATE "C" LIMIT lacking;
 END
@@ -173,7 +158,10 @@ BEGIN
 	ELSIF sampling = 'fixed' THEN
 		RETURN QUERY SELECT federated.draw_some(present, federated.sample_size(session.config, cardinality(present)));
 	ELSE
-		RETURN QUERY SELECT federated.sample_participants(session, round_no);
+		-- Within the query, the planner would draw the sample once more for its estimate.
+		present := federated.first_ranked(session, round_no, present,
+										  federated.sample_size(session.config, cardinality(present)));
+		RETURN QUERY SELECT unnest(present);
 	END IF;
 END
 $$;

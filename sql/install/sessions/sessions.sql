@@ -4,9 +4,10 @@ CREATE OR REPLACE FUNCTION federated.at_home(session federated.sessions) RETURNS
 LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
+DECLARE
+	here CONSTANT record := federated.server_identity();
 BEGIN
-	RETURN (SELECT c.system_identifier = session.system_identifier AND c.database_oid = session.database_oid
-			FROM federated.server_identity() c);
+	RETURN here.system_identifier = session.system_identifier AND here.database_oid = session.database_oid;
 END
 $$;
 COMMENT ON FUNCTION federated.at_home(federated.sessions) IS
@@ -47,21 +48,29 @@ CREATE OR REPLACE FUNCTION federated.sees_version(version_id bigint) RETURNS boo
 LANGUAGE plpgsql STABLE SECURITY DEFINER
 SET search_path = pg_catalog, pg_temp
 AS $$
+DECLARE
+	me bigint;
 BEGIN
-	RETURN federated.caller_is('federated_admin')
-		OR EXISTS (SELECT FROM federated.model_versions v JOIN federated.workloads w ON w.id = v.workload_id
+	IF federated.caller_is('federated_admin') THEN
+		RETURN true;
+	END IF;
+	-- Most downloads are for a task, which may belong to a comparison or have gone on to a later round.
+	me := federated.reading_island();
+	PERFORM FROM federated.tasks t JOIN federated.rounds g ON g.id = coalesce(t.given_round_id, t.round_id)
+	WHERE t.island_id = me AND t.state = 'assigned' AND g.base_version_id = version_id;
+	IF FOUND THEN
+		RETURN true;
+	END IF;
+	RETURN EXISTS (SELECT FROM federated.model_versions v JOIN federated.workloads w ON w.id = v.workload_id
 				   WHERE v.id = version_id AND federated.caller_is('federated_creator')
 					 AND federated.caller_name() IN (v.owner_role, w.owner_role))
 		OR EXISTS (SELECT FROM federated.sessions s
 				   JOIN federated.participants p ON p.session_id = s.id
-				   WHERE p.island_id = federated.reading_island()
+				   WHERE p.island_id = me
 					 AND version_id IN (s.base_version_id, s.current_version_id, s.best_version_id, s.result_version_id)
 					 -- Who has left for good keeps what was there.
 					 AND (p.left_at IS NULL OR NOT EXISTS (SELECT FROM federated.rounds r WHERE r.result_version_id = version_id
-														   AND (r.closed_at IS NULL OR r.closed_at > p.left_at))))
-		-- Of a comparison, and of a task that has gone on to a later round
-		OR EXISTS (SELECT FROM federated.tasks t JOIN federated.rounds g ON g.id = coalesce(t.given_round_id, t.round_id)
-				   WHERE t.island_id = federated.reading_island() AND t.state = 'assigned' AND g.base_version_id = version_id);
+														   AND (r.closed_at IS NULL OR r.closed_at > p.left_at))));
 END
 $$;
 COMMENT ON FUNCTION federated.sees_version(bigint) IS 'Whether the caller may read the weights of a version';

@@ -15,7 +15,8 @@ BEGIN
 		RETURN session.config -> 'min_updates';
 	END IF;
 	IF federated.is_buffered(session.config) THEN
-		RETURN (SELECT count(*) FROM federated.participants p WHERE p.session_id = session.id AND p.left_at IS NULL);
+		RETURN (SELECT count(*) FROM (SELECT FROM federated.participants p WHERE p.session_id = session.id
+									  AND p.left_at IS NULL LIMIT (session.config -> 'max_concurrency')::bigint) p);
 	END IF;
 	RETURN (SELECT count(*) FROM federated.tasks t WHERE t.round_id = round.id);
 END
@@ -135,23 +136,32 @@ $$;
 COMMENT ON FUNCTION federated.owed_round(bigint, uuid, bigint) IS
 	'The oldest round to which an Island that has handed in its masked update owes a signature or shares; NULLs if there is none';
 
-CREATE OR REPLACE FUNCTION @extschema@.federated_next_task(session_id uuid, workload text) RETURNS json
-LANGUAGE plpgsql VOLATILE SECURITY DEFINER
+CREATE OR REPLACE FUNCTION federated.next_task(me federated.islands, session_id uuid, workload text) RETURNS json
+LANGUAGE plpgsql VOLATILE
 SET search_path = pg_catalog, pg_temp
 AS $$
 DECLARE
-	me federated.islands := federated.require_island();
-	workload_id CONSTANT bigint := (SELECT w.id FROM federated.workloads w WHERE w.name = workload);
+	workload_id bigint;
+	has_task boolean;
+	may_owe boolean;
 	round federated.rounds;
 	session federated.sessions;
 	attempt federated.secagg_attempts;
 BEGIN
-	IF workload_id IS NULL AND workload IS NOT NULL THEN
-		RETURN NULL; -- it may still be made
+	-- Most polls end here.
+	SELECT EXISTS (SELECT FROM federated.tasks t WHERE t.island_id = me.id AND t.state = 'assigned'),
+		   EXISTS (SELECT FROM federated.secagg_attempts a WHERE a.state IN ('agree', 'reveal')), federated.make_lazy()
+	INTO has_task, may_owe;
+	IF NOT has_task AND NOT may_owe THEN
+		RETURN NULL;
 	END IF;
-	PERFORM federated.make_lazy();
-	-- What others wait for comes first; it is short.
-	round := federated.owed_round(me.id, session_id, workload_id);
+	SELECT w.id INTO workload_id FROM federated.workloads w WHERE w.name = workload;
+	IF workload_id IS NULL AND workload IS NOT NULL THEN
+		RETURN NULL; -- it may still be created
+	ELSIF may_owe THEN
+		-- Other Islands wait for these short calls, so they come first.
+		round := federated.owed_round(me.id, session_id, workload_id);
+	END IF;
 	IF round.id IS NULL THEN
 		round := federated.assigned_round(me.id, session_id, workload_id);
 	END IF;
@@ -170,6 +180,17 @@ BEGIN
 	RETURN federated.task_document(round, session, me.id, CASE WHEN attempt.id IS NOT NULL THEN
 		federated.secagg_document(attempt, session, round, me.id, (SELECT t.state FROM federated.tasks t
 																	WHERE t.round_id = round.id AND t.island_id = me.id)) END);
+END
+$$;
+COMMENT ON FUNCTION federated.next_task(federated.islands, uuid, text) IS
+	'Return an Island''s oldest open task, or NULL';
+
+CREATE OR REPLACE FUNCTION @extschema@.federated_next_task(session_id uuid, workload text) RETURNS json
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER
+SET search_path = pg_catalog, pg_temp
+AS $$
+BEGIN
+	RETURN federated.next_task(federated.require_island(), session_id, workload);
 END
 $$;
 COMMENT ON FUNCTION @extschema@.federated_next_task(uuid, text) IS

@@ -20,8 +20,8 @@ function intercept(change: (call: string, response: Response, nth: number) => Re
 }
 
 const changeTasks = (members: object, config: object = {}) => intercept(async (call, response) => {
-  const task = call === 'next_task' && (await response.clone().json());
-  return task ? Response.json({ ...task, ...members, config: { ...task.config, ...config } }) : response;
+  const task = call === 'check_in' && (await response.clone().json()).task;
+  return task ? Response.json({ task: { ...task, ...members, config: { ...task.config, ...config } } }) : response;
 });
 
 function start(options: Partial<IslandOptions> = {}, config: object = {}, host = newHost()) {
@@ -129,7 +129,7 @@ test('the app decides when it trains, and when the update is sent', async () => 
   expect(calls).toEqual([]);
   [allowed, refusals] = [true, 0];
   await expect.poll(() => refusals).toBeGreaterThan(3);
-  expect(calls).not.toContain('begin_update');
+  expect(calls).not.toContain('submit_update');
   allowed = true;
   await completed(session);
 });
@@ -178,3 +178,49 @@ for (const [config, delta] of [
     await saw({ type: 'accepted', update: { delta: Float32Array.from(delta), numSamples: 80, metrics } });
   });
 }
+
+test('a small update is one request, with any metric name, and its count outlasts the evaluation', async () => {
+  const calls = intercept((_, response) => response);
+  const { session } = start({ train: () => ({ numSamples: 40, metrics: { größe: 1 } }) });
+  await completed(session);
+  expect(calls.filter((call) => /update|put_slice/.test(call))).toEqual(['submit_update']);
+  const { participants, rounds } = JSON.parse(sql(`SELECT federated_session('${session}')`));
+  expect([participants[0].total_samples, rounds[0].training]).toEqual([40, { größe: 1 }]);
+});
+
+test('a coordinator without check_in gets the calls that it knows', async () => {
+  const calls = intercept((call, response) => (call === 'check_in' ? new Response('{}', { status: 404 }) : response));
+  await completed(start().session);
+  expect(calls.filter((call) => /check_in|update/.test(call))).toEqual(['check_in', 'begin_update', 'commit_update']);
+});
+
+test('a device returns no earlier than it is told', async () => {
+  const times: number[] = [];
+  intercept((call, response) =>
+    call === 'check_in' && times.push(Date.now()) === 1 ? Response.json({ task: null, return_in: 2 }) : response);
+  await completed(start().session);
+  expect(times[1]! - times[0]!).toBeGreaterThan(1900);
+});
+
+test('a download keeps its slices', async () => {
+  intercept((call, response, nth) => (call === 'model_slice' && nth % 2 ? Promise.reject(new TypeError()) : response));
+  await completed(start({ workload: newWorkload({ a: new Float32Array(600_000) }) }).session);
+});
+
+for (const kind of ['string', 'function']) {
+  test(`after another device's token as a ${kind}, nothing is kept or sent under the old name`, async () => {
+    const [workload, other, store] = [newWorkload(), newHost(), new Map()];
+    const token = await deviceToken(other, workload);
+    const train = () => (island.setToken(kind === 'string' ? token : () => token), { numSamples: 42 });
+    const { island, session }: ReturnType<typeof start> = start({ workload, store, train });
+    await expect.poll(() => lastSeen(other)).not.toBe('');
+    expect([acceptedUpdates(session), store.size]).toEqual([[], 0]);
+  });
+}
+
+test('setToken frees an Island whose token function hangs', async () => {
+  const workload = newWorkload();
+  const { island, host, session } = start({ workload, token: () => new Promise(() => {}) });
+  island.setToken(await deviceToken(host, workload));
+  await completed(session);
+});

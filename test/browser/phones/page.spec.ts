@@ -1,4 +1,5 @@
 // The packed package and the example in Chromium. The coordinator has another origin than the page.
+import { createHash } from 'node:crypto';
 import { once } from 'node:events';
 import { createServer, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
@@ -45,9 +46,14 @@ test('an update survives a reload, a hidden page and a second tab, and is accept
   const { context, host } = await newPhone(browser, 'island-a');
   const session = startSession('digits', [host]);
   let held = 0;
-  await context.route('**/commit_update', (route) => (++held > 2 ? route.continue() : undefined));
+  await context.route('**/submit_update', (route) => (++held > 2 ? route.continue() : undefined));
   const digests: string[] = [];
-  context.on('request', (request) => request.url().endsWith('/begin_update') && digests.push(request.postDataJSON().digest));
+  const sha256 = (bytes: Buffer) => createHash('sha256').update(bytes).digest();
+  context.on('request', (request) => {
+    if (request.url().endsWith('/submit_update')) {
+      digests.push(sha256(sha256(request.postDataBuffer()!)).toString('hex'));
+    }
+  });
   const first = await openTab(context);
   await expect.poll(() => held).toBe(1);
   // Training again would now give another digest.
@@ -119,10 +125,10 @@ test('other drawings change only the update, its digests, the sample count and t
     await context.route('/token', (route) => route.fulfill({ body: token }));
     const requests: Request[] = [];
     context.on('request', (request) => request.url().startsWith('blob:') || requests.push(request));
-    await context.route('**/commit_update', (route) => route.abort());
+    await context.route('**/submit_update', (route) => route.abort());
     await expect((await openTab(context)).getByRole('status')).toContainText('unreachable');
     const fields: Record<string, Set<string>> = {};
-    for (const request of requests.slice(0, requests.findIndex((request) => request.url().endsWith('/commit_update')) + 1)) {
+    for (const request of requests.slice(0, requests.findIndex((request) => request.url().endsWith('/submit_update')) + 1)) {
       const headers = await request.allHeaders();
       if (request.url().startsWith(url)) expect([headers.cookie, headers.referer].join('')).toBe('');
       const body = headers['content-type'] === 'application/json' ? request.postDataJSON() : { body: request.postDataBuffer()?.toString('hex') };
@@ -136,9 +142,8 @@ test('other drawings change only the update, its digests, the sample count and t
     await context.close();
   }
   const differing = Object.keys(Object.assign({}, ...records)).filter((field) => new Set(records.map((fields) => [...(fields[field] ?? [])].join())).size > 1);
-  // The coordinator assigns the update's id.
-  expect(differing.filter((field) => !/ (update_id|x-federated-update)$/.test(field)).sort()).toEqual([
-    'begin_update digest', 'commit_update digest', 'commit_update metrics', 'commit_update num_samples', 'put_slice body', 'put_slice x-federated-digest',
+  expect(differing.sort()).toEqual([
+    'submit_update body', 'submit_update x-federated-metrics', 'submit_update x-federated-samples',
   ]);
 });
 

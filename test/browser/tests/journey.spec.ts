@@ -103,10 +103,10 @@ async function validate(page: Page): Promise<void> {
 
 // Shows each of the two sites twice, below the long result of a recipe.
 async function expectFourCardsToFit(page: Page): Promise<void> {
-  await page.route(/\/federated\/sessions\/[\w-]+$|\/rpc\/session\?/, async (route) => {
-    const session = (await (await route.fetch()).json()) as { participants: object[] };
+  await page.route(/\/rpc\/session_overview\?/, async (route) => {
+    const { session } = (await (await route.fetch()).json()) as { session: { participants: object[] } };
     const participants = ['cleveland', 'hungary', 'long-beach', 'switzerland'].map((host_id, n) => ({ ...session.participants[n % 2], host_id }));
-    await route.fulfill({ json: { ...session, participants } });
+    await route.fulfill({ json: { session: { ...session, participants } } });
   });
   await page.setViewportSize({ width: 1366, height: 768 });
   await page.reload();

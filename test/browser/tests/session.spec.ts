@@ -86,11 +86,11 @@ test('a session, a page or a workload’s sessions that do not exist', async ({ 
 
 test('many participants are summarised, and markup in names is shown as text', async ({ page, finished: { id } }) => {
   const markup = '<script>throw 1</script><img src=x>';
-  const isDocument = (url: URL) => url.pathname === `/api/v1/federated/sessions/${id}` || url.pathname === '/rpc/session';
+  const isDocument = (url: URL) => url.pathname === '/rpc/session_overview';
   await page.route(isDocument, async (route) => {
-    const session = (await (await route.fetch()).json()) as { participants: object[] };
+    const { session } = (await (await route.fetch()).json()) as { session: { participants: object[] } };
     const participants = Array.from({ length: 200 }, (_, n) => ({ ...session.participants[0], host_id: `shop.tenant-${n || markup}`, ...(n < 2 ? { status: 'dropped', reason: markup } : {}) }));
-    await route.fulfill({ json: { ...session, participants, name: markup, workload: markup } });
+    await route.fulfill({ json: { session: { ...session, participants, name: markup, workload: markup } } });
   });
   await openAs(page, 'viewer', sessionPath(id));
   await expect(page.locator('.status-counts > div')).toHaveText(['Completed198', 'Dropped out2']);

@@ -2,6 +2,7 @@
 import type { ComponentChildren } from 'preact';
 import { maySteer, type Account } from '../account';
 import { listWorkloads } from '../calls';
+import { readyCount } from '../counts';
 import { plural } from '../format';
 import { OFTEN, usePoll } from '../poll';
 import { Link, workloadPath } from '../route';
@@ -54,8 +55,8 @@ export function Checklist({ who }: { who: Account }) {
   if (!data) return <Alert error={error} />;
   const { workload, sites, canStart } = data;
   const needed = Number(workload?.training?.config?.min_participants ?? DEFAULT_MIN_PARTICIPANTS);
-  const ready = sites.filter(({ eligible }) => eligible).length;
-  const now = !workload ? 1 : sites.length < needed ? 2 : ready < needed ? 3 : 4;
+  const ready = readyCount(sites);
+  const now = !workload ? 1 : Math.max(sites.length, ready) < needed ? 2 : ready < needed ? 3 : 4;
   const step = (number: number) => ({ number, state: number < now ? 'done' : number === now ? 'now' : 'later' }) as const;
   return (
     <section class="panel checklist" aria-labelledby="checklist-title">

@@ -1,5 +1,6 @@
 // Which Islands could take part in a session of a workload, so that one does not
 // start a session that waits forever.
+import { readyCount } from '../counts';
 import { plural, someNames } from '../format';
 import { unverifiedWords } from '../secagg-words';
 import type { EligibleIsland, SessionPlan } from '../types';
@@ -13,7 +14,7 @@ export function Eligible({ islands, plan }: { islands: EligibleIsland[]; plan: S
   return (
     <div class="launch-notes" role="status">
       <p>
-        <strong>{plural(ready.length, 'Island')}</strong> can take part now
+        <strong>{plural(readyCount(ready), 'Island')}</strong> can take part now
         {ready.length > 0 && `: ${someNames(ready.map((island) => island.host_id))}`}.
       </p>
       {others.length > 0 && (

@@ -54,6 +54,7 @@ function Table({ sites, labels }: { sites: Site[]; labels: string[] }) {
             <th scope="row">{site.host_id}</th>
             <td>
               <Status status={site.status} /> {site.status === 'unready' && <span class="muted small-lines">{site.reason}</span>}
+              {site.members && ` ${formatCount(site.ready ?? 0)} of ${plural(site.members, 'member')}`}
             </td>
             {hasData && <td class="small-lines">{declaredWords({ samples: null, data: site.data })}</td>}
             {labels.length > 0 && (
@@ -74,7 +75,7 @@ export function SiteTable({ sites }: { sites: Site[] }) {
   if (sites.length <= MANY || isAll) return <Table sites={sites} labels={allLabels(sites)} />;
   return (
     <div class="crowd">
-      <StatusCounts statuses={sites.map(({ status }) => status)} />
+      <StatusCounts statuses={sites.map(({ status, ready, members }) => [status, ready || members || 1])} />
       <button type="button" class="button small" onClick={() => setAll(true)}>
         Show all {plural(sites.length, 'Island')}
       </button>

@@ -1,5 +1,6 @@
 // The Islands of one workload. Its owner also sees what they report about their data, and invites sites.
 import { maySteer, type Account } from '../account';
+import { readyCount } from '../counts';
 import { plural } from '../format';
 import { OFTEN, usePoll } from '../poll';
 import { loadSites } from '../sites';
@@ -14,7 +15,7 @@ export function WorkloadIslands({ workload, who }: { workload: Workload; who: Ac
   const { data: sites, error, refresh } = usePoll(`islands of ${workload.id} ${isOwner}`, (signal) => loadSites(workload.id, isOwner, signal), () => 5 * OFTEN);
   if (!isOwner && !error && !sites?.length) return null;
   return (
-    <Panel id="islands" title="Islands" note={sites && `${plural(sites.filter(({ eligible }) => eligible).length, 'Island')} can take part now`}>
+    <Panel id="islands" title="Islands" note={sites && `${plural(readyCount(sites), 'Island')} can take part now`}>
       <Alert error={error} />
       {sites && <SiteTable sites={sites} />}
       {isOwner && (

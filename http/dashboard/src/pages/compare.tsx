@@ -10,6 +10,7 @@ import { FewerIslands } from '../components/fewer-islands';
 import { Icon } from '../components/icon';
 import { MetricChart } from '../components/metric-chart';
 import { applicableConfig, configWords } from '../config-words';
+import { participantCount } from '../counts';
 import { basisWords } from '../evaluation';
 import { MetricWords } from '../components/metric-words';
 import { PageTitle } from '../components/page-title';
@@ -47,13 +48,14 @@ async function load(id: string, signal: AbortSignal): Promise<Compared[]> {
   }
 }
 
-function Evaluation({ session: { evaluated, participants, privacy } }: { session: Compared }) {
+function Evaluation({ session }: { session: Compared }) {
+  const { evaluated, privacy } = session;
   if (!evaluated) return <>–</>;
   return (
     <>
       <MetricWords metrics={evaluated.evaluation} most={4} isNoisy={isRecordLevel(privacy)} />
       {basisWords(evaluated.evaluation, Object.keys(evaluated.evaluation))}
-      <FewerIslands evaluators={evaluatorCount(evaluated)} participants={participants.length} />
+      <FewerIslands evaluators={evaluatorCount(evaluated)} participants={participantCount(session)} />
     </>
   );
 }
@@ -66,8 +68,8 @@ function caveatsOf(all: Compared[]): string[] {
   const sessions = all.filter(({ rounds }) => rounds.some(({ evaluation }) => Object.keys(evaluation).length > 0));
   const sites = sitesWarning(sessions.map((session) => ({ workload: session.workload, islands: evaluatorsOf(session) })));
   const starts = new Set(sessions.map(({ workload_id, base_version }) => `${workload_id} ${base_version}`));
-  const partial = sessions.flatMap(({ name, evaluated, participants }) => {
-    const words = partialWords(evaluated && evaluatorCount(evaluated), participants.length);
+  const partial = sessions.flatMap(({ name, evaluated, ...session }) => {
+    const words = partialWords(evaluated && evaluatorCount(evaluated), participantCount(session));
     return words ? [`“${name}” was evaluated by only ${words}.`] : [];
   });
   return [sites, starts.size > 1 ? 'These sessions started from different model versions.' : '', ...partial].filter(Boolean);
@@ -81,7 +83,7 @@ const FACTS: [name: string, fact: (session: Compared) => ComponentChildren][] = 
   ['Versions', versionsText],
   ['Status', ({ status }) => <Status status={status} />],
   ['Progress', roundsText],
-  ['Participants', ({ participants }) => plural(participants.length, 'Island')],
+  ['Participants', (session) => plural(participantCount(session), 'Island')],
   ['Training time', trainingTime],
   ['Evaluated at', (session) => someNames(evaluatorsOf(session) ?? [], 8) || '–'],
   ['Evaluated after round', ({ evaluated }) => (evaluated ? roundsTrained(evaluated) : '–')],

@@ -10,14 +10,15 @@ import { IslandActions } from '../components/island-actions';
 import { PageTitle } from '../components/page-title';
 import { Status } from '../components/status';
 import { Ago, Time } from '../components/time';
+import { tally, total } from '../counts';
 import { declaredWords, measuredWords } from '../data-words';
 import { formatCount, plural } from '../format';
-import { isTrainer, listed, membersOf, MOST_LISTED } from '../island-list';
 import { islandStatus, STATUS_WORDS } from '../phase';
-import { OFTEN, usePoll } from '../poll';
+import { OFTEN, useKept, usePoll, useSettled } from '../poll';
 import { Link, sessionPath, workloadPath } from '../route';
-import type { Accepted, IslandRow } from '../types';
+import type { Accepted, IslandOverview, IslandRow } from '../types';
 
+const PAGE = 25;
 const MANY = 12; // from which on one looks for a name
 
 function Ready({ workloads }: { workloads: Accepted[] }) {
@@ -36,17 +37,17 @@ function Ready({ workloads }: { workloads: Accepted[] }) {
 
 interface RowProps {
   island: IslandRow;
-  all: IslandRow[];
+  counts: IslandOverview['counts'];
   find: (search: string) => void;
   mayAct: boolean;
   onChange: () => void;
 }
 
-function Members({ island, all, find }: RowProps) {
-  const members = membersOf(island, all);
+function Members({ island, counts, find }: RowProps) {
+  const members = counts.filter(({ group_name }) => group_name === island.host_id);
   return (
     <p>
-      Group of {plural(members.length, 'Island')}, at most {formatCount(island.max_islands!)}
+      Group of {plural(total(members.map(({ count }) => count)), 'Island')}, at most {formatCount(island.max_islands!)}
       {members.length > 0 && `: ${countWords(members)}`}.{' '}
       {members.length > 0 && (
         <button type="button" class="button small" onClick={() => find(`${island.host_id}.`)}>
@@ -120,29 +121,46 @@ function Table({ islands, ...rest }: { islands: IslandRow[] } & Omit<RowProps, '
   );
 }
 
-function countWords(islands: IslandRow[]): string {
-  const counted = (['alive', 'silent', 'unseen', 'suspended'] as const).map((state) => ({ state, count: islands.filter((island) => islandStatus(island) === state).length }));
-  return counted
-    .filter(({ count }) => count > 0)
-    .map(({ state, count }) => `${formatCount(count)} ${STATUS_WORDS[state].toLowerCase()}`)
+function countWords(counts: IslandOverview['counts']): string {
+  const sums = tally(counts.map(({ state, count }) => [state, count]));
+  return (['alive', 'silent', 'unseen', 'suspended'] as const)
+    .flatMap((state) => (sums[state] ? [`${formatCount(sums[state])} ${STATUS_WORDS[state].toLowerCase()}`] : []))
     .join(', ');
 }
 
+function Pager({ skip, matches, turn }: { skip: number; matches: number; turn: (skip: number) => void }) {
+  if (matches <= PAGE && skip === 0) return null;
+  return (
+    <p class="muted below">
+      {formatCount(skip + 1)} to {formatCount(Math.min(skip + PAGE, matches))} of {plural(matches, 'Island')}{' '}
+      <button type="button" class="button small" disabled={skip === 0} onClick={() => turn(skip - PAGE)}>
+        Previous
+      </button>{' '}
+      <button type="button" class="button small" disabled={skip + PAGE >= matches} onClick={() => turn(skip + PAGE)}>
+        Next
+      </button>
+    </p>
+  );
+}
+
 function Watched({ who }: { who: Account }) {
-  const [search, setSearch] = useState('');
+  const [{ search, skip }, setPage] = useState({ search: '', skip: 0 });
+  const setSearch = (text: string) => setPage({ search: text, skip: 0 });
+  const asked = useSettled(search);
   const health = usePoll('health', listHealth, () => 5 * OFTEN);
-  const { data: islands, error, refresh } = usePoll('islands', listIslands, () => 2 * OFTEN);
-  const shown = islands && listed(islands, search);
+  const load = (signal: AbortSignal) => listIslands(asked, skip, signal);
+  const { data, error, refresh } = usePoll(`islands ${skip} ${asked}`, load, () => 2 * OFTEN);
+  const { islands, counts = [], total: matches = 0 } = useKept(data) ?? {};
   return (
     <>
       {health.data && <Health checks={health.data} />}
       {mayAdminister(who) && <InviteIsland onInvited={refresh} />}
       <Alert error={error ?? health.error} />
       {!islands && !error && <p class="loading">Loading …</p>}
-      {islands && islands.length > 0 && (
+      {(counts.length > 0 || search !== '') && (
         <div class="tools">
-          <p>{countWords(islands.filter(isTrainer))}</p>
-          {(islands.length > MANY || search !== '') && (
+          <p>{countWords(counts)}</p>
+          {(total(counts.map(({ count }) => count)) > MANY || search !== '') && (
             <label class="inline-field">
               <span class="label">Search</span>
               <input type="search" value={search} placeholder="Part of a name" onInput={(event) => setSearch(event.currentTarget.value)} />
@@ -150,11 +168,13 @@ function Watched({ who }: { who: Account }) {
           )}
         </div>
       )}
-      {shown && shown.length > 0 && <Table islands={shown.slice(0, MOST_LISTED)} all={islands} find={setSearch} mayAct={mayAdminister(who)} onChange={refresh} />}
-      {shown && shown.length > MOST_LISTED && <p class="muted below">{plural(shown.length - MOST_LISTED, 'more Island')} not shown. Search for a name to find one.</p>}
-      {shown?.length === 0 && (
+      {islands && islands.length > 0 && (
+        <Table islands={islands} counts={counts} find={setSearch} mayAct={mayAdminister(who)} onChange={refresh} />
+      )}
+      <Pager skip={skip} matches={matches} turn={(next) => setPage({ search, skip: next })} />
+      {islands?.length === 0 && (
         <div class="panel empty">
-          <p>{islands?.length === 0 ? 'No Islands are registered yet.' : 'No Islands match your search.'}</p>
+          <p>{asked === '' ? 'No Islands are registered yet.' : 'No Islands match your search.'}</p>
         </div>
       )}
     </>

@@ -3,6 +3,7 @@ import { useState } from 'preact/hooks';
 import { getWorkload, listIslandMetrics } from '../calls';
 import { MetricChart } from '../components/metric-chart';
 import { Panel } from '../components/panel';
+import { listsAll } from '../counts';
 import { curveBasis } from '../evaluation';
 import { formatScore } from '../format';
 import { fewerReportsWords, finalEvaluations, islandCurves, metricCurves, metricNames, tellingIslands, withoutMetrics } from '../metrics';
@@ -50,7 +51,8 @@ function Curves({ session }: SectionProps) {
       {names.length === 0 ? (
         <p class="empty no-chart">{withoutMetrics(session)}</p>
       ) : (
-        <MetricChart names={names} initial={isRegression ? 'loss' : 'accuracy'} curvesOf={curvesOf} noteOf={(name) => fewerReportsWords(session.participants, name)}>
+        <MetricChart names={names} initial={isRegression ? 'loss' : 'accuracy'} curvesOf={curvesOf}
+          noteOf={(name) => (listsAll(session) ? fewerReportsWords(session.participants, name) : '')}>
           {hosts.length > 1 && (
             <label class="turn">
               <input type="checkbox" checked={isSplit} onChange={() => setSplit(!isSplit)} />

@@ -1,15 +1,18 @@
 // A card for each Island that takes part. Many are summarised by status, with cards on request.
 import { useState } from 'preact/hooks';
+import { getSession } from '../calls';
 import { causeOf, mainCauses } from '../causes';
 import { MetricWords } from '../components/metric-words';
 import { Panel } from '../components/panel';
 import { Status } from '../components/status';
 import { StatusCounts } from '../components/status-counts';
 import { Ago } from '../components/time';
+import { listsAll, participantCount, statusCounts } from '../counts';
 import { plural } from '../format';
 import { participantStatus } from '../phase';
+import { SELDOM, usePoll, useSettled } from '../poll';
 import { isRecordLevel } from '../record-privacy';
-import { isActive, type Participant, type Session } from '../types';
+import { isActive, type Participant, type ParticipantStatus, type Session } from '../types';
 import type { SectionProps } from './section';
 
 const MANY = 12;
@@ -56,22 +59,34 @@ function Cards({ shown, session }: SectionProps & { shown: Participant[] }) {
 function Crowd({ session }: SectionProps) {
   const [search, setSearch] = useState('');
   const wanted = search.trim().toLowerCase();
-  const found = session.participants.filter(({ host_id, status }) => (wanted === '' ? status === 'dropped' : host_id.toLowerCase().includes(wanted)));
+  const asked = useSettled(listsAll(session) ? '' : wanted);
+  const load = async (signal: AbortSignal) =>
+    asked ? getSession(session.id, signal, { search: asked, skip_rounds: session.rounds.length }) : null;
+  const { data: searched } = usePoll(`participants of ${session.id} like ${asked}`, load, () => SELDOM);
+  const found = (searched ?? session).participants.filter(({ host_id, status }) =>
+    wanted === '' ? status === 'dropped' : host_id.toLowerCase().includes(wanted),
+  );
+  const count =
+    wanted === '' ? participantCount(session, 'dropped') : participantCount(searched ?? { participants: found });
+  const hidden = count - Math.min(found.length, MOST_FOUND);
+  const statuses = Object.entries(statusCounts(session)) as [ParticipantStatus, number][];
   return (
     <div class="crowd">
-      <StatusCounts statuses={session.participants.map(({ status }) => participantStatus(session, status))} />
+      <StatusCounts statuses={statuses.map(([status, n]) => [participantStatus(session, status), n])} />
       <input type="search" aria-label="Find an Island" placeholder="Find an Island" value={search} onInput={(event) => setSearch(event.currentTarget.value)} />
       {found.length > 0 && <Cards shown={found.slice(0, MOST_FOUND)} session={session} />}
-      {found.length > MOST_FOUND && <p class="note">{plural(found.length - MOST_FOUND, 'more Island')} not shown. Type more of a name.</p>}
-      {wanted !== '' && found.length === 0 && <p class="empty">No Islands match your search.</p>}
+      {hidden > 0 && <p class="note">{plural(hidden, 'more Island')} not shown. Type more of a name.</p>}
+      {wanted !== '' && found.length === 0 && (searched || listsAll(session)) && (
+        <p class="empty">No Islands match your search.</p>
+      )}
     </div>
   );
 }
 
 export function Participants({ session }: SectionProps) {
   const { participants } = session;
-  const dropped = participants.filter((p) => p.status === 'dropped').length;
-  const note = participants.length > 0 && `${plural(participants.length, 'Island')}${dropped ? `, ${dropped} dropped out` : ''}`;
+  const [count, dropped] = [participantCount(session), participantCount(session, 'dropped')];
+  const note = count > 0 && `${plural(count, 'Island')}${dropped ? `, ${dropped} dropped out` : ''}`;
   return (
     <Panel id="participants" title="Participants" note={note}>
       {participants.length === 0 && <p class="empty">No Island has been invited yet.</p>}

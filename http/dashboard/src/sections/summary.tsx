@@ -39,9 +39,10 @@ function Notices({ session }: SectionProps) {
 
 function Recruiting({ session: { recruiting, workload, workload_id } }: SectionProps) {
   if (!recruiting) return null;
+  const missing = recruiting.missing.length + (recruiting.unlisted ?? 0);
   return (
     <div class="eligible">
-      {recruiting.missing.length > 0 && <p>{plural(recruiting.missing.length, 'Island')} cannot take part now:</p>}
+      {missing > 0 && <p>{plural(missing, 'Island')} cannot take part now:</p>}
       <MissingIslands islands={recruiting.missing} />
       <p>
         Training starts when enough Islands are ready. <Link to={workloadPath(workload_id)}>Invite more sites to {workload}</Link>, or start again with a lower minimum number of Islands.

@@ -103,6 +103,20 @@ SELECT federated.define_endpoint('island_states', '',
 		' summary, and last error', $$
 	RETURN QUERY SELECT * FROM federated.island_states();$$);
 
+SELECT federated.define_endpoint('island_overview', 'search text DEFAULT NULL, skip integer DEFAULT 0', 'json',
+	'STABLE', '{admin,viewer}', 'Count the Islands by group and state, and list 25 whose names contain a text', $$
+	RETURN federated.island_overview(search, skip);$$);
+
+SELECT federated.define_endpoint('workload_overview', 'workload_id bigint', 'json', 'STABLE', '{admin,creator,viewer}',
+	'List which Islands can train a workload now. A group of over 200 members is one entry with counts', $$
+	RETURN federated.workload_overview(workload_id);$$);
+
+SELECT federated.define_endpoint('session_overview',
+	'id uuid, skip_rounds integer DEFAULT 0, search text DEFAULT NULL, skip integer DEFAULT 0', 'json', 'STABLE',
+	'{admin,creator,island,viewer,auditor}',
+	'Count by status the participants whose names contain a text, and return the session document with 200 of them', $$
+	RETURN federated.session_overview(id, skip_rounds, search, skip);$$);
+
 SELECT federated.define_endpoint('worker_status', '', 'json', 'STABLE', '{admin,viewer}',
 	'Status of the background worker of this database', $$
 	RETURN (SELECT row_to_json(w) FROM federated.worker_status() w);$$);

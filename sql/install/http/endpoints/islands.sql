@@ -24,6 +24,10 @@ SELECT federated.define_endpoint('next_task', 'session_id uuid DEFAULT NULL, wor
 	'Return the Island''s oldest open task, or null', $$
 	RETURN @extschema@.federated_next_task(session_id, workload);$$);
 
+SELECT federated.define_endpoint('check_in', 'workload text', 'json', 'VOLATILE', '{island}',
+	'Return the device''s oldest open task, or the seconds after which it must call again', $$
+	RETURN @extschema@.federated_check_in(workload);$$);
+
 SELECT federated.define_endpoint('decline_task', 'round_id bigint, reason text', 'json', 'VOLATILE', '{island}',
 	'Decline a task with a reason', $$
 	PERFORM @extschema@.federated_decline_task(round_id, reason);

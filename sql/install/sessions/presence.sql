@@ -1,0 +1,168 @@
+-- Presence: which Islands are online, as sets.
+--
+-- Each query reads one table, and passes an array of ids to the next. Joins would depend on statistics, which are wrong
+-- just when it matters: for a session that has just invited its fleet, or a fleet that has just gone to sleep. For the
+-- same reason these functions forbid the sequential scans that a plan from the time of small tables would keep.
+
+CREATE OR REPLACE FUNCTION federated.fleet_size() RETURNS integer
+LANGUAGE plpgsql IMMUTABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+BEGIN
+	RETURN 1000;
+END
+$$;
+COMMENT ON FUNCTION federated.fleet_size() IS
+	'Return the number of Islands from which one scan of all heartbeats is cheaper than looking each one up';
+
+-- A body in standard SQL is bound when it is created, so it needs no search_path, and the planner can inline it.
+CREATE OR REPLACE FUNCTION federated.is_online(last_seen timestamptz, due_at timestamptz, since timestamptz,
+											   due_from timestamptz, due_by timestamptz) RETURNS boolean
+LANGUAGE sql IMMUTABLE
+RETURN CASE WHEN due_at > last_seen THEN due_at BETWEEN due_from AND due_by ELSE last_seen >= since END;
+COMMENT ON FUNCTION federated.is_online(timestamptz, timestamptz, timestamptz, timestamptz, timestamptz) IS
+	'Test whether a heartbeat is recent or, for a device that was told when to return, whether that time is in range';
+
+CREATE OR REPLACE FUNCTION federated.online_fleet(since timestamptz, due_from timestamptz, due_by timestamptz)
+RETURNS bigint[]
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+SET enable_seqscan = on
+AS $$
+BEGIN
+	RETURN ARRAY(SELECT h.island_id FROM federated.heartbeats h
+				 WHERE federated.is_online(h.last_seen, h.due_at, since, due_from, due_by) AND NOT h.gone);
+END
+$$;
+COMMENT ON FUNCTION federated.online_fleet(timestamptz, timestamptz, timestamptz) IS
+	'List all Islands that are online by their heartbeat';
+
+CREATE OR REPLACE FUNCTION federated.online_islands(among bigint[], timeout interval, due_within interval)
+RETURNS bigint[]
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+SET enable_seqscan = off SET plan_cache_mode = force_generic_plan SET jit = off
+AS $$
+DECLARE
+	since CONSTANT timestamptz := statement_timestamp() - timeout;
+	-- A device that has missed its time is not late yet, but it has probably been switched off.
+	due_from CONSTANT timestamptz := statement_timestamp() - CASE WHEN due_within IS NULL THEN timeout ELSE '2 s' END;
+	due_by CONSTANT timestamptz := coalesce(statement_timestamp() + due_within, 'infinity');
+	online bigint[];
+	spare bigint[];
+	suspended bigint[];
+BEGIN
+	SELECT CASE WHEN among IS NULL THEN federated.online_fleet(since, due_from, due_by) ELSE ARRAY(
+				SELECT h.island_id FROM federated.heartbeats h WHERE h.island_id = ANY (among)
+				   AND federated.is_online(h.last_seen, h.due_at, since, due_from, due_by) AND NOT h.gone) END,
+		   ARRAY(SELECT s.island_id FROM federated.spare_heartbeats s
+				 WHERE s.last_seen >= since AND (s.island_id = ANY (among)) IS NOT FALSE),
+		   ARRAY(SELECT unnest(i.id || ARRAY(SELECT m.id FROM federated.islands m WHERE m.group_name = i.host_id))
+				 FROM federated.islands i WHERE i.suspended_at IS NOT NULL)
+	INTO online, spare, suspended;
+	IF spare <> '{}' OR suspended <> '{}' THEN
+		RETURN federated.ids_except(online || spare, suspended);
+	END IF;
+	RETURN online;
+END
+$$;
+COMMENT ON FUNCTION federated.online_islands(bigint[], interval, interval) IS
+	'List those of some Islands (NULL: of all) that are not suspended and were heard within the timeout. A paced'
+	' device counts until its time has passed, or with due_within only if it returns that soon';
+
+CREATE OR REPLACE FUNCTION federated.present_islands(session federated.sessions, due_within interval DEFAULT NULL)
+RETURNS bigint[]
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+SET enable_seqscan = off SET plan_cache_mode = force_generic_plan SET jit = off
+AS $$
+DECLARE
+	timeout CONSTANT interval := federated.heartbeat_timeout(session);
+	intermittent CONSTANT boolean := federated.is_intermittent(session.config);
+	members bigint[] := ARRAY(SELECT p.island_id FROM federated.participants p
+							  WHERE p.session_id = session.id AND p.left_at IS NULL
+							  LIMIT CASE WHEN intermittent THEN federated.fleet_size() END);
+	present bigint[];
+BEGIN
+	IF intermittent AND cardinality(members) = federated.fleet_size() THEN
+		present := federated.online_islands(NULL, timeout, due_within);
+		present := ARRAY(SELECT p.island_id FROM federated.participants p
+						 WHERE p.session_id = session.id AND p.island_id = ANY (present) AND p.left_at IS NULL);
+	ELSE
+		present := federated.online_islands(members, timeout, due_within);
+	END IF;
+	IF session.silence_from < statement_timestamp() - timeout THEN
+		RETURN present;
+	ELSIF intermittent THEN
+		members := federated.task_holders(session.id);
+	END IF;
+	-- Shortly after downtime, a silent Island may still count as alive.
+	RETURN present || ARRAY(SELECT id FROM unnest(federated.ids_except(members, present)) id
+							WHERE federated.is_alive(session, id));
+END
+$$;
+COMMENT ON FUNCTION federated.present_islands(federated.sessions, interval) IS
+	'List the participants for which is_alive() holds; with due_within, without paced devices that return later';
+
+CREATE OR REPLACE FUNCTION federated.task_holders(session_id uuid) RETURNS bigint[]
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+SET enable_seqscan = off SET plan_cache_mode = force_generic_plan SET jit = off
+AS $$
+BEGIN
+	RETURN ARRAY(SELECT t.island_id FROM federated.tasks t WHERE t.state = 'assigned'
+				 AND (SELECT r.session_id FROM federated.rounds r WHERE r.id = t.round_id) = task_holders.session_id);
+END
+$$;
+COMMENT ON FUNCTION federated.task_holders(uuid) IS
+	'List the Islands that owe a session an update, also between two buffered rounds';
+
+CREATE OR REPLACE FUNCTION federated.consenting_islands(workload_id bigint, among bigint[]) RETURNS bigint[]
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+SET enable_seqscan = off SET plan_cache_mode = force_generic_plan SET jit = off
+AS $$
+BEGIN
+	RETURN ARRAY(SELECT c.island_id FROM (SELECT a.island_id, a.workload_id FROM federated.consents a
+										  WHERE a.island_id = ANY (among) OFFSET 0) c
+				 WHERE c.workload_id = consenting_islands.workload_id);
+END
+$$;
+COMMENT ON FUNCTION federated.consenting_islands(bigint, bigint[]) IS
+	'List those of some Islands that accept a workload';
+
+CREATE OR REPLACE FUNCTION federated.ready_participants(session federated.sessions) RETURNS bigint[]
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+BEGIN
+	RETURN federated.consenting_islands(session.workload_id, federated.present_islands(session));
+END
+$$;
+COMMENT ON FUNCTION federated.ready_participants(federated.sessions) IS
+	'List the invited Islands that are online and still accept the workload';
+
+CREATE OR REPLACE FUNCTION federated.newcomers(session federated.sessions) RETURNS bigint[]
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+SET enable_seqscan = off SET plan_cache_mode = force_generic_plan SET jit = off
+AS $$
+DECLARE
+	ids bigint[] := ARRAY(SELECT c.island_id FROM federated.consents c
+						  WHERE c.workload_id = session.workload_id LIMIT federated.fleet_size());
+	invited bigint[];
+BEGIN
+	ids := federated.online_islands(CASE WHEN cardinality(ids) < federated.fleet_size() THEN ids END,
+									federated.island_timeout(), federated.drawing_window(session));
+	invited := ARRAY(SELECT p.island_id FROM federated.participants p
+					 WHERE p.session_id = session.id AND p.island_id = ANY (ids));
+	RETURN federated.consenting_islands(session.workload_id, federated.ids_except(ids, invited));
+END
+$$;
+COMMENT ON FUNCTION federated.newcomers(federated.sessions) IS
+	'List the online Islands that accept a session''s workload and have not been invited';
+
+CREATE OR REPLACE FUNCTION federated.ids_except(ids bigint[], others bigint[]) RETURNS bigint[]
+LANGUAGE c IMMUTABLE STRICT AS 'MODULE_PATHNAME', 'federated_ids_except';
+COMMENT ON FUNCTION federated.ids_except(bigint[], bigint[]) IS
+	'Return the ids that are not among the others, sorted and without repeats';

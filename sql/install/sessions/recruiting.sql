@@ -1,0 +1,210 @@
+-- State machine: choosing and inviting the Islands of a session.
+
+CREATE OR REPLACE FUNCTION federated.places_left(session federated.sessions) RETURNS bigint
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+BEGIN
+	IF session.status = 'recruiting' THEN
+		RETURN greatest(0, federated.most_participants(session.config)
+						   - cardinality(federated.ready_participants(session))
+						   - (NOT federated.trusted_is_ready(session))::integer);
+	END IF;
+	RETURN (
+		SELECT greatest(0, federated.most_participants(session.config) - count(*))
+		FROM federated.participants p WHERE p.session_id = session.id AND p.left_at IS NULL
+	);
+END
+$$;
+COMMENT ON FUNCTION federated.places_left(federated.sessions) IS
+	'How many more Islands a session may invite; one that has left permanently frees its place, and so does an unreachable one during recruiting';
+
+CREATE OR REPLACE FUNCTION federated.is_wanted(config jsonb, host_id text) RETURNS boolean
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+BEGIN
+	IF NOT config ? 'islands' OR config -> 'islands' ? host_id THEN
+		RETURN true;
+	END IF;
+	RETURN EXISTS (SELECT FROM federated.islands i WHERE i.host_id = is_wanted.host_id AND config -> 'islands' ? i.group_name);
+END
+$$;
+COMMENT ON FUNCTION federated.is_wanted(jsonb, text) IS 'Whether a config lists an Island or its group, or has no list';
+
+CREATE OR REPLACE FUNCTION federated.lists_group(config jsonb) RETURNS boolean
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+BEGIN
+	RETURN EXISTS (SELECT FROM jsonb_array_elements_text(config -> 'islands') listed JOIN federated.islands i ON i.host_id = listed
+				   WHERE i.max_islands IS NOT NULL);
+END
+$$;
+COMMENT ON FUNCTION federated.lists_group(jsonb) IS 'Whether config key "islands" names a group, which stands for any number of Islands';
+
+CREATE OR REPLACE FUNCTION federated.accepts_island(session federated.sessions, island_id bigint) RETURNS boolean
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+BEGIN
+	RETURN federated.is_wanted(session.config, (SELECT i.host_id FROM federated.islands i WHERE i.id = accepts_island.island_id))
+		AND federated.outdated_fed(session, island_id) IS NULL AND federated.missing_consent(session, island_id) IS NULL
+		AND federated.unfit_device(session, island_id) IS NULL
+		AND (session.config ->> 'secagg_mode' IS DISTINCT FROM 'active'
+			 OR EXISTS (SELECT FROM federated.island_identities i WHERE i.island_id = accepts_island.island_id));
+END
+$$;
+COMMENT ON FUNCTION federated.accepts_island(federated.sessions, bigint) IS
+	'Whether a session takes an eligible Island: only those that its config lists and whose fed is new enough, and in mode active of secure aggregation only one with an identity';
+
+CREATE OR REPLACE FUNCTION federated.accepted_islands(session federated.sessions, among bigint[]) RETURNS bigint[]
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+SET enable_seqscan = off SET plan_cache_mode = force_generic_plan SET jit = off
+AS $$
+DECLARE
+	listed CONSTANT jsonb := session.config -> 'islands';
+	alike bigint[] := ARRAY(SELECT d.island_id FROM federated.devices d
+							WHERE d.island_id = ANY (among) AND d.workload_id = session.workload_id);
+BEGIN
+	-- Devices of one group get the same answer, unless they are listed by name or claim to be a version of fed.
+	alike := ARRAY(SELECT h.island_id FROM federated.heartbeats h
+				   WHERE h.island_id = ANY (alike) AND coalesce(h.client <> 'fed' AND h.client NOT LIKE '%fed/%', true));
+	RETURN ARRAY(
+		SELECT unnest(array_agg(i.id)) FROM federated.islands i WHERE i.id = ANY (alike)
+		GROUP BY i.group_name COLLATE "C", listed ? i.host_id HAVING federated.accepts_island(session, min(i.id))
+		UNION ALL
+		SELECT id FROM unnest(federated.ids_except(among, alike)) id WHERE federated.accepts_island(session, id));
+END
+$$;
+COMMENT ON FUNCTION federated.accepted_islands(federated.sessions, bigint[]) IS
+	'List those of some Islands for which accepts_island() holds';
+
+CREATE OR REPLACE FUNCTION federated.invitable_islands(session federated.sessions, newcomers bigint[], most integer)
+RETURNS bigint[]
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+SET enable_seqscan = off SET plan_cache_mode = force_generic_plan SET jit = off
+AS $$
+DECLARE
+	trusted CONSTANT text := session.config ->> 'trusted_island';
+	-- Usually all fit. Then any of them can come first, and the others need no check yet.
+	all_fit CONSTANT boolean := trusted IS NULL AND federated.most_participants(session.config) - cardinality(newcomers)
+		>= (SELECT count(*) FROM federated.participants p WHERE p.session_id = session.id);
+	places CONSTANT bigint := CASE WHEN all_fit THEN most ELSE federated.places_left(session) END;
+	batch CONSTANT integer := greatest(most, 100);
+	fit bigint[] := '{}';
+	alive bigint[];
+BEGIN
+	FOR low IN 1 .. cardinality(newcomers) BY batch LOOP
+		EXIT WHEN all_fit AND cardinality(fit) >= most OR places = 0 AND trusted IS NULL;
+		fit := fit || federated.accepted_islands(session,
+			federated.judged_islands(session.workload_id, newcomers[low : low + batch - 1], true));
+	END LOOP;
+	-- An offline device would keep its place.
+	alive := CASE WHEN all_fit OR NOT federated.is_intermittent(session.config) THEN fit
+				  ELSE federated.online_islands(fit, federated.heartbeat_timeout(session), NULL) END;
+	RETURN ARRAY(
+		SELECT i.id FROM (VALUES (1, alive), (2, federated.ids_except(fit, alive))) part (place, ids),
+			LATERAL (SELECT a.id, a.host_id FROM federated.islands a WHERE a.id = ANY (part.ids) OFFSET 0) i
+		ORDER BY i.host_id IS DISTINCT FROM trusted, part.place, i.host_id COLLATE "C"
+		-- A place is kept for the trusted Island.
+		LIMIT least(most, places + (ARRAY(SELECT t.id FROM federated.islands t WHERE t.host_id = trusted) && fit)::int));
+END
+$$;
+COMMENT ON FUNCTION federated.invitable_islands(federated.sessions, bigint[], integer) IS
+	'List, in order, up to this many newcomers that a session would invite now';
+
+CREATE OR REPLACE FUNCTION federated.can_invite(session federated.sessions, awaits_judging boolean DEFAULT true)
+RETURNS boolean
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+DECLARE
+	newcomers CONSTANT bigint[] := federated.newcomers(session);
+BEGIN
+	RETURN newcomers <> '{}' AND (federated.invitable_islands(session, newcomers, 1) <> '{}' OR awaits_judging
+		AND cardinality(federated.judged_islands(session.workload_id, newcomers, false)) < cardinality(newcomers));
+END
+$$;
+COMMENT ON FUNCTION federated.can_invite(federated.sessions, boolean) IS
+	'Test whether invite_islands() has an Island to invite, or with awaits_judging also to judge';
+
+CREATE OR REPLACE FUNCTION federated.add_participants(session federated.sessions, ids bigint[]) RETURNS boolean
+LANGUAGE plpgsql VOLATILE
+SET search_path = pg_catalog, pg_temp
+SET enable_seqscan = off SET plan_cache_mode = force_generic_plan SET jit = off
+AS $$
+DECLARE
+	declares CONSTANT boolean := coalesce(session.config ->> 'secagg_weights', 'declared') = 'declared';
+BEGIN
+	WITH added AS (
+		INSERT INTO federated.participants (session_id, island_id, total_samples)
+		SELECT session.id, c.island_id, CASE WHEN declares THEN c.num_samples END
+		FROM (SELECT * FROM federated.consents a WHERE a.island_id = ANY (ids) OFFSET 0) c
+		WHERE c.workload_id = session.workload_id RETURNING island_id)
+	SELECT ARRAY(TABLE added) INTO ids;
+	PERFORM federated.log_events(session.id, 'participant_invited', ARRAY(
+		SELECT jsonb_build_object('host_id', i.host_id) FROM federated.islands i WHERE i.id = ANY (ids)
+		ORDER BY i.host_id IS DISTINCT FROM session.config ->> 'trusted_island', i.host_id COLLATE "C"));
+	RETURN ids <> '{}';
+END
+$$;
+COMMENT ON FUNCTION federated.add_participants(federated.sessions, bigint[]) IS
+	'Invite these Islands, and return whether there were any';
+
+-- It has had no task, so it is no drop-out. When it is back it is invited again.
+CREATE OR REPLACE FUNCTION federated.uninvite_absent(session federated.sessions) RETURNS void
+LANGUAGE plpgsql VOLATILE
+SET search_path = pg_catalog, pg_temp
+SET enable_seqscan = off SET plan_cache_mode = force_generic_plan SET jit = off
+AS $$
+DECLARE
+	absent CONSTANT bigint[] := federated.ids_except(
+		ARRAY(SELECT p.island_id FROM federated.participants p WHERE p.session_id = session.id AND p.left_at IS NULL),
+		federated.ready_participants(session));
+BEGIN
+	DELETE FROM federated.participants p WHERE p.session_id = session.id AND p.island_id = ANY (absent);
+	PERFORM federated.log_events(session.id, 'participant_uninvited', ARRAY(
+		SELECT jsonb_build_object('host_id', i.host_id, 'reason', CASE WHEN federated.is_alive(session, i.id)
+			THEN 'no longer accepts the workload' ELSE federated.absence_reason(session, i.id) END)
+		FROM federated.islands i WHERE i.id = ANY (absent)));
+END
+$$;
+COMMENT ON FUNCTION federated.uninvite_absent(federated.sessions) IS
+	'Forget those who were invited to a session that still recruits, and with whom it cannot start';
+
+CREATE OR REPLACE FUNCTION federated.invite_islands(session federated.sessions) RETURNS text
+LANGUAGE plpgsql VOLATILE
+SET search_path = pg_catalog, pg_temp
+AS $$
+DECLARE
+	newcomers bigint[];
+	step text;
+	next record;
+BEGIN
+	PERFORM federated.uninvite_absent(session) WHERE session.status = 'recruiting';
+	newcomers := federated.newcomers(session);
+	IF newcomers <> '{}' THEN
+		step := CASE WHEN federated.judge_islands(session.workload_id, newcomers) > 0 THEN 'islands_judged' END;
+		-- Other sessions wait for this step, so a large fleet takes several.
+		IF federated.add_participants(session, federated.invitable_islands(session, newcomers, 10000)) THEN
+			step := 'islands_invited';
+		END IF;
+	END IF;
+	IF step IS NOT NULL OR session.status <> 'recruiting' THEN
+		RETURN step;
+	END IF;
+	-- An Island's open call holds what is to be judged. The others do not wait for it.
+	SELECT * INTO next FROM federated.next_while_recruiting(session, true);
+	IF next.due_at <= statement_timestamp() AND next.step = 'start_training' THEN
+		RETURN federated.start_training(session);
+	ELSIF next.due_at <= statement_timestamp() AND next.step = 'fail_recruiting' THEN
+		RETURN federated.fail_session(session, federated.message('recruit_timeout', next.reason));
+	END IF;
+	UPDATE federated.sessions s SET retry_after = statement_timestamp() + interval '1 second' WHERE s.id = session.id;
+	RETURN NULL;
+END
+$$;
+COMMENT ON FUNCTION federated.invite_islands(federated.sessions) IS 'Take in every eligible Island that there is room for';
