@@ -137,6 +137,10 @@ my %function = (
 	accept_workload => [ 404, { workload_id => 0 }, 'island' ],
 	refuse_workload => [ 404, { workload_id => 0 }, 'island' ],
 	next_task => [ 200, {}, 'island' ],
+	check_in => [ 404, { workload => 'unknown' }, 'island' ],
+	island_overview => [ 200, {}, qw(admin viewer) ],
+	workload_overview => [ 404, { workload_id => 0 }, qw(admin creator viewer) ],
+	session_overview => [ 404, { id => $unknown }, @everybody ],
 	decline_task => [ 404, { round_id => 0, reason => 'none' }, 'island' ],
 	leave => [ 404, { session_id => $unknown }, 'island' ],
 	release_epsilon => [ 404, { round_id => 0 }, 'island' ],
@@ -212,7 +216,7 @@ my %function = (
 	metrics => [ 200, {}, qw(admin viewer) ]
 );
 my @in_get = qw(session find_version model model_data model_header model_slice export_model eligible_islands site_data lineage diff model_card statement find_tag audit_ledger
-	validations plan_validation island_readiness
+	validations plan_validation island_readiness island_overview workload_overview session_overview
 	validation report ledger_anchor verify_events event_anchors health worker_status metrics island_states invited_sites public_address openapi);
 
 is_deeply([ split /\n/, $fed->sql(q{SELECT proname FROM pg_proc WHERE pronamespace = 'federated_api'::regnamespace

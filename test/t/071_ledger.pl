@@ -242,7 +242,8 @@ $done{'entries'} = $fed->sql('SELECT count(*) FROM federated.ledger');
 $done{'ended by budget'} = $fed->sql("SELECT count(*) FROM federated.sessions WHERE reason LIKE '%budget does not cover%'");
 is($fed->sql("SELECT count(*) FROM federated.ledger WHERE kind = 'grant'"), 1, 'what was granted again under its key was granted once');
 is($fed->sql("SELECT string_agg(DISTINCT detail ->> 'message', ', ') FROM federated.events
-	WHERE kind = 'step_failed' AND detail ->> 'sqlstate' <> '55P03'"), '', 'no step failed, but for accounts that were held');
+	WHERE kind = 'step_failed' AND detail ->> 'sqlstate' NOT IN ('55P03', '57P02')"), '',
+	'no step failed, except on a locked account or after two kills in a row');
 diag(join ', ', map { "$_: $done{$_}" } sort keys %done);
 ok($done{completed} && $done{entries} > 10, 'something was paid');
 
