@@ -33,6 +33,8 @@ _Static_assert(FED_SAFEGUARDS == 14, "CELLS needs one argument for each safeguar
  */
 #define FOR_weights           CELLS(D, _, _, _, _, _, _, _, _, _, _, _, _, D)
 #define FOR_hessian           CELLS(D, _, _, _, D, _, M, _, _, _, _, _, D, D)
+#define FOR_adjusted_sums     CELLS(D, _, _, _, D, _, M, _, _, _, _, _, D, D)
+#define FOR_residual_sums     CELLS(D, _, _, _, D, _, M, _, _, _, _, _, D, D)
 #define FOR_class_means       CELLS(D, _, _, _, D, _, M, _, _, _, _, _, _, D)
 #define FOR_word_counts       CELLS(D, _, _, _, D, _, _, _, _, _, _, _, _, D)
 #define FOR_samples           CELLS(_, _, _, _, O, _, M, O, _, _, _, _, _, _)
@@ -79,6 +81,20 @@ const FedDisclosure fed_disclosures[] = {
 		CONTENT(hessian), FED_AS_UPDATE, {"holds.hessian"},
 		IN_ROUNDS, "a regression's gradient and Hessian",
 		.note = "The Hessian is a cross-table of your rows by each pair of terms.",
+		.refusal = NOT_AGREED,
+	},
+	{
+		CONTENT(adjusted_sums), FED_AS_UPDATE, {"holds.adjusted_sums"},
+		IN_ROUNDS, "sums that adjust for site",
+		.note = "They are the gradient and Hessian around your own intercept, and your number of groups. The two fits"
+		" together can reveal each site's means, even with secure aggregation, above all among few sites.",
+		.refusal = NOT_AGREED,
+	},
+	{
+		CONTENT(residual_sums), FED_AS_UPDATE, {"holds.residual_sums"},
+		IN_ROUNDS, "residual sums at the final estimate",
+		.note = "They give robust errors and, weighted by log time, the test of proportional hazards. They are withheld"
+		" if fewer persons than --min-class-rows have some class and outcome.",
 		.refusal = NOT_AGREED,
 	},
 	{

@@ -11,6 +11,12 @@ from dataclasses import dataclass, replace
 from enum import Enum, auto
 from typing import Any
 
+# What the updates of a regression can also hold if it is adjusted for site.
+ADJUSTED_CONTENTS = ("adjusted_sums", "residual_sums")
+# The tensor for them. Version 0.5.0 refuses an unknown tensor, but strips this prefix, which is torch.compile()'s. Its
+# sites thus take it for the tensor "running_mean", which sorts later and wins, and return a copy of that.
+ADJUSTED_TENSOR = "_orig_mod._orig_mod.running_mean"
+
 
 class Input(Enum):
     """Names what a model is given."""
@@ -135,7 +141,7 @@ RECIPE_CONTENTS = {
     for known in DESCRIPTORS.values()
     for revision in known
     for one in (revision, revision.without_base or revision)
-    for name in (*one.contents, *one.private_contents)
+    for name in (*one.contents, *one.private_contents, *ADJUSTED_CONTENTS)
 }
 
 
@@ -158,12 +164,15 @@ class TrainingSpec:
     privacy: Mapping[str, Any]
     # The layers and the end token that suit the base, as resolved at creation. None in a workload from before 0.6.0.
     adapter: Mapping[str, Any] | None = None
+    # Whether a regression is also fitted with an intercept for each site.
+    is_adjusted: bool = False
 
     @classmethod
     def parse(cls, training: Mapping[str, Any] | None) -> TrainingSpec:
         given = training or {}
-        parts = {key: given.get(key) or {} for key in ("options", "config", "base", "privacy")}
-        return cls(given.get("recipe") or "", given.get("recipe_revision", 1), adapter=given.get("adapter"), **parts)
+        parts: dict[str, Any] = {key: given.get(key) or {} for key in ("options", "config", "base", "privacy")}
+        parts |= {"adapter": given.get("adapter"), "is_adjusted": bool(given.get("adjusted"))}
+        return cls(given.get("recipe") or "", given.get("recipe_revision", 1), **parts)
 
     @property
     def is_custom(self) -> bool:
@@ -177,7 +186,8 @@ class TrainingSpec:
     @property
     def contents(self) -> tuple[str, ...]:
         """Return what an update can hold besides weights."""
-        return self.descriptor.private_contents if self.privacy else self.descriptor.contents
+        usual = self.descriptor.private_contents if self.privacy else self.descriptor.contents
+        return usual + ADJUSTED_CONTENTS * self.is_adjusted
 
 
 def descriptor_of(training: Mapping[str, Any] | None) -> Descriptor:

@@ -20,6 +20,7 @@ RECIPES = {
     "ngrams": ({"recipe": "text", "recipe_revision": 3}, "word_counts", ""),
     "table": ({"recipe": "table", "recipe_revision": 3}, "", "calibration"),
     "regression": ({"recipe": "regression"}, "hessian", ""),
+    "adjusted": ({"recipe": "regression", "adjusted": True}, "hessian adjusted_sums residual_sums", ""),
     "custom": ({"recipe": "ward:Notes"}, "class_means", "calibration"),
 }
 # Each consent has the release with which the site joined, and its --share.
@@ -167,7 +168,7 @@ def sites():
     for (i, consent), (j, policy), epsilon in product(enumerate(CONSENTS), enumerate(POLICIES), (False, True)):
         # fed join refuses --share with epsilon, and version 0.3.0 had no epsilon.
         if not epsilon or consent in ("0.4.0", "0.5.0", "default"):
-            yield Case(consent, policy, epsilon, list(RECIPES)[(i + j) % len(RECIPES)], (i + j) % 2 == 0)
+            yield Case(consent, policy, epsilon, list(RECIPES)[(i + j) % len(RECIPES)], (i + j // 2) % 2 == 0)
 
 
 def settings_of(site, folder):

@@ -45,6 +45,7 @@ def promised(case):
     declines = [
         case.consent == "validate only" and case.task != "validation",
         case.consent == "narrow" and (case.task.startswith("fold") or "word_counts" in fields),
+        "adjusted_sums" in fields and (case.consent.startswith("0.") or case.consent == "none"),
         case.validates and "validation" not in share,
         case.validates and not case.is_pooled and ("site-results" not in share or case.policy == "masked"),
         case.validates and case.policy == "no metrics",
@@ -76,6 +77,9 @@ def promised(case):
 def released_by_0_5_0(case):
     """Transcribe the checks of version 0.5.0. The comments name its functions."""
     share, fields = case.share, set(case.fields)
+    # No recipe computed these. A new site agrees to them on its screen.
+    if "adjusted_sums" in fields and (case.consent.startswith("0.") or case.consent == "none"):
+        return DECLINED
     # Turn.check
     if case.task and case.consent == "validate only" and case.task != "validation":
         return DECLINED

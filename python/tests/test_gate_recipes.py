@@ -9,7 +9,7 @@ from test_recipe_algorithms import INPUTS, VARIANTS
 from federated._island.worker import Worker
 from federated._models import adapt
 from federated._site import dataset
-from federated._training import TrainingSpec
+from federated._training import ADJUSTED_CONTENTS, TrainingSpec
 from federated.recipes import recipe_of
 from federated.recipes.privacy import PrivateTrainer
 
@@ -33,6 +33,7 @@ def test_a_recipe_declares_the_contents_of_its_descriptor(server, desk, tmp_path
     for number in ("1", "8"):
         worker.do({**task.files, "FED_ROUND": number})
         declared |= task.result.get("fed_holds", {})
-    assert set(declared) == set(TrainingSpec.parse(training).contents)
+    # The adjusted fit needs several rounds, which test_adjusted_sessions.py runs.
+    assert set(declared) == set(TrainingSpec.parse(training).contents) - set(ADJUSTED_CONTENTS)
     if name == "regression":
         assert declared["hessian"] == min(file.read_text().count(label) for label in ("yes", "no"))

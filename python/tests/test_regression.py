@@ -23,8 +23,9 @@ from federated.errors import FederatedError
 from federated.recipes import new_training, recipe_of, with_privacy
 from federated.recipes.regression.draft import draft
 from federated.recipes.regression.families import concordance
-from federated.recipes.regression.fit import critical_value, fit_round, log_p_value
+from federated.recipes.regression.fit import critical_value, log_p_value
 from federated.recipes.regression.newton import Newton
+from federated.recipes.regression.rounds import SiteRound
 from federated.recipes.regression.state import TENSOR, FitStatus, count_sites, empty_tensor, marks_of, read_state
 from federated.recipes.regression.summary import summary_of
 from federated.recipes.sums import sums_of
@@ -113,12 +114,12 @@ def fit(read):
         for number in range(1, rounds + 1):
             updates = np.stack([tensor] * (len(sites) - (number > drop_after)))
             for site, update in enumerate(updates):
-                fit_round(recipe, update, sites[site], str(site), number == 1)
+                SiteRound(recipe, sites[site], str(site), number == 1, False).run({TENSOR: update})
             tensor += (updates - tensor).mean(0, float)
         matrix = np.concatenate([site.trained.matrix for site in sites])
         predictions = recipe.formula({TENSOR: tensor})(matrix[:, : len(recipe.inputs)])
         status = read_state(tensor, len(recipe.terms)).status
-        return summary_of(recipe, tensor) | {"predictions": predictions, "status": status, "tensor": tensor}
+        return summary_of(recipe, {TENSOR: tensor}) | {"predictions": predictions, "status": status, "tensor": tensor}
 
     return run
 
@@ -146,17 +147,19 @@ def test_coefficients_and_predictions_are_those_of_the_pooled_rows(fit, family):
 @pytest.mark.parametrize("family", OUTCOMES)
 def test_the_sql_export_gives_the_answers_of_predict(fit, clinic, tmp_path, family):  # noqa: F811
     weights, origin = (
-        {TENSOR: fit(patients(), options_of(family))["tensor"]},
+        {TENSOR: fit(patients().query("stage != 'c'"), options_of(family))["tensor"]},
         {"workload": "risk", "version": "1", "digest": "abc"},
     )
     save_file(weights, tmp_path / "model.safetensors", {f"federated.{key}": value for key, value in origin.items()})
     (tmp_path / "recipe.json").write_text(json.dumps(new_training("regression", **options_of(family))))
-    rows = [{"age": age, "stage": stage} for age in (55, 61, 70, 130, None) for stage in ("a", "c", "z")]
+    rows = [{"age": age, "stage": stage} for age in (55, 61, 70, 130, None) for stage in "abcz"]
     assert clinic.load(tmp_path) == ""
     clinic.fill({"age": "float8", "stage": "text"}, rows)
     model = federated.load(tmp_path)
     assert_agree(found := clinic.predict(), [{**row, "y": row[model.target]} for row in model.predict(rows)], rows)
-    assert sum(row["prediction"] is not None for row in found) == 8
+    assert sum(row["prediction"] is not None for row in found) == 12
+    for answers in (found, model.predict(rows)):
+        assert [row["note"] or "" for row in answers[:3]] == ["", "", 'unreliable: "stage: c vs a" has no estimate']
 
 
 def test_nearly_collinear_columns_keep_their_precision(fit):

@@ -79,7 +79,11 @@ def summary_of(run):
     version = run.last()
     ours = version._predictor().summary()
     theirs = version._way.ask("validation", version_id=version.facts["version_id"])["regression"]
-    assert {key: theirs[key] for key in ours} == {**ours, "coefficients": [*map(pytest.approx, ours["coefficients"])]}
+    approximate = {key: [*map(pytest.approx, ours[key])] for key in ("coefficients", "adjusted") if key in ours}
+    if test := ours.get("proportional_hazards"):
+        terms = [*map(pytest.approx, test["terms"])]
+        approximate["proportional_hazards"] = {"p_value": pytest.approx(test["p_value"]), "terms": terms}
+    assert {key: theirs[key] for key in theirs.keys() - {"table", "pooled_table", "plot"}} == ours | approximate
     return ours
 
 

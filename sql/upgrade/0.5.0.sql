@@ -50,3 +50,5 @@ CREATE TABLE federated.group_sizes (
 	island_id	bigint PRIMARY KEY REFERENCES federated.islands ON DELETE CASCADE,
 	at_most		integer NOT NULL
 );
+
+ALTER TABLE federated.round_sums ADD mean_auc float8;

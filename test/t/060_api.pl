@@ -137,7 +137,7 @@ my %function = (
 	accept_workload => [ 404, { workload_id => 0 }, 'island' ],
 	refuse_workload => [ 404, { workload_id => 0 }, 'island' ],
 	next_task => [ 200, {}, 'island' ],
-	check_in => [ 404, { workload => 'unknown' }, 'island' ],
+	check_in => [ 400, { workload => undef }, 'island' ],
 	island_overview => [ 200, {}, qw(admin viewer) ],
 	workload_overview => [ 404, { workload_id => 0 }, qw(admin creator viewer) ],
 	session_overview => [ 404, { id => $unknown }, @everybody ],

@@ -4,6 +4,7 @@ import { unmetDependency } from './config-needs';
 import { priceWords } from './credit-words';
 import { formatExact, someNames } from './format';
 import { isUnavailableKey } from './record-privacy';
+import { isFixedKey } from './regression';
 import type { Config, Price } from './types';
 
 const METHODS = {
@@ -43,16 +44,13 @@ export function configWords(key: string, value: unknown): string {
   return typeof value === 'string' ? (VALUES[key]?.[value] ?? spaced(value)) : nestedWords(value, spaced);
 }
 
-// A regression takes one exact Newton step in each round.
-const NOT_IN_REGRESSION = /^(algorithm|aggregation|weighting|server_.*|local_.*|.*learning_rate.*|warmup_rounds|batch_size|hyperparameters|evaluate_every|secagg_range)$/;
-
 export function applicableConfig(config: Config, recipe?: string): Config {
   const isIdle = (key: string, value: unknown): boolean =>
     value === null ||
     (isObject(value) && Object.keys(value).length === 0) ||
     (key === 'proximal_mu' && value === 0) ||
     unmetDependency(key, (other) => String(config[other] ?? '')) !== null ||
-    (recipe === 'regression' && NOT_IN_REGRESSION.test(key)) ||
+    (recipe === 'regression' && isFixedKey(key)) ||
     (config.dp_mode === 'record' && isUnavailableKey(key) && !/^(dp_mode|dp_record|make_current)$/.test(key));
   return Object.fromEntries(Object.entries(config).filter(([key, value]) => !isIdle(key, value)));
 }

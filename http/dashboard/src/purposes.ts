@@ -39,8 +39,14 @@ export const PURPOSES: Purpose[] = [
   },
 ];
 
+const UNSUITED: Record<string, string[]> = {
+  language: ['table', 'regression', 'text', 'image'],
+  devices: ['regression'],
+};
+
 // A workload without a recipe may be a language model. A chosen purpose stays visible, because its settings are filled in.
-export const purposesFor = (recipe: string | undefined, chosen: string): Purpose[] => PURPOSES.filter(({ id }) => id !== 'language' || id === chosen || !['table', 'regression', 'text', 'image'].includes(recipe ?? ''));
+export const purposesFor = (recipe: string | undefined, chosen: string): Purpose[] =>
+  PURPOSES.filter(({ id }) => id === chosen || !UNSUITED[id]?.includes(recipe ?? ''));
 
 interface Filled {
   texts: Texts;

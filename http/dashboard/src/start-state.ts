@@ -6,6 +6,7 @@ import { fieldsOf } from './config-parts';
 import { keepDraft, readDraft } from './draft';
 import { fillFor, purposeOf, PURPOSES, type Purpose } from './purposes';
 import { budgetChoice, schemaFor } from './record-privacy';
+import { regressionSchema } from './regression';
 import { fillFrom, type SessionRequest } from './session-request';
 import { isEffective, whatCounts, withoutEffect, type Schema } from './start-config';
 import { ARGUMENTS, type Texts } from './start-request';
@@ -52,7 +53,7 @@ export function useStartForm(complete: Schema) {
   useEffect(() => keepDraft(texts, on, purpose), [texts, on, purpose]);
   const workload = workloads.find(({ id }) => String(id) === texts.base_workload_id);
   const terms = workload?.training?.privacy;
-  const schema = schemaFor(complete, terms);
+  const schema = workload?.training?.recipe === 'regression' ? regressionSchema(complete) : schemaFor(complete, terms);
   const { rules } = schema;
   const { always, choices } = groupKeys(rules, stages);
   const groups = { always, choices: choices.map((choice) => (terms && choice.id === 'noise' ? budgetChoice(choice, terms) : choice)) };

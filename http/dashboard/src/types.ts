@@ -428,6 +428,9 @@ export interface Fit {
   notes: string[];
   table: string[][];
   plot: string | null;
+  pooled_table: string[][] | null; // present if the table and the plot are adjusted for site
+  coefficients: Record<string, string | number | null>[];
+  adjusted?: Fit['coefficients'];
 }
 
 export interface Estimate {

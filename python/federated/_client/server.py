@@ -199,7 +199,7 @@ class Server(Aliased):
             **options: Options of the recipe, such as `max_length=512`.
         """
         from ..recipes import add_evaluation, describe, recipe_of, with_privacy
-        from ..recipes.creation import settle_adapter, tried_model
+        from ..recipes.creation import settle_adapter, settle_adjustment, tried_model
         from ..recipes.revisions import required_coordinator, training_for
 
         chosen = f"revision {recipe_revision} of " if recipe_revision else ""
@@ -217,6 +217,7 @@ class Server(Aliased):
                 raise FederatedError(f"{reason}, which does not support record-level privacy")
             training = with_privacy(training, plain(epsilon), plain(privacy or {}))
         settle_adapter(training, existing, release, recipe_revision is not None)
+        settle_adjustment(training, existing, release)
         ready = recipe_of(training)
         if ready._masks or "local_steps" in (config or {}):
             training["requires_fed"] = "0.6.0"

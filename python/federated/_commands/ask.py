@@ -312,7 +312,7 @@ class Asked:
     def show_coefficients(self, name: str, predictor: Predictor) -> None:
         summary, out = predictor.summary(), self.args.out or (self.args.format and STREAM)
         if out:
-            write_answers(out, self.args.format or "csv", sheet_of_records(summary["coefficients"], {}), {})
+            write_answers(out, self.args.format or "csv", sheet_of_records(predictor._coefficient_records(), {}), {})
         if out == STREAM:
             sys.stderr.writelines(f"{note}\n" for note in summary.get("notes", ()))
         elif self.args.json:

@@ -109,7 +109,16 @@ def draft_columns(args: argparse.Namespace, options: Mapping[str, Any]) -> Draft
     recipe = descriptor_named(args.recipe, args.recipe_revision)
     wishes = replace(wishes, allows_log_scale=recipe.has_log_scale)
     if recipe.is_exact:
-        result = answering(args, partial(regression_draft, args.like, wishes, options))
+        chosen: dict[str, str] = {}
+
+        def drafted_event(answers: dict[str, str]) -> Draft:
+            found = regression_draft(args.like, wishes, {**options, **chosen}, answers)
+            if found.doubt and sys.stdin.isatty() and not args.yes:
+                settle(found.doubt, chosen)
+                return drafted_event(answers)
+            return found
+
+        result = answering(args, drafted_event)
     else:
         result = answering(args, partial(draft, args.like, wishes))
         result.options |= {name: value for name, value in options.items() if name not in ("target", "group")}

@@ -70,6 +70,7 @@ def make_parser() -> Parser:
     add("--max-evaluations", metavar="N", type=epochs, help="validate at most N versions a year (default: 100)")
     add("--min-class-rows", metavar="N", type=row_count, help="regression: decline if a class is rarer (default: 3)")
     add("--min-rows-per-term", metavar="N", type=row_count, help="regression: decline with fewer rows (default: 3)")
+    add("--adjust", choices=("yes", "no"), metavar="yes|no", help="regression: send the sums that adjust for site")
     add("--code-file", metavar="FILE", type=Path, help="file with the invitation code (default: ask for it)")
     add("--ca-file", metavar="FILE", type=Path, help="CA bundle for a private CA or a proxy that intercepts TLS")
     add("--max-epochs", metavar="N", type=epochs, help="decline sessions that ask for more local epochs per round")
@@ -86,7 +87,8 @@ def make_parser() -> Parser:
     add("--recipe", metavar="MODULE:CLASS", help="consent to a recipe that is not built in")
     add("--resume", metavar="ISLAND", help="restart an Island that has joined, optionally with a new FILE or options")
     add("--address", metavar="ADDRESS", help="with --resume: the coordinator's new address")
-    # Releases took this prefix for --answer.
+    # Releases took these prefixes for --address and --answer.
+    add("--ad", dest="address", help=argparse.SUPPRESS)
     add("--a", dest="answer", action="append", help=argparse.SUPPRESS)
     add = parser.add_argument_group("For conversations").add_argument
     add("--mask", choices=("yes", "no"), metavar="yes|no", help="mask identifiers, and check updates for memorisation")
@@ -205,6 +207,7 @@ def request_of(args: argparse.Namespace, url: str) -> lifecycle.Request:
     converted = {
         **{name: os.path.realpath(path) for name, path in paths.items() if path},
         "--require": args.require and tuple(sorted(required - {"none"})),
+        "--adjust": args.adjust and args.adjust == "yes",
         "--mask": args.mask and args.mask == "yes",
         "--mask-pattern": args.mask_pattern and tuple(filter(None, args.mask_pattern)),
         "--keep": args.keep and tuple(filter(None, args.keep)),

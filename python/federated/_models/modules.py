@@ -15,6 +15,7 @@ from numpy.typing import NDArray
 from safetensors.torch import load_file, save_file
 from torch.optim.optimizer import register_optimizer_step_post_hook
 
+from .._training import ADJUSTED_TENSOR
 from ..errors import ModelError
 from .model import Arrays, Model, is_a, require, some
 
@@ -48,7 +49,7 @@ def bare(module: torch.nn.Module) -> torch.nn.Module:
 
 def plain_name(name: str) -> str:
     """Remove the prefix that torch.compile() inserts into the tensor names of a separately compiled submodule."""
-    return name.replace("_orig_mod.", "")
+    return name if name == ADJUSTED_TENSOR else name.replace("_orig_mod.", "")
 
 
 def without_twins(tensors: Mapping[str, torch.Tensor]) -> dict[str, torch.Tensor]:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 import mmap
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 
 from safetensors import SafetensorError, safe_open
@@ -33,7 +33,7 @@ def files_of(path: Path) -> Iterator[Path]:
     return path.glob("*.safetensors") if path.is_dir() else iter([path])
 
 
-def origin_of(path: Path) -> dict[str, str]:
+def origin_of(path: Path, facts: Sequence[str] = FACTS) -> dict[str, str]:
     """Return the workload, version and digest that a file or folder records, or {} if it records none."""
     for file in files_of(path):
         try:
@@ -42,7 +42,7 @@ def origin_of(path: Path) -> dict[str, str]:
         except SafetensorError as error:
             raise FederatedError(f'"{file}" is not a safetensors file: {error}') from None
         if PREFIX + "digest" in metadata:
-            return {name: metadata.get(PREFIX + name, "") for name in FACTS}
+            return {name: metadata.get(PREFIX + name, "") for name in facts}
     return {}
 
 

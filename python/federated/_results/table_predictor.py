@@ -136,15 +136,16 @@ class Predictor(BasePredictor):
         return result | {line: Prediction(None, note, note=note) for line in unclear}
 
     def _predict_rows(self, sheet: Sheet, threshold: float | None) -> dict[int, Prediction]:
-        cells = self._schema.read(sheet, with_target=False)
-        outputs = self._formula(np.stack([column.numbers() for column in cells.by_column.values()], 1)).tolist()
+        cells, formula = self._schema.read(sheet, with_target=False), self._formula
+        outputs = formula(np.stack([column.numbers() for column in cells.by_column.values()], 1)).tolist()
         result = {row.line: Prediction(None, reason, note=reason) for row, reason in sheet.rejected}
         for line, output, *inputs in zip(sheet.lines.tolist(), outputs, *cells.by_column.values(), strict=True):
             if problem := self._schema.prediction_problem(inputs):
                 result[line] = Prediction(None, problem, note=problem)
             else:
                 result[line] = self._decide(output, threshold, cells.decimal)
-                result[line].note = "; ".join(cell.remark for cell in inputs if cell.remark)
+                caveats = [text for text, column, value in formula.caveats if value in (None, inputs[column].number)]
+                result[line].note = "; ".join([*(cell.remark for cell in inputs if cell.remark), *caveats])
         return dict(sorted(result.items()))
 
     def _decide(self, output: Any, threshold: float | None, decimal: str) -> Prediction:
@@ -196,6 +197,10 @@ class Predictor(BasePredictor):
     def summary(self) -> dict[str, Any]:
         """Return the `coefficients` of a linear model. The recipe `regression` adds its counts and notes."""
         return {"coefficients": list(self.coefficients())}
+
+    def _coefficient_records(self) -> list[dict[str, Any]]:
+        """Return the rows of a file of coefficients."""
+        return list(self.coefficients())
 
     def _coefficient_lines(self, name: str) -> list[str]:
         return [f"{name}: {self.meaning}", *str(self.coefficients()).splitlines()]

@@ -270,6 +270,7 @@ class SiteData:
         self.journal(task["FED_SESSION"], [data])
         turn = Turn(self.site.settings, data.member.folder, data.recipe, data.reading, task)
         turn.check()
+        data.recipe._adjusts, data.recipe._needs_crowd = self.gate.adjustment
         self.reload(worker)
         worker.train, evaluate = self.functions(data)
         worker.host_id, worker.evaluate = data.member.host_id, turn.evaluation(with_count(evaluate) or evaluate)

@@ -14,7 +14,7 @@ from typing import Any
 
 from .. import _program
 from .._connections.coordinator import Coordinator
-from .._training import RECIPE_CONTENTS
+from .._training import ADJUSTED_CONTENTS, RECIPE_CONTENTS
 from ..errors import FederatedError
 from .consent import policy
 from .folder import Folder, write_json
@@ -41,8 +41,9 @@ class Disclosure:
 
 
 def agreed(settings: Settings) -> list[str]:
+    names = [name for name in settings.agreed if settings.adjusts or name not in ADJUSTED_CONTENTS]
     # A custom recipe could report metrics of these names before they were a content of their own.
-    return [*settings.agreed, *["answer_scores"] * (settings.spec.is_custom and "metrics" in settings.agreed)]
+    return [*names, *["answer_scores"] * (settings.spec.is_custom and "metrics" in settings.agreed)]
 
 
 def consent_of(settings: Settings, is_proposal: bool) -> dict[str, Any]:
@@ -83,6 +84,7 @@ class Gate:
         spec, table = self.settings.spec, [Disclosure(**row) for row in self.ask()["contents"]]
         foreign = set() if spec.is_custom else RECIPE_CONTENTS - set(spec.contents)
         foreign |= set() if spec.is_custom or spec.descriptor.generates_text else {"answer_scores"}
+        foreign |= set() if self.settings.adjusts else set(ADJUSTED_CONTENTS)
         return {one.name: one for one in table if one.action in ("allow", "mask") and one.name not in foreign}
 
     @property
@@ -90,6 +92,14 @@ class Gate:
         """Return the words of --share that take effect."""
         words = {one.share for one in self.contents.values()} & set(self.settings.share or ())
         return [word for word in SHARES if word in words]
+
+    @property
+    def adjustment(self) -> tuple[bool, bool]:
+        """Return whether the sums that adjust for site can leave, and whether only among four or more sites."""
+        if not self.settings.adjusts or (content := self.contents.get("adjusted_sums")) is None:
+            return False, False
+        needs_masks = content.action == "mask" or "secure_aggregation" in self.rules.get("require", ())
+        return True, needs_masks and not self.settings.adjust
 
     def release(self, figures: Mapping[str, Any], folder: Folder | None) -> dict[str, Any]:
         """Return the figures that may leave. With a folder, they are about to be sent and get a line in its journal."""

@@ -34,7 +34,7 @@ def apply_options(settings: Settings, options: Mapping[str, Any], answers: Mappi
             f"{names[0]} needs a workload with record-level privacy, but this one has none."
             " To decline sessions without noise, use --require noise"
         )
-    for name in ("--min-class-rows", "--min-rows-per-term"):
+    for name in ("--min-class-rows", "--min-rows-per-term", "--adjust"):
         if name in given and not new.spec.descriptor.is_exact:
             raise FederatedError(f'{name} needs the recipe "regression", but the recipe is "{new.spec.recipe}"')
     check_sharing(new, options)

@@ -104,6 +104,8 @@ class Settings(Baseline):
     merges_4bit: bool = True
     min_class_rows: int = option("--min-class-rows", 3)
     min_rows_per_term: int = option("--min-rows-per-term", 3)
+    # None if the site has not chosen whether it sends the sums that adjust a regression for site.
+    adjust: bool | None = option("--adjust")
     # Sites that joined before version 0.6.0 go on reading their conversations as they did.
     tidies: bool = False
     # None if the site has not chosen. The workload can turn masking on too.
@@ -127,6 +129,12 @@ class Settings(Baseline):
     @property
     def masks(self) -> bool:
         return self.spec.descriptor.generates_text and bool(self.mask or self.spec.options.get("mask"))
+
+    @property
+    def adjusts(self) -> bool:
+        """Return whether the site offers the sums that adjust for site. With --share none it must opt in."""
+        by_default = bool(self.share) or not self.chose_share
+        return self.spec.is_adjusted and (by_default if self.adjust is None else self.adjust)
 
     @property
     def keeps_adapter(self) -> bool:

@@ -10,6 +10,7 @@ import torch
 from .._bases.layers import ALL_LINEAR
 from .._bases.memory import is_out_of_memory
 from .._text import one_line
+from .._training import descriptor_of
 from .._version import is_older
 from ..errors import FederatedError
 from . import recipe_of
@@ -42,6 +43,13 @@ def settle_adapter(training: dict[str, Any], existing: Mapping[str, Any], coordi
         training["adapter"] = adapter
         if is_custom or adapter["target_modules"] != [ALL_LINEAR]:
             training["requires_fed"] = "0.6.0"
+
+
+def settle_adjustment(training: dict[str, Any], existing: Mapping[str, Any], coordinator: str) -> None:
+    """Have a new regression adjusted for site. The tensors of an existing workload cannot change."""
+    predates = existing.get("training") and "adjusted" not in existing["training"]
+    if descriptor_of(training).is_exact and not predates and not is_older(coordinator, "0.6.0"):
+        training["adjusted"] = True
 
 
 def tried_model(recipe: Recipe) -> Any:

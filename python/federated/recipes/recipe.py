@@ -77,6 +77,8 @@ class Recipe(ABC):
     _fits_all_rows: ClassVar[bool] = False
     # The fewest rows that a site accepts in a class, and for each term of such a fit.
     _small_cells = (3, 3)
+    # Whether the site sends the sums that adjust such a fit for site, and whether only among four or more sites.
+    _adjusts, _needs_crowd = True, False
     # Whether an example has any number of the classes instead of one.
     _is_multi_label = False
     # Whether conversations are stripped, sorted and cut. Sites that joined before version 0.6.0 turn this off.

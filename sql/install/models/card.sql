@@ -73,6 +73,7 @@ AS $$
 			 WHEN facts @> '{"converged": false}' THEN 'A regression that has not converged, and is provisional.'
 			 WHEN federated.is_simulation() THEN 'A model from fed simulate, whose sites all ran on one machine.'
 			 ELSE 'A model trained with federated learning: Islands sent weight updates, never their data.' END || E'\n',
+		(facts ->> 'fit') || E'\n',
 		federated.card_estimate(facts -> 'validated') || E'\n',
 		'| | |', '|---|---|',
 		format('| Status | %s%s |', facts ->> 'status', CASE
@@ -90,8 +91,9 @@ AS $$
 		format('| Tags | %s |', coalesce((SELECT federated.markdown(string_agg(tag, ', ')) FROM jsonb_array_elements_text(facts -> 'tags') tag), 'none')),
 		format('| Made | %s |', federated.card_time(coalesce(facts ->> 'published_at', facts ->> 'created_at'))),
 		format('| Owner | %s |', federated.markdown(facts ->> 'owner')),
-		format('| Parameters | %s in %s trainable tensors; %s tensors are frozen |', facts ->> 'parameters',
-			   facts ->> 'trainable_tensors', facts ->> 'frozen_tensors'),
+		coalesce('| Terms | ' || (facts ->> 'terms') || ' |',
+			format('| Parameters | %s in %s trainable tensors; %s tensors are frozen |', facts ->> 'parameters',
+				   facts ->> 'trainable_tensors', facts ->> 'frozen_tensors')),
 		format('| Digest | %s |', coalesce(format('`%s`', nullif(facts ->> 'digest', '')), 'none yet')))
 $$;
 COMMENT ON FUNCTION federated.card_facts(jsonb) IS 'The first part of a model card: name and facts';
@@ -165,7 +167,9 @@ BEGIN
 		format('Session "%s" (%s), %s%s.', federated.markdown(session ->> 'name'), session ->> 'id', session ->> 'status',
 			   coalesce(': ' || federated.markdown(session ->> 'reason'), '')),
 		'Participants: ' || (SELECT string_agg(federated.markdown(site), ', ') FROM jsonb_array_elements_text(training -> 'sites') site),
-		E'```json\n' || jsonb_pretty(session -> 'config') || E'\n```', federated.card_rounds(facts));
+		-- A regression ignores the settings of local training, and its others are fixed.
+		CASE WHEN NOT facts ? 'terms' THEN E'```json\n' || jsonb_pretty(session -> 'config') || E'\n```' END,
+		federated.card_rounds(facts));
 END
 $$;
 COMMENT ON FUNCTION federated.card_training(jsonb) IS
@@ -261,7 +265,8 @@ SET search_path = pg_catalog, pg_temp
 AS $$
 DECLARE
 	version CONSTANT federated.model_versions := federated.known_version(version_id);
-	facts CONSTANT jsonb := federated.statement(version);
+	facts CONSTANT jsonb := federated.statement(version)
+		|| jsonb_strip_nulls(jsonb_build_object('fit', federated.card_fit(federated.fit_summary(version))));
 BEGIN
 	RETURN concat_ws(E'\n\n', federated.card_facts(facts), federated.card_lineage(facts), federated.card_training(facts), federated.card_evaluation(facts),
 		federated.card_privacy(facts),

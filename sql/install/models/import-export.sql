@@ -385,10 +385,11 @@ SET search_path = pg_catalog, pg_temp
 AS $$
 	SELECT CASE WHEN version.source_id IS NULL THEN version.header
 		ELSE federated.safetensors_describe(s.header, 'federated.',
-			'{workload,version,digest,import_version,base_version,session,rounds,algorithm,participants,updates,samples,privacy,training}',
+			'{workload,version,digest,import_version,base_version,session,rounds,algorithm,participants,updates,samples,
+			  lost_sites,privacy,training}',
 			ARRAY[w.name, version.version::text, encode(version.digest, 'hex'), s.version::text, version.provenance ->> 'base_version',
 				  version.session_id::text, version.round_no::text, version.provenance ->> 'algorithm', version.provenance ->> 'participants',
-				  version.provenance ->> 'updates', version.provenance ->> 'samples',
+				  version.provenance ->> 'updates', version.provenance ->> 'samples', version.provenance ->> 'lost_sites',
 				  CASE WHEN NOT federated.is_simulation() THEN version.provenance ->> 'privacy' END,
 				  -- The file of a version never changes, so that of an earlier release stays without its recipe.
 				  CASE WHEN version.provenance #>> '{software,federated}' !~ '^0[.][1-4][.]'

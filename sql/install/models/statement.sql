@@ -160,7 +160,8 @@ CREATE OR REPLACE FUNCTION federated.stated_columns(options jsonb) RETURNS jsonb
 LANGUAGE sql IMMUTABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
-	SELECT jsonb_strip_nulls(jsonb_build_object('target', options -> 'target', 'inputs', jsonb_agg(name ORDER BY place)))
+	SELECT jsonb_strip_nulls(jsonb_build_object('target', options -> 'target',
+		'terms', jsonb_path_query_first(options, '$.design.terms.size()'), 'inputs', jsonb_agg(name ORDER BY place)))
 	-- Revision 1 of the recipe table has an object of columns, and later ones a list.
 	FROM jsonb_path_query(options, CASE jsonb_typeof(options -> 'columns') WHEN 'object' THEN '$.columns.keyvalue().key'
 								   ELSE '$.columns[*] ? (!exists(@.ignore)).name' END::jsonpath) WITH ORDINALITY c (name, place)

@@ -28,12 +28,12 @@ AS $$
 DECLARE
 	unknown CONSTANT text := (SELECT min(key) FROM jsonb_object_keys(CASE jsonb_typeof(training) WHEN 'object' THEN training ELSE '{}' END) key
 							  WHERE key <> ALL ('{recipe,recipe_revision,requires_fed,base,options,config,
-												  metric_bounds,privacy,adapter}'));
+												  metric_bounds,privacy,adapter,adjusted}'));
 	problem CONSTANT text := CASE
 		WHEN training IS NULL THEN NULL
 		WHEN jsonb_typeof(training) <> 'object' THEN 'It must be a JSON object.'
 		WHEN unknown IS NOT NULL THEN format('"%s" is not known. The allowed keys are recipe, recipe_revision,'
-			' requires_fed, base, options, config, metric_bounds, privacy and adapter.', unknown)
+			' requires_fed, base, options, config, metric_bounds, privacy, adapter and adjusted.', unknown)
 		WHEN coalesce(jsonb_typeof(training -> 'recipe'), '') <> 'string'
 			OR training ->> 'recipe' !~ '^[A-Za-z_][A-Za-z0-9_]*(([.][A-Za-z_][A-Za-z0-9_]*)*:[A-Za-z_][A-Za-z0-9_]*)?$' THEN
 			'"recipe" must be the name of a recipe, such as "chat", or "module:class".'
@@ -44,6 +44,7 @@ DECLARE
 		WHEN training ? 'base' AND federated.base_problem(training -> 'base') IS NOT NULL THEN federated.base_problem(training -> 'base')
 		WHEN jsonb_typeof(training -> 'options') <> 'object' THEN '"options" must be an object.'
 		WHEN jsonb_typeof(training -> 'adapter') <> 'object' THEN '"adapter" must be an object.'
+		WHEN jsonb_typeof(training -> 'adjusted') <> 'boolean' THEN '"adjusted" must be true or false.'
 		WHEN jsonb_typeof(training -> 'config') <> 'object' THEN '"config" must be an object.'
 		WHEN jsonb_typeof(training -> 'metric_bounds') <> 'object' THEN '"metric_bounds" must be an object.'
 		WHEN training ? 'privacy' AND training ->> 'recipe' = 'regression' THEN 'A regression must be exact, so it cannot have "privacy".'

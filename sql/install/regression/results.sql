@@ -1,6 +1,45 @@
 -- The coefficients of a regression. python/federated/recipes/regression/state.py defines the tensor that holds them.
 
--- One of the tensor's two rows is empty. The results of up to 500 terms are within the first three pages of the other.
+CREATE OR REPLACE FUNCTION federated.fit_rows(version federated.model_versions) RETURNS integer
+LANGUAGE sql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+	SELECT 2 * count(*)::integer FROM federated.tensors t WHERE t.workload_id = version.workload_id AND t.trainable
+$$;
+COMMENT ON FUNCTION federated.fit_rows(federated.model_versions) IS
+	'Count the rows of a regression''s tensors. The last two are the pooled fit''s, and any others the adjusted'
+	' fit''s';
+
+CREATE OR REPLACE FUNCTION federated.fit_fields(version federated.model_versions, row_no integer, first bigint,
+												count integer) RETURNS float8[]
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+DECLARE
+	start CONSTANT bigint := row_no * version.parameters / federated.fit_rows(version) + first;
+	fields float8[];
+BEGIN
+	-- A page has 2,016 values.
+	EXECUTE format('SELECT federated.bytes_to_floats(string_agg(p.data, '''' ORDER BY p.page_no))
+					FROM (%s) p WHERE p.page_no BETWEEN $1 / 2016 AND ($1 + $2) / 2016',
+				   (SELECT (federated.pages_query(v)).query FROM federated.vectors v WHERE v.id = version.vector_id))
+	INTO fields USING start, count;
+	RETURN fields[start % 2016 + 1:start % 2016 + count];
+END
+$$;
+COMMENT ON FUNCTION federated.fit_fields(federated.model_versions, integer, bigint, integer) IS
+	'Return some fields of one row of a regression''s tensors. Rows and fields count from 0';
+
+CREATE OR REPLACE FUNCTION federated.pooled_row(version federated.model_versions) RETURNS integer
+LANGUAGE sql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+	SELECT n - back FROM federated.fit_rows(version) n, generate_series(1, 2) back
+	ORDER BY federated.fit_fields(version, n - back, 0, 1) DESC LIMIT 1
+$$;
+COMMENT ON FUNCTION federated.pooled_row(federated.model_versions) IS
+	'Return the row that holds the pooled fit. The other row of its tensor is empty';
+
 CREATE OR REPLACE FUNCTION federated.fit_state(version_id bigint, OUT steps numeric, OUT status text, OUT sites bigint, OUT most_sites bigint,
 											   OUT rows bigint, OUT events numeric, OUT left_out numeric, OUT quantile float8, OUT results float8[])
 LANGUAGE plpgsql STABLE
@@ -8,12 +47,9 @@ SET search_path = pg_catalog, pg_temp
 AS $$
 DECLARE
 	version CONSTANT federated.model_versions := federated.get_version(version_id);
-	fields float8[];
+	-- This covers the results of up to 500 terms.
+	fields CONSTANT float8[] := federated.fit_fields(version, federated.pooled_row(version), 0, 2508);
 BEGIN
-	EXECUTE format('SELECT (federated.bytes_to_floats(string_agg(p.data, '''' ORDER BY p.page_no)))[first %% 2016 + 1:]
-					FROM unnest($1) first JOIN (%s) p ON p.page_no - first / 2016 BETWEEN 0 AND 2 GROUP BY first ORDER BY 1 DESC',
-				   (SELECT (federated.pages_query(v)).query FROM federated.vectors v WHERE v.id = version.vector_id))
-	INTO fields USING ARRAY[0, version.parameters / 2];
 	IF fields[2] BETWEEN -0.5 AND 3.5 AND abs(fields[2] - round(fields[2])) < 1e-6 AND -1 < ALL (fields[3:5]) AND 1e15 > ALL (fields[3:5]) THEN
 		SELECT round(fields[1]::numeric, 5), ('{running,converged,overflow,no_information}'::text[])[fields[2] + 1],
 			   fields[3], fields[4], fields[5], round(fields[6]), round(fields[7]), fields[8], fields[9:]
@@ -31,7 +67,8 @@ AS $$
 		   (2, 'separation', 'some rows are predicted perfectly, so the term has no finite estimate'),
 		   (3, 'empty reference', 'no row can be compared with the reference class, so choose another'),
 		   (4, 'still growing', 'the estimate grows with every step, which suggests separation'),
-		   (5, 'aliased, penalized', 'only the penalty divides the effect among this term and earlier ones')
+		   (5, 'aliased, penalized', 'only the penalty divides the effect among this term and earlier ones'),
+		   (6, 'constant within sites', 'the term''s effect cannot be told from that of the site')
 $$;
 COMMENT ON FUNCTION federated.term_flags() IS 'List the reasons why a term of a regression has no confidence interval';
 
@@ -51,7 +88,8 @@ AS $$
 		'p_value', CASE WHEN v.error IS NOT NULL AND NOT options @? '$.ridge ? (@ > 0)' THEN least(1, federated.term_effect(results[4 * n + i], '')) END) ORDER BY i)
 	FROM jsonb_array_length(options #> '{design,terms}') n, jsonb_extract_path_text(options, 'design', 'ratio') ratio,
 		 jsonb_array_elements(options #> '{design,terms}') WITH ORDINALITY t (term, i) LEFT JOIN federated.term_flags() f ON f.flag = round(results[i]),
-		 LATERAL (SELECT CASE WHEN f.flag IS NULL OR f.flag > 3 THEN (results[n + i] + results[2 * n + i]) / (term -> 1)::float8 END,
+		 LATERAL (SELECT CASE WHEN f.flag IS NULL OR f.flag IN (4, 5)
+							  THEN (results[n + i] + results[2 * n + i]) / (term -> 1)::float8 END,
 						 CASE WHEN f.flag IS NULL AND converged THEN results[3 * n + i] / (term -> 1)::float8 END) v (estimate, error)
 $$;
 COMMENT ON FUNCTION federated.fit_coefficients(jsonb, float8[], float8, boolean) IS 'Return the figures of each term in the units of its column';
@@ -80,40 +118,82 @@ AS $$
 $$;
 COMMENT ON FUNCTION federated.coefficient_table(jsonb, text) IS 'Return the coefficients as rows of text. The first row is the header';
 
+CREATE OR REPLACE FUNCTION federated.per_step(coefficients jsonb, options jsonb) RETURNS jsonb
+LANGUAGE sql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+	SELECT jsonb_agg(CASE WHEN spread >= 0.1 AND spread < 100 THEN c ELSE c || jsonb_build_object('term',
+			rtrim(format('%s, per %s %s', split_part(c ->> 'term', ', per ', 1),
+						 CASE WHEN step > 1 THEN federated.count_text(to_jsonb(step)) ELSE step::text END,
+						 regexp_replace(split_part(c ->> 'term', ', per ', 2), '^day$', 'days'))))
+		|| (SELECT jsonb_object_agg(k.key, CASE
+				WHEN k.side IS NULL OR c ->> 'ratio' IS NULL OR c ->> k.key IS NULL THEN step * (c ->> k.key)::float8
+				-- The ratio for a step of 1 may have overflowed.
+				ELSE federated.term_effect(step * ((c ->> 'estimate')::float8
+					+ k.side * 1.959964 * coalesce((c ->> 'std_error')::float8, 0)), '') END)
+			FROM unnest('{low,ratio,high,estimate,std_error}'::text[], '{-1,0,1}'::integer[]) k (key, side))
+		END ORDER BY place)
+	FROM jsonb_array_elements(coefficients) WITH ORDINALITY t (c, place),
+		 jsonb_path_query_first(options, 'strict $.design.terms[*] ? (@[0] == $term)[1]', c) scale,
+		 -- The scale of a linear model's intercept is that of its target.
+		 CAST(scale::float8 / CASE options ->> 'family' WHEN 'linear' THEN (options #> '{design,terms,0,1}')::float8
+							  ELSE 1 END AS real) deviation,
+		 CAST(deviation AS numeric) spread, CAST('1e' || round(log(spread)) AS numeric) step
+$$;
+COMMENT ON FUNCTION federated.per_step(jsonb, jsonb) IS
+	'Rescale each number''s figures to a power of ten near its deviation, if a step of 1 would be unreadable';
+
+CREATE OR REPLACE FUNCTION federated.fit_displays(fit jsonb, options jsonb) RETURNS jsonb
+LANGUAGE sql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+	SELECT jsonb_build_object('table', federated.coefficient_table(coalesce(adjusted, pooled), ratio),
+		'plot', federated.coefficient_plot(coalesce(adjusted, CASE WHEN is_cox THEN pooled ELSE pooled - 0 END), ratio),
+		'pooled_table', CASE WHEN adjusted IS NOT NULL AND NOT is_cox
+							 THEN federated.coefficient_table(pooled, ratio) END)
+	FROM federated.per_step(fit -> 'coefficients', options) pooled,
+		 federated.per_step(fit -> 'adjusted', options) adjusted,
+		 jsonb_extract_path_text(options, 'design', 'ratio') ratio, texteq(options ->> 'family', 'cox') is_cox
+$$;
+COMMENT ON FUNCTION federated.fit_displays(jsonb, jsonb) IS
+	'Return the table and the plot of the estimates to quote, and the pooled table if those are adjusted for site';
+
 CREATE OR REPLACE FUNCTION federated.fit_summary(version federated.model_versions) RETURNS jsonb
 LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
 DECLARE
-	options CONSTANT jsonb := (SELECT federated.training_of(w, version.version) -> 'options' FROM federated.workloads w WHERE w.id = version.workload_id);
-	ratio CONSTANT text := options #>> '{design,ratio}';
-	fit record;
-	coefficients jsonb;
+	options CONSTANT jsonb := (SELECT federated.training_of(w, version.version) -> 'options'
+							   FROM federated.workloads w WHERE w.id = version.workload_id);
+	state record;
+	tally jsonb;
+	fit jsonb;
 BEGIN
-	IF (federated.is_regression(version.workload_id) AND options ? 'design' AND version.status = 'ready' AND federated.sees_version(version.id)) IS NOT TRUE THEN
+	IF (federated.is_regression(version.workload_id) AND options ? 'design' AND version.status = 'ready'
+		AND federated.sees_version(version.id)) IS NOT TRUE THEN
 		RETURN NULL;
 	END IF;
-	fit := federated.fit_state(version.id);
-	fit.events := CASE WHEN ratio IS NOT NULL THEN fit.events END;
-	coefficients := federated.fit_coefficients(options, fit.results, fit.quantile, fit.status = 'converged');
-	RETURN jsonb_build_object('title', options #> '{design,title}', 'converged', fit.status = 'converged', 'rows', fit.rows, 'events', fit.events, 'sites', fit.sites,
-		'summary', concat(federated.count_text(to_jsonb(fit.rows)), ' rows', ' with ' || federated.count_text(to_jsonb(fit.events)) || ' events',
-						  ' at ', federated.count_text(to_jsonb(fit.sites)), CASE fit.sites WHEN 1 THEN ' site' ELSE ' sites' END),
-		'left_out', fit.left_out, 'coefficients', coefficients, 'table', federated.coefficient_table(coefficients, ratio),
-		'plot', federated.coefficient_plot(CASE options ->> 'family' WHEN 'cox' THEN coefficients ELSE coefficients - 0 END, ratio),
-		'notes', ARRAY(SELECT n.note FROM (VALUES
-			(fit.status <> 'converged', 'The fit has NOT converged, so its estimates are provisional. Start a session with more rounds, or use a ridge penalty.'),
-			(fit.left_out > 0, format('Incomplete or invalid rows that were left out: %s. Each site sees its causes.', federated.count_text(to_jsonb(fit.left_out)))),
-			(fit.sites < fit.most_sites, 'Some sites dropped out, and the fit has none of their rows.'),
-			(options @? '$.ridge ? (@ > 0)', format('The ridge penalty of %s shrinks the estimates, so there are no p values, and the intervals are approximate.', (options ->> 'ridge')::float8)),
-			(options ->> 'family' = 'poisson', 'The intervals and p values assume no overdispersion. If the counts vary more, they are too small.'),
-			(options ->> 'group' <> '', 'The standard errors treat the rows of a group as independent, and can be too small.')) n (applies, note) WHERE n.applies)
-			|| ARRAY(SELECT format('%s: %s.', f.mark, f.explanation) FROM federated.term_flags() f WHERE jsonb_path_query_array(coefficients, '$[*].note') ? f.mark ORDER BY f.flag))
-	WHERE fit.sites > 0;
+	state := federated.fit_state(version.id);
+	state.events := CASE WHEN options #>> '{design,ratio}' IS NOT NULL THEN state.events END;
+	tally := federated.fit_tally(version);
+	fit := jsonb_build_object('title', options #> '{design,title}', 'converged', state.status = 'converged',
+		'rows', state.rows, 'events', state.events, 'sites', state.sites, 'left_out', state.left_out,
+		'summary', concat(federated.count_text(to_jsonb(state.rows)), ' rows',
+			' with ' || federated.count_text(to_jsonb(state.events)) || ' events',
+			' at ', federated.count_text(to_jsonb(state.sites)),
+			CASE state.sites WHEN 1 THEN ' site' ELSE ' sites' END),
+		'coefficients', federated.fit_coefficients(options, state.results, state.quantile, state.status = 'converged'));
+	IF state.status = 'converged' AND tally @> '{"adjusts": 1}' THEN
+		fit := fit || federated.adjusted_parts(version, options, state.results, tally);
+	END IF;
+	RETURN fit || federated.fit_displays(fit, options) || jsonb_build_object('notes',
+		federated.fit_notes(fit, options, tally, state.sites < state.most_sites OR version.provenance ? 'lost_sites'))
+	WHERE state.sites > 0;
 END
 $$;
 COMMENT ON FUNCTION federated.fit_summary(federated.model_versions) IS
-	'Return the coefficients of a fitted regression with their table, plot and notes; NULL unless the caller may read its weights';
+	'Return the coefficients of a fitted regression with their table, plot and notes; NULL unless the caller may'
+	' read its weights';
 
 CREATE OR REPLACE FUNCTION federated.report_fit(fit jsonb) RETURNS text
 LANGUAGE sql STABLE
@@ -121,7 +201,36 @@ SET search_path = pg_catalog, pg_temp
 AS $$
 	SELECT concat('<section>', federated.html(fit ->> 'title', 'h2'), federated.html((fit ->> 'summary') || '.', 'p'),
 		(SELECT string_agg(federated.html(note, 'p'), '') FROM jsonb_array_elements_text(fit -> 'notes') note),
-		'<figure class="wide">' || (fit ->> 'plot') || '</figure>', federated.html_table(fit -> 'table', 'figures'), '</section>')
+		CASE WHEN fit ->> 'pooled_table' IS NOT NULL THEN '<h3>Adjusted for site</h3>' END,
+		'<figure class="wide">' || (fit ->> 'plot') || '</figure>', federated.html_table(fit -> 'table', 'figures'),
+		'<h3>Pooled, as used for predictions</h3>'
+			|| federated.html_table(nullif(fit -> 'pooled_table', 'null'), 'figures'), '</section>')
 	WHERE fit IS NOT NULL
 $$;
 COMMENT ON FUNCTION federated.report_fit(jsonb) IS 'Write the report''s section on the coefficients of a regression';
+
+CREATE OR REPLACE FUNCTION federated.markdown_table(lines jsonb) RETURNS text
+LANGUAGE sql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+	SELECT string_agg('| ' || (SELECT string_agg(federated.markdown_prose(cell), ' | ' ORDER BY c.place)
+							   FROM jsonb_array_elements_text(line) WITH ORDINALITY c (cell, place)) || ' |'
+		|| CASE place WHEN 1 THEN E'\n|' || repeat('---|', jsonb_array_length(line)) ELSE '' END, E'\n' ORDER BY place)
+	FROM jsonb_array_elements(lines) WITH ORDINALITY l (line, place)
+$$;
+COMMENT ON FUNCTION federated.markdown_table(jsonb) IS
+	'Write rows of text as a Markdown table. The first row is the header';
+
+CREATE OR REPLACE FUNCTION federated.card_fit(fit jsonb) RETURNS text
+LANGUAGE sql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+	SELECT concat_ws(E'\n\n', federated.markdown_prose(format('%s: %s.', fit ->> 'title', fit ->> 'summary')),
+		CASE WHEN fit ->> 'pooled_table' IS NOT NULL THEN 'Adjusted for site:' END,
+		federated.markdown_table(fit -> 'table'),
+		E'Pooled, as used for predictions:\n\n' || federated.markdown_table(nullif(fit -> 'pooled_table', 'null')),
+		(SELECT string_agg('- ' || federated.markdown_prose(n), E'\n')
+		 FROM jsonb_array_elements_text(fit -> 'notes') n))
+	WHERE fit IS NOT NULL
+$$;
+COMMENT ON FUNCTION federated.card_fit(jsonb) IS 'Write the model card''s part on the coefficients of a regression';

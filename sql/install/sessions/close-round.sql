@@ -138,7 +138,7 @@ SET search_path = pg_catalog, pg_temp
 AS $$
 DECLARE
 	fitted CONSTANT bigint[] := federated.contributors(session);
-	made CONSTANT jsonb := jsonb_build_object(
+	made jsonb := jsonb_build_object(
 		'base_version', (SELECT v.version FROM federated.model_versions v WHERE v.id = session.base_version_id),
 		'algorithm', session.config -> 'algorithm',
 		'software', (SELECT jsonb_build_object(e.extname, e.extversion) FROM pg_extension e WHERE e.extname = 'federated'))
@@ -151,6 +151,10 @@ BEGIN
 						FROM federated.participants p WHERE p.session_id = session.id AND p.rounds_completed > 0);
 	ELSIF federated.draws_islands(session.config) THEN
 		RETURN made || jsonb_build_object('participants', (SELECT count(*) FROM federated.participants p WHERE p.session_id = session.id));
+	END IF;
+	IF fitted IS NOT NULL THEN
+		made := made || (SELECT jsonb_strip_nulls(jsonb_build_object('lost_sites', nullif(count(*), 0)))
+						 FROM federated.participants p WHERE p.session_id = session.id AND p.island_id <> ALL (fitted));
 	END IF;
 	RETURN made || (
 		SELECT jsonb_build_object('participants', count(*), 'updates', coalesce(sum(p.rounds_completed), 0),

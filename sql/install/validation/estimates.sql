@@ -40,23 +40,100 @@ $$;
 COMMENT ON FUNCTION federated.site_results(bigint[]) IS
 	'Return the figures of each Island that sent them unmasked and has agreed to results by site';
 
+CREATE OR REPLACE FUNCTION federated.auc_within_sites(rounds bigint[]) RETURNS jsonb
+LANGUAGE sql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+	SELECT jsonb_build_object('auc_within_sites', jsonb_build_object('value', sum(n * auc) / sum(n)))
+	FROM federated.round_sums s, federated.slot(s.sums, 1) n,
+		 coalesce(s.mean_auc, federated.slot(s.sums, 30) / nullif(federated.slot(s.sums, 20), 0)) auc
+	WHERE s.round_id = ANY (rounds) AND auc BETWEEN 0 AND 1 AND n > 0 HAVING max(federated.slot(s.sums, 100)) > 1
+$$;
+COMMENT ON FUNCTION federated.auc_within_sites(bigint[]) IS
+	'Return the mean of the sites'' own AUCs, which cannot profit from telling sites apart; NULL for one site';
+
+CREATE OR REPLACE FUNCTION federated.shared_cases(rounds bigint[], rows numeric) RETURNS numeric
+LANGUAGE sql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+	SELECT CASE WHEN count(*) > 1 THEN min(total) ELSE 0 END
+	FROM (SELECT sum(l.value::numeric) FILTER (WHERE jsonb_typeof(l.value) = 'number')
+		  FROM (SELECT DISTINCT u.island_id, s.workload_id
+				FROM federated.updates u JOIN federated.rounds r ON r.id = u.round_id
+				JOIN federated.sessions s ON s.id = r.session_id
+				WHERE r.id = ANY (rounds) AND u.state = 'accepted' AND NOT federated.is_private(s.config)) e
+		  JOIN federated.islands i ON i.id = e.island_id JOIN federated.workloads w ON w.id = e.workload_id,
+			   jsonb_each(jsonb_path_query_first(federated.full_capabilities(i) -> 'data' -> w.name,
+												 '$.labels ? (@.type() == "object")')) l
+		  GROUP BY l.key) labels (total)
+	HAVING sum(total) = rows
+$$;
+COMMENT ON FUNCTION federated.shared_cases(bigint[], numeric) IS
+	'Return the rows of the rarest label, if the Islands'' shared counts cover exactly the evaluated rows';
+
+CREATE OR REPLACE FUNCTION federated.fitted_cases(round_id bigint, rows numeric) RETURNS numeric
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+DECLARE
+	fitted CONSTANT bigint := (
+		SELECT v.id FROM federated.rounds r JOIN federated.sessions s ON s.id = r.session_id
+		JOIN federated.model_versions v ON v.workload_id = s.workload_id AND v.converged AND v.status = 'ready'
+		WHERE r.id = round_id
+		  AND coalesce(to_jsonb(v.version) = s.config #> '{validation,version}', v.id = r.base_version_id)
+		  AND (s.config ? 'validation'
+			   OR NOT EXISTS (SELECT FROM federated.participants p WHERE p.session_id = s.id AND p.is_external)));
+BEGIN
+	IF fitted IS NULL THEN
+		RETURN NULL;
+	END IF;
+	RETURN (SELECT f.events FROM federated.fit_state(fitted) f WHERE f.rows = fitted_cases.rows);
+END
+$$;
+COMMENT ON FUNCTION federated.fitted_cases(bigint, numeric) IS
+	'Return the events that a regression has counted, if a round''s estimate is about the rows of that fit';
+
+CREATE OR REPLACE FUNCTION federated.with_reliability(overall jsonb, rounds bigint[]) RETURNS jsonb
+LANGUAGE sql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+	SELECT CASE WHEN overall ? 'reliable' THEN overall ELSE overall || jsonb_strip_nulls(jsonb_build_object('reliable',
+		CASE WHEN overall -> 'metrics' ? 'mae' THEN n >= 10
+			 WHEN overall -> 'metrics' ?| '{auc,concordance}' THEN n >= 20 AND 10 <= coalesce(
+				CASE WHEN overall -> 'metrics' ? 'concordance' THEN federated.fitted_cases(rounds[1], n) END,
+				federated.shared_cases(rounds, n)) END)) END
+	FROM CAST(overall ->> 'rows' AS numeric) n
+$$;
+COMMENT ON FUNCTION federated.with_reliability(jsonb, bigint[]) IS
+	'Judge figures without sums by the counts that are known otherwise. Without any, the key stays absent';
+
 CREATE OR REPLACE FUNCTION federated.estimate(kind text, rounds bigint[]) RETURNS jsonb
 LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
 DECLARE
+	sites CONSTANT jsonb := federated.site_results(rounds);
 	sums jsonb;
 	overall jsonb;
 	at timestamptz;
 BEGIN
 	SELECT federated.add_sums(array_agg(s.sums)), federated.mean_evaluation(array_agg((federated.full_round(r)).evaluation)), max(r.closed_at)
 	INTO sums, overall, at FROM federated.rounds r LEFT JOIN federated.round_sums s ON s.round_id = r.id WHERE r.id = ANY (rounds);
-	overall := federated.described_sums(sums, overall);
+	overall := federated.with_reliability(federated.described_sums(sums, overall), rounds);
 	IF kind = 'leave_one_site_out' THEN
 		-- Each site was scored by another model, whose level of risk depends on which site it lacks.
 		overall := (overall - 'roc') #- '{metrics,auc}';
+	ELSIF overall ? 'cases' AND NOT overall #> '{metrics,auc}' ? 'is_mean' THEN
+		overall := jsonb_set(overall, '{metrics}',
+							 (overall -> 'metrics') || coalesce(federated.auc_within_sites(rounds), '{}'));
 	END IF;
-	RETURN jsonb_build_object('kind', kind, 'at', at, 'pooled', overall ? 'cases', 'overall', overall, 'sites', federated.site_results(rounds),
+	-- A site can lack events in some folds, so the mean of the folds need not lie between the sites' figures.
+	overall := coalesce((
+		SELECT jsonb_set(overall, '{metrics,concordance,value}', to_jsonb(sum(n * c) / sum(n) FILTER (WHERE c >= 0)))
+		FROM jsonb_array_elements(sites) s, nullif((s ->> 'rows')::float8, 0) n,
+			 CAST(s #>> '{metrics,concordance,value}' AS float8) c
+		HAVING sum(n) = (overall ->> 'rows')::float8), overall);
+	RETURN jsonb_build_object('kind', kind, 'at', at, 'pooled', overall ? 'cases', 'overall', overall, 'sites', sites,
 		'absent', (SELECT count(DISTINCT p.island_id) FROM federated.rounds r JOIN federated.participants p ON p.session_id = r.session_id
 				   WHERE r.id = ANY (rounds) AND r.session_id NOT IN (SELECT federated.secret_sessions(true))
 					 AND NOT EXISTS (SELECT FROM federated.tasks t WHERE t.round_id = r.id AND t.island_id = p.island_id AND t.state = 'done')));
@@ -168,7 +245,10 @@ AS $$
 				 || jsonb_build_object('sites', live.estimate -> 'sites', 'overall', live.estimate -> 'overall')
 		ELSE coalesce(kept.estimate, live.estimate) END) e
 	WHERE e IS NOT NULL AND NOT (only_validated AND (e ? 'changed' OR e ->> 'kind' IN ('evaluation', 'held_out')))
-	ORDER BY e ? 'changed', e ->> 'kind' IN ('evaluation', 'held_out'), e @> '{"overall": {"reliable": false}}',
+	ORDER BY e ? 'changed', array_position('{true,NULL,false}', (e #> '{overall,reliable}')::boolean),
+			 -- Where the events are unknown, few rows must mean few events.
+			 e @@ '!exists($.overall.reliable) && $.overall.rows < 100 && exists($.overall.metrics.keyvalue()
+				   ? (@.key == "auc" || @.key == "concordance"))',
 			 array_position('{external,leave_one_site_out,folds,evaluation,held_out}', e ->> 'kind'),
 			 (e ->> 'at')::timestamptz DESC
 $$;

@@ -47,20 +47,24 @@ AS $$
 DECLARE
 	contributors CONSTANT float8 := (federated.ratio(sums, '{"rows": 1}', '{"influence2": 1}')).groups;
 	case_rows CONSTANT float8 := (SELECT greatest(cases, sum(c.actual) - max(c.actual)) FROM federated.class_counts(sums) c);
+	-- The variance is at most that of a proportion of the rarer cases.
+	widest CONSTANT jsonb := federated.wilson(area, cases);
 	degrees float8;
 	error float8;
 	factor float8;
 BEGIN
 	IF (area > 0 AND area < 1 AND variance > 1e-15 AND cases >= 5) IS NOT TRUE THEN
-		-- The variance cannot be estimated, but is at most that of a proportion of the rarer cases.
-		RETURN federated.wilson(area, cases);
+		RETURN widest;
 	END IF;
 	-- Few groups understate the variance, so it gets the same jackknife correction as that of a proportion.
 	error := sqrt(variance) * (1 - 1 / case_rows) / (1 - 1 / cases);
 	-- The variance often rests on a few misranked groups, which limit the degrees of freedom (Satterthwaite 1946).
 	degrees := least(cases - 1, 2 * contributors, 2 * (least(area, 1 - area) / error) ^ 2);
 	factor := exp(least(50, federated.t_quantile(degrees + 1) * error / (area * (1 - area))));
-	RETURN jsonb_build_object('value', area, 'low', area / (area + (1 - area) * factor), 'high', area / (area + (1 - area) / factor));
+	-- Near 0 and 1 the logit interval explodes, but the bound on the variance still holds.
+	RETURN jsonb_build_object('value', area,
+		'low', greatest(area / (area + (1 - area) * factor), (widest ->> 'low')::float8),
+		'high', least(area / (area + (1 - area) / factor), (widest ->> 'high')::float8));
 END
 $$;
 COMMENT ON FUNCTION federated.auc_interval(jsonb, float8, float8, float8) IS 'Return an AUC with its interval on the logit scale';

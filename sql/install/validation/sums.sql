@@ -139,7 +139,7 @@ DECLARE
 	keeps_mean_auc boolean;
 BEGIN
 	IF sums IS NOT NULL THEN
-		INSERT INTO federated.round_sums VALUES (round.id, sums);
+		INSERT INTO federated.round_sums VALUES (round.id, sums, (means ->> 'auc')::float8);
 	END IF;
 	IF figures IS NULL THEN
 		RETURN means;

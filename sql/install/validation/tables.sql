@@ -8,8 +8,10 @@ COMMENT ON TABLE federated.update_sums IS 'Unmasked evaluation sums of one Islan
 
 CREATE TABLE federated.round_sums (
 	round_id	bigint PRIMARY KEY REFERENCES federated.rounds ON DELETE CASCADE,
-	sums		jsonb NOT NULL
+	sums		jsonb NOT NULL,
+	mean_auc	float8
 );
+COMMENT ON COLUMN federated.round_sums.mean_auc IS 'The mean of the Islands'' own AUCs, weighted by rows';
 COMMENT ON TABLE federated.round_sums IS 'Evaluation sums over all Islands of a round. Read their figures with federated_validation()';
 
 CREATE TABLE federated.kept_estimates (

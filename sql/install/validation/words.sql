@@ -7,6 +7,8 @@ AS $$
 	SELECT row_number() OVER (ORDER BY known.place, m.name COLLATE "C"), m.name, coalesce(known.label, m.name)
 	FROM (SELECT DISTINCT jsonb_object_keys(f -> 'metrics') FROM jsonb_array_elements((estimate -> 'sites') || (estimate -> 'overall')) f) m (name)
 	LEFT JOIN federated.metric_catalog known USING (name)
+	-- The summary states this beside the AUC.
+	WHERE m.name <> 'auc_within_sites'
 $$;
 COMMENT ON FUNCTION federated.shown_metrics(jsonb) IS 'List the metrics of an estimate with their labels, the most important first';
 
@@ -63,12 +65,18 @@ AS $$
 												  AND NOT estimate ? 'deleted'
 			THEN (SELECT federated.figure_text(jsonb_build_object('value', min(v))) || ' to ' || federated.figure_text(jsonb_build_object('value', max(v)))
 				  FROM jsonb_array_elements(estimate -> 'sites') s, float8(s -> 'metrics' -> m.metric -> 'value') v)
-			ELSE federated.figure_text(estimate #> ARRAY['overall', 'metrics', m.metric], '95% CI ') END, ' and ' ORDER BY m.place)
+			ELSE federated.figure_text(estimate #> ARRAY['overall', 'metrics', m.metric], '95% CI ') END
+			|| concat(CASE m.metric WHEN 'auc' THEN ', within sites '
+				|| federated.figure_text(estimate #> '{overall,metrics,auc_within_sites}') || ',' END), ' and ' ORDER BY m.place)
 		|| concat(CASE WHEN estimate ->> 'kind' = 'leave_one_site_out' THEN ' across ' || (estimate ->> 'parts') || ' sites,'
 					   WHEN estimate @> '{"noisy": true}' THEN ', with noise,' WHEN estimate @> '{"pooled": false}' THEN ', as a mean over sites,' END,
 				  ' on ', CASE WHEN estimate @> '{"noisy": true}' THEN 'about ' END, coalesce(federated.count_text(estimate #> '{overall,rows}'), 'their'), ' rows',
 				  ' in ' || federated.count_text(nullif(estimate #> '{overall,groups}', estimate #> '{overall,rows}')) || ' groups',
-				  CASE WHEN estimate @> '{"overall": {"reliable": false}}' THEN ' (unreliable: fewer than ten cases of an outcome)' END)
+				  CASE WHEN estimate @> '{"overall": {"reliable": false}}'
+						THEN ' (unreliable: fewer than ten cases of an outcome)'
+					   WHEN NOT estimate -> 'overall' ? 'reliable'
+						AND estimate #> '{overall,metrics}' ?| '{auc,concordance}'
+						THEN ' (of unknown reliability: the number of events was not shared)' END)
 	FROM (SELECT * FROM federated.shown_metrics(estimate) m
 		  WHERE estimate ->> 'kind' = 'leave_one_site_out' OR estimate #> '{overall,metrics}' ? m.metric ORDER BY m.place LIMIT 2) m
 $$;
@@ -81,6 +89,10 @@ SET search_path = pg_catalog, pg_temp
 AS $$
 	SELECT ARRAY(SELECT n.note FROM (VALUES
 		('$.overall.metrics.skill.low <= 0', 'These rows do not show that the model is better than predicting the class frequencies or the mean.'),
+		('$.overall.metrics.auc.value - $.overall.metrics.auc_within_sites.value > 0.05',
+		 'The pooled AUC partly measures how well the model tells sites apart. Quote the AUC within sites.'),
+		('$.noisy == true && exists($.overall.metrics.accuracy)',
+		 'Accuracy alone can mislead: with a rare outcome, always predicting the common one scores high.'),
 		('$.absent > 0', format('Participants that sent no evaluation, and whose rows are missing here: %s.', estimate -> 'absent')),
 		('$.overall.reliable == false || $.sites[*].reliable == false', '* Unreliable: fewer than ten independent cases of a class, or of a numeric target.'),
 		('$.noisy == true', 'These figures have differential privacy noise, so they have no intervals.'),

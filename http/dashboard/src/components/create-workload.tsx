@@ -22,8 +22,8 @@ export function CreateWorkload({ who }: { who: Account }) {
   const kind = WORKLOAD_KINDS.find((one) => one.id === id)!;
   const fields = [['Workload name', 'my-model'] as const, ...kind.fields].map(([label, example], place) => ({ label, example, key: place === 0 ? 'name' : `${id}-${place}` }));
   const [name, ...values] = fields.map(({ key, example }) => typed[key]?.trim() || example);
-  const hasRecipe = kind.command('', []).includes('--recipe');
-  const privacy = PRIVACY_FIELDS.slice(0, hasRecipe ? PROTECTIONS.findIndex(([one]) => one === protection) : 0);
+  const hasEpsilon = kind.command('', []).includes('--recipe') && id !== 'regression';
+  const privacy = PRIVACY_FIELDS.slice(0, hasEpsilon ? PROTECTIONS.findIndex(([one]) => one === protection) : 0);
   const options = privacy.flatMap(({ key, example }) => [key, typed[key]?.trim() || example]);
   return (
     <div class="create">
@@ -31,7 +31,7 @@ export function CreateWorkload({ who }: { who: Account }) {
         <Chips legend="What the sites train on" choices={WORKLOAD_KINDS.map((one) => [one.id, one.title])} chosen={id} choose={choose} />
         <p class="muted">{kind.text}</p>
       </div>
-      {hasRecipe && (
+      {hasEpsilon && (
         <div>
           <Chips legend="Protect each patient?" showsLegend choices={PROTECTIONS} chosen={protection} choose={protect} />
           <p class="muted">Record-level differential privacy costs some accuracy, limits the total training, and cannot be added later.{privacy.length > 0 && ' It does not cover a sample file, so use made-up rows.'}</p>

@@ -6,6 +6,7 @@ import { formatCount, formatScore, listWords, plural, someNames } from '../forma
 import { metricLabel } from '../metrics';
 import { hasNoisyMetrics } from '../record-privacy';
 import { protectionWords } from '../result';
+import { termWords } from '../regression';
 import { Link, versionPath } from '../route';
 import { fileName, save } from '../save';
 import type { Metrics, Provenance, Version, Workload } from '../types';
@@ -110,14 +111,15 @@ function Lineage({ workload, version, facts, names }: Props) {
   );
 }
 
-function Facts({ version, facts: { recipe, base, training, software, digest, trainable_tensors } }: Props) {
+function Facts({ workload, version, facts: { recipe, base, training, software, digest, trainable_tensors } }: Props) {
+  const size = `${formatCount(version.parameters)} in ${plural(trainable_tensors, 'tensor')}`;
   const license = base?.license_name ?? base?.license;
   return (
     <dl class="config">
       {recipe && <Fact name="Recipe" value={recipe} />}
       {base && <Fact name="Base model" value={base.name} />}
       {license && <Fact name="License of the base model" value={license} />}
-      <Fact name="Trained parameters" value={`${formatCount(version.parameters)} in ${plural(trainable_tensors, 'tensor')}`} />
+      <Fact name="Trained parameters" value={termWords(workload) ?? size} />
       {training?.sites && training.sites.length > 0 && <Fact name="Participants" value={someNames(training.sites, 8)} />}
       {training?.samples != null && !hasNoisyMetrics(version) && <Fact name="Samples" value={formatCount(training.samples)} />}
       {software && <Fact name="Software" value={listWords(Object.entries(software).map((entry) => entry.join(' ')))} />}

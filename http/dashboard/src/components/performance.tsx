@@ -1,9 +1,10 @@
 // The estimates of a version's performance, and its study report.
 import { useState } from 'preact/hooks';
 import { getReport, getValidation, getVersion } from '../calls';
+import { coefficientsCsv } from '../csv';
 import { SELDOM, usePoll } from '../poll';
 import { fileName, save } from '../save';
-import type { Estimate, Fit } from '../types';
+import type { Estimate } from '../types';
 import { Alert } from './alert';
 import { Icon } from './icon';
 import { Panel } from './panel';
@@ -32,27 +33,51 @@ function Figures({ estimate: { title, method, plots, notes, table } }: { estimat
   );
 }
 
-function Coefficients({ fit }: { fit: Fit }) {
-  return (
-    <Panel id="coefficients" title="Coefficients" note={fit.summary}>
-      <div class="coefficients">
-        <Figures estimate={{ ...fit, method: `${fit.title}.`, plots: fit.plot ? [{ title: 'Forest plot', svg: fit.plot }] : [] }} />
-      </div>
-    </Panel>
-  );
-}
-
 async function load(workloadId: number, number: number, signal: AbortSignal) {
   const version = await getVersion(workloadId, number, signal);
   return version && { versionId: version.version_id, ...(await getValidation(version.version_id, signal)) };
 }
 
-export function Performance({ workloadId, workload, number }: { workloadId: number; workload: string; number: number }) {
-  const { data } = usePoll(`performance ${workloadId} ${number}`, (signal) => load(workloadId, number, signal), () => SELDOM);
+export interface Subject {
+  workloadId: number;
+  workload: string;
+  number: number;
+}
+
+const useValidation = (workloadId: number, number: number) =>
+  usePoll(`performance ${workloadId} ${number}`, (signal) => load(workloadId, number, signal), () => SELDOM).data;
+
+export function Coefficients({ workloadId, workload, number }: Subject) {
+  const fit = useValidation(workloadId, number)?.regression;
+  if (!fit) return null;
+  const method = `${fit.title}${fit.pooled_table ? ', adjusted for site' : ''}.`;
+  const saveCsv = () =>
+    save(new Blob([coefficientsCsv(fit)], { type: 'text/csv' }), `${fileName(workload)}-${number}-coefficients.csv`);
+  return (
+    <Panel id="coefficients" title="Coefficients" note={fit.summary}>
+      <div class="coefficients">
+        <Figures estimate={{ ...fit, method, plots: fit.plot ? [{ title: 'Forest plot', svg: fit.plot }] : [] }} />
+        {fit.pooled_table && (
+          <details class="estimate">
+            <summary>Pooled, as used for predictions</summary>
+            <Figures estimate={{ title: 'Pooled', method: '', plots: [], notes: [], table: fit.pooled_table }} />
+          </details>
+        )}
+      </div>
+      <button type="button" class="button small" onClick={saveCsv}>
+        <Icon name="download" />
+        Save the coefficients as CSV
+      </button>
+    </Panel>
+  );
+}
+
+export function Performance({ workloadId, workload, number }: Subject) {
+  const data = useValidation(workloadId, number);
   const [error, setError] = useState<unknown>();
-  if (!data) return null;
+  if (!data?.estimates.length) return null;
   const saveReport = () => getReport(data.versionId).then((html) => save(new Blob([html], { type: 'text/html' }), `${fileName(workload)}-${number}-report.html`), setError);
-  const performance = (
+  return (
     <Panel id="performance" title="Performance" note={`Of version ${number}. Quote the first estimate`}>
       {data.estimates.map((estimate, place) => (
         <details key={estimate.at} class="estimate" open={place === 0}>
@@ -68,11 +93,5 @@ export function Performance({ workloadId, workload, number }: { workloadId: numb
       </button>
       <Alert error={error} />
     </Panel>
-  );
-  return (
-    <>
-      {data.regression && <Coefficients fit={data.regression} />}
-      {data.estimates.length > 0 && performance}
-    </>
   );
 }

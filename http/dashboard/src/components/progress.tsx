@@ -9,5 +9,8 @@ interface Props {
 }
 
 export function RoundsBar({ done, total, label, status }: Props) {
-  return <progress class={`bar bar-${status}`} value={done} max={total} aria-label={label} aria-valuetext={`${done} of ${plural(total, 'round')}`} />;
+  // A session that has converged or stopped early has nothing left to do.
+  const value = status === 'completed' ? total : done;
+  const text = `${done} of ${plural(total, 'round')}`;
+  return <progress class={`bar bar-${status}`} value={value} max={total} aria-label={label} aria-valuetext={text} />;
 }

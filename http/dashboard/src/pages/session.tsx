@@ -16,6 +16,7 @@ import { Link, sessionsPath } from '../route';
 import { MAIN_SECTIONS, SIDE_SECTIONS } from '../sections';
 import { MetricCharts } from '../sections/metrics';
 import { Participants } from '../sections/participants';
+import { SessionCoefficients } from '../sections/performance';
 import { Summary } from '../sections/summary';
 import { isActive, type Session } from '../types';
 
@@ -58,6 +59,7 @@ export function SessionPage({ id, who }: { id: string; who: Account }) {
       {session && (
         <>
           <Summary session={session} />
+          <SessionCoefficients session={session} />
           <div class="columns first-screen">
             {validated ? (
               <Validations workloadId={session.workload_id} version={validated} />

@@ -11,7 +11,7 @@ import { Marks } from '../components/marks';
 import { ModelCard } from '../components/model-card';
 import { PageTitle } from '../components/page-title';
 import { Panel } from '../components/panel';
-import { Performance } from '../components/performance';
+import { Coefficients, Performance } from '../components/performance';
 import { ValidateButton } from '../components/validate-button';
 import { Validations } from '../components/validations';
 import { predictionWords } from '../invitation';
@@ -75,6 +75,9 @@ export function VersionPage({ workloadId, number, who }: { workloadId: number; n
       </div>
       <Alert error={error} />
       {model === undefined && !error && <p class="loading">Loading …</p>}
+      {model?.facts.recipe === 'regression' && (
+        <Coefficients workloadId={workloadId} workload={model.workload.name} number={number} />
+      )}
       {model && (
         <div class="columns halves">
           <Panel id="use" title={titleOf(model.version, model.workload)}>

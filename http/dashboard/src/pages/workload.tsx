@@ -12,9 +12,9 @@ import { ValidateButton } from '../components/validate-button';
 import { Validations } from '../components/validations';
 import { VersionTree } from '../components/version-tree';
 import { WorkloadIslands } from '../components/workload-islands';
-import { formatCount } from '../format';
 import { SELDOM, usePoll } from '../poll';
 import { hasNoisyMetrics, termsWords } from '../record-privacy';
+import { sizeWords } from '../regression';
 import { Link, sessionsPath, versionPath, workloadsPath } from '../route';
 import type { Quoted, Version, Workload } from '../types';
 import { isUntrained } from '../version-marks';
@@ -47,7 +47,7 @@ function Facts({ model: { workload, version, validated } }: { model: Model }) {
         </div>
         <div>
           <dt>Trained parameters</dt>
-          <dd>{version ? formatCount(version.parameters) : '–'}</dd>
+          <dd>{version ? sizeWords(workload, version) : '–'}</dd>
         </div>
         <div>
           <dt>Owner</dt>

@@ -6,9 +6,9 @@ import { CreateWorkload } from '../components/create-workload';
 import { MetricWords } from '../components/metric-words';
 import { PageTitle } from '../components/page-title';
 import { Time } from '../components/time';
-import { formatCount } from '../format';
 import { OFTEN, usePoll } from '../poll';
 import { hasNoisyMetrics } from '../record-privacy';
+import { sizeWords } from '../regression';
 import { Link, workloadPath } from '../route';
 import type { Version, Workload } from '../types';
 
@@ -34,7 +34,7 @@ function Row({ model: { workload, version } }: { model: Model }) {
       <td class="cell-metrics">
         {version && Object.keys(version.metrics).length > 0 ? <MetricWords metrics={version.metrics} most={2} isNoisy={hasNoisyMetrics(version)} /> : '–'}
       </td>
-      <td class="optional">{version ? formatCount(version.parameters) : '–'}</td>
+      <td class="optional">{version ? sizeWords(workload, version) : '–'}</td>
       <td class="cell-time optional">
         <Time at={version?.published_at ?? workload.created_at} />
       </td>

@@ -143,7 +143,11 @@ class Body:
     def results(self) -> list[Variable]:
         """Return the function's result columns."""
         results = self.class_results() if self.formula.response == "softmax" else self.number_results()
-        remarks = ",\n    ".join(case(cell.remarks()) for cell in self.inputs)
+        caveats = [
+            [("true" if value is None else f"{self.inputs[column].name} = {value + 1}", literal(text))]
+            for text, column, value in self.formula.caveats
+        ]
+        remarks = ",\n    ".join(map(case, [*(cell.remarks() for cell in self.inputs), *caveats]))
         return [
             *(result._replace(value=case([("refusal IS NULL", result.value)])) for result in results),
             Variable("note", "text", f"coalesce(refusal, nullif(array_to_string(ARRAY[{remarks}], '; '), ''))"),

@@ -96,6 +96,8 @@ def sharing_changes(saved: Settings, now: Settings) -> list[str]:
     added += ["weight updates"] * (saved.validate_only and not now.validate_only)
     has_lower_bound = now.min_class_rows < saved.min_class_rows or now.min_rows_per_term < saved.min_rows_per_term
     added += ["sums over fewer rows"] * has_lower_bound
+    adjusts_more = now.adjusts and (not saved.adjusts or (now.adjust and not saved.adjust))
+    added += ["sums that adjust for site"] * bool(adjusts_more)
     masks_less = not now.masks or set(now.keep) - set(saved.keep) or set(saved.mask_patterns) - set(now.mask_patterns)
     added += ["strings that it has masked so far"] * bool(saved.masks and masks_less)
     return [f"it would share more ({', '.join(added)})"] if added else []

@@ -76,6 +76,11 @@ class Sent:
         for one in self.contents:
             if one.note and not one.share:
                 yield f"{one.label[0].upper()}{one.label[1:]}: {one.note}"
+        adjusts, needs_crowd = self.gate.adjustment
+        if needs_crowd:
+            yield "With fewer than four sites, you withhold the sums that adjust for site, unless you add --adjust yes."
+        elif self.gate.settings.spec.is_adjusted and not adjusts and not self.gate.settings.validate_only:
+            yield "Not sent: the sums that adjust for site, so all sites get only the pooled fit (--adjust)."
         if self.gate.settings.has_record_privacy:
             yield "Not sent: the number of examples, the counts of labels, and any other metric."
         yield "Also sent: a new public key, the keys that you verify, your terms, and how many evaluations are left."

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import copy
 import math
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, NamedTuple
@@ -18,7 +19,7 @@ from ..table.columns import Column
 from ..table.encoded import Cell
 from ..table.schema import Schema
 from .families import Sample
-from .state import TENSOR, read_state
+from .state import TENSOR, Flag, read_state
 
 FAMILIES = ("linear", "logistic", "poisson", "cox")
 MAX_TERMS, ROWS_AT_ONCE = 500, 2**16
@@ -49,6 +50,7 @@ class Design(Schema):
         for column in (*self.input_columns, self.target_column):
             column.is_unbounded = True
         self.family = self.checked_family()
+        self.has_intercept = self.family != "cox"
         self.time_column = self.checked_time_column()
         self.input_columns = [column for column in self.input_columns if column is not self.time_column]
         self.inputs = [column.name for column in self.input_columns]
@@ -90,7 +92,11 @@ class Design(Schema):
         option = "time" if self.family == "cox" else "exposure"
         numeric = {column.name: column for column in self.input_columns if not column.classes and not column.is_date}
         if (name := str(self.given.get(option, ""))) and name not in numeric:
-            raise FederatedError(f'option "{option}" is "{name}", but must be a numeric column: {", ".join(numeric)}')
+            is_date = any(column.name == name and column.is_date for column in self.input_columns)
+            raise FederatedError(
+                f'option "{option}" is "{name}", but must be a numeric column: {", ".join(numeric)}'
+                + ". For entry and exit dates, add a column with their difference in days" * is_date
+            )
         return numeric.get(name)
 
     def list_terms(self) -> Iterator[Regressor]:
@@ -131,6 +137,13 @@ class Design(Schema):
                 column = self.input_columns[term.column]
                 self.uncentered[0, index] = self.encode(term, np.array(-1 if column.is_date else column.scaled(0)))
 
+    @property
+    def stratified(self) -> Design:
+        """The same terms with an intercept for each site. The common intercept is then aliased."""
+        design = copy.copy(self)
+        design.has_intercept, design.uncentered, design.offset = False, np.eye(len(self.terms)), 0 * self.offset
+        return design
+
     def encode(self, term: Regressor, cells: Array) -> Array:
         if term.column is None:
             return np.ones(len(cells))
@@ -138,8 +151,8 @@ class Design(Schema):
         return np.asarray((cells - column.mean) / column.sd if term.value is None else cells == term.value, float)
 
     def samples(self, rows: Array) -> Iterator[Sample]:
-        """Yield the design matrix in parts. Risk sets need all rows at once."""
-        for part in np.array_split(rows, 1 if self.family == "cox" else len(rows) // ROWS_AT_ONCE + 1):
+        """Yield the design matrix in parts. Risk sets and a site's own intercept need all rows at once."""
+        for part in np.array_split(rows, len(rows) // ROWS_AT_ONCE + 1 if self.has_intercept else 1):
             x = np.column_stack([self.encode(term, part[:, term.column or 0]) for term in self.terms])
             yield Sample(x, *self.outcome(part))
 
@@ -178,6 +191,11 @@ class Design(Schema):
             values = np.column_stack([self.encode(term, cells) * (term.column == position) for term in self.terms])
             lookups.append(formula.Term(values @ effects[:, None], np.zeros(1), None if column.classes else cells))
         result = formula.Formula(lookups, origin + effects[:1] * (self.family != "cox"), np.zeros((1, 0)))
+        result.caveats = [
+            formula.Caveat(f'unreliable: "{term.name}" has no estimate', term.column or 0, term.value)
+            for term, flag in zip(self.terms, state["flags"].round(), strict=True)
+            if Flag.NONE < flag <= Flag.GROWING
+        ]
         if self.family == "logistic":
             return result.transformed(np.eye(2)[:, [self.positive or 0]]).predicting(self.target_column)
         result.response = "identity" if self.family == "linear" and not self.target_column.is_logarithmic else "exp"

@@ -2,19 +2,21 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+import shlex
+from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
+import numpy as np
+
 from ..._data.classes import loose_name
-from ..metrics import AFFIRMATIVE
+from ..._data.sheet import WARNING, Question
 from ..table import draft as table
 from ..table.sample import SampleColumn
 from .design import Design
-
-# As in R, the event is the second class, so 2 of 1 and 2, unless the first has one of these names.
-EVENTS = {*AFFIRMATIVE, "dead", "death", "deceased", "died", "event", "case"} - {"1"}
+from .events import event_of
+from .pitfalls import check_intervals, check_status, follow_up_warnings, uneven_loss
 
 
 def draft(sample: Path, wishes: table.Wishes, given: Mapping[str, Any], answers: Mapping[str, str]) -> table.Draft:
@@ -25,14 +27,38 @@ def draft(sample: Path, wishes: table.Wishes, given: Mapping[str, Any], answers:
     result = table.draft(sample, replace(wishes, outcomes=outcomes), answers)
     target = result.outcomes[wishes.target]
     options = {**given, **result.options, **{option: result.outcomes[name].name for option, name in times.items()}}
-    if values := next(about for about in options["columns"] if about["name"] == target.name).get("values"):
-        options.setdefault("positive", values[loose_name(values[0]) not in EVENTS])
+    if "time" in times:
+        check_status(target)
+    values = next(about for about in options["columns"] if about["name"] == target.name).get("values")
+    if values:
+        if len(values) == 2 and "positive" not in options:
+            options["positive"], is_known = event_of(target.name, values, target.codes, "time" in times)
+            question = Question("positive", f'Which value of "{target.name}" is the event?', map(str, values))
+            result.doubt = None if is_known else question
     elif not times and is_event_count(target):
         options.setdefault("family", "poisson")
     design = Design({"options": options})
     choice = "event, add --option positive=CLASS" if values else "family, add --option family=linear or poisson"
     note = f"{design.title}, with {len(design.terms)} terms. For another {choice}. Incomplete rows will be left out."
-    return table.Draft({**options, "family": design.family}, [*result.notes, note])
+    warnings = [WARNING + text for text in warnings_on(design, result) if text]
+    return table.Draft({**options, "family": design.family}, [*result.notes, note, *warnings], doubt=result.doubt)
+
+
+def warnings_on(design: Design, sample: table.Draft) -> Iterator[str | None]:
+    if sample.doubt:
+        yield (
+            f'nothing shows which value of "{design.target}" is the event, so {design.event} is a guess. Choose with'
+            f" --option positive={' or '.join(map(shlex.quote, sample.doubt.choices))}"
+        )
+    if design.family == "cox":
+        yield check_intervals(design, design.outcomes[0].name)
+    yield from follow_up_warnings(design, sample.columns)
+    used = [sample.columns[column.name] for column in (*design.input_columns, *design.outcomes)]
+    gaps = {column.name: np.array([text not in column.values for text in column.texts]) for column in used}
+    classes, target = design.target_column.values, used[-1]
+    indexes: dict[Any, int] = {loose_name(value): index for index, value in enumerate(classes)}
+    outcomes = np.array([indexes.get(target.values.get(text), -1) for text in target.texts])
+    yield uneven_loss(design.target, classes, outcomes, gaps)
 
 
 def is_event_count(target: SampleColumn) -> bool:

@@ -1,46 +1,30 @@
-"""Does a site's part of one round: the step that all sites agree on, and then its own sums at the new point."""
+"""Advances one fit: the step that all sites agree on, and then a site's own sums at the new point."""
 
 from __future__ import annotations
 
 import math
-from typing import cast
 
 import numpy as np
 
 from ..._data.cells import Array
-from ..examples import Examples
-from ..table.rows import Rows
 from .design import Design
-from .families import derivatives
+from .families import derivatives, stratum_derivatives
 from .newton import ALIASED, LEAP, Newton, independent_terms
-from .state import MAX_SUM, FitStatus, Flag, State, marks_of, pack, preconditioner, read_state, unpack, write_state
-
-
-def fit_round(design: Design, tensor: Array, data: Examples, host_id: str, restarts: bool) -> float | None:
-    """Update the tensor in place. Return the site's mean loss, or None if it has added no sums."""
-    terms, rows = len(design.terms), cast(Rows, data.trained).matrix
-    old, new = read_state(tensor * (not restarts), terms), read_state(np.zeros_like(tensor), terms)
-    new["round"] = round(old["round"]) + 1
-    if round(old.status) != FitStatus.RUNNING:
-        return None
-    factors = [np.eye(terms)] * 2 if new["round"] == 1 else advance(design, old, new)
-    if new.status == FitStatus.RUNNING:
-        new.point, new.marks, new.own_left_out = new.point.astype(np.float32), marks_of(host_id), len(data.left_out)
-        add_sums(design, new, rows, *factors)
-    write_state(tensor, new)
-    return float(new.loss / len(rows)) if new.status == FitStatus.RUNNING and not new.overflow else None
+from .state import MAX_SUM, FitStatus, Flag, State, pack, preconditioner, unpack
 
 
 def add_sums(design: Design, state: State, rows: Array, factor: Array, gram_factor: Array) -> None:
+    state.point = state.point.astype(np.float32)
+    sums = derivatives if design.has_intercept else stratum_derivatives
     for sample in design.samples(rows):
-        loss, score, hessian = derivatives(design.family, sample, state.point)
+        loss, score, hessian = sums(design.family, sample, state.point)
         state.own_rows += len(sample.y)
         state.own_events += 0 if design.family == "linear" else sample.y.sum()
         state.loss += loss
         with np.errstate(all="ignore"):
             state.score += np.linalg.solve(factor, score)
             state.hessian[0] += pack(hessian, factor)
-            state.gram[0] += pack(derivatives(design.family, sample, 0 * state.point).hessian, gram_factor)
+            state.gram[0] += pack(sums(design.family, sample, 0 * state.point).hessian, gram_factor)
     if not np.abs(np.frombuffer(state.tobytes())).max() < MAX_SUM:
         state.overflow = 1
         state.loss = state.score = state.hessian = state.gram = state.own_events = 0
@@ -49,14 +33,16 @@ def add_sums(design: Design, state: State, rows: Array, factor: Array, gram_fact
 
 def advance(design: Design, old: State, new: State) -> list[Array]:
     """Write the result so far and the next point. Return the preconditioners of the Hessian and the Gram matrix."""
+    new["round"] = round(old["round"]) + 1
+    if new["round"] == 1:
+        return [np.eye(len(design.terms))] * 2
     newton = None if old.overflow > 1e-6 else Newton(design, old)
     if newton is not None and not newton.is_informative:
         new.status = FitStatus.NO_INFORMATION
     elif newton is None and round(old["round"]) == 1:
         new.status = FitStatus.OVERFLOW
     elif newton is None or (newton.has_overshot and not newton.has_converged):
-        for name in old.dtype.names[1 : old.dtype.names.index("own_rows")]:
-            new[name] = old[name]
+        copy_result(old, new)
         new.status, new.point, new.fallback = FitStatus.RUNNING, old.fallback, (old.origin + old.fallback) / 2
     else:
         step, leap = newton.damped_step(), LEAP * newton.divergent_step(max_gain=1)
@@ -65,6 +51,11 @@ def advance(design: Design, old: State, new: State) -> list[Array]:
         write_result(design, newton, new)
         return [preconditioner(newton.hessian), preconditioner(newton.gram)]
     return [unpack(packed, len(design.terms))[1] for packed in (old.hessian, old.gram)]
+
+
+def copy_result(old: State, new: State) -> None:
+    for name in old.dtype.names[1 : old.dtype.names.index("own_rows")]:
+        new[name] = old[name]
 
 
 def write_result(design: Design, newton: Newton, state: State) -> None:

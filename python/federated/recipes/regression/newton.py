@@ -42,7 +42,8 @@ class Newton:
         (hessian, self.factor), (gram, _) = (unpack(one, len(self.point)) for one in (state.hessian, state.gram))
         self.hessian, self.gram, self.score = sites * hessian, sites * gram, sites * self.factor @ state.score
         self.loss = sites * state.loss + design.penalty @ self.point**2 / 2
-        if self.is_first and design.family in ("logistic", "poisson") and self.is_informative:
+        self.has_base_rate = design.has_intercept and design.family != "linear"
+        if self.is_first and self.has_base_rate and self.is_informative:
             self.fit_intercept()
         self.score -= design.penalty * self.point
         self.hessian += np.diag(design.penalty)
@@ -56,7 +57,7 @@ class Newton:
     @property
     def is_informative(self) -> bool:
         if self.design.family == "linear":
-            return bool(self.rows > len(self.point))
+            return bool(self.rows > len(self.point) + (0 if self.design.has_intercept else self.sites - 1))
         return bool(self.events > 0 and (self.design.family != "logistic" or self.events < self.rows))
 
     def fit_intercept(self) -> None:
@@ -85,7 +86,7 @@ class Newton:
         """A mask of the directions in which the likelihood has leveled off without a maximum."""
         lengths = np.abs(self.directions).max(0)
         # A rare outcome or the unit of an exposure lowers the information in all directions alike.
-        usual = self.events / self.gram[0, 0] if self.design.family in ("logistic", "poisson") else 1
+        usual = self.events / self.gram[0, 0] if self.has_base_rate else 1
         is_level = np.abs(self.score @ self.directions) < 100 * FLAT * lengths
         is_flat: Array = is_level & (self.information < FLAT * np.minimum(usual, 10 * lengths**2))
         return is_flat & (not self.design.ridge)
@@ -105,7 +106,7 @@ class Newton:
     def degrees_of_freedom(self) -> float:
         if self.design.family != "linear":
             return math.inf
-        return float(self.rows - np.sum(self.covariance * self.gram))
+        return float(self.rows - np.sum(self.covariance * self.gram) - self.sites * (not self.design.has_intercept))
 
     @property
     def dispersion(self) -> float:
@@ -131,10 +132,11 @@ class Newton:
     def largest_effect(self, coefficients: Array) -> float:
         """Return the largest change of the linear predictor with one class, or with one standard deviation."""
         spread = self.gram
-        if self.design.family != "cox":
+        if self.design.has_intercept:
             spread = spread - np.outer(spread[0], spread[0]) / spread[0, 0]
         variances = np.maximum(spread.diagonal(), 1e-6 * self.gram.diagonal() + 1e-9)
-        total = self.events if self.design.family == "cox" else self.gram[0, 0]
+        cases = self.events * (1 - self.events / self.rows) if self.design.family == "logistic" else self.events
+        total = self.gram[0, 0] if self.design.has_intercept else cases
         units = np.where(self.design.is_class, variances, np.sqrt(variances * total))
         return float(np.abs(spread @ coefficients / units).max())
 

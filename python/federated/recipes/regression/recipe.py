@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, ClassVar
@@ -13,6 +14,7 @@ from ..._data import Sheet
 from ..._data.cells import Array
 from ..._data.sheet import WARNING, text_of_cell
 from ..._data.summary import by_cause
+from ..._data.totals import TOTALS, total_rows
 from ..._models.task import Task, declare_content
 from ...errors import FederatedError
 from ..examples import fold_of, require_enough
@@ -24,9 +26,10 @@ from ..table.encoded import EncodedColumn
 from ..table.rows import OneHot, Rows, group_hashes, row_hashes
 from .design import Design
 from .families import Sample, concordance, derivatives
-from .fit import fit_round
+from .pitfalls import uneven_loss
+from .rounds import SiteRound
 from .small_cells import CellBounds, has_persons
-from .state import TENSOR, empty_tensor
+from .state import ADJUSTED, TENSOR, empty_tensor
 
 
 class Regression(Design, Recipe):
@@ -61,6 +64,9 @@ class Regression(Design, Recipe):
     def build(self) -> torch.nn.Module:
         net = torch.nn.Module()
         net.register_buffer(TENSOR, torch.from_numpy(empty_tensor(len(self.terms))))
+        if self._spec.is_adjusted:
+            # register_buffer() refuses a name with dots.
+            net._buffers[ADJUSTED] = torch.from_numpy(empty_tensor(len(self.terms)))
         return net
 
     def examples(self, sheet: Sheet) -> Examples:
@@ -68,6 +74,11 @@ class Regression(Design, Recipe):
         matrix = np.column_stack([column.numbers() for column in columns])
         left_out = {row.line: reason for row, reason in sheet.rejected}
         left_out |= {int(lines[row]): reason for row, reason in self.problems(columns, matrix)}
+        by_column = list(zip(self.row_columns, matrix.T, strict=True))
+        amounts = (one.unscaled(cells) for one, cells in by_column if not one.classes and not one.is_date)
+        left_out |= dict.fromkeys(lines[total_rows(sheet, amounts)].tolist(), TOTALS)
+        gaps = {column.name: np.isnan(cells) for column, cells in by_column}
+        sheet.warn(uneven_loss(self.target, self.target_column.values, matrix[:, -1], gaps))
         is_used = ~np.isin(lines, list(left_out))
         matrix = matrix[is_used]
         require_enough(len(matrix), left_out)
@@ -145,9 +156,15 @@ class Regression(Design, Recipe):
     def train(self, net: Any, task: Task) -> None:
         groups = task.data.groups
         declare_content(task, "hessian", self.bounds(groups).smallest_cell(task.data.trained.matrix, groups))
-        tensor, host_id = net.get_buffer(TENSOR).numpy(), getattr(task, "host_id", "")
-        if (loss := fit_round(self, tensor, task.data, host_id, task.round <= 1)) is not None:
+        is_last = task.round >= getattr(task, "total_rounds", math.inf)
+        turn = SiteRound(self, task.data, getattr(task, "host_id", ""), task.round <= 1, is_last)
+        # Validation uses only the pooled model.
+        turn.consents = self._adjusts and not getattr(task, "validation", None)
+        turn.needs_crowd, turn.min_cell = self._needs_crowd, self._small_cells[0]
+        if (loss := turn.run({name: tensor.numpy() for name, tensor in net.named_buffers()})) is not None:
             task.log(loss=loss)
+        for content, smallest_cell in turn.contents.items():
+            declare_content(task, content, smallest_cell)
 
     @property
     def _has_sums(self) -> bool:

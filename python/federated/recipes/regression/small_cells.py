@@ -14,6 +14,7 @@ import numpy as np
 from ..._data.cells import Array
 from ..._data.sheet import text_of_cell
 from ..table.columns import Column
+from .design import Design
 
 # The rows with this share of a column's deviation from its median determine the column's line of the Hessian.
 DOMINANT_SHARE = 0.99
@@ -32,6 +33,26 @@ def dominant_count(cells: Array, persons: Array) -> int:
 def has_persons(groups: Sequence[int]) -> bool:
     """Return whether the groups of a whole file are persons with several rows."""
     return MIN_PERSONS <= len(set(groups)) < len(groups)
+
+
+def smallest_outcome_cell(design: Design, rows: Array, persons: Array) -> int:
+    """Return the fewest persons with one class and one outcome. Residual sums weight the outcomes differently."""
+    has_event = design.outcome(rows)[0] > 0
+    everyone = np.ones(len(rows), bool)
+    outcomes = {"linear": [everyone], "poisson": [everyone, has_event]}.get(design.family, [has_event, ~has_event])
+    classes = [np.zeros(len(rows), int)]
+    for column, cells in zip(design.input_columns, rows.T, strict=False):
+        if column.classes:
+            classes.append(cells.astype(int))
+        elif (is_usual := cells == np.quantile(cells, 0.5, method="lower")).mean() >= 0.5:
+            # A number that most rows share divides them as a class does.
+            classes.append(1 * is_usual)
+    counts = [
+        np.bincount(np.unique((codes * len(rows) + persons)[side]) // len(rows))
+        for codes in classes
+        for side in outcomes
+    ]
+    return int(min(filter(None, np.concatenate(counts))))
 
 
 def listed(items: Sequence[str]) -> str:

@@ -8,15 +8,21 @@ from __future__ import annotations
 
 import hashlib
 from enum import IntEnum
+from functools import cache
 from typing import Any
 
 import numpy as np
 
 from ..._data.cells import Array
+from ..._training import ADJUSTED_TENSOR
 from ...errors import FederatedError
 
 # Secure aggregation sums a tensor of this name in 128 bits, whatever secagg_range is.
 TENSOR = "running_mean"
+# The fit that is adjusted for site has a second tensor of the same layout.
+ADJUSTED = ADJUSTED_TENSOR
+# At its final estimate it takes no more steps, so these fields have other uses.
+FINAL_FIELDS = {"sandwich": "origin", "trends": "gram", "hazards_log_p": "point", "global_log_p": "origin_loss"}
 MAX_SUM, MAX_SITES = 1e20, 100_000
 # A numpy record with the fields of layout().
 State = Any
@@ -38,8 +44,11 @@ class Flag(IntEnum):
     EMPTY_REFERENCE = 3
     GROWING = 4
     SET_BY_PENALTY = 5
+    # This is never stored. It is shown for a term that only the adjusted fit cannot estimate.
+    BETWEEN_SITES = 6
 
 
+@cache
 def layout(terms: int) -> np.dtype[Any]:
     shapes = {
         # All sites derive the same result and the same next step from the previous round's sums.
@@ -53,7 +62,9 @@ def layout(terms: int) -> np.dtype[Any]:
         "hessian gram": (2, terms * (terms + 1) // 2),
         "marks": (256,),
     }
-    return np.dtype([(name, float, shape) for names, shape in shapes.items() for name in names.split()])
+    # A field's title is a second name for it.
+    titles = {name: (title, name) for title, name in FINAL_FIELDS.items()}
+    return np.dtype([(titles.get(one, one), float, shape) for names, shape in shapes.items() for one in names.split()])
 
 
 def empty_tensor(terms: int) -> Array:
@@ -62,6 +73,10 @@ def empty_tensor(terms: int) -> Array:
 
 def read_state(tensor: Array, terms: int) -> State:
     return tensor[tensor[:, 0].argmax()].astype(float).view(layout(terms)).view(np.recarray)[0]
+
+
+def empty_state(terms: int) -> State:
+    return read_state(empty_tensor(terms), terms)
 
 
 def write_state(tensor: Array, state: State) -> None:

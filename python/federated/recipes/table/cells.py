@@ -206,6 +206,8 @@ class ColumnReader:
         except in a long tail.
         """
         column = self.column
+        if math.isinf(value):
+            return Cell([], f'{column.name}: "{value}" is not a number')
         if column.is_logarithmic and value <= 0:
             self.sheet.warn(
                 f"rows in which {column.name} is 0 or less are left out, because the workload's scale is logarithmic."

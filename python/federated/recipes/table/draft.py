@@ -10,13 +10,14 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-from ..._data import Row, Sheet, read
+from ..._data import Question, Row, Sheet, read
 from ..._data.classes import loose_name
 from ..._data.dates import first_part
 from ..._data.header import is_quantity
 from ..._data.numbers import decimal_sign, is_missing, is_number
 from ..._data.sheet import text_of_cell
 from ..._data.summary import by_cause, lines_of
+from ..._data.totals import reject_totals
 from ...errors import FederatedError
 from ..metrics import AFFIRMATIVE
 from .leakage import gives_away
@@ -34,6 +35,9 @@ class Draft:
     options: dict[str, Any]
     notes: list[str] = field(default_factory=list)
     outcomes: dict[str, SampleColumn] = field(default_factory=dict)
+    columns: dict[str, SampleColumn] = field(default_factory=dict)
+    # Asks a user who is present for the option of its key. The notes have a warning for one who is not.
+    doubt: Question | None = None
 
 
 @dataclass
@@ -62,6 +66,8 @@ def draft(sample: Path, wishes: Wishes, answers: Mapping[str, str]) -> Draft:
         raise FederatedError(
             f'the target "{target}" cannot also be given to {"--group" if group == target else "--ignore"}'
         )
+    if wishes.outcomes:
+        reject_totals(sheet)
     added_lines = subsample(sheet, target)
     result = Draft({"columns": [], "target": target, **({"group": group} if group else {})}, list(sheet.notes))
     result.notes += by_cause((row.line, reason) for row, reason in sheet.rejected)
@@ -69,7 +75,7 @@ def draft(sample: Path, wishes: Wishes, answers: Mapping[str, str]) -> Draft:
     # A row without a target is never trained on, and may be a row of totals.
     unlabeled = [row for row in sheet.rows if not text_of_cell(row.values.get(target))]
     sheet.rows = [row for row in sheet.rows if text_of_cell(row.values.get(target))]
-    columns = {
+    result.columns = columns = {
         name: SampleColumn(sheet, name, maps.get(name, {}), missing.get(name, ()), name == target)
         for name in sheet.columns
     }

@@ -5,7 +5,7 @@ from __future__ import annotations
 import math
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
-from typing import Literal
+from typing import Literal, NamedTuple
 
 import numpy as np
 
@@ -46,6 +46,14 @@ class Term:
         return np.where(np.isnan(cells)[:, None], self.missing, found)
 
 
+class Caveat(NamedTuple):
+    """Holds a note for the predictions in which an input has the class with this index, or with None for all."""
+
+    text: str
+    column: int
+    value: int | None
+
+
 @dataclass
 class Formula:
     """Computes a model in double precision.
@@ -60,6 +68,7 @@ class Formula:
     # Turns the scores into probabilities, or the only score into a number, which is kept within `bounds`.
     response: Literal["softmax", "identity", "exp"] = "identity"
     bounds: tuple[float, float] = (-math.inf, math.inf)
+    caveats: Sequence[Caveat] = ()
 
     def scores(self, cells: Array) -> Array:
         """Return the scores of rows that hold the `Cell.number` of each input."""

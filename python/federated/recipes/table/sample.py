@@ -75,13 +75,14 @@ class SampleColumn:
     ) -> None:
         self.name, self.is_target, self.hints = name, is_target, hints_of(name)
         self.notes: list[str] = []
+        self.codes = sheet.codes.get(name, {})
         # Set for the outcomes of a regression, whose scale the draft must not change.
         self.max_classes: int | None = None
         # A replacement such as "?" declares a missing code.
         self.missing = [*missing, *(old for old, new in replacements.items() if is_missing(new))]
         self.replacements = {old: new for old, new in replacements.items() if not is_missing(new)}
         # Each distinct text is interpreted once. `cells` has those that are not missing, and `counts` their rows.
-        raw = labels_or_codes([row.get(name) for _, row in sheet.rows], sheet.codes.get(name, {}), replacements)
+        raw = labels_or_codes([row.get(name) for _, row in sheet.rows], self.codes, replacements)
         self.texts = list(map(text_of_cell, raw))
         self.counts = Counter(self.texts)
         mapping = ValueMap({**self.replacements, **dict.fromkeys(map(text_of_cell, self.missing))})
