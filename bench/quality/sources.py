@@ -29,5 +29,6 @@ SOURCES = {
 
 if __name__ == "__main__":
     print("The benchmark quality needs --data DIR, with any of these folders. The license is CC BY 4.0 unless another is named:")
+    print("bench/prepare makes them from the publishers' files.")
     for name, (files, source) in SOURCES.items():
         print(f"\n  DIR/{FOLDERS.get(name, name)}/: {', '.join(files)}\n    {source}")

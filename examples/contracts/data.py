@@ -2,14 +2,19 @@
 """Deal CUAD's contracts out to three simulated law firms, for docs/documents.md."""
 
 import argparse
+import ctypes
 import json
 import lzma
+import textwrap
 from collections.abc import Iterator
 from pathlib import Path
 
+import docx
+import pypdfium2 as pdfium
+
 FIRMS = ("ash", "birch", "cedar")
 CLAUSES = ("Audit Rights", "Cap On Liability", "Insurance")
-NEW_CONTRACTS = 10
+NEW_CONTRACTS, PAGE_LINES = 10, 60
 
 
 def read_contracts(path: Path) -> Iterator[tuple[str, list[bool]]]:
@@ -24,18 +29,36 @@ def read_contracts(path: Path) -> Iterator[tuple[str, list[bool]]]:
         yield body["context"], [bool(passages[clause]) for clause in CLAUSES]
 
 
-def write(path: Path, text: str) -> None:
-    path.parent.mkdir(parents=True, exist_ok=True)
-    path.write_text(text, encoding="utf-8")
+def write_word(path: Path, text: str) -> None:
+    document = docx.Document()
+    for line in filter(str.strip, text.splitlines()):
+        document.add_paragraph("".join(filter(str.isprintable, " ".join(line.split()))))
+    document.save(str(path))
+
+
+def write_pdf(path: Path, text: str) -> None:
+    document, lines = pdfium.PdfDocument.new(), [one for line in text.splitlines() for one in textwrap.wrap(line, 90)]
+    for start in range(0, len(lines), PAGE_LINES):
+        page = document.new_page(595, 842)
+        for number, line in enumerate(lines[start : start + PAGE_LINES]):
+            item = pdfium.raw.FPDFPageObj_NewTextObj(document, b"Times-Roman", 9)
+            characters = f"{line}\0".encode("utf-16-le")
+            pdfium.raw.FPDFText_SetText(item, ctypes.cast(ctypes.c_char_p(characters), pdfium.raw.FPDF_WIDESTRING))
+            pdfium.raw.FPDFPageObj_Transform(item, 1, 0, 0, 1, 60, 780 - 12 * number)
+            pdfium.raw.FPDFPage_InsertObject(page, item)
+        page.gen_content()
+    document.save(path)
 
 
 def write_contracts(table: Path, folder: str, contracts: list[tuple[int, tuple[str, list[bool]]]]) -> None:
-    """Write the texts to a folder beside the table of their paths and labels."""
+    """Write PDF and Word files in turn to a folder beside the table of their paths and labels."""
     rows = [["path", *CLAUSES]]
+    (table.parent / folder).mkdir(parents=True, exist_ok=True)
     for number, (text, labels) in contracts:
-        write(table.parent / folder / f"{number}.txt", text)
-        rows.append([f"{folder}/{number}.txt", *("yes" if label else "no" for label in labels)])
-    write(table, "".join(",".join(row) + "\n" for row in rows))
+        suffix, write = ("docx", write_word) if number % 2 else ("pdf", write_pdf)
+        write(table.parent / folder / f"{number}.{suffix}", text)
+        rows.append([f"{folder}/{number}.{suffix}", *("yes" if label else "no" for label in labels)])
+    table.write_text("".join(",".join(row) + "\n" for row in rows), encoding="utf-8")
     print(f"{table}: {len(contracts)} contracts")
 
 
@@ -50,7 +73,7 @@ def main() -> None:
 
     write_contracts(Path("new-labels.csv"), "new", contracts[:NEW_CONTRACTS])
     for start, firm in enumerate(FIRMS, NEW_CONTRACTS):
-        write_contracts(Path(firm, "contracts.csv"), "texts", contracts[start :: len(FIRMS)])
+        write_contracts(Path(firm, "contracts.csv"), "files", contracts[start :: len(FIRMS)])
 
 
 if __name__ == "__main__":

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 import sys
+from collections.abc import Sequence
 
 CONTROL_CHARACTERS = re.compile("[\x00-\x1f\x7f-\x9f\u200e\u200f\u2028-\u202e\u2066-\u2069]+")
 
@@ -27,3 +28,8 @@ def size_text(length: float) -> str:
     if length >= 1e9:
         return f"{length / 1e9:.1f} GB"
     return f"{length / 1e6:.1f} MB" if length >= 1e5 else f"{length / 1e3:.1f} kB"
+
+
+def short_list(items: Sequence[str], separator: str = ", ", limit: int = 60) -> str:
+    """Join the first items, and count the others."""
+    return separator.join(items[:limit]) + f" and {len(items) - limit:,} more" * (len(items) > limit)

@@ -9,6 +9,7 @@ from pathlib import Path
 import pytest
 import test_text
 import torch
+from test_document_formats import write_pdf
 from test_hospitals import MANUAL, command_in
 from test_join import fed, said, while_running
 from test_record_privacy import task
@@ -126,7 +127,7 @@ def test_every_file_of_a_folder_is_used_or_named(folder):
         (folder / "Insurance" / name).write_bytes(content)
     shutil.copy(folder / "Audit Rights/0.txt", folder / "Insurance/copy.txt")
     shown = account(ngram_recipe(), folder)
-    for part in ("24 in all, 4 left out", "a.pdf: not plain text", "b.png: not a .txt", ".c: hidden", "d.txt: no text"):
+    for part in ("24 in all, 4 left out", "a.pdf: damaged", "b.png: a scan", ".c: hidden", "d.txt: no text"):
         assert part in shown
     assert "different labels: 1, such as Audit Rights/0.txt and Insurance/copy.txt" in shown
     with pytest.raises(FederatedError, match="a subfolder for each label"):
@@ -206,15 +207,15 @@ def test_the_legal_example(server, cluster, url, tmp_path, monkeypatch, capsys):
             site.wait()
     Path("new").mkdir()
     for name, clauses in {"0": LABELS[1:], "plain": []}.items():
-        Path(f"new/{name}.txt").write_text(contract(name, clauses))
-    for start in ("ask clauses new/0.txt", "ask clauses new/"):
+        write_pdf(Path(f"new/{name}.pdf"), contract(name, clauses))
+    for start in ("ask clauses new/0.pdf", "ask clauses new/"):
         assert run([*command_in(page, start), dsn]) == 0
     server.version("clauses").save("clauses-model", format="merged")
     assert capsys.readouterr().out.startswith("Cap On Liability; Insurance\n")
-    assert Path("new-answers.csv").read_text().splitlines()[1].startswith("0.txt,0.")
+    assert Path("new-answers.csv").read_text().splitlines()[1].startswith("0.pdf,0.")
     for model in ("clauses-model", tmp_path / "federated/west/models/current"):
         predicted = {row["path"]: row["label"] for row in federated.load(model).predict("new/")}
-        assert predicted == {"0.txt": LABELS[1:], "plain.txt": []}
+        assert predicted == {"0.pdf": LABELS[1:], "plain.pdf": []}
 
 
 def test_a_misspelt_label_column_is_pointed_out():

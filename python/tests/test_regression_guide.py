@@ -24,7 +24,7 @@ def test_six_regions(cluster, url, tmp_path):  # noqa: F811
 
     subprocess.run([sys.executable, PAGE.parents[1] / "examples/survival/data.py", *FILES], cwd=tmp_path, check=True)
     assert "until died = yes, stratified by site, with 7 terms." in creator("workload create")
-    admin, options = federated.connect(url=url, token=token(cluster, "root", "admin")), command_in(PAGE, "join")[3:]
+    admin, options = federated.connect(url=url, token=token(cluster, "root", "admin")), command_in(PAGE, "join")[3:5]
     codes = {file: admin.invite("brca", f"brca-{file.stem}") for file in tmp_path.glob("*.csv")}
     sites = [fed(tmp_path, "join", url, file, "--yes", *options, code=code) for file, code in codes.items()]
     try:

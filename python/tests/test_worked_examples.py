@@ -17,6 +17,7 @@ from conftest import package_programs
 from test_serve import free_port, manual, own_home  # noqa: F401 - a fixture
 from test_web import TREE
 
+from federated._data.text_files import CONTENT, read_texts
 from federated._serve.trial import TrialCoordinator
 
 TAIWAN = Path(os.environ.get("FEDERATED_DATA", "/nowhere"), "tables/taiwan.csv.gz").absolute()
@@ -82,6 +83,6 @@ def test_contracts_keep_their_labels(file: str) -> None:
     Path("cuad.jsonl.xz").write_bytes(lzma.compress("\n".join(rows).encode()))
 
     bash(blocks("docs/documents.md").replace("CUADv1.json", file))
-    assert Path("ash/contracts.csv").read_text().endswith("Insurance\ntexts/10.txt,no,yes,no\ntexts/13.txt,no,yes,no\n")
-    assert Path("cedar/texts/12.txt").read_text() == "§ 12"
-    assert (len(list(Path().glob("new/*"))), len(list(Path().glob("*/texts/*")))) == (10, 4)
+    assert Path("ash/contracts.csv").read_text().endswith("ce\nfiles/10.pdf,no,yes,no\nfiles/13.docx,no,yes,no\n")
+    assert [row[CONTENT] for _, row in read_texts(Path("ash/contracts.csv"), (), {}).rows] == ["§ 10", "§ 13"]
+    assert (len(list(Path().glob("new/*"))), len(list(Path().glob("*/files/*")))) == (10, 4)

@@ -20,6 +20,7 @@ from .._data.reader import WORKBOOKS
 from .._data.sheet import text_of_cell
 from .._results.predictions import Prediction
 from ..errors import FederatedError, with_exit_code
+from .typed_answers import as_numbers, write_typed
 
 # The name of standard input or output.
 STREAM = Path("-")
@@ -45,8 +46,8 @@ def standard_input() -> Iterator[Path]:
 
 def refuse_unwritable(out: Path, source: Path) -> None:
     """Check the output file in advance, because the answers may take hours."""
-    if out.suffix.lower() in WORKBOOKS:
-        raise FederatedError(f'the answers are written as CSV, but "{out}" has an Excel file extension')
+    if out.suffix.lower() in WORKBOOKS - {".xlsx"}:
+        raise FederatedError(f'"{out}" cannot be written in that format; use .xlsx, .parquet or .csv')
     if not os.access(out if out.exists() else out.parent, os.W_OK):
         raise FederatedError(f'"{out}" cannot be written')
     if out.exists() and source.exists() and out.samefile(source):
@@ -55,9 +56,9 @@ def refuse_unwritable(out: Path, source: Path) -> None:
 
 def write_answers(out: Path, form: str | None, sheet: Sheet, answers: Columns) -> None:
     """Write each row with its answers. Without a format, the file is for the spreadsheet that the input came from."""
-    titles = list(sheet.columns)
+    titles, is_typed = list(sheet.columns), out.suffix.lower() in (".xlsx", ".parquet")
     for index, title in enumerate(titles):
-        while form and title in answers and titles[index] in (*answers, *sheet.columns):
+        while (form or is_typed) and title in answers and titles[index] in (*answers, *sheet.columns):
             titles[index] = f"input_{titles[index]}"
     titles += answers
     if form == "csv" and answers:
@@ -67,6 +68,12 @@ def write_answers(out: Path, form: str | None, sheet: Sheet, answers: Columns) -
         [*map(row.get, sheet.columns), *(cells.get(line) for cells in answers.values())]
         for line, row in sorted([*sheet.rows, *(row for row, _ in sheet.rejected)], key=lambda row: row.line)
     )
+    if is_typed:
+        columns: list[Sequence[Any]] = list(zip(*rows, strict=True))
+        for index, title in enumerate(titles):
+            if title in answers and not form:
+                columns[index] = as_numbers(columns[index], "," if sheet.separator == ";" else ".")
+        return write_typed(out, titles, columns)
     target, encoding = os.dup(1) if out == STREAM else out, "utf-8" if form else "utf-8-sig"
     with open(target, "w", newline="", encoding=encoding, errors="backslashreplace") as file:
         if form == "jsonl":

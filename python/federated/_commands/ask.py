@@ -15,12 +15,16 @@ from typing import Any
 from .._bases.loading import DEVICES, choose_device
 from .._client.versions import Version, find_version
 from .._data import Question, Sheet, read
+from .._data.documents.extractor import Extractor
+from .._data.documents.formats import DOCUMENT_SUFFIXES
 from .._data.file_sheet import FileSheet
+from .._data.folders import as_on_disk
 from .._data.lists import label_list
 from .._data.questions import TITLES, question_column
+from .._data.reader import WORKBOOKS
 from .._data.sheet import MAP, WARNING, Row, text_of_cell
 from .._data.summary import by_cause
-from .._data.text_files import DOCUMENT_SUFFIXES, file_text, texts_to_classify
+from .._data.text_files import CONTENT, document_text, texts_to_classify
 from .._results.answer_scores import answer_scores, scores_line
 from .._results.answers import Answerer
 from .._results.forms import open_folder
@@ -228,8 +232,8 @@ class Asked:
         recipe, is_table = spec.descriptor, spec.descriptor.is_tabular
         if recipe.input is Input.IMAGES:
             self.take_images()
-        if recipe.reads_documents and self.args.question:
-            self.take_documents()
+        elif not is_table and self.args.question:
+            self.take_documents(recipe.reads_documents)
         if self.args.file is None:
             warn_ignored(
                 self.args,
@@ -296,23 +300,29 @@ class Asked:
             if args.out or not is_image(path):
                 args.file = path
 
-    def take_documents(self) -> None:
-        """Take a question that names a text file as its content, and one such as new/ as a folder for --file."""
-        args = self.args
-        if "/" in args.question and os.path.isdir(args.question):
-            args.file = Path(args.question)
-        elif args.question.lower().endswith(DOCUMENT_SUFFIXES) and (
-            " " not in args.question or os.path.isfile(args.question)
-        ):
-            try:
-                args.question, _ = file_text(Path(args.question), None)
-            except FederatedError as error:
-                raise FederatedError(f"{args.question}: {error}") from None
+    def take_documents(self, expects_files: bool) -> None:
+        """Take a question that names a document as its text, and one that names a folder or a table as --file."""
+        args, path = self.args, Path(self.args.question)
+        path = as_on_disk(path, {}) if len(path.parts) < 50 else path
+        is_document = path.suffix.lower() in DOCUMENT_SUFFIXES
+        # Other models may be asked a word that happens to be the name of a file.
+        if not (os.path.exists(path) and (expects_files or is_document)):
+            if expects_files and is_document and " " not in args.question:
+                raise FederatedError(f"{path}: there is no such file")
+        elif path.is_dir() or path.suffix.lower() in (".csv", ".tsv", ".json", ".jsonl", ".parquet", *WORKBOOKS):
+            args.file = path
+        else:
+            with Extractor() as extractor:
+                args.question = document_text(path, extractor)
+            sys.stderr.writelines(f"{note}\n" for note in extractor.notes())
 
     def show_coefficients(self, name: str, predictor: Predictor) -> None:
         summary, out = predictor.summary(), self.args.out or (self.args.format and STREAM)
         if out:
-            write_answers(out, self.args.format or "csv", sheet_of_records(predictor._coefficient_records(), {}), {})
+            records = predictor._coefficient_records()
+            # Only text beyond ASCII needs the byte order mark of a file for spreadsheets.
+            form = self.args.format or ("csv" if str(records).isascii() else None)
+            write_answers(out, form, sheet_of_records(records, {}), {})
         if out == STREAM:
             sys.stderr.writelines(f"{note}\n" for note in summary.get("notes", ()))
         elif self.args.json:
@@ -393,6 +403,8 @@ class Asked:
     def read_prompts(self, sheet: Sheet, chats: bool) -> tuple[Sheet, Mapping[int, Any], dict[int, str]]:
         """Return the file, each line's question with its expected answer, and the reason for each line without one."""
         reasons = {row.line: reason for row, reason in sheet.rejected}
+        if isinstance(sheet, FileSheet):
+            return sheet, {line: (row[CONTENT], None) for line, row in sheet.rows}, reasons
         if not chats:
             sheet, column = self.read_questions(sheet)
             return sheet, {line: (text_of_cell(row.get(column)), None) for line, row in sheet.rows}, reasons
@@ -409,7 +421,7 @@ class Asked:
         return sheet, prompts, reasons | unusable
 
     def answer_questions(self) -> tuple[Sheet, Columns]:
-        sheet = read(self.args.file, TITLES, self.answers)
+        sheet = texts_to_classify(self.args.file, TITLES, self.answers)
         answers: dict[str, dict[int, Any]] = {}
         for name, answerer in self.answerers():
             if not answers:

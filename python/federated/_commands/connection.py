@@ -14,7 +14,7 @@ from .._client.server import Server
 from .._connections.web import Web, token_of
 from .._data import Question
 from .._data.mapping import as_answers, parse_maps
-from .._text import one_line, warn
+from .._text import one_line, short_list, warn
 from ..errors import FederatedError, with_exit_code
 from .options import Parser, given_options
 
@@ -125,6 +125,6 @@ def settle(question: Question, answers: dict[str, str], confirms: bool = False) 
         raise FederatedError(f"{question}, using --answer") from None
     print(one_line(question.text))
     choices = {choice.casefold(): choice for choice in question.choices}
-    while (answer := input(one_line(f"{' / '.join(question.choices)}: ")).strip().casefold()) not in choices:
+    while (answer := input(one_line(f"{short_list(question.choices, ' / ')}: ")).strip().casefold()) not in choices:
         pass
     answers[question.key] = choices[answer]

@@ -41,7 +41,7 @@ class ArrowTable:
         if name in self.labels:
             return LabeledCells(self.columns[name], self.labels[name])
         if name not in self.known:
-            is_present = name in self.columns.schema.names
+            is_present = self.columns.schema.get_field_index(name) >= 0
             column = self.columns[name] if is_present else pa.chunked_array([pa.nulls(len(self.lines))])
             self.known[name] = Cells(column.to_pylist()) if pa.types.is_nested(column.type) else ArrowCells(column)
         return self.known[name]

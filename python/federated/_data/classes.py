@@ -6,6 +6,7 @@ import re
 import unicodedata
 from collections import Counter
 from collections.abc import Sequence
+from decimal import Decimal
 from typing import Any
 
 from ..errors import FederatedError
@@ -14,6 +15,7 @@ from .sheet import text_of_cell
 # pandas writes 1 as 1.0 in a column with missing values. Three zeros may follow a thousands separator.
 WHOLE_NUMBER = re.compile(r"([+-]?\d+)[.,](?!000$)0+")
 SYNONYMS = {"true": "yes", "false": "no"}
+TRUTH = {**dict.fromkeys(("yes", "1", "t", "y"), True), **dict.fromkeys(("no", "0", "f", "n"), False)}
 LABEL_COLUMNS = ("label", "category", "class")
 # The punctuation between two words of a label.
 GAP = re.compile(r"(?<=\w)[\W_]+(?=\w)")
@@ -72,10 +74,40 @@ class Lookup:
         return self.hyphenated.get(loose_name(cell, keeps_hyphens=True)) if index is None else index
 
 
+class Classes(Lookup):
+    """Also matches numbers and truth values of other types, unless the classes distinguish them."""
+
+    def __init__(self, names: Sequence[Any], column: str = "") -> None:
+        super().__init__(names)
+        loose = list(map(loose_name, names))
+        self.has_thousands = any(re.fullmatch(r"-?\d{4,}", name) for name in loose)
+        meanings = [TRUTH.get(name) for name in loose]
+        # Beside 2, the classes 0 and 1 are grades.
+        has_pair = meanings.count(True) == meanings.count(False) == 1 and "2" not in loose
+        has_pair = has_pair and not any(len(name) == 1 and name.isalpha() and name not in TRUTH for name in loose)
+        self.truth = {name: meanings.index(meaning) for name, meaning in TRUTH.items() if has_pair}
+        if re.search("sex|gender|male|geschlecht", column.lower()):
+            self.truth = {name: index for name, index in self.truth.items() if name not in "tf"}
+
+    def index(self, cell: Any) -> int | None:
+        index = super().index(cell)
+        index = self.index_of_number(cell) if index is None else index
+        if index is None and self.truth:
+            return self.truth.get(loose_name(re.sub(r"^([01])[.,]000$", r"\1", text_of_cell(cell))))
+        return index
+
+    def index_of_number(self, cell: Any) -> int | None:
+        """Match a number whose zeros come from its column's type. In a text such as the code 250.10 they may count."""
+        if isinstance(cell, Decimal) and cell.is_finite():
+            return self.exact.get(class_name(f"{cell.normalize():f}"))
+        match = re.fullmatch(r"(-?\d+)[.,]000", text_of_cell(cell).strip())
+        return self.exact.get(match[1]) if match and not self.has_thousands else None
+
+
 def classes(what: str, names: Sequence[Any]) -> Lookup:
     """Return a lookup for the class names. Raise unless they are a list of two or more distinct names."""
     if isinstance(names, (list, tuple)):
-        lookup = Lookup(names)
+        lookup = Classes(names, what)
         if len(lookup.exact) == len(names) > 1:
             return lookup
     raise FederatedError(f"{what} must be a list of at least two distinct names, not {names!r:.200}")

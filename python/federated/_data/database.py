@@ -14,6 +14,7 @@ import psycopg
 from psycopg.rows import dict_row
 
 from ..errors import FederatedError
+from .header import add_columns, drop_equal_twins
 from .sheet import Row, Sheet
 
 Connection = psycopg.Connection[dict[str, Any]]
@@ -127,7 +128,7 @@ def failure(error: psycopg.Error) -> FederatedError:
 def sheet_of(batches: Iterator[Cursor], answers: Mapping[str, str]) -> Sheet:
     """Fetch all rows into a sheet. If there are several batches, it stores them as columns."""
     first = next(batches)
-    sheet = Sheet(list(dict.fromkeys(column.name for column in first.description or ())), [], answers)
+    add_columns(sheet := Sheet([], [], answers), [column.name for column in first.description or ()])
     parts = (rows_of(cursor, 1 + index * BATCH_ROWS, sheet) for index, cursor in enumerate(chain([first], batches)))
     if first.rowcount == BATCH_ROWS and find_spec("pyarrow"):
         from .database_arrow import table_of_objects
@@ -135,14 +136,16 @@ def sheet_of(batches: Iterator[Cursor], answers: Mapping[str, str]) -> Sheet:
         sheet._store(table_of_objects(parts, sheet.columns))
     else:
         sheet.rows = [*chain.from_iterable(parts)]
+    drop_equal_twins(sheet)
     return sheet
 
 
 def rows_of(cursor: Cursor, first_line: int, sheet: Sheet) -> list[Row]:
     """Return a batch's rows. Reject those with a value that Python cannot represent, such as an infinite date."""
+    rows, names = [], sheet.columns
+    cursor.row_factory = lambda _: lambda cells: dict(zip(names, cells, strict=True))
     with contextlib.suppress(psycopg.DataError):
         return list(map(Row, count(first_line), cursor.fetchall()))
-    rows, names = [], [column.name for column in cursor.description or ()]
     for index in range(cursor.rowcount):
         try:
             cursor.scroll(index, "absolute")

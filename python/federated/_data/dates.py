@@ -21,6 +21,11 @@ MONTHS = [
 TIME = re.compile(
     r"(?:(?<=\d)(t|,?\s)\s*|(?<=[a-z]\d{4}):|(?<=[a-z]\d{2}):)\d\d?:\d\d.*|(?<=^\d{8})t\d{4}.*", re.DOTALL
 )
+# A weekday, the ending of an ordinal, filler words, and the time that C's ctime() puts before the year.
+ORNAMENTS = re.compile(
+    r"\b(mon|tues?|wed(nes)?|thu(rs?)?|fri|sat(ur)?|sun)(day)?\b|(?<=\d)(st|nd|rd|th)\b|\b(the|(day )?of|at)\b"
+    r"|(?<=[a-z]{3} [ \d]\d) \d\d:\d\d:\d\d( \S+)?(?= \d{4}$)"
+)
 # SAS, Oracle and Excel write 01JAN20 or 1-Jan-20 by default.
 SHORT_YEAR = re.compile(r"(\d\d?)[- ]?([a-z]{3})[- ]?(\d\d)")
 # The days from which programs count. Stata counts like SAS.
@@ -36,7 +41,7 @@ def is_year(part: str) -> bool:
 
 def reading(text: str, first: str) -> date | None:
     """Parse a date, or return None. `first` ("day" or "month") is the leading field unless the year leads."""
-    parts = re.findall(r"\d+|[^\W\d_]+", TIME.sub("", text.casefold()))
+    parts = re.findall(r"\d+|[^\W\d_]+", TIME.sub("", ORNAMENTS.sub("", text.casefold())))
     if len(parts) == 1 and len(parts[0]) == 8:
         parts = [parts[0][:4], parts[0][4:6], parts[0][6:]]
     if len(parts) != 3 or not (is_year(parts[0]) or is_year(parts[2])):

@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import TypeVar
 
 from ..errors import FederatedError
-from .folders import files_in
+from .folders import as_on_disk, files_in
 from .numbers import is_missing
 from .sheet import FileLine, Row, Sheet, text_of_cell
 
@@ -57,6 +57,7 @@ class FileSheet(Sheet):
     def of_table(cls: type[Self], table: Sheet, column: str, folder: Path) -> Self:
         """List the files that a column names, resolving relative paths against `folder`."""
         sheet = cls(**{**{one.name: getattr(table, one.name) for one in fields(Sheet)}, "rows": []})
+        listings: dict[Path, dict[str, str]] = {}
         for line, row in table.rows:
             name = text_of_cell(row.get(column)).strip()
             if is_missing(name):
@@ -64,5 +65,6 @@ class FileSheet(Sheet):
             else:
                 # The table may have been written on Windows.
                 problem = "a path on a Windows drive; make it relative to the table's folder" * bool(DRIVE.match(name))
-                sheet.add(line, f"{name} (line {line})", row, folder / name.replace("\\", "/"), problem)
+                path = as_on_disk(folder / name.replace("\\", "/"), listings)
+                sheet.add(line, f"{name} (line {line})", row, path, problem)
         return sheet

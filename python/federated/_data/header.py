@@ -8,6 +8,7 @@ from datetime import date
 from itertools import pairwise, zip_longest
 from typing import Any
 
+from .._text import short_list
 from .numbers import is_missing, is_number
 from .sheet import FILE_ANSWERS, MAP, PERCENT, Row, Sheet, plain_name, text_of_cell, yes_or_no
 from .summary import lines_of
@@ -127,7 +128,7 @@ class SheetBuilder:
                 " The missing cells are treated as empty."
             )
         if numbers := [str(position + 1) for position in sorted(self.unnamed_positions)]:
-            self.sheet.notes.append(f"Columns skipped because they have no name in the header: {', '.join(numbers)}.")
+            self.sheet.notes.append(f"Columns skipped because they have no name in the header: {short_list(numbers)}.")
         return self.sheet
 
 
@@ -177,14 +178,29 @@ def has_row_names(titles: Sequence[str], body: Grid) -> bool:
 def add_columns(sheet: Sheet, titles: Sequence[str]) -> dict[int, str]:
     """Add the columns and return their names by position. Number duplicates, which matter only if they are used."""
     names: dict[int, str] = {}
+    given, counts = set(titles), Counter[str]()
     for position, title in enumerate(titles):
-        name, count = title, 1
-        while name in sheet.columns or (count > 1 and name in titles):
+        name, count = title, counts[title] + bool(title)
+        while count > 1 and (name := f"{title} ({count})") in given:
             count += 1
-            name = f"{title} ({count})"
+        counts[title] = count
         if count > 1:
             sheet.renamed[name] = title
         if name:
             sheet.columns.append(name)
             names[position] = name
     return names
+
+
+def drop_equal_twins(sheet: Sheet) -> None:
+    """Forget a duplicate column that repeats the first one's cells, as the key of a join does."""
+    for name, title in list(sheet.renamed.items()):
+        ours, theirs = (sheet.cells(one).factors() for one in (name, title))
+        if repr(ours.values) == repr(theirs.values) and (ours.codes == theirs.codes).all():
+            sheet.columns.remove(name)
+            del sheet.renamed[name]
+            if table := sheet._stored:
+                table.columns = table.columns.drop_columns([name])
+                table.objects.pop(name, None)
+            for _, row in [*(() if table else sheet.rows), *(row for row, _ in sheet.rejected)]:
+                row.pop(name, None)

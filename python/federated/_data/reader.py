@@ -15,7 +15,8 @@ from ..errors import FederatedError
 from .archives import OLE, PARQUET, TYPED_FORMATS, ZIP, detected_format, unpacked
 from .database import query
 from .encodings import INVALID, printable, refuse_stray_bytes, remove_half_pairs, text_of, without_stray_bytes
-from .header import table_of
+from .folders import is_parquet_folder
+from .header import add_columns, drop_equal_twins, table_of
 from .memory import memory_errors_explained
 from .separated import separated
 from .sheet import Row, Sheet
@@ -24,6 +25,22 @@ from .workbooks import workbook
 
 WORKBOOKS = {".xlsx", ".xls", ".xlsm", ".xlsb", ".ods"}
 MARKUP = re.compile(r"\s*<(!|\?xml|html|head|meta|style|table)", re.IGNORECASE)
+
+
+class RepeatedKeys(dict[str, Any]):
+    """Holds a JSON object in which a key occurs twice. `pairs` has all of its values."""
+
+    pairs: list[tuple[str, Any]]
+
+
+def json_object(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
+    if len(plain := dict(pairs)) == len(pairs):
+        return plain
+    (repeated := RepeatedKeys(plain)).pairs = pairs
+    return repeated
+
+
+DECODER = json.JSONDecoder(object_pairs_hook=json_object)
 
 
 def read(
@@ -37,9 +54,9 @@ def read(
     A .sql file is a query. It runs read-only in the database that psql would connect to.
     """
     path, answers = Path(path), answers or {}
-    if path.is_dir():
-        raise FederatedError(f'"{path}" is a folder, but this workload needs a data file')
-    if not path.is_file():
+    if path.is_dir() and not is_parquet_folder(path):
+        raise FederatedError(f'"{path}" is a folder, but this workload needs a data file or a folder of Parquet files')
+    if not path.is_file() and not path.is_dir():
         raise FederatedError(f'there is no file "{path}"')
     with memory_errors_explained(path):
         if path.suffix.lower() == ".sql":
@@ -55,10 +72,10 @@ def read(
 
 
 def read_file(path: Path, wanted: Sequence[str], answers: Mapping[str, str], guesses_encoding: bool) -> Sheet:
-    content, suffix = unpacked(path)
+    content, suffix = (b"", "") if path.is_dir() else unpacked(path)
     if content.startswith((ZIP, OLE)):
         return table_of(workbook(content, path, wanted, answers), wanted, answers)
-    if kind := detected_format(content, TYPED_FORMATS):
+    if kind := PARQUET if path.is_dir() else detected_format(content, TYPED_FORMATS):
         require_libraries(kind, path)
         from .typed_files import typed_file
 
@@ -106,7 +123,7 @@ def sheet_of(text: str, path: Path, suffix: str, wanted: Sequence[str], answers:
 def documents_of(text: str, path: Path) -> Iterator[tuple[int, Any]]:
     """Return numbered documents: the lines of JSON Lines, or the items of a JSON list, which may be in an object."""
     try:
-        root = json.loads(text)
+        root = DECODER.decode(text)
     except (ValueError, RecursionError) as error:
         lines = list(lines_of(text))
         is_list = text.lstrip().partition("\n")[0].strip() in ("[", "{")
@@ -137,7 +154,7 @@ def lines_of(text: str) -> Iterator[tuple[int, Any]]:
     for number, line in enumerate(text.split("\n"), 1):
         if line.strip():
             try:
-                yield number, json.loads(line)
+                yield number, DECODER.decode(line)
             except (ValueError, RecursionError) as error:
                 yield number, ValueError(re.sub(r"line 1 (column \d+).*", r"\1", str(error)))
 
@@ -149,6 +166,9 @@ def sheet_of_documents(documents: Iterable[tuple[int, Any]], path: Path, answers
         if isinstance(value, list) and value and all(isinstance(part, dict) for part in value):
             # A bare list of messages is a conversation.
             value = {"messages": value}
+        if isinstance(value, RepeatedKeys):
+            names = add_columns(sheet, [key for key, _ in value.pairs])
+            value = {name: value.pairs[position][1] for position, name in names.items()}
         if isinstance(value, dict):
             sheet.rows.append(Row(number, value))
         else:
@@ -157,4 +177,5 @@ def sheet_of_documents(documents: Iterable[tuple[int, Any]], path: Path, answers
     if sheet.rejected and not sheet.rows:
         raise FederatedError(f'"{path}" contains no JSON objects; each row must be an object such as {{"text": …}}')
     sheet.columns = list(dict.fromkeys(name for row in sheet.rows for name in row.values))
+    drop_equal_twins(sheet)
     return sheet

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
+from .._text import short_list
 from ..errors import FederatedError
 from .cells import Array, Cells
 from .cells import Row as Row
@@ -21,7 +22,17 @@ if TYPE_CHECKING:
     from .arrow import ArrowTable
 
 # Answers that describe the whole file. Every other answer names a column, or starts with MAP or PERCENT.
-FILE_ANSWERS = ("column-order", "date-epoch", "date-order", "decimal", "encoding", "header", "separator", "sheet")
+FILE_ANSWERS = (
+    "column-order",
+    "date-epoch",
+    "date-order",
+    "decimal",
+    "encoding",
+    "header",
+    "separator",
+    "sheet",
+    "documents",
+)
 MAP, PERCENT = "map:", "percent:"
 # The answer that names the column that identifies persons or customers.
 GROUP = "group-column"
@@ -40,7 +51,7 @@ class Question(FederatedError):
 
     def __init__(self, key: str, text: str, choices: Iterable[str], default: str | None = None) -> None:
         self.key, self.text, self.choices, self.default = key, text, list(choices), default
-        options = " or ".join(f"{key}={choice}" for choice in self.choices)
+        options = short_list([f"{key}={choice}" for choice in self.choices], " or ")
         super().__init__(f"{text} Answer with {options}")
 
 
@@ -110,6 +121,8 @@ class Sheet:
     allowed: Collection[str] = ()
     # Questions for a user who is present. Each has a warning for one who is not.
     doubts: list[Question] = field(default_factory=list)
+    # The classes of each column whose order the file declares.
+    orders: dict[str, list[Any]] = field(default_factory=dict)
 
     def _store(self, table: ArrowTable) -> None:
         """Replace the rows by columns."""
@@ -205,7 +218,7 @@ class Sheet:
 
     def which_column(self, key: str, what: str) -> Question:
         first = next((values for _, values in self.head(1)), {})
-        sample = "; ".join(f"{column}: {text_of_cell(first.get(column))[:40]}" for column in self.columns)
+        sample = short_list([f"{column}: {text_of_cell(first.get(column))[:40]}" for column in self.columns], "; ")
         prefix = "" if self.has_header else "The file has no header. "
         text = f"{prefix}Which column has {what}? The first row is: {sample}.{self.separator_hint(what)}"
         return Question(key, text, self.columns)
@@ -220,7 +233,7 @@ class Sheet:
         answer = self.answers[key]
         column = answer if answer in self.columns else self.named(key, [answer])
         if column is None:
-            raise FederatedError(f'there is no column "{answer}"; the columns are {", ".join(self.columns)}')
+            raise FederatedError(f'there is no column "{answer}"; the columns are {short_list(self.columns)}')
         return column
 
     def named(self, key: str, names: Iterable[str]) -> str | None:
@@ -236,7 +249,8 @@ class Sheet:
     def matches(self, name: str) -> list[str]:
         """Return the closest columns: by exact name, or else by another spelling, or else ignoring a symbol like %."""
         titles = {column: self.renamed.get(column, column) for column in self.columns}
-        similar = {column: title for column, title in titles.items() if plain_name(title) == plain_name(name)}
+        plain = plain_name(name)
+        similar = {column: title for column, title in titles.items() if plain_name(title) == plain}
         return (
             [column for column, title in similar.items() if title == name]
             or [column for column, title in similar.items() if signs_of(title) == signs_of(name)]

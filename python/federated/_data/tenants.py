@@ -13,6 +13,7 @@ from pathlib import Path
 import psycopg
 from psycopg.sql import SQL, Identifier, Literal
 
+from .._text import short_list
 from ..errors import FederatedError
 from . import database
 from .reader import read, sql_of
@@ -91,7 +92,7 @@ class Source:
         matches = sheet.matches(self.column)
         if len(matches) != 1:
             problem = "several columns match" if matches else "there is no column"
-            raise FederatedError(f'{problem} "{self.column}" (--by); the columns are {", ".join(sheet.columns)}')
+            raise FederatedError(f'{problem} "{self.column}" (--by); the columns are {short_list(sheet.columns)}')
         return matches[0]
 
     def listed(self, file: Path) -> list[str]:

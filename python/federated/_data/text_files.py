@@ -1,90 +1,132 @@
-"""Reads texts from a table, from a folder of text files, or from a table of their paths."""
+"""Reads texts from a table, from a folder of documents, or from a table of their paths."""
 
 from __future__ import annotations
 
 import hashlib
 import json
 import os
+import re
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path
+from statistics import median
 
 from ..errors import FederatedError
-from .archives import OLE, ZIP
+from .classes import LABEL_COLUMNS
+from .documents.extractor import Extractor, MissingLibrary
+from .documents.formats import CONVERT, DOCUMENT_SUFFIXES, PLAIN_SUFFIXES, format_of
 from .encodings import INVALID, text_of
 from .file_sheet import FILE_COLUMNS, FileSheet
+from .folders import is_parquet_folder
 from .questions import TITLES
 from .reader import read
-from .sheet import Sheet, text_of_cell
+from .sheet import Row, Sheet, text_of_cell, yes_or_no
 from .summary import by_cause
 
 TEXT_COLUMNS = ("text", "message", "note")
 # The key of a file's content in its row. It is not a column, so that a table of answers does not repeat the documents.
 CONTENT = "\0content"
-PLAIN_SUFFIXES = (".txt", ".text", ".md")
-DOCUMENT_SUFFIXES = (*PLAIN_SUFFIXES, ".pdf", ".doc", ".docx", ".odt", ".rtf", ".htm", ".html", ".eml")
-DOCUMENT_SIGNATURES = (b"%PDF", b"{\\rtf", ZIP, OLE)
 MAX_BYTES = 50_000_000
+# Texts have so many words, and labels fewer.
+PROSE_WORDS = 8
+BINARY = re.compile(r"[\x01-\x08\x0e-\x19]")
 
 
-def read_texts(path: Path, wanted: Sequence[str], answers: Mapping[str, str]) -> Sheet:
-    """Read a folder or a table. Rows that stand for files have their text under CONTENT."""
-    if path.is_dir():
-        return with_contents(FileSheet.of_folder(path, answers, "text files"))
+def read_texts(path: Path, wanted: Sequence[str], answers: Mapping[str, str], cache: Path | None = None) -> Sheet:
+    """Read a folder, a table or one document. Rows that stand for files have their text under CONTENT."""
+    if path.is_dir() and not is_parquet_folder(path):
+        return with_contents(FileSheet.of_folder(path, answers, "text files"), cache)
+    if path.suffix.lower() in set(DOCUMENT_SUFFIXES) - set(PLAIN_SUFFIXES) and path.is_file():
+        sheet = FileSheet(["path"], [], answers, found={"path": "path"})
+        sheet.add(1, path.name, {"path": path.name}, path)
+        return with_contents(sheet, cache)
     # Standard input has no folder of its own.
     folder = Path() if path.parent == Path("/proc/self/fd") else path.parent
-    return following_paths(read(path, wanted, answers), folder)
+    table = read(path, wanted, answers)
+    column = path_column(table, wanted, folder)
+    return with_contents(FileSheet.of_table(table, column, folder), cache) if column else table
 
 
 def texts_to_classify(path: Path, wanted: Sequence[str], answers: Mapping[str, str]) -> Sheet:
     """Read texts for prediction, where the names of subfolders are not labels."""
     sheet = read_texts(path, wanted, answers)
-    return replace(sheet, columns=["path"]) if path.is_dir() else sheet
+    return replace(sheet, columns=["path"]) if is_folder(sheet) else sheet
 
 
-def following_paths(table: Sheet, folder: Path) -> Sheet:
-    """Read the files that a table names, unless it has the texts themselves."""
-    has_texts = any(name in table.answers or table.matches(name) for name in TITLES)
-    columns = [column for name in FILE_COLUMNS for column in table.matches(name)]
-    if "path" not in table.answers and (has_texts or not columns or not lists_files(table, columns[0], folder)):
-        return table
-    column = table.need("path", "the paths of the text files", *FILE_COLUMNS)
-    return with_contents(FileSheet.of_table(table, column, folder))
+def is_folder(sheet: Sheet) -> bool:
+    return isinstance(sheet, FileSheet) and sheet.is_folder
+
+
+def path_column(table: Sheet, wanted: Sequence[str], folder: Path) -> str | None:
+    """Return the column with the files that a table names, unless it has the texts themselves."""
+    if "path" in table.answers:
+        return table.find("path")
+    if any(name in table.answers or table.matches(name) for name in {*TITLES, *wanted} - set(LABEL_COLUMNS)):
+        return None
+    for name in (*FILE_COLUMNS, "document", "contract"):
+        if (columns := table.matches(name)) and lists_files(table, columns[0], folder):
+            return table.find("path", name)
+    return None
 
 
 def lists_files(table: Sheet, column: str, folder: Path) -> bool:
     """Tell a table of paths from one that names the sources of texts that are in another column."""
     if not has_file_names(table, column):
         return False
-    others = (text_of_cell(cell) for _, row in table.rows for name, cell in row.items() if name != column)
+    others = (name for name in table.columns if name != column)
+    lengths = [[len(text_of_cell(row.get(name)).split()) for _, row in table.rows] for name in others]
     paths = FileSheet.of_table(Sheet([column], table.rows), column, folder).paths.values()
-    is_at_hand = any(path.suffix.lower() in PLAIN_SUFFIXES and os.path.isfile(path) for path in paths)
-    return is_at_hand or not any(" " in cell for cell in others)
+    if suffixes := {path.suffix.lower() for path in paths if os.path.isfile(path)}:
+        return not suffixes.isdisjoint(PLAIN_SUFFIXES) or all(median(words) < PROSE_WORDS for words in lengths)
+    return all(max(words) < 2 for words in lengths)
 
 
 def has_file_names(sheet: Sheet, column: str) -> bool:
     cells = (text_of_cell(row.get(column)) for _, row in sheet.rows)
-    return 2 * sum(cell[-5:].lower().endswith(DOCUMENT_SUFFIXES) for cell in cells) > len(sheet.rows)
+    return 2 * sum(cell[-6:].lower().endswith(DOCUMENT_SUFFIXES) for cell in cells) > len(sheet.rows)
 
 
-def with_contents(sheet: FileSheet) -> FileSheet:
-    digest, guessed, is_listed = hashlib.sha256(), [], not sheet.is_folder
-    for row in sheet.rows:
-        try:
-            row.values[CONTENT], notes = file_text(sheet.paths[row.line], sheet.answers.get("encoding"), is_listed)
-        except FederatedError as error:
-            sheet.rejected.append((row, str(error)))
-            continue
-        guessed += [(row.line, "its encoding was guessed; to be sure, save it as UTF-8")] if notes else []
-        digest.update(json.dumps(row.values, default=str).encode())
-    sheet.notes += by_cause(guessed)
+def with_contents(sheet: FileSheet, cache: Path | None) -> FileSheet:
+    from tqdm.auto import tqdm
+
+    digest, guessed = hashlib.sha256(), []
+    with Extractor(cache) as extractor:
+        for row in tqdm(sheet.rows, "reading", leave=False, unit=" files", disable=None, delay=2):
+            try:
+                row.values[CONTENT], notes = file_text(sheet.paths[row.line], extractor, sheet.answers, sheet.is_folder)
+            except MissingLibrary:
+                raise
+            except FederatedError as error:
+                sheet.rejected.append((row, str(error)))
+                continue
+            guessed += [(row.line, "its encoding was guessed; to be sure, save it as UTF-8")] if notes else []
+            digest.update(json.dumps(row.values, default=str).encode())
+    sheet.notes += [*by_cause(guessed), *extractor.notes()]
     sheet.rows = [row for row in sheet.rows if CONTENT in row.values]
     sheet.digest = digest.hexdigest()
     return sheet
 
 
-def file_text(path: Path, encoding: str | None, is_listed: bool = True) -> tuple[str, list[str]]:
-    """Return a file's text, and a note if its encoding was guessed. A file that the user lists may have any suffix."""
+def without_copies(sheet: Sheet) -> Sheet:
+    """Keep one format of each document, preferably plain text. A copy could land on the other side of the split."""
+    if isinstance(sheet, FileSheet):
+        paths, first, copies = sheet.paths, dict[Path, Row](), set()
+        for row in sorted(sheet.rows, key=lambda row: paths[row.line].suffix.lower() not in PLAIN_SUFFIXES):
+            path = paths[row.line]
+            other = first.get(path) or first.setdefault(path.with_suffix(""), row)
+            if paths[other.line] != path and path.suffix.lower() not in ("", *PLAIN_SUFFIXES):
+                ours, theirs = (set(re.findall(r"\w+", one.values[CONTENT])) for one in (row, other))
+                if len(ours & theirs) > 0.9 * len(ours | theirs):
+                    sheet.rejected.append((row, f'another format of "{paths[other.line].name}"'))
+                    copies.add(row.line)
+        sheet.rows = [row for row in sheet.rows if row.line not in copies]
+    return sheet
+
+
+def file_text(
+    path: Path, extractor: Extractor, answers: Mapping[str, str], is_in_folder: bool = False
+) -> tuple[str, list[str]]:
+    """Return a file's text, and a note if its encoding was guessed. Plain text that is listed may have any suffix."""
     if not os.path.isfile(path):
         raise FederatedError("there is no such file")
     try:
@@ -92,13 +134,27 @@ def file_text(path: Path, encoding: str | None, is_listed: bool = True) -> tuple
             content = file.read(min(MAX_BYTES, path.stat().st_size) + 1)
     except OSError as error:
         raise FederatedError(f"it cannot be read: {error.strerror}") from None
-    if content.startswith(DOCUMENT_SIGNATURES):
-        raise FederatedError("not plain text; convert it to .txt, for example with pdftotext or pandoc")
-    if not is_listed and path.suffix.lower() not in ("", *PLAIN_SUFFIXES):
-        raise FederatedError("not a .txt or .md file; to use it, rename it or list it in a table of paths")
     if len(content) > MAX_BYTES:
-        raise FederatedError(f"larger than {MAX_BYTES // 10**6} MB")
-    text, notes = text_of(content, path, encoding)
+        raise FederatedError(f"larger than {MAX_BYTES // 10**6} MB; split it, or save only its text")
+    if path.name.startswith("~$"):
+        raise FederatedError("a lock file of Word")
+    is_stray = is_in_folder and path.suffix.lower() not in ("", *PLAIN_SUFFIXES)
+    if kind := format_of(content, path.suffix.lower()):
+        if yes_or_no(answers, "documents") is False and (is_stray or kind in ("pdf", "word")):
+            raise FederatedError("not plain text; to read such files, add --answer documents=yes")
+        return extractor.text(kind, content), []
+    if is_stray:
+        raise FederatedError("not a .txt or .md file; to use it, rename it or list it in a table of paths")
+    text, notes = text_of(content, path, answers.get("encoding"))
+    if 50 * len(BINARY.findall(text[:4096])) > len(text[:4096]):
+        raise FederatedError(f"a binary file; {CONVERT}")
     if INVALID.search(text):
         raise FederatedError("it contains a character that is not valid UTF-8; retype that character")
     return text.strip(), notes
+
+
+def document_text(path: Path, extractor: Extractor) -> str:
+    try:
+        return file_text(path, extractor, {})[0]
+    except FederatedError as error:
+        raise FederatedError(f"{path}: {error}") from None

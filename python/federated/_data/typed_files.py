@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 import io
+import re
 from collections import Counter
-from collections.abc import Mapping
-from datetime import datetime
+from collections.abc import Callable, Mapping
+from datetime import date, datetime, time
 from pathlib import Path
 from typing import Any
 
@@ -17,13 +18,15 @@ from ..errors import FederatedError
 from .archives import PARQUET, SAS, SAS_TRANSPORT, SPSS, STATA
 from .arrow import ArrowTable
 from .header import add_columns
-from .memory import BYTES_PER_TYPED_CELL, require_memory
+from .parquet import parquet_file, parquet_folder
 from .sheet import Sheet, text_of_cell
+from .statistical_dates import converted
 
 READSTAT_FUNCTIONS = {SPSS: "read_sav", STATA: "read_dta", SAS: "read_sas7bdat", SAS_TRANSPORT: "read_xport"}
 # pyreadstat returns a Python object for each cell, so it reads only this many at a time.
 CHUNK_CELLS = 2**23
 TRANSPORT_RECORD = 80
+IMPOSSIBLE = "beyond the years 1 to 9999"
 
 # The label of each code, by column.
 Labels = dict[str, dict[Any, str]]
@@ -33,16 +36,15 @@ def typed_file(kind: str, content: bytes, path: Path, answers: Mapping[str, str]
     sheet, labels = Sheet([], [], answers), Labels()
     try:
         if kind == PARQUET:
-            from pyarrow import parquet
-
-            file = parquet.ParquetFile(pa.BufferReader(content), page_checksum_verification=True)
-            rows, width = file.metadata.num_rows, file.metadata.num_columns
-            require_memory(BYTES_PER_TYPED_CELL * rows * width, f'"{path}" with {rows:,} rows of {width:,} columns')
-            table = file.read()
+            table = parquet_folder(path) if path.is_dir() else parquet_file(content, path)
         else:
             table, labels = statistical_file(kind, content, path, sheet)
         table.validate(full=True)
-        columns = [normalized(column) for column in table.columns]
+        impossible = list(map(impossible_dates, table.columns))
+        columns = [
+            normalized(own if bad is None else pc.if_else(bad, None, own))
+            for own, bad in zip(table.columns, impossible, strict=True)
+        ]
     except MemoryError:
         raise
     except (pa.ArrowException, OSError, ValueError, OverflowError) as error:
@@ -50,10 +52,32 @@ def typed_file(kind: str, content: bytes, path: Path, answers: Mapping[str, str]
         if kind != PARQUET and (isinstance(error, UnicodeError) or "encoding" in str(error)):
             advice = "Name its encoding, as in --answer encoding=cp1252"
         raise FederatedError(f'"{path}" is {kind}, but cannot be read: {str(error).strip(" .")}. {advice}') from None
-    add_columns(sheet, [name.strip() or f"column {number}" for number, name in enumerate(table.column_names, 1)])
-    sheet.codes = {name: {label: code for code, label in labels[name].items()} for name in labels}
-    sheet._store(ArrowTable(pa.table(columns, sheet.columns), np.arange(1, len(table) + 1), labels=labels))
+    # pyreadstat renames the second of two equal names.
+    titles = [name if kind == PARQUET else re.sub(r"_duplicated\d+$", "", name) for name in table.column_names]
+    add_columns(sheet, [name.strip() or f"column {number}" for number, name in enumerate(titles, 1)])
+    labels = {new: labels[old] for old, new in zip(table.column_names, sheet.columns, strict=True) if old in labels}
+    sheet.codes = {name: {label: code for code, label in sorted(labels[name].items())} for name in labels}
+    sheet._store(stored := ArrowTable(pa.table(columns, sheet.columns), np.arange(1, len(table) + 1), labels=labels))
+    for name, raw, column, bad in zip(sheet.columns, table.columns, columns, impossible, strict=True):
+        if bad is not None:
+            stored.objects[name] = np.where(bad.to_numpy(), IMPOSSIBLE, np.array(column.to_pylist(), object)).tolist()
+        if pa.types.is_dictionary(raw.type) and raw.num_chunks:
+            sheet.orders[name] = raw.chunk(0).dictionary.to_pylist() * raw.type.ordered
     return sheet
+
+
+def impossible_dates(column: pa.ChunkedArray) -> pa.ChunkedArray | None:
+    """Return a mask of the dates and durations that Python cannot represent, or None if there are none."""
+    kind = column.type
+    if not (pa.types.is_date(kind) or pa.types.is_timestamp(kind) or pa.types.is_duration(kind)):
+        return None
+    per_day = 86400 * 1000 ** ("s", "ms", "us", "ns").index(getattr(kind, "unit", "ms"))
+    days = column.cast(pa.int32()) if kind == pa.date32() else pc.divide(column.cast(pa.int64()), per_day)
+    # A time zone can move a moment to the next day.
+    first, last = ((day - date(1970, 1, 1)).days for day in (date.min, date.max))
+    margin = bool(getattr(kind, "tz", None))
+    mask = pc.or_(pc.less(days, first + margin), pc.greater(days, last - margin)).fill_null(False)
+    return mask if pc.any(mask).as_py() else None
 
 
 def normalized(column: pa.ChunkedArray) -> pa.ChunkedArray:
@@ -67,6 +91,8 @@ def normalized(column: pa.ChunkedArray) -> pa.ChunkedArray:
         # The 32-bit number 0.1 must not become 0.10000000149.
         exact = column if kind == pa.float64() else column.cast(pa.float32()).cast(pa.string()).cast(pa.float64())
         return pc.if_else(pc.is_nan(exact), None, exact)
+    if pa.types.is_duration(kind):
+        return column.cast(pa.duration("us"), safe=False)
     if pa.types.is_timestamp(kind):
         # Python's datetime has no nanoseconds.
         return (local_times(column) if kind.tz else column).cast(pa.timestamp("us"), safe=False)
@@ -102,19 +128,56 @@ def statistical_file(kind: str, content: bytes, path: Path, sheet: Sheet) -> tup
         except (pyreadstat.ReadstatError, pyreadstat.PyreadstatError) as error:
             raise ValueError(str(error)) from None
 
-    if kind == SAS_TRANSPORT and len(content) % TRANSPORT_RECORD:
-        # The format has no row count, so the library would return the rows up to the cut.
+    # The library does not miss the end of a Stata file, which has its labels and long texts.
+    is_cut = content.startswith(b"<stata_dta>") and b"</stata_dta>" not in content[-1024:]
+    if is_cut or (kind == SAS_TRANSPORT and len(content) % TRANSPORT_RECORD):
         raise ValueError("it is incomplete")
     about = read(metadataonly=True)[1]
-    size, dates = max(1, CHUNK_CELLS // max(1, len(about.column_names))), date_formats(about)
+    if kind == SAS_TRANSPORT:
+        check_transport(content, sum(about.variable_storage_width.values()))
+    size = max(1, CHUNK_CELLS // max(1, len(about.column_names)))
     chunks: list[pa.Table] = []
     types = {name: pa.float32() for name, stored in about.readstat_variable_types.items() if stored == "float"}
     while not chunks or len(chunks[-1]) == size:
-        columns = read(row_offset=size * len(chunks), row_limit=size, **dates)[0]
+        columns = read(row_offset=size * len(chunks), row_limit=size, disable_datetime_conversion=True)[0]
         chunks.append(pa.table({name: array_of(cells, types.get(name)) for name, cells in columns.items()}))
-    table = pa.concat_tables(chunks, promote_options="default")
+    table = with_dates(pa.concat_tables(chunks, promote_options="default"), kind, about, read)
+    if (about.number_rows or 0) > 0 and about.number_rows != len(table):
+        sheet.warn(f'"{path}" declares {about.number_rows:,} rows, but has {len(table):,}. Is it complete?')
     labels = catalog_labels(about, path, sheet) if kind in (SAS, SAS_TRANSPORT) else about.variable_value_labels
     return table, {name: usable for name in labels if (usable := distinct(labels[name], table[name].type))}
+
+
+def check_transport(content: bytes, row_bytes: int) -> None:
+    """Refuse a cut file and one with several tables. The library reads all bytes after the first header as rows."""
+    headers = list(re.finditer(rb"HEADER RECORD\*{7}OBS(?:V8|  ) {3}HEADER RECORD!{7}([ \d]{15})", content))
+    if len(headers) > 1:
+        raise ValueError(f"it has {len(headers)} data sets instead of one")
+    rows, rest = divmod(len(content) - headers[0].start() - TRANSPORT_RECORD, row_bytes or 1) if headers else (0, 0)
+    is_cut = rest >= TRANSPORT_RECORD or content[len(content) - rest :].strip(b" ")
+    if not headers or is_cut or rows < int(headers[0][1].strip() or 0):
+        raise ValueError("it is incomplete")
+
+
+def with_dates(table: pa.Table, kind: str, about: Any, read: Callable[..., Any]) -> pa.Table:
+    """Convert the columns of dates and times. One cell of each format shows what the library takes it for."""
+    meanings: dict[str, type] = {}
+    columns = dict(zip(table.column_names, table.columns, strict=True))
+    for name, column in columns.items():
+        style = about.original_variable_types.get(name)
+        if not style or pa.types.is_string(column.type) or column.null_count == len(column):
+            continue
+        if style not in meanings:
+            values = np.abs(column.to_numpy().astype(float))
+            row = int(np.argmax(values <= np.nanmedian(values)))
+            try:
+                cells = read(usecols=[name], row_offset=row, row_limit=1, **date_formats(about))[0]
+                meanings[style] = type(cells.get(name, [None])[0])
+            except OverflowError:
+                meanings[style] = date
+        if meanings[style] in (date, datetime, time):
+            columns[name] = converted(column, kind, meanings[style], style.startswith("DTIME"))
+    return pa.table(columns)
 
 
 def date_formats(about: Any) -> dict[str, list[str]]:

@@ -23,7 +23,11 @@ def workbook(content: bytes, path: Path, wanted: Sequence[str], answers: Mapping
         raise FederatedError(f'"{path}" cannot be read as a workbook: {error}') from None
     sheets: dict[str, Grid] = {}
     for name in book.sheet_names:
-        cells = book.get_sheet_by_name(name).to_python(skip_empty_area=False)
+        try:
+            cells = book.get_sheet_by_name(name).to_python(skip_empty_area=False)
+        except CalamineError as error:
+            advice = "Delete any stray cells far from the table, or copy it into a new workbook"
+            raise FederatedError(f'the sheet "{name}" of "{path}" cannot be read: {error}. {advice}') from None
         rows = [(line, row) for line, row in enumerate(cells, 1) if any(cell != "" for cell in row)]
         if rows:
             sheets[name] = rows

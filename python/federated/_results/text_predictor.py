@@ -9,9 +9,10 @@ from typing import Any
 from safetensors import SafetensorError
 
 from .._data import Sheet
+from .._data.documents.extractor import Extractor
 from .._data.file_sheet import FileSheet
 from .._data.questions import question_column
-from .._data.text_files import texts_to_classify
+from .._data.text_files import document_text, texts_to_classify
 from .._models import adapt
 from ..errors import FederatedError
 from ..recipes import recipe_of
@@ -27,8 +28,10 @@ class BaseTextPredictor(ClassifierPredictor):
         return texts_to_classify(path, self._recipe.columns, answers)
 
     def _records(self, rows: Any) -> list[Any]:
-        """Convert the rows to records, also accepting plain strings."""
-        return [row if isinstance(row, Mapping) else {"text": row} for row in super()._records(rows)]
+        """Convert the rows to records, also accepting plain strings, and documents as `Path` objects."""
+        with Extractor() as extractor:
+            items = [document_text(row, extractor) if isinstance(row, Path) else row for row in super()._records(rows)]
+        return [row if isinstance(row, Mapping) else {"text": row} for row in items]
 
     def _identifiers(self, sheet: Sheet) -> dict[int, dict[str, Any]]:
         rows = (*sheet.rows, *(row for row, _ in sheet.rejected)) if isinstance(sheet, FileSheet) else ()

@@ -15,10 +15,12 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from .._data import Row, Sheet
+from .._data.folders import table_parts
 from .._data.memory import memory_errors_explained
 from .._data.numbers import is_missing
+from .._data.sheet import GROUP
 from .._data.summary import by_cause
-from .._text import one_line
+from .._text import one_line, short_list
 
 if TYPE_CHECKING:
     from ..recipes import Examples, Recipe
@@ -49,15 +51,28 @@ def stamp_of(file: Path) -> tuple[int, ...] | None:
     """Return a value that changes with the file, or None for a query or while a change could go unnoticed."""
     with contextlib.suppress(OSError):
         stat = file.stat()
-        if not is_query(file) and time.time() - stat.st_ctime > TIMESTAMP_RESOLUTION:
+        if file.is_file() and not is_query(file) and time.time() - stat.st_ctime > TIMESTAMP_RESOLUTION:
             return stat.st_ino, stat.st_size, stat.st_mtime_ns, stat.st_ctime_ns
     return None
 
 
 def examples_of(recipe: Recipe, sheet: Sheet) -> Examples:
     examples = recipe.examples(sheet)
+    if column := sheet.found.get(GROUP):
+        sheet.warn(placeholder_warning(sheet, column))
     # A custom recipe may never look at the rows that the reader has rejected.
     return replace(examples, left_out={**{row.line: why for row, why in sheet.rejected}, **examples.left_out})
+
+
+def placeholder_warning(sheet: Sheet, column: str) -> str | None:
+    groups = sheet.cells(column).factors()
+    value, count = max(groups.counted(), key=lambda group: group[1], default=(None, 0))
+    if is_missing(value) or 3 * count < sheet.row_count or len(groups.values) < 10:
+        return None
+    return (
+        f'{count:,} of {sheet.row_count:,} rows have "{value!s:.40}" in {column}, so they count as one person.'
+        " If that is a placeholder, empty these cells."
+    )
 
 
 @dataclass
@@ -78,7 +93,8 @@ class Reading:
     @property
     def columns(self) -> list[str]:
         """The columns that the recipe uses."""
-        return [column for column in self.sheet.columns if column in self.sheet.found.values()]
+        used = set(self.sheet.found.values())
+        return [column for column in self.sheet.columns if column in used]
 
     @cached_property
     def missing(self) -> dict[str, float]:
@@ -101,9 +117,10 @@ class Reading:
 
 def file_digest(file: Path, prefix: bytes = b"") -> str:
     digest = hashlib.sha256(prefix)
-    with file.open("rb") as stream:
-        while part := stream.read(2**20):
-            digest.update(part)
+    for path in table_parts(file) if file.is_dir() else [file]:
+        with path.open("rb") as stream:
+            while part := stream.read(2**20):
+                digest.update(part)
     return digest.hexdigest()
 
 
@@ -139,15 +156,16 @@ def summary_of(readings: Iterable[Reading], recipe: Recipe, seconds: float) -> d
 def account(sheet: Sheet, examples: Examples) -> Iterator[str]:
     """Yield the lines that tell a site what became of its file."""
     total = len(examples.trained) + len(examples.held_out) + len(examples.left_out)
-    what = f"files: {total:,} in all" if sheet.digest else f"file: {total:,} examples"
+    what = f"files: {sheet.row_count + len(sheet.rejected):,} in all" if sheet.digest else f"file: {total:,} examples"
     lines = [f"Your {what}, {len(examples.left_out):,} left out."]
     causes = by_cause(examples.left_out.items())
     lines += [f"    {cause}" for cause in causes[:20]]
     if len(causes) > 20:
         lines.append(f"    and {len(causes) - 20:,} other causes")
     lines += [*sheet.notes, *examples.note.splitlines()]
+    found = set(sheet.found.values())
     # A custom recipe may take its columns without asking the sheet for them.
-    if used := [column for column in sheet.columns if column in sheet.found.values()]:
-        unused = [column for column in sheet.columns if column not in used]
-        lines += [f"Columns used: {', '.join(used)}.", f"Columns not used: {', '.join(unused) or 'none'}."]
+    if used := [column for column in sheet.columns if column in found]:
+        unused = [column for column in sheet.columns if column not in found]
+        lines += [f"Columns used: {', '.join(used)}.", f"Columns not used: {short_list(unused) or 'none'}."]
     return map(one_line, lines)

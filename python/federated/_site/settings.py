@@ -106,7 +106,7 @@ class Settings(Baseline):
     min_rows_per_term: int = option("--min-rows-per-term", 3)
     # None if the site has not chosen whether it sends the sums that adjust a regression for site.
     adjust: bool | None = option("--adjust")
-    # Sites that joined before version 0.6.0 go on reading their conversations as they did.
+    # Sites that joined before version 0.6.0 go on reading their conversations and folders as they did.
     tidies: bool = False
     # None if the site has not chosen. The workload can turn masking on too.
     mask: bool | None = option("--mask")

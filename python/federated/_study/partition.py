@@ -11,6 +11,7 @@ import unicodedata
 from collections import Counter
 from collections.abc import Hashable, Iterable, Mapping, Sequence
 from dataclasses import replace
+from datetime import timedelta
 from pathlib import Path
 
 from .._data.classes import plain_class
@@ -132,5 +133,6 @@ def write_part(sheet: Sheet, folder: Path, name: str) -> tuple[Path, Mapping[str
             csv.writer(file, delimiter=";" if sheet.separator == ";" else ",").writerows([sheet.columns, *rows])
         for row in () if is_text else rows:
             cells = (text_of_cell(cell) if isinstance(cell, Percent) else cell for cell in row)
+            cells = (f"PT{cell.total_seconds():f}S" if isinstance(cell, timedelta) else cell for cell in cells)
             print(json.dumps(dict(zip(sheet.columns, cells, strict=True)), default=text_of_cell), file=file)
     return path, {**sheet.answers, "header": "yes"} if is_text else sheet.answers

@@ -7,6 +7,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path
 
+from .._data import text_files
 from .._data.cache import Cache
 from .._data.classes import plain_class
 from .._data.file_sheet import FileSheet
@@ -21,7 +22,8 @@ from .._training import Input
 IDENTITY = "\0identity"
 # These answers describe the original file, not the parts that are written from its rows.
 FORMAT_ANSWERS = ("encoding", "header", "separator", "sheet")
-PERSONS = [f"{who}{end}" for who in ("patient", "subject", "person", "customer") for end in (" id", "id")] + ["patient"]
+PERSONS = [f"{who}{end}" for who in ("patient", "subject", "person", "customer") for end in (" id", "id")]
+PERSONS += ["patient", "customer"]
 # A column with fewer values is more likely a category.
 MIN_PERSONS = 10
 
@@ -38,6 +40,8 @@ def read_rows(
         sheet = read_images(path, answers)
     elif kind is Input.TEXTS:
         sheet = read_texts(path, wanted, answers)
+    elif kind is Input.CONVERSATIONS:
+        sheet = text_files.without_copies(text_files.read_texts(path, wanted, answers))
     else:
         sheet = read(path, wanted, answers)
     if isinstance(sheet, FileSheet):
@@ -78,6 +82,8 @@ def with_whole_conversations(sheet: Sheet, group: str | None) -> Sheet:
     from ..recipes.chat.formats import conversations, has_row_for_each_message
     from ..recipes.chat.helpdesk import with_roles
 
+    if isinstance(sheet, FileSheet):
+        return sheet
     person = group_column(sheet, group)
     found, left_out = conversations(view := replace(sheet, found={}, notes=[]), person, tidies=True)
     if has_row_for_each_message(with_roles(view, True)):

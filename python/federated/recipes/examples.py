@@ -7,6 +7,7 @@ import json
 import zlib
 from abc import abstractmethod
 from bisect import bisect_left, bisect_right
+from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Any
@@ -72,7 +73,26 @@ def split(
     order = sorted(range(len(examples)), key=digests.__getitem__)
     ordered, groups = [examples[index] for index in order], sorted(digests)
     held = held_out_count(groups, bytes([HELD_OUT]), keys is not None, is_independent)
-    return Examples(ordered[held:], ordered[:held], left_out, "", groups[held:], groups[:held], is_independent)
+    return rebalanced(
+        Examples(ordered[held:], ordered[:held], left_out, "", groups[held:], groups[:held], is_independent)
+    )
+
+
+def rebalanced(data: Examples) -> Examples:
+    """Train on the largest held-out groups, such as a placeholder ID, until at most half of the rows are held out."""
+    if data.is_independent or len(data.held_out) <= len(data) or not data.groups:
+        return data
+    whole, held = all_held_out(data), Counter(data.held_out_groups)
+    while 2 * held.total() > len(whole.held_out):
+        del held[held.most_common(1)[0][0]]
+    return divided(whole, np.array([group in (held or data.groups[:1]) for group in whole.held_out_groups]))
+
+
+def divided(whole: Examples, is_held: Array) -> Examples:
+    """Split the result of all_held_out() by a mask."""
+    groups, sides = whole.held_out_groups or range(len(is_held)), (np.flatnonzero(~is_held), np.flatnonzero(is_held))
+    (trained, held_out), (own, others) = ([take(part, rows) for rows in sides] for part in (whole.held_out, groups))
+    return replace(whole, trained=trained, held_out=held_out, groups=own, held_out_groups=others)
 
 
 def all_held_out(data: Examples) -> Examples:
@@ -88,10 +108,7 @@ def fold_of(data: Examples, fold: int, folds: int) -> Examples:
     whole = all_held_out(data)
     groups = whole.held_out_groups or range(len(whole.held_out))
     hashes = (one if isinstance(one, int) else zlib.crc32(repr(one).encode()) for one in groups)
-    is_held = np.array([one % folds + 1 == fold for one in hashes])
-    sides = np.flatnonzero(~is_held), np.flatnonzero(is_held)
-    (trained, held_out), (own, others) = ([take(part, rows) for rows in sides] for part in (whole.held_out, groups))
-    return replace(data, trained=trained, held_out=held_out, groups=own, held_out_groups=others)
+    return divided(whole, np.array([one % folds + 1 == fold for one in hashes]))
 
 
 def require_enough(count: int, left_out: Mapping[int, str]) -> None:

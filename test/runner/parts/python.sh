@@ -88,6 +88,11 @@ part_families() {
 	FEDERATED_TEST_SLOW=1 test_modules "$top/python/tests/test_families.py"
 }
 
+part_office() {
+	command -v soffice >/dev/null || apt_install libreoffice-writer-nogui
+	FEDERATED_TEST_SLOW=1 test_modules -s "$top/python/tests/test_document_formats.py"
+}
+
 part_oldest() {
 	kept=$({ oldest_requirements && printf '%s\n' hypothesis pandas pytest scikit-learn; } | find_environment)
 	cd "$top/python/tests" || return

@@ -14,7 +14,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from typing import Any, NamedTuple
 
 from ..._data import Sheet, numbers
-from ..._data.classes import SYNONYMS
+from ..._data.classes import SYNONYMS, TRUTH
 from ..._data.dates import day_number
 from ..._data.mapping import site_mapping
 from ..._data.sheet import PERCENT, text_of_cell, yes_or_no
@@ -147,10 +147,14 @@ class ClassInput(SqlInput):
         return MISSING if numbers.is_missing(value) else UNKNOWN
 
     def value(self) -> str:
-        known = [*self.column.values, *self.mapped_values, *SYNONYMS, *SYNONYMS.values(), *sorted(numbers.MISSING)]
+        known = [*self.column.values, *self.mapped_values, *SYNONYMS, *TRUTH, *sorted(numbers.MISSING)]
+        numerals = {text: self.position(text) for text in map(text_of_cell, known) if re.fullmatch(NUMERAL, text)}
+        known += [f"{text}.000" for text in numerals if "." not in text]
+        is_numeric, value = self.source.numbers[-1]
+        by_number = case([(is_numeric, f"{literal(json.dumps(numerals))}::jsonb ->> ({value})::text")])
         positions = {text: self.position(text) for text in spellings(known)}
         usual = ((literal(text), positions[text]) for text in map(text_of_cell, self.column.values[:FIRST_GUESSES]))
-        found = case(usual, lookup(self.text, positions, f"'{UNKNOWN}'") + "::integer", self.text)
+        found = case(usual, lookup(self.text, positions, f"{by_number}, '{UNKNOWN}'") + "::integer", self.text)
         return case([(f"{self.cell} IS NULL", self.position(None))], found)
 
     def gaps(self) -> list[Remark]:

@@ -31,7 +31,8 @@ def repeated_people(recipe: Recipe, reading: Reading) -> Iterator[str]:
     sheet, group = reading.sheet, reading.sheet.found.get(GROUP)
     if recipe.protects_persons or (group and not recipe.privacy):
         return
-    unused = [name for name in sheet.columns if name not in reading.columns and "person id" in hints_of(name)]
+    used = set(reading.columns)
+    unused = [name for name in sheet.columns if name not in used and "person id" in hints_of(name)]
     for name in [group] if group else unused:
         cells = sheet.cells(name).factors(np.arange(sheet.row_count) < INSPECTED_ROWS)
         counts = [count for value, count in cells.counted() if not is_missing(value)]

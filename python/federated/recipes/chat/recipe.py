@@ -10,6 +10,7 @@ from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from functools import cached_property
+from pathlib import Path
 from random import Random, SystemRandom
 from typing import Any, cast
 
@@ -30,6 +31,8 @@ from ..._bases.layers import (
 from ..._bases.sizes import size_notes
 from ..._bases.workload_template import workload_template
 from ..._data import Sheet
+from ..._data.file_sheet import FileSheet
+from ..._data.text_files import CONTENT, read_texts, without_copies
 from ..._models.task import Task
 from ..._text import one_line
 from ...errors import FederatedError
@@ -40,6 +43,7 @@ from .formats import ANSWERS, CONVERSATIONS, QUESTIONS, conversations
 from .mask import IGNORED, Encoder, Tokens, Unlearnable, stretches
 from .masking import MaskedTalk, masked, masking_notes
 from .messages import Message, learned, problem
+from .passages import passages_of
 from .report import notes_on
 
 GREETING = "Conversations whose opening greeting is skipped, because the base model's chat template does not allow it"
@@ -116,7 +120,41 @@ class Chat(Recipe):
     def _masks(self) -> bool:
         return self._site_masks or (self.is_built_in and self.given.get("mask") is True)
 
+    def _read_rows(self, path: Path, answers: Mapping[str, str]) -> Sheet:
+        if not self.is_built_in:
+            return super()._read_rows(path, answers)
+        return without_copies(read_texts(path, self.columns, answers, self.cache_file))
+
+    def _document_examples(self, sheet: FileSheet) -> Examples:
+        """Split whole documents into the two sides, and then each document into passages."""
+        if self.privacy and not self.protects_persons:
+            raise FederatedError("with epsilon, documents need a workload with --group path, which protects each one")
+
+        def talk(text: str) -> list[Any]:
+            return [{"role": "text", "content": text}]
+
+        def is_too_long(text: str) -> bool:
+            self.encoded.clear()
+            return bool(re.match(r"\d+ tokens", self._masked_problem(talk(text)) or ""))
+
+        texts = {line: row[CONTENT] for line, row in sheet.rows if row[CONTENT]}
+        parts = {text: [*map(talk, passages_of(text, is_too_long))] for text in texts.values()}
+        whole = self.hold_out(sheet, texts, {line: "no text" for line, _ in sheet.rows if line not in texts})
+        sides = (whole.trained, whole.groups), (whole.held_out, whole.held_out_groups)
+        whole.trained, whole.held_out = (
+            [self._stored(one) for text in side for one in parts[text]] for side, _ in sides
+        )
+        whole.groups, whole.held_out_groups = (
+            [group for text, group in zip(*side, strict=True) for _ in parts[text]] for side in sides
+        )
+        talks = [one for own in parts.values() for one in own]
+        notes = [f"The documents are learned as {len(talks):,} passages."]
+        whole.note = "\n".join([*notes, *masking_notes(talks, self._detector, self._masks)])
+        return whole
+
     def examples(self, sheet: Sheet) -> Examples:
+        if isinstance(sheet, FileSheet):
+            return self._document_examples(sheet)
         # Without a salt, this is a site of version 0.3.0 or a program of the user's own.
         tidies = self._tidies and self.is_built_in and self.split_salt is not None
         person = self.group_column(sheet) if self.protects_persons else None

@@ -13,8 +13,10 @@ import numpy as np
 
 from ..._data import Question, Sheet
 from ..._data.cells import Array, Cells, Factors
+from ..._data.classes import Lookup
 from ..._data.codes import shift_warning
 from ..._data.dates import chosen_epoch, day_number, first_part
+from ..._data.durations import are_durations, in_unit, unit_of
 from ..._data.mapping import site_mapping
 from ..._data.numbers import CURRENCY, currency_of, decimal_sign, is_missing, is_number, limit_of, number
 from ..._data.sheet import PERCENT, Percent, text_of_cell, yes_or_no
@@ -26,6 +28,8 @@ from .encoded import Cell, EncodedColumn
 
 # With fewer values, one odd patient could pass for a wrong unit.
 ENOUGH_VALUES = 5
+# So many rows show whether a column has durations.
+INSPECTED_ROWS = 10_000
 # Sites differ, but hardly by so many standard deviations and by such a factor at once. Most units differ by more.
 UNIT_DISTANCE, UNIT_FACTOR = 2, 1.5
 # A column of codes may well have more rare values than common ones, which alone are classes.
@@ -124,6 +128,7 @@ class ColumnReader:
 
     def read(self, raw: Cells) -> EncodedColumn:
         column = self.column
+        raw = raw if column.classes or column.is_date else self.without_durations(raw)
         self.factor = 100 if self.has_fractions(raw) else 1
         numbers = None if column.classes or column.is_date else self.plain_numbers(raw)
         is_other = None if numbers is None else np.isnan(numbers)
@@ -143,14 +148,32 @@ class ColumnReader:
             self.check_unit(encoded)
         return encoded
 
+    def without_durations(self, raw: Cells) -> Cells:
+        if not are_durations(raw.factors(np.arange(len(raw)) < INSPECTED_ROWS).values):
+            return raw
+        unit = unit_of(f"{self.column.unit} {self.column.name}")
+        if (note := f"The durations in {self.column.name} are read as {unit}.") not in self.sheet.notes:
+            self.sheet.notes.append(note)
+        return Cells(raw.factors().map(lambda cell: in_unit(cell, unit), object).tolist())
+
     def preferred_codes(self) -> dict[str, Any]:
         """Return the code of each value label, unless the workload's description fits the labels at least as well."""
         column, codes = self.column, self.sheet.codes.get(self.sheet.found.get(self.column.name, ""), {})
 
-        def matches(values: Iterable[Any]) -> int:
-            replaced = (column.mapping(self.mapping(value)) for value in values)
-            return sum(column.classes.index(value) is not None for value in replaced) if column.classes else 0
+        # Only the spelling counts here, because the label "yes" need not have the code 1.
+        classes = Lookup(column.values)
 
+        def index(value: Any) -> int | None:
+            return classes.index(column.mapping(self.mapping(value)))
+
+        def matches(values: Iterable[Any]) -> int:
+            return sum(index(value) is not None for value in values)
+
+        # The site numbers its labels differently than the workload's sample did.
+        if any(
+            classes.index(label) not in (None, index(code)) and not is_number(label) for label, code in codes.items()
+        ):
+            return {}
         # Stata's command `encode` turns numbers that were read as text into labels.
         if matches(codes) >= matches(codes.values()) if column.classes else all(map(is_number, codes)):
             return {}
@@ -256,11 +279,22 @@ class ColumnReader:
                     counts[text_of_cell(value)] += count
             self.sheet.warn(shift_warning(self.column.name, counts, self.column.accepted_names))
             unknown = sum(count for cell, (_, count) in zip(cells, raw.counted(), strict=True) if cell.is_outside)
+            self.check_truth_values(counts, unknown)
             if unknown >= max(ENOUGH_VALUES, NEARLY_ALL * counts.total()):
                 name = self.column.name
                 self.sheet.warn(
                     f"{unknown:,} of {counts.total():,} values of {name} are not among its classes"
                     f" ({self.column.allowed}), so they count as missing. Translate them with --map {name}:OLD=NEW."
+                )
+
+    def check_truth_values(self, counts: Counter[str], unknown: int) -> None:
+        """Warn if a value is taken for yes or no although the others, such as 2 beside 1, suggest another coding."""
+        column, spelled = self.column, Lookup(self.column.accepted_names)
+        for text in counts if 20 * unknown > counts.total() else ():
+            if column.classes and spelled.index(text) is None and (index := column.classes.index(text)) is not None:
+                self.sheet.warn(
+                    f'"{text}" in {column.name} is read as {column.values[index]}, but other values are unknown.'
+                    f" Translate all of them with --map {column.name}:OLD=NEW."
                 )
 
     def check_stated_unit(self) -> None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Collection
 
 from ..._data.sheet import plain_name
 
@@ -54,3 +55,15 @@ def hints_of(name: str) -> set[str]:
     hints = {hint for hint, pattern in PATTERNS.items() if re.fullmatch(rf"({pattern})( \d+)?", words)}
     # "Age at diagnosis" is not a code, and "income of applicant" is not a person.
     return hints - {"code", "person", "category"} if hints & {"quantity", "count"} else hints
+
+
+def bookkeeping_columns(names: Collection[str]) -> set[str]:
+    """Return the columns that pandas, R, SPSS, Stata or REDCap have added for their own use."""
+    pattern = r"__index_level_\d+__|__null_dask_index__|Unnamed: 0(\.\d)?|level_0|\.\.\.1|filter_\$|_merge|redcap_\w+"
+    found, known = {name for name in names if re.fullmatch(pattern, name)}, set(names)
+    # Elsewhere, "treatment_complete" is a finding.
+    is_redcap = "record_id" in known or any(name.startswith("redcap_") for name in found)
+    for form in (name.removesuffix("_complete") for name in names if name.endswith("_complete")):
+        if is_redcap or f"{form}_timestamp" in known:
+            found |= {f"{form}_complete", f"{form}_timestamp"} & known
+    return found

@@ -18,14 +18,17 @@ from ..._data.numbers import decimal_sign, is_missing, is_number
 from ..._data.sheet import text_of_cell
 from ..._data.summary import by_cause, lines_of
 from ..._data.totals import reject_totals
+from ..._text import short_list
 from ...errors import FederatedError
 from ..metrics import AFFIRMATIVE
+from .column_names import bookkeeping_columns
 from .leakage import gives_away
 from .people import MANY_VALUES
 from .sample import FEW_TARGET_VALUES, IDENTIFIER, About, Context, SampleColumn
 from .subsample import subsample
 
 GROUP, IGNORED = "group", "by the creator"
+MAX_COLUMNS = 20_000
 
 
 @dataclass
@@ -88,8 +91,9 @@ def draft(sample: Path, wishes: Wishes, answers: Mapping[str, str]) -> Draft:
     )
     context.is_private, context.guesses_codes = wishes.is_private, not wishes.outcomes
     context.allows_log_scale = wishes.allows_log_scale
+    reasons = {name: "bookkeeping" for name in bookkeeping_columns(columns) if not columns[name].is_target} | excluded
     for name, column in columns.items():
-        about = {"ignore": excluded[name]} if name in excluded else column.describe(context)
+        about = {"ignore": reasons[name]} if name in reasons else column.describe(context)
         if "ignore" in about and not column.cells and any(not is_missing(row.get(name)) for _, row in unlabeled):
             about = {"ignore": excluded.get(name, "empty in the rows that have a target")}
         result.options["columns"].append({"name": name, **about})
@@ -111,7 +115,7 @@ def read_sample(sample: Path, wishes: Wishes, answers: Mapping[str, str]) -> She
         sheet = read(sample, (), {**answers, "header": "no"})
     if wishes.names and sheet.has_header and "header" not in answers and list(wishes.names) != sheet.columns:
         raise FederatedError(
-            f'"{sample}" already has a header: {", ".join(sheet.columns)}.'
+            f'"{sample}" already has a header: {short_list(sheet.columns)}.'
             " Omit --columns, or add --answer header=yes to replace it"
         )
     if wishes.names and len(wishes.names) != len(sheet.columns):
@@ -124,6 +128,11 @@ def read_sample(sample: Path, wishes: Wishes, answers: Mapping[str, str]) -> She
         sheet.name_columns(wishes.names)
     if not sheet.has_header:
         raise FederatedError(f'"{sample}" has no header: name its {len(sheet.columns)} columns with --columns A,B,…')
+    if len(sheet.columns) > MAX_COLUMNS:
+        raise FederatedError(
+            f'"{sample}" has {len(sheet.columns):,} columns, but a sample may have {MAX_COLUMNS:,}. Keep only those'
+            " that the model needs; the sites' files may have more"
+        )
     sheet.refuse_unused_answers()
     return sheet
 
@@ -133,7 +142,7 @@ def column_of(sheet: Sheet, name: str) -> str:
     if len(matches) != 1:
         hint = sheet.separator_hint(name)
         raise FederatedError(
-            f'the sample has no column "{name}"; its columns are {", ".join(sheet.columns)}{hint and "." + hint}'
+            f'the sample has no column "{name}"; its columns are {short_list(sheet.columns)}{hint and "." + hint}'
         )
     return matches[0]
 
@@ -212,6 +221,8 @@ def advice(
     target = columns[options["target"]]
     inputs = [columns[about["name"]] for about in options["columns"] if "ignore" not in about]
     for column in (column for column in inputs if not column.is_target):
+        if column.name == "index" or column.name.endswith(("_complete", "_timestamp")):
+            yield f'If "{column.name}" is only bookkeeping, add --ignore {shlex.quote(column.name)}'
         # A person's equal rows are one observation.
         rows = dict.fromkeys(zip(context.persons, column.texts, target.texts, strict=True))
         if gives_away(

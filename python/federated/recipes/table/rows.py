@@ -14,7 +14,7 @@ from ..._data import Sheet
 from ..._data.cells import Array
 from ..._data.classes import plain_class
 from ..._data.numbers import is_missing
-from ..examples import HELD_OUT, ExampleArray, Examples, held_out_count
+from ..examples import HELD_OUT, ExampleArray, Examples, held_out_count, rebalanced
 from .columns import Column
 
 
@@ -101,4 +101,6 @@ def split_rows(rows: Rows, hashes: Array, left_out: Mapping[int, str], is_indepe
     order = np.argsort(hashes, kind="stable")
     ordered, groups = rows.take(order), array("Q", hashes[order].tobytes())
     held = held_out_count(groups, HELD_OUT << 56, True, is_independent)
-    return Examples(ordered[held:], ordered[:held], left_out, "", groups[held:], groups[:held], is_independent)
+    return rebalanced(
+        Examples(ordered[held:], ordered[:held], left_out, "", groups[held:], groups[:held], is_independent)
+    )

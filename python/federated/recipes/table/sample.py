@@ -10,7 +10,7 @@ from collections import Counter
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
-from datetime import date
+from datetime import date, timedelta
 from functools import cached_property
 from itertools import compress, islice
 from typing import Any
@@ -18,6 +18,7 @@ from typing import Any
 from ..._data import Sheet
 from ..._data.classes import Lookup, loose_name, plain_class
 from ..._data.dates import EPOCHS, day_number, is_short_year, reading
+from ..._data.durations import are_durations, in_unit, unit_of
 from ..._data.mapping import ValueMap
 from ..._data.numbers import currency_of, is_missing, is_number, limit_of, number
 from ..._data.sheet import text_of_cell
@@ -42,6 +43,11 @@ MOST_CLASSES, ENOUGH_PEOPLE, MOST_CODES = 100, 10, 1000
 # The share of a column's cells that must be numbers or dates. The others are reported at the sites.
 MOSTLY = 0.9
 NOT_MEASURED = re.compile(r"unknown|unk|missing|refused|n\.?d\.?|not (known|measured|recorded|done|available)", re.I)
+NON_ANSWER = re.compile(
+    r"don.?t know|do not know|refus|declined|no answer|not (applicable|asked|answered|stated|sure|ascertained)"
+    r"|prefer not|unknown|missing|^(dk|n/?a|iap)$|keine angabe",
+    re.I,
+)
 # Excel's day numbers from 1982 to 2050. In SAS they would be later than 2042.
 EXCEL_DAYS = re.compile(r"([34]\d|5[0-4])\d{3}([.,]\d+)?")
 IDENTIFIER, PEOPLE = "identifier", "may identify people"
@@ -75,7 +81,7 @@ class SampleColumn:
     ) -> None:
         self.name, self.is_target, self.hints = name, is_target, hints_of(name)
         self.notes: list[str] = []
-        self.codes = sheet.codes.get(name, {})
+        self.codes, self.order = sheet.codes.get(name, {}), sheet.orders.get(name, [])
         # Set for the outcomes of a regression, whose scale the draft must not change.
         self.max_classes: int | None = None
         # A replacement such as "?" declares a missing code.
@@ -90,6 +96,8 @@ class SampleColumn:
         self.cells = {text: cell for text, cell in mapped.items() if not is_missing(cell)}
         # The meaning of each text, which describe() fills in.
         self.values: Mapping[str, Value] = {}
+        self.read_durations()
+        self.read_non_answers()
         self.read_measurements()
         self.kind = self.detect_kind()
         if self.kind == "classes":
@@ -99,6 +107,39 @@ class SampleColumn:
         """Return the share of the rows with a cell that pass the test, judged by the first distinct cells."""
         first = [(cell, self.counts[text]) for text, cell in islice(self.cells.items(), 1000)]
         return sum(rows for cell, rows in first if test(cell)) / max(1, sum(rows for _, rows in first))
+
+    def read_durations(self) -> None:
+        # A few texts such as "30 days" are classes.
+        is_measured = len(self.cells) > FEW_TARGET_VALUES or self.share(lambda cell: isinstance(cell, timedelta))
+        if is_measured and are_durations(list(self.cells.values())):
+            self.cells = {text: in_unit(cell, unit_of(self.name)) for text, cell in self.cells.items()}
+            self.hints.add("quantity")
+            self.notes.append(f'The durations in "{self.name}" are read as {unit_of(self.name)}.')
+
+    def read_non_answers(self) -> None:
+        """Take a code among numbers as missing if its label is no answer, and point out other labelled values."""
+        are_numbers = self.counts.keys().isdisjoint(self.codes) and not self.replacements
+        for label, code in self.codes.items():
+            text, is_no_answer = text_of_cell(code) if are_numbers else label, NON_ANSWER.search(label)
+            if are_numbers and is_no_answer and text not in map(text_of_cell, self.missing):
+                self.missing.append(text)
+                self.cells.pop(text, None)
+                self.notes.append(f'In "{self.name}", {text} is labelled "{label}", so it is treated as missing.')
+            elif text in self.cells and (are_numbers or is_no_answer):
+                self.notes.append(
+                    f'In "{self.name}", {text_of_cell(code)} is labelled "{label}". If that is not a value, add'
+                    f" --missing {shlex.quote(f'{self.name}={text}')}"
+                )
+
+    def as_in_file(self, values: list[Any]) -> list[Any]:
+        """Return the classes in the file's order, and map their codes for the sites that have no labels."""
+        places = {loose_name(name): place for place, name in enumerate(self.order or self.codes)}
+        if not self.replacements and not any(map(is_number, values)):
+            lookup = Lookup(values)
+            for label, code in self.codes.items():
+                if (index := lookup.index(label)) is not None and lookup.index(code) is None:
+                    self.replacements[text_of_cell(code)] = values[index]
+        return sorted(values, key=lambda value: places.get(loose_name(value), len(places)))
 
     def read_measurements(self) -> None:
         """Read "<0.5" as its limit and "unknown" as missing, if the column consists of measurements."""
@@ -155,6 +196,8 @@ class SampleColumn:
             about = self.numbers(context)
         else:
             about = self.classes({text: plain_class(cell) for text, cell in self.cells.items()}, context)
+        if "values" in about:
+            about["values"] = self.as_in_file(about["values"])
         declared = {"missing": [typed(code) for code in self.missing], "map": self.replacements}
         return about if "ignore" in about else {**about, **{key: value for key, value in declared.items() if value}}
 
@@ -286,7 +329,7 @@ class SampleColumn:
     def integer_classes(self, by_text: Mapping[str, float], context: Context) -> About:
         names = {text: text_of_cell(value) for text, value in by_text.items()}
         # Unreadable cells are unknown classes now, and their rows are used.
-        self.notes.clear()
+        self.notes = [note for note in self.notes if not note.startswith("Rows in which")]
         about = self.classes(names, context)
         # Sites compare classes as text, so they need a map for spellings such as '1' or +1.
         lookup = Lookup(about.get("values", ()))

@@ -27,6 +27,7 @@ FULL_WEIGHT_BYTES = 8
 
 def hashed_ngrams(text: str) -> tuple[Array, Array]:
     """Return the indexes and values of a sparse vector of length 1, which is empty for a text without words."""
+    text = re.sub("\xad\n?", "", text)
     words = [word.encode() for word in TOKEN.findall(unicodedata.normalize("NFKC", text).casefold())]
     vector = np.zeros(BUCKETS)
     for order, counts in enumerate((Counter(words), Counter(map(b" ".join, pairwise(words)))), 1):

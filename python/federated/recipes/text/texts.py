@@ -14,7 +14,7 @@ from ..._data.file_sheet import FileSheet
 from ..._data.numbers import is_missing
 from ..._data.sheet import text_of_cell
 from ..._data.summary import by_cause
-from ..._data.text_files import CONTENT, TEXT_COLUMNS, has_file_names, read_texts
+from ..._data.text_files import CONTENT, TEXT_COLUMNS, has_file_names, is_folder, read_texts, without_copies
 from ...errors import FederatedError
 from ..classifier.base import BaseClassifier, Example
 from ..classifier.sample import LabelDraft, draft_labels
@@ -39,7 +39,9 @@ class TextRecipe(BaseClassifier):
         """Say how much of the texts the model reads, and what its updates reveal."""
 
     def _read_rows(self, path: Path, answers: Mapping[str, str]) -> Sheet:
-        return read_labelled(path, self.columns, answers)
+        # A site of an earlier release was told that its documents are left out.
+        defaults = {} if self._tidies else {"documents": "no"}
+        return read_labelled(path, self.columns, {**defaults, **answers}, self.cache_file)
 
     def examples(self, sheet: Sheet) -> Examples:
         texts, empty = texts_of(sheet)
@@ -55,9 +57,9 @@ class TextRecipe(BaseClassifier):
         return f"{text}  →  {self.label(example)}"
 
 
-def read_labelled(path: Path, wanted: Sequence[str], answers: Mapping[str, str]) -> Sheet:
-    sheet = read_texts(path, wanted, answers)
-    if path.is_dir() and "label" not in sheet.columns:
+def read_labelled(path: Path, wanted: Sequence[str], answers: Mapping[str, str], cache: Path | None = None) -> Sheet:
+    sheet = without_copies(read_texts(path, wanted, answers, cache))
+    if is_folder(sheet) and "label" not in sheet.columns:
         raise FederatedError(f'the folder "{path}" has no subfolders with files. {LAYOUT}')
     if not sheet.row_count:
         reason = by_cause((row.line, why) for row, why in sheet.rejected)[0]

@@ -1,0 +1,1 @@
+"""Extracts the text of PDF, Word, HTML and e-mail files."""

@@ -1,0 +1,52 @@
+"""Reads the visible text of a web page. Nothing that it refers to is loaded."""
+
+from __future__ import annotations
+
+import re
+from collections import Counter
+from contextlib import suppress
+from pathlib import Path
+
+import html_text
+import lxml.etree
+import lxml.html
+
+from ..encodings import INVALID, text_of
+
+OMITTED = {
+    "deleted changes": "//del",
+    "comments": "//*[contains(@style, 'mso-element:comment-list')] | //comment",
+    "hidden passages": "//body//*[@hidden or contains(translate(@style, ' ', ''), 'display:none')]",
+}
+# html_text would put spaces around these, even within a word.
+INLINE = ("a", "b", "em", "font", "i", "ins", "mark", "small", "span", "strong", "u", "wbr")
+
+
+def extract(content: bytes, omitted: Counter[str]) -> str:
+    declared = re.search(rb"""<(?:meta[^>]+charset|\?xml[^>]+encoding)=["']?([\w-]+)""", content[:4096], re.IGNORECASE)
+    return visible_text(decoded(content, declared[1].decode() if declared else None), omitted)
+
+
+def decoded(content: bytes, charset: str | None) -> str:
+    """Decode text whose declared character set may be missing or wrong."""
+    # Like browsers, take Latin-1 for its superset.
+    charset = "cp1252" if charset and charset.lower() in ("iso-8859-1", "latin1") else charset
+    for encoding in filter(None, (None if content.isascii() else "utf-8-sig", charset)):
+        with suppress(LookupError, ValueError):
+            return content.decode(encoding)
+    return INVALID.sub("\ufffd", text_of(content, Path("it"))[0])
+
+
+def visible_text(page: str, omitted: Counter[str]) -> str:
+    # By default, the parser drops all text after a few hundred unclosed tags.
+    parser = lxml.html.HTMLParser(encoding="utf-8", huge_tree=True, remove_comments=True, remove_pis=True)
+    tree = lxml.html.document_fromstring(f"{page}<p>".encode(errors="replace"), parser)
+    if parser.error_log.filter_from_fatals():
+        raise ValueError("the page was not parsed to its end")
+    for name, path in OMITTED.items():
+        for element in tree.xpath(path):
+            element.drop_tree()
+            omitted[name] += 1
+    lxml.etree.strip_elements(tree, "title", "script", "style", "template", "noscript", "xml", with_tail=False)
+    lxml.etree.strip_tags(tree, *INLINE)
+    return str(html_text.etree_to_text(tree))
