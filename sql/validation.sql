@@ -77,6 +77,13 @@ SELECT (federated.full_version(v)).metrics = :'published' AS unchanged, (SELECT 
 	   (SELECT count(*) FROM federated.ledger) AS payments FROM federated.model_versions v WHERE id = :v;
 ROLLBACK;
 
+-- An external site with two events, or with an unknown number, does not outrank the reliable held-out rows
+BEGIN;
+SELECT test.run(0, '{}', NULL, NULL, r)
+FROM unnest(ARRAY['{"evaluation": {"concordance": 1, "num_examples": 500}}', :'b']::jsonb[]) r;
+SELECT e ->> 'kind' AS kind, e ->> 'summary' AS summary FROM test.estimates() e;
+ROLLBACK;
+
 -- Nothing is pooled if sums are missing, describe another target, or exceed the approved samples
 BEGIN;
 SELECT test.run(0, '{}', :'a', b), test.newest() FROM unnest(ARRAY[:'b'::jsonb - 'sums', jsonb_set(:'b', '{sums,101}', '3')]) b;

@@ -9,6 +9,7 @@ import json
 import lzma
 import random
 import sys
+import warnings
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator
 from functools import partial
@@ -22,7 +23,7 @@ SEED, SAMPLE_ROWS, MAX_CONTRACT = 0, 20_000, 60_000
 TRAIN_IMAGES, TEST_IMAGES, IMAGE_WIDTH = 100, 50, 224
 # CUAD's first eight questions ask for names and dates, not for yes or no.
 CUAD_FACTS = 8
-# The SHA-256 of each input's uncompressed content.
+# The SHA-256 of each input's uncompressed content, with Unix line endings.
 CHECKSUMS = Path(__file__).with_name("inputs.sha256")
 UCI = "https://archive.ics.uci.edu/static/public"
 
@@ -44,6 +45,8 @@ def with_header(header: bytes, path: Path) -> bytes:
 def r_table(path: Path, condition: str = "index == index") -> bytes:
     import rdata
 
+    # The labels of columns are not needed.
+    warnings.filterwarnings("ignore", "Missing constructor")
     frame = rdata.read_rda(path, default_encoding="ascii")[path.stem]
     return bytes(frame.query(condition).to_csv(index=False, lineterminator="\n"), "utf-8")
 
@@ -54,7 +57,7 @@ def medquad(folder: Path) -> bytes:
     for file in sorted(folder.glob("*.xml")):
         for pair in ElementTree.parse(file).iter("QAPair"):
             if (question := pair.find("Question")) is not None and (answer := pair.findtext("Answer", "").strip()):
-                writer.writerow([(question.text or "").strip(), answer, question.get("qtype")])
+                writer.writerow([*(" ".join(one.split()) for one in (question.text or "", answer)), question.get("qtype")])
     return text.getvalue().encode()
 
 
@@ -80,7 +83,8 @@ def blood_cells(folder: Path) -> dict[str, bytes]:
             with Image.open(path) as image:
                 size = IMAGE_WIDTH, round(IMAGE_WIDTH * image.height / image.width)
                 image.resize(size, Image.Resampling.LANCZOS).save(scaled := io.BytesIO(), "JPEG", quality=90)
-            part, name = "train" if place < TRAIN_IMAGES else "test", "immature_granulocyte" if label == "ig" else label
+            part = "train" if place < TRAIN_IMAGES else "test"
+            name = "immature_granulocyte" if label == "ig" else label
             files[f"{part}/{name}/{path.name}"] = scaled.getvalue()
     return files
 
@@ -114,7 +118,7 @@ def conversions() -> Iterator[tuple[str, str, Callable[[Path], Any], str]]:
 
 
 def digest_of(parts: Iterable[bytes]) -> str:
-    return hashlib.sha256(b"".join(parts)).hexdigest()
+    return hashlib.sha256(b"".join(parts).replace(b"\r\n", b"\n")).hexdigest()
 
 
 def write(path: Path, content: bytes) -> None:

@@ -85,7 +85,7 @@ AS_NORTH = f"--host-id north --train {shlex.quote(TRAINER)} --dsn user=north"
 ISLAND_PROBE = "SELECT capabilities FROM federated_api.islands WHERE host_id = 'north'"
 NO_CAPABILITIES = "SET SESSION AUTHORIZATION north; SELECT federated_heartbeat('{}'); RESET SESSION AUTHORIZATION;"
 
-REGRESSION_ONLY = all_of('needs the recipe "regression"', "--min-class-rows 1", "--min-rows-per-term 1")
+REGRESSION_ONLY = all_of('needs the recipe "regression"', "--min-class-rows 1", "--min-rows-per-term 1", "--adjust yes")
 CHAT_ONLY = all_of('OPTION needs the recipe "chat"', "--mask yes", "--mask-pattern K-[0-9]+", "--keep 555-0100")
 CHAT_ONLY["--mask-pattern ("] = "exit 2\n.*is not a regular expression"
 NO_TIME = {"--time age": 'has no option "time"', "--exposure age": 'has no option "exposure"'}

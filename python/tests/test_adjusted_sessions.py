@@ -53,6 +53,7 @@ def test_terms_masks_and_lost_sites(sites):  # noqa: F811
 
     run, summary = fit(names[1:], secure_aggregation=True)
     assert "adjusted" not in summary and "fewer than four sites" in summary["notes"][0]
+    assert "only the pooled fit was made, because fewer than four" in run.document["reason"]
     assert not any("adjusted_sums" in journalled(name, run) for name in names)
 
     # The last site declines the first round, because it is not masked.

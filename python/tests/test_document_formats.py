@@ -108,6 +108,8 @@ def test_unreadable_files_are_named_with_a_remedy():
     Path("locked.eml").write_text("Content-Type: application/pkcs7-mime\n\nAAAA")
     Path("a.rtf").write_text(r"{\rtf1 text}")
     found = contents()[0]
+    with pytest.raises(federated.FederatedError, match="OCR"):
+        contents("scan.pdf")
     remedies = {"OCR": "scan.pdf scan.tif", "damaged": "a.pdf a.docx a.eml", "encrypted": "locked.docx locked.eml"}
     for remedy, names in (remedies | {"as .eml": "a.msg", "as PDF": "a.rtf"}).items():
         assert all(remedy in found[name] for name in names.split()), found
@@ -164,7 +166,7 @@ def test_chat_learns_whole_documents_in_passages_that_stay_together(tmp_path_fac
     assert len({*data.groups, *data.held_out_groups}) == 12 and len(data.groups) == len(data) > 24
 
 
-@pytest.mark.skipif(not os.environ.get("FEDERATED_TEST_SLOW"), reason="runs in the slow part office")
+@pytest.mark.skipif(not os.environ.get("FEDERATED_TEST_SLOW"), reason="runs in the slow part studies")
 def test_converted_contracts_get_the_predictions_of_their_plain_text(tmp_path):
     source = Path(os.environ["FEDERATED_DATA"], "cuad/cuad.jsonl.xz")
     rows = list(map(json.loads, lzma.decompress(source.read_bytes()).splitlines()))

@@ -127,7 +127,8 @@ def test_terms_hold_with_and_without_secure_aggregation(sites):
 def test_noise_policy_sends_counts_only_by_choice(sites):
     default = sites.join("gate-noise", min_noise_multiplier=2)
     chosen = sites.join("gate-chosen", "--share=all", min_noise_multiplier=2)
-    run = sites.train(2, dp_sigma=2, dp_mode="local")
+    # The noise could make the result current, and a private version cannot be validated.
+    run = sites.train(2, dp_sigma=2, dp_mode="local", make_current="never")
     assert "weights" in journalled(default, run) and "counts" not in journalled(default, run)
     start = "SELECT federated_start_session(name, id, 0, %s) FROM federated.workloads WHERE name = %s"
     config = json.dumps({"min_participants": 1, "heartbeat_timeout": 600})

@@ -25,7 +25,7 @@ pytestmark = pytest.mark.skipif(not HEART.is_dir(), reason="FEDERATED_DATA names
 
 
 def command_in(page, start):
-    command = re.search(rf"^fed ({start} (.*\\\n)*.*)", page.read_text(), re.MULTILINE)[1].replace("\\\n", "")
+    command = re.search(rf"^ *fed ({start} (.*\\\n)*.*)", page.read_text(), re.MULTILINE)[1].replace("\\\n", "")
     return [HEART / word if word.endswith(".data") else word for word in shlex.split(command, comments=True)]
 
 

@@ -171,3 +171,9 @@ def test_ids_and_formulas_stay_text_in_typed_answers():
     expected = [("id", "input_note", "p", "note"), ("00123", "=1+1", 0.25, None), ("3/4", "#N/A", None, "odd")]
     assert list(openpyxl.load_workbook("out.xlsx", data_only=True).active.values) == expected
     assert [tuple(row.values()) for _, row in read("out.parquet").rows] == expected[1:]
+
+
+def test_a_sites_labels_decide_where_its_codes_would_mislead():
+    labels = {"ill": {1: "Yes", 2: "No"}, "age": {88: "Don't know", 0: "no missing years"}}
+    pyreadstat.write_sav(pd.DataFrame({"ill": [1, 2], "age": [88, 0]}), "a.sav", variable_value_labels=labels)
+    assert values("a.sav", "ill", values=[0, 1]) == [1, 0] and values("a.sav", "age", range=[0, 99]) == [np.nan, 0]

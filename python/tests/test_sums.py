@@ -215,3 +215,10 @@ def test_masked_sums_give_the_same_figures(db: Any, found: Predictions) -> None:
     masked = db.execute("SELECT federated.figures(federated.decode_sums(%s))", [words.tolist()]).fetchone()[0]
     for key in ("value", "low", "high"):
         assert values(masked, key) == pytest.approx(values(figures(db, parts), key), rel=1e-9)
+
+
+def test_one_misranked_row_leaves_a_useful_interval(db: Any) -> None:
+    risks, actual = np.linspace(0.02, 0.98, 41), np.array([0] * 17 + [1] * 4 + [0] + [1] * 19)
+    found = Predictions(np.ones(41), np.column_stack([1 - risks, risks]), actual, 1)
+    auc = figures(db, [sums_of(found, (), False)])["metrics"]["auc"]
+    assert auc["value"] == pytest.approx(1 - 4 / (23 * 18)) and 0.75 < auc["low"] < 0.95

@@ -118,8 +118,7 @@ def test_a_workload_chooses_between_labels_and_codes(labeled: Path) -> None:
     cells, notes = encoded(labeled, {**numbers, "ill": {"values": [1, 2]}})
     assert cells["ill"][:2] == ["1", "2"] and "ill is read by its codes, not its labels: 1 = no, 2 = yes." in notes
     binary = {**numbers, "ill": {"values": [0, 1]}}
-    assert "Warning" in encoded(labeled, binary)[1]
-    for answers in ({"map:ill:no": "0", "map:ill:yes": "1"}, {"map:ill:1": "0", "map:ill:2": "1"}):
+    for answers in ({}, {"map:ill:no": "0", "map:ill:yes": "1"}, {"map:ill:1": "0", "map:ill:2": "1"}):
         cells, notes = encoded(labeled, binary, **answers)
         assert cells["ill"][:2] == ["0", "1"] and "Warning" not in notes
 
@@ -128,7 +127,7 @@ def test_a_draft_of_labels(labeled: Path) -> None:
     assert read(labeled).rows[0].values == {"age": "90 or older", "pain": "none", "ill": "no", "dose": "12.5"}
     age, pain, ill, _ = draft(labeled, Wishes("ill"), {}).options["columns"]
     assert age["range"] == [10, 110] and ill["values"] == ["no", "yes"]
-    assert pain["values"] == ["mild", "none", "other (2)", "other (3)"]
+    assert pain["values"] == ["none", "mild", "other (2)", "other (3)"]
     columns = draft(labeled, Wishes("ill", maps={"ill": {"1": "well", "2": "sick"}}), {}).options["columns"]
     assert encoded(labeled, {about.pop("name"): about for about in columns})[0]["ill"][:2] == ["well", "sick"]
 

@@ -40,7 +40,7 @@ CREATE TABLE federated.kept_estimates (
 DROP FUNCTION IF EXISTS federated.too_few_left, federated.target_reached, federated.too_many_declined,
 	federated.eligibility, federated.session_notices, federated.record_notices, federated.objection_by_base,
 	federated.objection_by_current, federated.unevaluated_result, federated.left_out,
-	federated.idle_keys, federated.session_idle_keys, federated.ready_participants;
+	federated.idle_keys, federated.session_idle_keys, federated.ready_participants, federated.readmit_participants;
 
 ALTER TABLE federated.heartbeats ADD due_at timestamptz;
 ALTER TABLE federated.devices ADD logged_at timestamptz;

@@ -61,7 +61,7 @@ part_inputs() {
 		dashboard              | dashboard browser javascript examples bench releases server core docs
 		phones slow-phones     | browser javascript examples http bench releases docs
 		browser                | browser dashboard examples http python packaging docs
-		python examples families office oldest | python pytest examples http dashboard bench packaging docs
+		python examples families studies oldest | python pytest examples http dashboard bench packaging docs
 		setup                  | packaging http docs
 	TABLE
 }

@@ -71,7 +71,7 @@ def command(arguments: list[str]) -> int:
         "--out",
         type=Path,
         metavar="FILE",
-        help="with --file or a folder: CSV file for the answers (default: FILE-answers.csv)",
+        help="with --file or a folder: .csv, .xlsx or .parquet for the answers (default: FILE-answers.csv)",
     )
     add(
         "--format",

@@ -12,6 +12,13 @@ from .classes import plain_class
 
 INTEGER = re.compile(r"-?\d{1,9}")
 
+# Matches the start of a value label that stands for no answer.
+NON_ANSWER = re.compile(
+    r"[\W\d]*(don.?t know|do not know|refus|declined|no answer|prefer not|keine angabe"
+    r"|not (applicable|asked|answered|stated|sure|ascertained)|(unknown|missing|dk|n/?a|iap)\W*$)",
+    re.IGNORECASE,
+)
+
 
 def integer_counts(counts: Mapping[str, int]) -> Counter[int]:
     """Return the counts of the distinct values that are integers."""

@@ -38,10 +38,12 @@ def unit_of(name: str) -> str:
 
 
 def are_durations(cells: Sequence[Any]) -> bool:
-    """Return whether most cells are durations. Years alone would be ages, and hours alone times of day."""
+    """Return whether most cells are durations. Years alone would be ages, and few hours times of day."""
     present = [cell for cell in cells[:1000] if not is_missing(cell)]
     found = [cell for cell in present if seconds_in(cell) is not None]
-    return 2 * len(found) > len(present) and any(not isinstance(one, str) or re.search("day|^P", one) for one in found)
+    return 2 * len(found) > len(present) and any(
+        not isinstance(one, str) or re.search(r"day|^P|^(2[5-9]|[3-9]\d|\d{3,}):", one) for one in found
+    )
 
 
 def in_unit(cell: Any, unit: str) -> Any:

@@ -18,6 +18,8 @@ Grid = list[tuple[int, list[Any]]]
 
 # The number of rows that are searched for the header and compared with it.
 FIRST_ROWS = 50
+# A row with more cells is no title, and searching those below it would take long.
+WIDE_ROW = 5000
 
 
 def filled(cells: Sequence[Any]) -> int:
@@ -42,6 +44,8 @@ def named(grid: Grid, wanted: Sequence[str]) -> list[int]:
         if len(matches) > len(best[1:]) and not is_value:
             best = [index, *matches]
         widest = max(widest, filled(cells))
+        if best and widest > WIDE_ROW:
+            break
     return best
 
 

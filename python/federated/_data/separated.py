@@ -12,7 +12,7 @@ from itertools import dropwhile
 
 from ..errors import FederatedError
 from .encodings import without_stray_bytes
-from .header import Grid, SheetBuilder, column_names, named, usual_width
+from .header import FIRST_ROWS, Grid, SheetBuilder, column_names, named, usual_width
 from .sheet import Sheet
 from .splitter import Splitter, Window
 
@@ -21,13 +21,16 @@ SEPARATORS = ",;\t|"
 SAMPLE_ROWS = 1000
 # The number of characters that are split into lines at a time. A quoted cell must not be longer.
 BLOCK = 2**22
+WIDE_LINE = 100_000
 
 
 def separated(text: str, wanted: Sequence[str], answers: Mapping[str, str]) -> Sheet:
     """Parse the text with the separator that yields the wanted columns, or else the most uniform rows."""
     csv.field_size_limit(sys.maxsize)
     # A site that was installed before pyarrow became a dependency keeps reading row by row.
-    block, sample_rows = (BLOCK, SAMPLE_ROWS) if find_spec("pyarrow") else (len(text), len(text))
+    # Arrow's cost for each column pays off only with many rows.
+    by_columns = find_spec("pyarrow") and (text.find("\n") < WIDE_LINE or text.count("\n") > FIRST_ROWS)
+    block, sample_rows = (BLOCK, SAMPLE_ROWS) if by_columns else (len(text), len(text))
     window, names = Window(text, block), column_names(wanted, answers)
     splitters = [Splitter(window, separator) for separator in separators_of(window.lines, answers)]
     samples = [(splitter, *splitter.split(range(window.ready), sample_rows)) for splitter in splitters]

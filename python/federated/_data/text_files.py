@@ -14,7 +14,7 @@ from statistics import median
 from ..errors import FederatedError
 from .classes import LABEL_COLUMNS
 from .documents.extractor import Extractor, MissingLibrary
-from .documents.formats import CONVERT, DOCUMENT_SUFFIXES, PLAIN_SUFFIXES, format_of
+from .documents.formats import CONVERT, DOCUMENT_SUFFIXES, PLAIN_SUFFIXES, SCANNED_PAGES, format_of
 from .encodings import INVALID, text_of
 from .file_sheet import FILE_COLUMNS, FileSheet
 from .folders import is_parquet_folder
@@ -39,7 +39,9 @@ def read_texts(path: Path, wanted: Sequence[str], answers: Mapping[str, str], ca
     if path.suffix.lower() in set(DOCUMENT_SUFFIXES) - set(PLAIN_SUFFIXES) and path.is_file():
         sheet = FileSheet(["path"], [], answers, found={"path": "path"})
         sheet.add(1, path.name, {"path": path.name}, path)
-        return with_contents(sheet, cache)
+        for _, reason in with_contents(sheet, cache).rejected:
+            raise FederatedError(f"{path}: {reason}")
+        return sheet
     # Standard input has no folder of its own.
     folder = Path() if path.parent == Path("/proc/self/fd") else path.parent
     table = read(path, wanted, answers)
@@ -89,9 +91,10 @@ def has_file_names(sheet: Sheet, column: str) -> bool:
 def with_contents(sheet: FileSheet, cache: Path | None) -> FileSheet:
     from tqdm.auto import tqdm
 
-    digest, guessed = hashlib.sha256(), []
+    digest, remarks = hashlib.sha256(), []
     with Extractor(cache) as extractor:
         for row in tqdm(sheet.rows, "reading", leave=False, unit=" files", disable=None, delay=2):
+            scanned = extractor.omitted[SCANNED_PAGES]
             try:
                 row.values[CONTENT], notes = file_text(sheet.paths[row.line], extractor, sheet.answers, sheet.is_folder)
             except MissingLibrary:
@@ -99,9 +102,10 @@ def with_contents(sheet: FileSheet, cache: Path | None) -> FileSheet:
             except FederatedError as error:
                 sheet.rejected.append((row, str(error)))
                 continue
-            guessed += [(row.line, "its encoding was guessed; to be sure, save it as UTF-8")] if notes else []
+            remarks += [(row.line, "its encoding was guessed; to be sure, save it as UTF-8")] if notes else []
+            remarks += [(row.line, "some pages are scans")] * (extractor.omitted[SCANNED_PAGES] > scanned)
             digest.update(json.dumps(row.values, default=str).encode())
-    sheet.notes += [*by_cause(guessed), *extractor.notes()]
+    sheet.notes += [*by_cause(remarks), *extractor.notes()]
     sheet.rows = [row for row in sheet.rows if CONTENT in row.values]
     sheet.digest = digest.hexdigest()
     return sheet

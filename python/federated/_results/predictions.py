@@ -14,6 +14,8 @@ from typing import Any
 from .._bases import device
 from .._data import Row, Sheet, read
 from .._data.lists import label_list
+from .._data.questions import TITLES
+from .._data.sheet import plain_name
 from .._models.model import is_a
 from .._tables import Table
 from ..errors import FederatedError
@@ -130,7 +132,13 @@ class BasePredictor(ABC):
         return {}
 
     def _records(self, rows: Any) -> list[Any]:
-        return list(rows.to_dict("records") if is_a(rows, "pandas", "DataFrame") else rows)
+        if not is_a(rows, "pandas", "DataFrame"):
+            return list(rows)
+        for name in set(rows.columns[rows.columns.duplicated()]):
+            is_used = plain_name(str(name)) in map(plain_name, getattr(self._schema, "inputs", TITLES))
+            if is_used and rows[name].nunique(axis=1, dropna=False).max() > 1:
+                raise FederatedError(f'several columns are named "{name}"; keep only the one that is meant')
+        return list(rows.to_dict("records"))
 
     def _check_threshold(self, threshold: float | None, description: str) -> None:
         """Raise if the threshold is invalid. `description` describes the target for the error message."""

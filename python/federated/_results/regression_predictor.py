@@ -71,7 +71,7 @@ class RegressionPredictor(Predictor):
         lines = self._table_lines(summary.get("adjusted", summary["coefficients"]))
         if "adjusted" in summary and self._schema.has_intercept:
             pooled = self._table_lines(summary["coefficients"])
-            lines = ["Adjusted for site:", *lines, "", "Pooled, as used for predictions:", *pooled]
+            lines = ["Adjusted for site (quote these):", *lines, "", "Pooled, as used for predictions:", *pooled]
         return [f"{summary['title']} ({name})", summary["summary"], "", *lines, *summary["notes"]]
 
     def _table_lines(self, coefficients: list[dict[str, Any]]) -> list[str]:

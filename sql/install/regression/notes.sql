@@ -6,7 +6,7 @@ SET search_path = pg_catalog, pg_temp
 AS $$
 	SELECT CASE WHEN tally IS NULL THEN 'the workload was created before version 0.6.0'
 		WHEN tally @@ '$.votes < 1' THEN 'a site runs a version of fed before 0.6.0'
-		WHEN tally @@ '$.consents < 1' THEN 'a site withholds the sums for it (fed join --adjust)'
+		WHEN tally @@ '$.consents < 1' THEN 'a site withholds the necessary sums (fed join --adjust)'
 		WHEN jsonb_path_match(tally, '$.needs_crowd > 0 && $.informative * $sites < 3.5', fit)
 			THEN 'fewer than four sites contribute, and one that requires secure aggregation has not opted in'
 				 ' (fed join --adjust yes)'
@@ -45,7 +45,7 @@ AS $$
 	SELECT CASE WHEN fit ? 'adjusted' AND tally @> '{"has_residuals": 1}' THEN ARRAY[
 		format('The adjusted fit has sandwich errors, which allow for %s.'
 			   ' The pooled fit''s intervals can be too narrow.',
-			   CASE WHEN has_groups THEN 'groups' ELSE 'overdispersion' END),
+			   CASE WHEN has_groups THEN groups || ' groups' ELSE 'overdispersion' END),
 		CASE WHEN groups < 30
 			THEN format('Warning: with only %s groups, even sandwich errors are too small.', groups) END]
 	ELSE ARRAY[

@@ -201,7 +201,7 @@ SET search_path = pg_catalog, pg_temp
 AS $$
 	SELECT concat('<section>', federated.html(fit ->> 'title', 'h2'), federated.html((fit ->> 'summary') || '.', 'p'),
 		(SELECT string_agg(federated.html(note, 'p'), '') FROM jsonb_array_elements_text(fit -> 'notes') note),
-		CASE WHEN fit ->> 'pooled_table' IS NOT NULL THEN '<h3>Adjusted for site</h3>' END,
+		CASE WHEN fit ->> 'pooled_table' IS NOT NULL THEN '<h3>Adjusted for site (quote these)</h3>' END,
 		'<figure class="wide">' || (fit ->> 'plot') || '</figure>', federated.html_table(fit -> 'table', 'figures'),
 		'<h3>Pooled, as used for predictions</h3>'
 			|| federated.html_table(nullif(fit -> 'pooled_table', 'null'), 'figures'), '</section>')
@@ -226,7 +226,7 @@ LANGUAGE sql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
 	SELECT concat_ws(E'\n\n', federated.markdown_prose(format('%s: %s.', fit ->> 'title', fit ->> 'summary')),
-		CASE WHEN fit ->> 'pooled_table' IS NOT NULL THEN 'Adjusted for site:' END,
+		CASE WHEN fit ->> 'pooled_table' IS NOT NULL THEN 'Adjusted for site (quote these):' END,
 		federated.markdown_table(fit -> 'table'),
 		E'Pooled, as used for predictions:\n\n' || federated.markdown_table(nullif(fit -> 'pooled_table', 'null')),
 		(SELECT string_agg('- ' || federated.markdown_prose(n), E'\n')

@@ -89,6 +89,7 @@ DECLARE
 	-- A round's result is derived from the sums of the round before.
 	summed CONSTANT integer := cardinality(federated.summed_islands(session.id, round.round_no - 1));
 	absent CONSTANT integer := (SELECT count(*) FROM federated.participants p WHERE p.session_id = session.id) - summed;
+	tally CONSTANT jsonb := federated.fit_tally(federated.get_version(round.result_version_id));
 	problem CONSTANT text := CASE
 		WHEN EXISTS (SELECT FROM federated.secagg_attempts a WHERE a.round_id = round.id AND a.aux_sum[3] > 0) THEN 'secure aggregation clamped a sum, so the fit would not be exact'
 		WHEN session.upper_session IS NOT NULL OR fit.steps IS DISTINCT FROM round.round_no OR fit.status IS NULL OR fit.status = 'converged' AND fit.sites <> summed
@@ -102,7 +103,10 @@ BEGIN
 		PERFORM federated.end_session(session.id, 'failed', problem, 'fit_failed');
 	ELSIF fit.status = 'converged' THEN
 		PERFORM federated.stop_training(session, 'converged', format('the fit converged in %s rounds', round.round_no)
-			|| CASE WHEN absent > 0 THEN format(', without the rows of %s of the %s sites', absent, absent + summed) ELSE '' END);
+			|| CASE WHEN absent > 0 THEN format(', without the rows of %s of the %s sites', absent, absent + summed) ELSE '' END
+			|| CASE WHEN tally @@ '$.adjusts < 1' AND NOT session.config ? 'validation'
+					THEN '; only the pooled fit was made, because ' || federated.fit_shortfall(to_jsonb(fit), tally)
+					ELSE '' END);
 	END IF;
 	RETURN (SELECT s FROM federated.sessions s WHERE s.id = session.id);
 END

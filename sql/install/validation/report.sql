@@ -34,6 +34,8 @@ AS $$
 		CASE WHEN best @@ '$.overall.metrics.skill.low <= 0' THEN federated.html(best #>> '{notes,0}', 'p') END,
 		CASE WHEN best @@ '($.kind == "held_out" || $.kind == "evaluation")'
 			 THEN CASE WHEN is_lost THEN '<p>Any earlier validation of this version was deleted with its sessions.'
+				  WHEN estimates @? '$[*] ? (@.kind != "held_out" && @.kind != "evaluation" && !exists(@.changed))'
+					THEN '<p>The validations below have too few events, or an unknown number.'
 				  ELSE '<p>This version has had no cross-validation of its own training, and no external validation.'
 				  END || ' Quote these figures only as preliminary.</p>' END,
 		federated.html('For new cases of the sites that trained it, quote the cross-validation: '

@@ -39,7 +39,8 @@ AS $$
 	SELECT l.place, concat(coalesce(f ->> 'host_id', CASE WHEN estimate @> '{"pooled": true}' THEN 'All, pooled'
 														  WHEN estimate @> '{"noisy": true}' THEN 'Mean over sites, with noise' ELSE 'Mean over sites' END),
 						   CASE WHEN estimate ->> 'kind' = 'evaluation' AND f @> '{"external": true}' THEN ', all rows' END,
-						   CASE WHEN f @> '{"reliable": false}' THEN ' *' END), f
+						   CASE WHEN coalesce(f -> 'reliable', estimate #> '{overall,reliable}') = 'false'
+								THEN ' *' END), f
 	FROM jsonb_array_elements((estimate -> 'sites') || (estimate -> 'overall')) WITH ORDINALITY l (f, place)
 	WHERE f ? 'host_id' OR (f -> 'rows' = estimate #> '{sites,0,rows}') IS NOT TRUE
 $$;

@@ -35,6 +35,8 @@ export function setGlobal(t, name, value) {
 export function mockCoordinator(t, overrides = {}) {
   const bodies = {};
   const responses = {
+    // Version 0.5.0 of the coordinator lacks this call.
+    check_in: () => Response.json({ code: 'PGRST202' }, { status: 404 }),
     next_task: () => Response.json(task),
     model: () => Response.json({ tensors: [{ name: 'w', shape: [1, 2], trainable: true }] }),
     model_slice: () => new Response(model),

@@ -88,9 +88,9 @@ part_families() {
 	FEDERATED_TEST_SLOW=1 test_modules "$top/python/tests/test_families.py"
 }
 
-part_office() {
+part_studies() {
 	command -v soffice >/dev/null || apt_install libreoffice-writer-nogui
-	FEDERATED_TEST_SLOW=1 test_modules -s "$top/python/tests/test_document_formats.py"
+	FEDERATED_TEST_SLOW=1 test_modules -s "$top"/python/tests/test_{adjusted,document_formats,worked_examples}.py
 }
 
 part_oldest() {

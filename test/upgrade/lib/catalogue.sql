@@ -8,7 +8,10 @@ WITH extension AS (
 	FROM extension e JOIN pg_depend d ON d.refclassid = 'pg_extension'::regclass AND d.refobjid = e.oid AND d.deptype = 'e',
 		 pg_identify_object(d.classid, d.objid, 0) i
 	-- not page tables that wait to be dropped
-	WHERE i.schema IS DISTINCT FROM 'federated' OR i.name IS NULL OR i.name NOT IN (SELECT t.relation FROM federated.retired_tables t)
+	WHERE (i.schema IS DISTINCT FROM 'federated' OR i.name IS NULL
+		   OR i.name NOT IN (SELECT t.relation FROM federated.retired_tables t))
+	  -- or that were dropped after this query began
+	  AND i.identity IS NOT NULL
 ), relation AS (
 	SELECT m.name, c.* FROM member m JOIN pg_class c ON m.classid = 'pg_class'::regclass AND c.oid = m.objid
 ), owned AS (

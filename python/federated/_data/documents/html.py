@@ -11,7 +11,9 @@ import html_text
 import lxml.etree
 import lxml.html
 
+from ...errors import FederatedError
 from ..encodings import INVALID, text_of
+from .formats import DAMAGED
 
 OMITTED = {
     "deleted changes": "//del",
@@ -34,7 +36,10 @@ def decoded(content: bytes, charset: str | None) -> str:
     for encoding in filter(None, (None if content.isascii() else "utf-8-sig", charset)):
         with suppress(LookupError, ValueError):
             return content.decode(encoding)
-    return INVALID.sub("\ufffd", text_of(content, Path("it"))[0])
+    try:
+        return INVALID.sub("\ufffd", text_of(content, Path())[0])
+    except FederatedError:
+        raise FederatedError(DAMAGED) from None
 
 
 def visible_text(page: str, omitted: Counter[str]) -> str:

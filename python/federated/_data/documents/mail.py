@@ -31,8 +31,8 @@ def body_of(part: Any, omitted: Counter[str]) -> str:
         if part.defects:
             raise FederatedError(DAMAGED)
         texts = [body_of(child, omitted) for child in part.iter_parts()]
-        # A much shorter alternative only asks for a program that shows HTML.
-        whole = (text for text in texts if 2 * len(text) >= max(map(len, texts)))
+        # Mail programs show the last alternative. A much shorter one is a stub or a picture.
+        whole = (text for text in reversed(texts) if 2 * len(text) >= max(map(len, texts)))
         return next(whole, "") if kind == "multipart/alternative" else "\n".join(texts)
     if part.is_attachment() or part.get_filename() or kind not in ("text/plain", "text/html"):
         omitted["attachments"] += 1

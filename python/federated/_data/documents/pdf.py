@@ -11,7 +11,7 @@ import pypdfium2 as pdfium
 from pypdfium2 import raw
 
 from ...errors import FederatedError
-from .formats import DAMAGED, ENCRYPTED, SCAN
+from .formats import DAMAGED, ENCRYPTED, SCAN, SCANNED_PAGES
 
 MAX_PAGES = 5000
 # A scanned page may have a stamp or a page number of this length as text.
@@ -52,7 +52,7 @@ def page_text(page: Any, omitted: Counter[str]) -> str:
             raw.FPDFPage_CloseAnnot(annotation)
         text: str = page.get_textpage().get_text_range()
         if len(text.strip()) < STAMP_LENGTH and any(page.get_objects([raw.FPDF_PAGEOBJ_IMAGE])):
-            omitted["scanned pages (run OCR to read them)"] += 1
+            omitted[SCANNED_PAGES] += 1
             return ""
     return text
 

@@ -49,7 +49,7 @@ class Ballot:
         if self.votes < 1 - TOLERANCE:
             return "a site runs a version of fed before 0.6.0"
         if self.consents < 1 - TOLERANCE:
-            return "a site withholds the sums for it (fed join --adjust)"
+            return "a site withholds the necessary sums (fed join --adjust)"
         if self.needs_crowd and round(sites * self.informative) < CROWD:
             return (
                 "fewer than four sites contribute, and one that requires secure aggregation has not opted in"

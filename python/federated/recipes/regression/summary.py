@@ -117,8 +117,9 @@ def residual_notes(design: Design, summary: Summary, tally: Ballot, reason: str)
     has_residuals, groups = "adjusted" in summary and tally.has_residuals, round(summary["sites"] * tally.groups)
     notes: dict[str, object] = {}
     if (has_groups or is_poisson) and has_residuals:
+        cause = f"{groups} groups" if has_groups else "overdispersion"
         notes = {
-            f"The adjusted fit has sandwich errors, which allow for {'groups' if has_groups else 'overdispersion'}."
+            f"The adjusted fit has sandwich errors, which allow for {cause}."
             " The pooled fit's intervals can be too narrow.": True,
             f"Warning: with only {groups} groups, even sandwich errors are too small.": groups < MIN_GROUPS,
         }

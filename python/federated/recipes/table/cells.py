@@ -14,7 +14,7 @@ import numpy as np
 from ..._data import Question, Sheet
 from ..._data.cells import Array, Cells, Factors
 from ..._data.classes import Lookup
-from ..._data.codes import shift_warning
+from ..._data.codes import NON_ANSWER, shift_warning
 from ..._data.dates import chosen_epoch, day_number, first_part
 from ..._data.durations import are_durations, in_unit, unit_of
 from ..._data.mapping import site_mapping
@@ -174,6 +174,12 @@ class ColumnReader:
             classes.index(label) not in (None, index(code)) and not is_number(label) for label, code in codes.items()
         ):
             return {}
+        if column.classes and codes and not self.mapping.known and not column.mapping.known:
+            meanings = [(column.classes.index(label), index(code)) for label, code in codes.items()]
+            if sum(own is not None for own, _ in meanings) > matches(codes.values()):
+                return {}
+            if matches(codes) < matches(codes.values()) and any(own not in (None, other) for own, other in meanings):
+                self.sheet.warn(f"the labels of {column.name} contradict its codes. Translate the labels with --map.")
         # Stata's command `encode` turns numbers that were read as text into labels.
         if matches(codes) >= matches(codes.values()) if column.classes else all(map(is_number, codes)):
             return {}
@@ -182,6 +188,8 @@ class ColumnReader:
         # A file is read once for each model that is asked.
         if note not in self.sheet.notes:
             self.sheet.notes.append(note)
+        if not column.classes:
+            codes = codes | dict.fromkeys(filter(NON_ANSWER.match, codes))
         return {label: code for label, code in codes.items() if column.mapping(self.mapping(label)) == label}
 
     def plain_numbers(self, raw: Cells) -> Array:

@@ -38,7 +38,7 @@ class Draft:
     options: dict[str, Any]
     notes: list[str] = field(default_factory=list)
     outcomes: dict[str, SampleColumn] = field(default_factory=dict)
-    columns: dict[str, SampleColumn] = field(default_factory=dict)
+    columns: dict[str, SampleColumn] = field(default_factory=dict, compare=False)
     # Asks a user who is present for the option of its key. The notes have a warning for one who is not.
     doubt: Question | None = None
 

@@ -17,6 +17,7 @@ from typing import Any
 
 from ..._data import Sheet
 from ..._data.classes import Lookup, loose_name, plain_class
+from ..._data.codes import NON_ANSWER
 from ..._data.dates import EPOCHS, day_number, is_short_year, reading
 from ..._data.durations import are_durations, in_unit, unit_of
 from ..._data.mapping import ValueMap
@@ -43,11 +44,6 @@ MOST_CLASSES, ENOUGH_PEOPLE, MOST_CODES = 100, 10, 1000
 # The share of a column's cells that must be numbers or dates. The others are reported at the sites.
 MOSTLY = 0.9
 NOT_MEASURED = re.compile(r"unknown|unk|missing|refused|n\.?d\.?|not (known|measured|recorded|done|available)", re.I)
-NON_ANSWER = re.compile(
-    r"don.?t know|do not know|refus|declined|no answer|not (applicable|asked|answered|stated|sure|ascertained)"
-    r"|prefer not|unknown|missing|^(dk|n/?a|iap)$|keine angabe",
-    re.I,
-)
 # Excel's day numbers from 1982 to 2050. In SAS they would be later than 2042.
 EXCEL_DAYS = re.compile(r"([34]\d|5[0-4])\d{3}([.,]\d+)?")
 IDENTIFIER, PEOPLE = "identifier", "may identify people"
@@ -120,7 +116,7 @@ class SampleColumn:
         """Take a code among numbers as missing if its label is no answer, and point out other labelled values."""
         are_numbers = self.counts.keys().isdisjoint(self.codes) and not self.replacements
         for label, code in self.codes.items():
-            text, is_no_answer = text_of_cell(code) if are_numbers else label, NON_ANSWER.search(label)
+            text, is_no_answer = text_of_cell(code) if are_numbers else label, NON_ANSWER.match(label)
             if are_numbers and is_no_answer and text not in map(text_of_cell, self.missing):
                 self.missing.append(text)
                 self.cells.pop(text, None)
