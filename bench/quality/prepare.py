@@ -57,7 +57,8 @@ def medquad(folder: Path) -> bytes:
     for file in sorted(folder.glob("*.xml")):
         for pair in ElementTree.parse(file).iter("QAPair"):
             if (question := pair.find("Question")) is not None and (answer := pair.findtext("Answer", "").strip()):
-                writer.writerow([*(" ".join(one.split()) for one in (question.text or "", answer)), question.get("qtype")])
+                texts = (" ".join(one.split()) for one in (question.text or "", answer))
+                writer.writerow([*texts, question.get("qtype")])
     return text.getvalue().encode()
 
 

@@ -75,7 +75,7 @@ class Lookup:
 
 
 class Classes(Lookup):
-    """Also matches numbers and truth values of other types, unless the classes distinguish them."""
+    """Matches numbers and truth values of other types too, unless the classes distinguish them."""
 
     def __init__(self, names: Sequence[Any], column: str = "") -> None:
         super().__init__(names)

@@ -389,7 +389,8 @@ AS $$
 			  lost_sites,privacy,training}',
 			ARRAY[w.name, version.version::text, encode(version.digest, 'hex'), s.version::text, version.provenance ->> 'base_version',
 				  version.session_id::text, version.round_no::text, version.provenance ->> 'algorithm', version.provenance ->> 'participants',
-				  version.provenance ->> 'updates', version.provenance ->> 'samples', version.provenance ->> 'lost_sites',
+				  version.provenance ->> 'updates', version.provenance ->> 'samples',
+				  version.provenance ->> 'lost_sites',
 				  CASE WHEN NOT federated.is_simulation() THEN version.provenance ->> 'privacy' END,
 				  -- The file of a version never changes, so that of an earlier release stays without its recipe.
 				  CASE WHEN version.provenance #>> '{software,federated}' !~ '^0[.][1-4][.]'

@@ -103,7 +103,8 @@ BEGIN
 		PERFORM federated.end_session(session.id, 'failed', problem, 'fit_failed');
 	ELSIF fit.status = 'converged' THEN
 		PERFORM federated.stop_training(session, 'converged', format('the fit converged in %s rounds', round.round_no)
-			|| CASE WHEN absent > 0 THEN format(', without the rows of %s of the %s sites', absent, absent + summed) ELSE '' END
+			|| CASE WHEN absent > 0 THEN format(', without the rows of %s of the %s sites', absent, absent + summed)
+					ELSE '' END
 			|| CASE WHEN tally @@ '$.adjusts < 1' AND NOT session.config ? 'validation'
 					THEN '; only the pooled fit was made, because ' || federated.fit_shortfall(to_jsonb(fit), tally)
 					ELSE '' END);

@@ -68,7 +68,8 @@ AS $$
 				  FROM jsonb_array_elements(estimate -> 'sites') s, float8(s -> 'metrics' -> m.metric -> 'value') v)
 			ELSE federated.figure_text(estimate #> ARRAY['overall', 'metrics', m.metric], '95% CI ') END
 			|| concat(CASE m.metric WHEN 'auc' THEN ', within sites '
-				|| federated.figure_text(estimate #> '{overall,metrics,auc_within_sites}') || ',' END), ' and ' ORDER BY m.place)
+				|| federated.figure_text(estimate #> '{overall,metrics,auc_within_sites}') || ',' END),
+			' and ' ORDER BY m.place)
 		|| concat(CASE WHEN estimate ->> 'kind' = 'leave_one_site_out' THEN ' across ' || (estimate ->> 'parts') || ' sites,'
 					   WHEN estimate @> '{"noisy": true}' THEN ', with noise,' WHEN estimate @> '{"pooled": false}' THEN ', as a mean over sites,' END,
 				  ' on ', CASE WHEN estimate @> '{"noisy": true}' THEN 'about ' END, coalesce(federated.count_text(estimate #> '{overall,rows}'), 'their'), ' rows',
