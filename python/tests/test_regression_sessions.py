@@ -83,7 +83,9 @@ def summary_of(run):
     if test := ours.get("proportional_hazards"):
         terms = [*map(pytest.approx, test["terms"])]
         approximate["proportional_hazards"] = {"p_value": pytest.approx(test["p_value"]), "terms": terms}
-    assert {key: theirs[key] for key in theirs.keys() - {"table", "pooled_table", "plot"}} == ours | approximate
+    displays = {"table", "quoted_table", "pooled_table", "plot"}
+    assert {key: theirs[key] for key in theirs.keys() - displays} == ours | approximate
+    assert [row[0] for row in theirs["table"][1:]] == [one["term"] for one in ours["coefficients"]]
     return ours
 
 

@@ -229,7 +229,9 @@ def test_a_regression_on_mixed_files_equals_the_pooled_fit(patients, capsys):
     Path("simulation").write_text("earlier")
     assert fed("simulate north.xlsx south.csv --recipe regression --target dose") == 0
     assert check_result("simulation-2") == {} and Path("simulation").read_text() == "earlier"
-    found = re.search(r"^age +(\S+) +(\S+)", capsys.readouterr().out, re.MULTILINE).groups()
+    adjusted, found = re.findall(r"^age +(\S+) +(\S+)", capsys.readouterr().out, re.MULTILINE)
+    within = rows - rows.groupby(np.arange(len(rows)) < 200).transform("mean")
+    assert float(adjusted[0]) == pytest.approx(stats.linregress(within.age, within.dose).slope, rel=0.001)
     fit = stats.linregress(rows.age, rows.dose)
     assert [*map(float, found)] == pytest.approx([fit.slope, fit.stderr], rel=0.001)
 

@@ -6,6 +6,7 @@ import lzma
 import os
 import re
 import subprocess
+import sys
 import tempfile
 from collections.abc import Iterator
 from contextlib import closing
@@ -29,7 +30,8 @@ def workspace(monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
     with tempfile.TemporaryDirectory() as name:
         os.chmod(name, 0o755)
         monkeypatch.chdir(name)
-        monkeypatch.setenv("PATH", f"{package_programs(Path(name, 'bin'))}:{os.environ['PATH']}")
+        programs = package_programs(Path(name, "bin"))
+        monkeypatch.setenv("PATH", f"{programs}:{Path(sys.executable).parent}:{os.environ['PATH']}")
         Path("examples").symlink_to(TREE / "examples")
         yield
 

@@ -147,12 +147,24 @@ def number_or_text(cell: str) -> float | str:
         return cell
 
 
+def assert_words_kept(old: str, new: str) -> None:
+    """Assert that a text has only gained words. In a summary, calibration has replaced accuracy, which tables keep."""
+    old = re.sub(r"and accuracy [\d.]+ \(95% CI [^)]*\)", "", old)
+    remaining = iter(new.replace(",", "").split())
+    lost = [word for word in old.replace(",", "").split() if word not in remaining]
+    assert not lost, f"from {' '.join(lost[:20])!r} in: {new}"
+
+
 def assert_kept(old: Any, new: Any, path: str = "") -> None:
     """Assert that the new value has everything of the old one. It may have more keys, and numbers may differ by rounding."""
     if isinstance(old, dict):
         assert isinstance(new, dict) and old.keys() <= new.keys(), path
         for key in old:
             assert_kept(old[key], new[key], f"{path}/{key}")
+    elif path.endswith("/notes"):
+        assert set(old) <= set(new), path
+    elif path == "/summary":
+        assert_words_kept(old, new)
     elif isinstance(old, list):
         assert len(new) == len(old), path
         for index, pair in enumerate(zip(old, new)):
@@ -298,7 +310,7 @@ class Trial(Machine):
         return {
             "estimate": estimate,
             "coefficients": coefficients,
-            "reports": [re.sub("<[^>]*>", " ", report).split() for report in reports],
+            "reports": [re.sub("<[^>]*>", " ", report) for report in reports],
             "sql": {name: self.predict_in_sql(name) for name in ("table", "cost", *REGRESSIONS)},
         }
 
@@ -493,10 +505,18 @@ def test_yes_agrees_to_a_change_and_records_it(trial: Trial, resumed: object) ->
 
 
 @pytest.mark.since("0.5.0")
-@pytest.mark.parametrize("result", ["estimate", "coefficients", "reports", "sql"])
+@pytest.mark.parametrize("result", ["estimate", "coefficients", "sql"])
 def test_a_study_has_the_same_results(before: Observed, after: Observed, result: str) -> None:
     assert len(set(re.findall(r"\d\.\d{3}", json.dumps(before.study[result])))) > 4, "the result has no figures"
     assert_kept(before.study[result], after.study[result])
+
+
+@pytest.mark.since("0.5.0")
+def test_a_report_keeps_its_words_and_figures(before: Observed, after: Observed) -> None:
+    for old, new in zip(before.study["reports"], after.study["reports"], strict=True):
+        assert len(set(re.findall(r"\d\.\d{3}", old))) > 4, "the report has no figures"
+        assert "because the workload was created before version 0.6.0" in new
+        assert_words_kept(old, new)
 
 
 @pytest.mark.since("0.5.0")

@@ -5,6 +5,7 @@ export const NON_METRICS = ['num_examples', 'pooled_cases', 'auc_is_mean', 'effe
 
 export const METRIC_LABELS = new Map([
   ['auc', 'AUC'],
+  ['auc_within_sites', 'AUC within sites'],
   ['mae', 'MAE'],
   ['token_accuracy', 'token accuracy'],
   ['exact_match', 'exact match'],

@@ -420,19 +420,18 @@ export interface Accepted {
   keys_verified?: boolean | null; // null: not reported
 }
 
-// The newest measures of an Island, beside those of all Islands of its session.
-// One estimate of a version's performance, worded and drawn by the coordinator as in the study report.
 export interface Fit {
   title: string;
   summary: string;
   notes: string[];
-  table: string[][];
+  quoted_table: string[][];
   plot: string | null;
   pooled_table: string[][] | null; // present if the table and the plot are adjusted for site
   coefficients: Record<string, string | number | null>[];
   adjusted?: Fit['coefficients'];
 }
 
+// One estimate of a version's performance, worded and drawn by the coordinator as in the study report.
 export interface Estimate {
   apparent?: boolean;
   at: string;

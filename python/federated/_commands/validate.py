@@ -63,8 +63,10 @@ def show(estimate: Mapping[str, Any]) -> None:
     header, *rows = estimate["table"]
     say(f"{estimate['title']}: {estimate['summary']}.", estimate["method"])
     # The report has the other columns.
-    notes = [note for note in estimate["notes"] if "skill" in header[:6] or not note.startswith("Skill ")]
-    say("", *str(Table(dict(zip(header[:6], row, strict=False)) for row in rows)).splitlines(), "", *notes)
+    shown = sorted(header, key=lambda name: name not in ("site", "rows", "AUC", "observed/expected"))[:6]
+    notes = [note for note in estimate["notes"] if "skill" in shown or not note.startswith("Skill ")]
+    table = Table({name: row[header.index(name)] for name in shown} for row in rows)
+    say("", *str(table).splitlines(), "", *notes)
 
 
 def command(arguments: list[str]) -> int:

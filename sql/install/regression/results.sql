@@ -147,7 +147,8 @@ CREATE OR REPLACE FUNCTION federated.fit_displays(fit jsonb, options jsonb) RETU
 LANGUAGE sql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
-	SELECT jsonb_build_object('table', federated.coefficient_table(coalesce(adjusted, pooled), ratio),
+	SELECT jsonb_build_object('table', federated.coefficient_table(fit -> 'coefficients', ratio),
+		'quoted_table', federated.coefficient_table(coalesce(adjusted, pooled), ratio),
 		'plot', federated.coefficient_plot(coalesce(adjusted, CASE WHEN is_cox THEN pooled ELSE pooled - 0 END), ratio),
 		'pooled_table', CASE WHEN adjusted IS NOT NULL AND NOT is_cox
 							 THEN federated.coefficient_table(pooled, ratio) END)
@@ -156,7 +157,8 @@ AS $$
 		 jsonb_extract_path_text(options, 'design', 'ratio') ratio, texteq(options ->> 'family', 'cox') is_cox
 $$;
 COMMENT ON FUNCTION federated.fit_displays(jsonb, jsonb) IS
-	'Return the table and the plot of the estimates to quote, and the pooled table if those are adjusted for site';
+	'Return the table and the plot of the estimates to quote, and the pooled table if those are adjusted for site.'
+	' The key "table" is always the pooled model, per unit';
 
 CREATE OR REPLACE FUNCTION federated.fit_summary(version federated.model_versions) RETURNS jsonb
 LANGUAGE plpgsql STABLE
@@ -202,7 +204,8 @@ AS $$
 	SELECT concat('<section>', federated.html(fit ->> 'title', 'h2'), federated.html((fit ->> 'summary') || '.', 'p'),
 		(SELECT string_agg(federated.html(note, 'p'), '') FROM jsonb_array_elements_text(fit -> 'notes') note),
 		CASE WHEN fit ->> 'pooled_table' IS NOT NULL THEN '<h3>Adjusted for site (quote these)</h3>' END,
-		'<figure class="wide">' || (fit ->> 'plot') || '</figure>', federated.html_table(fit -> 'table', 'figures'),
+		'<figure class="wide">' || (fit ->> 'plot') || '</figure>',
+		federated.html_table(fit -> 'quoted_table', 'figures'),
 		'<h3>Pooled, as used for predictions</h3>'
 			|| federated.html_table(nullif(fit -> 'pooled_table', 'null'), 'figures'), '</section>')
 	WHERE fit IS NOT NULL
@@ -227,7 +230,7 @@ SET search_path = pg_catalog, pg_temp
 AS $$
 	SELECT concat_ws(E'\n\n', federated.markdown_prose(format('%s: %s.', fit ->> 'title', fit ->> 'summary')),
 		CASE WHEN fit ->> 'pooled_table' IS NOT NULL THEN 'Adjusted for site (quote these):' END,
-		federated.markdown_table(fit -> 'table'),
+		federated.markdown_table(fit -> 'quoted_table'),
 		E'Pooled, as used for predictions:\n\n' || federated.markdown_table(nullif(fit -> 'pooled_table', 'null')),
 		(SELECT string_agg('- ' || federated.markdown_prose(n), E'\n')
 		 FROM jsonb_array_elements_text(fit -> 'notes') n))

@@ -97,10 +97,10 @@ BEGIN
 		RETURN '<p>Only the workload''s owner and administrators can see the cohort.</p>';
 	END IF;
 	RETURN (
-		SELECT '<p>Each site reported these counts when it last agreed or changed its file.'
+		SELECT '<p>Each site reported these counts when it last agreed or changed its file.</p>'
 			|| CASE WHEN version.converged IS NULL THEN ''
-			   ELSE ' Where the fit had other rows than those, only the number of fitted rows is shown.' END
-			|| '</p>' || federated.html_table(
+			   ELSE '<p>Where the fit had other rows than those, only the number of fitted rows is shown.</p>' END
+			|| federated.html_table(
 			'[["site", "trained this version", "rows", "left out", "outcomes", "missing cells by column"]]'::jsonb || coalesce(jsonb_agg(array_replace(ARRAY[
 				site, CASE WHEN t.site IS NOT NULL THEN federated.site_label('yes', t.members)
 						   WHEN is_known OR i.registered_at > version.created_at THEN 'no' ELSE 'unknown' END,

@@ -80,7 +80,9 @@ AS $$
 						AND estimate #> '{overall,metrics}' ?| '{auc,concordance}'
 						THEN ' (of unknown reliability: the number of events was not shared)' END)
 	FROM (SELECT * FROM federated.shown_metrics(estimate) m
-		  WHERE estimate ->> 'kind' = 'leave_one_site_out' OR estimate #> '{overall,metrics}' ? m.metric ORDER BY m.place LIMIT 2) m
+		  WHERE estimate ->> 'kind' = 'leave_one_site_out' OR estimate #> '{overall,metrics}' ? m.metric
+		  -- Accuracy flatters a model of a rare outcome, so calibration takes its place.
+		  ORDER BY m.metric NOT IN ('concordance', 'auc', 'observed_over_expected'), m.place LIMIT 2) m
 $$;
 COMMENT ON FUNCTION federated.estimate_summary(jsonb) IS
 	'State the two main figures of an estimate. For left-out sites these are ranges, because sites differ by more than chance';

@@ -740,6 +740,11 @@ sub study
 	$fit->{coefficients}[1]{low} or die 'the study has no coefficients with intervals';
 	delete @$_{qw(plot plots)} for $fit, @$estimates;
 	my $report = $self->fed->sql("SELECT federated_report($self->{validated})") =~ s{<(style|svg)\b.*?</\1>}{}gsr;
+
+	# A summary's second figure is accuracy in 0.5.0, and calibration later. The tables have both.
+	my $second = qr{(?:, within sites [\d.]+,)? and (?:accuracy|observed/expected) [\d.]+ \(95% CI [^)]*\)};
+	$_->{summary} =~ s/$second// for @$estimates;
+	$report =~ s/$second//g;
 	return { estimates => $estimates, regression => $fit, report => [ grep { /\S/ } split /<[^>]*>/, $report ] };
 }
 
@@ -749,7 +754,9 @@ sub keeps_study
 	my ($old, $new) = ($self->{study}, $self->study);
 
 	is_deeply([ broken($old->{$_}, $new->{$_}) ], [], "$name: the study keeps its $_") for qw(estimates regression);
-	is_deeply($new->{report}, $old->{report}, "$name: and its report has the same text");
+	my @lost = @{ $old->{report} };
+	for my $text (@{ $new->{report} }) { shift @lost if @lost && $text eq $lost[0] }
+	is($lost[0], undef, "$name: and its report keeps all its text, in order");
 	return;
 }
 

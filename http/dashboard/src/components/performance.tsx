@@ -51,12 +51,13 @@ export function Coefficients({ workloadId, workload, number }: Subject) {
   const fit = useValidation(workloadId, number)?.regression;
   if (!fit) return null;
   const method = `${fit.title}${fit.pooled_table ? ', adjusted for site' : ''}.`;
+  const plots = fit.plot ? [{ title: 'Forest plot', svg: fit.plot }] : [];
   const saveCsv = () =>
     save(new Blob([coefficientsCsv(fit)], { type: 'text/csv' }), `${fileName(workload)}-${number}-coefficients.csv`);
   return (
     <Panel id="coefficients" title="Coefficients" note={fit.summary}>
       <div class="coefficients">
-        <Figures estimate={{ ...fit, method, plots: fit.plot ? [{ title: 'Forest plot', svg: fit.plot }] : [] }} />
+        <Figures estimate={{ ...fit, method, plots, table: fit.quoted_table }} />
         {fit.pooled_table && (
           <details class="estimate">
             <summary>Pooled, as used for predictions</summary>
