@@ -12,7 +12,7 @@ from scipy.special import expit
 from test_regression import OUTCOMES, assert_pooled, options_of, patients, pooled, read  # noqa: F401 - a fixture
 
 from federated.recipes import Examples, new_training, recipe_of
-from federated.recipes.regression.ballot import read_adjusted
+from federated.recipes.regression.ballot import Ballot, read_adjusted
 from federated.recipes.regression.residuals import log_chi_square_tail
 from federated.recipes.regression.rounds import SiteRound
 from federated.recipes.regression.state import ADJUSTED, TENSOR, empty_tensor, read_state, unpack
@@ -230,3 +230,8 @@ def test_no_effect_is_significant_in_one_of_twenty_studies(kind):
     naive, adjusted = false_positive_rates(kind, 1000)
     print(f"{kind}: pooled {naive:.1%}, adjusted {adjusted:.1%}")
     assert naive > 0.15 and 0.03 <= adjusted <= 0.08
+
+
+def test_a_withholding_site_states_nothing_about_its_rows(fit):
+    summary = fit(visits().loc[:0], options_of("poisson", group="id"), consents=False)
+    assert {read_adjusted(model, 4)[1] for model in summary["history"]} == {Ballot(votes=1)}

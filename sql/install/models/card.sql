@@ -195,7 +195,7 @@ AS $$
 		(SELECT 'Evaluated by ' || max(islands) || '.' FROM measured WHERE original),
 		'On the central test set: ' || federated.evaluation_text(facts -> 'held_out'),
 		(SELECT E'### Later evaluations\n\nThe study report marks those that have too few events to be quoted.\n\n'
-				'| Date | Session | Owner | Islands | Evaluation |\n|---|---|---|---|---|\n'
+			|| E'| Date | Session | Owner | Islands | Evaluation |\n|---|---|---|---|---|\n'
 			|| string_agg(format('| %s | %s | %s | %s | %s |', federated.card_time(e ->> 'at'), federated.markdown(e ->> 'session'),
 					federated.markdown(e ->> 'owner'), coalesce(islands, 'not shown'),
 					federated.evaluation_text(e -> 'metrics', federated.has_noisy_metrics(facts))), E'\n' ORDER BY place)

@@ -76,10 +76,12 @@ class SiteRound:
         return float(new.loss / len(self.rows)) if new.status == FitStatus.RUNNING and not new.overflow else None
 
     def vote(self) -> Ballot:
+        if not self.consents:
+            return Ballot(votes=1)
         y = self.design.outcome(self.rows)[0]
         is_informative = np.ptp(y) > 0 if self.design.family == "logistic" else y.any()
         has_groups = bool(self.design.given.get("group")) or self.persons.max() + 1 < len(y)
-        return Ballot(1, self.consents, self.needs_crowd, float(self.consents and is_informative), has_groups)
+        return Ballot(1, 1, self.needs_crowd, float(is_informative), has_groups)
 
     def adjust(self, tensors: Mapping[str, Array], pooled: State) -> tuple[State | None, Ballot]:
         """Return the next state of the adjusted fit, or None to mirror the pooled one, and the site's ballot."""
