@@ -4,18 +4,30 @@
  */
 #include "common/hasher.h"
 
+#include <pthread.h>
 #include <stdlib.h>
 #include <string.h>
 
-struct FedHasher
+/* One batch. While a thread works on it, nothing else touches it. */
+typedef struct Job
 {
 	FedSha256Lanes lanes;
 	FedSha256  *context;
+	FedBatch	batch;
+	uint8_t    *hashes;
+	bool		failed;
+} Job;
+
+struct FedHasher
+{
+	Job			job;
+	pthread_t	thread;
+	bool		has_thread;
 	size_t		batch_bytes;
 	uint64_t	unhashed;		/* bytes, including those in the buffer */
-	uint8_t    *next_hash;
 	size_t		buffered;
-	uint8_t		buffer[];
+	size_t		offset;			/* of the buffer that is being filled; the thread reads the other one */
+	uint8_t		buffers[];
 };
 
 static size_t
@@ -28,12 +40,12 @@ FedHasher *
 fed_hasher_with(FedSha256Lanes lanes, uint64_t bytes, uint8_t *hashes)
 {
 	size_t		batch_bytes = smaller(bytes, (lanes != NULL ? FED_BATCH_SLICES : 1) * FED_SLICE_BYTES);
-	FedHasher  *hasher = malloc(sizeof(FedHasher) + batch_bytes);
+	FedHasher  *hasher = malloc(sizeof(FedHasher) + 2 * batch_bytes);
 
 	if (hasher == NULL)
 		return NULL;
-	*hasher = (FedHasher) {lanes, fed_sha256_new(), batch_bytes, bytes, hashes, 0};
-	if (hasher->context != NULL)
+	*hasher = (FedHasher) {{lanes, fed_sha256_new(), .hashes = hashes}, .batch_bytes = batch_bytes, .unhashed = bytes};
+	if (hasher->job.context != NULL)
 		return hasher;
 	free(hasher);
 	return NULL;
@@ -45,11 +57,22 @@ fed_hasher_new(uint64_t bytes, uint8_t *hashes)
 	return fed_hasher_with(fed_sha256_lanes_best(), bytes, hashes);
 }
 
+static bool
+await_job(FedHasher *hasher)
+{
+	if (hasher->has_thread)
+		pthread_join(hasher->thread, NULL);
+	hasher->has_thread = false;
+	return !hasher->job.failed;
+}
+
 void
 fed_hasher_free(FedHasher *hasher)
 {
-	if (hasher != NULL)
-		fed_sha256_free(hasher->context);
+	if (hasher == NULL)
+		return;
+	(void) await_job(hasher);
+	fed_sha256_free(hasher->job.context);
 	free(hasher);
 }
 
@@ -59,17 +82,36 @@ whole_slice(void *data, size_t slice)
 	return (const uint8_t *) data + slice * FED_SLICE_BYTES;
 }
 
-static bool
-hash_batch(FedHasher *hasher, const uint8_t *data, size_t len)
+static void *
+run_job(void *arg)
 {
-	const FedBatch batch = {len, FED_SLICE_BYTES, FED_SLICE_BYTES, whole_slice, (void *) data};
+	Job		   *job = arg;
 
-	if (!fed_sha256_batch(&batch, hasher->lanes, hasher->context, hasher->next_hash))
+	job->failed = !fed_sha256_batch(&job->batch, job->lanes, job->context, job->hashes);
+	job->hashes += fed_slice_count(job->batch.bytes) * FED_SHA256_BYTES;
+	return NULL;
+}
+
+/*
+ * A sender fills the socket's buffer long before a batch is hashed, and then stalls. So a thread takes the batch,
+ * unless it is the last one or lies in the caller's memory.
+ */
+static bool
+hash_batch(FedHasher *hasher, const uint8_t *data, size_t len, bool in_place)
+{
+	if (!await_job(hasher))
 		return false;
-	hasher->next_hash += fed_slice_count(len) * FED_SHA256_BYTES;
+	hasher->job.batch = (FedBatch) {len, FED_SLICE_BYTES, FED_SLICE_BYTES, whole_slice, (void *) data};
 	hasher->unhashed -= len;
 	hasher->buffered = 0;
-	return true;
+	if (!in_place && hasher->unhashed > 0 && pthread_create(&hasher->thread, NULL, run_job, &hasher->job) == 0)
+	{
+		hasher->has_thread = true;
+		hasher->offset = hasher->batch_bytes - hasher->offset;
+		return true;
+	}
+	run_job(&hasher->job);
+	return !hasher->job.failed;
 }
 
 bool
@@ -82,11 +124,12 @@ fed_hasher_add(FedHasher *hasher, const uint8_t *data, size_t len, FedError *err
 		size_t		batch = smaller(hasher->unhashed, hasher->batch_bytes);
 		size_t		taken = smaller(len, batch - hasher->buffered);
 		bool		in_place = taken == batch;
+		uint8_t    *buffer = hasher->buffers + hasher->offset;
 
 		if (!in_place)
-			memcpy(hasher->buffer + hasher->buffered, data, taken);
+			memcpy(buffer + hasher->buffered, data, taken);
 		hasher->buffered += taken;
-		if (hasher->buffered == batch && !hash_batch(hasher, in_place ? data : hasher->buffer, batch))
+		if (hasher->buffered == batch && !hash_batch(hasher, in_place ? data : buffer, batch, in_place))
 			return fed_digest_error(err);
 		data += taken;
 		len -= taken;

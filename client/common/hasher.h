@@ -3,7 +3,8 @@
  *		The SHA-256 of each slice of a vector, computed while its bytes go by.
  *
  * Where the CPU hashes a batch of slices faster than one after the other, the
- * hasher collects them. It copies nothing that arrives as a whole batch.
+ * hasher collects them, and hashes one batch in a thread while the next arrives.
+ * It copies nothing that arrives as a whole batch.
  */
 #ifndef FED_COMMON_HASHER_H
 #define FED_COMMON_HASHER_H
@@ -26,7 +27,7 @@ extern FedHasher *fed_hasher_with(FedSha256Lanes lanes, uint64_t bytes, uint8_t 
 /* The next bytes, cut anywhere. Bytes beyond the vector are an error. */
 extern bool fed_hasher_add(FedHasher *hasher, const uint8_t *data, size_t len, FedError *err);
 
-/* NULL is allowed. */
+/* NULL is allowed. Call this before freeing the hashes, which a thread may still be writing. */
 extern void fed_hasher_free(FedHasher *hasher);
 
 /* The hashes of the slices of a vector that is in memory (or mapped); malloc'd. NULL, and err filled, on failure. */

@@ -8,7 +8,7 @@
 #include "check.h"
 #include "common/hasher.h"
 
-#define LONGEST ((FED_BATCH_SLICES + 3) * FED_SLICE_BYTES + 4)
+#define LONGEST ((3 * FED_BATCH_SLICES + 3) * FED_SLICE_BYTES + 4)
 
 static uint8_t vector[LONGEST];
 
@@ -54,6 +54,17 @@ hashes_both_ways(uint64_t bytes, size_t part_bytes)
 	return hashes_in_parts(NULL, bytes, part_bytes) && hashes_in_parts(fed_sha256_lanes_avx2(), bytes, part_bytes);
 }
 
+static bool
+finishes_when_abandoned(uint8_t *hashes)
+{
+	FedHasher  *hasher = fed_hasher_with(NULL, LONGEST, memset(hashes, 0, FED_SHA256_BYTES));
+	bool		ok = fed_hasher_add(hasher, vector, 1, NULL) &&
+		fed_hasher_add(hasher, vector + 1, FED_SLICE_BYTES, NULL);
+
+	fed_hasher_free(hasher);
+	return ok && are_right(hashes, FED_SLICE_BYTES);
+}
+
 int
 main(void)
 {
@@ -69,6 +80,7 @@ main(void)
 	check(hashes_both_ways(LONGEST, LONGEST), "all at once");
 	hashes = fed_hash_slices(vector, LONGEST, NULL, NULL);
 	check(are_right(hashes, LONGEST), "a vector in memory");
+	check(finishes_when_abandoned(hashes), "freeing a hasher waits for its thread");
 	free(hashes);
 	return checks_done();
 }
