@@ -30,13 +30,14 @@ LANGUAGE c VOLATILE STRICT AS 'MODULE_PATHNAME', 'federated_start_aggregators';
 COMMENT ON FUNCTION federated.start_aggregators(bigint, integer) IS
 	'Start helpers for a round unless the caller''s still run; returns how many';
 
--- Small enough that everybody has some, and that the last is soon done.
+-- Small enough that everybody has some, and that the last is soon done. Eight slices are hashed at once.
 CREATE OR REPLACE FUNCTION federated.chunk_size(total integer) RETURNS integer
 LANGUAGE sql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
 	SELECT least(federated.setting('aggregation_chunk')::integer,
-				 CASE federated.aggregators() WHEN 1 THEN total ELSE ceil(total / (4.0 * federated.aggregators()))::integer END)
+				 CASE WHEN processes = 1 THEN total WHEN share > 8 THEN share / 8 * 8 ELSE share END)
+	FROM federated.aggregators() processes, CAST(ceil(total / (4.0 * processes)) AS integer) share
 $$;
 COMMENT ON FUNCTION federated.chunk_size(integer) IS 'Slices per chunk of a result of so many slices';
 
