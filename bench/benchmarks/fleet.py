@@ -1,11 +1,12 @@
 """100,000 paced devices train 20 rounds of 100, while three sites train another workload and the dashboard is open.
 
-Every device enrolls through its group, stays online, and returns when it is told to. Timeouts are the defaults.
+Every device enrolls through its group. Then it stays online, and returns when it is told to.
+Timeouts are the defaults.
 """
 
 import heapq
-import json
 import statistics
+import sys
 import threading
 import time
 from collections import defaultdict
@@ -16,6 +17,7 @@ from lib.devices import App, Claims, Gateway
 from lib.federation import Federation
 from lib.main import Bench
 from lib.report import Report
+from lib.timing import seconds_of
 
 POLL_SECONDS = 20
 
@@ -46,9 +48,14 @@ class Fleet:
             began = time.monotonic()
             self.devices.append(self.app.enroll(f"app.{number}"))
             seconds.append(time.monotonic() - began)
+            if len(seconds) % (count // 20) == 0:
+                print(f"fleet: {len(seconds):,} devices enrolled in {sum(seconds):.0f} s", file=sys.stderr)
+        return seconds
+
+    def go_online(self) -> None:
+        for number in range(len(self.devices)):
             heapq.heappush(self.queue, (time.monotonic(), number))
             self.serve_due()
-        return seconds
 
 
 def train_sites(app: App, done: threading.Event) -> list[float]:
@@ -73,7 +80,7 @@ def watch(app: App, session: str, done: threading.Event) -> tuple[dict[str, list
         for name, (every, arguments) in calls.items():
             if tick % every == 0:
                 began = time.monotonic()
-                largest = max(largest, len(json.dumps(gateway.call(app.admin, name, *arguments))))
+                largest = max(largest, len(str(gateway.call(app.admin, name, *arguments))))
                 seconds[name].append(time.monotonic() - began)
         tick += 1
     return seconds, largest
@@ -108,6 +115,7 @@ def run(bench: Bench, report: Report) -> None:
         enrollments = fleet.enroll(devices)
         report.figure("enrollment, first tenth", enrollments[: devices // 10])
         report.figure("enrollment, last tenth", enrollments[-devices // 10 :])
+        report.figure("all devices come online", [seconds_of(fleet.go_online)])
         fleet.delays, began = [], time.monotonic()
         session = train(app, fleet, rounds, cohort, report)
         seconds, document = time.monotonic() - began, fed.value("SELECT federated_session(%s)", session)

@@ -3,17 +3,22 @@
 import base64
 import json
 import time
+from collections.abc import Sequence
 from typing import Any
 
 import numpy
+from psycopg.postgres import types
+from psycopg.pq import ExecStatus
+from psycopg.pq.abc import PGresult
 
 from lib.federation import Federation
 
 PARAMETERS = 5000
 DELTA = (numpy.random.default_rng(0).standard_normal(PARAMETERS) / 100).astype("<f4").tobytes()
 METRICS = '{"evaluation": {"loss": 0.5, "accuracy": 0.8}, "training": {"loss": 0.4}}'
-REQUEST = """SELECT set_config('role', %s, true), set_config('request.jwt.claims', %s, true),
-                    set_config('request.path', %s, true), set_config('request.headers', %s, true)"""
+REQUEST = """SELECT set_config('role', $1, true), set_config('request.jwt.claims', $2, true),
+                    set_config('request.path', $3, true), set_config('request.headers', $4, true)"""
+JSON_TYPES = (types["json"].oid, types["jsonb"].oid)
 Claims = dict[str, Any]
 
 
@@ -26,23 +31,48 @@ def cpu_seconds(pid: int) -> float:
     return time.clock_gettime((~pid << 3) | 2)
 
 
+def checked(result: PGresult) -> PGresult:
+    if result.error_message:
+        raise RuntimeError(result.error_message.decode())
+    return result
+
+
 class Gateway:
     """Stands in for one of PostgREST's connections."""
 
     def __init__(self, fed: Federation) -> None:
         self.connection = fed.cluster.connect("federated_authenticator")
-        self.connection.prepare_threshold = 0
+        self.statements: dict[str, bytes] = {}
+
+    def transact(self, *queries: tuple[str, Sequence[object]]) -> PGresult:
+        """Return the last result of a pipeline. This uses libpq directly, as cursors cost more than a poll does."""
+        link = self.connection.pgconn
+        link.nonblocking = 0
+        link.enter_pipeline_mode()
+        for text, values in queries:
+            if text not in self.statements:
+                self.statements[text] = b"statement%d" % len(self.statements)
+                link.send_prepare(self.statements[text], text.encode())
+            formats = [int(isinstance(one, bytes)) for one in values]
+            sent = [one if one is None or isinstance(one, bytes) else str(one).encode() for one in values]
+            link.send_query_prepared(self.statements[text], sent, formats, int("model_slice" in text))
+        link.pipeline_sync()
+        results: list[PGresult] = []
+        while not results or results[-1].status != ExecStatus.PIPELINE_SYNC:
+            if result := link.get_result():
+                results.append(checked(result))
+        link.exit_pipeline_mode()
+        return results[-2]
 
     def call(self, claims: Claims, name: str, *arguments: object, **headers: object) -> Any:
         sent = {"user-agent": "bench"} | {f"x-federated-{key}": str(value) for key, value in headers.items()}
-        values = [one if one is None or isinstance(one, bytes) else str(one) for one in arguments]
-        with self.connection.pipeline():
-            self.connection.execute(REQUEST, [claims["role"], json.dumps(claims), f"/rpc/{name}", json.dumps(sent)])
-            self.connection.execute("SELECT federated.pre_request()")
-            result = self.connection.execute(
-                f"SELECT federated_api.{name}({', '.join(['%s'] * len(values))})", values, binary=name == "model_slice"
-            )
-        return result.fetchall()[0][0]
+        result = self.transact(
+            (REQUEST, [claims["role"], json.dumps(claims), f"/rpc/{name}", json.dumps(sent)]),
+            ("SELECT federated.pre_request()", []),
+            (f"SELECT federated_api.{name}({', '.join(f'${n + 1}' for n in range(len(arguments)))})", arguments),
+        )
+        value = result.get_value(0, 0)
+        return json.loads(value) if value and result.ftype(0) in JSON_TYPES else value
 
     def perform(self, claims: Claims, task: dict[str, Any]) -> None:
         self.call(claims, "model", task["version_id"])
