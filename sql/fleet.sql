@@ -95,7 +95,7 @@ SELECT test.until_null(:'sid');
 SELECT cardinality(test.drawn(:'sid'));
 DO $$
 BEGIN
-	UPDATE federated.heartbeats h SET due_at = now() + CASE d.n WHEN 1 THEN interval '-1 min' ELSE '10 s' END
+	UPDATE federated.heartbeats h SET due_at = now() + CASE d.n WHEN 1 THEN interval '3 s' ELSE '19 s' END
 	FROM test.devices d WHERE d.id = h.island_id AND d.n <= 2;
 	PERFORM test.until_null(id) FROM federated.sessions WHERE name = 'fleet';
 END $$;

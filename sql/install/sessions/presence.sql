@@ -45,8 +45,8 @@ SET enable_seqscan = off SET plan_cache_mode = force_generic_plan SET jit = off
 AS $$
 DECLARE
 	since CONSTANT timestamptz := statement_timestamp() - timeout;
-	-- A device that has missed its time is not late yet, but it has probably been switched off.
-	due_from CONSTANT timestamptz := statement_timestamp() - CASE WHEN due_within IS NULL THEN timeout ELSE '2 s' END;
+	-- A device that returns before the draw commits finds no task, and the round would wait for its next turn.
+	due_from CONSTANT timestamptz := statement_timestamp() + coalesce(due_within / 5, -timeout);
 	due_by CONSTANT timestamptz := coalesce(statement_timestamp() + due_within, 'infinity');
 	online bigint[];
 	spare bigint[];
