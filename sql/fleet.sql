@@ -87,7 +87,7 @@ SET LOCAL federated.poll_rate = 0;
 SELECT federated.next_poll_slot() <= clock_timestamp();
 ROLLBACK;
 
--- Sleeping devices are not late. A round replaces a decliner by one that is due soon, not by one that is overdue
+-- Sleeping devices are not late. A decliner's replacement is due soon, but not so soon that it could miss the draw
 UPDATE federated.heartbeats SET last_seen = now() - interval '1 day', due_at = now() + interval '1 hour';
 SELECT (test.drawn(:'sid'))[1] AS decliner \gset
 SELECT test.device('app.' || :decliner, format('decline_task(%s, ''busy'')', test.round(:'sid')));
