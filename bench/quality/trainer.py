@@ -39,10 +39,11 @@ def our_epoch(training: dict[str, Any], conversations: list[Any]) -> Callable[[]
 def peer_epoch(folder: str, conversations: list[Any], options: dict[str, Any]) -> Callable[[], Any]:
     from datasets import Dataset
     from peft import LoraConfig
-    from trl import SFTConfig, SFTTrainer
+    from trl.trainer.sft_config import SFTConfig
+    from trl.trainer.sft_trainer import SFTTrainer
 
     rows = Dataset.from_list([{"prompt": messages[:-1], "completion": messages[-1:]} for messages in conversations])
-    quiet = {"report_to": "none", "save_strategy": "no", "logging_strategy": "no", "disable_tqdm": True}
+    quiet: dict[str, Any] = {"report_to": "none", "save_strategy": "no", "logging_strategy": "no", "disable_tqdm": True}
     config = SFTConfig(tempfile.mkdtemp(), per_device_train_batch_size=BATCH_SIZE, num_train_epochs=1, use_cpu=True, **quiet, **options)
     adapter = LoraConfig(r=8, lora_alpha=16, target_modules="all-linear", task_type="CAUSAL_LM")
     train: Callable[[], Any] = SFTTrainer(folder, config, train_dataset=rows, peft_config=adapter).train
