@@ -167,6 +167,39 @@ test('on a desktop, a creator trains on the tables of two sites', async ({ page,
   }
 });
 
+// The odds are 1 to 4 in the north and 4 to 1 in the south, whatever the dose. But the south gives it more often.
+function confounded(isSouth: boolean): string {
+  const row = (n: number) => `${Number(n < 20 !== isSouth)},${(n % 5 === 0) !== isSouth ? 'yes' : 'no'}\n`;
+  return `dose,outcome\n${Array.from({ length: 100 }, (_, n) => row(n)).join('')}`;
+}
+
+test('a regression leads with the odds ratios that are adjusted for site', async ({ page, machine }) => {
+  const lead = machine('lead');
+  lead.write('sample.csv', confounded(false));
+  await openAs(page, 'admin', '/training/');
+  await page.getByRole('radio', { name: 'Odds ratios' }).check();
+  await createWorkload(page, lead);
+  for (const name of SITES) {
+    const { commands, code } = await invite(page, name);
+    const site = machine(name);
+    site.write('data.csv', confounded(name === 'south'));
+    site.start(`${commands[0]} --yes --compare no`, code);
+  }
+  await expect(page.getByText('2 of 2 Islands ready')).toBeVisible();
+  await step(page).getByRole('button').click();
+  await expect(page.getByText('2 Islands can take part now: north and south.')).toBeVisible();
+  await expect(page.getByLabel(/learning rate|local epochs/i)).toHaveCount(0);
+  await page.getByRole('button', { name: 'Start the session' }).click();
+
+  const panel = page.getByRole('region', { name: 'Coefficients' });
+  await expect(panel).toContainText('the site confounds the pooled estimates');
+  await panel.getByText('Pooled, as used for predictions').click();
+  await expect(panel.getByRole('row', { name: /^dose/ })).toContainText([/1\.000/, /4\.516/]); // (68 / 32)²
+  await expectGoodLooks(page, 'regression');
+  const file = await downloaded(page, panel.getByRole('button', { name: 'Save the coefficients as CSV' }));
+  expect(file.bytes.toString()).toMatch(/,adjusted_ratio,.*,4\.515/s);
+});
+
 test('a creator protects each patient', async ({ page, machine }) => {
   const lead = machine('lead');
   lead.write('sample.csv', patients(80).trimEnd().split('\n').map((row, n) => `${n ? `P${n >> 1}` : 'case no'},${row}\n`).join(''));
