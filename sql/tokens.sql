@@ -76,6 +76,11 @@ SELECT what, test.request(:'alice', 'SELECT 1', claims) FROM (VALUES
 	('jti that is none', test.part(:'alice', 2) || '{"jti": "x"}'), ('jti null', test.part(:'alice', 2) || '{"jti": null}'),
 	('other role', test.part(:'alice', 2) || '{"role": "federated_admin"}'), ('other subject', test.part(:'alice', 2) || '{"sub": "bob"}'),
 	('a host', test.part(:'alice', 2) || '{"host_id": "island-token"}')) v(what, claims);
+SELECT what, test.request(:'island', 'SELECT 1', test.part(:'island', 2) || change) = '1' AS accepted FROM (VALUES
+	('aud in a list', '{"aud": ["federated"]}'::jsonb), ('two audiences', '{"aud": ["federated", "x"]}'),
+	('aud as object', '{"aud": {"federated": 1}}'), ('no host', '{"host_id": null}'), ('number as sub', '{"sub": 1}'),
+	('shorter host', '{"host_id": "island"}'), ('longer host', '{"host_id": "island-token2"}'),
+	('undashed jti', jsonb_build_object('jti', replace(test.part(:'island', 2) ->> 'jti', '-', '')))) v(what, change);
 SELECT federated_issue_token('late', 'viewer', '1 second') AS late \gset
 UPDATE federated.tokens SET expires_at = now() WHERE subject = 'late';
 SELECT test.request(:'late', 'SELECT 1') AS expired;

@@ -37,6 +37,7 @@ CREATE TABLE federated.kept_estimates (
 	estimate	jsonb NOT NULL,
 	PRIMARY KEY (workload_id, version, source)
 );
+DROP FUNCTION IF EXISTS federated.check_token, federated.check_device_token;
 DROP FUNCTION IF EXISTS federated.too_few_left, federated.target_reached, federated.too_many_declined,
 	federated.eligibility, federated.session_notices, federated.record_notices, federated.objection_by_base,
 	federated.objection_by_current, federated.unevaluated_result, federated.left_out,

@@ -143,6 +143,7 @@ COMMENT ON FUNCTION federated.append_event(federated.event_chains, uuid, text, t
 CREATE OR REPLACE FUNCTION federated.append_queued(head federated.event_chains) RETURNS federated.event_chains
 LANGUAGE plpgsql VOLATILE
 SET search_path = pg_catalog, pg_temp
+SET plan_cache_mode = force_generic_plan
 AS $$
 DECLARE
 	queued federated.event_queue;

@@ -127,30 +127,27 @@ COMMENT ON FUNCTION @extschema@.federated_device_token(text, text, bigint, inter
 GRANT EXECUTE ON FUNCTION @extschema@.federated_device_token(text, text, bigint, interval) TO federated_island;
 
 -- nginx-site.conf opens the same calls to other origins.
-CREATE OR REPLACE FUNCTION federated.check_device_token(token federated.tokens) RETURNS void
+CREATE OR REPLACE FUNCTION federated.device_calls() RETURNS text[]
+LANGUAGE sql IMMUTABLE
+RETURN '{accept_workload,heartbeat,next_task,check_in,decline_task,model,model_slice,
+		 submit_update,begin_update,put_slice,commit_update,submit_evaluation}'::text[];
+COMMENT ON FUNCTION federated.device_calls() IS 'List the endpoints that a device token may call';
+
+CREATE OR REPLACE FUNCTION federated.is_device_call(path text) RETURNS boolean
+LANGUAGE sql IMMUTABLE
+RETURN (starts_with(path, '/rpc/') AND substr(path, 6) = ANY (federated.device_calls())) IS TRUE;
+COMMENT ON FUNCTION federated.is_device_call(text) IS 'Test whether a device token may request this path';
+
+CREATE OR REPLACE FUNCTION federated.refuse_device_call() RETURNS void
 LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
-DECLARE
-	calls CONSTANT text[] := '{accept_workload,heartbeat,next_task,check_in,decline_task,model,model_slice,
-							   submit_update,begin_update,put_slice,commit_update,submit_evaluation}';
-	path CONSTANT text := current_setting('request.path', true);
 BEGIN
-	IF token.parent_jti IS NOT NULL THEN
-		PERFORM FROM federated.tokens t WHERE t.jti = token.parent_jti AND t.revoked_at IS NOT NULL;
-	END IF;
-	IF token.revoked_at IS NOT NULL THEN
-		PERFORM federated.refuse_token('It has been revoked, or the device or its group was suspended.');
-	ELSIF FOUND THEN
-		PERFORM federated.refuse_token('The group''s token that issued it has been revoked.');
-	ELSIF (starts_with(path, '/rpc/') AND substr(path, 6) = ANY (calls)) IS NOT TRUE THEN
-		PERFORM federated.raise_http(ROW('42501', 'permission denied for a device token',
-										 format('It may only call %s.', array_to_string(calls, ', ')), NULL)::federated.failure);
-	END IF;
+	PERFORM federated.raise_http(ROW('42501', 'permission denied for a device token',
+		format('It may only call %s.', array_to_string(federated.device_calls(), ', ')), NULL)::federated.failure);
 END
 $$;
-COMMENT ON FUNCTION federated.check_device_token(federated.tokens) IS
-	'Answer 401 if a device token or its issuer is revoked, and 403 if the request is not a call of a device';
+COMMENT ON FUNCTION federated.refuse_device_call() IS 'Answer 403, and name the calls that a device may make';
 
 CREATE OR REPLACE FUNCTION federated.revoke_device_tokens(island federated.islands) RETURNS void
 LANGUAGE sql VOLATILE

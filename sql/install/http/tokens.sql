@@ -269,9 +269,7 @@ AS $$
 DECLARE
 	jti CONSTANT text := federated.caller_claims() ->> 'jti';
 BEGIN
-	-- Every request comes here, and a regular expression would take longer than the lookup of its token.
-	RETURN CASE WHEN jti LIKE '________-____-____-____-____________' AND ltrim(jti, '-0123456789abcdef') = ''
-					 AND length(replace(jti, '-', '')) = 32 THEN jti::uuid END;
+	RETURN CASE WHEN jti ~ '^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$' THEN jti::uuid END;
 END
 $$;
 COMMENT ON FUNCTION federated.caller_jti() IS 'Identifier of the token of the request; NULL when there is none';

@@ -41,10 +41,14 @@ COMMENT ON FUNCTION federated.resolve_buffer(jsonb, jsonb) IS 'A config whose ro
 CREATE OR REPLACE FUNCTION federated.current_round(round_id bigint, island_id bigint) RETURNS bigint
 LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
+SET enable_seqscan = off SET jit = off
 AS $$
+DECLARE
+	moved_to bigint;
 BEGIN
-	RETURN coalesce((SELECT t.round_id FROM federated.tasks t
-					 WHERE t.given_round_id = current_round.round_id AND t.island_id = current_round.island_id), current_round.round_id);
+	SELECT t.round_id INTO moved_to FROM federated.tasks t
+	WHERE t.given_round_id = current_round.round_id AND t.island_id = current_round.island_id;
+	RETURN coalesce(moved_to, round_id);
 END
 $$;
 COMMENT ON FUNCTION federated.current_round(bigint, bigint) IS

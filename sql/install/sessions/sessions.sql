@@ -47,6 +47,7 @@ COMMENT ON FUNCTION federated.visible_sessions() IS 'Sessions that the caller ma
 CREATE OR REPLACE FUNCTION federated.sees_version(version_id bigint) RETURNS boolean
 LANGUAGE plpgsql STABLE SECURITY DEFINER
 SET search_path = pg_catalog, pg_temp
+SET enable_seqscan = off SET jit = off
 AS $$
 DECLARE
 	me bigint;

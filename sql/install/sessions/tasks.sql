@@ -136,9 +136,11 @@ $$;
 COMMENT ON FUNCTION federated.owed_round(bigint, uuid, bigint) IS
 	'The oldest round to which an Island that has handed in its masked update owes a signature or shares; NULLs if there is none';
 
+-- A plan from the time of few tasks would scan them all in every poll, until the next ANALYZE.
 CREATE OR REPLACE FUNCTION federated.next_task(me federated.islands, session_id uuid, workload text) RETURNS json
 LANGUAGE plpgsql VOLATILE
 SET search_path = pg_catalog, pg_temp
+SET enable_seqscan = off SET jit = off
 AS $$
 DECLARE
 	workload_id bigint;
