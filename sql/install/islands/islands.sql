@@ -63,9 +63,11 @@ CREATE OR REPLACE FUNCTION federated.reading_island() RETURNS bigint
 LANGUAGE plpgsql STABLE SECURITY DEFINER
 SET search_path = pg_catalog, pg_temp
 AS $$
+DECLARE
+	me CONSTANT bigint := federated.caller_island();
 BEGIN
-	RETURN (SELECT i.id FROM federated.effective_islands i
-			WHERE i.id = (SELECT federated.caller_island()) AND i.suspended_at IS NULL AND i.retired_at IS NULL);
+	PERFORM FROM federated.effective_islands i WHERE i.id = me AND i.suspended_at IS NULL AND i.retired_at IS NULL;
+	RETURN CASE WHEN FOUND THEN me END;
 END
 $$;
 COMMENT ON FUNCTION federated.reading_island() IS

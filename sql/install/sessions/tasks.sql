@@ -81,7 +81,10 @@ AS $$
 DECLARE
 	attempt CONSTANT federated.secagg_attempts := federated.live_attempt(round_id);
 BEGIN
-	RETURN attempt.id IS NOT NULL AND federated.due_call(attempt, island_id, 'assigned') IS NULL
+	IF attempt.id IS NULL THEN
+		RETURN false;
+	END IF;
+	RETURN federated.due_call(attempt, island_id, 'assigned') IS NULL
 		AND EXISTS (SELECT FROM federated.tasks t WHERE t.round_id = waits_for_others.round_id AND t.state = 'dropped');
 END
 $$;
@@ -178,10 +181,11 @@ BEGIN
 	attempt := federated.live_attempt(round.id);
 	IF NOT federated.before_task(session, round, attempt, me.id) THEN
 		RETURN NULL;
+	ELSIF attempt.id IS NULL THEN
+		RETURN federated.task_document(round, session, me.id);
 	END IF;
-	RETURN federated.task_document(round, session, me.id, CASE WHEN attempt.id IS NOT NULL THEN
-		federated.secagg_document(attempt, session, round, me.id, (SELECT t.state FROM federated.tasks t
-																	WHERE t.round_id = round.id AND t.island_id = me.id)) END);
+	RETURN federated.task_document(round, session, me.id, federated.secagg_document(attempt, session, round, me.id,
+		(SELECT t.state FROM federated.tasks t WHERE t.round_id = round.id AND t.island_id = me.id)));
 END
 $$;
 COMMENT ON FUNCTION federated.next_task(federated.islands, uuid, text) IS
