@@ -306,6 +306,12 @@ def test_messages_are_sorted_by_their_local_time(account, times):
     assert account(rows, suffix="csv")[0] == {PAIR}
 
 
+def test_columns_with_spaces_are_found_or_quoted_for_the_shell(account):
+    assert account([{"Customer message": "Where?", "Agent reply": "Yes"}], suffix="csv")[0] == {PAIR}
+    with pytest.raises(FederatedError, match="Answer with 'prompt=First contact' or prompt=answer"):
+        account([{"First contact": "Where?", "answer": "Yes"}])
+
+
 def test_a_label_of_0_and_1_is_a_question(account):
     rows = [{"prompt": "Where?", "completion": answer, "label": label} for answer, label in (("Yes", 1), ("No", 0))]
     with pytest.raises(FederatedError, match=r"mark a bad answer\? Answer with label=label or label=none"):

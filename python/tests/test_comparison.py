@@ -371,7 +371,7 @@ def test_a_site_that_joined_earlier_stays_as_it_is(joined: Clinic) -> None:  # n
     assert "also trains a model on your data alone" in joined.fed(
         *resume, "--compare", "yes"
     ) and compare.pending_comparisons(joined.site)
-    assert "Version 7 is compared with training alone when the Island runs." in joined.fed("status")
+    assert "Version 7 will be compared with training alone when the Island runs." in joined.fed("status")
 
 
 def test_a_session_comes_first(joined: Clinic, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:  # noqa: F811

@@ -109,7 +109,7 @@ def test_a_row_of_data_is_not_the_header(sheet_of):
 def test_repeated_names_matter_only_when_needed(sheet_of):
     text = "Age,Complete?,Complete?\n44,yes,no\n"
     assert sheet_of(text, "age").find("age") == "Age"
-    with pytest.raises(Question, match=r"complete=Complete\? or complete=Complete\? \(2\)"):
+    with pytest.raises(Question, match=r"'complete=Complete\?' or 'complete=Complete\? \(2\)'"):
         sheet_of(text, "age").find("complete")
     assert sheet_of(text, "age", complete="Complete?").find("complete") == "Complete?"
 

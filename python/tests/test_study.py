@@ -161,7 +161,7 @@ def test_intervals_cover_the_truth(persons, cases, visits, effect):
 @pytest.mark.parametrize(
     ("persons", "gain", "verdict"),
     [
-        (60, 0, "better than 0 of the 1 sites alone, and clearly worse than none"),
+        (60, 0, "better than 0 of the 1 sites alone."),
         (60, 1, "clearly better than 1"),
         (60, -1, "clearly worse than 1"),
         (39, 1, "cannot tell whether federation would pay. The rows of one person"),
@@ -256,7 +256,7 @@ def test_folders_of_images():
     assert fed("ask simulation/ north") == 0
 
 
-def test_chat_with_one_row_for_each_message():
+def test_chat_with_one_row_for_each_message(capsys):
     from chat_bases import TEMPLATES, write_base
 
     write_base(Path("base"), TEMPLATES["turns"][0])
@@ -264,7 +264,9 @@ def test_chat_with_one_row_for_each_message():
     Path("chat.csv").write_text("conversation_id,shop,role,content\n" + "".join(rows))
     assert fed("simulate chat.csv --by shop --recipe chat --base base --rounds 1") == 0
     models = check_result()
-    assert [model["rows"] for model in models.values()] == [20, 20, 40, 40]
+    assert [model["rows"] for model in models.values()] == [0, 20, 20, 40, 40]
+    assert models["base model"]["loss_above_federated"]["low"] > 0
+    assert "so --rounds 2 may give a better one" in capsys.readouterr().out
     assert abs(models["x alone"]["loss_above_federated"]["value"]) < 0.6, "both took the same steps on similar data"
     assert fed("ask simulation/ Hello") == 0
 
@@ -280,6 +282,11 @@ def test_chat_with_one_row_for_each_message():
 def test_the_commands_for_real_sites_repeat_the_options(options):
     args = simulate.parse(simulate.parser(), ["a.csv", "b.csv", *options.split()])
     assert f"  fed workload create study {options}" in simulate.next_steps(args, {}, Path("out"), ["a", "b"])
+
+
+def test_real_chat_sites_get_the_answers_about_their_files():
+    args = simulate.parse(simulate.parser(), ["a", "b", "--recipe=chat", "--base=some/model", "--answer=prompt=Q 1"])
+    assert "  fed join HOST:7432 FILE --answer 'prompt=Q 1'" in simulate.next_steps(args, {}, Path("out"), ["a", "b"])
 
 
 @pytest.mark.parametrize(

@@ -215,12 +215,15 @@ def simulate(
     consortium.follow(run := consortium.start(args.rounds, config))
     refuse_used(out)
     save_model(version := run.best(), out)
+    is_noisy = bool(args.epsilon or run.document["config"].get("dp_sigma"))
     if tests:
         say("Training for the comparison:")
         # With epsilon, the session's settings suit only clipped and noisy gradients.
         local = dict(type(recipe).config) if args.epsilon else config
         comparison = study.compare(version, args.rounds, local)
-        save_comparison(comparison, out, bool(args.epsilon or run.document["config"].get("dp_sigma")))
+        save_comparison(comparison, out, is_noisy)
+        if not is_noisy and version.facts["version_id"] == run.last().facts["version_id"]:
+            say(f"The model is from the last round, so --rounds {2 * args.rounds} may give a better one.")
 
 
 def repeated(args: argparse.Namespace, *names: str) -> list[str]:
@@ -242,6 +245,7 @@ def next_steps(args: argparse.Namespace, config: dict[str, Any], out: Path, site
         create += ["--like", str(args.like or ("PUBLIC_SAMPLE" if args.epsilon else args.data[0]))]
         create += repeated(args, "--columns", "--map", "--missing", "--ignore", "--answer")
         create += ["--ignore", args.by] if args.by and args.descriptor.is_tabular and not args.like else []
+    joining = site_options(args) + repeated(args, *["--answer"] * args.descriptor.generates_text)
     questions = {Input.ROWS: "--file NEW.csv", Input.IMAGES: "FOLDER"}
     settings = shlex.quote(json.dumps({"min_participants": len(sites), **config}))
     yield ""
@@ -252,7 +256,7 @@ def next_steps(args: argparse.Namespace, config: dict[str, Any], out: Path, site
     yield "  fed serve trial/ --listen 0.0.0.0    # and in another terminal:"
     yield f"  fed workload create {WORKLOAD} {shlex.join(create)}"
     yield f"  fed workload invite {WORKLOAD} {sites[0]}    # for each site, which then runs:"
-    yield f"  {shlex.join(['fed', 'join', 'HOST:7432', 'FILE', *site_options(args)])}"
+    yield f"  {shlex.join(['fed', 'join', 'HOST:7432', 'FILE', *joining])}"
     if config.get("secure_aggregation"):
         yield f"  fed keys {sites[0]}    # at each site, when all have joined"
     yield f"  fed session start --workload {WORKLOAD} --rounds {args.rounds} --config {settings} --watch"

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import math
 import re
+import shlex
 import unicodedata
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
@@ -51,7 +52,7 @@ class Question(FederatedError):
 
     def __init__(self, key: str, text: str, choices: Iterable[str], default: str | None = None) -> None:
         self.key, self.text, self.choices, self.default = key, text, list(choices), default
-        options = short_list([f"{key}={choice}" for choice in self.choices], " or ")
+        options = short_list([shlex.quote(f"{key}={choice}") for choice in self.choices], " or ")
         super().__init__(f"{text} Answer with {options}")
 
 

@@ -13,7 +13,7 @@ from .._comparison.statistics import MIN_GROUPS, Z_95, effective_groups, paired
 from .._tables import Table
 from ..recipes.sums import Predictions
 
-FEDERATED, POOLED = "federated", "all data pooled"
+BASE, FEDERATED, POOLED = "base model", "federated", "all data pooled"
 # With fewer persons in the rarer class, DeLong's interval is too narrow: with 5, its coverage is about 85%.
 MIN_AUC_CASES = 20
 HEADINGS = {"accuracy": "accuracy", "auc": "AUC", "mae": "mean absolute error", "loss": "loss"}
@@ -115,11 +115,13 @@ def conclusions(comparison: Mapping[str, Any]) -> Iterator[str]:
     *alone, pooled = (
         "better" if (gap["low"] or 0) > 0 else "worse" if (gap["high"] or 0) < 0 else ""
         for row in comparison["models"]
-        if (gap := row.get("loss_above_federated"))
+        if (gap := row.get("loss_above_federated")) and row["model"] != BASE
     )
+    worse = f", and clearly worse than {alone.count('worse')}" * ("worse" in alone)
     yield (
         f"By its loss, the federated model is clearly better than {alone.count('better')} of the {len(alone)} sites"
-        f" alone, and clearly worse than {alone.count('worse') or 'none'}."
+        f" alone{worse}."
     )
     yield f"It is {f'clearly {pooled} than' if pooled else 'not clearly different from'} the model of all data pooled."
+    yield "Losses are compared row by row, so a difference can be clear even if it is small and the intervals overlap."
     yield "The test rows come from all sites. On a site's own rows, the gain is usually smaller."

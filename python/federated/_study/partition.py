@@ -73,9 +73,10 @@ def usable_sites(sites: Sites) -> Sites:
     """Leave out the sites that are too small, and raise unless a simulation can run with the rest."""
     usable = {name: sheet for name, sheet in sites.items() if len(sheet.rows) >= MIN_SITE_ROWS}
     if not 2 <= len(usable) <= MAX_SITES:
+        remedy = "Add rows, or divide them" if len(usable) < 2 else "Divide the rows"
         raise FederatedError(
             f"a simulation needs 2 to {MAX_SITES} sites with at least {MIN_SITE_ROWS} rows each, but {len(usable):,}"
-            f" of {len(sites):,} have so many. Choose other files, another column for --by, or another --sites"
+            f" of {len(sites):,} have that many. {remedy} among fewer sites with --sites N or --by COLUMN"
         )
     if small := [name for name in sites if name not in usable]:
         more = f" and {len(small) - 10:,} more" * (len(small) > 10)

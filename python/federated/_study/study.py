@@ -18,11 +18,12 @@ from .._data.sheet import WARNING
 from .._site import dataset
 from .._site.consent.gaps import repeated_people
 from .._text import say
+from .._training import descriptor_of
 from ..errors import FederatedError
 from ..recipes import Examples, Recipe
 from ..recipes.examples import all_held_out
-from .baselines import Baselines, concatenated, tested_version
-from .figures import FEDERATED, POOLED, comparison_of, comparison_table, conclusions
+from .baselines import Baselines, concatenated, tested, tested_version
+from .figures import BASE, FEDERATED, POOLED, comparison_of, comparison_table, conclusions
 from .partition import write_part
 
 
@@ -61,7 +62,8 @@ class Study:
         try:
             parts = [self.read(sheet, f"test {number}").examples for number, sheet in enumerate(sheets)]
         except FederatedError as error:
-            raise FederatedError(f"in the test rows: {error}. To do without them, add --compare no") from None
+            remedy = "They are a fifth of all rows. To do without them, add --compare no"
+            raise FederatedError(f"in the test rows: {error}. {remedy}") from None
         say(f"  set aside for the test: {counts_text(*parts)}")
         self.test = all_held_out(concatenated(parts))
 
@@ -79,10 +81,12 @@ class Study:
         data = {f"{name} alone": reading.examples for name, reading in self.sites.items()}
         data |= dict.fromkeys((FEDERATED, POOLED), concatenated(list(data.values())))
         baselines, models = Baselines(self.recipe, rounds, config, self.folder), {}
+        if descriptor_of(self.recipe.training).generates_text:
+            models[BASE] = tested(self.recipe, baselines.model, examples)
         for name, own in data.items():
             say(*[f"  {name}"] * (name != FEDERATED))
             models[name] = federated if name == FEDERATED else baselines.train_and_test(own, examples)
-        sizes = {name: len(own) + len(own.held_out) for name, own in data.items()}
+        sizes = {BASE: 0} | {name: len(own) + len(own.held_out) for name, own in data.items()}
         return comparison_of(models, sizes, numbered(self.test.held_out_groups or range(len(examples))))
 
 
@@ -107,6 +111,7 @@ def save_comparison(comparison: Mapping[str, Any], out: Path, is_noisy: bool) ->
     notes = [*conclusions(comparison), *["Only the federated model was trained with noise."] * is_noisy]
     say("", f"{title}:", *(f"  {line}" for line in str(table).splitlines()), *notes)
     (out / "comparison.json").write_text(json.dumps(comparison, indent=2) + "\n")
+    notes.append("Quote this table. The figures below rest on a tenth of the training rows, which the sites held out.")
     section = f"<h2>Would federation pay?</h2><p>{title}:</p>{table._repr_html_()}<p>{html.escape(' '.join(notes))}</p>"
     report = out / "report.html"
     report.write_text(report.read_text("utf-8").replace("</h1>", f"</h1><section>{section}</section>", 1), "utf-8")

@@ -78,8 +78,9 @@ export function Performance({ workloadId, workload, number }: Subject) {
   const [error, setError] = useState<unknown>();
   if (!data?.estimates.length) return null;
   const saveReport = () => getReport(data.versionId).then((html) => save(new Blob([html], { type: 'text/html' }), `${fileName(workload)}-${number}-report.html`), setError);
+  const advice = data.estimates.length > 1 ? '. Quote the first estimate' : '';
   return (
-    <Panel id="performance" title="Performance" note={`Of version ${number}. Quote the first estimate`}>
+    <Panel id="performance" title="Performance" note={`Of version ${number}${advice}`}>
       {data.estimates.map((estimate, place) => (
         <details key={estimate.at} class="estimate" open={place === 0}>
           <summary>

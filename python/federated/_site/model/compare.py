@@ -111,7 +111,7 @@ class Comparison:
         work = "compared with training alone" if self.must_compare else "tuned"
         progress = " ({} of {} rounds done)".format(*self.state["progress"]) if "progress" in self.state else ""
         when = "between sessions" if self.site.folder.is_running() else "when the Island runs"
-        return f"Version {self.model['version']} is {work} {when}{progress}."
+        return f"Version {self.model['version']} will be {work} {when}{progress}."
 
 
 def pending_comparisons(site: Site) -> list[Comparison]:

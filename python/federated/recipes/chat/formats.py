@@ -36,6 +36,8 @@ Reader = Callable[[dict[str, Any]], list[Any]]
 CONVERSATIONS = ("messages", "conversations", "conversation", "dialogue", "dialog", "chat", "turns", "contents")
 QUESTIONS = ("question", "instruction", "query", "input", "customer", "user", "human")
 ANSWERS = ("answer", "response", "reply", "output", "chosen", "assistant", "agent", "bot", "gpt")
+CUSTOMER_TEXTS = [f"{who} {what}" for who in ("customer", "user") for what in ("question", "query", "message")]
+AGENT_TEXTS = [f"{who} {what}" for who in ("agent", "support") for what in ("answer", "response", "reply", "message")]
 # These may also hold who spoke, instead of what was said.
 SPEAKERS = ("customer", "user", "human", "assistant", "agent", "bot")
 THREADS = ("conversation", "dialogue", "dialog", "chat", "thread", "ticket", "session", "conv", "case")
@@ -175,8 +177,8 @@ def list_reader(sheet: Sheet, columns: list[str]) -> Reader:
 
 
 def pair_reader(sheet: Sheet) -> Reader:
-    prompt = sheet.need("prompt", "the questions", *QUESTIONS, "text")
-    completion = sheet.need("completion", "the answers", *ANSWERS)
+    prompt = sheet.need("prompt", "the questions", *QUESTIONS, "text", *CUSTOMER_TEXTS)
+    completion = sheet.need("completion", "the answers", *ANSWERS, *AGENT_TEXTS)
     refuse_names(sheet, "prompt", "the questions")
     refuse_names(sheet, "completion", "the answers")
     detail = optional(sheet, "input", "context")
