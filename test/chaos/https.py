@@ -1,6 +1,7 @@
 """The way over HTTPS: nginx and PostgREST between Islands and server, with the files that people install."""
 
 import contextlib
+import http.client
 import os
 import pathlib
 import ssl
@@ -20,6 +21,12 @@ class Site:
         self.authority = self.directory / "tls" / "ca.pem"
         self.shell('http_prepare "$1" "$PGHOST" "$PGDATABASE"; http_start "$1"')
         self.port = urlsplit((self.directory / "url").read_text(encoding="ascii").strip()).port
+
+    def accepts(self, token):
+        context = ssl.create_default_context(cafile=self.authority)
+        with contextlib.closing(http.client.HTTPSConnection("127.0.0.1", self.port, context=context)) as api:
+            api.request("GET", "/api/v1/federated/sessions?limit=1", headers={"Authorization": f"Bearer {token}"})
+            return api.getresponse().status == 200
 
     def certificate(self):
         """For somebody who pretends to be the server."""

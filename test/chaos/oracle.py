@@ -194,9 +194,13 @@ class Oracle:
         log = self.world.server.log()
         new, self.seen = log[self.seen:], len(log)
         errors = collections.Counter(re.findall(r" ((?:XX\w{3}|42\w{3}|40P01|2\w{4}) (?:ERROR|FATAL|PANIC): .*|.*TRAP: .*|.*signal (?:4|6|7|8|11): .*)", new))
+        # The pooler keeps an Island's connection open, and leads it to a standby that is not yet promoted.
+        plan = self.world.plan
+        pooled_to_standby = plan.pooler and any(fault.kind == "standby promoted" for fault in plan.faults)
         for line, count in errors.items():
             late = re.match("42501 ERROR:  permission denied to read (this model )?version", line) and count <= len(self.world.islands.hosts())
             early = self.world.forgotten and line == "25006 ERROR:  cannot execute LISTEN during recovery"
+            early = early or (pooled_to_standby and line.endswith("in a read-only transaction"))
             full = line == "XX000 FATAL:  could not write init file" and "No space left on device" in new
             if not late and not early and not full and not ("signal 6" in line and "PANIC:  could not write to file \"pg_wal" in new):
                 yield f"the server's log, {count} times: {line}"

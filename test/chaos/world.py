@@ -68,6 +68,10 @@ class World:
         if plan.https and not self.site:
             self.site = Site(self.server)
             self.islands.authority = self.site.authority
+        elif plan.https:
+            # An earlier run may have restored a dump, with new keys. A starting Island exits if its token is refused.
+            token = self.server.value("SELECT federated_issue_token('probe', 'viewer')")
+            assert self.settles(lambda: self.site.accepts(token)), "PostgREST has not read the current keys"
         self.pooler.kill()
         if plan.pooler:
             self.pooler.start()
