@@ -19,15 +19,21 @@ AS $$
 DECLARE
 	answer federated.spent_privacy;
 BEGIN
-	SELECT coalesce(sum(c.rounds), 0), (federated.privacy_epsilon(
-			   coalesce(array_agg(c.noise_multiplier), '{}'), coalesce(array_agg(c.sampling_rate), '{}'),
-			   coalesce(array_agg(c.sampling), '{}'), coalesce(array_agg(c.rounds), '{}'), compose_privacy.delta,
-			   coalesce(bool_and(c.exact), true))).*
-	INTO answer
-	FROM (SELECT u.noise_multiplier, u.sampling_rate, u.sampling, sum(u.rounds)::bigint AS rounds, bool_and(u.exact) AS exact
-		  FROM unnest(costs) u
-		  GROUP BY u.noise_multiplier, u.sampling_rate, u.sampling
-		  ORDER BY u.noise_multiplier, u.sampling_rate, u.sampling) c;
+	-- Expanding the call itself with .* would run the accountant once for each field.
+	WITH kinds AS (
+		SELECT u.noise_multiplier, u.sampling_rate, u.sampling, sum(u.rounds)::bigint AS rounds,
+			   bool_and(u.exact) AS exact
+		FROM unnest(costs) u
+		GROUP BY u.noise_multiplier, u.sampling_rate, u.sampling
+		ORDER BY u.noise_multiplier, u.sampling_rate, u.sampling
+	), total AS (
+		SELECT coalesce(sum(c.rounds), 0) AS rounds, federated.privacy_epsilon(
+			coalesce(array_agg(c.noise_multiplier), '{}'), coalesce(array_agg(c.sampling_rate), '{}'),
+			coalesce(array_agg(c.sampling), '{}'), coalesce(array_agg(c.rounds), '{}'), compose_privacy.delta,
+			coalesce(bool_and(c.exact), true)) AS spent
+		FROM kinds c
+	)
+	SELECT t.rounds, (t.spent).* INTO answer FROM total t;
 	RETURN answer;
 END
 $$;
