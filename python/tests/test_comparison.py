@@ -31,6 +31,7 @@ from federated._comparison.statistics import memorisation
 from federated._comparison.training import Alone, recipe_trainer, replica_start, weights_of
 from federated._simulation.datasets import split, take
 from federated._site import dataset
+from federated._site.consent.screen import extra_time
 from federated._site.model import compare
 from federated._site.model.install import ModelFile, install, installed
 from federated._site.runner import CheckedTasks
@@ -238,6 +239,21 @@ def test_the_held_out_rows_choose_nothing(ward: Any) -> None:
     assert trainer.is_validation.sum() >= 25 and not {*groups[trainer.is_validation]} & {
         *groups[~trainer.is_validation]
     }
+
+
+def test_the_announced_time_spans_the_shortest_and_the_longest_tuning(ward, monkeypatch):
+    def trained_rounds(losses):
+        trainer, calls = ward.trainer(), []
+        monkeypatch.setattr(trainer, "train", lambda *_: calls.append(1))
+        monkeypatch.setattr(trainer, "scores", lambda rows: SimpleNamespace(mean_losses=np.array([losses.pop()])))
+        trainer.tune(ward.base)
+        return len(calls)
+
+    settings = SimpleNamespace(compare=False, summary={})
+    assert extra_time(settings, 10) == f"as long as {trained_rounds([1, 1])} to {trained_rounds([*range(99)])} rounds"
+    assert extra_time(SimpleNamespace(compare=True, summary={"seconds_a_round": 2}), 10) == (
+        "about 72 seconds to 2 minutes"
+    )
 
 
 def test_training_alone_resumes_and_stops_early(ward: Any, tmp_path: Path) -> None:

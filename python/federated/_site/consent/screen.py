@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any
 
 from ..._bases import files
 from ..._bases.loading import stored_weights
+from ..._comparison.training import MAX_TUNING_ROUNDS
 from ..._data.sheet import WARNING
 from ..._text import one_line, say, size_text
 from ..._training import TrainingSpec
@@ -133,10 +134,18 @@ def local_work(data: SiteData, found: DryRun) -> Iterator[str]:
     yield from local_training(replace(settings, summary={"seconds_a_round": round(found.seconds)}))
 
 
+def local_rounds(tuning: int, session_rounds: int) -> int:
+    """Count the rounds of tuning, of the twin that chooses their number, and of the three models that train alone."""
+    return tuning + min(tuning + 1, MAX_TUNING_ROUNDS) + 3 * (session_rounds + tuning) * (session_rounds > 0)
+
+
 def extra_time(settings: Settings, rounds: int) -> str:
-    """Describe the time of local training. Training alone takes three rounds for each of the tuned model's."""
-    total, seconds = 3 * (rounds + 1) * (settings.compare and rounds > 0) + 3, settings.summary.get("seconds_a_round")
-    return f"as long as {total} rounds" if seconds is None else duration(total * max(1, seconds))
+    """Describe the time of local training as a range, because tuning goes on for as long as it helps."""
+    fewest, most = (local_rounds(tuning, rounds if settings.compare else 0) for tuning in (1, MAX_TUNING_ROUNDS))
+    if (seconds := settings.summary.get("seconds_a_round")) is None:
+        return f"as long as {fewest} to {most} rounds"
+    shortest, longest = (duration(count * max(1, seconds)) for count in (fewest, most))
+    return shortest if shortest == longest else f"{shortest} to {longest.removeprefix('about ')}"
 
 
 def local_training(settings: Settings) -> Iterator[str]:
@@ -150,7 +159,7 @@ def local_training(settings: Settings) -> Iterator[str]:
     elif settings.use == "tuned":
         yield f"This machine tunes each new version on your data. This takes {time_needed}."
     if settings.use == "tuned":
-        how = "fed ask --tenant ID uses that tenant's" if settings.tenants else "You are using the"
+        how = "fed ask --tenant ID uses that tenant's" if settings.tenants else "Once it is ready, you use the"
         yield f"{how} tuned model. It has no privacy guarantee and is never sent."
     elif settings.compare:
         yield "You are using the joint model. To switch to the model tuned on your data, pass --use tuned."
