@@ -241,7 +241,10 @@ def test_texts_without_a_comparison_train_on_all_rows(capsys):
 
     pd.DataFrame(notes(0, 80), columns=["text", "label"]).drop_duplicates()[:60].to_csv("notes.csv", index=False)
     assert fed("simulate notes.csv --sites 2 --recipe text --rounds 1 --compare no") == 0
-    assert check_result() == {} and capsys.readouterr().out.count(": 30 examples") == 2
+    said = capsys.readouterr().out
+    assert check_result() == {} and said.count(": 30 examples") == 2
+    before, after = (float(re.search(rf"{name}: .*?loss ([\d.]+)", said)[1]) for name in ("training", "federated"))
+    assert after < before
     assert fed("ask simulation/ cough") == 0
 
 
@@ -269,6 +272,8 @@ def test_chat_with_one_row_for_each_message(capsys):
     assert "so --rounds 2 may give a better one" in capsys.readouterr().out
     assert abs(models["x alone"]["loss_above_federated"]["value"]) < 0.6, "both took the same steps on similar data"
     assert fed("ask simulation/ Hello") == 0
+    assert fed("ask simulation/ Hello --compare") == 1 and "simulation/report.html" in capsys.readouterr().err
+    assert re.findall("usable counts|no results by site", Path("simulation/report.html").read_text()) == []
 
 
 @pytest.mark.parametrize(

@@ -153,9 +153,10 @@ def ask_model(args: argparse.Namespace, folder: Path | None) -> None:
         if given_options(
             args, "--version", *["--compare"] * (not site or not site.settings.spec.descriptor.generates_text)
         ):
-            raise FederatedError(
-                f"{folder} has only one model version. To get another version from the coordinator, add --url or --dsn"
-            )
+            remedy = "To get another version from the coordinator, add --url or --dsn"
+            if (folder / "comparison.json").exists():
+                remedy = f"The simulation's comparison with other models is in {folder / 'report.html'}"
+            raise FederatedError(f"{folder} has only one model version. {remedy}")
         warn_ignored(args, f"on the model in {folder}", "--base", *CONNECTION)
     version = None if folder else version_of(args)
     Asked(args, version, folder, answers_of(args)).answer()

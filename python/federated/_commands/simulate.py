@@ -193,7 +193,7 @@ def simulate(
     args: argparse.Namespace, sites: partition.Sites, config: dict[str, Any], out: Path, consortium: Consortium
 ) -> None:
     # PyTorch takes seconds to load, and --help does without it.
-    from .._study.study import Study, save_comparison, save_model
+    from .._study.study import Study, held_out_metrics, save_comparison, save_model
     from ..recipes import Recipe
 
     has_losses = recipe_class(args.recipe).example_losses is not Recipe.example_losses
@@ -224,6 +224,8 @@ def simulate(
         save_comparison(comparison, out, is_noisy)
         if not is_noisy and version.facts["version_id"] == run.last().facts["version_id"]:
             say(f"The model is from the last round, so --rounds {2 * args.rounds} may give a better one.")
+    elif not args.descriptor.is_exact:
+        say("", *held_out_metrics(run, version))
 
 
 def repeated(args: argparse.Namespace, *names: str) -> list[str]:

@@ -5,12 +5,14 @@ from __future__ import annotations
 import html
 import json
 from collections import Counter
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
 from .._bases.memory import free_memory
+from .._client.display import basis_words, has_noisy_metrics, metric_words
+from .._client.run import Run
 from .._client.versions import Version
 from .._comparison.training import numbered
 from .._data import Question, Sheet
@@ -97,6 +99,19 @@ def counts_text(*parts: Examples) -> str:
     for reason, _ in Counter(reasons).most_common(1):
         text += f", {len(reasons):,} left out (most often: {reason})"
     return text
+
+
+def held_out_metrics(run: Run, version: Version) -> Iterator[str]:
+    """Describe the sites' own evaluations of the initial and the saved model, for a simulation without test rows."""
+    document = run.document
+    evaluations = {one["base_version_id"]: one["evaluation"] for one in document["rounds"] if one["evaluation"]}
+    models = {"before training": document["rounds"][0]["base_version_id"], FEDERATED: version.facts["version_id"]}
+    if models[FEDERATED] not in evaluations:
+        return
+    yield "On the rows that the sites held out (optimistic if they also chose the best round):"
+    for name, version_id in models.items():
+        if metrics := evaluations.get(version_id):
+            yield f"  {name}: {metric_words(metrics, is_noisy=has_noisy_metrics(document))}{basis_words(metrics)}"
 
 
 def save_model(version: Version, out: Path) -> None:

@@ -101,7 +101,10 @@ AS $$
 		('$.overall.reliable == false || $.sites[*].reliable == false', '* Unreliable: fewer than ten independent cases of a class, or of a numeric target.'),
 		('$.noisy == true', 'These figures have differential privacy noise, so they have no intervals.'),
 		('exists($.overall.metrics.concordance)', 'The concordance index compares rows of the same site only, and has no interval. The loss grows with the rows of a site or fold, so do not compare it across estimates.'),
-		('$.pooled == false && !($.noisy == true) && !exists($.overall.metrics.concordance)', 'Nothing is pooled, because not every site sent usable counts. A mean of recall, precision, AUC or R-squared over sites can be far from the pooled figure.'),
+		('$.pooled == false && !($.noisy == true) && !exists($.overall.metrics.concordance)'
+		 ' && !exists($.overall.metrics.token_accuracy)',
+		 'Nothing is pooled, because not every site sent usable counts.'
+		 ' A mean of recall, precision, AUC or R-squared over sites can be far from the pooled figure.'),
 		('exists($.deleted)', 'Any results by site were deleted with their sessions.'),
 		('$.sites.size() == 0 && !exists($.deleted)',
 		 'There are no results by site: privacy protections hid them, or the sites have not agreed to them.'),
