@@ -159,7 +159,7 @@ def local_training(settings: Settings) -> Iterator[str]:
     elif settings.use == "tuned":
         yield f"This machine tunes each new version on your data. This takes {time_needed}."
     if settings.use == "tuned":
-        how = "fed ask --tenant ID uses that tenant's" if settings.tenants else "Once it is ready, you use the"
+        how = "fed ask --tenant ID uses that tenant's" if settings.tenants else "After tuning, you use the"
         yield f"{how} tuned model. It has no privacy guarantee and is never sent."
     elif settings.compare:
         yield "You are using the joint model. To switch to the model tuned on your data, pass --use tuned."
