@@ -51,7 +51,7 @@ parts_table() {
 		slow-chaos | slow  | installed http         |                              | a soak test with new random faults
 		examples   | slow  | installed torch        |                              | the Python package's examples, models from the Hub, servers for users who are not root, the oldest supported Flower
 		families   | slow  | installed torch        |                              | every supported language model
-		studies    | slow  | installed torch        |                              | null simulations, contracts, lenders
+		studies    | slow  | installed torch        |                              | null simulations, worked examples
 		oldest     | slow  | installed torch        |                              | the recipes with each library at the lower bound that the Python package declares
 		debian     | slow  | slow                   |                              | build, demo and quick tests in fresh chroots of Debian's suites (FEDERATED_TEST_SUITES)
 		packages   | slow  | slow browser           |                              | Debian's packages: built, checked, installed, used, upgraded and purged in fresh chroots (FEDERATED_PACKAGE_SUITES); a git clone, installed from source

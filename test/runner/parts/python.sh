@@ -90,7 +90,8 @@ part_families() {
 
 part_studies() {
 	command -v soffice >/dev/null || apt_install libreoffice-writer-nogui
-	FEDERATED_TEST_SLOW=1 test_modules -s "$top"/python/tests/test_{adjusted,document_formats,worked_examples}.py
+	FEDERATED_TEST_SLOW=1 test_modules -s "$top"/python/tests/test_{adjusted,document_formats,worked_examples}.py \
+		"$top"/python/tests/test_{study,study_guides}.py
 }
 
 part_oldest() {
