@@ -14,23 +14,38 @@ extension_sources="Makefile federated.control src client http sql scripts/check-
 
 release_cache=${XDG_CACHE_HOME:-$HOME/.cache}/federated/releases
 
-# install_below DIR: builds the sources on standard input, a tar archive, for PG_CONFIG's server, and installs them below DIR.
-install_below() {
-	mkdir -p "$1/source"
-	tar -C "$1/source" -xf -
-	# With the flags of the tree ccache has what is the same there. A compiler that warns of old code builds it without them.
-	# These clients see only tiny models, so optimizing them would take longer than it saves.
-	make -C "$1/source" -j2 PG_CONFIG="$PG_CONFIG" DESTDIR="$1" FED_CFLAGS="$strict_flags" \
-		FED_CLIENT_CFLAGS='-std=c11 -ffp-contract=off' install ||
-		make -C "$1/source" -j2 PG_CONFIG="$PG_CONFIG" DESTDIR="$1" WERROR= install
-	if [ -d "$1/source/python" ]; then mv "$1/source/python" "$1"; fi
-	rm -r "$1/source"
+# These programs see only tiny models, so optimizing them would take longer than it saves. So would inlining the kernels.
+quick_flags="-D_GNU_SOURCE -O0 -g0 -w -pipe -ffp-contract=off -Dalways_inline=unused"
+
+# precompile_headers: halves the time of a build in this folder. The compiler takes postgres.h.gch in place of
+# postgres.h, so src/core stays free of it.
+# shellcheck disable=SC2046,SC2086 # lists of words
+precompile_headers() {
+	printf '#include <%s.h>\n' stdio stdlib string math inttypes jansson >client.h
+	printf '#include <%s.h>\n' postgres funcapi miscadmin access/heapam executor/spi >server.h
+	cc -std=c11 $quick_flags client.h &&
+		cc $("$PG_CONFIG" --cflags) -fPIC $quick_flags -I"$("$PG_CONFIG" --includedir-server)" server.h -o src/postgres.h.gch
 }
+
+# install_below DIR: builds the sources on standard input, a tar archive, for PG_CONFIG's server, and installs them below DIR.
+install_below() (
+	# Few files are the same in two releases, and a miss in the cache doubles the time to compile one.
+	export CCACHE_DISABLE=1
+	mkdir -p "$1/source"
+	cd "$1/source" || exit
+	tar -xf -
+	precompile_headers 2>&1 || echo "building without precompiled headers"
+	# CPPFLAGS come after the kernels' -O3.
+	make -j2 PG_CONFIG="$PG_CONFIG" DESTDIR="$1" CPPFLAGS="$quick_flags" \
+		FED_CLIENT_CFLAGS="-std=c11 $quick_flags -include $PWD/client.h" install
+	if [ -d python ]; then mv python "$1"; fi
+	rm -r "$1/source"
+)
 
 # copy_release COMMIT DIR: copies the installed files of this commit into DIR, and first builds them unless they are cached.
 # Tests get a copy because they change it, and because their user may not be able to read the cache.
 copy_release() (
-	cached=$release_cache/$1-$("$PG_CONFIG" | sha256sum | cut -c 1-16)
+	cached=$release_cache/$1-$({ "$PG_CONFIG" && echo "$quick_flags"; } | sha256sum | cut -c 1-16)
 	umask 022
 	mkdir -p "$release_cache"
 	exec 8>"$release_cache.lock"
