@@ -181,6 +181,7 @@ def settings_of(site, folder):
         bounds=Bounds(require=("noise",) * (site.policy == "noise option")),
         tenants=Tenancy("00", 5, "ward") if site.tenants else None,
         file="rows.csv",
+        split_salt="risk/north",
     )
     if release == "0.6.0":
         options = {"--share": share, "--validate-only": site.consent == "validate only" or None}

@@ -8,6 +8,7 @@ from typing import Any
 
 from federated._site.folder import Folder, write_json
 from federated._site.gate import Gate
+from federated._site.migrate import unguard
 from federated._site.settings import Settings
 from federated._site.site import Site, folder_of
 
@@ -30,7 +31,8 @@ def saved_site(name: str, **values: Any) -> Site:
 
 def keep_only(folder: Folder, *keys: str) -> None:
     """Remove all other settings, as an earlier release did not have them."""
-    write_json(folder.settings, {key: json.loads(folder.settings.read_text())[key] for key in keys})
+    values = unguard(json.loads(folder.settings.read_text()))
+    write_json(folder.settings, {key: values[key] for key in keys})
 
 
 def snapshot(folder: Path) -> dict[Path, tuple[int, int]]:

@@ -17,6 +17,7 @@ from federated import FederatedError
 from federated._client.invitations import create_invitation
 from federated._site.folder import read_json
 from federated._site.gate import Gate
+from federated._site.migrate import unguard
 from federated._site.model.compare import pending_comparisons
 from federated._site.options import apply_options
 from federated._site.site import folder_of
@@ -107,7 +108,8 @@ def test_an_existing_site_must_accept_the_scores(shop):
         return Gate(shop.site.settings).ask(message=message)["message"]["evaluation"].keys()
 
     shop.fed("join", *shop.invitation(), "--yes")
-    keep_only(shop.home, *read_json(shop.home.settings).keys() - {"agreed", "tidies", "mask", "mask_patterns", "keep"})
+    later = {"agreed", "tidies", "mask", "mask_patterns", "keep"}
+    keep_only(shop.home, *unguard(read_json(shop.home.settings)).keys() - later)
     assert "does not send token accuracy and exact matches" in shop.fed("join", "--resume", shop.name, "--yes")
     assert released() == {"loss"}
     shop.fed("join", "--resume", shop.name, "--accept-changes")

@@ -377,7 +377,7 @@ def test_an_old_folder_is_migrated_once_and_only_by_a_start(joined: Clinic) -> N
     assert snapshot(joined.home.path.parent) == before
     joined.redefine()
     joined.fed(*resume)
-    explicit = {"format": 2, "split_salt": None, "compare": False, "use": "joint", "summary": summary}
+    explicit = {"format": 2, "compare": False, "use": "joint", "summary": summary}
     explicit |= {"sends_all_metrics": False, "yes_accepts_changes": False}
     assert json.loads(joined.home.settings.read_text()).items() >= explicit.items()
     before = snapshot(joined.home.path)
@@ -390,7 +390,8 @@ def test_an_old_folder_is_migrated_once_and_only_by_a_start(joined: Clinic) -> N
     [
         ({"yes_accepts_changes": "no"}, 'is damaged: "yes_accepts_changes" has the wrong type: "no"'),
         ({"bounds": {"require": "noise"}}, 'is damaged: "require" has the wrong type'),
-        ({"format": 3}, "was written by a newer version of fed"),
+        ({"format": 4}, "was written by a newer version of fed"),
+        ({"requires_fed": "0.100.0"}, "was written by a newer version of fed"),
     ],
 )
 def test_settings_are_checked(change: Any, message: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

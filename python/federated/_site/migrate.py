@@ -1,14 +1,17 @@
-"""Gives explicit values to what the folders of earlier releases leave implicit. No other module knows their formats."""
+"""Reads the folders of earlier releases, and writes folders that they refuse. No other module knows their formats."""
 
 from __future__ import annotations
 
 from collections.abc import Mapping
 from typing import Any
 
+from .._version import VERSION, is_older
 from .journal import Journal
 
-# Versions 0.3.0 and 0.4.0 wrote no format.
-FORMAT = 2
+# Versions 0.3.0 and 0.4.0 neither write nor read a format. Versions 0.5.0 and 0.6.0 refuse any above SHARED_FORMAT.
+FORMAT, SHARED_FORMAT = 3, 2
+# Format 3 has these keys under "guarded", because versions 0.3.0 and 0.4.0 fail without them.
+GUARDED = ("url", "answers")
 # What a consent before version 0.6.0 covers, as far as the site's other terms allow it. This list never grows.
 EARLIER_CONTENTS = (
     *("weights", "hessian", "class_means", "word_counts", "samples", "steps", "settings", "training_metrics"),
@@ -18,8 +21,34 @@ EARLIER_CONTENTS = (
 )
 
 
+def is_too_new(values: Mapping[str, Any]) -> bool:
+    return bool(values.get("format", FORMAT) > FORMAT or is_older(VERSION, str(values.get("requires_fed", VERSION))))
+
+
+def guard(values: Mapping[str, Any], release: str | None) -> dict[str, Any]:
+    """Return the content of a settings file that all versions before a release refuse."""
+    # Version 0.4.0 takes a null for a value, and sends all metrics if "split_salt" is there at all.
+    values = {key: value for key, value in values.items() if value is not None and key != "format"}
+    if release is None:
+        return {"format": SHARED_FORMAT, "policy": None, **values}
+    stored = {"requires_fed": release, **{key: value for key, value in values.items() if key != "answers" or value}}
+    # Versions 0.3.0 and 0.4.0 fail without "answers" or "policy", although --policy lets the latter go on.
+    stops_earlier = "answers" not in stored or ("policy" not in stored and release == "0.4.0")
+    if stops_earlier and is_older(release, "0.6.0"):
+        return {"format": SHARED_FORMAT, **stored}
+    guarded = {key: stored.pop(key) for key in GUARDED if key in stored}
+    return {"format": FORMAT, **stored, "guarded": guarded}
+
+
+def unguard(stored: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the content of a settings file with the keys that guard() has left out or moved."""
+    values = {"answers": {}, "policy": None, **stored}
+    guarded = values.pop("guarded", {})
+    return {**values, **guarded}
+
+
 def migrate_settings(values: Mapping[str, Any], journal: Journal) -> dict[str, Any]:
-    """Return the content of a settings file in the current format."""
+    """Give explicit values to what the settings of earlier releases leave implicit."""
     if "format" in values:
         # Version 0.5.0 did not record whether --share was given. Its defaults were counts alone, or had these two.
         share = set(values.get("share", ["counts"]))

@@ -11,6 +11,7 @@ from typing import Any
 from .folder import joined_folders, read_json, root, write_json
 from .invitation import fetch_invitation
 from .journal import Journal
+from .migrate import guard, unguard
 from .site import Site, folder_of
 
 __all__ = ["Home", "certificate_file", "homes", "look", "root"]
@@ -28,11 +29,12 @@ class Home:
 
     @property
     def settings(self) -> dict[str, Any]:
-        return read_json(self._folder.settings)
+        return unguard(read_json(self._folder.settings))
 
     @settings.setter
     def settings(self, values: dict[str, Any]) -> None:
-        write_json(self._folder.settings, values)
+        release = values.get("requires_fed")
+        write_json(self._folder.settings, guard(values, release) if release else values)
 
 
 def homes() -> Iterator[Home]:

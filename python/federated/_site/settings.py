@@ -1,6 +1,7 @@
 """A site's consent and choices, as stored in its settings.json.
 
 A field that is declared with `option()` is set by that option of `fed join`, and kept until the option is given again.
+Each field also needs its place in safeguards.py.
 """
 
 from __future__ import annotations
@@ -18,7 +19,7 @@ from .._training import TrainingSpec
 from ..errors import FederatedError
 from .folder import write_json
 from .journal import Journal
-from .migrate import EARLIER_CONTENTS, FORMAT, migrate_settings
+from .migrate import EARLIER_CONTENTS, guard, is_too_new, migrate_settings, unguard
 
 # The values of --share.
 SHARES = ("counts", "validation", "site-results", "cohort")
@@ -181,8 +182,8 @@ def parse(kind: Any, value: Any, name: str = "the file") -> Any:
 def read_settings(path: Path, **defaults: Any) -> Settings:
     """Read a settings file of any release. This changes nothing on disk."""
     try:
-        values = migrate_settings(json.loads(path.read_text()), Journal(path.with_name("journal")))
-        if values.get("format", FORMAT) > FORMAT:
+        values = migrate_settings(unguard(json.loads(path.read_text())), Journal(path.with_name("journal")))
+        if is_too_new(values):
             raise FederatedError(f'"{path}" was written by a newer version of fed; update fed')
         settings: Settings = parse(Settings, {**defaults, **values})
     except (ValueError, TypeError) as error:
@@ -190,7 +191,7 @@ def read_settings(path: Path, **defaults: Any) -> Settings:
     return settings
 
 
-def write_settings(path: Path, settings: Settings) -> None:
-    # Version 0.4.0 may still be running. It needs these two keys, and takes any other null for a value.
+def write_settings(path: Path, settings: Settings, requires_fed: str | None = None) -> None:
+    """Write a settings file that all versions before `requires_fed` refuse."""
     values = asdict(settings, dict_factory=lambda items: {key: value for key, value in items if value is not None})
-    write_json(path, {"format": FORMAT, "policy": None, "split_salt": None, **values})
+    write_json(path, guard(values, requires_fed))

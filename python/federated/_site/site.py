@@ -12,6 +12,7 @@ from .connection import Connection
 from .folder import Folder, full_name, joined_folders, root
 from .journal import Journal
 from .members import Members
+from .safeguards import required_release
 from .settings import Settings, read_settings, write_settings
 from .status import Status, read_status, update_status
 from .tenants.members import Tenants
@@ -54,10 +55,10 @@ class Site:
         update_status(self.folder, **changes)
 
     def save(self) -> None:
-        write_settings(self.folder.settings, self.settings)
+        write_settings(self.folder.settings, self.settings, required_release(self.settings))
 
     def save_migrated(self) -> None:
-        """Write what was read, so that the folder of an earlier release has explicit values from now on."""
+        """Write what was read, so that the folder of an earlier release has explicit values and is guarded."""
         # An Island can restart on a full disk.
         with contextlib.suppress(OSError):
             self.update_status()
