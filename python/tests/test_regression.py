@@ -2,7 +2,9 @@
 
 import json
 import math
+from collections import Counter
 from dataclasses import replace
+from fractions import Fraction
 from types import SimpleNamespace
 
 import numpy as np
@@ -21,6 +23,7 @@ from federated._site.folder import Folder
 from federated._site.site import Site
 from federated.errors import FederatedError
 from federated.recipes import new_training, recipe_of, with_privacy
+from federated.recipes.examples import Examples
 from federated.recipes.regression.draft import draft
 from federated.recipes.regression.families import concordance
 from federated.recipes.regression.fit import critical_value, log_p_value
@@ -30,6 +33,7 @@ from federated.recipes.regression.state import TENSOR, FitStatus, count_sites, e
 from federated.recipes.regression.summary import summary_of
 from federated.recipes.sums import sums_of
 from federated.recipes.table.draft import Wishes
+from federated.recipes.table.rows import Rows
 
 OUTCOMES = {
     "linear": {"target": "cost"},
@@ -273,12 +277,66 @@ def test_a_site_declines_numbers_that_set_rows_apart(read, column, unusual, coun
     assert ("one value in all your rows: age." in read(recipe, rows).note) == (column == "age" and not unusual)
 
 
-def test_the_visits_of_one_person_count_once(read):
+@pytest.mark.parametrize("persons", [15, 30])
+@pytest.mark.parametrize(
+    ("column", "rare", "common", "cause"),
+    [("age", 70, 60, r"3 persons apart \(age: 1\)"), ("stage", "a", "b", r"3 persons \(stage is a in 1\)")],
+)
+def test_the_visits_of_one_person_count_once(read, persons, column, rare, common, cause):
     recipe = recipe_of(new_training("regression", **options_of("linear", group="id")))
-    rows = patients(90).assign(age=[70] * 3 + [60] * 87)
-    with pytest.raises(FederatedError, match=r"fewer than 3 persons apart \(age: 1\)"):
-        read(recipe, rows.assign(id=np.arange(90) // 3))
-    assert len(read(recipe, rows.assign(id=np.arange(90) % 30))) == 90
+    rows = patients(3 * persons).assign(**{column: [rare] * 3 + [common] * (3 * persons - 3)})
+    with pytest.raises(FederatedError, match=cause):
+        read(recipe, rows.assign(id=np.arange(len(rows)) // 3))
+    assert len(read(recipe, rows.assign(id=np.arange(len(rows)) % persons))) == len(rows)
+    assert "fewer than 3 persons (--min-class-rows)" in " ".join(recipe._disclosures())
+
+
+def usual_ages(visits):
+    """Return the lower and the upper median, and each age's share. Every person has one vote."""
+    shares = Counter()
+    for person, age, *_ in visits:
+        shares[age] += Fraction(1, sum(other[0] == person for other in visits) * len({one[0] for one in visits}))
+    below = {age: sum(share for other, share in shares.items() if other <= age) for age in shares}
+    return min(age for age in below if 2 * below[age] >= 1), min(age for age in below if 2 * below[age] > 1), shares
+
+
+def counted_by_hand(visits):
+    """Return the smallest cells of the Hessian and of the residual sums, for a set of (person, age, stage, died)."""
+
+    def sizes(cell_of):
+        return [len({one[0] for one in visits if cell_of(one) == cell}) for cell in set(map(cell_of, visits))]
+
+    (low, high, shares), deviations = usual_ages(visits), Counter()
+    for person, age, *_ in visits:
+        deviations[person] += abs(age - (low + high) / 2)
+    hessian = sizes(lambda one: one[2]) + sizes(lambda one: one[3])
+    for count in range(1, len(deviations) + 1):
+        if 0 < 0.99 * deviations.total() <= sum(dict(deviations.most_common(count)).values()):
+            hessian.append(count)
+    residuals = sizes(lambda one: one[2:]) + sizes(lambda one: (one[1] == low and 2 * shares[low] >= 1, one[3]))
+    return min(hessian), min(residuals)
+
+
+def test_small_cells_are_counted_in_persons_however_often_their_rows_repeat():
+    recipe, random = recipe_of(new_training("regression", **options_of("logistic"))), np.random.default_rng(7)
+    verdicts = Counter()
+    for _ in range(100):
+        count, rarity = random.integers(12, 60), random.choice([0.1, 0.3, 0.6])
+        ages = np.where(random.random(count) < rarity, random.choice([-0.5, 0.25, 2**-9], count), 0)
+        drawn = np.column_stack([random.integers(0, 24, count), ages, random.random((count, 2)) < rarity])
+        visits = set(map(tuple, drawn.tolist()))
+        hessian, residuals = counted_by_hand(visits)
+        is_safe = hessian >= 3 and len({one[0] for one in visits}) >= 3 * len(recipe.terms)
+        verdicts[is_safe] += 1
+        one_person = np.where(drawn[:, 0] == random.choice(drawn[:, 0]), 200, 1)
+        for copies in (1, one_person, random.integers(1, 9, count)):
+            rows = random.permutation(np.repeat(drawn, copies, axis=0))
+            matrix, groups = rows[:, 1:], rows[:, 0].astype(int).tolist()
+            assert recipe.bounds(groups).smallest_cell(matrix, groups) == hessian
+            assert (recipe.bounds(groups).refusal(matrix, groups, "") is None) == is_safe
+            data = Examples(Rows(matrix, None), [], {}, groups=groups)
+            assert SiteRound(recipe, data, "north", True, False).smallest_cell == residuals
+    assert min(verdicts[True], verdicts[False]) > 20
 
 
 @pytest.mark.parametrize(("column", "rare", "common"), [("stage", "a", "b"), ("age", 70, 60)])
@@ -290,7 +348,10 @@ def test_the_bounds_hold_for_every_fold(read, column, rare, common):
     assert recipe._fold_refusal(examples, 2) is None
     assert recipe._fold_refusal(examples, 3).startswith("in fold 3 of 3, your sums could reveal single rows")
     assert "10 complete rows are fewer than 3 for each of the 4 terms" in recipe._fold_refusal(examples, 6)
-    assert recipe._fold_refusal(replace(examples, groups=[1] + [0] * 59), 2).startswith("without fold 1 of 2")
+    assert recipe._fold_refusal(replace(examples, groups=[1, *range(0, 118, 2)]), 2).startswith("without fold 1 of 2")
+    # Each fold has four rare rows, but they belong to two persons.
+    visits = replace(examples, groups=[row // 2 for row in range(60)])
+    assert recipe._fold_refusal(visits, 2).startswith("in fold 1 of 2, your sums could reveal single persons")
 
 
 @pytest.fixture

@@ -15,7 +15,7 @@ from federated._simulation.cluster import Cluster
 pytest.importorskip("torch")
 metrics = pytest.importorskip("sklearn.metrics")
 
-from federated.recipes.sums import FIRST_COUNT, ISLANDS, Predictions, header, slot_count, sums_of  # noqa: E402
+from federated.recipes.sums import FIRST_COUNT, ISLANDS, Predictions, header, merged, slot_count, sums_of  # noqa: E402
 
 
 @pytest.fixture(scope="module")
@@ -173,6 +173,15 @@ def test_coarse_bins_give_the_labelled_mean_of_the_aucs(db: Any, found: Predicti
     assert auc["low"] < auc_of(found) < auc["high"]
     assert db.execute("SELECT federated.figure_text(%s)", [Jsonb(auc)]).fetchone()[0].startswith("mean 0.")
     assert "is_mean" not in figures(db, [sums_of(part, (), False) for part in parts])["metrics"]["auc"]
+
+
+@pytest.mark.parametrize("visits", [1, 7])
+def test_a_merged_bin_has_five_persons(visits: int) -> None:
+    random = np.random.default_rng(1)
+    persons = np.repeat(np.arange(43), visits)
+    scores = merged(random.uniform(0.1, 0.9, 43)[persons] + random.normal(0, 0.002, len(persons)), persons, 512)
+    sizes = [len(set(persons[scores == score])) for score in set(scores)]
+    assert min(sizes) >= 5 and len(sizes) >= 7
 
 
 @pytest.mark.parametrize("slot", [0, 1, 3, 4, 5, 6, 7, 20, 30, 104, 105, 106, 500])

@@ -11,6 +11,7 @@ from typing import Any, NamedTuple
 import numpy as np
 
 from .metrics import UNKNOWN, YES, Array, label_accuracies
+from .persons import person_numbers, persons_by_cell
 
 # The slots before these hold the products of ten features.
 ISLANDS, CLASSES, POSITIVE, MERGED, FIRST_COUNT = range(100, 105)
@@ -19,7 +20,7 @@ LOST_AUC, AUC_ROWS, EXACT_AUC = 10, 20, 30
 # Takes the place of the positive class if an example can have several labels.
 MULTI_LABEL = 2
 MAX_MOMENT, MAX_SLOTS, MAX_CURVES = 1e57, 16384, 100
-# Without secure aggregation, a score bin has at least this many rows.
+# Without secure aggregation, a score bin has at least this many persons.
 MIN_BIN = 5
 
 
@@ -55,15 +56,16 @@ def bins_of(probabilities: Array, bins: int) -> Array:
     return places
 
 
-def merged(probabilities: Array, bins: int) -> Array:
+def merged(probabilities: Array, persons: Array, bins: int) -> Array:
     """Give the rows of neighbouring small bins their mean probability. Outcomes play no part, which avoids a bias."""
-    places, parts, part, rows, left = bins_of(probabilities, bins), [], 0, 0, len(probabilities)
-    for count in np.bincount(places).tolist():
+    places, parts, part, members = bins_of(probabilities, bins), [], 0, set[int]()
+    for own in persons_by_cell(places, persons):
         parts.append(part)
-        rows, left = rows + count, left - count
-        if min(rows, left) >= MIN_BIN:
-            part, rows = part + 1, 0
-    of_row = np.array(parts)[places]
+        members.update(own[:MIN_BIN].tolist())
+        if len(members) >= MIN_BIN:
+            part, members = part + 1, set()
+    # The bins after the last full part join it.
+    of_row = np.minimum(parts, max(part - 1, 0))[places]
     means: Array = np.bincount(of_row, probabilities) / np.bincount(of_row)
     return means.take(of_row)
 
@@ -95,12 +97,13 @@ def curve_rows(found: Predictions) -> Iterator[tuple[Array, Array, Array]]:
         yield known, found.predicted[known, label], marks[known] == YES
 
 
-def curve_aucs(found: Predictions) -> list[tuple[float, float]]:
+def curve_aucs(found: Predictions, groups: Array) -> list[tuple[float, float]]:
     """Return the AUC before and after merging, for each curve that has both outcomes."""
     bins, aucs = curve_shape(found.predicted.shape[1])[1], []
-    for _, scores, is_positive in curve_rows(found):
+    for known, scores, is_positive in curve_rows(found):
         if 0 < is_positive.sum() < len(scores):
-            ranks, places = np.unique(scores, return_inverse=True)[1], bins_of(merged(scores, bins), bins)
+            ranks = np.unique(scores, return_inverse=True)[1]
+            places = bins_of(merged(scores, groups[known], bins), bins)
             aucs.append((binned_auc(ranks, is_positive), binned_auc(places, is_positive)))
     return aucs
 
@@ -117,7 +120,7 @@ def classification_parts(found: Predictions, groups: Array, merges: bool) -> tup
     for curve, (known, scores, is_positive) in zip(curves, curve_rows(found), strict=True):
         if not known.any():
             continue
-        places = bins_of(merged(scores, len(curve)) if merges else scores, len(curve))
+        places = bins_of(merged(scores, groups[known], len(curve)) if merges else scores, len(curve))
         np.add.at(curve, (places, is_positive.astype(int)), 1)
         influence[:, known] += auc_influence(scores, is_positive, groups[known]) / known.mean() ** np.array([[1], [2]])
     # The site's AUC is the mean over its curves that have both outcomes.
@@ -155,14 +158,14 @@ def sums_of(found: Predictions, groups: Sequence[Any], merges: bool) -> dict[str
     if not np.isfinite(found.predicted).all():
         return None
     classes = found.predicted.shape[1] if found.predicted.ndim == 2 else 0
-    numbers = np.unique(groups, return_inverse=True)[1] if len(groups) else np.arange(len(found.losses))
+    numbers = person_numbers(groups, len(found.losses))
     features, counts = (
         classification_parts(found, numbers, merges) if classes else (regression_features(found), np.zeros(0))
     )
     sizes = np.bincount(numbers)
     totals = np.stack([np.ones(len(sizes)), sizes, *(np.bincount(numbers, one) for one in (found.losses, *features))])
     moments = np.triu(totals @ totals.T).ravel()
-    if classes and merges and (aucs := curve_aucs(found)):
+    if classes and merges and (aucs := curve_aucs(found, numbers)):
         exact, coarse = len(numbers) * np.mean(aucs, 0)
         moments[[LOST_AUC, AUC_ROWS, EXACT_AUC]] = exact - coarse, len(numbers), exact
     if not np.abs(moments).max() <= MAX_MOMENT:

@@ -7,6 +7,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from itertools import groupby
 from typing import Any, ClassVar
 
+import numpy as np
 import torch
 from torch import Tensor
 from tqdm.auto import tqdm
@@ -14,6 +15,7 @@ from tqdm.auto import tqdm
 from ..._bases.loading import from_files
 from ..._models.task import Task, declare_content
 from ..loop import is_exact_mean, micro_batches, round_seed
+from ..persons import cell_sizes, person_numbers
 from ..recipe import Examples, Statistic
 from ..targets import label_losses
 from .base import BaseClassifier, Example
@@ -26,7 +28,7 @@ from .network import Network
 STATISTICS_FACTOR = 2**15
 # Of the head's learning rate. Whitening amplifies each change of the encoder.
 ADAPTER_RATE = 0.1
-# A label with fewer examples at a site is pointed out there.
+# A label with fewer persons at a site is pointed out there.
 FEW = 5
 
 
@@ -152,19 +154,27 @@ class Classifier(BaseClassifier):
             # Secure aggregation clamps what is larger than its range.
             factor = task.config.get("secagg_range", 1) if task.config.get("secure_aggregation") else STATISTICS_FACTOR
             net.head.statistics.measure(embeddings, truth, min(factor, STATISTICS_FACTOR), round_seed(task))
-        declare_content(task, "class_means", min(self._count_labels(examples).values(), default=None))
+        declare_content(task, "class_means", min(self._label_sizes(task.data), default=None))
         # This round takes no step, so there is nothing to add the term to.
         task.proximal(net)
         task.log(loss=float(loss))
+
+    def _label_sizes(self, data: Examples) -> list[int]:
+        """Return the number of persons with each label that occurs in the training set."""
+        persons, codes = person_numbers(data.groups, len(data)), {name: n for n, name in enumerate(self.class_names)}
+        pairs = [(codes[name], row) for row, example in enumerate(data.trained) for name in self.label_names(example)]
+        labels, rows = np.array(pairs, int).reshape(-1, 2).T
+        return list(cell_sizes(labels, persons[rows]).values())
 
     def notes_on_statistics(self, examples: Examples) -> Iterator[str]:
         """What the first round reveals, for the consent screen."""
         if self.privacy:
             return
         yield "The first round sends the proportion and mean embedding of each label, and the embeddings' covariance."
-        if few := sum(count < FEW for count in self._count_labels(examples.trained).values()):
+        if few := sum(size < FEW for size in self._label_sizes(examples)):
+            unit = "persons or distinct examples" if len(set(examples.groups)) < len(examples.groups) else "examples"
             yield (
-                f"Warning: {few:,} of your labels {'has' if few == 1 else 'have'} fewer than {FEW} examples. Without"
+                f"Warning: {few:,} of your labels {'has' if few == 1 else 'have'} fewer than {FEW} {unit}. Without"
                 " secure aggregation, the coordinator can infer much of the content of these examples."
             )
 

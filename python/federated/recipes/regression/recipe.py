@@ -28,7 +28,7 @@ from .design import Design
 from .families import Sample, concordance, derivatives
 from .pitfalls import uneven_loss
 from .rounds import SiteRound
-from .small_cells import CellBounds, has_persons
+from .small_cells import CellBounds
 from .state import ADJUSTED, TENSOR, empty_tensor
 
 
@@ -115,7 +115,8 @@ class Regression(Design, Recipe):
         )
 
     def bounds(self, groups: Sequence[int]) -> CellBounds:
-        return CellBounds(self.row_columns, len(self.terms), *self._small_cells, has_persons(groups))
+        unit = "persons" if self.given["group"] or len(set(groups)) < len(groups) else "rows"
+        return CellBounds(self.row_columns, len(self.terms), *self._small_cells, unit)
 
     def _fold_refusal(self, examples: Examples, folds: int) -> str | None:
         if self._passed_folds and self._passed_folds[0] is examples and self._passed_folds[1] == folds:
@@ -136,11 +137,13 @@ class Regression(Design, Recipe):
         yield "The weights hold your gradient, your Hessian, and your numbers of rows, left-out rows and events."
         yield "All sites see the summed Hessian. Without secure aggregation, the coordinator also sees yours."
         yield "The difference of two fits, with and without your site or some of its rows, reveals that part's Hessian."
+        (per_class, per_term), unit = self._small_cells, "persons" if self.given["group"] else "rows"
         yield (
-            "You decline if a class occurs in fewer than {} rows (--min-class-rows), or if you have fewer than {} rows"
-            " for each term (--min-rows-per-term). A pair of classes can still be rarer."
-        ).format(*self._small_cells)
-        yield "The first bound also covers rows that stand apart in a numeric column, and both hold for every fold."
+            f"You decline if a class occurs in fewer than {per_class} {unit} (--min-class-rows), or if you have fewer"
+            f" than {per_term} {unit} for each term (--min-rows-per-term). A pair of classes can still be rarer."
+        )
+        yield f"The first bound also covers {unit} that stand apart in a numeric column, and both hold for every fold."
+        yield "If you have a group column, both bounds count persons: the rows of one group are one person."
         if self.family == "cox":
             yield "Your event times and your baseline hazard are not sent."
 

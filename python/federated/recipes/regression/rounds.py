@@ -15,13 +15,14 @@ import numpy as np
 
 from ..._data.cells import Array
 from ..examples import Examples
+from ..persons import person_numbers
 from ..table.rows import Rows
 from .ballot import SMALL_SITE_ROWS, Ballot, read_adjusted, write_adjusted
 from .design import Design
 from .fit import add_sums, advance, copy_result
 from .newton import Newton
 from .residuals import add_residual_sums, apply_residual_sums
-from .small_cells import smallest_outcome_cell
+from .small_cells import has_repeats, smallest_outcome_cell
 from .state import ADJUSTED, TENSOR, FitStatus, State, count_sites, empty_state, marks_of, read_state, write_state
 
 
@@ -47,8 +48,7 @@ class SiteRound:
 
     @cached_property
     def persons(self) -> Array:
-        groups = self.data.groups if len(self.data.groups) else range(len(self.rows))
-        return np.unique(np.array(groups, np.uint64), return_inverse=True)[1]
+        return person_numbers(self.data.groups, len(self.rows))
 
     @cached_property
     def smallest_cell(self) -> int:
@@ -80,7 +80,7 @@ class SiteRound:
             return Ballot(votes=1)
         y = self.design.outcome(self.rows)[0]
         is_informative = np.ptp(y) > 0 if self.design.family == "logistic" else y.any()
-        has_groups = bool(self.design.given.get("group")) or self.persons.max() + 1 < len(y)
+        has_groups = bool(self.design.given.get("group")) or has_repeats(self.persons)
         return Ballot(1, 1, self.needs_crowd, float(is_informative), has_groups)
 
     def adjust(self, tensors: Mapping[str, Array], pooled: State) -> tuple[State | None, Ballot]:

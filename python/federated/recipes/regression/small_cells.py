@@ -1,7 +1,7 @@
-"""Finds the rows that a regression's sums would expose.
+"""Finds the persons whom a regression's sums would expose.
 
-A term's line of the Hessian is the sum of all rows, weighted by that term. If only one row has a class, or only one
-differs from a column's usual number, that line is the row itself.
+A term's line of the Hessian is the sum of all rows, weighted by that term. If only one person has a class, or only one
+differs from a column's usual number, that line is the sum of this person's rows.
 """
 
 from __future__ import annotations
@@ -13,46 +13,71 @@ import numpy as np
 
 from ..._data.cells import Array
 from ..._data.sheet import text_of_cell
+from ..persons import cell_sizes, person_numbers
 from ..table.columns import Column
 from .design import Design
 
-# The rows with this share of a column's deviation from its median determine the column's line of the Hessian.
+# The persons with this share of a column's deviation from its median determine the column's line of the Hessian.
 DOMINANT_SHARE = 0.99
-# Fewer groups than this may be wards or years, and a column that describes one of them exposes nobody.
-MIN_PERSONS = 20
+# Exceeds the rounding error of a sum of row weights.
+ROUNDING = 1e-6
 MAX_LISTED = 5
+
+
+def has_repeats(persons: Array) -> bool:
+    """Return whether some person has several rows."""
+    return bool(persons.max() + 1 < len(persons))
+
+
+def distinct_rows(matrix: Array, persons: Array) -> tuple[Array, Array]:
+    """Drop the copies of each person's rows, which would otherwise outweigh a person who stands apart."""
+    if not has_repeats(persons):
+        return matrix, persons
+    rows = np.ascontiguousarray(np.column_stack([persons, matrix]))
+    # Rows sort much faster as bytes than with axis=0.
+    kept = np.unique(rows.view(f"V{rows[0].nbytes}").ravel(), return_index=True)[1]
+    return matrix[kept], persons[kept]
+
+
+def row_weights(persons: Array) -> Array:
+    """Return weights that add up to 1 for each person."""
+    return np.asarray(1 / np.bincount(persons)[persons])
+
+
+def middle_values(cells: Array, persons: Array) -> Array:
+    """Return a column's lower and upper median, for which all persons weigh the same."""
+    if not has_repeats(persons):
+        return np.sort(cells)[[(len(cells) - 1) // 2, len(cells) // 2]]
+    order = np.argsort(cells)
+    totals = row_weights(persons)[order].cumsum()
+    return np.asarray(cells[order[np.searchsorted(totals, totals[-1] / 2 + np.array([-ROUNDING, ROUNDING]))]])
 
 
 def dominant_count(cells: Array, persons: Array) -> int:
     """Return how many persons account for almost all of a column's variation; 0 if it is constant."""
-    deviations = np.bincount(persons, np.abs(cells - np.median(cells)))
+    deviations = np.bincount(persons, np.abs(cells - middle_values(cells, persons).mean()))
     totals = np.sort(deviations)[::-1].cumsum()
     return int(np.searchsorted(totals, DOMINANT_SHARE * totals[-1])) + 1 if totals[-1] else 0
 
 
-def has_persons(groups: Sequence[int]) -> bool:
-    """Return whether the groups of a whole file are persons with several rows."""
-    return MIN_PERSONS <= len(set(groups)) < len(groups)
-
-
 def smallest_outcome_cell(design: Design, rows: Array, persons: Array) -> int:
     """Return the fewest persons with one class and one outcome. Residual sums weight the outcomes differently."""
-    has_event = design.outcome(rows)[0] > 0
+    rows, persons = distinct_rows(rows, persons)
+    has_event, weights = design.outcome(rows)[0] > 0, row_weights(persons)
     everyone = np.ones(len(rows), bool)
     outcomes = {"linear": [everyone], "poisson": [everyone, has_event]}.get(design.family, [has_event, ~has_event])
     classes = [np.zeros(len(rows), int)]
     for column, cells in zip(design.input_columns, rows.T, strict=False):
         if column.classes:
-            classes.append(cells.astype(int))
-        elif (is_usual := cells == np.quantile(cells, 0.5, method="lower")).mean() >= 0.5:
-            # A number that most rows share divides them as a class does.
-            classes.append(1 * is_usual)
-    counts = [
-        np.bincount(np.unique((codes * len(rows) + persons)[side]) // len(rows))
-        for codes in classes
-        for side in outcomes
-    ]
-    return int(min(filter(None, np.concatenate(counts))))
+            classes.append(cells)
+            continue
+        # A number that half of the persons share divides them as a class does.
+        is_usual = cells == middle_values(cells, persons)[0]
+        if weights[is_usual].sum() > weights.sum() / 2 - ROUNDING:
+            classes.append(is_usual)
+    return min(
+        size for codes in classes for side in outcomes for size in cell_sizes(codes[side], persons[side]).values()
+    )
 
 
 def listed(items: Sequence[str]) -> str:
@@ -67,36 +92,37 @@ class CellBounds:
     terms: int
     min_class_rows: int
     min_rows_per_term: int
-    counts_persons: bool
+    # The word for persons in messages.
+    unit: str
 
-    def class_cells(self, matrix: Array) -> Iterator[tuple[str, int]]:
+    def class_cells(self, matrix: Array, persons: Array) -> Iterator[tuple[str, int]]:
         for column, cells in zip(self.columns, matrix.T, strict=True):
-            for index, count in enumerate(np.bincount(cells.astype(int)).tolist() if column.classes else ()):
-                if count:
-                    yield f"{column.name} is {text_of_cell(column.values[index])} in {count}", count
+            for index, count in cell_sizes(cells, persons).items() if column.classes else ():
+                yield f"{column.name} is {text_of_cell(column.values[index])} in {count}", count
 
-    def number_cells(self, matrix: Array, groups: Sequence[int]) -> Iterator[tuple[str, int]]:
-        persons = np.arange(len(matrix))
-        if self.counts_persons:
-            persons = np.unique(np.array(groups, np.uint64), return_inverse=True)[1]
+    def number_cells(self, matrix: Array, persons: Array) -> Iterator[tuple[str, int]]:
+        matrix, persons = distinct_rows(matrix, persons)
         for column, cells in zip(self.columns, matrix.T, strict=True):
             if not column.classes and (count := dominant_count(cells, persons)):
                 yield f"{column.name}: {count}", count
 
     def smallest_cell(self, matrix: Array, groups: Sequence[int]) -> int:
-        cells = [*self.class_cells(matrix), *self.number_cells(matrix, groups)]
-        return min((count for _, count in cells), default=len(matrix))
+        persons = person_numbers(groups, len(matrix))
+        cells = [*self.class_cells(matrix, persons), *self.number_cells(matrix, persons)]
+        return min((count for _, count in cells), default=int(persons.max()) + 1)
 
     def violations(self, matrix: Array, groups: Sequence[int]) -> dict[str, str]:
         """Return each violation in words, with the option that sets its bound."""
-        found, least, unit = {}, self.min_class_rows, "persons" if self.counts_persons else "rows"
-        if classes := [text for text, count in self.class_cells(matrix) if count < least]:
-            found[f"some classes occur in fewer than {least} rows ({listed(classes)})"] = "--min-class-rows"
-        if numbers := [text for text, count in self.number_cells(matrix, groups) if count < least]:
-            found[f"some numeric columns set fewer than {least} {unit} apart ({listed(numbers)})"] = "--min-class-rows"
-        if len(matrix) < self.min_rows_per_term * self.terms:
+        found, least, persons = {}, self.min_class_rows, person_numbers(groups, len(matrix))
+        too_few = f"fewer than {least} {self.unit}"
+        if classes := [text for text, count in self.class_cells(matrix, persons) if count < least]:
+            found[f"some classes occur in {too_few} ({listed(classes)})"] = "--min-class-rows"
+        if numbers := [text for text, count in self.number_cells(matrix, persons) if count < least]:
+            found[f"some numeric columns set {too_few} apart ({listed(numbers)})"] = "--min-class-rows"
+        if (total := persons.max() + 1) < self.min_rows_per_term * self.terms:
+            counted = "complete rows" if self.unit == "rows" else f"{self.unit} with complete rows"
             bound = f"{self.min_rows_per_term} for each of the {self.terms} terms"
-            found[f"{len(matrix):,} complete rows are fewer than {bound}"] = "--min-rows-per-term"
+            found[f"{total:,} {counted} are fewer than {bound}"] = "--min-rows-per-term"
         return found
 
     def refusal(self, matrix: Array, groups: Sequence[int], remedy: str) -> str | None:
@@ -104,6 +130,6 @@ class CellBounds:
         if not len(matrix) or not (found := self.violations(matrix, groups)):
             return None
         return (
-            f"your sums could reveal single rows: {', and '.join(found)}. Ask the workload's owner for {remedy},"
-            f" or accept the risk with a lower {' and '.join(dict.fromkeys(found.values()))}"
+            f"your sums could reveal single {self.unit}: {', and '.join(found)}. Ask the workload's owner for"
+            f" {remedy}, or accept the risk with a lower {' and '.join(dict.fromkeys(found.values()))}"
         )
