@@ -139,7 +139,7 @@ def test_the_extent_of_an_opt_out(capsys: pytest.CaptureFixture[str]) -> None:
     for tenant, options in (("a", []), ("future", []), ("anywhere", ["--all-workloads"])):
         assert commands.run(["leave", "acme", "--tenant", tenant, *options]) == 0
     said = capsys.readouterr().out
-    assert "still known to other. To cover all" in said and said.count("The site has nothing else") == 2
+    assert "still known to other. To cover all" in said and said.count("No current tenant has the ID") == 2
     assert not [path for path in root().rglob("*") if path.is_file() and b"future" in path.read_bytes()]
 
     rows_of("a", "b", "future", "anywhere")
@@ -164,6 +164,7 @@ def leave(tenant, *options):
         ("numeric(6, 2)", "1.5", "15"),
         ("numeric", f"{10**40}.0", str(10**40 + 1)),
         ("char(8)", "shop", "shop-2"),
+        ("bytea", "\\x00ff", "\\xff"),
         ("uuid", "{A0EEBC999C0B4EF8BB6D6BB9BD380A11}", "a0eebc99-9c0b-4ef8-bb6d-6bb9bd380a12"),
     ],
 )

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from .._data.tenant_ids import true_id
 from .._site import lifecycle
 from .._site.site import open_site, open_sites
 from .._site.tenants.lifecycle import Departure, opt_out
@@ -40,15 +41,18 @@ def command(arguments: list[str]) -> int:
 
 
 def describe(departure: Departure, tenant: str, is_erased: bool) -> Iterator[str]:
-    for stored in sorted({str(member.tenant) for member in departure.members} - {tenant}):
+    for stored in sorted({true_id(str(member.tenant)) for member in departure.members} - {tenant}):
         yield f'In the data, "{tenant}" is written "{stored}".'
     if not departure.members:
-        yield f'Tenant "{tenant}" has opted out. The site has nothing else under this ID; check its spelling.'
+        yield f'No current tenant has the ID "{tenant}", so none has left. The opt-out applies if it appears later.'
+        yield f"Check the spelling with fed status {departure.sites[0].name} --tenants."
     elif is_erased:
         yield f'Tenant "{tenant}" is erased at this site: its ID, key, journal and tuned model are deleted.'
     else:
         journals = ", ".join(str(member.folder.path) for member in departure.members)
         yield f'Tenant "{tenant}" has opted out, and its tuned model is deleted. Its journal stays in {journals}.'
+    for other in departure.similar:
+        yield f'Tenant "{other}" has a similar ID, and still takes part.'
     yield f"The opt-out covers {', '.join(site.name for site in departure.sites)}, also in later workloads."
     if names := ", ".join(departure.uncovered):
         yield f"The tenant is still known to {names}. To cover all Island names, add --all-workloads."

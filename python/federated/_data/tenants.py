@@ -17,10 +17,12 @@ from .._text import short_list
 from ..errors import FederatedError
 from . import database
 from .reader import read, sql_of
-from .sheet import Row, Sheet, text_of_cell
+from .sheet import WARNING, Row, Sheet, text_of_cell
+from .tenant_ids import id_key
 
 # Replaced by the tenant's ID in a role name.
 PLACEHOLDER = "{}"
+MAX_EXACT_FLOAT = 2**53
 
 
 @dataclass
@@ -32,6 +34,8 @@ class Division:
     notes: list[str] = field(default_factory=list)
     # The tenant column as the data spell it, if they were read at once.
     column: str = ""
+    # The code behind each name that is a value label of an SPSS, Stata or SAS file.
+    codes: dict[str, str] = field(default_factory=dict)
 
 
 @dataclass
@@ -70,7 +74,7 @@ class Source:
         if (
             self.listed_in
             and Path(self.listed_in).suffix.lower() == ".sql"
-            and name not in self.listed(Path(self.listed_in))
+            and id_key(name) not in map(id_key, self.listed(Path(self.listed_in)))
         ):
             return False
         if self.file.suffix.lower() != ".sql":
@@ -139,9 +143,10 @@ class Source:
     def split(self, sheet: Sheet, names: Sequence[str] | None) -> Division:
         column = self.column_of(sheet)
         # Take tenant names only from rows that match the header. In rejected rows, cells may have shifted.
+        found = names_in(sheet.rows, column)
         out = {
             name: replace(sheet, rows=[], rejected=[], notes=[], found={}, doubts=[])
-            for name in (names_in(sheet.rows, column) if names is None else names)
+            for name in (found if names is None else as_stored(names, found))
         }
         for row in sheet.rows:
             if (name := text_of_cell(row.values.get(column))) in out:
@@ -155,11 +160,26 @@ class Source:
             part.columns = [key for key in sheet.columns if key in present]
         unused = len(sheet.rows) + len(sheet.rejected) - sum(len(one.rows) + len(one.rejected) for one in out.values())
         owner = "no tenant" if names is None else "no tenant of --tenant-list"
-        return Division(
-            dict(out),
-            sheet.notes + [f"Rows that are left out because they have {owner}: {unused:,}."] * (unused > 0),
-            column,
-        )
+        notes = list(sheet.notes)
+        if unused:
+            notes.append(f"Rows that are left out because they have {owner}: {unused:,}.")
+        if any(is_rounded(row.values.get(column)) for row in sheet.rows):
+            notes.append(
+                f'{WARNING}the column "{column}" stores long IDs as floating-point numbers, which lose their last'
+                " digits. Tenants may be mixed up, and an opt-out may miss its tenant. Store the IDs as text."
+            )
+        codes = {label: text_of_cell(code) for label, code in sheet.codes.get(column, {}).items()}
+        return Division(dict(out), notes, column, codes)
+
+
+def is_rounded(cell: object) -> bool:
+    return isinstance(cell, float) and abs(cell) >= MAX_EXACT_FLOAT
+
+
+def as_stored(listed: Sequence[str], found: Sequence[str]) -> list[str]:
+    """Return the listed tenants under their names in the data, whose column may have another type than the list's."""
+    exact, by_key = set(found), {id_key(name): name for name in found}
+    return [name if name in exact else by_key.get(id_key(name), name) for name in listed]
 
 
 def names_in(rows: Iterable[Row], column: str) -> list[str]:

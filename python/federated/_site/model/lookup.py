@@ -95,7 +95,7 @@ def tuned_tenant(workload: str, tenant: str) -> Comparison | None:
 def tenant_model(workload: str, tenant: str, fallback: bool = False) -> Iterator[Path | None]:
     """Provide the folder of a tenant's model. That of a tuned model exists only within the block."""
     groups = groups_among([site.members for site in all_sites(workload)], "--tenant")
-    is_unknown = not any(group.has_seen(tenant) for group in groups)
+    is_unknown = not any(group.has_seen(group.stored_name(tenant)) for group in groups)
     if (fallback and is_unknown) or (tuning := tuned_tenant(workload, tenant)) is None:
         yield model_in_use(workload)
         return

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any
 from ..._connections.coordinator import Coordinator
 from ..._data import Question, Sheet
 from ..._data.sheet import plain_name
+from ..._data.tenant_ids import true_id
 from ..._data.tenants import Source
 from ..._island import worker as workers
 from ..._island.island import show_event
@@ -57,6 +58,7 @@ class TenantData(SiteData):
         self.found: list[str] = []
         self.errors: dict[str, Exception] = {}
         self.notes: list[str] = []
+        self.codes: dict[str, str] = {}
         # What each member's examples were made of, by host id.
         self.sources: dict[str, object] = {}
         # The state of the files, and the tenant column, at the last reading.
@@ -68,7 +70,7 @@ class TenantData(SiteData):
     def tenants(self) -> Tenants:
         tenants = self.site.members
         assert isinstance(tenants, Tenants)
-        return tenants
+        return replace(tenants, codes=self.codes)
 
     @property
     def source(self) -> Source:
@@ -86,7 +88,8 @@ class TenantData(SiteData):
             if isinstance(error, Question):
                 raise error
         for tenant, error in self.errors.items():
-            raise FederatedError(one_line(f'no tenant has usable data. For example, tenant "{tenant}": {error}'))
+            example = f'tenant "{true_id(tenant)}": {error}'
+            raise FederatedError(one_line(f"no tenant has usable data. For example, {example}"))
         raise FederatedError("no tenant has rows, or all have opted out")
 
     def load_tenants(self, is_excluded: Callable[[str], bool], in_session: bool = False) -> None:
@@ -94,6 +97,9 @@ class TenantData(SiteData):
         self.check_recipe()
         stamp, division = self.stamp_now(), self.source.divide(is_excluded)
         self.stamp, self.column = stamp, division.column
+        # In place, because is_excluded() may be a method of the tenants.
+        self.codes.clear()
+        self.codes.update(division.codes)
         self.search_at = max(self.search_at, began + (time.monotonic() - began) / SEARCH_SHARE)
         # A base model that cannot be loaded is no tenant's problem.
         assert self.shared
@@ -159,28 +165,30 @@ class TenantData(SiteData):
     def screen_header(self) -> Iterator[str]:
         examples = sum(usable(data.reading.counts) for data in self.members.values())
         yield from screen.overview(self.tenants, len(self.members), examples, self.errors, len(self.found))
-        name = self.largest.member.tenant
+        name = true_id(name_of(self.largest))
         yield f'The counts below are of the largest tenant, "{name}". Times are for all tenants together.'
 
     def screen_footer(self) -> Iterator[str]:
-        yield from (*screen.listed(self.errors), *self.notes, *screen.terms(self.tenants))
+        errors = {true_id(tenant): error for tenant, error in self.errors.items()}
+        yield from (*screen.listed(errors), *self.notes, *screen.terms(self.tenants))
 
     def accept(self) -> None:
         for data in self.members.values():
             data.member = replace(data.member, baseline=self.baseline_of(data.reading))
             self.tenants.save(data.member)
             if data.changes:
-                say(*(f'Accepted for tenant "{data.member.tenant}": {change}.' for change in data.changes))
+                say(*(f'Accepted for tenant "{true_id(name_of(data))}": {change}.' for change in data.changes))
                 data.member.journal.record("agreed", workload=self.site.settings.workload, changes=data.changes)
         super().accept()
 
     def record(self, in_session: bool = False) -> None:
         """Record the reading, and tell fed which tenants to serve."""
         with (tenants := self.tenants).locked():
-            # A tenant may have opted out during the reading, or earlier at another workload.
+            # A tenant may have opted out during the reading, or earlier at another workload or in another spelling.
             gone = set(filter(tenants.has_opted_out, self.found))
             for tenant in (one for one in gone if not tenants.opt_out_marker(one).exists()):
                 tenants.mark_opt_out(tenant)
+                tenants.clear_after_opt_out(tenant, is_new=True)
             for tenant in gone:
                 # A turn that was running during the opt-out may have written the list again.
                 tenants.folder_of(tenant).memorised.unlink(missing_ok=True)
@@ -281,7 +289,7 @@ class TenantData(SiteData):
                     work(data)
             except Exception as error:
                 # The other tenants still get their models.
-                failures.append(f'tenant "{tenant}": {error}')
+                failures.append(f'tenant "{true_id(tenant)}": {error}')
             if self.tenants.has_opted_out(tenant):
                 self.tenants.opt_out(tenant)
         if failures:

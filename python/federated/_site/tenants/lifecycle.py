@@ -5,6 +5,7 @@ from __future__ import annotations
 import time
 from dataclasses import dataclass, field
 
+from ..._data.tenant_ids import id_key, true_id
 from ..._text import one_line, say
 from ...errors import FederatedError
 from .. import lifecycle
@@ -15,8 +16,8 @@ from ..model.install import remove_leftovers
 from ..site import Site
 from ..status import State, update_status
 from .data import TenantData
-from .ids import canonical_id, matching_id
-from .members import ALL, ERASED, Tenants, find_tenant, groups_among
+from .ids import matching_ids
+from .members import ALL, DATASET_PREFIX, ERASED, Tenants, find_tenant, groups_among
 
 
 @dataclass
@@ -28,6 +29,8 @@ class Departure:
     members: list[Member]
     # Sites under other Island names that still have the tenant.
     uncovered: list[str]
+    # The IDs of other tenants that still take part, although the given ID resembles them.
+    similar: list[str]
     # Why a coordinator could not be notified.
     problems: list[str] = field(default_factory=list)
     is_in_ledger: bool = False
@@ -35,12 +38,12 @@ class Departure:
 
 def candidate_ids(sites: list[Tenants], given: str) -> dict[str, set[str]]:
     """Return by folder name the tenants that `given` may stand for. Each site's column may have another type."""
-    found, wanted = {}, canonical_id(given)
+    found = {site.folder.name: set(site.similar_to(given)) for site in sites}
     for site in sites:
-        known = [str(member.tenant) for member in site.known()] + [given] * site.is_erased(given)
-        found[site.folder.name] = {tenant for tenant in known if canonical_id(tenant) == wanted}
+        found[site.folder.name].update(filter(site.is_erased, [given]))
     # A site that has both spellings shows that they are two tenants.
-    distinct = {tenant for ids in found.values() if given in ids for tenant in ids} - {given}
+    distinct = {tenant for ids in found.values() if id_key(given) in map(id_key, ids) for tenant in ids}
+    distinct = {tenant for tenant in distinct if id_key(tenant) != id_key(given)}
     return {name: ids - distinct for name, ids in found.items()}
 
 
@@ -49,16 +52,18 @@ def opt_out(site: Site, given: str, all_workloads: bool, erase: bool) -> Departu
     (own,) = groups_among([site.members], "--tenant")
     groups = [own, *(other for other in own.others if all_workloads or other.host_id == own.host_id)]
     ids = candidate_ids([own, *own.others], given)
-    covered = [(tenants, matching_id(given, ids[tenants.folder.name])) for tenants in groups]
+    covered = [(tenants, tenant) for tenants in groups for tenant in matching_ids(given, ids[tenants.folder.name])]
     departure = Departure(
         [Site(tenants.folder, tenants.settings) for tenants in groups],
         [tenants.get(tenant) for tenants, tenant in covered if tenants.has_seen(tenant)],
         [one.folder.name for one in own.others if one not in groups and any(map(one.has_seen, ids[one.folder.name]))],
+        [true_id(one) for one in own.similar_to(given) if (own, one) not in covered and own.serves(own.get(one))],
     )
     for tenants, tenant in covered:
         tenants.opt_out(tenant, [ALL] * all_workloads)
         remove_leftovers(tenants.folder.models)
-    for one, (tenants, tenant) in zip(departure.sites, covered, strict=True):
+    for tenants, tenant in covered:
+        one = Site(tenants.folder, tenants.settings)
         try:
             if one.status.state is not State.LEFT:
                 tenants.retire_others(one.connection.open())
@@ -69,9 +74,16 @@ def opt_out(site: Site, given: str, all_workloads: bool, erase: bool) -> Departu
         ledger.release(one.settings.workload, {tenants.get(tenant).host_id})
     # The other sites go on spending under the tenant's ID.
     if erase and not departure.uncovered:
-        for dataset in {tenants.get(tenant).dataset for tenants, tenant in covered}:
+        for dataset in datasets_of({tenant for _, tenant in covered}):
             departure.is_in_ledger |= ledger.hide_name(dataset)
     return departure
+
+
+def datasets_of(tenants: set[str]) -> set[str]:
+    """Return the tenants' names in the ledger. A site that has erased one no longer knows which type stored its ID."""
+    keys, datasets = set(map(id_key, tenants)), {entry["dataset"] for entry in ledger.entries()}
+    spent = {dataset.removeprefix(DATASET_PREFIX) for dataset in datasets if dataset.startswith(DATASET_PREFIX)}
+    return {DATASET_PREFIX + name for name in tenants | spent if id_key(name) in keys}
 
 
 def erase_traces(site: Site, tenants: Tenants, tenant: str) -> None:
@@ -85,35 +97,42 @@ def erase_traces(site: Site, tenants: Tenants, tenant: str) -> None:
         tenants.finish_erasing()
     # Errors name the tenant that they are about.
     (site.folder.comparison / "log").unlink(missing_ok=True)
-    notes = vars(site.status).items()
-    site.update_status(**{key: None for key, text in notes if one_line(f'tenant "{tenant}"') in str(text)})
+    notes, names = vars(site.status).items(), [one_line(f'tenant "{name}"') for name in (tenant, true_id(tenant))]
+    site.update_status(**{key: None for key, text in notes if any(name in str(text) for name in names)})
     site.journal.record("erased", host_id=member.host_id)
+
+
+def load_tenant(data: TenantData, given: str) -> None:
+    """Read only the tenant that `given` stands for, whether or not it has opted out."""
+    data.load_tenants(lambda other: id_key(other) != id_key(given))
+    # A tenant that opted out in advance has its spelling only in the data. A deleted one must not stand for another.
+    seen = filter(data.tenants.has_seen, [data.tenants.stored_name(given)])
+    tenant, *_ = matching_ids(given, data.tenants.similar_to(given, [*data.found, *seen]))
+    if id_key(tenant) != id_key(given):
+        data.load_tenants(lambda other: id_key(other) != id_key(tenant))
+    if not data.members:
+        problem = next(iter(data.errors.values()), "it has no rows")
+        raise FederatedError(one_line(f'tenant "{true_id(tenant)}" cannot take part: {problem}'))
 
 
 def take_back(site: Site, given: str, request: lifecycle.Request) -> None:
     """Show the consent screen for one tenant. The running site takes it in at its next reading."""
-    tenants, _ = find_tenant([site.members], given)
+    (tenants,) = groups_among([site.members], "--tenant")
+    if not tenants.similar_to(given):
+        find_tenant([tenants], given)
     for change in source_changes(site.settings, site.settings):
         raise FederatedError(f"{change}; use the same PG* variables as the site")
-    data = TenantData(site)
-    data.load_tenants(lambda other: other != given)
-    # A tenant that opted out in advance has its spelling only in the data. A deleted one must not stand for another.
-    tenant = given if tenants.has_seen(given) else matching_id(given, data.found)
-    if tenant != given:
-        data.load_tenants(lambda other: other != tenant)
-    member = tenants.get(tenant)
-    if not data.members:
-        raise FederatedError(
-            one_line(f'tenant "{tenant}" cannot take part: {data.errors.get(tenant, "it has no rows")}')
-        )
-    screen.show(data, request.dry_run, member)
+    load_tenant(data := TenantData(site), given)
+    screen.show(data, request.dry_run, data.largest.member)
     if not lifecycle.confirm(request):
         return say(lifecycle.NOT_CHANGED)
+    members = [one.member for one in data.members.values()]
     with tenants.locked():
         tenants.finish_erasing()
         data.accept()
-        tenants.any_spelling_marker(tenant).unlink(missing_ok=True)
-        tenants.opt_out_marker(tenant).unlink(missing_ok=True)
-    update_status(member.folder, state=State.JOINED, skipped=None)
-    member.journal.record("agreed", workload=site.settings.workload, file=site.settings.file)
-    say(f'Tenant "{tenant}" takes part again, at the latest from the next session on.')
+        for member in members:
+            tenants.unmark_opt_out(str(member.tenant), given)
+    for member in members:
+        update_status(member.folder, state=State.JOINED, skipped=None)
+        member.journal.record("agreed", workload=site.settings.workload, file=site.settings.file)
+    say(f'Tenant "{true_id(str(members[0].tenant))}" takes part again, at the latest from the next session on.')

@@ -9,20 +9,22 @@ import json
 import shutil
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import AbstractContextManager
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from functools import cached_property
 from pathlib import Path
 from typing import Any
 
 from ..._connections.coordinator import Coordinator
+from ..._data.tenant_ids import id_key
 from ..._text import one_line
 from ...errors import FederatedError
 from ..folder import Folder, full_name, joined_folders, read_json, write_file, write_json
 from ..members import Member, Members
 from ..settings import Baseline, Tenancy, parse, read_settings
-from ..status import read_status
-from .ids import canonical_id
+from ..status import State, read_status
+from .ids import canonical_id, is_similar, spellings
 
+DATASET_PREFIX = "tenant "
 MARKER = "opted-out"
 # The extent of an opt-out. Without ALL it covers the workloads of one Island name.
 ALL, ERASED = "all-workloads", "erased"
@@ -33,6 +35,8 @@ class Tenants(Members):
     """The site's name is that of a group, which never trains. Its tenants share the credential and the joint model."""
 
     tenancy: Tenancy
+    # The codes behind value labels, if the data have been read.
+    codes: Mapping[str, str] = field(default_factory=dict)
 
     @property
     def file(self) -> Path:
@@ -63,7 +67,7 @@ class Tenants(Members):
         baseline = parse(Baseline, record) if is_current else None
         salt = f"{self.settings.split_salt}/{tenant}"
         # Tenants have different rows, so each one has the whole privacy budget.
-        return Member(folder.name, folder, salt, f"tenant {tenant}", baseline, tenant, record.get("sha256"))
+        return Member(folder.name, folder, salt, DATASET_PREFIX + tenant, baseline, tenant, record.get("sha256"))
 
     def has_seen(self, tenant: str) -> bool:
         return (self.folder_of(tenant).path / "tenant.json").exists()
@@ -71,12 +75,38 @@ class Tenants(Members):
     def known(self) -> list[Member]:
         return [self.get(read_json(path)["tenant"]) for path in sorted(self.folder.path.glob("tenants/*/tenant.json"))]
 
+    def saved_spellings(self, tenant: str) -> list[str]:
+        """Return the spellings under which the site has looked for a tenant's opt-out. A new tenant has none."""
+        record = read_json(self.folder_of(tenant).path / "tenant.json")
+        return [tenant, *record.get("spellings", ())] if record else []
+
+    def spellings_of(self, tenant: str) -> list[str]:
+        others = [self.codes[tenant]] if tenant in self.codes else self.saved_spellings(tenant)
+        return list(dict.fromkeys([*spellings(tenant), *others]))
+
+    def similar_to(self, given: str, names: Iterable[str] | None = None) -> list[str]:
+        """Return the tenants that `given` may stand for, among `names` or else among those that the site has seen."""
+        names = [str(member.tenant) for member in self.known()] if names is None else names
+        return [tenant for tenant in names if is_similar(given, self.spellings_of(tenant))]
+
+    def stored_name(self, given: str) -> str:
+        """Return the name of the tenant that has this very ID, or `given` itself. A merely similar ID is not enough."""
+        if self.has_seen(given) and not self.is_deleted(given):
+            return given
+        names = (str(member.tenant) for member in self.known())
+        return min((name for name in names if id_key(name) == id_key(given)), key=self.is_deleted, default=given)
+
+    def is_deleted(self, tenant: str) -> bool:
+        return read_status(self.folder_of(tenant)).state is State.LEFT
+
     def active(self) -> list[Member]:
         served = read_json(self.file)
         return [member for member in self.known() if member.host_id in served]
 
     def save(self, member: Member) -> None:
-        facts = {"tenant": member.tenant, "sha256": member.sha256, "consent": self.settings.consent}
+        facts: dict[str, object] = {"tenant": member.tenant, "sha256": member.sha256, "consent": self.settings.consent}
+        if others := self.spellings_of(str(member.tenant))[1:]:
+            facts["spellings"] = others
         member.folder.create()
         write_json(member.folder.path / "tenant.json", {**facts, **(vars(member.baseline) if member.baseline else {})})
 
@@ -143,21 +173,40 @@ class Tenants(Members):
         return (marker := self.opt_out_marker(tenant)).exists() and ERASED in marker.read_text()
 
     def has_opted_out(self, tenant: str) -> bool:
-        """Look for the tenant's marker. A new tenant inherits the opt-outs of other spellings and workloads."""
-        if (is_marked := self.opt_out_marker(tenant).exists()) or self.has_seen(tenant):
-            return is_marked
+        """Look for the tenant's marker, and for opt-outs of other spellings and workloads.
+
+        A tenant inherits those only under spellings that are new to the site, so that taking it back lasts.
+        """
+        if self.opt_out_marker(tenant).exists():
+            return True
+        checked = self.saved_spellings(tenant)
         return any(
             file.exists() and (site.host_id == self.host_id or ALL in file.read_text())
+            for spelling in self.spellings_of(tenant)
+            if spelling not in checked
             for site in (self, *self.others)
-            for file in (site.opt_out_marker(tenant), site.any_spelling_marker(tenant))
+            for file in site.markers_of(spelling, checked)
         )
+
+    def markers_of(self, spelling: str, checked: Iterable[str]) -> Iterator[Path]:
+        # Before version 0.6.0, an opt-out was recorded only under the ID as it was typed.
+        yield self.opt_out_marker(spelling)
+        if canonical_id(spelling) not in map(canonical_id, checked):
+            yield self.any_spelling_marker(spelling)
 
     def mark_opt_out(self, tenant: str, extent: Iterable[str] = ()) -> None:
         added = set(extent)
-        for marker in (self.opt_out_marker(tenant), self.any_spelling_marker(tenant)):
+        for marker in dict.fromkeys([self.opt_out_marker(tenant), *map(self.any_spelling_marker, spellings(tenant))]):
             Folder(marker.parent).create()
             words = added.union(marker.read_text().split() if marker.exists() else ())
             write_file(marker, " ".join(sorted(words)), is_durable=True)
+
+    def unmark_opt_out(self, tenant: str, given: str) -> None:
+        """Remove the markers of a tenant's ID. Those of a similar ID may belong to another tenant."""
+        for spelling in (given, *self.spellings_of(tenant)):
+            self.any_spelling_marker(spelling).unlink(missing_ok=True)
+            if id_key(spelling) == id_key(tenant):
+                self.opt_out_marker(spelling).unlink(missing_ok=True)
 
     def opt_out(self, tenant: str, extent: Iterable[str] = ()) -> None:
         """Stop serving a tenant, which need not exist yet. This works while the site runs."""
@@ -167,12 +216,16 @@ class Tenants(Members):
             self.mark_opt_out(tenant, extent)
             with contextlib.suppress(OSError):
                 self.serve({name: entry for name, entry in read_json(self.file).items() if name != member.host_id})
-            if self.is_erased(tenant):
-                empty_except_marker(member.folder)
-            elif self.has_seen(tenant):
-                self.forget_data(member)
-                if is_new:
-                    member.journal.record("left", workload=self.settings.workload)
+            self.clear_after_opt_out(tenant, is_new)
+
+    def clear_after_opt_out(self, tenant: str, is_new: bool) -> None:
+        member = self.get(tenant)
+        if self.is_erased(tenant):
+            empty_except_marker(member.folder)
+        elif self.has_seen(tenant):
+            self.forget_data(member)
+            if is_new:
+                member.journal.record("left", workload=self.settings.workload)
 
     def finish_erasing(self) -> None:
         """Remove the erased tenants' public keys, which a round may need, and whatever fed has written since."""
@@ -199,7 +252,7 @@ def find_tenant(candidates: list[Members], tenant: str) -> tuple[Tenants, Member
     """Return the one site among the candidates that has seen a tenant, and that tenant."""
     groups = groups_among(candidates, "--tenant")
     found, names = (
-        [one for one in groups if one.has_seen(tenant) or one.has_opted_out(tenant)],
+        [one for one in groups if one.has_seen(one.stored_name(tenant)) or one.has_opted_out(tenant)],
         ", ".join(one.folder.name for one in groups),
     )
     if not found:
@@ -207,4 +260,4 @@ def find_tenant(candidates: list[Members], tenant: str) -> tuple[Tenants, Member
     if len(found) > 1:
         names = ", ".join(full_name(one.host_id, one.settings.workload) for one in found)
         raise FederatedError(f'several sites have a tenant "{one_line(tenant)}": {names}')
-    return found[0], found[0].get(tenant)
+    return found[0], found[0].get(found[0].stored_name(tenant))

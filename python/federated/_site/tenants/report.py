@@ -7,6 +7,7 @@ from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
+from ..._data.tenant_ids import true_id
 from ..._tables import Table
 from ..._text import one_line
 from ...errors import FederatedError
@@ -46,7 +47,7 @@ def facts_of(tenants: Tenants, only: Member | None = None) -> list[dict[str, Any
         comparison = Comparison(site, member, model) if model else None
         found.append(
             {
-                "tenant": member.tenant,
+                "tenant": true_id(str(member.tenant)),
                 "host_id": member.host_id,
                 "workload": site.settings.workload,
                 "state": "suspended" if row.get("suspended") else state,
@@ -82,7 +83,7 @@ def overview(site: Site, facts: Sequence[Mapping[str, Any]]) -> Iterator[str]:
     if alarms := sum(one["comparison"]["memorisation"]["alarm"] for one in facts if one["comparison"]):
         yield f"Warning: the joint model has memorised examples of {alarms:,} tenants. Do not share it among them."
     yield from listed(
-        {str(one.tenant): line for one in site.members.known() for line in memorised.describe(one.folder)}
+        {true_id(str(one.tenant)): line for one in site.members.known() for line in memorised.describe(one.folder)}
     )
     yield from (one.pending_work() for one in pending_comparisons(site)[:1])
 
@@ -96,7 +97,7 @@ def table(facts: Sequence[Mapping[str, Any]]) -> str:
 def describe(tenants: Tenants, member: Member, facts: Mapping[str, Any]) -> Iterator[str]:
     """Describe one tenant in sentences."""
     reason = f": {facts['reason'].rstrip('.')}" if facts["reason"] else ""
-    yield f'Tenant "{member.tenant}" is the Island {member.host_id}. State: {facts["state"]}{reason}.'
+    yield f'Tenant "{facts["tenant"]}" is the Island {member.host_id}. State: {facts["state"]}{reason}.'
     if not tenants.has_seen(str(member.tenant)):
         return
     names = [name for name in ("examples", "updates", "credits") if facts[name] is not None]
