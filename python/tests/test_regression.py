@@ -331,7 +331,7 @@ def test_small_cells_are_counted_in_persons_however_often_their_rows_repeat():
         one_person = np.where(drawn[:, 0] == random.choice(drawn[:, 0]), 200, 1)
         for copies in (1, one_person, random.integers(1, 9, count)):
             rows = random.permutation(np.repeat(drawn, copies, axis=0))
-            matrix, groups = rows[:, 1:], rows[:, 0].astype(int).tolist()
+            matrix, groups = rows[:, 1:], [2**63 - 12 + int(person) for person in rows[:, 0]]
             assert recipe.bounds(groups).smallest_cell(matrix, groups) == hessian
             assert (recipe.bounds(groups).refusal(matrix, groups, "") is None) == is_safe
             data = Examples(Rows(matrix, None), [], {}, groups=groups)

@@ -12,7 +12,11 @@ from .._data.cells import Array
 
 def person_numbers(groups: Sequence[Any], rows: int) -> Array:
     """Return the number of each row's person, from 0. Each group is a person, and without groups each row is."""
-    return np.unique(groups, return_inverse=True)[1] if len(groups) == rows else np.arange(rows)
+    if not rows or len(groups) != rows:
+        return np.arange(rows)
+    # NumPy would round a list of 64-bit hashes to floats.
+    are_hashes = isinstance(groups[0], int) and min(groups) >= 0
+    return np.unique(np.asarray(groups, np.uint64 if are_hashes else None), return_inverse=True)[1]
 
 
 def persons_by_cell(cells: Array, persons: Array) -> list[Array]:
