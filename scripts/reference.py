@@ -148,11 +148,12 @@ def table(*rows: list[str]) -> list[str]:
 def disclosure_table(_: list[str]) -> list[str]:
     """List everything that a site can send, from the table that its gate applies."""
     run = subprocess.run(["fed", "island", "gate"], input="{}", check=True, capture_output=True, text=True)
-    rows = [
-        [one["when"], one["label"], f"`{one['share']}`" if one["share"] else "", one["note"] or "", f"`{one['name']}`"]
-        for one in json.loads(run.stdout)["contents"]
-    ]
-    return table(["when", "what", "needs `--share`", "note", "in the journal"], *rows)
+    reply, rows = json.loads(run.stdout), []
+    for one in reply["contents"]:
+        share = f"`{one['share']}`" if one["share"] else ""
+        scope = "all together" if reply["details"][one["name"]]["is_total"] else "each"
+        rows.append([one["when"], one["label"], share, scope, one["note"] or "", f"`{one['name']}`"])
+    return table(["when", "what", "needs `--share`", "for which tenants", "note", "in the journal"], *rows)
 
 
 def code_list(names: Iterable[str]) -> str:

@@ -14,20 +14,57 @@ static const char usage[] =
 "usage: fed island gate\n"
 "  Shows what a policy lets an Island send. Reads one JSON object from each line\n"
 "  of standard input, with the optional keys policy, task, message and journal.\n"
-"  Prints what is left of the message, or else the table of all contents.\n";
+"  Prints what is left of the message, or else the table of all contents.\n"
+"  With \"keys\": {\"metrics\": [\"auc\"]}, the table says which of these may leave.\n";
 
+/* Appends to released those of a content's keys that may leave, and returns the mildest action among them. */
+static FedAction
+preview_keys(const FedGate *gate, const FedDisclosure *content, const json_t *keys, json_t *released)
+{
+	FedAction	mildest = FED_DECLINE;
+	FedDisclosure single = *content;
+	size_t		i;
+	json_t	   *key;
+
+	json_array_foreach(keys, i, key)
+	{
+		json_t	   *path = json_is_string(key) ? json_sprintf("part.%s", json_string_value(key)) : NULL;
+		FedAction	action;
+
+		single.fields[0] = json_string_value(path);
+		single.fields[1] = NULL;
+		action = fed_gate_preview(gate, &single);
+		if (action < FED_OMIT)
+			json_array_append(released, key);
+		mildest = action < mildest ? action : mildest;
+		json_decref(path);
+	}
+	return mildest;
+}
+
+/* The Python package of version 0.6.0 refuses a row with further attributes, so these are under "details". */
 static json_t *
-table(const FedGate *gate)
+table(const FedGate *gate, const json_t *keys)
 {
 	static const char *const actions[] = {"allow", "mask", "omit", "decline"};
 	json_t	   *rows = json_array();
+	json_t	   *details = json_object();
 
 	for (const FedDisclosure *content = fed_disclosures; content->name != NULL; content++)
+	{
+		const json_t *given = json_object_get(keys, content->name);
+		json_t	   *released = json_array();
+		FedAction	action = json_array_size(given) > 0 ?
+			preview_keys(gate, content, given, released) : fed_gate_preview(gate, content);
+
 		json_array_append_new(rows, json_pack("{s:s, s:s, s:s, s:s?, s:s?, s:s}", "name", content->name,
 											  "when", content->when, "label", content->label, "note", content->note,
-											  "share", content->share,
-											  "action", actions[fed_gate_preview(gate, content)]));
-	return json_pack("{s:o}", "contents", rows);
+											  "share", content->share, "action", actions[action]));
+		json_object_set_new(details, content->name,
+							json_pack("{s:b, s:[s*, s*], s:o}", "is_total", content->is_total,
+									  "includes", content->includes[0], content->includes[1], "keys", released));
+	}
+	return json_pack("{s:o, s:o}", "contents", rows, "details", details);
 }
 
 static json_t *
@@ -38,7 +75,7 @@ reply_to(const json_t *request, const FedPolicy *policy, FedError *err)
 	json_t	   *message = json_object_get(request, "message");
 
 	if (message == NULL)
-		return table(&gate);
+		return table(&gate, json_object_get(request, "keys"));
 	if (!json_is_object(message))
 		fed_error_set(err, FED_ERR_USAGE, "\"message\" must be a JSON object");
 	else if (fed_gate_release(&gate, message, err))

@@ -4,6 +4,9 @@
  *
  * A new content needs a line in the matrix and a description below it. A new safeguard needs a cell in every line.
  * The build fails if any of them is missing.
+ *
+ * The column HIDES_LABELS marks the contents from which an Island's exact label counts can be computed. That includes
+ * metrics: majority_accuracy is the share of a label, and so is the accuracy of a model that predicts only one.
  */
 #include "round/disclosures.h"
 
@@ -11,9 +14,9 @@
 #define M FED_MASK
 #define O FED_OMIT
 #define D FED_DECLINE
-#define CELLS(a, b, c, d, e, f, g, h, i, j, k, l, m, n) {a, b, c, d, e, f, g, h, i, j, k, l, m, n}
+#define CELLS(a, b, c, d, e, f, g, h, i, j, k, l, m, n, o, p) {a, b, c, d, e, f, g, h, i, j, k, l, m, n, o, p}
 
-_Static_assert(FED_SAFEGUARDS == 14, "CELLS needs one argument for each safeguard");
+_Static_assert(FED_SAFEGUARDS == 16, "CELLS needs one argument for each safeguard");
 
 /*
  *                                  VALIDATE_ONLY
@@ -29,36 +32,38 @@ _Static_assert(FED_SAFEGUARDS == 14, "CELLS needs one argument for each safeguar
  *                                  |  |  |  |  |  |  |  |  |  |  UNLISTED
  *                                  |  |  |  |  |  |  |  |  |  |  |  PRIVATE_ERRORS
  *                                  |  |  |  |  |  |  |  |  |  |  |  |  SMALL_CELL
- *                                  |  |  |  |  |  |  |  |  |  |  |  |  |  NOT_AGREED
+ *                                  |  |  |  |  |  |  |  |  |  |  |  |  |  UNADJUSTED
+ *                                  |  |  |  |  |  |  |  |  |  |  |  |  |  |  HIDES_LABELS
+ *                                  |  |  |  |  |  |  |  |  |  |  |  |  |  |  |  NOT_AGREED
  */
-#define FOR_weights           CELLS(D, _, _, _, _, _, _, _, _, _, _, _, _, D)
-#define FOR_hessian           CELLS(D, _, _, _, D, _, M, _, _, _, _, _, D, D)
-#define FOR_adjusted_sums     CELLS(D, _, _, _, D, _, M, _, _, _, _, _, D, D)
-#define FOR_residual_sums     CELLS(D, _, _, _, D, _, M, _, _, _, _, _, D, D)
-#define FOR_class_means       CELLS(D, _, _, _, D, _, M, _, _, _, _, _, _, D)
-#define FOR_word_counts       CELLS(D, _, _, _, D, _, _, _, _, _, _, _, _, D)
-#define FOR_samples           CELLS(_, _, _, _, O, _, M, O, _, _, _, _, _, _)
-#define FOR_steps             CELLS(O, _, _, _, _, _, M, _, _, _, O, _, _, O)
-#define FOR_settings          CELLS(O, _, _, _, O, _, _, _, _, _, O, _, _, O)
-#define FOR_training_metrics  CELLS(O, _, _, _, O, _, _, _, M, O, O, _, _, O)
-#define FOR_metrics           CELLS(_, _, _, O, O, _, _, _, M, O, O, _, _, O)
-#define FOR_answer_scores     CELLS(_, _, _, O, O, _, _, _, M, O, O, _, _, O)
-#define FOR_evaluated         CELLS(_, _, _, O, O, _, M, O, M, O, O, _, _, O)
-#define FOR_counts            CELLS(_, O, O, _, O, O, M, O, M, O, O, _, _, O)
-#define FOR_calibration       CELLS(D, _, _, _, _, _, _, _, _, _, _, _, _, D)
-#define FOR_noisy_accuracy    CELLS(_, _, _, _, _, _, _, _, M, O, O, _, _, O)
-#define FOR_noisy_evaluated   CELLS(_, _, _, _, _, _, M, O, M, O, O, _, _, O)
-#define FOR_validation        CELLS(_, D, D, _, D, D, _, _, M, D, _, _, _, D)
-#define FOR_folds             CELLS(D, D, D, _, D, D, _, _, M, D, _, _, _, D)
-#define FOR_site_results      CELLS(_, D, D, _, D, D, _, _, D, D, _, _, _, D)
-#define FOR_row_counts        CELLS(_, _, _, _, O, _, O, _, _, _, _, _, _, O)
-#define FOR_labels            CELLS(_, O, _, _, O, O, O, _, _, _, _, _, _, O)
-#define FOR_missing           CELLS(_, O, O, _, O, O, O, _, _, _, _, _, _, O)
-#define FOR_round_time        CELLS(_, _, _, _, O, _, _, _, _, _, _, _, _, O)
-#define FOR_tenant_count      CELLS(_, _, _, _, O, _, _, _, _, _, _, _, _, O)
-#define FOR_pseudonyms        CELLS(_, _, _, _, _, _, _, _, _, _, _, _, _, D)
-#define FOR_reason            CELLS(_, _, _, _, _, _, _, _, _, _, _, _, _, _)
-#define FOR_trainer_error     CELLS(_, _, _, _, O, _, _, _, _, _, _, O, _, O)
+#define FOR_weights           CELLS(D, _, _, _, _, _, _, _, _, _, _, _, _, _, _, D)
+#define FOR_hessian           CELLS(D, _, _, _, D, _, M, _, _, _, _, _, D, _, D, D)
+#define FOR_adjusted_sums     CELLS(D, _, _, _, D, _, M, _, _, _, _, _, D, D, D, D)
+#define FOR_residual_sums     CELLS(D, _, _, _, D, _, M, _, _, _, _, _, D, D, D, D)
+#define FOR_class_means       CELLS(D, _, _, _, D, _, M, _, _, _, _, _, _, _, D, D)
+#define FOR_word_counts       CELLS(D, _, _, _, D, _, _, _, _, _, _, _, _, _, _, D)
+#define FOR_samples           CELLS(_, _, _, _, O, _, M, O, _, _, _, _, _, _, _, _)
+#define FOR_steps             CELLS(O, _, _, _, _, _, M, _, _, _, O, _, _, _, _, O)
+#define FOR_settings          CELLS(O, _, _, _, O, _, _, _, _, _, O, _, _, _, _, O)
+#define FOR_training_metrics  CELLS(O, _, _, _, O, _, _, _, M, O, O, _, _, _, O, O)
+#define FOR_metrics           CELLS(_, _, _, O, O, _, _, _, M, O, O, _, _, _, O, O)
+#define FOR_answer_scores     CELLS(_, _, _, O, O, _, _, _, M, O, O, _, _, _, _, O)
+#define FOR_evaluated         CELLS(_, _, _, O, O, _, M, O, M, O, O, _, _, _, _, O)
+#define FOR_counts            CELLS(_, O, O, _, O, O, M, O, M, O, O, _, _, _, O, O)
+#define FOR_calibration       CELLS(D, _, _, _, _, _, _, _, _, _, _, _, _, _, _, D)
+#define FOR_noisy_accuracy    CELLS(_, _, _, _, _, _, _, _, M, O, O, _, _, _, _, O)
+#define FOR_noisy_evaluated   CELLS(_, _, _, _, _, _, M, O, M, O, O, _, _, _, _, O)
+#define FOR_validation        CELLS(_, D, D, _, D, D, _, _, M, D, _, _, _, _, _, D)
+#define FOR_folds             CELLS(D, D, D, _, D, D, _, _, M, D, _, _, _, _, _, D)
+#define FOR_site_results      CELLS(_, D, D, _, D, D, _, _, D, D, _, _, _, _, _, D)
+#define FOR_row_counts        CELLS(_, _, _, _, O, _, O, _, _, _, _, _, _, _, _, O)
+#define FOR_labels            CELLS(_, O, _, _, O, O, O, _, _, _, _, _, _, _, _, O)
+#define FOR_missing           CELLS(_, O, O, _, O, O, O, _, _, _, _, _, _, _, _, O)
+#define FOR_round_time        CELLS(_, _, _, _, O, _, _, _, _, _, _, _, _, _, _, O)
+#define FOR_tenant_count      CELLS(_, _, _, _, O, _, _, _, _, _, _, _, _, _, _, O)
+#define FOR_pseudonyms        CELLS(_, _, _, _, _, _, _, _, _, _, _, _, _, _, _, D)
+#define FOR_reason            CELLS(_, _, _, _, _, _, _, _, _, _, _, _, _, _, _, _)
+#define FOR_trainer_error     CELLS(_, _, _, _, O, _, _, _, _, _, _, O, _, _, _, O)
 
 #define CONTENT(name) #name, FOR_##name
 
@@ -80,8 +85,9 @@ const FedDisclosure fed_disclosures[] = {
 	{
 		CONTENT(hessian), FED_AS_UPDATE, {"holds.hessian"},
 		IN_ROUNDS, "a regression's gradient and Hessian",
-		.note = "The Hessian is a cross-table of your rows by each pair of terms.",
-		.refusal = NOT_AGREED,
+		.note = "They come with your loss and your numbers of rows, left-out rows and events. The Hessian is a"
+		" cross-table of your rows by each pair of terms.",
+		.refusal = NOT_AGREED, .includes = {"training_metrics", "row_counts"},
 	},
 	{
 		CONTENT(adjusted_sums), FED_AS_UPDATE, {"holds.adjusted_sums"},
@@ -100,13 +106,15 @@ const FedDisclosure fed_disclosures[] = {
 	{
 		CONTENT(class_means), FED_AS_UPDATE, {"holds.class_means"},
 		IN_ROUNDS, "the mean embedding of each label in the first round",
-		.note = "The mean of a few examples reveals much of their content.",
+		.note = "It comes with each label's proportion and the embeddings' covariance. The mean of a few examples"
+		" reveals much of their content.",
 		.refusal = NOT_AGREED,
 	},
 	{
 		CONTENT(word_counts), FED_AS_UPDATE, {"holds.word_counts"},
 		IN_ROUNDS, "mean word counts",
-		.note = "They show whether a word, such as a name, is likely to occur.",
+		.note = "Hashing does not hide words: anyone who has an update or the model can test whether a word, such as"
+		" a name, is likely to occur, and with which label.",
 		.refusal = NOT_AGREED,
 	},
 	{
@@ -144,7 +152,7 @@ const FedDisclosure fed_disclosures[] = {
 		.note = "Each evaluation sends counts by outcome and predicted risk, or sums of targets and errors. Counts"
 		" can reveal single rows. Without secure aggregation small bins are merged, which guarantees nothing."
 		" They also give your accuracy, AUC and other metrics, even those that your policy does not list.",
-		.share = "counts",
+		.share = "counts", .includes = {"metrics", "evaluated"},
 	},
 	{
 		CONTENT(calibration), FED_AS_UPDATE, {"holds.calibration"},
@@ -182,26 +190,29 @@ const FedDisclosure fed_disclosures[] = {
 	{
 		CONTENT(row_counts), FED_IN_THE_OPEN, {"summary.examples", "summary.left_out", "summary.samples"},
 		AT_CONSENT, "the numbers of examples and left-out rows",
+		.is_total = true,
 	},
 	{
 		CONTENT(labels), FED_IN_THE_OPEN, {"summary.labels"},
 		AT_CONSENT, "the name and count of each label",
 		.note = "Your label counts are sent for study reports.",
-		.share = "cohort",
+		.share = "cohort", .is_total = true,
 	},
 	{
 		CONTENT(missing), FED_IN_THE_OPEN, {"summary.missing"},
 		AT_CONSENT, "missing cells by column",
 		.note = "Your missing cells are counted by column.",
-		.share = "cohort",
+		.share = "cohort", .is_total = true,
 	},
 	{
 		CONTENT(round_time), FED_IN_THE_OPEN, {"summary.seconds_a_round"},
 		AT_CONSENT, "the time of a round",
+		.is_total = true,
 	},
 	{
 		CONTENT(tenant_count), FED_IN_THE_OPEN, {"summary.tenants"},
 		AT_CONSENT, "the number of tenants",
+		.is_total = true,
 	},
 	{
 		CONTENT(pseudonyms), FED_IN_THE_OPEN, {"pseudonym"},

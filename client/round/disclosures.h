@@ -5,6 +5,8 @@
 #ifndef FED_ROUND_DISCLOSURES_H
 #define FED_ROUND_DISCLOSURES_H
 
+#include <stdbool.h>
+
 /* Where several safeguards apply, the last of these wins. */
 typedef enum FedAction
 {
@@ -30,6 +32,8 @@ typedef enum FedSafeguard
 	FED_UNLISTED,				/* the policy's metrics lack this name */
 	FED_PRIVATE_ERRORS,			/* the policy lacks share_trainer_errors */
 	FED_SMALL_CELL,				/* the result has a cell below --min-class-rows */
+	FED_UNADJUSTED,				/* the site does not offer the sums that adjust for site (--adjust) */
+	FED_HIDES_LABELS,			/* its screen said that no tenant's label counts leave; the loss is exempt */
 	FED_NOT_AGREED,				/* the stored consent lacks the content */
 	FED_SAFEGUARDS
 } FedSafeguard;
@@ -54,6 +58,8 @@ typedef struct FedDisclosure
 	const char *note;
 	const char *share;			/* its word in --share, or NULL */
 	const char *refusal;		/* set if a task cannot do without it: the reason where a safeguard has none */
+	bool		is_total;		/* a site with tenants sends it for all of them together, not for each */
+	const char *includes[2];	/* other contents that can be computed from this one */
 } FedDisclosure;
 
 /* The last entry has no name. */

@@ -114,6 +114,10 @@ applies(const FedGate *gate, FedSafeguard safeguard, const Field *field)
 			return !fed_policy_shares_errors(gate->policy);
 		case FED_SMALL_CELL:
 			return json_is_number(field->value) && json_number_value(field->value) < (double) consent->min_cell;
+		case FED_UNADJUSTED:
+			return consent->unadjusted;
+		case FED_HIDES_LABELS:
+			return consent->hides_labels && field->key != NULL && strcmp(field->key, "loss") != 0;
 		case FED_NOT_AGREED:
 			return lacks(consent->agreed, field->content->name);
 		case FED_SAFEGUARDS:

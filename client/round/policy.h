@@ -83,6 +83,8 @@ typedef struct FedConsent
 	int			validate_only;
 	int			record_privacy;
 	json_int_t	min_cell;
+	int			unadjusted;
+	int			hides_labels;
 } FedConsent;
 
 /* Never returns NULL. */

@@ -7,7 +7,7 @@ from itertools import product
 from sites import settings_with
 
 from federated import _program
-from federated._site.gate import Gate
+from federated._site.gate import Gate, as_agreed, with_tenant_labels
 from federated._site.options import apply_options, with_default_share
 from federated._site.settings import Bounds, Tenancy, read_settings, write_settings
 
@@ -29,12 +29,13 @@ CONSENTS = {
     "0.4.0": ("0.4.0", None),
     "0.5.0": ("0.5.0", None),
     "0.5.0 with --share": ("0.5.0", ("counts", "validation")),
-    "default": ("0.6.0", None),
-    "all": ("0.6.0", ALL),
-    "none": ("0.6.0", ()),
-    **{word: ("0.6.0", (word,)) for word in ("counts", "validation", "cohort")},
-    "validate only": ("0.6.0", ALL),
-    "narrow": ("0.6.0", ALL),
+    "0.6.0": ("0.6.0", None),
+    "default": ("current", None),
+    "all": ("current", ALL),
+    "none": ("current", ()),
+    **{word: ("current", (word,)) for word in ("counts", "validation", "cohort")},
+    "validate only": ("current", ALL),
+    "narrow": ("current", ALL),
 }
 # The narrow consent lacks these, although the site's other terms may allow them.
 NOT_AGREED = {"counts", "labels", "folds", "word_counts", "trainer_error"}
@@ -66,7 +67,8 @@ MODES = [
     *product([True], ["declared", "hidden", "unit"], ["masked", "visible", "none"]),
 ]
 # The test's names for the fields of a message. A slash follows the content's name if it has several fields.
-TRAINING = {"steps": "training.local_steps", "settings": "training.lora_rank", "training_metrics": "training.loss"}
+TRAINING = {"steps": "training.local_steps", "settings": "training.lora_rank"}
+TRAINING |= {f"training_metrics/{key}": f"training.{key}" for key in ("loss", "recall")}
 ANSWER_SCORES = {f"answer_scores/{key}": f"evaluation.{key}" for key in ("token_accuracy", "exact_match")}
 EVALUATION = {
     **ANSWER_SCORES,
@@ -123,8 +125,17 @@ class Case:
         return self.consent in ("0.3.0", "0.4.0")
 
     @property
+    def is_before_gate(self):
+        return CONSENTS[self.consent][0] in ("0.3.0", "0.4.0", "0.5.0")
+
+    @property
+    def was_promised_totals(self):
+        """Return whether the site's screen said that label counts leave only for all tenants together."""
+        return self.tenants and self.consent.startswith("0.") and self.recipe != "chat" and not self.epsilon
+
+    @property
     def has_default_share(self):
-        return self.consent in ("0.5.0", "default")
+        return self.consent in ("0.5.0", "0.6.0", "default")
 
     @property
     def share(self):
@@ -182,11 +193,14 @@ def settings_of(site, folder):
         tenants=Tenancy("00", 5, "ward") if site.tenants else None,
         file="rows.csv",
         split_salt="risk/north",
+        summary={} if site.recipe == "chat" else {"labels": {"yes": 20, "no": 20}},
     )
-    if release == "0.6.0":
+    if not site.is_before_gate:
         options = {"--share": share, "--validate-only": site.consent == "validate only" or None}
-        settings = with_default_share(apply_options(settings, options, {}))
-        agreed = Gate(settings, is_proposal=True).contents.keys() - (NOT_AGREED if site.consent == "narrow" else ())
+        settings = as_agreed(with_default_share(with_tenant_labels(apply_options(settings, options, {}))))
+        agreed = set(settings.agreed) - (NOT_AGREED if site.consent == "narrow" else set())
+        if release == "0.6.0":
+            agreed.discard("tenant_labels")
         write_settings(file, replace(settings, agreed=tuple(agreed)))
     else:
         write_settings(file, replace(settings, share=site.share or None))

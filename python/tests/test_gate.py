@@ -13,9 +13,10 @@ from test_web import TREE
 
 from federated._site.gate import Gate
 
-LOSSES = {"metrics/loss", "training_metrics"}
+LOSSES = {"metrics/loss", "training_metrics/loss"}
 SIZES = {"evaluated", "noisy_evaluated", "counts"}
-METRICS = {*LOSSES, *SIZES, *ANSWER_SCORES, "metrics/auc", "noisy_accuracy"}
+LABEL_COUNTS = {"counts", "metrics/auc", "training_metrics/recall"}
+METRICS = {*LOSSES, *SIZES, *ANSWER_SCORES, *LABEL_COUNTS, "noisy_accuracy"}
 COHORT = {"labels", "missing"}
 WITHIN_EPSILON = {*NOISY, "calibration", "steps", "pseudonyms", "reason"}
 # A task implies these, so no field has them.
@@ -45,7 +46,7 @@ def promised(case):
     declines = [
         case.consent == "validate only" and case.task != "validation",
         case.consent == "narrow" and (case.task.startswith("fold") or "word_counts" in fields),
-        "adjusted_sums" in fields and (case.consent.startswith("0.") or case.consent == "none"),
+        "adjusted_sums" in fields and (case.is_before_gate or case.consent == "none"),
         case.validates and "validation" not in share,
         case.validates and not case.is_pooled and ("site-results" not in share or case.policy == "masked"),
         case.validates and case.policy == "no metrics",
@@ -53,6 +54,7 @@ def promised(case):
         case.policy == "hidden" and not case.hides_samples and not case.epsilon,
         # These tensors hold counts of rows or labels.
         case.policy == "hidden" and not case.is_masked and fields & {"hessian", "class_means"},
+        case.was_promised_totals and fields & {"hessian", "class_means"},
     ]
     if case.task and any(declines):
         return DECLINED
@@ -61,8 +63,9 @@ def promised(case):
         ("counts" not in share, {"counts"}),
         ("cohort" not in share, {"missing"} if case.is_before_share else COHORT),
         (case.consent == "0.3.0" and case.recipe != "custom", {"metrics/auc", "evaluated"}),
-        (case.recipe != "custom" and (case.recipe != "chat" or case.consent.startswith("0.")), ANSWER_SCORES),
+        (case.recipe != "custom" and (case.recipe != "chat" or case.is_before_gate), ANSWER_SCORES),
         (case.consent == "narrow", NOT_AGREED),
+        (case.was_promised_totals, LABEL_COUNTS),
         (case.hides_samples and not case.is_masked, {"samples"}),
         (case.hides_samples and not case.hides_metrics, SIZES),
         (case.policy == "hidden" and not case.hides_metrics, {*SIZES, *ROW_COUNTS, *COHORT, "steps"}),
@@ -78,7 +81,7 @@ def released_by_0_5_0(case):
     """Transcribe the checks of version 0.5.0. The comments name its functions."""
     share, fields = case.share, set(case.fields)
     # No recipe computed these. A new site agrees to them on its screen.
-    if "adjusted_sums" in fields and (case.consent.startswith("0.") or case.consent == "none"):
+    if "adjusted_sums" in fields and (case.is_before_gate or case.consent == "none"):
         return DECLINED
     # Turn.check
     if case.task and case.consent == "validate only" and case.task != "validation":
@@ -91,7 +94,7 @@ def released_by_0_5_0(case):
         ("cohort" not in share, {"missing"}),
         (case.consent == "0.3.0" and case.recipe != "custom", {"metrics/auc", "evaluated"}),
         # No built-in recipe computed these. A new chat site agrees to them on its screen.
-        (case.recipe != "custom" and (case.recipe != "chat" or case.consent.startswith("0.")), ANSWER_SCORES),
+        (case.recipe != "custom" and (case.recipe != "chat" or case.is_before_gate), ANSWER_SCORES),
         # clean_metrics, withhold and fed_accept_workload
         (case.policy == "loss only", {*METRICS, "steps", "settings"} - LOSSES),
         (case.epsilon, fields - WITHIN_EPSILON - {"trainer_error"}),
@@ -105,21 +108,21 @@ def released_by_0_5_0(case):
 
 
 def corrections(case):
-    """Return the fields that each correction may remove in a case, by its words in the upgrade notes."""
+    """Return the fields that each correction may remove in a case, by the words in which the manual states it."""
     hides, is_noisy = case.policy == "hidden", noise_overrides_share(case)
     limits_metrics = case.policy in ("masked", "no metrics") and not case.is_masked
     return {
-        "declines any session that discloses sample counts": (hides and not case.is_masked, DECLINED),
-        "withholds unmasked counts of rows, labels and steps": (
+        "`hidden`: the session hides sample counts": (hides and not case.is_masked, DECLINED),
+        "No other message then has a count of rows, labels or steps in the open": (
             hides and not case.hides_metrics,
             {*ROW_COUNTS, *COHORT, "noisy_evaluated", "steps"},
         ),
-        "sessions without secure aggregation get no metrics": (limits_metrics, METRICS),
-        "such validations are declined": (limits_metrics and case.validates, DECLINED),
-        "demands noise** sent exact counts": (is_noisy, {"counts", *COHORT}),
-        "validated on all its rows by default": (is_noisy and case.validates, DECLINED),
-        "were sent even without `cohort`": ("cohort" not in case.share and not case.is_before_share, {"labels"}),
-        "no longer send their trainer's error messages": (case.tenants and case.epsilon, {"trainer_error"}),
+        "a session without secure aggregation gets the update but no metrics": (limits_metrics, METRICS),
+        "such a validation is declined": (limits_metrics and case.validates, DECLINED),
+        "shares none of them unless it passes `--share`": (is_noisy, {"counts", *COHORT, *DECLINED}),
+        "`cohort` | the count of each label": ("cohort" not in case.share and not case.is_before_share, {"labels"}),
+        "With record-level privacy they are never sent": (case.tenants and case.epsilon, {"trainer_error"}),
+        "withholds each tenant's label counts": (case.was_promised_totals, LABEL_COUNTS | DECLINED),
     }
 
 
@@ -140,7 +143,7 @@ def test_the_gate_releases_exactly_what_the_manual_promises(decisions):
     assert not wrong[:5], f"{len(wrong)} of {len(decisions)} cases differ"
 
 
-def test_decisions_differ_from_0_5_0_only_as_the_upgrade_notes_say(decisions):
+def test_decisions_differ_from_0_5_0_only_as_the_manual_says(decisions):
     seen, unexplained = set(), []
     for case, new in decisions.items():
         if case.consent == "narrow" or is_refused_earlier(case):
@@ -157,8 +160,8 @@ def test_decisions_differ_from_0_5_0_only_as_the_upgrade_notes_say(decisions):
             unexplained.append((case, rest))
     assert not unexplained[:5]
     assert seen == set(corrections(case))
-    notes = (TREE / "CHANGELOG.md").read_text().split("\n## 0.6.0")[1].split("\n### ")[1]
-    assert [words for words in seen if words not in notes] == []
+    manual = "".join((TREE / "docs" / page).read_text() for page in ("islands.md", "validation.md", "tenants.md"))
+    assert [words for words in seen if words not in manual] == []
 
 
 def release(message, **terms):

@@ -9,6 +9,7 @@ from test_recipe_algorithms import INPUTS, VARIANTS
 from federated._island.worker import Worker
 from federated._models import adapt
 from federated._site import dataset
+from federated._site.consent.sent import tensor_contents
 from federated._training import ADJUSTED_CONTENTS, TrainingSpec
 from federated.recipes import recipe_of
 from federated.recipes.privacy import PrivateTrainer
@@ -35,5 +36,8 @@ def test_a_recipe_declares_the_contents_of_its_descriptor(server, desk, tmp_path
         declared |= task.result.get("fed_holds", {})
     # The adjusted fit needs several rounds, which test_adjusted_sessions.py runs.
     assert set(declared) == set(TrainingSpec.parse(training).contents) - set(ADJUSTED_CONTENTS)
+    if not recipe.privacy:
+        custom = type("Own", (type(recipe),), {"_spec": TrainingSpec.parse({"recipe": "ward:Own"})})
+        assert tensor_contents(object.__new__(custom)) == set(declared)
     if name == "regression":
         assert declared["hessian"] == min(file.read_text().count(label) for label in ("yes", "no"))

@@ -1,11 +1,14 @@
 """Runs real sites, and inspects what the coordinator received, the journals and the consent screen."""
 
 import json
+import re
 from contextlib import ExitStack
+from dataclasses import replace
 from types import SimpleNamespace
 
 import pytest
 from forked import Forked
+from screens import check_screen
 from sites import SETTINGS_OF_0_3_0, keep_only
 from test_join import while_running
 from test_regression_sessions import NO_MODEL
@@ -39,11 +42,20 @@ class Consortium:
         code = create_invitation(self.admin._way, self.admin._workload(self.workload), name, None, max_islands)["code"]
         (file := self.owner.folder / f"{name}.json").write_text(json.dumps(policy))
         arguments = ("join", self.owner.api.url, self.owner.file, "--yes", "--compare=no", "--policy", file, *options)
-        self.processes.append(process := Forked(NO_MODEL + FED, *arguments, log=file.with_suffix(".log"), typed=code))
+        self.launch(name, *arguments, typed=code)
+        return name
+
+    def launch(self, name, *arguments, typed=""):
+        self.processes.append(process := Forked(NO_MODEL + FED, *arguments, log=self.log(name), typed=typed))
         self.stack.callback(process.wait)
         self.stack.callback(process.terminate)
-        self.until(lambda: ("are ready" if max_islands else "is ready") in process.log.read_text())
-        return name
+        self.until(lambda: re.search("(is|are) ready", process.log.read_text()))
+
+    def log(self, name):
+        return self.owner.folder / f"{name}.log"
+
+    def check_screen(self, name, *runs, screen=None):
+        check_screen(screen or self.log(name).read_text(), self.owner.sql, self.workload, name, runs)
 
     def until(self, condition):
         while_running(self.processes, condition)
@@ -105,6 +117,8 @@ def test_terms_hold_with_and_without_secure_aggregation(sites):
     assert sites.received(run, masked) == {"samples", "training", "local_steps"}
     assert journalled(masked, run) == dict.fromkeys(("weights", "samples", "steps"), "open")
     assert journalled(control, run).keys() - journalled(unshared, run).keys() == {"counts"}
+    for name in (control, unshared, masked):
+        sites.check_screen(name, run)
 
     for name in (control, unshared, masked, hidden):
         sites.owner.fed("keys", name, "--words", sites.owner.fed("keys", name).splitlines()[1])
@@ -130,12 +144,14 @@ def test_noise_policy_sends_counts_only_by_choice(sites):
     # The noise could make the result current, and a private version cannot be validated.
     run = sites.train(2, dp_sigma=2, dp_mode="local", make_current="never")
     assert "weights" in journalled(default, run) and "counts" not in journalled(default, run)
+    validator = sites.join("gate-validator", "--validate-only")
     start = "SELECT federated_start_session(name, id, 0, %s) FROM federated.workloads WHERE name = %s"
     config = json.dumps({"min_participants": 1, "heartbeat_timeout": 600})
     run = SimpleNamespace(id=sites.owner.sql(start, config, sites.workload))
     sites.until(lambda: sites.owner.sql("SELECT finished_at FROM federated.sessions WHERE id = %s", run.id))
     assert "sums" in sites.received(run, chosen) and not sites.received(run, default)
     assert "labels" in sites.summary(chosen) and "labels" not in sites.summary(default)
+    sites.check_screen(validator, run)
 
 
 def test_a_site_with_epsilon_sends_only_noisy_figures(sites):
@@ -147,19 +163,70 @@ def test_a_site_with_epsilon_sends_only_noisy_figures(sites):
     assert {update["samples"] for update in sites.owner.sql(UPDATES, run.id, name)} == {1}
     assert not sites.received(run) & {"loss", "sums"}
     assert not sites.summary(name) and not sites.owner.sql(DECLARED, name)
+    sites.check_screen(name, run)
+
+
+def divide(file):
+    header, *rows = patients(file, 400, wrong=range(0, 400, 5)).read_text().splitlines()
+    file.write_text(f"{header},ward\n" + "".join(f"{row},w{n % 2}\n" for n, row in enumerate(rows)))
+
+
+def forget_corrected_screen(site):
+    site.settings = replace(site.settings, agreed=tuple(set(site.settings.agreed) - {"tenant_labels"}))
+    site.save()
 
 
 def test_tenants_declare_hessians_within_the_sites_terms(sites):
     sites.workload = "gate-regression"
     sites.owner.creator.create(sites.workload, "regression", columns=COLUMNS, target="ill")
-    header, *rows = patients(sites.owner.file, 200, wrong=range(0, 200, 5)).read_text().splitlines()
-    sites.owner.file.write_text(f"{header},ward\n" + "".join(f"{row},w{n % 2}\n" for n, row in enumerate(rows)))
+    divide(sites.owner.file)
     name = sites.join("gate-wards", "--by=ward", "--share=none", max_islands=2, secagg_metrics="none")
     run = sites.train(2)
     assert sites.received(run) == {"samples"}
     assert journalled(name, run) == dict.fromkeys(("weights", "hessian", "samples"), "open")
     assert journalled(name).keys() == {"row_counts", "round_time", "tenant_count", "pseudonyms"}
     assert sites.summary(name)["tenants"] == 2 and "labels" not in sites.summary(name)
+    sites.check_screen(name, run)
+
+
+def test_tenants_send_label_counts_only_after_the_corrected_screen(sites):
+    divide(sites.owner.file)
+    name = sites.join("gate-shops", "--by=ward", max_islands=2)
+    run = sites.train(2, publish="last")
+    assert "sums" in sites.received(run)
+    sites.check_screen(name, run)
+
+    (process := sites.processes.pop()).terminate()
+    process.wait()
+    forget_corrected_screen(open_site(name))
+    sites.launch(name, "join", "--resume", name, "--yes")
+    sites.until(lambda: "counts" not in sites.summary(name)["terms"]["share"])
+    run = sites.train(2, publish="last")
+    assert sites.received(run) == {"samples", "training", "local_steps", "loss", "evaluation"}
+    # The screen of one tenant shows the terms in force.
+    sites.check_screen(name, run, screen=sites.owner.fed("join", "--resume", name, "--tenant=w0", "--dry-run"))
+    for said in (sites.log(name).read_text(), sites.owner.fed("status", name)):
+        assert "withholds each tenant's label counts" in said and "--accept-changes" in said
+
+
+def test_yes_does_not_accept_the_corrected_screen(idle):
+    divide(idle.file)
+    admin = federated.connect(url=idle.api.url, token=token(idle.cluster, "root", "admin"))
+    invitation = create_invitation(admin._way, admin._workload(idle.name), idle.name, None, 2)
+    (code := idle.folder / "code").write_text(invitation["code"])
+    idle.fed("join", idle.api.url, idle.file, "--code-file", code, "--by=ward", "--yes")
+    forget_corrected_screen(idle.site)
+    resume, reveals = ("join", "--resume", idle.name), "reveal each tenant's label counts"
+
+    assert reveals in idle.fed(*resume, "--dry-run")
+    idle.redefine(age={"range": [0, 120]})
+    said = idle.fed(*resume, "--yes")
+    assert idle.events("agreed")[-1]["changes"] and "withholds each tenant's" in said and reveals not in said
+    assert "counts" not in Gate(idle.site.settings).contents
+
+    assert reveals in idle.fed(*resume, "--accept-changes")
+    assert "label counts" in idle.events("agreed")[-1]["changes"][0]
+    assert "counts" in Gate(idle.site.settings).contents and "withholds" not in idle.fed(*resume)
 
 
 def test_yes_turns_on_no_counts_at_a_site_of_0_4_0(idle):
@@ -168,7 +235,7 @@ def test_yes_turns_on_no_counts_at_a_site_of_0_4_0(idle):
     idle.redefine(age={"range": [0, 120]})
     screen = idle.fed("join", "--resume", idle.name, "--yes")
     assert idle.events("agreed")[-1]["changes"] and "Sent in each evaluation" in screen
-    assert "counts or sums" not in screen
+    assert "Not sent: counts or sums" in screen
     assert Gate(idle.site.settings).contents.keys() & {"counts", "validation", "missing", "labels"} == {"labels"}
 
 

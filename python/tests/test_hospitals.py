@@ -87,7 +87,8 @@ def test_four_hospitals(cluster, url, tmp_path, capsys):  # noqa: F811
 
 def check_journal(lines, screen):
     """Everything that a site sent, against what its consent screen said."""
-    assert "Not sent: the number of examples, the counts of labels, and any other metric." in screen
+    (not_sent,) = [line for line in screen.splitlines() if "Not sent: " in line]
+    assert all(label in not_sent for label in ("the number of examples used", " metrics,", "count of each label"))
     assert "protects one row: epsilon 3 over all sessions" in screen and "Secure aggregation: yes." in screen
     assert [line["told"] for line in lines if line["event"] == "agreed"] == [{}]
     *updates, evaluation = [line for line in lines if line["event"] == "sending"]

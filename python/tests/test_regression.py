@@ -288,7 +288,7 @@ def test_the_visits_of_one_person_count_once(read, persons, column, rare, common
     with pytest.raises(FederatedError, match=cause):
         read(recipe, rows.assign(id=np.arange(len(rows)) // 3))
     assert len(read(recipe, rows.assign(id=np.arange(len(rows)) % persons))) == len(rows)
-    assert "fewer than 3 persons (--min-class-rows)" in " ".join(recipe._disclosures())
+    assert "fewer than 3 persons (--min-class-rows)" in " ".join(recipe._disclosures(None))
 
 
 def usual_ages(visits):

@@ -447,7 +447,7 @@ def test_a_policy_is_checked_and_shown(joined: Clinic, tmp_path: Path) -> None:
     policy.write_text('{"metrics": ["loss"]}')
     joined.fed(*resume, "--policy", policy)
     said = joined.fed(*join, "--yes")
-    assert "Sent in each evaluation: metrics (loss).\n" in said and "the number of steps" not in said
+    assert "Sent in each evaluation: metrics (loss).\n" in said and "Not sent: the number of steps" in said
     assert f"Your policy in {policy} applies" in said
 
 

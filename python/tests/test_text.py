@@ -286,7 +286,8 @@ def test_the_dry_run_says_what_the_first_round_reveals(bert, tmp_path):
     (tmp_path / "notes.csv").write_text("text,label\n" + "".join(f"{text},{label}\n" for text, label in rows))
     recipe = recipe_on(bert)
     data = recipe.examples(read(tmp_path / "notes.csv", recipe.columns))
-    assert data.left_out == {43: "no text"} and "1 of your labels has fewer than 5" in data.note
+    assert data.left_out == {43: "no text"}
+    assert "1 of your labels has fewer than 5" in "".join(recipe._disclosures(data))
     assert {"accuracy", "auc", "recall", "precision"} <= set(dry_run(recipe, data).metrics)
 
 

@@ -466,7 +466,12 @@ def test_a_site_keeps_its_encoding_and_split(trial: Trial, resumed: object, work
         *_, trained, evaluated = old[host_id]
         assert (trained["kind"], evaluated["kind"], first["kind"]) == ("train", "evaluate", "train")
         assert evaluated["metrics"]["evaluation"]["loss"] > 0.01, "any split has a loss of zero"
-        assert_kept(evaluated["metrics"]["evaluation"], first["metrics"]["evaluation"])
+        metrics = evaluated["metrics"]["evaluation"]
+        if workload == "tenants":
+            # The other metrics reveal label counts, and the site has not accepted the corrected screen.
+            metrics = {key: metrics[key] for key in ("loss", "num_examples")}
+            assert first["metrics"]["evaluation"].keys() == metrics.keys()
+        assert_kept(metrics, first["metrics"]["evaluation"])
         assert first["num_samples"] == trained["num_samples"]
 
 

@@ -6,7 +6,7 @@ The rules are in client/round/disclosures.c. fed applies them to the results of 
 from __future__ import annotations
 
 import json
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import cached_property
 from pathlib import Path
@@ -14,7 +14,7 @@ from typing import Any
 
 from .. import _program
 from .._connections.coordinator import Coordinator
-from .._training import ADJUSTED_CONTENTS, RECIPE_CONTENTS
+from .._training import RECIPE_CONTENTS
 from ..errors import FederatedError
 from .consent import policy
 from .folder import Folder, write_json
@@ -22,6 +22,9 @@ from .settings import SHARES, Settings
 
 # The metrics that the consent screen of version 0.3.0 named.
 BASIC_METRICS = ("loss", "accuracy", "error")
+# A consent has this name besides its contents if the screen said that each tenant's label counts can leave. The
+# screens of versions 0.4.0 to 0.6.0 denied it.
+TENANT_LABELS = "tenant_labels"
 
 
 class GateRefusal(FederatedError):
@@ -38,12 +41,43 @@ class Disclosure:
     note: str | None
     share: str | None
     action: str
+    # A site with tenants sends it for all of them together.
+    is_total: bool
+    # The other contents that can be computed from it.
+    includes: Sequence[str]
+    # The metrics that were asked about and may leave.
+    keys: Sequence[str]
+
+    @property
+    def is_sent(self) -> bool:
+        return self.action in ("allow", "mask")
+
+
+def hides_labels(settings: Settings) -> bool:
+    """Return whether the site has yet to accept that each tenant's label counts leave. With epsilon they never do."""
+    has_labels = "labels" in settings.summary and not settings.has_record_privacy
+    return settings.tenants is not None and has_labels and TENANT_LABELS not in settings.agreed
+
+
+def with_tenant_labels(settings: Settings) -> Settings:
+    """Return the settings from which a consent screen proposes to send each tenant's label counts."""
+    return replace(settings, agreed=(*settings.agreed, TENANT_LABELS)) if settings.tenants else settings
+
+
+def labels_notice(name: str) -> str:
+    return (
+        f"{name} withholds each tenant's label counts, because the screen that you accepted wrongly said that they are"
+        " sent only for all tenants together. It sends no metric except the loss, and declines rounds that would"
+        f" reveal them. To see the corrected screen, run fed join --resume {name} --dry-run. To accept it, restart"
+        f" with fed join --resume {name} --accept-changes"
+    )
 
 
 def agreed(settings: Settings) -> list[str]:
-    names = [name for name in settings.agreed if settings.adjusts or name not in ADJUSTED_CONTENTS]
     # A custom recipe could report metrics of these names before they were a content of their own.
-    return [*names, *["answer_scores"] * (settings.spec.is_custom and "metrics" in settings.agreed)]
+    if settings.spec.is_custom and "metrics" in settings.agreed:
+        return [*settings.agreed, "answer_scores"]
+    return list(settings.agreed)
 
 
 def consent_of(settings: Settings, is_proposal: bool) -> dict[str, Any]:
@@ -55,12 +89,14 @@ def consent_of(settings: Settings, is_proposal: bool) -> dict[str, Any]:
         "validate_only": settings.validate_only,
         "record_privacy": settings.has_record_privacy,
         "min_cell": settings.min_class_rows,
+        "unadjusted": not settings.adjusts,
+        "hides_labels": hides_labels(settings),
     }
     return {key: value for key, value in consent.items() if value is not None}
 
 
 class Gate:
-    """Applies a site's terms as they are now. A proposal ignores the stored consent, as a consent screen does."""
+    """Applies a site's terms as they are now. A proposal ignores the agreed contents, as a consent screen does."""
 
     def __init__(self, settings: Settings, is_proposal: bool = False) -> None:
         self.settings = settings
@@ -78,14 +114,18 @@ class Gate:
         write_json(path := folder.path / "policy-in-force.json", self.rules)
         return path
 
+    def table(self, keys: Mapping[str, Sequence[str]], **terms: bool) -> list[Disclosure]:
+        """Return the gate's table for the metrics in `keys`, by content. `terms` replace those of the consent."""
+        reply = self.ask(keys=keys, policy={**self.rules, "consent": {**self.rules["consent"], **terms}})
+        return [Disclosure(**row, **reply["details"][row["name"]]) for row in reply["contents"]]
+
     @cached_property
     def contents(self) -> dict[str, Disclosure]:
         """Return the contents that can leave the site. A custom recipe may inherit those of any built-in one."""
-        spec, table = self.settings.spec, [Disclosure(**row) for row in self.ask()["contents"]]
+        spec = self.settings.spec
         foreign = set() if spec.is_custom else RECIPE_CONTENTS - set(spec.contents)
         foreign |= set() if spec.is_custom or spec.descriptor.generates_text else {"answer_scores"}
-        foreign |= set() if self.settings.adjusts else set(ADJUSTED_CONTENTS)
-        return {one.name: one for one in table if one.action in ("allow", "mask") and one.name not in foreign}
+        return {one.name: one for one in self.table({}) if one.is_sent and one.name not in foreign}
 
     @property
     def shared(self) -> list[str]:
@@ -96,7 +136,7 @@ class Gate:
     @property
     def adjustment(self) -> tuple[bool, bool]:
         """Return whether the sums that adjust for site can leave, and whether only among four or more sites."""
-        if not self.settings.adjusts or (content := self.contents.get("adjusted_sums")) is None:
+        if (content := self.contents.get("adjusted_sums")) is None:
             return False, False
         needs_masks = content.action == "mask" or "secure_aggregation" in self.rules.get("require", ())
         return True, needs_masks and not self.settings.adjust
@@ -152,4 +192,5 @@ def as_agreed(settings: Settings) -> Settings:
     """Return the settings with a consent to all that a consent screen lists now."""
     proposal = Gate(settings, is_proposal=True)
     limits = policy.limits_of(proposal.rules)
-    return replace(settings, agreed=tuple(proposal.contents), agreed_limits=limits, sends_all_metrics=True)
+    names = (*proposal.contents, *({TENANT_LABELS} & set(settings.agreed)))
+    return replace(settings, agreed=names, agreed_limits=limits, sends_all_metrics=True)

@@ -18,7 +18,7 @@ from .consent import budget, gaps, ledger, policy, screen
 from .consent.changes import is_replaced, sharing_changes, source_changes, usable, workload_change
 from .data import SiteData
 from .folder import write_file
-from .gate import Gate, as_agreed, not_agreed, withdraw_summary
+from .gate import Gate, as_agreed, hides_labels, labels_notice, not_agreed, with_tenant_labels, withdraw_summary
 from .invitation import fetch_ca, normalize_address
 from .options import apply_options, with_default_share
 from .settings import Settings
@@ -56,7 +56,7 @@ def join(url: str, code: str, request: Request) -> None:
     invitation = enrollment.find_invitation(url, code, ca)
     site = enrollment.invited_site(url, invitation, request.options["FILE"])
     site.settings = apply_options(site.settings, request.options, request.answers)
-    site.settings = with_default_share(site.settings)
+    site.settings = with_default_share(with_tenant_labels(site.settings))
     policy.refuse_forbidden(site.settings.training, site.settings.policy)
     policy.refuse_unnamed(site.settings.spec.recipe, request.recipe)
     if not request.dry_run:
@@ -191,6 +191,7 @@ def review(data: SiteData, saved: Settings, workload: Mapping[str, Any] | None, 
     if not changes:
         read(data, request)
         changes = list(data.changes)
+    changes += corrected_screen(site, request, is_asked=bool(changes))
     changes += wider_consent(site, is_asked=bool(changes), is_wanted=request.accept_changes or request.dry_run)
     if not changes and not request.dry_run:
         if request.options.get("--compare") is not None or request.options.get("--use"):
@@ -206,6 +207,17 @@ def review(data: SiteData, saved: Settings, workload: Mapping[str, Any] | None, 
         say(*(f"{site.name} needs new consent: {change}." for change in data.changes))
         changes += data.changes
     return changes if ask_consent(data, request) else None
+
+
+def corrected_screen(site: Site, request: Request, is_asked: bool) -> list[str]:
+    """Propose to send each tenant's label counts. --yes never does, because nobody reads a restart script's screen."""
+    if not hides_labels(site.settings):
+        return []
+    if request.accept_changes or request.dry_run or (is_asked and not request.yes):
+        site.settings = with_tenant_labels(site.settings)
+        return ["each tenant's label counts would be sent, which your earlier screen denied"]
+    say(labels_notice(site.name))
+    return []
 
 
 def wider_consent(site: Site, is_asked: bool, is_wanted: bool) -> list[str]:

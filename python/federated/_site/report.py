@@ -14,6 +14,7 @@ from ..errors import NO_CONNECTION, FederatedError
 from . import keys, lifecycle, memorised
 from .consent import budget, gaps
 from .consent.changes import workload_change
+from .gate import hides_labels, labels_notice
 from .model.compare import Comparison, pending_comparisons
 from .model.follow import NO_TRAINED_VERSION, fetch_version, why_outdated
 from .model.install import installed
@@ -183,6 +184,8 @@ class SiteReport:
         site, members = self.site, self.site.members
         yield from gaps.stale_ledger(site)
         yield from gaps.shared_budget(site) if site.status.state is not State.LEFT else ()
+        if hides_labels(site.settings) and site.status.state is not State.LEFT:
+            yield labels_notice(site.name)
         if isinstance(members, Tenants):
             yield from tenant_report.overview(site, tenant_report.facts_of(members))
             return

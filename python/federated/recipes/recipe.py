@@ -196,8 +196,8 @@ class Recipe(ABC):
         """More lines for the dry run. Files that it writes to the current folder begin with `name`."""
         return ()
 
-    def _disclosures(self) -> Iterable[str]:
-        """Return the lines of the consent screen on what the updates of this recipe reveal."""
+    def _disclosures(self, examples: Examples) -> Iterable[str]:
+        """Return the consent screen's lines on the descriptor's contents. It shows them only if these are sent."""
         return ()
 
     @property

@@ -14,7 +14,7 @@ from ..._bases.loading import stored_weights
 from ..._comparison.training import MAX_TUNING_ROUNDS
 from ..._data.sheet import WARNING
 from ..._text import one_line, say, size_text
-from ..._training import TrainingSpec
+from ..._training import RECIPE_CONTENTS, TrainingSpec
 from ..data import SiteData
 from ..dataset import Reading, account
 from ..gate import Gate
@@ -67,13 +67,14 @@ def show(data: SiteData, is_dry_run: bool, only: Member | None = None) -> float:
         "Tenants:": [] if only else list(data.screen_footer()),
         "What the things that you send can reveal:": [
             *sent.notes(),
-            *([] if settings.validate_only else exposure(recipe, gate.rules)),
+            *(recipe._disclosures(reading.examples) if sent.has(*RECIPE_CONTENTS) else ()),
+            *(exposure(recipe, gate.rules) if sent.has("weights") else ()),
         ],
         "You also agree to each of these. To choose, pass --share with a list, or none:": list(sent.shares()),
-        "Guaranteed in every session:": list(protections(data, gate.rules, only)),
+        "Guaranteed in every session:": list(protections(data, sent, only)),
         "On this machine:": list(local_work(data, found)),
     }
-    say(*sent.overview(), *audience(settings, gate.rules))
+    say(*sent.overview(), *sent.label_counts(), *audience(sent))
     say(*(line for lines in sections.values() for line in lines if line.startswith(WARNING)))
     for heading, lines in sections.items():
         if rest := [line for line in lines if not line.startswith(WARNING)]:
@@ -86,18 +87,15 @@ def show(data: SiteData, is_dry_run: bool, only: Member | None = None) -> float:
     return found.seconds
 
 
-def audience(settings: Settings, rules: Mapping[str, Any]) -> Iterator[str]:
+def audience(sent: Sent) -> Iterator[str]:
     """Say in two lines who sees what is sent."""
-    if settings.validate_only:
+    if not sent.has("weights"):
         yield "You join only to validate, and send neither rows nor weights."
-    elif "secure_aggregation" in rules.get("require", ()):
+    elif "secure_aggregation" in sent.gate.rules.get("require", ()):
         yield "Your rows are not sent. The coordinator sees only the sum of the sites' updates, and all get the model."
     else:
         yield "Your rows are not sent. The coordinator can see your updates, and the other sites get the model."
-    seen = (
-        "how long your rounds take, and what you report" if settings.has_record_privacy else "your counts and metrics"
-    )
-    yield f"A session's creator and the coordinator's administrators and viewers can see {seen}."
+    yield "A session's creator and the coordinator's administrators and viewers can see what you report, and when."
 
 
 def example(recipe: Recipe, reading: Reading) -> Iterator[str]:
@@ -111,13 +109,13 @@ def example(recipe: Recipe, reading: Reading) -> Iterator[str]:
     yield from indented(recipe.show(reading.examples.trained[0]).split("\n"))
 
 
-def protections(data: SiteData, rules: Mapping[str, Any], only: Member | None) -> Iterator[str]:
+def protections(data: SiteData, sent: Sent, only: Member | None) -> Iterator[str]:
     site, recipe, reading = data.site, data.recipe, data.largest.reading
     # Each member has a budget of its own, so the screen shows the one that has the least left.
     by_dataset = {one.member.dataset: one.member for one in data.members.values()}
     member = only or by_dataset.get(budget.most_spent(by_dataset) or "") if recipe.privacy else None
     yield from budget.describe(site.settings, member.dataset if member else site.settings.budget.dataset)
-    yield from guarantees(recipe, rules, site.settings)
+    yield from guarantees(recipe, sent)
     yield from (*gaps.repeated_people(recipe, reading), *gaps.voided_guarantees(site, reading))
     yield from (*gaps.stale_ledger(site), *gaps.shared_budget(site))
     if path := site.settings.policy:
@@ -189,7 +187,6 @@ def base_line(base: Mapping[str, Any], folder: Path) -> str:
 def exposure(recipe: Recipe, rules: Mapping[str, Any]) -> Iterator[str]:
     """Describe who can learn what from the things that are sent."""
     yield "The weights are computed from your rows."
-    yield from recipe._disclosures()
     if "secure_aggregation" in rules.get("require", ()):
         yield "The coordinator's administrators can read the sum of the sites' updates, but not yours alone."
     else:
@@ -204,11 +201,12 @@ def exposure(recipe: Recipe, rules: Mapping[str, Any]) -> Iterator[str]:
         yield "Models can memorise: anyone who has the model may be able to extract training examples from it."
 
 
-def guarantees(recipe: Recipe, rules: Mapping[str, Any], settings: Settings) -> Iterator[str]:
+def guarantees(recipe: Recipe, sent: Sent) -> Iterator[str]:
     """Describe the protections that fed enforces on this machine, and how to get those that it does not."""
-    if settings.validate_only:
+    rules = sent.gate.rules
+    if not sent.has("weights"):
         yield "Training: none. This machine declines every round that trains."
-        masks = "secure_aggregation" in rules.get("require", ()) or "site-results" not in (settings.share or ())
+        masks = "secure_aggregation" in rules.get("require", ()) or not sent.has("site_results")
         yield f"Secure aggregation: {'yes' if masks else 'not guaranteed; each session decides'}."
         yield "Noise: no. Your figures are exact."
         return

@@ -7,11 +7,12 @@ from itertools import groupby
 from typing import TYPE_CHECKING, Any
 
 from ..._text import size_text
-from ..._training import RECIPE_CONTENTS
+from ..._training import DESCRIPTORS, RECIPE_CONTENTS
 from ..data import SiteData
 from ..gate import Disclosure, Gate
 
 if TYPE_CHECKING:
+    from ...recipes import Recipe
     from .dry_run import DryRun
 
 ANSWER_SCORES = ("token_accuracy", "exact_match")
@@ -28,62 +29,112 @@ def update_size(found: DryRun, rules: Mapping[str, Any]) -> str:
     return masked if is_certain else f"{plain}, or {masked} with secure aggregation"
 
 
+def tensor_contents(recipe: Recipe) -> set[str]:
+    """Return what the updates hold besides weights. A custom recipe has the contents of its built-in ancestors."""
+    if not recipe._spec.is_custom:
+        return set(recipe._spec.contents)
+    ancestors = {kind.__name__ for kind in type(recipe).__mro__}
+    known = [one for revisions in DESCRIPTORS.values() for one in revisions]
+    known += [one.without_base for one in known if one.without_base]
+    return {name for one in known if one.trainer.partition(":")[2] in ancestors for name in one.contents}
+
+
 def details(data: SiteData, found: DryRun, rules: Mapping[str, Any]) -> dict[str, str | bool]:
     """Return the amount of each content at this site, or else whether the site has it. It has all that are not here."""
     settings, recipe, examples = data.site.settings, data.recipe, data.largest.reading.examples
     summary, total = data.summary(found.seconds), len(examples) + len(examples.held_out)
-    metrics = [name for name in found.metrics if name != "num_examples" and name in rules.get("metrics", [name])]
     uses_all = settings.validate_only or not examples.held_out
     evaluated = f"all {total:,}" if uses_all else f"{len(examples.held_out):,} held out"
+    held = tensor_contents(recipe)
     return {
-        **{name: name in settings.spec.contents for name in RECIPE_CONTENTS},
+        **{name: name in held for name in RECIPE_CONTENTS},
         **dict.fromkeys(("noisy_accuracy", "noisy_evaluated"), bool(recipe.privacy and recipe.class_names)),
         **dict.fromkeys(("tenant_count", "pseudonyms"), settings.tenants is not None),
         "weights": update_size(found, rules) + ", trained with noise" * bool(recipe.privacy),
         "samples": f"{total if settings.validate_only else len(examples):,}",
         "steps": "fixed" if recipe.privacy else not recipe._fits_all_rows,
         "settings": any("lora_" in name for name in found.tensors),
-        "training_metrics": "loss" in rules.get("metrics", ["loss"]),
-        "metrics": ", ".join(name for name in metrics if name not in ANSWER_SCORES),
-        "answer_scores": any(name in metrics for name in ANSWER_SCORES),
+        "metrics": bool(metric_names(found)),
+        "answer_scores": any(name in found.metrics for name in ANSWER_SCORES),
         "evaluated": "num_examples" in found.metrics and evaluated,
         "counts": recipe._has_sums,
         "calibration": calibration_cells(found) > 0,
+        "row_counts": "and the number of training examples of each" if settings.tenants else True,
         "labels": "labels" in summary,
         "missing": "missing" in summary,
     }
 
 
+def metric_names(found: DryRun) -> list[str]:
+    return [name for name in found.metrics if name not in ("num_examples", *ANSWER_SCORES)]
+
+
 class Sent:
-    """Describes the contents that a site has and that its terms let out."""
+    """Describes the contents that a site has, and which of them its terms let out."""
 
     def __init__(self, data: SiteData, found: DryRun, gate: Gate) -> None:
         self.gate, self.details = gate, details(data, found, gate.rules)
-        self.contents = [one for one in gate.contents.values() if self.details.get(one.name, True)]
+        self.has_tenants = gate.settings.tenants is not None
+        keys = {"training_metrics": ["loss"], "metrics": metric_names(found)}
+        table = [one for one in gate.table(keys) if self.details.get(one.name, True)]
+        self.contents = [one for one in table if one.is_sent]
+        self.withheld = [one for one in table if not one.is_sent]
+        # A content reveals label counts if the safeguard that hides them would remove all or part of it.
+        harmless = gate.table(keys, hides_labels=True) if self.details["labels"] else table
+        self.revealing = [one for one in self.contents if one not in harmless]
+
+    def has(self, *names: str) -> bool:
+        """Return whether any of these contents is sent."""
+        return any(one.name in names for one in self.contents)
 
     def phrase(self, content: Disclosure) -> str:
-        amount = self.details.get(content.name)
+        amount = ", ".join(content.keys) if content.name == "metrics" else self.details.get(content.name)
         remarks = ([amount] if isinstance(amount, str) else []) + ["only masked"] * (content.action == "mask")
         return content.label + f" ({'; '.join(remarks)})" * bool(remarks)
 
+    def occasion(self, content: Disclosure) -> str:
+        if not self.has_tenants:
+            return content.when
+        return f"{content.when}, for {'all tenants together' if content.is_total else 'each tenant'}"
+
     def overview(self) -> Iterator[str]:
         """Yield one line for each occasion on which something is sent."""
-        for when, contents in groupby(self.contents, lambda one: one.when):
-            yield f"Sent {when}: {', '.join(map(self.phrase, contents))}."
+        for occasion, contents in groupby(self.contents, self.occasion):
+            yield f"Sent {occasion}: {', '.join(map(self.phrase, contents))}."
+
+    def label_counts(self) -> Iterator[str]:
+        if self.revealing:
+            whose = "each tenant's" if self.has_tenants else "your"
+            labels = ", ".join(one.label for one in self.revealing)
+            yield f"Unless they are masked, these reveal {whose} label counts: {labels}."
+
+    def not_sent(self) -> Iterator[str]:
+        """Name the withheld contents, except those that can be computed from what is sent."""
+        included = {name for one in self.contents for name in one.includes}
+        if self.revealing:
+            included.add("labels")
+        labels = [one.label for one in self.withheld if one.name not in included]
+        if self.has_tenants and self.details["labels"] and not self.revealing:
+            labels.append("each tenant's exact label counts")
+        if labels:
+            yield f"Not sent: {', '.join(labels)}."
 
     def notes(self) -> Iterator[str]:
-        """Yield the table's notes on the contents that --share does not govern."""
+        """Yield the table's notes on the contents that --share does not govern, and the contents that stay."""
         for one in self.contents:
             if one.note and not one.share:
                 yield f"{one.label[0].upper()}{one.label[1:]}: {one.note}"
-        adjusts, needs_crowd = self.gate.adjustment
-        if needs_crowd:
+        yield from self.not_sent()
+        if self.gate.adjustment[1]:
             yield "With fewer than four sites, you withhold the sums that adjust for site, unless you add --adjust yes."
-        elif self.gate.settings.spec.is_adjusted and not adjusts and not self.gate.settings.validate_only:
-            yield "Not sent: the sums that adjust for site, so all sites get only the pooled fit (--adjust)."
-        if self.gate.settings.has_record_privacy:
-            yield "Not sent: the number of examples, the counts of labels, and any other metric."
-        yield "Also sent: a new public key, the keys that you verify, your terms, and how many evaluations are left."
+        elif self.details["adjusted_sums"] and self.has("hessian") and not self.has("adjusted_sums"):
+            yield "Without your sums that adjust for site, all sites get only the pooled fit (--adjust)."
+        others = ["a new public key", "the keys that you verify"]
+        if self.gate.shared:
+            others.append("your terms")
+        if "validation" in self.gate.shared:
+            others.append("how many evaluations are left")
+        yield f"Also sent: {', '.join(others)}."
 
     def shares(self) -> Iterator[str]:
         """Yield a line for each word of --share that takes effect."""

@@ -150,7 +150,7 @@ class TenantData(SiteData):
                 )
 
     def summary(self, seconds: float) -> dict[str, Any]:
-        """Return the counts of all tenants together. Each one's label counts stay at the site."""
+        """Return the counts of all tenants together."""
         return {**super().summary(seconds), "tenants": len(self.members)}
 
     def dry_run(self) -> DryRun:

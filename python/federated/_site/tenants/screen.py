@@ -26,12 +26,10 @@ def overview(tenants: Tenants, count: int, examples: int, errors: Mapping[str, E
 
 def terms(tenants: Tenants) -> Iterator[str]:
     tenancy, settings = tenants.tenancy, tenants.settings
-    yield "Each tenant is an Island of its own, and all of this screen applies to it separately:"
+    yield "Each tenant is an Island of its own, and your terms apply to it separately:"
     yield f"    Your consent also covers future tenants, up to {tenancy.max_islands:,} at a time."
     yield f"    To opt one out, run fed leave {tenants.folder.name} --tenant ID."
     yield f"    The column {tenancy.column} is neither trained on nor sent. The coordinator sees only pseudonyms."
-    if not settings.has_record_privacy:
-        yield "    Label counts are sent at most for all tenants together."
     context = [f"the role {tenancy.role}"] if tenancy.role else []
     context += [f"{tenancy.setting} set to its ID"] if tenancy.setting else []
     if context:

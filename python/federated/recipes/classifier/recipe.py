@@ -166,11 +166,7 @@ class Classifier(BaseClassifier):
         labels, rows = np.array(pairs, int).reshape(-1, 2).T
         return list(cell_sizes(labels, persons[rows]).values())
 
-    def notes_on_statistics(self, examples: Examples) -> Iterator[str]:
-        """What the first round reveals, for the consent screen."""
-        if self.privacy:
-            return
-        yield "The first round sends the proportion and mean embedding of each label, and the embeddings' covariance."
+    def _disclosures(self, examples: Examples) -> Iterator[str]:
         if few := sum(size < FEW for size in self._label_sizes(examples)):
             unit = "persons or distinct examples" if len(set(examples.groups)) < len(examples.groups) else "examples"
             yield (

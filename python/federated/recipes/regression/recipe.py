@@ -133,8 +133,7 @@ class Regression(Design, Recipe):
         self._passed_folds = examples, folds
         return None
 
-    def _disclosures(self) -> Iterator[str]:
-        yield "The weights hold your gradient, your Hessian, and your numbers of rows, left-out rows and events."
+    def _disclosures(self, examples: Examples) -> Iterator[str]:
         yield "All sites see the summed Hessian. Without secure aggregation, the coordinator also sees yours."
         yield "The difference of two fits, with and without your site or some of its rows, reveals that part's Hessian."
         (per_class, per_term), unit = self._small_cells, "persons" if self.given["group"] else "rows"

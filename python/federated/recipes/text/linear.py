@@ -107,11 +107,6 @@ class NgramClassifier(TextRecipe):
 
     def notes(self, examples: Examples) -> Iterator[str]:
         yield "The model reads the whole of each text, as counts of words and word pairs."
-        if not self.privacy:
-            yield (
-                "Each round also sends the mean of these counts. Hashing does not hide words: anyone who has an update"
-                " or the model can test whether a word, such as a name, is likely to occur, and with which label."
-            )
 
     def vector(self, text: str) -> tuple[Array, Array]:
         if text not in self.vectors:

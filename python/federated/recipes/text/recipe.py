@@ -138,7 +138,6 @@ class TextClassifier(TextRecipe, Classifier):
     def notes(self, examples: Examples) -> Iterator[str]:
         texts = [text for text, _ in (*examples.trained, *examples.held_out)]
         yield length_note(self.tokenizer, texts, self.tokenizer.model_max_length)
-        yield from self.notes_on_statistics(examples)
 
     def encode(self, inputs: Sequence[str]) -> Mapping[str, Tensor]:
         tokens = self.tokenizer(list(inputs), truncation=True, padding=True, return_tensors="pt")
