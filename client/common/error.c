@@ -17,6 +17,7 @@ fill(FedError *err, FedErrorKind kind, const char *format, va_list args)
 	err->retry_after = 0;
 	err->hint[0] = '\0';
 	vsnprintf(err->message, sizeof(err->message), format, args);
+	snprintf(err->reason, sizeof(err->reason), "%s", strchr(format, '%') == NULL ? format : "");
 }
 
 bool
@@ -28,6 +29,33 @@ fed_error_set(FedError *err, FedErrorKind kind, const char *format,...)
 		return false;
 	va_start(args, format);
 	fill(err, kind, format, args);
+	va_end(args);
+	return false;
+}
+
+bool
+fed_error_public(FedError *err, FedErrorKind kind, const char *format,...)
+{
+	va_list		args;
+
+	if (err == NULL)
+		return false;
+	va_start(args, format);
+	fill(err, kind, format, args);
+	va_end(args);
+	memcpy(err->reason, err->message, sizeof(err->reason));
+	return false;
+}
+
+bool
+fed_error_reason(FedError *err, const char *format,...)
+{
+	va_list		args;
+
+	if (err == NULL)
+		return false;
+	va_start(args, format);
+	vsnprintf(err->reason, sizeof(err->reason), format, args);
 	va_end(args);
 	return false;
 }
@@ -47,7 +75,7 @@ fed_error_errno(FedError *err, const char *format,...)
 	used = strlen(err->message);
 	snprintf(err->message + used, sizeof(err->message) - used, ": %s",
 			 strerror(saved));
-	return false;
+	return fed_error_reason(err, "a system call failed at the site: %s", strerror(saved));
 }
 
 bool

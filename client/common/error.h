@@ -5,11 +5,18 @@
  * Functions that can fail take a FedError and return false (or NULL). The kind
  * says what to do about it: try again, tell the user, give the task back.
  * Messages are for people: lower case, no full stop, and never a secret.
+ *
+ * A message stays on this machine, because its values may come from the data or
+ * the trainer. If the error ends a task, the coordinator gets its reason instead.
+ * A message without values is its own reason.
  */
 #ifndef FED_COMMON_ERROR_H
 #define FED_COMMON_ERROR_H
 
 #include <stdbool.h>
+
+/* A format without arguments is sent as a reason, so it must be a literal. */
+#pragma GCC diagnostic error "-Wformat-security"
 
 typedef enum FedErrorKind
 {
@@ -32,6 +39,7 @@ typedef struct FedError
 	char		sqlstate[6];	/* "" unless a server said one */
 	double		retry_after;	/* seconds; 0 unless a server asked for it */
 	char		message[640];
+	char		reason[640];	/* "" if only the kind may be told */
 	char		hint[320];		/* "" if there is nothing to advise */
 } FedError;
 
@@ -50,7 +58,15 @@ extern bool fed_error_set(FedError *err, FedErrorKind kind,
 						  const char *format,...)
 			__attribute__((format(printf, 3, 4)));
 
-/* Same, for a failed system call: appends ": " and the text of errno. */
+/* Same, for a message that is its own reason: its values come only from the coordinator or the site's terms. */
+extern bool fed_error_public(FedError *err, FedErrorKind kind, const char *format,...)
+			__attribute__((format(printf, 3, 4)));
+
+/* Adds a reason, after fed_error_set. No value may come from the data or the trainer. Always false. */
+extern bool fed_error_reason(FedError *err, const char *format,...)
+			__attribute__((format(printf, 2, 3)));
+
+/* Same as fed_error_set, for a failed system call: appends ": " and the text of errno. */
 extern bool fed_error_errno(FedError *err, const char *format,...)
 			__attribute__((format(printf, 2, 3)));
 

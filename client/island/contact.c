@@ -167,15 +167,29 @@ end_last_word(FedTransport *t, double patience)
 	fed_stop_defer(0);
 }
 
-/* If the journal cannot be written, the task is declined all the same: the other Islands would wait for it. */
+static void
+hide_paths(const FedIsland *island, FedErrorKind kind, char *text)
+{
+	fed_text_clean(text);
+	if (kind == FED_ERR_LOCAL)
+		hide_names(text);
+	hide_directory(text, island->state_dir);
+	hide_directory(text, island->model_dir);
+}
+
 bool
-fed_island_decline(const FedIsland *island, const FedTask *task, const char *reason, FedError *err)
+fed_island_decline(const FedIsland *island, const FedTask *task, FedError why, FedError *err)
 {
 	const FedGate gate = fed_island_gate(island, NULL);
-	bool		passes = fed_gate_passes(&gate, json_pack("{s:b}", "reason", true), NULL);
 	double		patience = begin_last_word(island->t);
-	bool		ok = fed_decline_task(island->t, task->round_id, passes ? reason : "could not write the journal", err);
+	bool		ok;
 
+	/* An error with a SQLSTATE is in the coordinator's own words. */
+	if (why.kind == FED_ERR_SERVER && why.sqlstate[0] != '\0')
+		fed_error_reason(&why, "%s", why.message);
+	hide_paths(island, why.kind, why.message);
+	hide_paths(island, why.kind, why.reason);
+	ok = fed_decline_task(island->t, task->round_id, fed_gate_reason(&gate, &why), err);
 	end_last_word(island->t, patience);
 	return ok;
 }
@@ -228,7 +242,6 @@ fed_island_is_cut_off(const FedError *why)
 bool
 fed_island_give_back(FedIsland *island, const FedTask *task, FedError *why, FedError *err)
 {
-	char		reason[sizeof(why->message)];
 	bool		ok;
 
 	if (fed_island_is_cut_off(why))
@@ -243,12 +256,7 @@ fed_island_give_back(FedIsland *island, const FedTask *task, FedError *why, FedE
 		return fed_island_pause(island, 0.5, err);
 	}
 	fed_text_clean(why->message);
-	memcpy(reason, why->message, sizeof(reason));
-	if (why->kind == FED_ERR_LOCAL)
-		hide_names(reason);
-	hide_directory(reason, island->state_dir);
-	hide_directory(reason, island->model_dir);
-	ok = fed_island_decline(island, task, reason, err);
+	ok = fed_island_decline(island, task, *why, err);
 	say_failed(task, why, ok);
 	island->gave_up = fed_stop_wished();
 	/* The round may have ended meanwhile. If the task comes back all the same, it is not refused in a busy loop. */

@@ -52,7 +52,7 @@ extern void fed_island_complain(FedIsland *island, const FedTask *task, const Fe
 /* Returns whether the Island has charged the task's round to its ledger of record-level privacy. */
 extern bool fed_island_has_charged(const FedIsland *island, const FedTask *task);
 
-/* Tells the coordinator why the Island does not do a task. */
-extern bool fed_island_decline(const FedIsland *island, const FedTask *task, const char *reason, FedError *err);
+/* Tells the coordinator why the Island does not do a task, as far as the gate allows. */
+extern bool fed_island_decline(const FedIsland *island, const FedTask *task, FedError why, FedError *err);
 
 #endif							/* FED_ISLAND_CONTACT_H */

@@ -42,7 +42,6 @@ typedef struct Group
 	FedGroupMembers	members;
 	const char *path;
 	struct stat loaded;			/* the members file when it was last read */
-	bool		quote;			/* whether the policy lets a trainer's errors be sent */
 	bool		has_new_keys;	/* trusted, but not in the trust file yet */
 	int64_t		workloads[FED_MAX_ACCEPTS]; /* ids of the accepted ones; 0: missing */
 	uint64_t	turns;
@@ -390,6 +389,7 @@ limit_turn(void *arg, uint64_t done, uint64_t total, FedError *err)
 	/* The session's creator reads this, and must not learn how many members were drawn in secret. */
 	fed_error_set(err, FED_ERR_TRAINER, "its turn was ended after %.0f s, because other Islands of its group would have missed their deadline",
 				  so_far.seconds);
+	fed_error_reason(err, "its turn was ended, because other Islands of its group would have missed their deadline");
 	return fed_error_hint(err, "check whether its trainer hangs, or ask for a longer round_timeout");
 }
 
@@ -431,8 +431,6 @@ take_turn(Group *group, const Turn *turn, bool *had_task, FedError *err)
 
 	act_as(group, member);
 	island->turn = (FedTurn) {.limit = {limit_turn, &clock}};
-	/* A trainer's error has no noise. */
-	island->trainer->quote = group->quote && island->record_terms == NULL;
 	group->t->returned = member->connection != group->t->connections;
 	ok = fed_island_take_turn(island, turn->session_id, had_task, &why);
 	if (*had_task)
@@ -604,7 +602,7 @@ allow_more_files(void)
 void
 fed_group_run(FedIsland *lead, const char *members_path, FedError *err)
 {
-	Group		group = {.lead = lead, .t = lead->t, .path = members_path, .quote = lead->trainer->quote, .last_workloads = -INFINITY};
+	Group		group = {.lead = lead, .t = lead->t, .path = members_path, .last_workloads = -INFINITY};
 	char	   *workload = NULL;
 
 	group.durations = json_object();

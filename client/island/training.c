@@ -155,7 +155,8 @@ check_steps(const FedGate *gate, const FedResult *result, FedError *err)
 	int64_t		samples = 1;
 
 	fed_json_int(result->message, "num_samples", &samples);
-	return fed_policy_allows_steps(gate->policy, json_object_get(gate->task, "config"), samples, err);
+	return fed_policy_allows_steps(gate->policy, json_object_get(gate->task, "config"), samples,
+								   result->batch_size, err);
 }
 
 bool

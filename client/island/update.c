@@ -85,6 +85,7 @@ static bool
 send(FedIsland *island, const FedTask *task, const FedSpool *spool, FedError *err)
 {
 	FedReply	reply;
+	FedError	why;
 	bool		ok = fed_journal_sending(island->journal, island->host_id, task, spool, err) &&
 		(task->evaluate_only
 		 ? fed_submit_evaluation(island->t, task->round_id, spool->num_samples, spool->metrics, &reply, err)
@@ -105,9 +106,11 @@ send(FedIsland *island, const FedTask *task, const FedSpool *spool, FedError *er
 	if (fed_rejection_meaning(&reply) == FED_REJECTION_WAIT)
 		return fed_island_pause(island, 5, err);
 	fed_spool_drop(island->state_dir);
+	if (fed_rejection_meaning(&reply) != FED_REJECTION_BAD)
+		return true;
 	/* It would be asked for again, and refused again. */
-	return fed_rejection_meaning(&reply) != FED_REJECTION_BAD ||
-		fed_island_decline(island, task, reply.detail, err);
+	fed_error_public(&why, FED_ERR_SERVER, "%s", reply.detail);
+	return fed_island_decline(island, task, why, err);
 }
 
 /* Seconds that what this machine lacks for sending, for example room for the journal, may take to come back. */

@@ -198,7 +198,9 @@ fed_plan_steps(const FedPlanTraining *training, const char *metrics, double *out
 		return fed_error_set(err, FED_ERR_TRAINER, "this session requires the trainer to report a positive \"local_steps\" under"
 							 " \"training\" in FED_RESULT, and the policy must allow that metric");
 	*out = fed_step_sum(steps, momentum);
-	return *out <= training->max_steps ||
-		fed_error_set(err, FED_ERR_TRAINER, "the trainer ran %g local steps, but the session's secagg_max_local_steps is %u", *out,
-					  training->max_steps);
+	if (*out <= training->max_steps)
+		return true;
+	fed_error_set(err, FED_ERR_TRAINER, "the trainer ran %g local steps, but the session's secagg_max_local_steps is %u",
+				  *out, training->max_steps);
+	return fed_error_reason(err, "the trainer ran more local steps than the session's secagg_max_local_steps");
 }

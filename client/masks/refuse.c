@@ -16,7 +16,7 @@ fed_refuse(FedError *err, int check, const char *format,...)
 	va_start(args, format);
 	vsnprintf(what, sizeof(what), format, args);
 	va_end(args);
-	return fed_error_set(err, FED_ERR_POLICY, "secure aggregation C%d: %s", check, what);
+	return fed_error_public(err, FED_ERR_POLICY, "secure aggregation C%d: %s", check, what);
 }
 
 bool

@@ -203,7 +203,7 @@ filter(const FedGate *gate, const char *part, json_t *object, json_t *released, 
 		if (action == FED_MASK && !is_masked(gate, content->channel))
 			action = content->refusal != NULL ? FED_DECLINE : FED_OMIT;
 		if (action == FED_DECLINE)
-			return fed_error_set(err, FED_ERR_POLICY, "%s", reason);
+			return fed_error_public(err, FED_ERR_POLICY, "%s", reason);
 		if (action == FED_OMIT)
 			json_object_del(object, key);
 		else if (json_object_set_new(released, content->name,
@@ -257,4 +257,38 @@ fed_gate_passes(const FedGate *gate, json_t *message, FedError *err)
 	json_decref(left);
 	json_decref(message);
 	return passes;
+}
+
+static const char *
+reason_of(const FedError *why)
+{
+	if (why->reason[0] != '\0')
+		return why->reason;
+	switch (why->kind)
+	{
+		case FED_ERR_TRAINER:
+			return "the trainer failed";
+		case FED_ERR_SERVER:
+			return "the coordinator refused a request of this Island";
+		case FED_ERR_PROTOCOL:
+			return "the Island could not use a response of the coordinator";
+		default:
+			return "an error occurred at the site, whose log has the details";
+	}
+}
+
+/* If the journal cannot be written, there is a text all the same: the other Islands would wait for the task. */
+const char *
+fed_gate_reason(const FedGate *gate, const FedError *why)
+{
+	const char *reason = reason_of(why);
+	json_t	   *details = strcmp(why->message, reason) == 0 ? NULL : fed_json_message(why->message);
+	json_t	   *message = json_pack("{s:o, s:o*}", "reason", fed_json_message(reason), "trainer_error", details);
+
+	if (!fed_gate_release(gate, message, NULL) || json_object_get(message, "reason") == NULL)
+		reason = "could not write the journal";
+	else if (json_object_get(message, "trainer_error") != NULL)
+		reason = why->message;
+	json_decref(message);
+	return reason;
 }

@@ -31,6 +31,12 @@ extern bool fed_gate_release(const FedGate *gate, json_t *message, FedError *err
 /* Does the same for a message that json_pack has made, which it frees. Returns whether all of it may leave. */
 extern bool fed_gate_passes(const FedGate *gate, json_t *message, FedError *err);
 
+/*
+ * Returns the text that may tell the coordinator of an error: its message if the content trainer_error may leave, and
+ * otherwise its reason. The text lives as long as the error.
+ */
+extern const char *fed_gate_reason(const FedGate *gate, const FedError *why);
+
 /* Returns what the site's own terms do to a content, whatever the task. */
 extern FedAction fed_gate_preview(const FedGate *gate, const FedDisclosure *content);
 

@@ -297,8 +297,8 @@ static bool
 check_noise(double least, const FedTask *task, FedError *err)
 {
 	return task->evaluate_only || task->noise_multiplier >= least ||
-		fed_error_set(err, FED_ERR_POLICY, "the policy requires a noise multiplier of at least %g, but the session uses %g", least,
-					  task->noise_multiplier);
+		fed_error_public(err, FED_ERR_POLICY, "the policy requires a noise multiplier of at least %g, but the session"
+						 " uses %g", least, task->noise_multiplier);
 }
 
 /* The norm of distributed noise is the round's, and checked with that (masks/checks.h). */
@@ -306,7 +306,8 @@ static bool
 check_clipping(double most, const FedTask *task, FedError *err)
 {
 	return task->evaluate_only || !task->local_privacy || task->clip_norm <= most ||
-		fed_error_set(err, FED_ERR_POLICY, "the policy allows a clip norm of at most %g, but the session uses %g", most, task->clip_norm);
+		fed_error_public(err, FED_ERR_POLICY, "the policy allows a clip norm of at most %g, but the session uses %g",
+						 most, task->clip_norm);
 }
 
 /*
@@ -354,9 +355,8 @@ check_budget(double budget, double delta, const FedTask *task, const FedSpent *s
 	else
 		after.stated += task->epsilon;
 	return total_epsilon(&after, delta) <= budget ||
-		fed_error_set(err, FED_ERR_POLICY, "the lifetime epsilon of %g would be exceeded: %g is spent, and this round costs %g",
-					  budget, before,
-					  total_epsilon(&after, delta) - before);
+		fed_error_public(err, FED_ERR_POLICY, "the lifetime epsilon of %g would be exceeded: %g is spent, and this"
+						 " round costs %g", budget, before, total_epsilon(&after, delta) - before);
 }
 
 bool
@@ -381,22 +381,25 @@ fed_policy_allows_epochs(const FedPolicy *policy, int64_t local_epochs, FedError
 	if (local_epochs < 1)
 		return fed_error_set(err, FED_ERR_POLICY, "the policy limits local_epochs, but the session does not set local_epochs");
 	return local_epochs <= most ||
-		fed_error_set(err, FED_ERR_POLICY, "the policy limits local_epochs to %" PRId64 ", but the session uses %" PRId64, most, local_epochs);
+		fed_error_public(err, FED_ERR_POLICY, "the policy limits local_epochs to %" PRId64 ", but the session uses %"
+						 PRId64, most, local_epochs);
 }
 
 bool
-fed_policy_allows_steps(const FedPolicy *policy, const json_t *config, int64_t samples, FedError *err)
+fed_policy_allows_steps(const FedPolicy *policy, const json_t *config, int64_t samples, double batch, FedError *err)
 {
 	double		epochs;
 	double		steps;
-	double		batch;
 
 	if (policy == NULL || !fed_json_number(policy->rules, "max_local_epochs", &epochs) ||
 		!fed_json_number(config, "local_steps", &steps))
 		return true;
-	if (!fed_json_number(config, "batch_size", &batch) || batch < 1)
+	if (batch < 1)
+		fed_json_number(config, "batch_size", &batch);
+	if (batch < 1 || batch > (double) samples)
 		batch = (double) samples;
-	return steps <= epochs * ceil((double) samples / batch) || fed_error_set(err, FED_ERR_POLICY, FED_REASON_STEPS);
+	/* Every batch may be full, also at the end of an epoch. */
+	return steps * batch <= epochs * (double) samples || fed_error_set(err, FED_ERR_POLICY, FED_REASON_STEPS);
 }
 
 bool
@@ -408,11 +411,11 @@ fed_policy_allows(const FedPolicy *policy, const FedTask *task, const FedSpent *
 	if (policy == NULL)
 		return true;
 	if (!allows_workload(json_object_get(policy->rules, "workloads"), task))
-		return fed_error_set(err, FED_ERR_POLICY, "the policy does not allow workload \"%s\"", task->workload);
+		return fed_error_public(err, FED_ERR_POLICY, "the policy does not allow workload \"%s\"", task->workload);
 	if (fed_json_int(policy->rules, "min_cohort", &cohort) && task->participants < cohort)
-		return fed_error_set(err, FED_ERR_POLICY,
-							 "the policy requires a cohort of at least %" PRId64 " Islands, but this round has %" PRId64, cohort,
-							 task->participants);
+		return fed_error_public(err, FED_ERR_POLICY,
+								"the policy requires a cohort of at least %" PRId64 " Islands, but this round has %" PRId64,
+								cohort, task->participants);
 	/* With secure aggregation the trainer gets the config of the task text, which fed_check_policy() checks. */
 	if (task->secagg == NULL && !fed_policy_allows_epochs(policy, task->local_epochs, err))
 		return false;

@@ -43,8 +43,9 @@ extern bool fed_policy_allows(const FedPolicy *policy, const FedTask *task, cons
 /* The reason names no count, because the coordinator reads it. */
 #define FED_REASON_STEPS "local_steps would exceed the site's limit on local epochs; use fewer steps or smaller batches"
 
-/* Applies max_local_epochs to a config with local_steps, for an Island with this many samples. */
-extern bool fed_policy_allows_steps(const FedPolicy *policy, const json_t *config, int64_t samples, FedError *err);
+/* Applies max_local_epochs to a config with local_steps. batch is the trainer's own batch size, or 0. */
+extern bool fed_policy_allows_steps(const FedPolicy *policy, const json_t *config, int64_t samples, double batch,
+									FedError *err);
 
 /* Its rule max_local_epochs alone. local_epochs is 0 if the session does not state it. */
 extern bool fed_policy_allows_epochs(const FedPolicy *policy, int64_t local_epochs, FedError *err);

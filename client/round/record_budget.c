@@ -142,13 +142,13 @@ check_limits(const json_t *limits, const FedLedger *ledger, json_t *entry, const
 	double		by_site = fed_ledger_epsilon(ledger, entry, of_site, FED_SITE_DELTA);
 
 	if (!(by_workload <= number(limits, "epsilon")))
-		return fed_error_set(err, FED_ERR_TRAINER, "this %s would exceed the privacy budget (epsilon %g) that the site"
-							 " agreed to for this workload. A session with a smaller epsilon_budget may fit",
-							 what, number(limits, "epsilon"));
+		return fed_error_public(err, FED_ERR_TRAINER, "this %s would exceed the privacy budget (epsilon %g) that the"
+								" site agreed to for this workload. A session with a smaller epsilon_budget may fit",
+								what, number(limits, "epsilon"));
 	if (!(by_site <= number(limits, "site_epsilon")))
-		return fed_error_set(err, FED_ERR_TRAINER, "this session would exceed the site's budget for all workloads that"
-							 " use this data (epsilon %g). The site can raise it with --max-epsilon",
-							 number(limits, "site_epsilon"));
+		return fed_error_public(err, FED_ERR_TRAINER, "this session would exceed the site's budget for all workloads"
+								" that use this data (epsilon %g). The site can raise it with --max-epsilon",
+								number(limits, "site_epsilon"));
 	json_object_set_new(entry, "workload_spent", json_real(by_workload));
 	json_object_set_new(entry, "site_spent", json_real(by_site));
 	return true;
@@ -252,8 +252,8 @@ check_round(const json_t *terms, const FedOwner *owner, const FedTask *task, con
 			FedError *err)
 {
 	if (task->record_noise < FED_LEAST_Z || task->record_noise > FED_MOST_Z)
-		return fed_error_set(err, FED_ERR_TRAINER, "the session's noise multiplier %g is out of range",
-							 task->record_noise);
+		return fed_error_public(err, FED_ERR_TRAINER, "the session's noise multiplier %g is out of range",
+								task->record_noise);
 	return (contains(ledger->entries, entry, same_plan) || admit(terms, owner, task, ledger, err)) &&
 		check_limits(terms, ledger, entry, "round", err);
 }

@@ -103,8 +103,11 @@ fed_resting_check(const FedResting *resting, FedError *err)
 		const FedRestingTensor *tensor = &resting->tensors[t];
 
 		if (sqrt(tensor->moved) > ROUNDING * sqrt(tensor->size))
-			return fed_error_set(err, FED_ERR_TRAINER, "the trainer changed tensor \"%s\", which is frozen in this round;"
-								 " \"active\" in FED_TASK lists the tensors to train", tensor->name);
+		{
+			fed_error_set(err, FED_ERR_TRAINER, "the trainer changed tensor \"%s\", which is frozen in this round;"
+						  " \"active\" in FED_TASK lists the tensors to train", tensor->name);
+			return fed_error_reason(err, "the trainer changed a tensor that is frozen in this round");
+		}
 	}
 	return true;
 }

@@ -29,7 +29,7 @@ static void
 warn_of_unknown_keys(const json_t *result)
 {
 	static const char *const known[] = {
-		"num_samples", "update", "evaluation", "training", "sums", "record_privacy", "fed_holds"
+		"num_samples", "update", "evaluation", "training", "sums", "record_privacy", "fed_holds", "batch_size"
 	};
 	const char *key;
 	json_t	   *value;
@@ -123,8 +123,10 @@ read_update_kind(const json_t *result, bool *is_delta, FedError *err)
 static bool
 is_written(const char *path, const char *variable, FedError *err)
 {
-	return access(path, F_OK) == 0 ||
-		fed_error_set(err, FED_ERR_TRAINER, "the trainer exited without writing the %s file", variable);
+	if (access(path, F_OK) == 0)
+		return true;
+	fed_error_set(err, FED_ERR_TRAINER, "the trainer exited without writing the %s file", variable);
+	return fed_error_reason(err, "the trainer exited without writing its result");
 }
 
 bool
@@ -143,7 +145,7 @@ fed_result_read(const char *path, FedResult *out, FedError *err)
 		return false;
 	}
 	result = fed_json_parse_loosely(text, "FED_RESULT", FED_ERR_TRAINER, err);
-	ok = result != NULL;
+	ok = result != NULL || fed_error_reason(err, "FED_RESULT is not valid JSON");
 	if (ok && (!fed_json_int(result, "num_samples", &samples) || samples <= 0))
 		ok = fed_error_set(err, FED_ERR_TRAINER, "\"num_samples\" in FED_RESULT must be a positive integer");
 	if (ok)
@@ -152,6 +154,7 @@ fed_result_read(const char *path, FedResult *out, FedError *err)
 		((out->message = message_of(result, samples)) != NULL || fed_error_memory(err));
 	if (ok)
 		out->record_privacy = json_incref(json_object_get(result, "record_privacy"));
+	out->batch_size = json_number_value(json_object_get(result, "batch_size"));
 	json_decref(result);
 	free(text);
 	return ok;
@@ -242,8 +245,9 @@ check_finite(const Delta *delta, uint64_t first, size_t n, const float *values, 
 		return true;
 	while (isfinite(values[bad]))
 		bad++;
-	return fed_error_set(err, FED_ERR_TRAINER, "FED_UPDATE has a NaN or infinite value in %s",
-						 fed_place_text(delta->update->model, first + bad, place));
+	fed_error_set(err, FED_ERR_TRAINER, "FED_UPDATE has a NaN or infinite value in %s",
+				  fed_place_text(delta->update->model, first + bad, place));
+	return fed_error_reason(err, "the update has a NaN or infinite value");
 }
 
 /* n values of the delta; float64 in between, rounded once. */
@@ -278,9 +282,11 @@ does_not_fit(const Delta *delta, uint64_t parameter, float value, FedError *err)
 		if (fed_encode((FedEncoding) e, &value, 1, bytes) == 1)
 			snprintf(others + used, sizeof(others) - used, "%s%s", used > 0 ? " or " : "", fed_encoding_name((FedEncoding) e));
 	}
-	return fed_error_set(err, FED_ERR_TRAINER, "parameter %" PRIu64 " of the update, in tensor \"%.200s\", is %g, too"
-						 " large for encoding %s; use %s instead", parameter, fed_model_tensor_at(delta->update->model, parameter)->name,
-						 (double) value, fed_encoding_name(delta->encoding), others);
+	fed_error_set(err, FED_ERR_TRAINER, "parameter %" PRIu64 " of the update, in tensor \"%.200s\", is %g, too"
+				  " large for encoding %s; use %s instead", parameter,
+				  fed_model_tensor_at(delta->update->model, parameter)->name, (double) value,
+				  fed_encoding_name(delta->encoding), others);
+	return fed_error_reason(err, "the update is too large for its encoding; use update_encoding f32");
 }
 
 /* Block by block. Their sum with the rest before may be too large for a float32; nothing else can go wrong. */
@@ -454,15 +460,19 @@ fed_result_delta(const char *update_path, FedResult *result, const FedManifest *
 	result->draws, result->feedback};
 	bool		ok;
 
-	if (!is_written(update_path, "FED_UPDATE", err) || !fed_map_file(update_path, &update.mapping, err) ||
+	if (!is_written(update_path, "FED_UPDATE", err))
+		return false;
+	if (!fed_map_file(update_path, &update.mapping, err) ||
 		!fed_model_file_parse("FED_UPDATE", FED_ERR_TRAINER, &update, err))
 	{
 		fed_unmap(&update.mapping);
 		if (err != NULL)
 			err->kind = FED_ERR_TRAINER;
-		return false;
+		return fed_error_reason(err, "FED_UPDATE is not a valid safetensors file");
 	}
-	ok = check_tensors(manifest, update.model, err) && prepare_privacy(&delta, step, err) &&
+	ok = check_tensors(manifest, update.model, err) ||
+		fed_error_reason(err, "the tensors of the update do not match those of the model");
+	ok = ok && prepare_privacy(&delta, step, err) &&
 		keep_delta(&delta, delta_path, &result->hashes, digest, step, err) &&
 		(result->resting == NULL || fed_resting_check(result->resting, err));
 	fed_model_file_close(&update);

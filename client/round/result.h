@@ -21,6 +21,7 @@ typedef struct FedResult
 	json_t	   *message;		/* what the trainer reports, for the gate */
 	int64_t		num_samples;	/* these two are set only by fed_result_release; -1 if withheld */
 	char	   *metrics;		/* JSON text */
+	double		batch_size;		/* the samples of one step, for the policy; 0 if not reported */
 	bool		is_delta;		/* FED_UPDATE holds the delta, not the weights */
 	json_t	   *record_privacy; /* the mechanism that the trainer says it applied, or NULL */
 	FedResting *resting;		/* not the result's own; NULL: every tensor is trained */

@@ -2,6 +2,7 @@
  * contact_test.c
  *		What the server hears of a task that could not be done.
  */
+#include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -38,21 +39,74 @@ static FedTransport transport = {.ops = &ops};
 static FedTransport region = {.ops = &ops};
 static FedIsland island = {.t = &transport, .accepts.region = &region, .state_dir = "/srv/ward 7/fed", .model_dir = "/srv/ward 7/fed"};
 
-/* Whether a task that failed for this reason is given back with that one. */
+/* Returns whether a task that failed with this error is declined with that text. */
 static bool
-gives_back(FedErrorKind kind, const char *reason, const char *told)
+declines(FedError why, const char *told)
 {
 	const FedTask task = {.round_id = 1, .session = "test"};
-	FedError	why = {0};
 	FedError	err = {0};
 	bool		ok;
 
 	said[0] = '\0';
-	fed_error_set(&why, kind, "%s", reason);
 	ok = fed_island_give_back(&island, &task, &why, &err) && strcmp(said, told) == 0;
 	if (!ok)
 		printf("# the server hears: %s\n", said);
 	return ok;
+}
+
+static bool
+gives_back(FedErrorKind kind, const char *message, const char *told)
+{
+	FedError	why;
+
+	fed_error_set(&why, kind, "%s", message);
+	return declines(why, told);
+}
+
+static bool
+withholds_values(FedErrorKind kind)
+{
+	FedError	why;
+
+	said[0] = '\0';
+	fed_error_set(&why, kind, "Ann is %d", 61);
+	return fed_island_decline(&island, &(FedTask) {0}, why, NULL) && said[0] != '\0' && strstr(said, "61") == NULL;
+}
+
+static void
+test_reasons(void)
+{
+	FedError	why;
+	bool		withheld = true;
+
+	for (FedErrorKind kind = FED_ERR_NONE; kind <= FED_ERR_STOPPED; kind++)
+		withheld &= withholds_values(kind);
+	check(withheld, "no kind of error sends its values");
+	fed_error_set(&why, FED_ERR_TRAINER, "the update is missing");
+	check(declines(why, "the update is missing"), "a message without values is sent");
+	fed_error_public(&why, FED_ERR_POLICY, "the limit is %d", 2);
+	check(declines(why, "the limit is 2"), "so is a public one");
+	fed_error_set(&why, FED_ERR_TRAINER, "the value is %d", 61);
+	check(declines(why, "the trainer failed"), "an error does not inherit the previous reason");
+	fed_error_reason(&why, "a value is too large");
+	check(declines(why, "a value is too large"), "a reason is sent in place of the message");
+	errno = ENOSPC;
+	fed_error_errno(&why, "could not write %s", "Ann");
+	check(declines(why, "a system call failed at the site: No space left on device"), "a system call names its error");
+}
+
+static FedPolicy *
+policy_that_shares_errors(void)
+{
+	char		path[] = "/tmp/fed-policy-XXXXXX";
+	int			fd = mkstemp(path);
+	FedPolicy  *policy;
+
+	dprintf(fd, "{\"share_trainer_errors\": true}");
+	close(fd);
+	policy = fed_policy_load(path, NULL);
+	unlink(path);
+	return policy;
 }
 
 /* Seconds for which an Island waits for its server, after it has looked there in vain while it trained. */
@@ -103,6 +157,11 @@ main(void)
 	check(region.silence == bears, "nor is that of a region's coordinator");
 	check(patience_after_look() == 300, "a look that fails while it trains costs no patience");
 	refuses = false;
+	test_reasons();
+	island.policy = policy_that_shares_errors();
+	island.record_terms = json_null();
+	check(withholds_values(FED_ERR_TRAINER), "record-level privacy overrides share_trainer_errors");
+	island.record_terms = NULL;
 	check(gives_back(FED_ERR_LOCAL, "could not rename \"/data/Ann.tmp\" to \"/data/Ann\": No space left on device",
 					 "could not rename \"*\" to \"*\": No space left on device"), "what this machine could not do, without the names of its files");
 	check(gives_back(FED_ERR_TRAINER, "\"/srv/ward 7/fed/work/result.json\" is not a regular file", "\"work/result.json\" is not a regular file"),
@@ -112,5 +171,6 @@ main(void)
 	check(gives_back(FED_ERR_TRAINER, "the training program has disconnected", "the training program has disconnected"),
 		  "a task is given back also if the Island has to stop");
 	check(fed_stop_requested(), "which it then does");
+	fed_policy_free(island.policy);
 	return checks_done();
 }

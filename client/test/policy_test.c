@@ -49,6 +49,19 @@ refused(const char *text)
 	return policy == NULL && err.kind == FED_ERR_USAGE;
 }
 
+/* The limit is two epochs, and the session's batches have 64 samples. */
+static bool
+allows_steps(int steps, int64_t samples, double own_batch)
+{
+	FedPolicy  *policy = load("{\"max_local_epochs\":2}", NULL);
+	json_t	   *config = json_pack("{s:i, s:i}", "local_steps", steps, "batch_size", 64);
+	bool		ok = fed_policy_allows_steps(policy, config, samples, own_batch, NULL);
+
+	json_decref(config);
+	fed_policy_free(policy);
+	return ok;
+}
+
 /* Noise of its own an Island accounts for itself: for z = 1 and delta 1e-5, 4.3772 in one round, 6.5730 in two. */
 static void
 test_local(void)
@@ -316,6 +329,9 @@ main(void)
 	check(allows("{\"max_local_epochs\":5}", &task, 0, &err), "as many local epochs as are allowed");
 	check(!allows("{\"max_local_epochs\":4}", &task, 0, &err) && strstr(err.message, "to 4, but the session uses 5") != NULL, "one more");
 	check(refused("{\"max_local_epochs\":0}") && refused("{\"max_local_epochs\":1.5}"), "the limit is a positive integer");
+	check(allows_steps(3, 96, 0) && !allows_steps(3, 95, 0), "every step counts as a full batch");
+	check(allows_steps(2, 10, 0) && !allows_steps(3, 10, 0), "but as no more than an epoch");
+	check(allows_steps(12, 96, 16) && !allows_steps(3, 96, 65), "a trainer's own batch size replaces the session's");
 	test_local();
 	test_distributed();
 	test_lost_journal();

@@ -139,7 +139,8 @@ refuse(const Order *order, const char *what, const FedError *why, FedError *err)
 	bool		quote = order->region->base.quote;
 
 	fed_log_error(what, why);
-	return fed_error_set(err, FED_ERR_TRAINER, "%s%s%.500s", what, quote ? ": " : "", quote ? why->message : "");
+	fed_error_set(err, FED_ERR_TRAINER, "%s%s%.500s", what, quote ? ": " : "", quote ? why->message : "");
+	return fed_error_reason(err, "%s", what);
 }
 
 /* A session of the region that has come to an end before the one above. */

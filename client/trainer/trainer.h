@@ -41,7 +41,7 @@ struct FedTrainer
 {
 	const FedTrainerOps *ops;
 	double		timeout;		/* seconds for a task; 0: none */
-	bool		quote;			/* errors repeat what it says of them: they go to the server */
+	bool		quote;			/* errors repeat what it says of them; the gate decides who reads that */
 };
 
 /* Seconds between two looks whether a program's task is to go on. */

@@ -293,7 +293,7 @@ understand(const char *text, bool quote, FedError *err)
 			fed_error_set(err, FED_ERR_TRAINER, "the trainer replied \"%.100s\", but the reply must be \"done\","
 						  " \"failed\" or \"progress\"", what);
 		else if (reason != NULL)
-			fed_error_set(err, FED_ERR_TRAINER, "%s", reason);
+			fed_error_public(err, FED_ERR_TRAINER, "%s", reason);
 		else
 		{
 			fed_error_set(err, FED_ERR_TRAINER, "the trainer failed%s%.400s", quote && message != NULL ? ": " : "",

@@ -59,11 +59,27 @@ CALLERS = {
 # Each of these functions asks the gate, or gets its result from one that does.
 GUARDS = {
     "island/accepts.c:send_consent": "fed_gate_passes",
-    "island/contact.c:fed_island_decline": "fed_gate_passes",
+    "island/contact.c:fed_island_decline": "fed_gate_reason",
+    "round/gate.c:fed_gate_reason": "fed_gate_release",
     "island/group.c:send_pseudonym": "fed_gate_passes",
     "fed/cmd_island.c:choose_trainer": "fed_gate_passes",
     "island/training.c:fed_training_run": "fed_result_release",
     "round/result.c:fed_result_release": "fed_gate_release",
+}
+
+# Only these files put values into a reason. None of the values comes from the rows or from the trainer.
+VALUES_IN_REASONS = {
+    "common/error.c": "the text of errno",
+    "island/contact.c": "the coordinator's error",
+    "island/update.c": "the coordinator's rejection",
+    "masks/refuse.c": "the protocol's messages",
+    "round/gate.c": "a fixed reason",
+    "round/policy.c": "the policy and the task",
+    "round/record_budget.c": "the site's budget and the task",
+    "trainer/child.c": "the fixed meaning of a status",
+    "trainer/region.c": "a fixed reason",
+    "trainer/trainer.c": "the timeout",
+    "trainer/worker.c": "a fixed reason",
 }
 
 
@@ -114,6 +130,20 @@ def test_fed_sends_only_from_behind_the_gate():
     functions = c_functions()
     assert {sender: {name for name, used in functions.items() if sender in used} for sender in CALLERS} == CALLERS
     assert [name for name, guard in GUARDS.items() if guard not in functions[name]] == []
+
+
+def test_a_reason_has_no_values_of_the_rows():
+    sources = {str(file.relative_to(CLIENT)): file.read_text() for file in CLIENT.glob("**/*.c")}
+    sources = {name: text for name, text in sources.items() if not name.startswith("test/")}
+    with_values = r'\bfed_error_public\(|\bfed_error_reason\((?![&\w]+,(\s*"[^"%]*")+\))|\b(err|why)(->|\.)reason\b'
+    assert {name for name, text in sources.items() if re.search(with_values, text)} == set(VALUES_IN_REASONS)
+    assert re.findall(r"fed_decline_task\(.*", sources["island/contact.c"]) == [
+        "fed_decline_task(island->t, task->round_id, fed_gate_reason(&gate, &why), err);"
+    ]
+    senders = {name for name, text in sources.items() if re.search(r'\{"(decline_task|leave)"', text)}
+    assert senders == {"server/transport.c"}
+    reasons = [one.value for _, call in calls_outside_gate("call") for one in call.keywords if one.arg == "reason"]
+    assert reasons and all(isinstance(reason, ast.Constant) for reason in reasons)
 
 
 @pytest.mark.skipif(not shutil.which("cc"), reason="needs a C compiler")

@@ -3,6 +3,7 @@
 import json
 from types import SimpleNamespace
 
+import numpy as np
 import psycopg
 import pytest
 from conftest import add_island, in_background
@@ -21,15 +22,18 @@ pytestmark = pytest.mark.filterwarnings("ignore::UserWarning")
 
 
 @pytest.mark.parametrize("count", [1, 3, 10, 24, 50])
-def test_each_epoch_has_each_example_once(count):
+def test_rounds_use_all_examples_equally_often(count):
     def batches(number):
         config = {"local_steps": 3, "batch_size": 4, "seed": 5}
         return list(steps(DryRunTask(Examples(list(range(count)), [], {}), config, number)))
 
     rounds = [batches(number) for number in range(1, 10)]
     assert {tuple(map(len, one)) for one in rounds} == {(min(4, count),) * 3}
-    seen = [example for one in rounds for batch in one for example in batch]
-    assert sorted(seen[:count]) == sorted(seen[count : 2 * count]) == list(range(count))
+    so_far = np.zeros(count, int)
+    for one in rounds:
+        uses = np.bincount(np.concatenate(one), minlength=count)
+        so_far += uses
+        assert np.ptp(uses) <= 1 and np.ptp(so_far) <= 1
     assert batches(4) == rounds[3], "a restarted site continues at the same place"
 
 
@@ -62,9 +66,9 @@ def test_sites_take_the_same_steps_and_keep_their_weights(cluster, server, tmp_p
 def test_a_policy_limits_the_epochs(cluster, server, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     (policy := tmp_path / "policy.json").write_text('{"max_local_epochs": 2}')
-    run, _ = train(cluster, server, "limited", (8, 10, 70), policy, local_steps=5, local_epochs=1)
+    run, _ = train(cluster, server, "limited", (9, 10, 70), policy, local_steps=5, local_epochs=1)
     done = {one["host_id"]: one["rounds_completed"] for one in run.document["participants"]}
-    assert done == {"limited-8": 0, "limited-10": 2, "limited-70": 2}
+    assert done == {"limited-9": 0, "limited-10": 2, "limited-70": 2}
     assert "would exceed the site's limit on local epochs" in json.dumps(run.document)
 
 
@@ -78,7 +82,7 @@ def test_a_site_declines_before_it_trains(tmp_path, capsys):
 
     check(10)
     with pytest.raises(Declined, match="too_many_steps"):
-        check(8)
+        check(9)
     assert "5 steps: --max-epochs 2 allows 4 here" in capsys.readouterr().out
 
 

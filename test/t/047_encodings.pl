@@ -122,7 +122,8 @@ run(3, 70000, '--update-encoding', 'f16');
 $session = $fed->start_session($workload, 1, update_encoding => 'bf16');
 ok($fed->wait_for("EXISTS (SELECT FROM federated.tasks t JOIN federated.rounds r ON r.id = t.round_id WHERE r.session_id = '$session' AND t.state = 'declined')"),
 	'an Island whose update does not fit does not send it');
-is(reason_of($session, 3), 'parameter 0 of the update, in tensor "b", is 70000, too large for encoding f16; use f32 or bf16 instead', 'and says why');
+is(reason_of($session, 3), 'the update is too large for its encoding; use update_encoding f32', 'and says why');
+ok($real->wait_for_log(3, qr/in tensor "b", is 70000, too large for encoding f16/), 'the value stays in its log');
 ok($fed->wait_for_status($session, 'completed'), 'the others go on');
 $real->end('TERM', 3);
 

@@ -54,7 +54,7 @@ like($real->log_of(1), qr/the round is over for this Island: sent no heartbeat f
 run('exit 7', '--exit-when-done');
 $session = start_session();
 is($real->wait_for_end(1), 1, 'a session that fails is told by the exit status');
-like($real->log_of(1), qr/: failed, 1 of 1 participants have dropped out \(island-1: the trainer exited with status 7\)$/m, 'and in words');
+like($real->log_of(1), qr/: failed, 1 of 1 participants have dropped out \(island-1: the trainer exited with an error\)$/m, 'and in words');
 
 # What is wrong with its files is told, but not where they are.
 run('mkdir "$FED_RESULT"', '--exit-when-done');

@@ -129,6 +129,8 @@ class Worker:
             result["fed_holds"] = task._holds
         if task._sums:
             result["sums"] = task._sums
+        if self.model.batch_size:
+            result["batch_size"] = self.model.batch_size
         result["num_samples"] = self.model.used or self.samples
         Path(files["FED_RESULT"]).write_text(json.dumps(result | task._confirmed))
 

@@ -76,6 +76,8 @@ class Model(ABC):
     samples: int | None = None
     # The number of samples used in the last task, if only the model knows it.
     used: int | None = None
+    # The number of samples in one step, if the model ignores the session's batch_size.
+    batch_size: int | None = None
     # The rank of an adapter, if it is lower than the workload's.
     rank: int | None = None
 

@@ -91,6 +91,8 @@ class TrainerModel(Model):
         if "local_steps" in task.config:
             # With one seed for all rounds, each would train on the same first batches.
             trainer.args.max_steps, trainer.args.data_seed = task.config["local_steps"], trainer.args.seed + task.round
+            args = trainer.args
+            self.batch_size = args.train_batch_size * args.gradient_accumulation_steps * args.world_size
         elif trainer.args.max_steps > 0:
             warnings.warn(
                 f"the Trainer's max_steps={trainer.args.max_steps} overrides the session's local_epochs", stacklevel=2

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import hashlib
 import json
-import math
 import time
 from collections.abc import Mapping
 from functools import cached_property
@@ -73,7 +72,7 @@ class Turn:
     def check_steps(self, config: Mapping[str, Any]) -> None:
         """Decline at once what fed, which learns the number of examples from the result, would refuse afterwards."""
         count, limit = len(self.examples()), in_force(self.settings).get("max_local_epochs")
-        if limit and config["local_steps"] > (most := limit * math.ceil(count / config["batch_size"])):
+        if limit and config["local_steps"] > (most := limit * count // min(count, config["batch_size"])):
             say(f"Declined a round of {config['local_steps']} steps: --max-epochs {limit} allows {most} here.")
             raise Declined("too_many_steps")
 

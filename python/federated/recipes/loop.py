@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import itertools
 import math
 import zlib
 from collections.abc import Callable, Iterator, Sequence
@@ -95,15 +94,18 @@ def epoch_batches(task: Task, count: int) -> Iterator[Array]:
 
 
 def continued_batches(task: Task, count: int) -> Iterator[Array]:
-    """Yield a round's stretch of an endless series of shuffled epochs.
+    """Yield a round's stretch of an endless cycle through the examples, in shuffled batches.
 
-    The position follows from the round's number, so a restarted or repeated round needs no stored state.
+    The position follows from the round's number, so a restarted or repeated round needs no stored state. The cycle
+    keeps its order: a stretch across two different orders could use an example more often than --max-epochs allows.
     """
     size, total = min(task.batch_size, count), step_count(task)
     seed = zlib.crc32(f"{getattr(task, 'seed', 0)} {getattr(task, 'host_id', '')}".encode())
-    epoch, position = divmod(max(0, task.round - 1) * total * size, count)
-    epochs = (np.random.default_rng([seed, number]).permutation(count) for number in itertools.count(epoch))
-    pending = next(epochs)[position:]
+    position = max(0, task.round - 1) * total * size % count
+    cycle = np.roll(np.random.default_rng([seed, 0]).permutation(count), -position)
+    generator = np.random.default_rng([seed, 1, task.round])
+    epochs = (generator.permutation(cycle[:left]) for left in range(total * size, 0, -count))
+    pending = next(epochs)
     for _ in range(total):
         if len(pending) < size:
             pending = np.concatenate([pending, next(epochs)])
