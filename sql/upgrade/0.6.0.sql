@@ -1,1 +1,9 @@
 -- After 0.6.0: changes of tables, and functions whose name, arguments or result changed.
+CREATE TABLE federated.island_processes (
+	island_id	bigint NOT NULL REFERENCES federated.islands ON DELETE CASCADE,
+	workload	text NOT NULL,
+	client		text NOT NULL,
+	last_seen	timestamptz NOT NULL,
+	PRIMARY KEY (island_id, workload, client)
+) WITH (fillfactor = 50);
+DROP FUNCTION IF EXISTS federated.uncounted_steps(federated.sessions, federated.workloads, federated.heartbeats);

@@ -32,6 +32,7 @@ GRANT SELECT (id, host_id) ON federated.islands TO federated_creator;
 ALTER TABLE federated.islands ENABLE ROW LEVEL SECURITY;
 ALTER TABLE federated.heartbeats ENABLE ROW LEVEL SECURITY;
 ALTER TABLE federated.spare_heartbeats ENABLE ROW LEVEL SECURITY;
+ALTER TABLE federated.island_processes ENABLE ROW LEVEL SECURITY;
 ALTER TABLE federated.group_sizes ENABLE ROW LEVEL SECURITY;
 ALTER TABLE federated.consents ENABLE ROW LEVEL SECURITY;
 CREATE POLICY read_all ON federated.islands FOR SELECT TO federated_admin, federated_viewer, federated_auditor USING (true);

@@ -27,6 +27,9 @@ BEGIN
 			MESSAGE = 'argument "num_samples" is out of range',
 			DETAIL = format('The value must be at least 1 or NULL, but is %s.', num_samples);
 	END IF;
+	IF me.group_name IS NOT NULL THEN
+		PERFORM federated.note_process(me, workload.name);
+	END IF;
 	INSERT INTO federated.consents AS c (island_id, workload_id, num_samples)
 	VALUES (me.id, workload.id, num_samples)
 	ON CONFLICT ON CONSTRAINT consents_pkey DO UPDATE SET num_samples = excluded.num_samples
@@ -235,7 +238,8 @@ BEGIN
 	CROSS JOIN LATERAL (
 		SELECT greatest(b.last_seen, (SELECT max(s.last_seen) FROM federated.spare_heartbeats s WHERE s.island_id = i.id)),
 			   CASE WHEN c.island_id IS NOT NULL AND workload.training ? 'requires_fed'
-					THEN federated.too_old_for_workload(workload.training, b.client) END OFFSET 0) h (at, outdated)
+					THEN federated.too_old_for_workload(workload.training, federated.serving_client(b, workload.name))
+			   END OFFSET 0) h (at, outdated)
 	CROSS JOIN LATERAL (SELECT CASE
 		WHEN i.suspended_at IS NOT NULL THEN ARRAY['suspended', 'suspended']
 		WHEN c.island_id IS NULL THEN ARRAY['not_accepted', 'has not accepted the workload']

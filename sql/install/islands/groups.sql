@@ -277,6 +277,7 @@ AS $$
 DECLARE
 	own CONSTANT federated.islands := federated.require_group();
 	oldest timestamptz;
+	members bigint[];
 BEGIN
 	PERFORM federated.require_argument('host_ids', host_ids);
 	PERFORM federated.note_heartbeat(own.id);
@@ -285,8 +286,9 @@ BEGIN
 		FROM (SELECT b.island_id, b.last_seen FROM federated.heartbeats b JOIN federated.islands i ON i.id = b.island_id
 			  WHERE i.host_id IN (SELECT unnest(host_ids)) AND i.group_name = own.host_id AND i.retired_at IS NULL AND i.suspended_at IS NULL
 			  FOR NO KEY UPDATE OF b SKIP LOCKED) previous
-		WHERE h.island_id = previous.island_id RETURNING previous.last_seen)
-	SELECT min(heard.last_seen) INTO oldest FROM heard;
+		WHERE h.island_id = previous.island_id RETURNING h.island_id, previous.last_seen)
+	SELECT min(heard.last_seen), array_agg(heard.island_id) INTO oldest, members FROM heard;
+	PERFORM federated.keep_processes(members);
 	IF oldest < clock_timestamp() - federated.island_timeout() THEN
 		PERFORM federated.wake_worker();
 	END IF;
@@ -309,7 +311,8 @@ BEGIN
 	RETURN (
 		WITH live AS MATERIALIZED (
 			SELECT r.id, r.session_id, r.state, r.opened_at, r.deadline, s.config -> 'round_timeout' AS timeout,
-				   federated.live_attempt(r.id) AS attempt
+				   federated.live_attempt(r.id) AS attempt,
+				   federated.outdated_client(s, w, own.id, federated.claimed_program()) IS NOT NULL AS is_too_old
 			FROM federated.rounds r JOIN federated.sessions s ON s.id = r.session_id JOIN federated.workloads w ON w.id = s.workload_id
 			WHERE r.state IN ('open', 'aggregating') AND s.status = 'training' AND federated.at_home(s) AND w.name = coalesce(workload, w.name))
 		SELECT coalesce(json_agg(json_build_object('host_id', i.host_id, 'session_id', r.session_id,
@@ -318,6 +321,7 @@ BEGIN
 								 ORDER BY r.opened_at, r.id, i.id), '[]')
 		FROM live r JOIN federated.tasks t ON t.round_id = r.id JOIN federated.islands i ON i.id = t.island_id
 		WHERE i.group_name = own.host_id AND i.suspended_at IS NULL
+		  AND NOT (r.is_too_old AND federated.is_for_newer_process(r.session_id, t))
 		  AND CASE WHEN (r.attempt).id IS NOT NULL THEN federated.due_call(r.attempt, i.id, t.state) IS NOT NULL
 				   ELSE t.state = 'assigned' AND (r.state = 'open' OR t.fetched_at IS NOT NULL) END);
 END

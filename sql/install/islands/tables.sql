@@ -58,6 +58,17 @@ CREATE TABLE federated.spare_heartbeats (
 COMMENT ON TABLE federated.spare_heartbeats IS 'Heartbeats that arrived on another connection while a transaction had'
 	' locked the Island''s row in heartbeats';
 
+CREATE TABLE federated.island_processes (
+	island_id	bigint NOT NULL REFERENCES federated.islands ON DELETE CASCADE,
+	workload	text NOT NULL,
+	client		text NOT NULL,
+	last_seen	timestamptz NOT NULL,
+	PRIMARY KEY (island_id, workload, client)
+) WITH (fillfactor = 50);
+COMMENT ON TABLE federated.island_processes IS
+	'Client programs that have recently served each workload of an Island. Polls renew the rows, so dumps omit them';
+COMMENT ON COLUMN federated.island_processes.workload IS 'Name of the workload; empty if the client polls for all';
+
 CREATE TABLE federated.consents (
 	island_id	bigint NOT NULL REFERENCES federated.islands ON DELETE CASCADE,
 	workload_id	bigint NOT NULL REFERENCES federated.workloads ON DELETE CASCADE,

@@ -82,22 +82,22 @@ COMMENT ON FUNCTION federated.too_old_for_session(federated.sessions, text) IS
 
 -- Only a site of "fed join" has a summary of its data. Any other Island has its own trainer, which may count its steps.
 CREATE OR REPLACE FUNCTION federated.uncounted_steps(session federated.sessions, workload federated.workloads,
-													 heartbeat federated.heartbeats) RETURNS text
+													 island_id bigint, client text) RETURNS text
 LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
 BEGIN
-	IF federated.fed_version(heartbeat.client) = '0.5.0' AND workload.training @> '{"recipe_revision": 3}'
+	IF federated.fed_version(client) = '0.5.0' AND workload.training @> '{"recipe_revision": 3}'
 		AND workload.training ->> 'recipe' IN ('table', 'text') AND NOT workload.training ?| '{base,privacy}'
 		AND session.kind <> 'evaluation' AND federated.needs_local_steps(session.config) THEN
 		RETURN (SELECT 'update fed: this recipe requires version 0.6.0 or later for SCAFFOLD and FedNova'
 				FROM federated.islands i JOIN federated.islands site ON site.host_id = coalesce(i.group_name, i.host_id)
-				WHERE i.id = heartbeat.island_id AND federated.full_capabilities(site) -> 'data' ? workload.name);
+				WHERE i.id = island_id AND federated.full_capabilities(site) -> 'data' ? workload.name);
 	END IF;
 	RETURN NULL;
 END
 $$;
-COMMENT ON FUNCTION federated.uncounted_steps(federated.sessions, federated.workloads, federated.heartbeats) IS
+COMMENT ON FUNCTION federated.uncounted_steps(federated.sessions, federated.workloads, bigint, text) IS
 	'Return why a site of version 0.5.0, in which two recipes report no local steps, cannot join a session; or NULL';
 
 CREATE OR REPLACE FUNCTION federated.uncounted_steps_notice(session federated.sessions) RETURNS SETOF jsonb
@@ -115,21 +115,59 @@ BEGIN
 		array_agg(DISTINCT coalesce(i.group_name, i.host_id)))
 	FROM federated.workloads w JOIN federated.consents c ON c.workload_id = w.id
 	JOIN federated.islands i ON i.id = c.island_id JOIN federated.heartbeats h ON h.island_id = i.id
-	WHERE w.id = session.workload_id
-	  AND federated.is_wanted(session.config, i.host_id) AND federated.uncounted_steps(session, w, h) IS NOT NULL
+	WHERE w.id = session.workload_id AND h.client LIKE '%fed%' AND federated.is_wanted(session.config, i.host_id)
+	  AND federated.uncounted_steps(session, w, i.id, federated.serving_client(h, w.name)) IS NOT NULL
 	HAVING count(*) > 0;
 END
 $$;
 COMMENT ON FUNCTION federated.uncounted_steps_notice(federated.sessions) IS
 	'Name the sites that uncounted_steps() keeps out of a session; no row if there are none';
 
+CREATE OR REPLACE FUNCTION federated.outdated_client(session federated.sessions, workload federated.workloads,
+													 island_id bigint, client text) RETURNS text
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+BEGIN
+	RETURN coalesce(federated.too_old_for_workload(workload.training, client),
+					federated.too_old_for_session(session, client),
+					federated.uncounted_steps(session, workload, island_id, client));
+END
+$$;
+COMMENT ON FUNCTION federated.outdated_client(federated.sessions, federated.workloads, bigint, text) IS
+	'Apply every version requirement of a session to a client. Return the reason why it is too old, or NULL';
+
+CREATE OR REPLACE FUNCTION federated.outdated_caller(session federated.sessions, island_id bigint) RETURNS text
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+BEGIN
+	RETURN (SELECT federated.outdated_client(session, w, island_id, federated.claimed_program())
+			FROM federated.workloads w WHERE w.id = session.workload_id);
+END
+$$;
+COMMENT ON FUNCTION federated.outdated_caller(federated.sessions, bigint) IS
+	'Return the reason why the calling program must not get a task of a session, or NULL';
+
+CREATE OR REPLACE FUNCTION federated.is_for_newer_process(session_id uuid, task federated.tasks) RETURNS boolean
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+BEGIN
+	RETURN (SELECT federated.outdated_caller(s, task.island_id) IS NOT NULL
+				   AND (task.fetched_at IS NOT NULL OR federated.outdated_fed(s, task.island_id) IS NULL)
+			FROM federated.sessions s WHERE s.id = session_id);
+END
+$$;
+COMMENT ON FUNCTION federated.is_for_newer_process(uuid, federated.tasks) IS
+	'Test whether the caller is too old for a task that another process of its Island has fetched or can fetch';
+
 CREATE OR REPLACE FUNCTION federated.outdated_fed(session federated.sessions, island_id bigint) RETURNS text
 LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
 BEGIN
-	RETURN (SELECT coalesce(federated.too_old_for_workload(w.training, h.client),
-							federated.too_old_for_session(session, h.client), federated.uncounted_steps(session, w, h))
+	RETURN (SELECT federated.outdated_client(session, w, h.island_id, federated.serving_client(h, w.name))
 			FROM federated.workloads w, federated.heartbeats h WHERE w.id = session.workload_id AND h.island_id = outdated_fed.island_id);
 END
 $$;
@@ -150,9 +188,10 @@ DECLARE
 	outdated CONSTANT text := (
 		SELECT string_agg(DISTINCT coalesce(i.group_name, i.host_id), ', ')
 		FROM federated.consents c JOIN federated.islands i ON i.id = c.island_id
-		JOIN federated.heartbeats h ON h.island_id = i.id
+		JOIN federated.heartbeats h ON h.island_id = i.id JOIN federated.workloads w ON w.id = c.workload_id
 		WHERE c.workload_id = session.workload_id AND h.client LIKE '%fed%'
-		  AND federated.may_be_older(h.client, '0.6.0') AND federated.is_wanted(session.config, i.host_id));
+		  AND federated.may_be_older(federated.serving_client(h, w.name), '0.6.0')
+		  AND federated.is_wanted(session.config, i.host_id));
 BEGIN
 	IF outdated IS NOT NULL THEN
 		RAISE EXCEPTION USING

@@ -86,7 +86,9 @@ BEGIN
 	SELECT 'running_statistics', 'i', sum(t.elements)::text
 	FROM federated.running_statistics(session.workload_id) t
 	WHERE NOT EXISTS (SELECT FROM federated.participants p JOIN federated.heartbeats h ON h.island_id = p.island_id
-					  WHERE p.session_id = session.id AND p.left_at IS NULL AND federated.may_be_older(h.client, '0.3.0'))
+					  JOIN federated.workloads w ON w.id = session.workload_id
+					  WHERE p.session_id = session.id AND p.left_at IS NULL
+						AND federated.may_be_older(federated.serving_client(h, w.name), '0.3.0'))
 	HAVING sum(t.elements) > 0
 	UNION ALL
 	SELECT 'sum_slots', 'i', slots::text FROM federated.common_slots(session) slots WHERE slots IS NOT NULL

@@ -108,6 +108,7 @@ BEGIN
 	  AND federated.at_home(s)
 	  AND (assigned_round.session_id IS NULL OR s.id = assigned_round.session_id)
 	  AND (assigned_round.workload_id IS NULL OR s.workload_id = assigned_round.workload_id)
+	  AND NOT federated.is_for_newer_process(s.id, t)
 	ORDER BY federated.waits_for_others(r.id, assigned_round.island_id), r.opened_at, r.id LIMIT 1;
 	RETURN assigned;
 END
@@ -131,7 +132,7 @@ BEGIN
 	WHERE a.state IN ('agree', 'reveal') AND r.state = 'aggregating' AND s.status = 'training' AND federated.at_home(s)
 	  AND (owed_round.session_id IS NULL OR s.id = owed_round.session_id)
 	  AND (owed_round.workload_id IS NULL OR s.workload_id = owed_round.workload_id)
-	  AND federated.due_call(a, t.island_id, t.state) IS NOT NULL
+	  AND federated.due_call(a, t.island_id, t.state) IS NOT NULL AND federated.outdated_caller(s, t.island_id) IS NULL
 	ORDER BY r.frozen_at, r.id LIMIT 1;
 	RETURN owed;
 END
@@ -152,10 +153,17 @@ DECLARE
 	round federated.rounds;
 	session federated.sessions;
 	attempt federated.secagg_attempts;
+	outdated text;
+	served text := coalesce(workload, '');
 BEGIN
+	IF workload IS NULL AND session_id IS NOT NULL THEN
+		SELECT w.name INTO served FROM federated.sessions s JOIN federated.workloads w ON w.id = s.workload_id
+		WHERE s.id = session_id;
+	END IF;
 	-- Most polls end here.
 	SELECT EXISTS (SELECT FROM federated.tasks t WHERE t.island_id = me.id AND t.state = 'assigned'),
-		   EXISTS (SELECT FROM federated.secagg_attempts a WHERE a.state IN ('agree', 'reveal')), federated.make_lazy()
+		   EXISTS (SELECT FROM federated.secagg_attempts a WHERE a.state IN ('agree', 'reveal')), federated.make_lazy(),
+		   CASE WHEN me.group_name IS NULL THEN federated.note_process(me, served) END
 	INTO has_task, may_owe;
 	IF NOT has_task AND NOT may_owe THEN
 		RETURN NULL;
@@ -174,6 +182,12 @@ BEGIN
 		RETURN NULL;
 	END IF;
 	SELECT * INTO session FROM federated.sessions s WHERE s.id = round.session_id;
+	-- No process of this Island can do the task. Declining it tells the creator why, and spares the round the wait.
+	outdated := federated.outdated_caller(session, me.id);
+	IF outdated IS NOT NULL THEN
+		PERFORM @extschema@.federated_decline_task(round.id, outdated);
+		RETURN NULL;
+	END IF;
 	-- A task that nobody has fetched does not go on to the next round: its Island gets a new one in a moment.
 	IF NOT federated.note_fetched(round, me.id) AND federated.is_buffered(session.config) THEN
 		RETURN NULL;
