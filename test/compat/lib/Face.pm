@@ -19,6 +19,7 @@ use PostgreSQL::Test::Utils;
 my $json = JSON::PP->new->canonical->allow_nonref->utf8;
 
 my $fed;
+my %readable;    # the queries that have succeeded, because most are the same for all releases
 
 # Of the installation whose programs come first on the PATH.
 sub of_installation
@@ -28,8 +29,9 @@ sub of_installation
 	my $query = slurp_file(dirname(__FILE__) . '/face.sql');
 
 	$fed->sql('SET client_min_messages = error');
-	my $face = $json->decode($fed->sql($query));
-	return { %$face, commands => Commands::all(), paths => Paths::all(), %{ Play::play($fed) }, %{ Package::play($programs, $programs) } };
+	my $face = $json->decode($fed->sql("BEGIN; SET LOCAL jit = off; $query; COMMIT"));
+	return { %$face, commands => Commands::all(), paths => Paths::all(), %{ Play::play($fed) },
+		%{ Package::play($programs, $programs, undef, '--commands') } };
 }
 
 # Runs what a released list lets each role select, in the database that of_installation() has used. A privilege on a view
@@ -47,8 +49,9 @@ sub unreadable
 		my %columns = ((map { $_ => join ', ', map { qq{"$_"} } @{ $partly->{$_} } } keys %$partly), map { $_ => '*' } @$whole);
 		for my $role (sort keys %columns)
 		{
-			$reader->sql('SET SESSION AUTHORIZATION ' . ($login{$role} // $role));
-			defined $reader->query("SELECT count(t::text) FROM (SELECT $columns{$role} FROM $name) t")
+			my $query = 'SET SESSION AUTHORIZATION ' . ($login{$role} // $role)
+			  . "; SELECT count(t::text) FROM (SELECT $columns{$role} FROM $name) t";
+			$readable{$query} ||= defined $reader->query($query)
 			  or push @errors, "$name as $role: " . $reader->error;
 		}
 	}

@@ -10,23 +10,19 @@ use JSON::PP;
 use PostgreSQL::Test::Utils;
 use Shape qw(shape);
 
-# play(PROGRAMS, SERVER, FOLDER): the package in a folder, by default that of the tree, with fed from one folder of programs
-# and a server from another.
+# play(PROGRAMS, SERVER, FOLDER, OPTION...): the package in a folder, by default that of the tree, with fed from one
+# folder of programs and a server from another. The options are those of package.py.
 sub play
 {
-	my ($programs, $server, $package) = @_;
+	my ($programs, $server, $package, @options) = @_;
 	local @ENV{qw(PYTHONPATH PYTHONDONTWRITEBYTECODE FEDERATED_FED PG_CONFIG)} = ($package // '', 1, "$programs/fed", "$server/pg_config");
 	my ($out, $err);
 
-	IPC::Run::run([ $ENV{FEDERATED_PYTHON}, dirname(__FILE__) . '/package.py' ], '<', \undef, '>', \$out, '2>', \$err) or die "package.py: $err";
+	IPC::Run::run([ $ENV{FEDERATED_PYTHON}, dirname(__FILE__) . '/package.py', @options ],
+		'<', \undef, '>', \$out, '2>', \$err) or die "package.py: $err";
 	my $found = JSON::PP->new->utf8->decode($out);
-	my $results = $found->{results};
-	return {
-		python => $found->{names},
-		'python-commands' => $found->{commands},
-		'python-defaults' => $found->{defaults},
-		'python-results' => { map { $_ => shape($results->{$_}) } keys %$results }
-	};
+	$_ = shape($_) for values %{ $found->{'python-results'} };
+	return $found;
 }
 
 1;

@@ -15,9 +15,9 @@ my $session = '6f1c9b2e-0000-4000-8000-000000000001';
 my $api = '/api/v1/federated';
 my @views = qw(sessions workloads versions islands events rejections participants rounds contributions tensors cargos version_tree
   version_tags head_moves privacy_spent participant_privacy privacy_charges secagg_progress config_keys algorithms tokens earnings
-  webhooks webhook_deliveries balances statements ledger prices aggregation_rules server_optimizers);
+  webhooks webhook_deliveries balances statements ledger prices aggregation_rules server_optimizers metric_catalog);
 my @device_calls = qw(accept_workload heartbeat next_task decline_task model model_slice begin_update put_slice
-  commit_update submit_evaluation);
+  commit_update submit_evaluation check_in submit_update);
 my $origin = 'https://app.example.org';
 my @requests = (
 	"GET $api/", 'GET /metrics',
@@ -35,6 +35,10 @@ my @requests = (
 	(map { ("POST $api/rpc/$_", "POST /rpc/$_") } qw(next_task enroll put_slice import_model)),
 	(map { ("POST $api/rpc/$_", "POST /rpc/$_") } qw(device_token commit_update submit_evaluation secagg_aux)),
 	(map { ("GET $api/rpc/$_?version_id=7", "GET /rpc/$_?version_id=7") } qw(validation report)),
+	(map { ("POST $api/rpc/$_", "POST /rpc/$_") } qw(check_in submit_update release_epsilon stop_early)),
+	"POST $api/rpc/start_validation", "GET $api/rpc/plan_validation?version_id=7&method=folds",
+	(map { "GET $api/rpc/$_?workload_id=7" } qw(validations island_readiness workload_overview)),
+	"GET $api/rpc/island_overview?search=a", "GET $api/rpc/session_overview?id=$session",
 	'GET /rpc/model_data/refresh?version_id=7',
 	(map { "GET /rpc/$_" } qw(model_slice?version_id=7&slice=3 model_data?version_id=7 members member_tasks)));
 

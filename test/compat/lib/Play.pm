@@ -31,8 +31,9 @@ sub play
 	my %trainer = train();
 	my %documents = answers();
 	$trainer{member} = train_group(\%documents);
-	$documents{validation} = shape($json->decode($fed->sql('SELECT federated_validation(' . Study::play($fed) . ')')));
+	%documents = (%documents, validation(), early_stopping());
 	manage();
+	gate();
 	my %exits = exits();
 	$http->stop;
 	return {
@@ -160,6 +161,56 @@ sub manage
 		local $ENV{PGUSER} = $fed->sql('SELECT current_user');
 		fed(qw(workload revoke tickets guest));
 	}
+	return;
+}
+
+# Returns the shape of a function's result.
+sub document { return shape($json->decode($fed->sql("SELECT $_[0]"))) }
+
+# Returns the documents of a study, and of a second cross-validation that the coordinator plans.
+sub validation
+{
+	my $version = Study::play($fed);
+	my %found = (validation => document("federated_validation($version)"));
+
+	$_->heartbeat for $fed->islands;
+	$found{$_} = document("federated_$_($version, 'folds', 3)") for qw(plan_validation start_validation);
+	$found{validations} = document("federated_validations(federated_find_workload('study'))");
+	return %found;
+}
+
+# Returns the documents of a session whose Islands use the calls of devices, and which is stopped after one round.
+sub early_stopping
+{
+	my $workload = $fed->new_workload;
+	my $name = $fed->sql("SELECT name FROM federated.workloads WHERE id = $workload");
+	my $session = $fed->start_session($workload, 3);
+	my %found;
+
+	$fed->wait_for_round($session, 1);
+	for my $island ($fed->islands)
+	{
+		my $answer = $island->call("federated_check_in('$name')");
+		$found{check_in} = shape($answer);
+		$found{submit_update} = shape($island->perform($answer->{task}));
+	}
+	$fed->wait_for_round($session, 2);
+	$found{stop_early} = document("federated_stop_early('$session', 2)");
+	$found{session_overview} = document("federated.session_overview('$session', 0, NULL, 0)");
+	$found{workload_overview} = document("federated.workload_overview($workload)");
+	$found{island_overview} = document('federated.island_overview(NULL, 0)');
+	return %found;
+}
+
+# Records the table of contents, a message that passes, and one that is declined.
+sub gate
+{
+	my $message = '"task": {"kind": "train", "config": {}},'
+	  . ' "message": {"num_samples": 100, "evaluation": {"loss": 0.5}}';
+	my $requests = qq({}\n{$message}\n{$message, "policy": {"secagg_weights": "hidden"}}\n);
+
+	IPC::Run::run([qw(fed island gate)], '<', \$requests, '>', \my $out) or die 'fed island gate has failed';
+	keep('island gate', $out);
 	return;
 }
 

@@ -1,4 +1,5 @@
--- The server's part of the public face, as JSON: functions, relations, settings, config keys, algorithms, roles.
+-- The server's part of the public face, as JSON: functions, relations, settings, config keys, algorithms, roles
+-- and well-known metrics.
 -- A function or column is public if one of the extension's roles may use it.
 WITH role AS (
 	SELECT oid, rolname FROM pg_roles WHERE rolname LIKE 'federated\_%'
@@ -53,4 +54,6 @@ SELECT jsonb_build_object(
 	'settings', (SELECT jsonb_object_agg(name, what) FROM setting),
 	'config', (SELECT jsonb_object_agg(key, what) FROM config),
 	'algorithms', (SELECT jsonb_object_agg(name, settings) FROM federated.algorithms),
+	'metric-catalog', (SELECT jsonb_object_agg(name, jsonb_build_object('goal', goal, 'is_metric', is_metric))
+					   FROM federated.metric_catalog),
 	'roles', (SELECT jsonb_object_agg(rolname, ARRAY(SELECT o.rolname FROM role o WHERE o.oid <> r.oid AND pg_has_role(r.oid, o.oid, 'USAGE') ORDER BY 1)) FROM role r))

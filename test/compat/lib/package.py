@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """The public face of the Python package federated, as JSON: what programs import and call, and what a small federation
-gives them. Its server is that of pg_config, its command fed that of FEDERATED_FED.
+gives them. Its server is that of pg_config, its command fed that of FEDERATED_FED. With --commands it also lists
+the options of the commands, which do not depend on the server.
 
 Public are the names that the package exports and all of their members, unless they begin with an underscore. Released members
 that completion no longer offers are listed in `_aliases`.
@@ -103,9 +104,8 @@ def defaults(command: str) -> Face:
 
 
 def commands(describe: Callable[[str], Face]) -> Face:
-    """Return the commands that are written in Python. Their lists begin with 0.4.0, the first package with __version__."""
-    names = importlib.import_module("federated.commands").COMMANDS if hasattr(federated, "__version__") else ()
-    return {name: describe(name) for name in names}
+    """Return the commands that are written in Python."""
+    return {name: describe(name) for name in importlib.import_module("federated.commands").COMMANDS}
 
 
 def train(weights: dict[str, typing.Any], task: federated.Task) -> dict[str, float]:
@@ -154,5 +154,7 @@ results |= {
     "Server.runs": server.runs(),
     "Version.facts": best.facts,
 }
-lists = {"names": face, "commands": commands(options), "defaults": commands(defaults), "results": results}
+lists = {"python": face, "python-results": results}
+if "--commands" in sys.argv:
+    lists |= {"python-commands": commands(options), "python-defaults": commands(defaults)}
 print(json.dumps(lists, default=str))
