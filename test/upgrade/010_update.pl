@@ -23,12 +23,20 @@ plan skip_all => 'the released versions are not here' unless $ENV{FEDERATED_RELE
 
 my $update = 'ALTER EXTENSION federated UPDATE';
 my ($from, $old, $fed, $before);    # the version, the consortium, its server, and the catalogue that the version has made
-my %wanted;    # the catalogue of a new installation, by schema
+my %wanted;    # the catalogue of a new installation by schema, and its roles
+my @releases = glob "$ENV{FEDERATED_RELEASES}/*";
 
 sub version { return $fed->sql("SELECT extversion FROM pg_extension WHERE extname = 'federated'") }
 
 # Differences from that catalogue, apart from rows.
 sub changes { return grep { !/: row \d+$/m } differences(catalogue($fed->{admin}), $before) }
+
+# Returns the extension's roles, each with the roles that it is a member of.
+sub roles
+{
+	return $fed->sql(q{SELECT r.rolname, ARRAY(SELECT m.roleid::regrole::text FROM pg_auth_members m
+		WHERE m.member = r.oid ORDER BY 1) FROM pg_roles r WHERE starts_with(r.rolname, 'federated_') ORDER BY 1});
+}
 
 sub hand_in
 {
@@ -129,9 +137,10 @@ sub update_beside_island
 
 sub read_new_catalogues
 {
-	my ($fresh) = @_;
+	my $fresh = Consortium::install($fed->node, 'fresh', 'public');
 
 	%wanted = (public => catalogue($fresh), learning => catalogue(Consortium::install($fed->node, 'anew', 'learning')));
+	$wanted{roles} = roles();
 	$fresh->sql(q{BEGIN; COMMENT ON TABLE federated.sessions IS 'x';
 		ALTER TABLE federated.rounds ALTER extensions SET DEFAULT 7;
 		REVOKE SELECT ON federated.islands FROM federated_viewer; ALTER FUNCTION federated.health() COST 7;
@@ -143,14 +152,11 @@ sub read_new_catalogues
 # Of a database that was used, and of one with the extension in another schema, where nothing was ever stored.
 sub compare_catalogues
 {
-	my $roles = 'SELECT string_agg(rolname, $$ $$ ORDER BY rolname), (SELECT count(*) FROM pg_auth_members) FROM pg_roles';
-	my $known = $fed->sql($roles);
-	my $fresh = Consortium::install($fed->node, 'fresh', 'public');
-	is($fed->sql($roles), $known, "$from: the update has made all roles");
-	read_new_catalogues($fresh) unless %wanted;
+	my $roles = roles();
+	read_new_catalogues() unless %wanted;
+	is($roles, $wanted{roles}, "$from: the update has made all roles");
 	my @differences = differences(catalogue($fed->{admin}), $wanted{public});
 	is(scalar @differences, 0, "$from: its catalogue is that of a new installation") or diag(join "\n", @differences);
-	$fresh->close;
 
 	my $elsewhere = FederatedTest::Connection->new($fed->node, undef, 'elsewhere');
 	update_beside_island($elsewhere);
@@ -192,7 +198,7 @@ sub use_tokens
 	return;
 }
 
-for my $release (glob "$ENV{FEDERATED_RELEASES}/*")
+for my $release (@releases)
 {
 	($from) = $release =~ /([^\/]+)$/;
 	$old = Consortium->new("from-$from", "$release/bin");
@@ -203,7 +209,8 @@ for my $release (glob "$ENV{FEDERATED_RELEASES}/*")
 	Dump::dump_and_leave($from, $old);
 	$old->return_home;
 	my $new = run_old_extension();
-	fail_update();
+	# The oldest release's script has the commands of all later ones.
+	fail_update() if $release eq $releases[0];
 	update($new);
 	compare_catalogues();
 	go_on();

@@ -17,6 +17,7 @@ my $query = slurp_file(dirname(__FILE__) . '/catalogue.sql');
 sub catalogue
 {
 	my ($connection) = @_;
+	$connection->sql('SET jit = off');
 	my $rows = $connection->sql("SELECT string_agg(concat(object, ': ', property, E'\\x1F', coalesce(value, 'NULL')), E'\\x1E') FROM (\n$query) c");
 	return { map { split /\x1F/, $_, 2 } split /\x1E/, $rows };
 }

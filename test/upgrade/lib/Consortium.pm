@@ -23,19 +23,21 @@ use FederatedTest::Host;
 use FederatedTest::Island;
 use InitdbCache;
 use IO::Socket::INET;
+use List::Util qw(uniq);
 use PostgreSQL::Test::Cluster;
 use PostgreSQL::Test::Utils;
 use Study;
 use Test::More;
 
 use constant {
-	PARAMETERS => 262_080 + 5_000,    # two slices
+	PARAMETERS => 262_080 + 5_000,    # two slices, only where they matter
 	SMALL => 1000,
 	PLAYERS => 3,                     # Islands 1 to 3 are played by the test; the others are hosts
 	GROUP => 11,                      # the number in the role of a group of Islands
 };
 
 my $path = $ENV{PATH};
+my @rare_heartbeats = qw(--heartbeat 10);    # the server notifies hosts of their tasks
 
 sub new
 {
@@ -43,7 +45,7 @@ sub new
 	local $ENV{PATH} = "$programs:$path";
 	my $port = PostgreSQL::Test::Cluster::get_free_port();
 	# Nothing is sent before the upgrade, and then to this machine only.
-	my %options = (islands => 10, parameters => PARAMETERS,
+	my %options = (islands => 10, parameters => SMALL,
 		conf => "federated.aggregation_chunk = 1\nfederated.aggregator_workers = 1\nfederated.webhooks = off\n"
 		  . "federated.webhook_allow_http = on\nfederated.webhook_allow_private = on");
 	my $fed = InitdbCache::with_template('released', sub { FederatedTest->new($name, %options) });
@@ -51,11 +53,13 @@ sub new
 
 	$fed->sql('SET client_min_messages = error');    # few Islands and little noise are warned of
 	install($fed->node, 'elsewhere', 'learning');
-	$self->$_ for qw(write_reports open_books finish_one finish_pair start_private start_trained start_open start_masked begin_import hand_out);
+	$self->$_ for qw(write_reports open_books finish_one finish_pair start_private start_trained begin_import hand_out);
 	if ($self->has('0.2.0')) { $self->$_ for qw(start_corrected start_buffered start_region) }
 	if ($self->has('0.4.0')) { $self->$_ for qw(start_group start_record start_intermittent change_recipe invite_as_owner) }
 	if ($self->has('0.5.0')) { $self->$_ for qw(finish_study start_devices) }
-	$self->start_aggregating;
+	if ($self->has('0.6.0')) { $self->$_ for qw(delete_evaluation stop_early start_validation reserve_epsilon) }
+	# Hosts come last, because they poll for as long as they run.
+	$self->$_ for qw(start_open start_masked start_aggregating);
 	# what has to be there afterwards
 	$self->{models} = [ $self->models ];
 	$self->{anchors} = $fed->sql('SELECT federated_event_anchors()');
@@ -92,7 +96,8 @@ sub session { return $_[0]->{sessions}{ $_[1] } }
 sub running
 {
 	return grep { $_[0]->session($_) }
-	  qw(aggregating trained private open masked hidden corrected buffered group record intermittent devices);
+	  qw(aggregating trained private open masked hidden corrected buffered group record intermittent devices
+	  left_out queued);
 }
 
 # Those that cannot resume on another cluster until an administrator has charged their lost rounds.
@@ -165,7 +170,6 @@ sub finish_one
 sub finish_pair
 {
 	my ($self) = @_;
-	local $self->fed->{parameters} = SMALL;
 	my $session = $self->start('pair', 3, [ 1, 2 ], target => { metric => 'accuracy', value => 0.1 });
 
 	$self->fed->play($session, ($self->players)[ 0, 1 ]);
@@ -197,6 +201,7 @@ sub play_round
 sub start_trained
 {
 	my ($self) = @_;
+	local $self->fed->{parameters} = PARAMETERS;
 	my $session = $self->start('trained', 3, [ 1 .. PLAYERS ], algorithm => 'fed_avgm');
 	$self->play_round($session, 1);
 	$self->fed->wait_for_round($session, 2);
@@ -208,8 +213,9 @@ sub start_open
 {
 	my ($self) = @_;
 	my $fed = $self->fed;
+	local $fed->{parameters} = PARAMETERS;
 
-	$self->{hosts}{4} = FederatedTest::Host->new($fed, 4);
+	$self->{hosts}{4} = FederatedTest::Host->new($fed, 4, @rare_heartbeats);
 	$self->host(4)->hold;
 	$self->host(4)->start;
 	my $session = $self->start('open', 2, [ 1 .. PLAYERS, 4 ], price => { per_round => 1 }, update_encoding => $self->has('0.2.0') ? 'int8' : 'f16');
@@ -265,7 +271,6 @@ sub start_group
 	FederatedTest::Island->new($fed->node, GROUP)
 	  ->sql("SELECT federated_add_member('acme.' || n) FROM generate_series(1, 3) n; SELECT federated_retire_member('acme.3')");
 	my @members = map { $self->member($_) } 1, 2;
-	local $fed->{parameters} = SMALL;
 	my $session = $self->{sessions}{group} = $fed->start_session($fed->new_workload(@members), 2, min_participants => 2, max_participants => 2, price => { per_round => 1 });
 	$fed->wait_for_round($session, 1);
 	$_->work($session) for @members;
@@ -278,7 +283,6 @@ sub start_record
 {
 	my ($self) = @_;
 	my $fed = $self->fed;
-	local $fed->{parameters} = SMALL;
 	my $workload = $fed->new_workload($self->players);
 	my %config = (min_participants => PLAYERS, epsilon_budget => 1);
 
@@ -298,7 +302,6 @@ sub start_record
 sub start_intermittent
 {
 	my ($self) = @_;
-	local $self->fed->{parameters} = SMALL;
 	my $session = $self->start('intermittent', 2, [ 1 .. PLAYERS ], intermittent => \1, min_updates => PLAYERS);
 
 	$self->play_round($session, 1);
@@ -341,7 +344,6 @@ sub start_devices
 {
 	my ($self) = @_;
 	my $fed = $self->fed;
-	local $fed->{parameters} = SMALL;
 	my $workload = $fed->new_workload($self->member(1));
 	my $name = $fed->sql("SELECT name FROM federated.workloads WHERE id = $workload");
 	my $group = FederatedTest::Island->new($fed->node, GROUP);
@@ -358,6 +360,52 @@ sub start_devices
 	return;
 }
 
+# The study keeps the pooled estimate of a deleted session.
+sub delete_evaluation
+{
+	my ($self) = @_;
+	my $fed = $self->fed;
+
+	Study::run_session($fed, $fed->sql("SELECT federated_find_workload('study')"), 0, [3]);
+	$fed->sql('SELECT federated_delete_session(id) FROM federated.sessions ORDER BY created_at DESC LIMIT 1');
+	return;
+}
+
+# A session was stopped early, and its first round made the current version.
+sub stop_early
+{
+	my ($self) = @_;
+	my $session = $self->start('stopped', 3, [ 1 .. PLAYERS ]);
+
+	$self->play_round($session, 1);
+	$self->fed->wait_for_round($session, 2);
+	$self->fed->sql("SELECT federated_stop_early('$session', 2)");
+	return;
+}
+
+# The coordinator runs a cross-validation of that version. Its first part has begun, and the others are queued.
+sub start_validation
+{
+	my ($self) = @_;
+	my $fed = $self->fed;
+
+	$_->heartbeat for $self->players;
+	my $plan = JSON::PP::decode_json($fed->sql("SELECT federated_start_validation(federated_find_version(workload_id),
+		'leave_one_site_out', rounds => 1) FROM federated.sessions WHERE id = '" . $self->session('stopped') . "'"));
+	@{ $self->{sessions} }{qw(left_out queued)} = map { $_->{session_id} } @{ $plan->{steps} };
+	$fed->wait_for_round($self->session('left_out'), 1);
+	$fed->island(2)->work($self->session('left_out'));
+	return;
+}
+
+# An Island has fetched a task with record-level privacy, and may have paid for it.
+sub reserve_epsilon
+{
+	my ($self) = @_;
+	$self->fed->island(1)->task($self->session('record')) or die 'there is no task to reserve';
+	return;
+}
+
 # Returns the Islands that the test plays in a session.
 sub participants
 {
@@ -371,7 +419,6 @@ sub start_region
 {
 	my ($self) = @_;
 	my $fed = $self->fed;
-	local $fed->{parameters} = SMALL;
 	my $workload = $fed->new_workload($self->players);
 	my $vector = FederatedTest::Island::delta(0, 0, SMALL);
 
@@ -417,12 +464,12 @@ sub start_masked
 	for my $name (sort keys %of)
 	{
 		my @hosts = map {
-			FederatedTest::Host->new($fed, $_, $self->identity_of($_), $name eq 'hidden' ? ('--policy', $policy) : ())
+			FederatedTest::Host->new($fed, $_, @rare_heartbeats, $self->identity_of($_),
+				$name eq 'hidden' ? ('--policy', $policy) : ())
 		} @{ $of{$name} };
 		$hosts[-1]->hold;
 		$_->start for @hosts;
 		@{ $self->{hosts} }{ @{ $of{$name} } } = @hosts;
-		local $fed->{parameters} = SMALL;
 		$self->start($name, 2, $of{$name}, secure_aggregation => \1, secagg_mode => 'active', %{ $config{$name} });
 	}
 	for my $session (map { $self->session($_) } keys %of)
@@ -516,6 +563,7 @@ sub start_aggregating
 {
 	my ($self) = @_;
 	my $fed = $self->fed;
+	local $fed->{parameters} = PARAMETERS;
 	my $session = $self->start('aggregating', 1, [ 1 .. PLAYERS ], $self->has('0.2.0') ? (aggregation => 'geometric_median') : ());
 
 	my $last = $fed->island(3);
@@ -551,7 +599,7 @@ sub move_to
 {
 	my ($self, $node) = @_;
 
-	$self->{fed} = FederatedTest->attach($node, 'postgres', known => 10, parameters => PARAMETERS);
+	$self->{fed} = FederatedTest->attach($node, 'postgres', known => PLAYERS);
 	$_->move_to($self->{fed}) for values %{ $self->{hosts} };
 	return;
 }
@@ -565,7 +613,7 @@ sub return_home
 	$fed->node->append_conf('postgresql.conf', join "\n", @conf);
 	$fed->node->start;
 	$fed->sql('SET client_min_messages = error');
-	$fed->connect_islands;
+	$_->connect for $self->players;
 	return;
 }
 
@@ -722,6 +770,16 @@ sub additions
 		'external validators' => 'SELECT session_id, island_id FROM federated.participants WHERE is_external',
 		'sums of updates' => 'SELECT update_id, sums FROM federated.update_sums',
 		'sums of rounds' => 'SELECT round_id, sums FROM federated.round_sums') if $self->has('0.5.0');
+	%query = (
+		%query,
+		outcomes => 'SELECT s.id, s.kind, s.rules, s.reason_code, s.stop_code, o.reasons, o.decision
+			FROM federated.session_outcomes o JOIN federated.sessions s ON s.id = o.session_id
+			WHERE s.finished_at IS NOT NULL',
+		'kinds of versions' => 'SELECT id, kind, converged FROM federated.model_versions WHERE converged IS NOT NULL',
+		'kept trainers' => 'SELECT session_id, site, members, workload_id FROM federated.kept_trainers',
+		'kept estimates' => 'SELECT workload_id, version, source, owner_role, estimate FROM federated.kept_estimates',
+		'queued sessions' => 'SELECT id, queued_after FROM federated.sessions WHERE queued_after IS NOT NULL',
+		reservations => 'SELECT round_id, island_id FROM federated.tasks WHERE reserves_epsilon') if $self->has('0.6.0');
 	my %found = map { $_ => $self->fed->sql("SELECT * FROM ($query{$_}) q ORDER BY q::text") } keys %query;
 
 	$found{$_} ne '' or die "the database has no $_" for keys %found;
@@ -734,7 +792,7 @@ sub study
 	my ($self) = @_;
 	my $found = JSON::PP::decode_json($self->fed->sql("SELECT federated_validation($self->{validated})"));
 	my ($estimates, $fit) = @$found{qw(estimates regression)};
-	my $kinds = join ' ', map { $_->{kind} } grep { $_->{overall}{metrics}{accuracy}{low} } @$estimates;
+	my $kinds = join ' ', uniq map { $_->{kind} } grep { $_->{overall}{metrics}{accuracy}{low} } @$estimates;
 
 	$kinds eq 'external folds held_out' or die "the study has intervals only for: $kinds";
 	$fit->{coefficients}[1]{low} or die 'the study has no coefficients with intervals';
@@ -798,6 +856,7 @@ sub remember_rows
 	my ($self) = @_;
 	my $has_details = $self->has('0.4.0') ? 'true' : 'false';
 	$self->fed->sql(<<"SQL");
+SET LOCAL jit = off;
 CREATE TEMP TABLE remembered (source text, stored jsonb);
 SELECT format('INSERT INTO remembered SELECT %L, %s FROM %s t', c.oid::regclass, coalesce(whole, 'to_jsonb(t)'), c.oid::regclass)
 FROM pg_depend d JOIN pg_class c ON d.classid = 'pg_class'::regclass AND c.oid = d.objid AND c.relkind = 'r'
@@ -815,7 +874,9 @@ sub lost_rows
 {
 	my ($self) = @_;
 	return split /\n/, $self->fed->sql(<<"SQL");
-SELECT format('SELECT source, stored FROM remembered r WHERE source = %L AND NOT EXISTS (SELECT FROM %s t WHERE %s \@> r.stored)', source, source, coalesce(whole, 'to_jsonb(t)'))
+SELECT format('WITH present (whole) AS MATERIALIZED (SELECT %s FROM %s t) SELECT source, stored FROM remembered r
+	WHERE source = %L AND NOT EXISTS (SELECT FROM present WHERE whole \@> r.stored)',
+	coalesce(whole, 'to_jsonb(t)'), source, source)
 FROM (SELECT DISTINCT source FROM remembered) s
 LEFT JOIN $whole_rows USING (source)
 \\gexec
