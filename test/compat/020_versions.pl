@@ -10,6 +10,7 @@ use lib "$FindBin::RealBin/lib";
 use FederatedTest;
 use FederatedTest::Host;
 use FederatedTest::Http;
+use File::Basename qw(basename);
 use InitdbCache;
 use JSON::PP;
 use PostgreSQL::Test::Utils;
@@ -19,26 +20,45 @@ plan skip_all => 'the released versions are not here' unless $ENV{FEDERATED_RELE
 
 delete $ENV{PGAPPNAME};    # it would replace the name by which fed reports itself
 chomp(my $bindir = `pg_config --bindir`);
-my ($name, $fed, $base, @folder, @hosts, @options);
+my ($name, $fed, $http, $base, $workload, @folder, @numbers, @hosts, @options);
 
-# A server with the programs of one folder, used by fed of the other; returns the HTTP in front of it.
+# Starts a server with the programs of a folder, and the HTTP in front of it.
 sub open_server
 {
-	my ($server, $other) = @_;
-	local $ENV{PATH} = "$server:$ENV{PATH}";
-	$fed = InitdbCache::with_template('server', sub { FederatedTest->new($name, islands => 3) });
-	$base = $fed->node->basedir;
-	my $http = FederatedTest::Http->new($fed);
-
+	my ($node, $programs) = @_;
+	local $ENV{PATH} = "$programs:$ENV{PATH}";
+	$fed = InitdbCache::with_template('server', sub { FederatedTest->new($node, islands => 0) });
+	$http = FederatedTest::Http->new($fed);
 	$fed->sql('SET client_min_messages = error; CREATE ROLE alice LOGIN IN ROLE federated_creator');
-	append_to_file("$base/token", $http->token('island-2', 'island'));
+	return;
+}
+
+sub close_server
+{
+	$http->stop;
+	$fed->disconnect;
+	$fed->node->stop;
+	return;
+}
+
+# Each case has its own Islands, files and workload, so that cases can share a server.
+sub add_islands
+{
+	my ($server, $other) = @_;
+
+	@numbers = map { $fed->islands + $_ } 1 .. 3;
+	$fed->add_island($_)->close for @numbers;
+	$workload = "digits-$numbers[0]";
+	$base = $fed->node->basedir . "/$name";
+	mkdir $base or die "$base: $!";
+	append_to_file("$base/token", $http->token("island-$numbers[1]", 'island'));
 	chmod 0600, "$base/token";
 	@folder = ($other, $other, $server);
-	@hosts = map { FederatedTest::Host->new($fed, $_) } 1 .. 3;
+	@hosts = map { FederatedTest::Host->new($fed, $_) } @numbers;
 	@options = ([], [ '--url', "http://127.0.0.1:$http->{port}", '--token-file', "$base/token", '--poll', '0.2' ], []);
-	push @$_, '--accept', 'digits:100' for @options;
-	push @$_, '--only', 'digits' for grep { $name =~ /^server/ } @options[ 0, 1 ]; # which fed 0.1.0 does not know
-	return $http;
+	push @$_, '--accept', "$workload:100", qw(--heartbeat 10) for @options;
+	push @$_, '--only', $workload for grep { $name =~ /^server/ } @options[ 0, 1 ]; # which fed 0.1.0 does not know
+	return;
 }
 
 # fed(ARGUMENT...), as the creator of sessions: what it prints.
@@ -57,7 +77,7 @@ sub train
 
 	$hosts[$_]->configure(@{ $options[$_] }) for 0 .. 2;
 	$hosts[$_]->start($folder[$_]) for 0 .. 2;
-	my $session = fed(qw(session start), $kind, qw(--workload digits --rounds 2 --config), $json);
+	my $session = fed(qw(session start), $kind, '--workload', $workload, qw(--rounds 2 --config), $json);
 	fed(qw(session watch), $session);
 	is($fed->status($session), 'completed', "$name: a $kind session completes") or diag($fed->reason($session));
 	is($fed->sql("SELECT count(*) FROM federated.updates u JOIN federated.rounds r ON r.id = u.round_id
@@ -77,13 +97,13 @@ sub model
 
 sub exchange_identities
 {
-	for my $number (1 .. 3)
+	for my $i (0 .. 2)
 	{
-		my $program = $folder[ $number - 1 ] . '/fed';
+		my ($number, $program) = ($numbers[$i], "$folder[$i]/fed");
 		my ($key) = run_command([ $program, qw(island keygen), "$base/identity-$number" ]);
 		$fed->sql("SELECT federated_enroll_identity('island-$number', '\\x$key')");
 		run_log([ $program, qw(island trust), "$base/trust", "island-$number", $key ]);
-		push @{ $options[ $number - 1 ] }, '--identity', "$base/identity-$number", '--trust', "$base/trust";
+		push @{ $options[$i] }, '--identity', "$base/identity-$number", '--trust', "$base/trust";
 	}
 	return;
 }
@@ -94,14 +114,15 @@ sub first_value
 	return unpack 'f<', substr($file, 8 + unpack('Q<', $file), 4);
 }
 
-for my $case (map { my ($version) = /([^\/]+)$/; [ "fed-$version", $bindir, "$_/bin" ], [ "server-$version", "$_/bin", $bindir ] } glob "$ENV{FEDERATED_RELEASES}/*")
+# check(NAME, SERVER, OTHER): the server has the programs of one folder, and two of its Islands those of the other.
+sub check
 {
-	($name, my @folders) = @$case;
-	my $http = open_server(@folders);
+	($name, my @folders) = @_;
+	add_islands(@folders);
 	isnt(fed('--version'), (run_command([ "$folder[2]/fed", '--version' ]))[0], "$name: versions differ");
 
 	append_to_file("$base/model", model());
-	fed(qw(model import digits), "$base/model", '--create');
+	fed(qw(model import), $workload, "$base/model", '--create');
 	train('plain');
 	exchange_identities();
 	my $masked = train('masked', secure_aggregation => JSON::PP::true, secagg_mode => 'active');
@@ -111,11 +132,21 @@ for my $case (map { my ($version) = /([^\/]+)$/; [ "fed-$version", $bindir, "$_/
 	  if $name =~ /^fed-(?!0\.[123]\.)/;
 
 	# Each of the four rounds has added 0.25.
-	fed(qw(model export digits), "$base/export");
+	fed(qw(model export), $workload, "$base/export");
 	cmp_ok(abs(first_value("$base/export") - first_value("$base/model") - 1), '<', 1e-6, "$name: the model has learnt what was sent");
-	$http->stop;
-	$fed->disconnect;
-	$fed->node->stop;
+	return;
+}
+
+my %programs = map { basename($_) => "$_/bin" } glob "$ENV{FEDERATED_RELEASES}/*";
+
+open_server('tree', $bindir);
+check("fed-$_", $bindir, $programs{$_}) for sort keys %programs;
+close_server();
+for my $version (sort keys %programs)
+{
+	open_server("server-$version", $programs{$version});
+	check("server-$version", $programs{$version}, $bindir);
+	close_server();
 }
 
 done_testing();

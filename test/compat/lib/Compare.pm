@@ -42,8 +42,9 @@ sub broken_list
 {
 	my ($old, $new, $path) = @_;
 	my @found;
+	my %unchanged = map { $_ => 1 } grep { defined($_) && !ref($_) } @$new;
 
-	for my $element (@$old)
+	for my $element (grep { !$unchanged{ $_ // '' } } @$old)
 	{
 		my ($best) = sort { @$a <=> @$b } map { [ broken($element, $_, $path) ] } @$new;
 		push @found, !$best || !ref $element && @$best ? "$path no longer has " . $json->encode($element) : @$best;
