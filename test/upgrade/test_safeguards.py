@@ -58,6 +58,7 @@ SITES = {
     "regression": (NEW, "small cells", {"training": REGRESSION}),
     "site-groups": (NEW, "small cells in persons", {"training": REGRESSION, "answers": GROUPED}),
     "workload-groups": (NEW, "small cells in persons", {"training": {**REGRESSION, "options": {"group": "patient"}}}),
+    "bins": (NEW, "small cells in persons", {"share": SHARES, "summary": {"sum_slots": 9}, "answers": GROUPED}),
     "tenants": (NEW, "tenants", {"tenants": Tenancy("00", 5, "shop"), "consent": "1", "split_salt": "risk/acme"}),
 }
 # A release has accepted a folder when it goes on to load the recipe.

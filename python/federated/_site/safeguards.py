@@ -54,7 +54,10 @@ def has_small_cells(settings: Settings) -> bool:
 
 
 def counts_persons(settings: Settings) -> bool:
-    return has_small_cells(settings) and bool(settings.answers.get(GROUP) or settings.spec.options.get("group"))
+    """Return whether a group column decides which cells of a regression, or bins of an evaluation, are too small."""
+    has_groups = bool(settings.answers.get(GROUP) or settings.spec.options.get("group"))
+    sends_bins = "counts" in (settings.share or ()) and "sum_slots" in settings.summary
+    return has_groups and (has_small_cells(settings) or sends_bins)
 
 
 SAFEGUARDS = (
