@@ -122,8 +122,8 @@ class Machine:
     def start(self, package: dict[str, str], log: str, *commands: tuple[str, list[str]], code: str = COMMANDS) -> Forked:
         """Run commands, each with the base model of a recipe, until one fails."""
         # Without the tests' PATH, on which fed keep could find an Ollama to install the models into.
-        env = {**os.environ, "PATH": "/nowhere", **package}
-        env |= {"XDG_DATA_HOME": str(self.folder / "home"), "XDG_CONFIG_HOME": str(self.folder / "config")}
+        env = {**os.environ, "PATH": "/nowhere", "XDG_DATA_HOME": str(self.folder / "home"), **package}
+        env |= {"XDG_CONFIG_HOME": str(self.folder / "config")}
         return Forked(PRELUDE + code, json.dumps(commands), log=self.folder / f"{log}.log", env=env, cwd=self.folder)
 
     def fed(self, package: dict[str, str], *commands: tuple[str, list[str]]) -> Ended:
@@ -185,12 +185,10 @@ def preloaded_python(program: Path) -> Iterator[None]:
 
 @contextmanager
 def prepared_folder() -> Iterator[Path]:
-    """Yield a folder with data and base models. The server's user cannot enter the folders of pytest."""
+    """Yield a folder for a Machine. The server's user cannot enter the folders of pytest."""
     found = Path(tempfile.mkdtemp(prefix="federated-sites-"))
     try:
         found.chmod(0o755)
-        write_data(found)
-        write_bases(found / "bases")
         with preloaded_python(found / "python"):
             yield found
     finally:

@@ -25,6 +25,7 @@ MODULES = ("data", "flower", "recipes", "writers")
 NAMES = {
     "0.4.0": {"__version__", "data.sheet.FileLine"},
     "0.5.0": {"__version__", *(f"recipes.{name}" for name in ("FileLine", "Recipe", "Row", "Sheet", "split", "steps"))},
+    "0.6.0": {"__version__", *(f"recipes.{name}" for name in ("FileLine", "Recipe", "Row", "Sheet", "split", "steps"))},
 }
 
 each_release = pytest.mark.parametrize("release", RELEASES, ids=lambda release: release.name)

@@ -15,7 +15,7 @@ from typing import Any
 
 import pytest
 from federated.cluster import Cluster
-from machine import COLUMNS, NEW, RELEASES, TREE, Ended, Machine, free_port, prepared_folder
+from machine import COLUMNS, NEW, RELEASES, TREE, Ended, Machine, free_port, prepared_folder, write_bases, write_data
 
 RELEASE = RELEASES / "0.3.0"
 OLD = {"PYTHONPATH": str(RELEASE / "python"), "FEDERATED_FED": str(RELEASE / "bin/fed")}
@@ -117,6 +117,8 @@ class Upgrade:
 @pytest.fixture(scope="module")
 def folder() -> Iterator[Path]:
     with prepared_folder() as found:
+        write_data(found)
+        write_bases(found / "bases")
         (found / "server").mkdir()
         yield found
 
@@ -213,7 +215,8 @@ def test_the_old_package_is_told_to_update(resumed: Consortium) -> None:
            FROM federated.workloads WHERE name = 'table'"""
     )
     join = resumed.invite("table", "latecomer", "table.csv")
-    refused = resumed.fed(OLD, ("table", [*join, "--yes"]))
+    # In the usual home, the release would fail on the chat site's folder before it says why it was refused.
+    refused = resumed.fed({**OLD, "XDG_DATA_HOME": str(resumed.folder / "old-home")}, ("table", [*join, "--yes"]))
     assert refused.returncode == 1 and "update fed" in refused.output
     # The code is still valid.
     resumed.start_site(NEW, "table", [*join, "--yes"])

@@ -1,6 +1,11 @@
 """A folder of fed serve, sites' folders and saved models, as releases since 0.4.0 left them: used with this version.
 
 The tests use only the command line, documented Python names and documented files.
+
+Each release has trained once, and stored/VERSION.tar.xz has what it left: a dump of its database, the sites' folders,
+the data, the models and its predictions. Nothing in there expires. This command writes such an archive:
+
+    FEDERATED_STORE=VERSION scripts/test test_trial
 """
 
 from __future__ import annotations
@@ -23,11 +28,15 @@ import psycopg.conninfo
 import pytest
 import torch
 import transformers
-from machine import COLUMNS, NEW, RELEASES, Machine, free_port, prepared_folder, until
+from federated.cluster import Cluster
+from machine import COLUMNS, NEW, RELEASES, Machine, free_port, prepared_folder, until, write_bases, write_data
 from packaging.version import Version
 from PIL import Image
+from snapshots import pack, unpack
 
-VERSIONS = ("0.4.0", "0.5.0")
+VERSIONS = ("0.4.0", "0.5.0", "0.6.0")
+STORED = Path(__file__).with_name("stored")
+STORED_FILES = "*.csv *.dump *.safetensors results.json hook-versions bases images home exported-*".split()
 RECIPES = ("table", "text", "image", "chat")
 TABLE = ["--recipe", "table", "--option", f"columns={json.dumps(COLUMNS)}", "--option", "target=ill"]
 NO_COMPARISON = ["--compare", "no"]
@@ -54,9 +63,13 @@ WORKLOADS = {
 REGRESSIONS = ("cox", "logistic")
 # The first release that can make each workload.
 SINCE = dict.fromkeys(WORKLOADS, "0.4.0") | dict.fromkeys(("cost", "documents", *REGRESSIONS), "0.5.0")
+# Options of fed join that the sites of a release and all later ones add.
+LATER_OPTIONS = {"chat": ("0.6.0", ["--mask", "yes", "--mask-pattern", r"desk 3\d"])}
 EXPORTED = (*RECIPES, "cost", "documents", *REGRESSIONS)
 VALIDATE = ["model", "validate", "logistic", "--folds", "2", "--json"]
 STOPPED = [workload for workload in WORKLOADS if workload != "running"]
+# The new workloads that live sites of a release train: those that it was the first to train in today's way.
+ADMITTED = {"0.5.0": STOPPED, "0.6.0": ["chat", "cost", "logistic"]}
 QUESTIONS = dict.fromkeys(WORKLOADS, "table-new.csv")
 QUESTIONS |= {"text": "text-new.csv", "documents": "text-new.csv", "image": "images", "chat": "chat-new.csv"}
 # The last tenant opts out before the update.
@@ -185,9 +198,16 @@ class Trial(Machine):
         paths = {"PYTHONPATH": "python", "FEDERATED_FED": "bin/fed", "PG_CONFIG": "bin/pg_config"}
         return {name: str(self.release / path) for name, path in paths.items()}
 
+    def old_user(self, prefix: str) -> dict[str, str]:
+        """Return that environment with a home of its own. The release refuses folders that this version has guarded."""
+        return {**self.old, "XDG_DATA_HOME": str(self.folder / f"{prefix}home")}
+
+    def has(self, version: str) -> bool:
+        return Version(version) <= Version(self.release.name)
+
     def workloads(self, among: Iterable[str] = WORKLOADS) -> list[str]:
         """Return the workloads that the release can make."""
-        return [name for name in among if Version(SINCE[name]) <= Version(self.release.name)]
+        return [name for name in among if self.has(SINCE[name])]
 
     @contextmanager
     def serving(self, package: dict[str, str]) -> Iterator[None]:
@@ -204,6 +224,27 @@ class Trial(Machine):
             server.terminate()
             server.wait()
 
+    def dump(self) -> None:
+        """Write the roles and the database of the running coordinator."""
+        for file, (program, *options) in {"roles": ("pg_dumpall", "--roles-only"), "database": ("pg_dump",)}.items():
+            script = subprocess.check_output([self.release / "bin" / program, *options, "-d", self.dsn], text=True)
+            # Older versions of psql lack these commands.
+            (self.folder / f"{file}.dump").write_text(re.sub(r"(?m)^\\(un)?restrict .*\n", "", script))
+
+    def restore(self) -> None:
+        """Make a folder for the release's fed serve from the dumps."""
+        with pytest.MonkeyPatch.context() as patch:
+            patch.setenv("PG_CONFIG", self.old["PG_CONFIG"])
+            cluster = Cluster(self.folder / "trial", fsync="off", **{"federated.worker": "off"})
+        try:
+            # The extension has created some of the roles already.
+            for file, is_strict in (("roles", False), ("database", True)):
+                options = ["-Xq", "-v", f"ON_ERROR_STOP={is_strict}", "-f", self.folder / f"{file}.dump"]
+                done = subprocess.run([self.release / "bin/psql", *options, cluster.dsn()], capture_output=True)
+                assert done.returncode == 0, done.stderr
+        finally:
+            cluster.close()
+
     def run(self, package: dict[str, str], *commands: tuple[str, list[str]]) -> list[Any]:
         """Run commands that must succeed, and return the JSON documents that they print."""
         done = self.fed(package, *commands)
@@ -216,19 +257,24 @@ class Trial(Machine):
         found = {site["workload"]: site for site in sites} | {tenant["tenant"]: tenant for tenant in tenants}
         return {name: {key: value for key, value in facts.items() if key != "messages"} for name, facts in found.items()}
 
-    def create_and_join(self, creator: dict[str, str], workloads: list[str], prefix: str = "", **more: str) -> None:
-        """Create workloads, each with its option in `more`, and start a site of the release for each."""
+    def create(self, creator: dict[str, str], workloads: list[str], prefix: str = "", **more: str) -> None:
+        """Create workloads, each with its option in `more`."""
         create = {name: ["workload", "create", prefix + name, *WORKLOADS[name][0]] for name in workloads}
         for name, option in more.items():
             create[name].append(option)
         created = self.fed(creator, *create.items())
         assert created.returncode == 0, created.output
+
+    def join(self, creator: dict[str, str], workloads: list[str], prefix: str = "") -> None:
+        """Invite and start a site of the release for each workload."""
         invite = {name: ["workload", "invite", prefix + name, f"{prefix}{name}-site", "--json"] for name in workloads}
         invite.get("tenants", []).extend(["--max-islands", "5"])
         for name, invitation in zip(workloads, self.run(creator, *invite.items()), strict=True):
             (self.folder / f"{name}.code").write_text(invitation["code"])
             options = [*WORKLOADS[name][1], "--code-file", f"{name}.code", "--yes"]
-            self.start_site(self.old, name, ["join", f"127.0.0.1:{self.port}", *options])
+            if name in LATER_OPTIONS and self.has(LATER_OPTIONS[name][0]):
+                options += LATER_OPTIONS[name][1]
+            self.start_site(self.old_user(prefix), name, ["join", f"127.0.0.1:{self.port}", *options])
 
     def run_sessions(self, name: str, workloads: list[str], tenants: tuple[str, ...], prefix: str = "") -> None:
         """Run a session on each workload, and wait until all have completed."""
@@ -254,6 +300,10 @@ class Trial(Machine):
         current = self.sql("SELECT jsonb_object_agg(name, current_version) FROM federated_api.workloads")
         compared = {"table": current["table"], **dict.fromkeys(tenants, current["tenants"])}
 
+        def is_installed(workload: str) -> bool:
+            newest = self.folder / f"home/federated/{workload}-site/models/newest.json"
+            return newest.exists() and json.loads(newest.read_text())["version"] == current[workload]
+
         def is_done() -> bool:
             began, found = time.monotonic(), self.status(package)
             has_models = all(found[workload]["version"] == current[workload] for workload in self.workloads())
@@ -263,13 +313,14 @@ class Trial(Machine):
             time.sleep(3 * (time.monotonic() - began))
             return False
 
+        self.wait_until(lambda: all(map(is_installed, self.workloads())))
         self.wait_until(is_done)
         if "cost" in current:
             # After the update this shows that the site has kept its --on-version command.
             versions = self.folder / "hook-versions"
             self.wait_until(lambda: versions.exists() and str(current["cost"]) in versions.read_text().split())
 
-    def answers(self, package: dict[str, str]) -> dict[tuple[str, str], list[dict[str, Any]]]:
+    def answers(self, package: dict[str, str]) -> dict[str, list[dict[str, Any]]]:
         """Return the rows that fed ask writes for each model."""
         commands, models = [], [model for model in MODELS if model[0] in self.workloads()]
         for workload, place in models:
@@ -279,7 +330,7 @@ class Trial(Machine):
             limit = ["--max-new-tokens", "6"] * (workload == "chat")
             commands.append((workload, ["ask", *named.get(place, [workload, "--tenant", place]), *files, *limit]))
         self.run(package, *commands)
-        return {model: self.take_rows(self.folder / f"{model[0]}-{model[1]}.csv") for model in models}
+        return {name: self.take_rows(self.folder / f"{name}.csv") for name in map("-".join, models)}
 
     def take_rows(self, path: Path) -> list[dict[str, Any]]:
         with path.open(encoding="utf-8-sig", newline="") as file:
@@ -287,13 +338,13 @@ class Trial(Machine):
         path.unlink()
         return rows
 
-    def predictions(self, package: dict[str, str], status: dict[str, Any]) -> dict[tuple[str, str], Any]:
+    def predictions(self, package: dict[str, str], status: dict[str, Any]) -> dict[str, Any]:
         """Return the predictions of federated.load() for each model."""
         models = [model for model in LOADED if model[0] in self.workloads()]
         folders = [(name, status[name]["folder"] if place == "site" else f"exported-{name}") for name, place in models]
         process = self.start(package, "load", *((recipe, [folder, QUESTIONS[recipe]]) for recipe, folder in folders), code=LOAD)
         assert process.wait() == 0, process.log.read_text()
-        return dict(zip(models, documents(process.log.read_text()), strict=True))
+        return dict(zip(map("-".join, models), documents(process.log.read_text()), strict=True))
 
     def study(self, package: dict[str, str]) -> dict[str, Any]:
         """Return the results of the commands that came with 0.5.0. None of them needs a running site."""
@@ -349,18 +400,23 @@ class Observed:
     """Holds what one version reads from the folders that the release has left."""
 
     status: dict[str, Any]
-    answers: dict[tuple[str, str], Any]
-    predictions: dict[tuple[str, str], Any]
     ledger: str
     identities: dict[str, str]
     trainings: dict[str, Any]
+    answers: dict[str, Any]
+    predictions: dict[str, Any]
     study: dict[str, Any]
 
 
-def observe(trial: Trial, package: dict[str, str]) -> Observed:
+def results(trial: Trial, package: dict[str, str], status: dict[str, Any]) -> dict[str, Any]:
+    answers, predictions = trial.answers(package), trial.predictions(package, status)
+    return {"answers": answers, "predictions": predictions, "study": trial.study(package)}
+
+
+def observe(trial: Trial, package: dict[str, str], stored: dict[str, Any] | None = None) -> Observed:
     status = trial.status(package)
-    answers, predictions, study = trial.answers(package), trial.predictions(package, status), trial.study(package)
-    return Observed(status, answers, predictions, trial.ledger, identities(trial), trainings(trial), study)
+    found = stored or results(trial, package, status)
+    return Observed(status, trial.ledger, identities(trial), trainings(trial), **found)
 
 
 def trainings(trial: Trial) -> dict[str, Any]:
@@ -374,16 +430,49 @@ def identities(trial: Trial) -> dict[str, str]:
     )
 
 
+def use_release(trial: Trial) -> None:
+    """Let the release create, train, validate and export each workload, and write its results and a dump."""
+    with trial.serving(old := trial.old):
+        trial.create(old, trial.workloads())
+        trial.join(old, trial.workloads())
+        try:
+            trial.train(old, "before", TENANTS)
+            if trial.workloads(REGRESSIONS):
+                trial.run(old, ("", VALIDATE))
+            trial.run(old, ("", ["leave", "tenants-site", "--tenant", TENANTS[-1]]))
+        finally:
+            trial.stop_sites()
+        exports = {name: ["export", name, f"exported-{name}", "--as", "merged"] for name in trial.workloads(EXPORTED)}
+        trial.run(old, *exports.items())
+        for name in trial.workloads(name for name, place in MODELS if place == "download"):
+            model = trial.sql("SELECT federated_export_model(federated_find_workload(%s))", name)
+            (trial.folder / f"{name}.safetensors").write_bytes(model)
+        (trial.folder / "results.json").write_text(json.dumps(results(trial, old, trial.status(old))))
+        trial.dump()
+
+
+def store(release: Path, archive: Path) -> None:
+    with prepared_folder() as folder:
+        write_data(folder)
+        write_bases(folder / "bases")
+        for write in (write_studies, write_tenants, write_texts, write_images):
+            write(folder)
+        use_release(trial := Trial(folder, free_port(), release=release))
+        tops = [path for pattern in STORED_FILES for path in folder.glob(pattern)]
+        pack(folder, trial.port, [*tops, *(path for top in tops for path in top.rglob("*"))], archive)
+
+
 @pytest.fixture(scope="module", params=VERSIONS)
 def trial(request: pytest.FixtureRequest) -> Iterator[Trial]:
     if not (release := RELEASES / request.param).exists():
         pytest.skip("the released versions are not here")
+    archive = STORED / f"{request.param}.tar.xz"
+    if request.param in os.environ.get("FEDERATED_STORE", "").split():
+        store(release, archive)
     with prepared_folder() as folder:
-        write_studies(folder)
-        write_tenants(folder)
-        write_texts(folder)
-        write_images(folder)
         found = Trial(folder, free_port(), release=release)
+        unpack(archive, folder, found.port)
+        found.restore()
         yield found
         found.stop_sites()
 
@@ -392,19 +481,14 @@ def trial(request: pytest.FixtureRequest) -> Iterator[Trial]:
 def before(trial: Trial) -> Observed:
     with trial.serving(old := trial.old):
         assert trial.sql("SELECT extversion FROM pg_extension WHERE extname = 'federated'") == trial.release.name
-        trial.create_and_join(old, trial.workloads())
-        trial.train(old, "before", TENANTS)
-        if trial.workloads(REGRESSIONS):
-            trial.run(old, ("", VALIDATE))
+        trial.start_site(old, "running", ["join", "--resume", "running-site"])
+        trial.wait_until(lambda: trial.is_ready("running"))
+        if trial.workloads(["cost"]):
+            trial.start_site(old, "cost", ["join", "--resume", "cost-site"])
+            trial.wait_until(lambda: trial.is_ready("cost"))
             trial.validate(NEW, "cost", 2)
-        trial.run(old, ("", ["leave", "tenants-site", "--tenant", TENANTS[-1]]))
-        trial.stop_sites(*trial.workloads(STOPPED))
-        exports = {name: ["export", name, f"exported-{name}", "--as", "merged"] for name in trial.workloads(EXPORTED)}
-        trial.run(old, *exports.items())
-        for name in trial.workloads(name for name, place in MODELS if place == "download"):
-            model = trial.sql("SELECT federated_export_model(federated_find_workload(%s))", name)
-            (trial.folder / f"{name}.safetensors").write_bytes(model)
-        return observe(trial, old)
+            trial.stop_sites("cost")
+        return observe(trial, old, json.loads((trial.folder / "results.json").read_text()))
 
 
 @pytest.fixture(scope="module")
@@ -447,15 +531,17 @@ def test_status_reads_the_folders(before: Observed, after: Observed, name: str) 
 
 @pytest.mark.parametrize("model", cases(MODELS))
 def test_fed_ask_gives_the_same_answers(before: Observed, after: Observed, model: tuple[str, str]) -> None:
-    assert len(before.answers[model]) >= 8
-    assert_kept(before.answers[model], after.answers[model])
+    name = "-".join(model)
+    assert len(before.answers[name]) >= 8
+    assert_kept(before.answers[name], after.answers[name])
 
 
 @pytest.mark.parametrize("model", cases(LOADED))
 def test_load_gives_the_same_predictions(before: Observed, after: Observed, model: tuple[str, str]) -> None:
-    scores = {round(value, 3) for row in before.predictions[model] for value in row.values() if type(value) is float}
+    name = "-".join(model)
+    scores = {round(value, 3) for row in before.predictions[name] for value in row.values() if type(value) is float}
     assert len(scores) > 4, "constant or saturated probabilities would prove nothing"
-    assert_kept(before.predictions[model], after.predictions[model])
+    assert_kept(before.predictions[name], after.predictions[name])
 
 
 @pytest.mark.parametrize("workload", cases([*RECIPES, "tenants", "cost", "documents"]))
@@ -482,7 +568,7 @@ def test_sites_keep_their_identity_keys(trial: Trial, before: Observed, resumed:
 
 def test_tenants_keep_their_tuned_models(after: Observed) -> None:
     assert [after.status[tenant]["model"] for tenant in "ab"] == ["tuned", "tuned"]
-    assert len({json.dumps(after.answers["tenants", place]) for place in ("site", "a", "b")}) == 3
+    assert len({json.dumps(after.answers[f"tenants-{place}"]) for place in ("site", "a", "b")}) == 3
 
 
 def test_tenants_keep_their_islands_and_opt_outs(trial: Trial, before: Observed, resumed: dict[str, Any]) -> None:
@@ -517,10 +603,10 @@ def test_a_study_has_the_same_results(before: Observed, after: Observed, result:
 
 
 @pytest.mark.since("0.5.0")
-def test_a_report_keeps_its_words_and_figures(before: Observed, after: Observed) -> None:
+def test_a_report_keeps_its_words_and_figures(trial: Trial, before: Observed, after: Observed) -> None:
     for old, new in zip(before.study["reports"], after.study["reports"], strict=True):
         assert len(set(re.findall(r"\d\.\d{3}", old))) > 4, "the report has no figures"
-        assert "because the workload was created before version 0.6.0" in new
+        assert ("because the workload was created before version 0.6.0" in new) != trial.has("0.6.0")
         assert_words_kept(old, new)
 
 
@@ -532,6 +618,31 @@ def test_a_new_fit_has_the_same_coefficients(trial: Trial, resumed: object, work
     old, new = (trial.sql(query, workload, session) for session in ("before", "after"))
     assert len(old) >= 4 and all(term["std_error"] for term in old)
     assert_kept(old, new)
+
+
+@pytest.mark.since("0.6.0")
+@pytest.mark.parametrize("workload", REGRESSIONS)
+def test_a_site_goes_on_adjusting(trial: Trial, resumed: object, workload: str) -> None:
+    query = """SELECT federated_validation(result_version_id) #> '{regression,adjusted}' FROM federated.sessions
+               WHERE workload_id = federated_find_workload(%s) AND name = %s"""
+    old, new = (trial.sql(query, workload, session) for session in ("before", "after"))
+    assert len(old) >= 3 and all(term["std_error"] for term in old)
+    assert_kept(old, new)
+
+
+@pytest.mark.since("0.6.0")
+def test_a_site_goes_on_sending_what_it_has_agreed_to(trial: Trial, resumed: object) -> None:
+    *_, evaluated = trial.updates("chat", "after")["chat-site"]
+    assert evaluated["metrics"]["evaluation"].keys() >= {"token_accuracy", "exact_match"}
+
+
+@pytest.mark.since("0.6.0")
+def test_a_site_goes_on_masking_and_0_5_0_refuses_it(trial: Trial, resumed: object) -> None:
+    resume = ("chat", ["join", "--resume", "chat-site", "--dry-run"])
+    screen = trial.fed(NEW, resume).output
+    assert "Masked before training" in screen and "nothing found" not in screen, screen
+    refused = trial.fed({"PYTHONPATH": str(RELEASES / "0.5.0/python")}, resume)
+    assert refused.returncode == 1 and "newer version of fed" in refused.output, refused.output
 
 
 @pytest.mark.since("0.5.0")
@@ -547,22 +658,23 @@ def test_earlier_evaluations_count_towards_the_limit(trial: Trial, resumed: obje
 @pytest.fixture(scope="module")
 def recreated(trial: Trial, resumed: object) -> None:
     """Repeat each fed workload create with this version, and let new sites of the release train the workloads."""
-    workloads = trial.workloads(STOPPED)
+    workloads = ADMITTED[trial.release.name]
+    trial.create(NEW, trial.workloads(STOPPED), prefix="new-")
     try:
-        trial.create_and_join(NEW, workloads, prefix="new-")
+        trial.join(NEW, workloads, prefix="new-")
         trial.run_sessions("recreated", workloads, TENANTS, prefix="new-")
         if "cost" in workloads:
-            trial.validate(trial.old, "new-cost", 2)
+            trial.validate(trial.old_user("new-"), "new-cost", 2)
             trial.validate(NEW, "new-cost", 3)
     finally:
         trial.stop_sites()
 
 
 @pytest.mark.since("0.5.0")
-@pytest.mark.parametrize("workload", cases(STOPPED))
-def test_an_unchanged_command_admits_released_sites(trial: Trial, recreated: None, workload: str) -> None:
-    updates = trial.updates(f"new-{workload}", "recreated").values()
-    assert [first["kind"] for first, *_ in updates] == ["train"] * (len(TENANTS) if workload == "tenants" else 1)
+def test_an_unchanged_command_admits_released_sites(trial: Trial, recreated: None) -> None:
+    for workload in ADMITTED[trial.release.name]:
+        kinds = [first["kind"] for first, *_ in trial.updates(f"new-{workload}", "recreated").values()]
+        assert kinds == ["train"] * (len(TENANTS) if workload == "tenants" else 1), workload
 
 
 @pytest.mark.since("0.5.0")
@@ -575,8 +687,9 @@ def test_new_workloads_have_the_same_defaults(trial: Trial, before: Observed, re
 def test_an_older_revision_admits_older_sites(trial: Trial, resumed: object) -> None:
     revisions = {"private": 2, "text": 2, "image": 1}
     options = {name: f"--recipe-revision={number}" for name, number in revisions.items()}
+    trial.create(NEW, list(revisions), "older-", **options)
     try:
-        trial.create_and_join(NEW, list(revisions), "older-", **options)
+        trial.join(NEW, list(revisions), "older-")
         trial.run_sessions("older", list(revisions), (), "older-")
     finally:
         trial.stop_sites()
