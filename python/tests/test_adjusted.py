@@ -52,7 +52,7 @@ def run_rounds(recipe, sites, rounds=14, drop_after=99, is_old=False, **terms):
 def fit(read):  # noqa: F811
     def run(rows, options, **terms):
         recipe = adjusted_recipe(options)
-        recipe._small_cells = (1, 0)
+        recipe._small_cells = (1, 1)
         return run_rounds(recipe, [read(recipe, own) for _, own in rows.groupby(level=0)], **terms)
 
     return run

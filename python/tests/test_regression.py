@@ -291,6 +291,11 @@ def test_the_visits_of_one_person_count_once(read, persons, column, rare, common
     assert "fewer than 3 persons (--min-class-rows)" in " ".join(recipe._disclosures(None))
 
 
+def test_a_site_with_a_few_wards_as_groups_has_enough_rows(read):
+    recipe = recipe_of(new_training("regression", **options_of("linear", group="id")))
+    assert len(read(recipe, patients(200).assign(id=np.arange(200) % 5))) == 200
+
+
 def usual_ages(visits):
     """Return the lower and the upper median, and each age's share. Every person has one vote."""
     shares = Counter()
@@ -326,7 +331,7 @@ def test_small_cells_are_counted_in_persons_however_often_their_rows_repeat():
         drawn = np.column_stack([random.integers(0, 24, count), ages, random.random((count, 2)) < rarity])
         visits = set(map(tuple, drawn.tolist()))
         hessian, residuals = counted_by_hand(visits)
-        is_safe = hessian >= 3 and len({one[0] for one in visits}) >= 3 * len(recipe.terms)
+        is_safe = hessian >= 3 and len(visits) >= 3 * len(recipe.terms)
         verdicts[is_safe] += 1
         one_person = np.where(drawn[:, 0] == random.choice(drawn[:, 0]), 200, 1)
         for copies in (1, one_person, random.integers(1, 9, count)):

@@ -69,7 +69,7 @@ def make_parser() -> Parser:
     )
     add("--max-evaluations", metavar="N", type=epochs, help="validate at most N versions a year (default: 100)")
     add("--min-class-rows", metavar="N", type=row_count, help="regression: decline if a class is rarer (default: 3)")
-    add("--min-rows-per-term", metavar="N", type=row_count, help="regression: fewest persons per term (default: 3)")
+    add("--min-rows-per-term", metavar="N", type=row_count, help="regression: decline with fewer rows (default: 3)")
     add("--adjust", choices=("yes", "no"), metavar="yes|no", help="regression: send the sums that adjust for site")
     add("--code-file", metavar="FILE", type=Path, help="file with the invitation code (default: ask for it)")
     add("--ca-file", metavar="FILE", type=Path, help="CA bundle for a private CA or a proxy that intercepts TLS")

@@ -139,10 +139,10 @@ class Regression(Design, Recipe):
         (per_class, per_term), unit = self._small_cells, "persons" if self.given["group"] else "rows"
         yield (
             f"You decline if a class occurs in fewer than {per_class} {unit} (--min-class-rows), or if you have fewer"
-            f" than {per_term} {unit} for each term (--min-rows-per-term). A pair of classes can still be rarer."
+            f" than {per_term} rows for each term (--min-rows-per-term). A pair of classes can still be rarer."
         )
         yield f"The first bound also covers {unit} that stand apart in a numeric column, and both hold for every fold."
-        yield "If you have a group column, both bounds count persons: the rows of one group are one person."
+        yield "If you have a group column, the first bound counts persons: the rows of one group are one person."
         if self.family == "cox":
             yield "Your event times and your baseline hazard are not sent."
 

@@ -119,8 +119,9 @@ class CellBounds:
             found[f"some classes occur in {too_few} ({listed(classes)})"] = "--min-class-rows"
         if numbers := [text for text, count in self.number_cells(matrix, persons) if count < least]:
             found[f"some numeric columns set {too_few} apart ({listed(numbers)})"] = "--min-class-rows"
-        if (total := persons.max() + 1) < self.min_rows_per_term * self.terms:
-            counted = "complete rows" if self.unit == "rows" else f"{self.unit} with complete rows"
+        # This bound keeps the sums from determining the rows. A copy of a person's row adds no unknowns.
+        if (total := len(distinct_rows(matrix, persons)[1])) < self.min_rows_per_term * self.terms:
+            counted = "complete rows" if total == len(matrix) else "distinct complete rows"
             bound = f"{self.min_rows_per_term} for each of the {self.terms} terms"
             found[f"{total:,} {counted} are fewer than {bound}"] = "--min-rows-per-term"
         return found
