@@ -83,7 +83,7 @@ obj/test/%_test: obj/test/%_test.o obj/san/libtest.a
 check: $(TESTS:%=%.run)
 
 obj/test/%.run: obj/test/%
-	@$(top)/test/timed $* $<
+	@$(top)/test/timing/timed $* $<
 
 install: all
 	mkdir -p '$(BINDIR)'

@@ -35,7 +35,6 @@ write_python_command() {
 	kept=$(find_package_environment)
 	cat >"$1" <<-TXT
 		#!/bin/sh
-		unset PYTHONDONTWRITEBYTECODE
 		export PYTHONPATH='$top/python' PYTHONPYCACHEPREFIX='$kept/bytecode' FEDERATED_FED='$fed'
 		exec '$kept/bin/python' -c 'from federated.commands import main; main()' "\$@"
 	TXT
@@ -83,6 +82,6 @@ browse() {
 		FED_CHROMIUM=$(command -v chromium-headless-shell)
 		export FED_CHROMIUM
 		cd "$top/test/browser" || exit
-		npx playwright test --pass-with-no-tests --output "$dir/playwright" "$@"
+		"$cpu_time" stamp npx playwright test --pass-with-no-tests --output "$dir/playwright" "$@"
 	)
 }

@@ -7,7 +7,7 @@ declare -A running=() # process id of a running part => its name
 
 # run_part NAME: one part, or the tests of it that were named; its report.
 run_part() {
-	local name=$1 log=$logs/$1.log status=0 start=$SECONDS passed failed skipped
+	local name=$1 log=$logs/$1.log status=0 start=$SECONDS passed failed skipped cpu
 	set +e # in an || list, the part's own set -e would be without effect
 	# shellcheck disable=SC2086 # a list of words
 	(set -e && "part_$name" ${tests_of[$name]:-}) >"$log" 2>&1 </dev/null
@@ -15,11 +15,13 @@ run_part() {
 	set -e
 	count_tests "$log" "$status" >"$logs/$name.counts"
 	read -r passed failed skipped <"$logs/$name.counts"
-	read_durations "$name" "$log" $((SECONDS - start)) >"$logs/$name.durations"
+	cpu=$("$cpu_time" read)
+	read_durations "$name" "$log" $((SECONDS - start)) "$cpu" >"$logs/$name.durations"
 	record_result "$name" "$failed" || true
-	printf '%-12s %4d passed, %d failed, %d skipped  (%d s)\n' "$name" "$passed" "$failed" "$skipped" $((SECONDS - start))
+	printf '%-12s %4d passed, %d failed, %d skipped  (%d s, CPU %d s)\n' "$name" "$passed" "$failed" "$skipped" \
+		$((SECONDS - start)) "${cpu%.*}"
 	if [ "$failed" != 0 ]; then
-		sed -E '/^(# duration:|[0-9.]+s (setup|call|teardown)) /d' "$log" | tail -n 60 | sed 's/^/    | /'
+		sed -E '/^# (duration|cpu): /d' "$log" | tail -n 60 | sed 's/^/    | /'
 	else
 		grep -h -E '^(demo: |drift: |# figure: |1\.\.0 # SKIP )' "$log" | sed 's/^1..0 # SKIP/skipped:/; s/^/    /' || true
 	fi
@@ -28,10 +30,7 @@ run_part() {
 # start_part NAME: with job control, as other background commands ignore SIGINT, and so would all that they start.
 start_part() {
 	set -m
-	(
-		set +m
-		run_part "$1" >"$logs/$1.report"
-	) &
+	(under_timer run_part "$1" >"$logs/$1.report") &
 	set +m
 	running[$!]=$1
 }
@@ -40,6 +39,8 @@ start_part() {
 finish_part() {
 	local pid=
 	wait -n -p pid "${!running[@]}" || true
+	# A part that was killed has counted nothing.
+	[ -e "$logs/${running[$pid]}.counts" ] || echo 0 1 0 >"$logs/${running[$pid]}.counts"
 	cat "$logs/${running[$pid]}.report"
 	unset "running[$pid]"
 }
@@ -97,7 +98,7 @@ once() {
 halves() {
 	local half status=0 pids=()
 	for half in 1 2; do
-		"$1" "$half" >"$work/$1-$half.log" 2>&1 &
+		(under_timer "$1" "$half" >"$work/$1-$half.log" 2>&1) &
 		pids+=($!)
 	done
 	for half in 1 2; do

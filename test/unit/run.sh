@@ -17,7 +17,7 @@ for program in "$@"
 do
 	echo "# $(basename "$program"), $label"
 	# shellcheck disable=SC2086 # empty, or a command with options
-	../timed "$program" $EMULATOR "$program" >"$log.one" 2>&1 || status=1
+	../timing/timed "$program" $EMULATOR "$program" >"$log.one" 2>&1 || status=1
 	# cmocka 1.1.5 reports a skipped test as "not ok".
 	sed -i 's/^not \(ok [0-9]* # SKIP\)/\1/' "$log.one"
 	grep -v -e '^1\.\.' -e '^# ok' -e '^# not ok' "$log.one"

@@ -25,7 +25,8 @@ test_phones() (
 	cluster_use "$dir/server" "$database"
 	cd "$top/test/browser" || exit
 	FED_FOLDER=$dir FED_APP_URL=$phones_url FED_ROUNDS=$2 FED_CHROMIUM=$(command -v chromium-headless-shell) PATH=$bindir:$PATH \
-		NODE_EXTRA_CA_CERTS=$dir/http/tls/ca.pem npx playwright test --config phones --output "$dir/playwright" "${@:3}"
+		NODE_EXTRA_CA_CERTS=$dir/http/tls/ca.pem \
+		"$cpu_time" stamp npx playwright test --config phones --output "$dir/playwright" "${@:3}"
 )
 
 part_phones() {

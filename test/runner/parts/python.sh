@@ -11,8 +11,8 @@ keep_environment() {
 		printf '# figure: not all was tried with Ollama and llama.cpp, which come with micromamba\n'
 	fi
 	# report_skips reads pytest's reasons for skipping, and read_durations its times.
-	export OLLAMA LLAMA_SERVER PYTEST_ADDOPTS="-rsfE --durations=0 --durations-min=0 ${PYTEST_ADDOPTS:-}"
-	unset PYTHONDONTWRITEBYTECODE
+	PYTEST_ADDOPTS="-rsfE -o pythonpath='$top/test/timing' -p timed_pytest ${PYTEST_ADDOPTS:-}"
+	export OLLAMA LLAMA_SERVER PYTEST_ADDOPTS
 	export PYTHONPYCACHEPREFIX=$kept/bytecode FEDERATED_TREE=$top FLWR_TELEMETRY_ENABLED=0
 }
 

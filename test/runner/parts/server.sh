@@ -16,7 +16,8 @@ with_server() {
 installcheck() {
 	local status=0 name=$1
 	shift
-	with_server "$name" timeout 3600 make -C "$top" PG_CONFIG="$PG_CONFIG" "$@" installcheck || status=$?
+	with_server "$name" "$cpu_time" stamp timeout 3600 make -C "$top" PG_CONFIG="$PG_CONFIG" "$@" installcheck ||
+		status=$?
 	if [ "$status" != 0 ]; then cat "$top"/regression.diffs "$top"/output_iso/regression.diffs 2>/dev/null || true; fi
 	return "$status"
 }
@@ -33,7 +34,7 @@ run_unittest() {
 	local server=$1 folder=$2 names
 	shift 2
 	read -r -a names < <(stems "$@")
-	with_server "$server" env -C "$top/$folder" /usr/bin/python3 -B "$top/test/timed_unittest.py" "${names[@]}" 2>&1
+	with_server "$server" env -C "$top/$folder" /usr/bin/python3 -B "$top/test/timing/timed_unittest.py" "${names[@]}" 2>&1
 }
 
 part_secagg() {

@@ -84,7 +84,7 @@ part_drift() { /usr/bin/python3 -B "$top/examples/digits/drift.py"; }
 # Its servers are below $work, where they are stopped whatever happens.
 play_chaos() {
 	choose_postgrest chaos
-	TMPDIR=$work /usr/bin/python3 -B "$top/test/chaos/run" "$@"
+	TMPDIR=$work "$cpu_time" stamp /usr/bin/python3 -B "$top/test/chaos/run" "$@"
 }
 
 # The same plans each time: what fails here was broken by a change. These three have a damaged cache, a hung member, a group

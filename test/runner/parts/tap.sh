@@ -32,7 +32,8 @@ prove_in() {
 	unset PGHOST PGPORT PGUSER PGDATABASE PGPASSFILE
 	exec_unprivileged env PATH="$bindir:$PATH" TESTDIR="$PWD" TESTDATADIR="$PWD/tmp_check" \
 		TESTLOGDIR="$PWD/tmp_check/log" PG_REGRESS="$tests/regress/pg_regress" \
-		timeout 3600 prove --jobs "$(($(nproc) + 1))" --verbose --timer --merge -I "${test_modules:-$tests/perl}" -I test/perl "$@"
+		PERL5LIB="${test_modules:-$tests/perl}:$PWD/test/perl${PERL5LIB:+:$PERL5LIB}" timeout 3600 \
+		prove --jobs "$jobs" --verbose --merge --exec 'test/timing/cpu_time.py run perl' "$@"
 }
 
 # make_template DIR: DIR/data is that of a server with the extension, as PostgreSQL::Test::Cluster makes one, for tests to
