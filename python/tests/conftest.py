@@ -41,6 +41,16 @@ hypothesis.settings.register_profile(
 hypothesis.settings.load_profile("steady")
 
 
+def pytest_configure(config: pytest.Config) -> None:
+    config.addinivalue_line("markers", "slow(part): run only in this slow part of scripts/test, by default in studies")
+    config.addinivalue_line("markers", "cold: start each Python process as a user would, without the fork server")
+
+
+def pytest_runtest_setup(item: pytest.Item) -> None:
+    if item.get_closest_marker("slow") and os.environ.get("FEDERATED_TEST_SLOW") != "1":
+        pytest.skip("slow: set FEDERATED_TEST_SLOW=1")
+
+
 def pytest_collection_finish() -> None:
     """Each full garbage collection would otherwise stop all threads to visit the objects of the imported libraries."""
     gc.freeze()

@@ -1,7 +1,5 @@
 """Compares the fit that is adjusted for site with statsmodels, and attacks its sums. No server takes part."""
 
-import os
-
 import numpy as np
 import pandas as pd
 import pytest
@@ -224,7 +222,7 @@ def false_positive_rates(kind, count):
     return np.mean([[one[key][-1]["p_value"] < 0.05 for key in ("coefficients", "adjusted")] for one in fits], 0)
 
 
-@pytest.mark.skipif(not os.environ.get("FEDERATED_TEST_SLOW"), reason="runs in the slow part studies")
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", ["sites differ", "five rows a patient", "overdispersed counts"])
 def test_no_effect_is_significant_in_one_of_twenty_studies(kind):
     naive, adjusted = false_positive_rates(kind, 1000)

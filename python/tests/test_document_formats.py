@@ -166,7 +166,7 @@ def test_chat_learns_whole_documents_in_passages_that_stay_together(tmp_path_fac
     assert len({*data.groups, *data.held_out_groups}) == 12 and len(data.groups) == len(data) > 24
 
 
-@pytest.mark.skipif(not os.environ.get("FEDERATED_TEST_SLOW"), reason="runs in the slow part studies")
+@pytest.mark.slow
 def test_converted_contracts_get_the_predictions_of_their_plain_text(tmp_path):
     source = Path(os.environ["FEDERATED_DATA"], "cuad/cuad.jsonl.xz")
     rows = list(map(json.loads, lzma.decompress(source.read_bytes()).splitlines()))

@@ -14,8 +14,7 @@ import pytest
 
 from federated._simulation.cluster import server_user
 
-if os.environ.get("FEDERATED_TEST_SLOW") != "1":
-    pytest.skip("FEDERATED_TEST_SLOW is not 1", allow_module_level=True)
+pytestmark = pytest.mark.slow(part="examples")
 
 TREE = Path(os.environ.get("FEDERATED_TREE", Path(__file__).parents[2]))
 BUILT = shutil.ignore_patterns("*.o", "*.a", "*.so", "*.d", "obj", "node_modules", "dist", "check-jansson")

@@ -1,4 +1,4 @@
-"""The examples for the package: in a small form, or with FEDERATED_TEST_SLOW=1 as their READMEs have them."""
+"""Runs the examples for the package as their READMEs have them."""
 
 from __future__ import annotations
 
@@ -11,7 +11,8 @@ from pathlib import Path
 
 import pytest
 
-SLOW = os.environ.get("FEDERATED_TEST_SLOW") == "1"
+pytestmark = pytest.mark.slow(part="examples")
+
 EXAMPLES = Path(os.environ.get("FEDERATED_TREE", Path(__file__).parents[2]), "examples")
 
 # Of the table that compare.py prints.
@@ -29,8 +30,7 @@ def test_text_lora(tmp_path: Path) -> None:
     example = EXAMPLES / "text-lora"
     if python(tmp_path, "-c", DOWNLOAD).returncode != 0:
         pytest.skip("the Hugging Face hub cannot be reached")
-    small = [] if SLOW else ["--each", "30", "--rounds", "4", "--ways", "federated"]
-    done = python(tmp_path, str(example / "train.py"), *small)
+    done = python(tmp_path, str(example / "train.py"))
     if "apt-get update" in done.stderr:
         pytest.skip("apt has no lists of packages here")
     assert done.returncode == 0, done.stderr
@@ -43,7 +43,6 @@ def test_text_lora(tmp_path: Path) -> None:
     assert (tmp_path / "sections-federated" / "adapter_config.json").exists()
 
 
-@pytest.mark.skipif(not SLOW, reason="needs FEDERATED_TEST_SLOW=1")
 @pytest.mark.parametrize("postgrest", [False, True])
 def test_chat_demo(common_path: Path, postgrest: bool) -> None:
     """With a tiny base model. Without PostgREST the coordinator is fed serve."""
@@ -70,12 +69,11 @@ def test_chat_demo(common_path: Path, postgrest: bool) -> None:
 def test_flower_quickstart(tmp_path: Path) -> None:
     """The same client learns the same under Flower."""
     pytest.importorskip("ray")
-    small = ["--turns", "3"] if SLOW else ["--rounds", "2", "--turns", "1"]
-    done = python(tmp_path, str(EXAMPLES / "flower-quickstart" / "compare.py"), *small)
+    done = python(tmp_path, str(EXAMPLES / "flower-quickstart" / "compare.py"), "--turns", "3")
     assert done.returncode == 0, done.stderr
     print(done.stdout)
     rows = {label: (float(flower), float(ours)) for label, flower, ours in re.findall(ROW, done.stdout, re.MULTILINE)}
     flower, ours = rows["accuracy"]
-    assert ours == pytest.approx(flower, abs=0.01) and ours > (0.8 if SLOW else 0.2)
+    assert ours == pytest.approx(flower, abs=0.01) and ours > 0.8
     flower, ours = rows["lines of code besides the client"]
     assert ours < flower

@@ -19,7 +19,7 @@ from federated.errors import FederatedError
 from federated.recipes import Examples, recipe_of
 
 IN_CI = ("Qwen 3.5", "Qwen3-MoE", "Qwen3-VL", "Nemotron-H")
-TRIED = list(FAMILIES) if os.environ.get("FEDERATED_TEST_SLOW") else IN_CI
+TRIED = [name if name in IN_CI else pytest.param(name, marks=pytest.mark.slow(part="families")) for name in FAMILIES]
 SYSTEM = {"role": "system", "content": "Be brief."}
 TALKS = [
     [SYSTEM, {"role": "user", "content": question}, {"role": "assistant", "content": answer}]

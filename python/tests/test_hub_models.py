@@ -17,6 +17,8 @@ peft = pytest.importorskip("peft")
 transformers = pytest.importorskip("transformers")
 safetensors_torch = pytest.importorskip("safetensors.torch")
 
+pytestmark = pytest.mark.slow(part="examples")
+
 # Tests are offline but for this.
 DOWNLOAD = """
 import sys, huggingface_hub

@@ -24,8 +24,6 @@ from federated._commands import run, simulate
 from federated._study import figures, partition
 from federated._study.consortium import Consortium
 
-SLOW = os.environ.get("FEDERATED_TEST_SLOW") == "1"
-slow = pytest.mark.skipif(not SLOW, reason="needs FEDERATED_TEST_SLOW=1")
 HOSPITALS = "patients.csv --by hospital --target died"
 
 
@@ -295,7 +293,7 @@ def test_real_chat_sites_get_the_answers_about_their_files():
 
 
 @pytest.mark.parametrize(
-    "number", [signal.SIGINT, pytest.param(signal.SIGTERM, marks=slow), pytest.param(signal.SIGKILL, marks=slow)]
+    "number", [signal.SIGINT, *(pytest.param(one, marks=pytest.mark.slow) for one in (signal.SIGTERM, signal.SIGKILL))]
 )
 def test_a_signal_leaves_nothing_behind(patients, number):
     command = ["fed", "simulate", *HOSPITALS.split(), "--rounds=10000"]

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 from test_hospitals import HEART, ROWS
-from test_study import check_result, printed_command, slow, workspace  # noqa: F401 - a fixture
+from test_study import check_result, printed_command, workspace  # noqa: F401 - a fixture
 from test_web import TREE
 from test_worked_examples import bash
 
@@ -36,7 +36,7 @@ def test_four_hospitals():
     assert models["federated"]["auc"]["value"] > 0.83 and models["switzerland alone"]["loss_above_federated"]["low"] > 0
 
 
-@slow
+@pytest.mark.slow
 def test_three_lenders():
     Path("data.csv").write_bytes(gzip.decompress(published("tables/taiwan.csv.gz").read_bytes()))
     prepare("credit", "data.csv")
@@ -45,7 +45,7 @@ def test_three_lenders():
     assert models["federated"]["auc"]["value"] > max(0.7, models["all data pooled"]["auc"]["value"] - 0.03)
 
 
-@slow
+@pytest.mark.slow
 def test_three_law_firms():
     prepare("contracts", published("cuad/cuad.jsonl.xz"))
     simulate("docs/documents.md")
@@ -54,7 +54,7 @@ def test_three_law_firms():
     assert models["federated"]["loss"]["value"] < 0.6
 
 
-@slow
+@pytest.mark.slow
 def test_six_regions_give_the_coefficients_of_real_sites():
     prepare("survival", published("tables/brca.csv.gz"), published("tables/brca-split.csv.gz"))
     table = simulate("docs/regression.md").partition("\nterm ")[2].partition("\n\n")[0]

@@ -48,7 +48,7 @@ def bash(script: str) -> str:
     return done.stdout
 
 
-@pytest.mark.skipif(not os.environ.get("FEDERATED_TEST_SLOW"), reason="runs in the slow part studies")
+@pytest.mark.slow
 @pytest.mark.skipif(not TAIWAN.exists(), reason="FEDERATED_DATA names no folder with the Taiwan credit data")
 def test_lenders_score_in_sql_as_well_as_a_pooled_model() -> None:
     from sklearn.ensemble import HistGradientBoostingClassifier

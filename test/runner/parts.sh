@@ -51,7 +51,7 @@ parts_table() {
 		slow-chaos | slow  | installed http         |                              | a soak test with new random faults
 		examples   | slow  | installed torch        |                              | the Python package's examples, models from the Hub, servers for users who are not root, the oldest supported Flower
 		families   | slow  | installed torch        |                              | every supported language model
-		studies    | slow  | installed torch        |                              | null simulations, worked examples
+		studies    | slow  | installed torch        |                              | all other slow tests of the Python package: null simulations, worked examples
 		oldest     | slow  | installed torch        |                              | the recipes with each library at the lower bound that the Python package declares
 		debian     | slow  | slow                   |                              | build, demo and quick tests in fresh chroots of Debian's suites (FEDERATED_TEST_SUITES)
 		packages   | slow  | slow browser           |                              | Debian's packages: built, checked, installed, used, upgraded and purged in fresh chroots (FEDERATED_PACKAGE_SUITES); a git clone, installed from source
@@ -67,9 +67,6 @@ parts_table() {
 # real Islands. Without --ci and --all the part tap has only these.
 server_tests=$(printf 'test/t/%s.pl ' 010_worker_lifecycle 013_standby 020_round_close 021_crash 025_dump_restore \
 	029_parallel 041_aggregation_crash 050_islands 073_webhooks 080_privacy 091_secagg_islands)
-
-# Files of python/tests that the part examples runs instead of the part python.
-slow_python_tests=(test_examples.py test_embedded.py test_hub_models.py)
 
 declare -A when_of=() needs_of=() files_of=() what_of=()
 all_parts=()

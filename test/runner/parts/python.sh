@@ -58,7 +58,7 @@ part_python() {
 	fi
 	# A test that hangs ends the part, with its name and the stacks of its threads. The limit is above that of waiting.py.
 	test_package "$dir" --numprocesses 2 --dist loadfile --max-worker-restart 0 \
-		-o faulthandler_timeout=1200 -o faulthandler_exit_on_timeout=true "${slow_python_tests[@]/#/--ignore=}"
+		-o faulthandler_timeout=1200 -o faulthandler_exit_on_timeout=true -m 'not slow'
 	cd "$top/python" || return
 	"$kept/bin/mypy" --cache-dir="$kept/mypy"
 	MYPYPATH=$top/python:$top/bench "$kept/bin/mypy" --cache-dir="$kept/mypy" --follow-imports=silent --ignore-missing-imports \
@@ -78,20 +78,21 @@ part_sites() {
 
 part_examples() {
 	local dir=$work/examples
-	FEDERATED_TEST_SLOW=1 test_package "$dir" -rsP "${slow_python_tests[@]}"
+	FEDERATED_TEST_SLOW=1 test_package "$dir" -rsP -m 'slow(part="examples")'
 	# The part "python" has the newest Flower; this is the oldest that the package supports.
 	"$kept/bin/pip" install --quiet --target "$dir/oldest" flwr==1.21.0 2>&1
 	PYTHONPATH=$dir/oldest ../bin/python -m pytest -p no:cacheprovider test_flower.py
 }
 
 part_families() {
-	FEDERATED_TEST_SLOW=1 test_modules "$top/python/tests/test_families.py"
+	FEDERATED_TEST_SLOW=1 test_modules "$top/python/tests" -m 'slow(part="families")'
 }
 
+# Every slow test that no other part selects, so that none is left out.
 part_studies() {
 	command -v soffice >/dev/null || apt_install libreoffice-writer-nogui
-	FEDERATED_TEST_SLOW=1 test_modules -s "$top"/python/tests/test_{adjusted,document_formats,worked_examples}.py \
-		"$top"/python/tests/test_{study,study_guides}.py
+	FEDERATED_TEST_SLOW=1 test_modules -s "$top/python/tests" \
+		-m 'slow and not slow(part="examples") and not slow(part="families")'
 }
 
 part_oldest() {
