@@ -7,7 +7,9 @@ test_cache=${XDG_CACHE_HOME:-$HOME/.cache}/federated/tests
 # as the runner itself or a new folder, is an input of every part.
 input_groups() {
 	cat <<-'TABLE'
-		docs       docs/* *.md
+		notes      CHANGELOG.md ARCHITECTURE.md CONTRIBUTING.md SECURITY.md
+		notes      bench/README.md client/README.md http/README.md packaging/README.md test/README.md
+		docs       docs/* README.md
 		core       src/core/* test/vectors/*
 		server     src/* sql/install/* sql/upgrade/*
 		clienttest client/test/*
@@ -33,7 +35,8 @@ input_groups() {
 	TABLE
 }
 
-# The groups that each part reads. A part that needs the installed extension also reads core, server and client.
+# The groups and single pages that each part reads. A part that needs the installed extension also reads core, server
+# and client.
 # A part that is not listed reads everything, as the linters and the parts that copy the whole tree do.
 part_inputs() {
 	cat <<-'TABLE'
@@ -45,28 +48,28 @@ part_inputs() {
 		regress                | regress
 		isolation              | specs regress
 		algorithms             | algorithms secagg
-		decision               | decision secagg docs
+		decision               | decision secagg docs/reference/decision.md
 		secagg                 | secagg
 		standin                | http
 		drift membership       | examples
 		hospitals kill torch   | examples
-		demo                   | examples docs
-		http                   | examples docs http dashboard
+		demo                   | examples README.md
+		http                   | examples README.md http dashboard
 		chaos slow-chaos       | chaos secagg algorithms examples http
 		tap slow-tap citus     | tap regress secagg algorithms examples http docs
-		versions               | regress specs docs
-		upgrade compat         | releases regress secagg examples http python docs
-		sites                  | releases examples http python pytest docs
+		versions               | regress specs docs/install.md
+		upgrade compat         | releases regress secagg examples http python
+		sites                  | releases examples http python pytest
 		quality slow-quality   | bench examples python
-		dashboard              | dashboard browser javascript examples bench releases server core docs
-		phones slow-phones     | browser javascript examples http bench releases docs
-		browser                | browser dashboard examples http python packaging docs
+		dashboard              | dashboard browser javascript examples bench releases server core docs/reference/config.md docs/reference/metrics.md
+		phones slow-phones     | browser javascript examples http bench releases
+		browser                | browser dashboard examples http python packaging
 		python examples families studies oldest | python pytest examples http dashboard bench packaging docs
 		setup                  | packaging http docs
 	TABLE
 }
 
-# inputs_of PART: prints its groups, or "all".
+# inputs_of PART: prints its groups and pages, or "all".
 inputs_of() {
 	local names groups
 	while IFS='|' read -r names groups; do
@@ -122,7 +125,10 @@ pass_file() {
 	local digest
 	digest=$({
 		printf '%s\n' "$test_machine" "${tests_of[$1]:-}"
-		awk -v groups=" unknown $(inputs_of "$1") " 'index(groups, " all ") || index(groups, " " $1 " ")' <<<"$2"
+		awk -v inputs=" unknown $(inputs_of "$1") " '
+			function reads(name) { return index(inputs, " " name " ") }
+			{ sub(/^\.\//, "", $2) }
+			reads("all") || reads($1) || reads($2)' <<<"$2"
 	} | sha256sum)
 	printf '%s/passed/%s-%s\n' "$test_cache" "$1" "${digest:0:32}"
 }
