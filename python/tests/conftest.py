@@ -19,6 +19,7 @@ from typing import Any
 import hypothesis
 import numpy as np
 import pytest
+from forked import fork_server
 from safetensors.numpy import load_file, save_file
 
 import federated
@@ -60,6 +61,18 @@ def pytest_collection_finish() -> None:
 def own_state(tmp_path_factory: pytest.TempPathFactory) -> None:
     """Where the package notes the folders of base models."""
     os.environ["XDG_STATE_HOME"] = str(tmp_path_factory.mktemp("state"))
+
+
+@pytest.fixture(scope="session", autouse=True)
+def preloaded_torch() -> Iterator[None]:
+    with fork_server():
+        yield
+
+
+@pytest.fixture(autouse=True)
+def cold_starts(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> None:
+    if request.node.get_closest_marker("cold"):
+        monkeypatch.delenv("FEDERATED_STARTUP")
 
 
 @pytest.fixture(scope="session", autouse=True)

@@ -1,47 +1,42 @@
-"""Python programs in processes that have PyTorch loaded from the start, because importing it takes many seconds.
-
-They are forked from a server that has imported nothing of this package, so each one imports that as a new process does.
-"""
+"""Starts Python programs with PyTorch already imported. See fork_server.py and fork_client.py."""
 
 from __future__ import annotations
 
-import gc
-import multiprocessing
 import os
+import select
 import signal
+import socket
+import subprocess
 import sys
 import tempfile
-from collections.abc import Mapping
-from contextlib import suppress
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager, suppress
 from pathlib import Path
+from unittest import mock
 
+import fork_client
 from waiting import PATIENCE
 
-CONTEXT = multiprocessing.get_context("forkserver")
-# The first optimizer would import it.
-CONTEXT.set_forkserver_preload(["torch._dynamo"])
 
-
-def execute(code: str, arguments: list[str], env: dict[str, str], cwd: Path, typed: str, log: Path) -> None:
-    import torch
-
-    # A garbage collection would visit PyTorch's objects, and so copy their pages.
-    gc.freeze()
-    torch.seed()
-    os.environ.clear()
-    os.environ.update(env)
-    os.chdir(cwd)
-    tempfile.tempdir = None
-    with tempfile.TemporaryFile(buffering=0) as keyboard, log.open("ab") as screen:
-        keyboard.write(typed.encode())
-        keyboard.seek(0)
-        for number, file in enumerate((keyboard, screen, screen)):
-            os.dup2(file.fileno(), number)
-    sys.stdin = os.fdopen(0, closefd=False)
-    sys.argv = ["-c", *arguments]
-    sys.path[:0] = filter(None, env.get("PYTHONPATH", "").split(os.pathsep))
-    assert "federated" not in sys.modules
-    exec(code, {"__name__": "__main__"})
+@contextmanager
+def fork_server() -> Iterator[None]:
+    """Run a server for the descendants of this process. It imports PyTorch when the first of them needs it."""
+    env = {name: value for name, value in os.environ.items() if name != "PYTHONPATH"}
+    # The path of a socket must stay short.
+    with (
+        tempfile.TemporaryDirectory(dir="/tmp") as folder,
+        socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET) as port,
+    ):
+        port.bind(address := f"{folder}/socket")
+        port.listen()
+        command = [sys.executable, Path(__file__).with_name("fork_server.py")]
+        with (
+            subprocess.Popen(command, env=env, stdin=port, stdout=subprocess.PIPE),
+            mock.patch.dict(os.environ, FEDERATED_FORK_SERVER=address, FEDERATED_STARTUP=fork_client.__file__),
+        ):
+            # Clients of a server that has died then fail, instead of waiting.
+            port.close()
+            yield
 
 
 class Forked:
@@ -56,20 +51,35 @@ class Forked:
         cwd: Path | None = None,
         typed: str = "",
     ) -> None:
-        self.log = log.absolute()
+        self.log, self.returncode = log.absolute(), None
         self.log.write_text("")
-        given = (code, [*map(str, arguments)], dict(env), cwd or Path.cwd(), typed, self.log)
-        self.process = CONTEXT.Process(target=execute, args=given, daemon=True)
-        self.process.start()
-        self.pid = self.process.pid
+        with tempfile.TemporaryFile(buffering=0) as keyboard, self.log.open("ab") as screen:
+            keyboard.write(typed.encode())
+            keyboard.seek(0)
+            self.server, self.pid = fork_client.request_fork(
+                os.environ["FEDERATED_FORK_SERVER"],
+                ["-c", code, *map(str, arguments)],
+                {"PYTHONUNBUFFERED": "1", **env},
+                str(cwd or Path.cwd()),
+                {0: keyboard.fileno(), 1: screen.fileno(), 2: screen.fileno()},
+            )
+        assert self.pid, "this environment differs from the fork server's in a variable that libraries read on import"
+        RUNNING.add(self)
 
-    def poll(self) -> int | None:
-        return self.process.exitcode
+    def poll(self, timeout: float = 0) -> int | None:
+        if self.returncode is None:
+            poller = select.poll()
+            poller.register(self.server, select.POLLIN)
+            if poller.poll(1000 * timeout):
+                self.returncode = int(self.server.recv(16))
+                self.server.close()
+                RUNNING.discard(self)
+        return self.returncode
 
     def wait(self) -> int:
-        self.process.join(PATIENCE)
-        assert self.process.exitcode is not None, self.log.read_text()
-        return self.process.exitcode
+        returncode = self.poll(PATIENCE)
+        assert returncode is not None, self.log.read_text()
+        return returncode
 
     def send_signal(self, number: int) -> None:
         if self.poll() is None:
@@ -79,3 +89,7 @@ class Forked:
 
     def terminate(self) -> None:
         self.send_signal(signal.SIGTERM)
+
+
+# A program would be killed when the garbage collector closes its connection.
+RUNNING: set[Forked] = set()

@@ -46,6 +46,7 @@ def sh(command):
     return subprocess.check_output(command, shell=True, text=True)
 
 
+@pytest.mark.cold
 def test_a_view_follows_sessions_and_a_rollback(cluster, server, url, practice, tmp_path):  # noqa: F811
     def wait_for(version):
         comment = "SELECT obj_description(to_regproc('cardio_predict'), 'pg_proc')"

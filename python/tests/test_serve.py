@@ -481,6 +481,7 @@ class Terminals(ExitStack):
         return process
 
 
+@pytest.mark.cold
 def test_the_manual(common_path: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch) -> None:
     def fed(*arguments: str) -> str:
         assert commands.run(list(arguments)) == 0, capsys.readouterr().err

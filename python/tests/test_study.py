@@ -292,6 +292,7 @@ def test_real_chat_sites_get_the_answers_about_their_files():
     assert "  fed join HOST:7432 FILE --answer 'prompt=Q 1'" in simulate.next_steps(args, {}, Path("out"), ["a", "b"])
 
 
+@pytest.mark.cold
 @pytest.mark.parametrize(
     "number", [signal.SIGINT, *(pytest.param(one, marks=pytest.mark.slow) for one in (signal.SIGTERM, signal.SIGKILL))]
 )

@@ -20,20 +20,35 @@ extras = project["optional-dependencies"]
 print(*project["dependencies"], *extras["recipes"], *extras["qlora"], sep="\n")' "$top/python/pyproject.toml" | sed 's/>=/==/'
 }
 
-# add_gc_setting DIR: lets FEDERATED_GC_THRESHOLD make garbage collection rarer in a virtual environment. With Python's
-# default, it takes a large share of each import of PyTorch. Benchmarks use these environments without the variable.
-add_gc_setting() {
-	echo 'import gc, os; gc.set_threshold(int(os.environ.get("FEDERATED_GC_THRESHOLD", gc.get_threshold()[0])))' \
-		>"$(echo "$1"/lib/python*/site-packages)/gc.pth"
+# add_test_hooks DIR: makes each interpreter of a virtual environment follow two variables, which only tests set.
+# FEDERATED_GC_THRESHOLD makes garbage collection rarer, which otherwise takes a large share of each import of PyTorch.
+# FEDERATED_STARTUP names a file that runs before the program.
+add_test_hooks() {
+	local file
+	file=$(echo "$1"/lib/python*/site-packages)/hooks.pth
+	[ -e "$file" ] || cat >"$file" <<-'PTH'
+		import gc, os; gc.set_threshold(int(os.environ.get("FEDERATED_GC_THRESHOLD", gc.get_threshold()[0])))
+		import os; (path := os.environ.get("FEDERATED_STARTUP")) and __import__("runpy").run_path(path, None, "__main__")
+	PTH
+}
+
+# newest_pip ARGUMENT...: runs this month's pip, which needs half the CPU time of Debian 12's.
+newest_pip() {
+	local dir
+	dir=$environments/pip-$(/usr/bin/python3 --version | tr -dc 0-9.)-$(date +%Y-%m)
+	if [ ! -e "$dir/complete" ]; then
+		/usr/bin/python3 -m venv --clear "$dir" && "$dir/bin/pip" install --quiet --upgrade pip || return
+		touch "$dir/complete"
+	fi
+	"$dir/bin/pip" "$@"
 }
 
 # make_environment DIR < REQUIREMENTS
 make_environment() {
 	rm -rf "$1"
-	/usr/bin/python3 -m venv "$1"
-	add_gc_setting "$1"
-	cat >"$1/requirements.txt"
-	"$1/bin/pip" install --quiet --no-compile --requirement "$1/requirements.txt" 2>"$1/pip.log" || {
+	/usr/bin/python3 -m venv --without-pip "$1"
+	{ cat && echo pip; } >"$1/requirements.txt"
+	newest_pip --python "$1/bin/python" install --quiet --no-compile -r "$1/requirements.txt" 2>"$1/pip.log" || {
 		tail -n 20 "$1/pip.log" >&2
 		die "pip could not install what the tests need"
 	}
@@ -50,6 +65,7 @@ find_environment() {
 	(
 		flock 9
 		[ -e "$dir/complete" ] || make_environment "$dir" <<<"$requirements"
+		add_test_hooks "$dir"
 		touch "$dir"
 		find "$environments" -mindepth 1 -maxdepth 1 -mtime +30 -exec rm -rf {} +
 	) 9>"$environments.lock" >&2 || return

@@ -1,7 +1,19 @@
-"""Leaves out the cases of a feature for the releases that did not have it."""
+"""Runs the fork server, and leaves out the cases of a feature for the releases that did not have it."""
+
+import sys
+from pathlib import Path
 
 import pytest
 from packaging.version import Version
+
+sys.path.append(str(Path(__file__).parents[2] / "python/tests"))
+from forked import fork_server
+
+
+@pytest.fixture(scope="session", autouse=True)
+def preloaded_torch():
+    with fork_server():
+        yield
 
 
 def pytest_configure(config: pytest.Config) -> None:

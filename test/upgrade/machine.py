@@ -8,7 +8,6 @@ import os
 import random
 import shutil
 import socket
-import sys
 import tempfile
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
@@ -20,15 +19,12 @@ import psycopg
 import tokenizers
 import torch
 import transformers
+from forked import Forked
+from waiting import until
 
 TREE = Path(__file__).parents[2]
-sys.path.append(str(TREE / "python/tests"))
-from forked import CONTEXT, Forked  # noqa: E402
-from waiting import until  # noqa: E402
-
 # The libraries read these when they are imported.
 os.environ.update(HF_HUB_OFFLINE="1", OMP_NUM_THREADS="1")
-CONTEXT.set_forkserver_preload(["peft", "transformers.models.bert.modeling_bert", "transformers.models.llama.modeling_llama", "transformers.models.dinov2.modeling_dinov2"])
 RELEASES = Path(os.environ.get("FEDERATED_RELEASES", "/nowhere"))
 NEW = {"PYTHONPATH": str(TREE / "python")}
 COLUMNS = {
@@ -37,7 +33,6 @@ COLUMNS = {
     "ward": {"values": ["north", "south", "east"]},
     "ill": {"values": ["yes", "no"]},
 }
-PRELUDE = "import os, sys; sys.executable = os.path.abspath('python')\n"
 # Version 0.3.0 ignores the session's seed, and would train another model in each run.
 COMMANDS = """
 import json, os, sys, torch
@@ -124,7 +119,7 @@ class Machine:
         # Without the tests' PATH, on which fed keep could find an Ollama to install the models into.
         env = {**os.environ, "PATH": "/nowhere", "XDG_DATA_HOME": str(self.folder / "home"), **package}
         env |= {"XDG_CONFIG_HOME": str(self.folder / "config")}
-        return Forked(PRELUDE + code, json.dumps(commands), log=self.folder / f"{log}.log", env=env, cwd=self.folder)
+        return Forked(code, json.dumps(commands), log=self.folder / f"{log}.log", env=env, cwd=self.folder)
 
     def fed(self, package: dict[str, str], *commands: tuple[str, list[str]]) -> Ended:
         process = self.start(package, "fed", *commands)
@@ -172,24 +167,11 @@ def free_port() -> int:
 
 
 @contextmanager
-def preloaded_python(program: Path) -> Iterator[None]:
-    code = "import preloaded_python, sys; preloaded_python.serve(sys.argv[1])"
-    server = Forked(code, program, log=program.with_suffix(".log"))
-    try:
-        until(lambda: os.access(program, os.X_OK), lambda: server.poll() is None, server.log.read_text)
-        yield
-    finally:
-        server.terminate()
-        server.wait()
-
-
-@contextmanager
 def prepared_folder() -> Iterator[Path]:
     """Yield a folder for a Machine. The server's user cannot enter the folders of pytest."""
     found = Path(tempfile.mkdtemp(prefix="federated-sites-"))
     try:
         found.chmod(0o755)
-        with preloaded_python(found / "python"):
-            yield found
+        yield found
     finally:
         shutil.rmtree(found)

@@ -11,15 +11,15 @@ keep_environment() {
 		printf '# figure: not all was tried with Ollama and llama.cpp, which come with micromamba\n'
 	fi
 	# report_skips reads pytest's reasons for skipping, and read_durations its times.
-	PYTEST_ADDOPTS="-rsfE -o pythonpath='$top/test/timing' -p timed_pytest ${PYTEST_ADDOPTS:-}"
-	export OLLAMA LLAMA_SERVER PYTEST_ADDOPTS
+	export PYTEST_ADDOPTS="-rsfE -o pythonpath=${top@Q}/test/timing -p timed_pytest ${PYTEST_ADDOPTS:-}"
+	export OLLAMA LLAMA_SERVER
 	export PYTHONPYCACHEPREFIX=$kept/bytecode FEDERATED_TREE=$top FLWR_TELEMETRY_ENABLED=0
 }
 
 # install_package DIR: an environment with the package as people install it, from a source distribution, and what is kept.
 install_package() {
 	/usr/bin/python3 -m venv --without-pip "$1"
-	add_gc_setting "$1"
+	add_test_hooks "$1"
 	"$kept/bin/python" -c 'import site; print(site.getsitepackages()[0])' >"$(echo "$1"/lib/python*/site-packages)/kept.pth"
 	(cd "$top/python" && "$kept/bin/python" -m hatchling build -t sdist -d "$1/dist")
 	"$kept/bin/pip" --python "$1/bin/python" install --quiet --no-deps --no-build-isolation "$1"/dist/*.tar.gz 2>&1
