@@ -38,6 +38,7 @@ step f_ensure	{ SELECT federated_ensure_workload('opened twice') ->> 'created' A
 step f_invite	{ SELECT federated_invite_island('iso-invited') IS NOT NULL AS invited; }
 step f_code		{ SELECT federated_invite_site(workload(), 'iso-a') IS NOT NULL AS invited; }
 step f_token	{ SELECT federated_issue_token('iso-a', 'island') IS NOT NULL AS issued; }
+step f_remove	{ SELECT federated_remove_island('iso-invited'); }
 step f_commit	{ COMMIT; }
 
 session second
@@ -48,6 +49,7 @@ step s_import	{ SELECT federated_begin_import(workload(), header(), 4) ->> 'vers
 step s_ensure	{ SELECT federated_ensure_workload('opened twice') ->> 'created' AS created; }
 step s_invite	{ SELECT federated_invite_island('iso-invited') IS NOT NULL AS invited; }
 step s_code		{ SELECT federated_invite_site(workload(), 'iso-a') IS NOT NULL AS invited; }
+step s_process	{ SELECT federated.note_process(i, '') FROM federated.islands i WHERE host_id = 'iso-invited'; }
 step s_rotate	{ SELECT federated_rotate_token_secret(); }
 
 session look
@@ -63,3 +65,5 @@ permutation f_begin f_invite s_invite f_commit
 permutation f_begin f_code s_code f_commit codes
 # a key goes only when nothing is being signed with it
 permutation s_rotate f_begin f_token s_rotate f_commit unsigned
+# a poll neither waits nor fails while its Island is being removed
+permutation s_invite f_begin f_remove s_process f_commit

@@ -24,6 +24,11 @@ BEGIN
 		OR NOT pg_try_advisory_xact_lock(hashtextextended('federated.heartbeats', me.id)) THEN
 		RETURN;
 	END IF;
+	-- The Island is being removed, or is gone since this call began.
+	PERFORM FROM federated.islands i WHERE i.id = me.id FOR KEY SHARE SKIP LOCKED;
+	IF NOT FOUND THEN
+		RETURN;
+	END IF;
 	-- A member's earlier client would otherwise be kept by any other process of that version.
 	DELETE FROM federated.island_processes p
 	WHERE p.island_id = me.id AND p.workload = note_process.workload AND p.client <> program
