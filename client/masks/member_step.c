@@ -62,8 +62,8 @@ fed_member_taken(const char *message, const FedReply *reply, FedError *err)
 {
 	if (reply->status != FED_REPLY_REJECTED)
 		return true;
-	return fed_error_set(err, FED_ERR_SERVER, "the coordinator rejected %s for secure aggregation (%s): %s", message, reply->reason,
-						 reply->detail);
+	return fed_error_public(err, FED_ERR_SERVER, "the coordinator rejected %s for secure aggregation (%s): %s",
+							message, reply->reason, reply->detail);
 }
 
 bool

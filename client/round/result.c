@@ -132,7 +132,8 @@ is_written(const char *path, const char *variable, FedError *err)
 bool
 fed_result_read(const char *path, FedResult *out, FedError *err)
 {
-	char	   *text = is_written(path, "FED_RESULT", err) ? fed_text_read(path, MAX_RESULT, err) : NULL;
+	bool		is_there = is_written(path, "FED_RESULT", err);
+	char	   *text = is_there ? fed_text_read(path, MAX_RESULT, err) : NULL;
 	json_t	   *result;
 	int64_t		samples = 0;
 	bool		ok;
@@ -142,7 +143,7 @@ fed_result_read(const char *path, FedResult *out, FedError *err)
 	{
 		if (err != NULL)
 			err->kind = FED_ERR_TRAINER;
-		return false;
+		return is_there && fed_error_reason(err, "FED_RESULT is not a readable file");
 	}
 	result = fed_json_parse_loosely(text, "FED_RESULT", FED_ERR_TRAINER, err);
 	ok = result != NULL || fed_error_reason(err, "FED_RESULT is not valid JSON");

@@ -144,13 +144,12 @@ fed_child_judge(int status, const FedChild *child, FedError *err)
 		describe_signal(WTERMSIG(status), meaning, sizeof(meaning));
 		fed_error_set(err, FED_ERR_TRAINER, "the trainer was terminated by signal %d%s%s%s", WTERMSIG(status), meaning,
 					  colon, words);
-		return fed_error_reason(err, "the trainer was terminated by a signal%s", meaning);
+		return fed_error_reason(err, "the trainer was terminated by signal %d%s", WTERMSIG(status), meaning);
 	}
 	if (WEXITSTATUS(status) == 0)
 		return true;
 	describe_exit(WEXITSTATUS(status), meaning, sizeof(meaning));
 	fed_error_set(err, FED_ERR_TRAINER, "the trainer exited with status %d%s%s%s", WEXITSTATUS(status), meaning, colon,
 				  words);
-	/* The trainer chooses its status, which could be a count of rows. */
-	return fed_error_reason(err, "the trainer exited with an error%s", meaning);
+	return fed_error_reason(err, "the trainer exited with status %d%s", WEXITSTATUS(status), meaning);
 }

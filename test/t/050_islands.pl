@@ -86,7 +86,7 @@ $real->end('TERM', 1);
 
 # Trainers that fail, hang or write nonsense: declined, with the reason.
 my %broken = (
-	'exit 7' => qr/exited with an error/,
+	'exit 7' => qr/exited with status 7/,
 	'sleep 60' => qr/timed out after 1 s/,
 	'echo "{}" > "$FED_RESULT"' => qr/num_samples/,
 	'echo nonsense > "$FED_UPDATE"; echo \'{"num_samples": 1}\' > "$FED_RESULT"' => qr/safetensors|truncated|shorter|short|header/i,
@@ -104,7 +104,7 @@ for my $trainer (sort keys %broken)
 
 # What a trainer says of its failure is told only if the data's owner wants that.
 append_to_file($node->basedir . '/talks.json', '{"share_trainer_errors": true}');
-for my $case ([ qr/^the trainer exited with an error$/ ],
+for my $case ([ qr/^the trainer exited with status 7$/ ],
 	[ qr/^the trainer exited with status 7: out of memory$/, '--policy', $node->basedir . '/talks.json' ])
 {
 	my ($reason, @options) = @$case;

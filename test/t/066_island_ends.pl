@@ -54,13 +54,13 @@ like($real->log_of(1), qr/the round is over for this Island: sent no heartbeat f
 run('exit 7', '--exit-when-done');
 $session = start_session();
 is($real->wait_for_end(1), 1, 'a session that fails is told by the exit status');
-like($real->log_of(1), qr/: failed, 1 of 1 participants have dropped out \(island-1: the trainer exited with an error\)$/m, 'and in words');
+like($real->log_of(1), qr/: failed, 1 of 1 participants have dropped out \(island-1: the trainer exited with status 7\)$/m, 'and in words');
 
 # What is wrong with its files is told, but not where they are.
 run('mkdir "$FED_RESULT"', '--exit-when-done');
 $session = start_session();
 is($real->wait_for_end(1), 1, 'a result that cannot be read ends a session of one Island');
-like($fed->reason($session), qr{\(island-1: "work/result.json" is not a regular file\)$}, 'whose reason names the file, not its place');
+like($fed->reason($session), qr{\(island-1: FED_RESULT is not a readable file\)$}, 'whose reason names the file, not its place');
 
 # What a shell makes of a variable that is not set, and other slips: a few lines, with the message among them.
 for my $case ([ qr/^fed: --accept requires a workload name, not ""$/m, '--accept', '' ],
