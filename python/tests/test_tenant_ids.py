@@ -28,6 +28,7 @@ LOW, DAYS = UUID(int=1), (datetime(2024, 3, 1), datetime(2024, 3, 1, 12))
 CASES = {
     "uuid": (pa.uuid(), ONE.bytes, TWO.bytes, repr(ONE.bytes), UUIDS),
     "uuid that is valid UTF-8": (pa.binary(), LOW.bytes, UUID(int=2).bytes, LOW.bytes.decode(), [str(LOW)]),
+    "uuid without a zero": (pa.binary(), b"\x11" * 16, b"\x12" * 16, "\x11" * 16, [str(UUID("1" * 32))]),
     "upper-case uuid": (pa.string(), UUIDS[1], str(TWO), UUIDS[1], [UUIDS[1], UUIDS[0]]),
     "bytes": (pa.binary(), b"\xff'", b"\xff", 'b"\\xff\'"', ["0xff27", "FF27", "\\xff27"]),
     "padded bytes": (pa.binary(4), b"ann\0", b"anna", "b'ann\\x00'", ["ann", "ANN"]),
@@ -135,6 +136,13 @@ def test_an_id_is_followed_when_its_column_changes_type():
     assert find_tenant([data.tenants], str(ONE))[1].tenant == repr(ONE.bytes)
     assert leave(str(ONE)) == 0 and served(data) == [repr(TWO.bytes)]
     assert take_back(str(ONE)) == 0 and served(data) == everyone
+
+
+def test_an_opt_out_outlasts_the_value_labels():
+    served(data := provider(write("dta", "Ann Ltd", "Bob Ltd")))
+    assert leave("0") == 0
+    write("csv", "0", "1")
+    assert served(data) == ["1"]
 
 
 def test_a_list_may_have_another_type_than_the_data():

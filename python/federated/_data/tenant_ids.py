@@ -24,7 +24,7 @@ def bytes_of(name: str) -> bytes | None:
         return bytes(ast.literal_eval(name))
     # A binary column whose cells all happen to be valid UTF-8 is read as text.
     encoded = name.encode(errors="replace")
-    return encoded if len(encoded) == UUID_BYTES and "\0" in name else None
+    return encoded if len(encoded) == UUID_BYTES and NOT_TEXT.search(name) else None
 
 
 def text_of_bytes(raw: bytes) -> str | None:
@@ -45,3 +45,9 @@ def id_key(name: str) -> str:
     """Return the same text for names that store one ID in different types. 7 and 007 may be two IDs, and differ."""
     text = true_id(name)
     return str(uuid.UUID(text)) if UUID.fullmatch(text.lower()) else text
+
+
+def likely_names(given: str) -> list[str]:
+    """Return the names that the common column types give an ID."""
+    key = id_key(given)
+    return [given, key, str(uuid.UUID(key).bytes)] if UUID.fullmatch(key) else [given]

@@ -71,12 +71,10 @@ class Source:
 
         Files are covered by `stamp()`. False may also mean that this shortcut does not work for the query.
         """
-        if (
-            self.listed_in
-            and Path(self.listed_in).suffix.lower() == ".sql"
-            and id_key(name) not in map(id_key, self.listed(Path(self.listed_in)))
-        ):
-            return False
+        if self.listed_in and Path(self.listed_in).suffix.lower() == ".sql":
+            names = self.listed(Path(self.listed_in))
+            if name not in names and id_key(name) not in map(id_key, names):
+                return False
         if self.file.suffix.lower() != ".sql":
             return True
         sql = sql_of(self.file, self.answers)

@@ -15,7 +15,7 @@ from pathlib import Path
 from typing import Any
 
 from ..._connections.coordinator import Coordinator
-from ..._data.tenant_ids import id_key
+from ..._data.tenant_ids import id_key, likely_names
 from ..._text import one_line
 from ...errors import FederatedError
 from ..folder import Folder, full_name, joined_folders, read_json, write_file, write_json
@@ -72,8 +72,11 @@ class Tenants(Members):
     def has_seen(self, tenant: str) -> bool:
         return (self.folder_of(tenant).path / "tenant.json").exists()
 
+    def known_names(self) -> list[str]:
+        return [read_json(path)["tenant"] for path in sorted(self.folder.path.glob("tenants/*/tenant.json"))]
+
     def known(self) -> list[Member]:
-        return [self.get(read_json(path)["tenant"]) for path in sorted(self.folder.path.glob("tenants/*/tenant.json"))]
+        return [self.get(name) for name in self.known_names()]
 
     def saved_spellings(self, tenant: str) -> list[str]:
         """Return the spellings under which the site has looked for a tenant's opt-out. A new tenant has none."""
@@ -86,15 +89,17 @@ class Tenants(Members):
 
     def similar_to(self, given: str, names: Iterable[str] | None = None) -> list[str]:
         """Return the tenants that `given` may stand for, among `names` or else among those that the site has seen."""
-        names = [str(member.tenant) for member in self.known()] if names is None else names
+        names = self.known_names() if names is None else names
         return [tenant for tenant in names if is_similar(given, self.spellings_of(tenant))]
 
     def stored_name(self, given: str) -> str:
         """Return the name of the tenant that has this very ID, or `given` itself. A merely similar ID is not enough."""
-        if self.has_seen(given) and not self.is_deleted(given):
-            return given
-        names = (str(member.tenant) for member in self.known())
-        return min((name for name in names if id_key(name) == id_key(given)), key=self.is_deleted, default=given)
+        # Applications look a tenant up for each prediction, so the likely names come before a scan of all.
+        for name in likely_names(given):
+            if self.has_seen(name) and not self.is_deleted(name):
+                return name
+        key = id_key(given)
+        return min((name for name in self.known_names() if id_key(name) == key), key=self.is_deleted, default=given)
 
     def is_deleted(self, tenant: str) -> bool:
         return read_status(self.folder_of(tenant)).state is State.LEFT
@@ -196,7 +201,8 @@ class Tenants(Members):
 
     def mark_opt_out(self, tenant: str, extent: Iterable[str] = ()) -> None:
         added = set(extent)
-        for marker in dict.fromkeys([self.opt_out_marker(tenant), *map(self.any_spelling_marker, spellings(tenant))]):
+        others = map(self.any_spelling_marker, self.spellings_of(tenant))
+        for marker in dict.fromkeys([self.opt_out_marker(tenant), *others]):
             Folder(marker.parent).create()
             words = added.union(marker.read_text().split() if marker.exists() else ())
             write_file(marker, " ".join(sorted(words)), is_durable=True)
