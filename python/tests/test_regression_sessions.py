@@ -112,6 +112,10 @@ def test_a_site_is_told_of_the_hessian_and_gets_the_model(study, fed, capsys):
     while_running(study.sites, lambda: "none of them held out: concordance" in fed("status", SITES[0]))
     assert commands.run(["join", "--resume", SITES[0], "--dry-run", "--min-rows-per-term=100"]) != 0
     assert "fewer than 100 for each of the 4 terms" in capsys.readouterr().err
+    # Without validation, a regression still evaluates on all rows.
+    assert commands.run(["join", "--resume", SITES[0], "--dry-run", "--share=none"]) == 0
+    (not_sent,) = [line for line in capsys.readouterr().out.splitlines() if "Not sent: " in line]
+    assert "cross-validation" in not_sent and "an evaluation on all your rows" not in not_sent
 
 
 def test_cross_validation_accepts_folds_that_stop_early(fed):

@@ -74,6 +74,7 @@ class Sent:
 
     def __init__(self, data: SiteData, found: DryRun, gate: Gate) -> None:
         self.gate, self.details = gate, details(data, found, gate.rules)
+        self.evaluates_all_rows = not data.largest.reading.examples.held_out
         self.has_tenants = gate.settings.tenants is not None
         keys = {"training_metrics": ["loss"], "metrics": metric_names(found)}
         table = [one for one in gate.table(keys) if self.details.get(one.name, True)]
@@ -113,6 +114,8 @@ class Sent:
         included = {name for one in self.contents for name in one.includes}
         if self.revealing:
             included.add("labels")
+        if self.evaluates_all_rows and self.has("metrics", "counts"):
+            included.add("validation")
         labels = [one.label for one in self.withheld if one.name not in included]
         if self.has_tenants and self.details["labels"] and not self.revealing:
             labels.append("each tenant's exact label counts")
