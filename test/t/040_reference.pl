@@ -7,7 +7,7 @@ use warnings;
 
 use FederatedTest;
 use FederatedTest::Reference;
-use FederatedTest::Repeated qw(repeated_workload send_repeated expected_digest);
+use FederatedTest::Repeated qw(repeated_workload send_repeated expected_digest digest_and_cancel);
 use PostgreSQL::Test::Utils;
 use Test::More;
 
@@ -60,7 +60,7 @@ sub differ
 	return;
 }
 
-# What a session of one round made of a model.
+# Starts a session of one round, and sends all its updates.
 sub train
 {
 	my ($parameters, $order, @here) = @_;
@@ -70,7 +70,6 @@ sub train
 	$fed->wait_for_round($session, 1);
 	my @answers = send_repeated($session, $order->(@here));
 	is("@answers", join(' ', ('accepted') x @here), 'all updates are in');
-	$fed->play($session, @here);
 	return $session;
 }
 
@@ -103,7 +102,7 @@ for my $encoding (@encodings)
 			$fed->configure('federated.simd' => $level);
 			for my $order ($participants == 17 ? @orders : $orders[1])
 			{
-				is($fed->digest(train($small, $order->[1], @here)), $expected,
+				is(digest_and_cancel($fed, train($small, $order->[1], @here)), $expected,
 					"$encoding, $level, $participants participants, $order->[0]");
 			}
 		}
@@ -126,7 +125,7 @@ for my $encoding (@encodings)
 			my ($name, $order) = @{ $orders[ $turn++ % @orders ] };
 			$fed->configure('federated.simd' => $level, 'federated.aggregator_workers' => $workers);
 			my $session = train($large, $order, @four);
-			is($fed->digest($session), $expected, "$encoding, $level, $workers processes, $name");
+			is(digest_and_cancel($fed, $session), $expected, "$encoding, $level, $workers processes, $name");
 			my $took_part = $fed->sql("SELECT timings ->> 'processes' FROM federated.rounds WHERE session_id = '$session' AND kind = 'train'");
 			cmp_ok($took_part, '<=', $workers, "$took_part took part");
 		}

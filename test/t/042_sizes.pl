@@ -7,7 +7,7 @@ use warnings;
 use FederatedTest;
 use FederatedTest::Island;
 use FederatedTest::Reference;
-use FederatedTest::Repeated qw(repeated_workload send_repeated expected_digest);
+use FederatedTest::Repeated qw(repeated_workload send_repeated expected_digest digest_and_cancel);
 use PostgreSQL::Test::Utils;
 use Test::More;
 use Time::HiRes qw(time);
@@ -29,8 +29,7 @@ sub few
 
 	$fed->wait_for_round($session, 1);
 	send_repeated($session, @islands);
-	$fed->play($session, @islands);
-	is($fed->digest($session), expected_digest($parameters, 1, @islands),
+	is(digest_and_cancel($fed, $session), expected_digest($parameters, 1, @islands),
 		"$parameters parameters, $n updates as " . ($islands[0]{encoding} // 'f32'));
 	return;
 }

@@ -5,7 +5,7 @@ use strict;
 use warnings;
 
 use FederatedTest;
-use FederatedTest::Repeated qw(repeated_workload upload_repeated);
+use FederatedTest::Repeated qw(repeated_workload upload_repeated digest_and_cancel);
 use JSON::PP ();
 use Test::More;
 
@@ -36,10 +36,7 @@ sub train
 		$fed->restart_killed($fed->worker_pid);
 		$fed->connect_islands;
 	}
-	$fed->wait_for("kind = 'evaluate' FROM federated.rounds WHERE session_id = '$session' ORDER BY id DESC LIMIT 1");
-	my $digest = $fed->digest($session);
-	$fed->sql("SELECT federated_cancel_session('$session')");
-	return $digest;
+	return digest_and_cancel($fed, $session);
 }
 
 sub same_bytes

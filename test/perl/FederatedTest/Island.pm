@@ -15,6 +15,7 @@ use Digest::SHA qw(sha256 sha256_hex);
 use FederatedTest::Connection;
 use FederatedTest::Reference;
 use JSON::PP qw(decode_json);
+use List::Util qw(min);
 
 use constant SLICE_BYTES => 130 * 2016 * 4;
 use constant PATTERN_VALUES => 10_007;    # prime: no two pages are alike
@@ -28,13 +29,15 @@ sub new
 	return $self;
 }
 
+my %patterns;
+
 # Little-endian float32, irregular enough that any change in their weights shows.
 sub delta
 {
 	my ($number, $round, $parameters) = @_;
 	my $n = $parameters < PATTERN_VALUES ? $parameters : PATTERN_VALUES;
 	my $step = 0.7 + $number / 7 + $round / 11;
-	my $pattern =
+	my $pattern = $patterns{"$number $round $n"} //=
 	  pack('f<*', map { 0.01 * sin($step * $_) + 1e-6 * ($_ % 13) } 1 .. $n);
 
 	return substr($pattern x (1 + $parameters / $n), 0, 4 * $parameters);
@@ -47,8 +50,10 @@ sub update_bytes
 	my ($self, $task) = @_;
 
 	return delta($self->{number}, $task->{round}, $task->{parameters}) unless defined $self->{scale};
-	return pack('f<*', map { $self->{scale} * (1 + 30 * $_) }
-		  unpack('f<*', delta(0, $task->{round}, $task->{parameters})));
+	my $n = min($task->{parameters}, PATTERN_VALUES);
+	my $pattern = $patterns{"scaled $self->{scale} $task->{round} $n"} //=
+	  pack('f<*', map { $self->{scale} * (1 + 30 * $_) } unpack('f<*', delta(0, $task->{round}, $n)));
+	return FederatedTest::Reference::repeat($pattern, $task->{parameters});
 }
 
 # What those bytes repeat, as far as the model is long enough.

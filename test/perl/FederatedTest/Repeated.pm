@@ -14,9 +14,10 @@ use FederatedTest::Island;
 use FederatedTest::Reference;
 use JSON::PP qw(encode_json);
 use List::Util qw(min);
+use Memoize;
 use PostgreSQL::Test::Utils;
 
-our @EXPORT_OK = qw(repeated_workload upload_repeated send_repeated expected_digest trainer);
+our @EXPORT_OK = qw(repeated_workload upload_repeated send_repeated expected_digest digest_and_cancel trainer);
 
 use constant SLICE_BYTES => FederatedTest::Reference::SLICE_BYTES;
 use constant SLICES_AT_ONCE => 128;    # of one transaction
@@ -43,7 +44,7 @@ sub slices
 	my $hex = unpack 'H*', $pattern;
 	my $slice = SLICE_BYTES;
 
-	return qq{(WITH block AS MATERIALIZED (SELECT decode(repeat('$hex', $copies), 'hex') AS bytes)
+	return qq{(WITH block AS MATERIALIZED (SELECT string_agg('\\x$hex'::bytea, '') AS bytes FROM generate_series(1, $copies))
 		SELECT s AS slice,
 			substr(bytes, (s::bigint * $slice % $length)::integer + 1, least($slice, $bytes - s::bigint * $slice)::integer) AS data
 		FROM block, generate_series($first, $last) s OFFSET 0) slices};
@@ -64,12 +65,13 @@ sub send_sql
 	return @statements;
 }
 
-# The statement that says what a vector's digest is.
-sub digest_sql
+# Tests send the same vectors many times, so their encodings and digests are kept.
+my (%encoded, %digests);
+
+sub digest_of
 {
 	my ($pattern, $bytes) = @_;
-	my $slices = slices($pattern, $bytes, 0, int(($bytes - 1) / SLICE_BYTES));
-	return "SELECT encode(sha256(string_agg(sha256(data), '' ORDER BY slice)), 'hex') FROM $slices";
+	return $digests{"$bytes $pattern"} //= FederatedTest::Reference::vector_digest($pattern, $bytes / 4);
 }
 
 # What a base model repeats. Smaller than updates by far: where those cancel each
@@ -80,6 +82,8 @@ sub base_pattern
 	my $delta = FederatedTest::Island::delta(0, 0, min($parameters, FederatedTest::Island::PATTERN_VALUES));
 	return pack 'f<*', map { $_ / 16384 } unpack 'f<*', $delta;
 }
+
+memoize 'base_pattern';
 
 # A workload of one tensor of float32, which the Islands (all, or those given) accept.
 sub repeated_workload
@@ -112,11 +116,9 @@ sub upload_repeated
 {
 	my ($session, @islands) = @_;
 	my %update = map { ($_->{number} => start_update($_, $_->task($session))) } @islands;
-	my @digests = together(sub { $update{ $_[0]{number} }{digest_sql} }, @islands);
 	for my $island (@islands)
 	{
 		my $update = $update{ $island->{number} };
-		$update->{digest} = shift @digests;
 		$island->begin($update)->{status} eq 'uploading' or die "island $island->{number} cannot begin";
 		$update->{sql} = [
 			send_sql("nullif(federated_put_slice($update->{id}, slice, sha256(data), data) ->> 'status', 'rejected')",
@@ -140,11 +142,22 @@ sub send_repeated
 sub start_update
 {
 	my ($island, $task) = @_;
-	my $pattern = FederatedTest::Reference::encoded($island->{encoding} // 'f32', $island->pattern($task));
-	my $width = ($island->{encoding} // 'f32') eq 'f32' ? 4 : 2;
+	my ($encoding, $floats) = ($island->{encoding} // 'f32', $island->pattern($task));
+	my $pattern = $encoded{"$encoding $floats"} //= FederatedTest::Reference::encoded($encoding, $floats);
+	my $width = $encoding eq 'f32' ? 4 : 2;
 	my $bytes = $width * $task->{parameters};
 
-	return { task => $task, pattern => $pattern, bytes => $bytes, digest_sql => digest_sql($pattern, $bytes) };
+	return { task => $task, pattern => $pattern, bytes => $bytes, digest => digest_of($pattern, $bytes) };
+}
+
+# Returns the digest of a session's last round of training, and cancels the evaluation that follows it.
+sub digest_and_cancel
+{
+	my ($fed, $session) = @_;
+	$fed->wait_for("kind = 'evaluate' FROM federated.rounds WHERE session_id = '$session' ORDER BY id DESC LIMIT 1");
+	my $digest = $fed->digest($session);
+	$fed->sql("SELECT federated_cancel_session('$session')");
+	return $digest;
 }
 
 # The order that sums have.
