@@ -108,8 +108,8 @@ test('mode semi_honest says that it does not protect against a coordinator that 
 });
 
 test('a failed session gives its cause once, and its banner can be dismissed', async ({ page, request }) => {
-  addUnattended();
   const fail = async (): Promise<string> => {
+    addUnattended(); // they count as offline a minute after their last heartbeat
     const { id } = await startSession(request, 'Declined', 1, SEMI_HONEST, UNATTENDED);
     await waitForStage(id, 'advertise');
     const round = sql(`SELECT id FROM federated.rounds WHERE session_id = '${id}'`);
