@@ -38,8 +38,10 @@ test_package() {
 	install_package "$dir"
 	cp -r "$top/python/tests" "$dir/tests"
 	cd "$dir/tests" || return
-	# Linux shares the processors among sessions (autogroup). In that of the other parts, this longest one would stall.
-	setsid --wait ../bin/python -m pytest -p no:cacheprovider "$(own_pytest_folder)" "$@"
+	# Linux shares the processors among sessions (autogroup), and each PostgreSQL backend has one. This longest part would
+	# stall without a session of its own, for which root can also ask a larger share.
+	setsid --wait sh -c '{ echo -10 >/proc/self/autogroup; } 2>/dev/null; exec "$@"' sh \
+		../bin/python -m pytest -p no:cacheprovider "$(own_pytest_folder)" "$@"
 }
 
 # test_modules PATH...: these tests, with the package in the tree.
