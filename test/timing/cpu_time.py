@@ -50,8 +50,8 @@ class Stopwatch:
         self.pid, self.wall, self.cpu = pid, time.monotonic(), tree_seconds(pid)
 
     def cpu_line(self):
-        # A process that is reaped during the scan may be missed once. Its time then counts for the next test.
-        before, self.cpu = self.cpu, max(self.cpu, tree_seconds(self.pid))
+        # A scan misses a process that is reaped meanwhile, as a test's backend often is. A second one then has it.
+        before, self.cpu = self.cpu, max(self.cpu, tree_seconds(self.pid), tree_seconds(self.pid))
         return f"# cpu: {self.cpu - before:.2f}"
 
     def lap(self, name):
