@@ -63,8 +63,11 @@ read_entries(FedLedger *ledger, const char *text, size_t size, FedError *err)
 		json_t	   *entry = json_loadb(text + done, (size_t) (end - text) - done, 0, NULL);
 
 		if (json_array_append_new(ledger->entries, entry) != 0 || !fed_entry_is_valid(entry))
-			return fed_error_set(err, FED_ERR_LOCAL, "line %zu of the privacy ledger \"%s\" is damaged; restore the file from a backup",
-								 json_array_size(ledger->entries) + (entry == NULL), ledger->path);
+		{
+			fed_error_set(err, FED_ERR_LOCAL, "line %zu of the privacy ledger \"%s\" is damaged; restore the file from a backup",
+						  json_array_size(ledger->entries) + (entry == NULL), ledger->path);
+			return fed_error_reason(err, "the site's privacy ledger is damaged; the site must restore it from a backup");
+		}
 	}
 	return done == size || ftruncate(ledger->fd, (off_t) done) == 0 ||
 		fed_error_errno(err, "could not write the privacy ledger \"%s\"", ledger->path);

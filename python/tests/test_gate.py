@@ -121,7 +121,7 @@ def corrections(case):
         "such a validation is declined": (limits_metrics and case.validates, DECLINED),
         "shares none of them unless it passes `--share`": (is_noisy, {"counts", *COHORT, *DECLINED}),
         "`cohort` | the count of each label": ("cohort" not in case.share and not case.is_before_share, {"labels"}),
-        "With record-level privacy they are never sent": (case.tenants and case.epsilon, {"trainer_error"}),
+        "with record-level privacy never sends it": (case.tenants and case.epsilon, {"trainer_error"}),
         "withholds each tenant's label counts": (case.was_promised_totals, LABEL_COUNTS | DECLINED),
     }
 
