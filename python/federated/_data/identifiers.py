@@ -121,6 +121,8 @@ class Detector:
 
     patterns: Sequence[str] = ()
     keep: Sequence[str] = ()
+    # Redaction spares amounts, dates, versions and product names in places where masking replaces them.
+    is_sparing: bool = False
 
     def candidates(self, text: str) -> Iterator[Span]:
         for pattern in self.patterns:
