@@ -86,8 +86,9 @@ ISLAND_PROBE = "SELECT capabilities FROM federated_api.islands WHERE host_id = '
 NO_CAPABILITIES = "SET SESSION AUTHORIZATION north; SELECT federated_heartbeat('{}'); RESET SESSION AUTHORIZATION;"
 
 REGRESSION_ONLY = all_of('needs the recipe "regression"', "--min-class-rows 1", "--min-rows-per-term 1", "--adjust yes")
-CHAT_ONLY = all_of('OPTION needs the recipe "chat"', "--mask yes", "--mask-pattern K-[0-9]+", "--keep 555-0100")
-CHAT_ONLY["--mask-pattern ("] = "exit 2\n.*is not a regular expression"
+CHAT_ONLY = all_of('OPTION needs the recipe "chat"', "--redact yes", "--redact-pattern K-[0-9]+", "--keep 555-0100")
+CHAT_ONLY |= all_of('OPTION needs the recipe "chat"', "--mask yes", "--redact-tuning no", "--system Hello")
+CHAT_ONLY["--redact-pattern ("] = "exit 2\n.*is not a regular expression"
 NO_TIME = {"--time age": 'has no option "time"', "--exposure age": 'has no option "exposure"'}
 DEVICE = {"--device mps": 'exit 1\n(?s:.*)the device "mps" is not available'}
 TABLE_ONLY = all_of(REFUSED, "--threshold 0.1", "--map a:1=2", "--coefficients")
@@ -160,7 +161,7 @@ MODES = [
         "sample.csv --by site --target ill",
         {
             **all_of(REFUSED, "--out rows.csv", "--config {", "--min-class-rows 1", "--min-rows-per-term 1"),
-            **all_of(REFUSED, "--option target=age", "--keep 1", "--mask-pattern x"),
+            **all_of(REFUSED, "--option target=age", "--keep 1", "--redact-pattern x"),
             "--sites 2": "--by cannot be used with --sites",
             "--recipe none": 'no recipe "none"',
             "--recipe-revision": STUDY,

@@ -47,23 +47,28 @@ def unwrapped(text):
     return " ".join(text.split())
 
 
-def test_only_masking_needs_a_newer_fed(shop, base):  # noqa: F811
+def test_only_masking_and_redaction_need_a_newer_fed(shop, base):  # noqa: F811
     query = "SELECT federated.too_old_for_workload(training, 'fed/0.5.0') FROM federated.workloads WHERE name = %s"
     shop.creator.create("masked-chat", "chat", base=base, mask=True)
     assert "requires version 0.6.0" in shop.sql(query, "masked-chat")
-    assert shop.sql(query, shop.name) is None and "mask" not in shop.training["options"]
+    assert shop.sql(query, shop.name) is None and not {"mask", "redact"} & shop.training["options"].keys()
+    shop.creator.create("redacted-chat", "chat", base=base, redact=True)
+    assert "requires version 0.7.0" in shop.sql(query.replace("0.5.0", "0.6.0"), "redacted-chat")
 
 
 @pytest.mark.parametrize(
-    ("is_required", "options", "message"),
+    ("required", "options", "message"),
     [
-        (False, {"--keep": ("a",)}, "--keep needs masking"),
-        (False, {"--mask-pattern": ("a",), "--mask": False}, "--mask-pattern needs masking"),
-        (True, {"--mask": False}, "the workload requires masking"),
+        ({}, {"--keep": ("a",)}, "--keep needs redaction"),
+        ({}, {"--mask-pattern": ("a",), "--mask": False}, "--redact-pattern needs redaction"),
+        ({"mask": True}, {"--mask": False}, "the workload requires masking"),
+        ({"mask": True}, {"--redact-tuning": False}, "--redact-tuning needs redaction"),
+        ({"redact": True}, {"--redact": False}, "the workload requires redaction"),
+        ({}, {"--redact": True, "--mask": False}, "redaction includes it"),
     ],
 )
-def test_contradictory_options_are_refused(is_required, options, message):
-    settings = settings_with(training={"recipe": "chat", "recipe_revision": 2, "options": {"mask": is_required}})
+def test_contradictory_options_are_refused(required, options, message):
+    settings = settings_with(training={"recipe": "chat", "recipe_revision": 2, "options": required})
     with pytest.raises(FederatedError, match=message):
         apply_options(settings, options, {})
 
@@ -76,14 +81,14 @@ def test_unattended_sites_get_counts_and_warnings(shop):
 
 
 @pytest.mark.usefixtures("idle")
-def test_a_terminal_asks_for_ratings_and_masking(shop, monkeypatch):
+def test_a_terminal_asks_for_ratings_and_redaction(shop, monkeypatch):
     prompts = []
     monkeypatch.setattr("sys.stdin.isatty", lambda: True)
     monkeypatch.setattr("builtins.input", lambda prompt: prompts.append(prompt) or ("a" if "all" in prompt else "yes"))
     screen = unwrapped(shop.fed("join", *shop.invitation()))
-    assert 'Which values of "rating" mark good answers?' in screen and "Mask them (recommended)?" in screen
+    assert 'Which values of "rating" mark good answers?' in screen and "Redact them (recommended)?" in screen
     assert "Masked before training (e-mail addresses: 1)" in screen and len(prompts) == 3
-    assert shop.site.settings.masks and shop.site.settings.summary["left_out"] == 1
+    assert shop.site.settings.redacts and shop.site.settings.summary["left_out"] == 1
 
 
 @pytest.mark.usefixtures("idle")

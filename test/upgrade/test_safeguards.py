@@ -54,6 +54,8 @@ SITES = {
     "masks": (NEW, "masking", {"training": CHAT, "mask": True}),
     "patterns": (NEW, "masking", {"training": CHAT, "mask": True, "mask_patterns": (r"K-\d+",), "answers": GROUPED}),
     "workload-masks": (NEW, "masking", {"training": {**CHAT, "options": {"mask": True}}}),
+    "redacts": (NEW, "redaction", {"training": CHAT, "redact": True, "redact_tuning": False}),
+    "workload-redacts": (NEW, "redaction", {"training": {**CHAT, "options": {"redact": True}}}),
     "chat": (NEW, "internal notes", {"training": CHAT}),
     "regression": (NEW, "small cells", {"training": REGRESSION}),
     "site-groups": (NEW, "small cells in persons", {"training": REGRESSION, "answers": GROUPED}),

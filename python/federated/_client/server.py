@@ -219,7 +219,9 @@ class Server(Aliased):
         settle_adapter(training, existing, release, recipe_revision is not None)
         settle_adjustment(training, existing, release)
         ready = recipe_of(training)
-        if ready._masks or "local_steps" in (config or {}):
+        if ready._redacts:
+            training["requires_fed"] = "0.7.0"
+        elif ready._masks or "local_steps" in (config or {}):
             training["requires_fed"] = "0.6.0"
         training["options"].update(ready.resolved_options())
         training["config"] = checked({**({} if ready.privacy else ready.config), **(config or {})})

@@ -91,8 +91,14 @@ def make_parser() -> Parser:
     add("--ad", dest="address", help=argparse.SUPPRESS)
     add("--a", dest="answer", action="append", help=argparse.SUPPRESS)
     add = parser.add_argument_group("For conversations").add_argument
-    add("--mask", choices=("yes", "no"), metavar="yes|no", help="mask identifiers, and check updates for memorisation")
+    choice: dict[str, Any] = {"choices": ("yes", "no"), "metavar": "yes|no"}
+    add("--redact", **choice, nargs="?", const="yes", help="keep identifiers and rare phrases out of training")
     add_mask_lists(add)
+    add("--redact-tuning", **choice, help="with no, your tuned model also learns rare phrases (default: yes)")
+    add("--mask", **choice, help="only replace identifiers, and learn rare phrases; prefer --redact")
+    add("--system", metavar="TEXT", help="your system message for training, fed ask and exports")
+    # Releases took this prefix for --share.
+    add("--s", dest="share", type=shares, help=argparse.SUPPRESS)
     add = parser.add_argument_group("For many tenants").add_argument
     add("--by", metavar="COLUMN", help="make an Island of each value of this column, such as tenant_id")
     add(
@@ -105,8 +111,16 @@ def make_parser() -> Parser:
 
 
 def add_mask_lists(add: Callable[..., object]) -> None:
-    add("--mask-pattern", metavar="REGEX", type=pattern, action="append", help="also mask what matches; repeatable")
-    add("--keep", metavar="TEXT", action="append", help="do not mask this, so that it reaches all sites; repeatable")
+    add(
+        "--redact-pattern",
+        "--mask-pattern",
+        dest="mask_pattern",
+        metavar="REGEX",
+        type=pattern,
+        action="append",
+        help="also redact what matches; repeatable",
+    )
+    add("--keep", metavar="TEXT", action="append", help="do not redact this, so that it reaches all sites; repeatable")
 
 
 def pattern(text: str) -> str:
@@ -208,6 +222,8 @@ def request_of(args: argparse.Namespace, url: str) -> lifecycle.Request:
         **{name: os.path.realpath(path) for name, path in paths.items() if path},
         "--require": args.require and tuple(sorted(required - {"none"})),
         "--adjust": args.adjust and args.adjust == "yes",
+        "--redact": args.redact and args.redact == "yes",
+        "--redact-tuning": args.redact_tuning and args.redact_tuning == "yes",
         "--mask": args.mask and args.mask == "yes",
         "--mask-pattern": args.mask_pattern and tuple(filter(None, args.mask_pattern)),
         "--keep": args.keep and tuple(filter(None, args.keep)),

@@ -89,11 +89,12 @@ def parse(cli: Parser, arguments: list[str]) -> argparse.Namespace:
         cli.error(f"{bounds[0]} needs --recipe regression")
     if args.compare == "yes" and recipe.is_exact:
         cli.error("--compare yes does not apply to a regression, whose result equals that of the pooled data")
-    if recipe.can_mask and not any(option.startswith("mask=") for option in args.option):
+    if recipe.can_mask and not any(option.startswith(("mask=", "redact=")) for option in args.option):
         args.option.append("mask=true")
     args.options = workload.checked_options(cli, args)
-    if (lists := given_options(args, *MASK_LISTS)) and not (recipe.can_mask and args.options.get("mask")):
-        cli.error(f"{lists[0]} needs --recipe chat, with masking")
+    masks = recipe.can_mask and (args.options.get("mask") or args.options.get("redact"))
+    if given_options(args, *MASK_LISTS) and not masks:
+        cli.error("--redact-pattern and --keep need --recipe chat, with --option redact=true")
     if recipe.is_tabular and "target" not in args.options:
         cli.error("name the column to predict with --target COLUMN, or choose --recipe text, image or chat")
     if recipe.generates_text:
@@ -203,7 +204,7 @@ def simulate(
     recipe = recipe_of({key: value for key, value in training.items() if key != "privacy"})
     bounds = [3 if bound is None else bound for bound in (args.min_class_rows, args.min_rows_per_term)]
     recipe._small_cells = bounds[0], bounds[1]
-    recipe._detector = Detector(args.mask_pattern or (), args.keep or ())
+    recipe._detector = Detector(args.mask_pattern or (), args.keep or (), recipe._redacts)
     study = Study(WORKLOAD, recipe, consortium.folder, partial(settle, confirms=True))
     say(f"Starting {len(sites)} sites:")
     for name, sheet in sites.items():

@@ -100,7 +100,8 @@ class SiteData:
         recipe = recipe_of(self.site.settings.training, self.site.settings.split_salt)
         recipe.cache_file, recipe._small_cells = self.site.folder.cache, self.site.settings.small_cells
         recipe._tidies, recipe._site_masks = self.site.settings.tidies, self.site.settings.masks
-        recipe._detector = Detector(self.site.settings.mask_patterns, self.site.settings.keep)
+        recipe._site_redacts, recipe._system = self.site.settings.redacts, self.site.settings.system
+        recipe._detector = Detector(self.site.settings.mask_patterns, self.site.settings.keep, recipe._redacts)
         return recipe
 
     @cached_property

@@ -269,12 +269,10 @@ def ask_about_data(data: SiteData, request: Request) -> bool:
     answers, choice = dict(before.answers), dict[str, str]()
     for question in {one.key: one for own in data.members.values() for one in own.reading.sheet.doubts}.values():
         request.settle(question, answers)
-    if before.spec.descriptor.generates_text and before.mask is None and not before.masks:
-        text = (
-            "A model can recite your customers' e-mail addresses and numbers at other sites. Mask them (recommended)?"
-        )
-        request.settle(Question("mask", text, ["yes", "no"]), choice)
-    site.settings = replace(before, answers=answers, mask=choice["mask"] == "yes" if choice else before.mask)
+    if before.spec.descriptor.generates_text and before.mask is None and before.redact is None and not before.masks:
+        text = "A model can recite your customers' details at other sites. Redact them (recommended)?"
+        request.settle(Question("redact", text, ["yes", "no"]), choice)
+    site.settings = replace(before, answers=answers, redact=choice["redact"] == "yes" if choice else before.redact)
     return (answers, site.settings.masks) != (before.answers, before.masks)
 
 

@@ -38,20 +38,27 @@ def apply_options(settings: Settings, options: Mapping[str, Any], answers: Mappi
         if name in given and not new.spec.descriptor.is_exact:
             raise FederatedError(f'{name} needs the recipe "regression", but the recipe is "{new.spec.recipe}"')
     check_sharing(new, options)
-    check_masking(new, options)
+    check_conversations(new, options)
     return new
 
 
-def check_masking(settings: Settings, options: Mapping[str, Any]) -> None:
-    for name in (name for name in ("--mask", "--mask-pattern", "--keep") if options.get(name)):
+def check_conversations(settings: Settings, options: Mapping[str, Any]) -> None:
+    given = [name for name in ("--redact", "--mask", "--system", "--mask-pattern", "--keep") if options.get(name)]
+    if options.get("--redact-tuning") is not None:
+        given.append("--redact-tuning")
+    for name in given:
+        shown = "--redact-pattern" if name == "--mask-pattern" else name
         if not settings.spec.descriptor.generates_text:
-            raise FederatedError(f'{name} needs the recipe "chat", but the recipe is "{settings.spec.recipe}"')
-        if not settings.masks:
-            raise FederatedError(f"{name} needs masking: add --mask yes")
-    if options.get("--mask") is False and settings.masks:
+            raise FederatedError(f'{shown} needs the recipe "chat", but the recipe is "{settings.spec.recipe}"')
+        if name != "--system" and not (settings.redacts if name == "--redact-tuning" else settings.masks):
+            raise FederatedError(f"{shown} needs redaction: add --redact yes")
+    if options.get("--redact") is False and settings.redacts:
         raise FederatedError(
-            "--mask no cannot be used, because the workload requires masking. Use --keep for exceptions"
+            "--redact no cannot be used, because the workload requires redaction. Use --keep for exceptions"
         )
+    if options.get("--mask") is False and settings.masks:
+        reason = "redaction includes it" if settings.redacts else "the workload requires masking"
+        raise FederatedError(f"--mask no cannot be used, because {reason}. Use --keep for exceptions")
 
 
 def check_sharing(settings: Settings, options: Mapping[str, Any]) -> None:

@@ -84,6 +84,7 @@ SAFEGUARDS = (
     Safeguard("limits on metrics", "0.6.0", ("policy", "agreed_limits"), limits_metrics),
     Safeguard("agreed contents", "0.6.0", ("agreed",), lacks_consent),
     Safeguard("masking", "0.6.0", ("mask", "mask_patterns", "keep", "training"), lambda site: site.masks),
+    Safeguard("redaction", "0.7.0", ("redact", "redact_tuning", "training"), lambda site: site.redacts),
     # Any export of conversations may have notes the next time that it is read.
     Safeguard("internal notes", "0.6.0", ("answers", "tidies"), lambda site: site.spec.descriptor.generates_text),
     # Version 0.5.0 checks neither folds nor numeric columns.
@@ -99,7 +100,7 @@ SAFEGUARDS = (
 )
 
 NO_SAFEGUARD = (
-    *("url", "workload", "file", "split_salt"),
+    *("url", "workload", "file", "split_salt", "system"),
     # These concern only what happens at the site.
     *("compare", "use", "on_version", "on_version_directory", "device", "merges_4bit", "yes_accepts_changes"),
     # A release that ignores one of these cannot do what it limits.

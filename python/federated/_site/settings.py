@@ -109,10 +109,13 @@ class Settings(Baseline):
     adjust: bool | None = option("--adjust")
     # Sites that joined before version 0.6.0 go on reading their conversations and folders as they did.
     tidies: bool = False
-    # None if the site has not chosen. The workload can turn masking on too.
+    # None if the site has not chosen. The workload can turn redaction or masking on too.
+    redact: bool | None = option("--redact")
+    redact_tuning: bool = option("--redact-tuning", True)
     mask: bool | None = option("--mask")
     mask_patterns: Sequence[str] = option("--mask-pattern", ())
     keep: Sequence[str] = option("--keep", ())
+    system: str | None = option("--system")
     tenants: Tenancy | None = None
     # A random token that changes with each consent, and so outdates the members' own baselines.
     consent: str | None = None
@@ -128,8 +131,14 @@ class Settings(Baseline):
         return bool(self.spec.privacy)
 
     @property
+    def redacts(self) -> bool:
+        return self.spec.descriptor.generates_text and bool(self.redact or self.spec.options.get("redact"))
+
+    @property
     def masks(self) -> bool:
-        return self.spec.descriptor.generates_text and bool(self.mask or self.spec.options.get("mask"))
+        """Return whether identifiers are replaced, which redaction includes."""
+        is_chosen = bool(self.mask or self.spec.options.get("mask"))
+        return self.redacts or (self.spec.descriptor.generates_text and is_chosen)
 
     @property
     def adjusts(self) -> bool:

@@ -83,8 +83,10 @@ class Recipe(ABC):
     _is_multi_label = False
     # Whether conversations are stripped, sorted and cut. Sites that joined before version 0.6.0 turn this off.
     _tidies = True
-    # A site's choices for masking, and the strings that its models had begun to memorise.
-    _site_masks = False
+    # A site's system message.
+    _system: str | None = None
+    # A site's choices for redaction, and the strings that its models had begun to memorise.
+    _site_masks = _site_redacts = False
     _detector = Detector()
     _hidden: frozenset[str] = frozenset()
     _memory_budget = MemoryBudget()
@@ -201,7 +203,12 @@ class Recipe(ABC):
         return ()
 
     @property
+    def _redacts(self) -> bool:
+        return False
+
+    @property
     def _masks(self) -> bool:
+        """Return whether identifiers are replaced, which redaction includes."""
         return False
 
     def _redrawn(self, examples: Sequence[Any]) -> Sequence[Any]:

@@ -99,7 +99,10 @@ def sharing_changes(saved: Settings, now: Settings) -> list[str]:
     adjusts_more = now.adjusts and (not saved.adjusts or (now.adjust and not saved.adjust))
     added += ["sums that adjust for site"] * bool(adjusts_more)
     masks_less = not now.masks or set(now.keep) - set(saved.keep) or set(saved.mask_patterns) - set(now.mask_patterns)
-    added += ["strings that it has masked so far"] * bool(saved.masks and masks_less)
+    if saved.masks and masks_less:
+        added.append(f"strings that it has {'redacted' if saved.redacts else 'masked'} so far")
+    elif saved.redacts and not now.redacts:
+        added.append("rare phrases")
     return [f"it would share more ({', '.join(added)})"] if added else []
 
 

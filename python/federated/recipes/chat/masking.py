@@ -29,6 +29,8 @@ class MaskedTalk(list[Message]):
     """Holds a masked conversation, with the original from which other surrogates can be drawn."""
 
     original: list[Message]
+    # The surrogates and placeholders, as they are spelled.
+    replacements: set[str]
     # A conversation that is drawn for one step is not worth a place in the recipe's cache.
     tokens: list[Tokens] | None = None
 
@@ -95,11 +97,13 @@ def masked(messages: list[Message], detector: Detector, random: Random, hidden: 
         spans = detector.spans(text, repeated)
         is_json = bool(spans) and isinstance(parsed(text), (dict, list))
         for start, end, kind in reversed(spans):
-            text = text[:start] + replacement(text[start:end], kind) + text[end:]
+            talk.replacements.add(new := replacement(text[start:end], kind))
+            text = text[:start] + new + text[end:]
         # In place of a JSON number, a placeholder needs quotes.
         return STRING_OR_PLACEHOLDER.sub(lambda one: f'"{one[1]}"' if one[1] else one[0], text) if is_json else text
 
     talk = MaskedTalk()
+    talk.replacements = set()
     for part in messages:
         talk.append({**part, **{name: rewritten(part[name], mask, name) for name in FIELDS if name in part}})
     talk.original = messages

@@ -32,9 +32,11 @@ from ..._bases.sizes import size_notes
 from ..._bases.workload_template import workload_template
 from ..._data import Sheet
 from ..._data.file_sheet import FileSheet
+from ..._data.identifiers import Detector
 from ..._data.text_files import CONTENT, read_texts, without_copies
 from ..._models.task import Task
 from ..._text import one_line
+from ..._version import is_older
 from ...errors import FederatedError
 from ..loop import micro_batches, within_memory
 from ..lora import resolve_targets
@@ -117,8 +119,12 @@ class Chat(Recipe):
         return [talk for talk in talks if self.example_length(talk) <= self.context_length]
 
     @property
+    def _redacts(self) -> bool:
+        return self._site_redacts or (self.is_built_in and self.given.get("redact") is True)
+
+    @property
     def _masks(self) -> bool:
-        return self._site_masks or (self.is_built_in and self.given.get("mask") is True)
+        return self._redacts or self._site_masks or (self.is_built_in and self.given.get("mask") is True)
 
     def _read_rows(self, path: Path, answers: Mapping[str, str]) -> Sheet:
         if not self.is_built_in:
@@ -345,6 +351,7 @@ class ChatRevision2(Chat):
         "load_in_4bit": False,
         "group": "",
         "mask": False,
+        "redact": False,
         "target_modules": "",
     }
     # With more local epochs each site overfits its own data before the updates are averaged.
@@ -352,16 +359,17 @@ class ChatRevision2(Chat):
 
     @classmethod
     def stored_options(cls, options: Mapping[str, Any]) -> dict[str, Any]:
-        """Leave out mask=false, which sites before version 0.6.0 would refuse."""
-        return {
-            name: one for name, one in super().stored_options(options).items() if name != "mask" or one is not False
-        }
+        """Leave out mask=false and redact=false, which older sites would refuse."""
+        stored = super().stored_options(options)
+        return {name: one for name, one in stored.items() if name not in ("mask", "redact") or one is not False}
 
     def __init__(self, training: Mapping[str, Any]) -> None:
         super().__init__(training)
-        if self.options is ChatRevision2.options and self.given["mask"] is not self._masks:
-            allowed = "true or false" if self.is_built_in else "false in a custom recipe"
-            raise FederatedError(f'option "mask" is {self.given["mask"]!r:.80}, but must be {allowed}')
+        for name in ("mask", "redact") if self.options is ChatRevision2.options else ():
+            if (value := self.given[name]) is not False and not (value is True and self.is_built_in):
+                allowed = "true or false" if self.is_built_in else "false in a custom recipe"
+                raise FederatedError(f'option "{name}" is {value!r:.80}, but must be {allowed}')
+        self._detector = Detector(is_sparing=self._redacts)
 
     def template_for(self, tokenizer: Any) -> Any:
         if not isinstance(self.given["reasoning"], bool):
@@ -385,8 +393,8 @@ class ChatRevision2(Chat):
         yield from super()._creation_notes()
         if end := (self._adapter or {}).get("end_token"):
             yield f'The base was never trained to write its template\'s end token, so answers end with "{end}".'
-        if self.training.get("requires_fed") == "0.6.0":
-            yield "Sites need fed 0.6.0 or later."
+        if not is_older(release := self.training.get("requires_fed", "0.3.0"), "0.6.0"):
+            yield f"Sites need fed {release} or later."
         elif template != workload_template(load_tokenizer(self.folder), self.given["reasoning"]):
             yield (
                 "Sites before fed 0.6.0 can join, but mishandle this base's reasoning, tool calls or end token."
