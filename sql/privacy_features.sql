@@ -66,6 +66,7 @@ UPDATE test.examples SET verdict = test.verdict(workload, config);
 SELECT name, shown, verdict FROM test.examples ORDER BY name COLLATE "C", n;
 
 -- Every rule of the table that concerns privacy has an example above. best_goal alone is refused earlier.
+-- No session reaches the rule for dp_mode record, which record_privacy.sql tests.
 CREATE FUNCTION test.lacks_example(rule federated.config_conflicts) RETURNS boolean
 LANGUAGE sql
 RETURN NOT EXISTS (

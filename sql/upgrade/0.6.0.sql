@@ -7,3 +7,6 @@ CREATE TABLE federated.island_processes (
 	PRIMARY KEY (island_id, workload, client)
 ) WITH (fillfactor = 50);
 DROP FUNCTION IF EXISTS federated.uncounted_steps(federated.sessions, federated.workloads, federated.heartbeats);
+ALTER TABLE federated.consents ADD COLUMN privacy_unit text;
+ALTER TABLE federated.workloads ADD COLUMN dp_mode text;
+DROP FUNCTION IF EXISTS federated.record_statement(text, text, float8, float8);

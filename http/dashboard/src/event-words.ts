@@ -107,6 +107,7 @@ export const WORDS: Record<string, (d: Detail, actor: string, isNoisy: boolean) 
     `${attempted(d)}: ${places(d.revealers)} (by roster position) revealed inconsistent shares of the secret of Island ${count(d.owner)}; at least one share is wrong`,
   identity_set: (d, actor) => `${actor} ${d.replaced == null ? 'registered' : 'replaced'} the identity key of ${d.host_id}`,
   price_set: (d, actor) => `${actor} set the price of ${d.workload}: ${priceWords(d.price)}`,
+  dp_mode_set: (d, actor) => `${actor} ${d.dp_mode ? 'set' : 'removed'} the default dp_mode of ${d.workload}`,
   training_set: (d, actor) => `${actor} changed the recipe settings of ${d.workload}`,
   samples_approved: (d, actor) => `${actor} set the approved sample count of ${d.host_id}${d.workload == null ? '' : ` in ${d.workload}`} to ${/^\d+$/.test(String(d.max_samples)) ? d.max_samples : 'unlimited'}`,
   step_failed: (d) => `The coordinator could not advance the session${d.message ? `: ${d.message}` : ''}`,

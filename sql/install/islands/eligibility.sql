@@ -30,12 +30,14 @@ BEGIN
 	IF me.group_name IS NOT NULL THEN
 		PERFORM federated.note_process(me, workload.name);
 	END IF;
-	INSERT INTO federated.consents AS c (island_id, workload_id, num_samples)
-	VALUES (me.id, workload.id, num_samples)
-	ON CONFLICT ON CONSTRAINT consents_pkey DO UPDATE SET num_samples = excluded.num_samples
-		WHERE c.num_samples IS DISTINCT FROM excluded.num_samples;
+	INSERT INTO federated.consents AS c (island_id, workload_id, num_samples, privacy_unit)
+	VALUES (me.id, workload.id, num_samples, CASE WHEN privacy_unit IN ('row', 'person') THEN privacy_unit END)
+	ON CONFLICT ON CONSTRAINT consents_pkey
+		DO UPDATE SET num_samples = excluded.num_samples, privacy_unit = excluded.privacy_unit
+		WHERE (c.num_samples, c.privacy_unit) IS DISTINCT FROM (excluded.num_samples, excluded.privacy_unit);
 	IF FOUND AND is_repeated THEN
 		PERFORM federated.log_change(me, NULL, 'workload_accepted', detail);
+		PERFORM federated.wake_worker() WHERE privacy_unit IS NOT NULL;
 	ELSIF FOUND THEN
 		PERFORM federated.log_event(NULL, 'workload_accepted', detail);
 		PERFORM federated.wake_worker();
@@ -43,7 +45,7 @@ BEGIN
 END
 $$;
 COMMENT ON FUNCTION @extschema@.federated_accept_workload(bigint, bigint, text) IS
-	'Agree to train a workload, and declare the number of samples for it. privacy_unit: row or person, if the trainer implements record-level differential privacy';
+	'Agree to train a workload, and declare the number of samples for it. privacy_unit: row or person, if the trainer implements record-level differential privacy. Each call replaces both values';
 GRANT EXECUTE ON FUNCTION @extschema@.federated_accept_workload(bigint, bigint, text) TO federated_island;
 
 CREATE OR REPLACE FUNCTION federated.withdraw_consent(island federated.islands, workload_id bigint) RETURNS boolean

@@ -76,11 +76,14 @@ CREATE TABLE federated.consents (
 	given_at	timestamptz NOT NULL DEFAULT now(),
 	judged		integer,
 	unmet		text,
+	privacy_unit text,
 	PRIMARY KEY (island_id, workload_id)
 );
 CREATE INDEX ON federated.consents (workload_id);
 COMMENT ON TABLE federated.consents IS 'Workloads that each Island has accepted';
 COMMENT ON COLUMN federated.consents.num_samples IS 'Size of its data for the workload, as declared';
+COMMENT ON COLUMN federated.consents.privacy_unit IS
+	'Unit that its trainer can protect by DP-SGD: row or person; NULL if it cannot';
 COMMENT ON COLUMN federated.consents.judged IS 'Revision of the Island''s capabilities that were last compared with the workload''s requirements';
 COMMENT ON COLUMN federated.consents.unmet IS 'The requirement that they did not meet; NULL if all were met';
 

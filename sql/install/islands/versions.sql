@@ -57,7 +57,9 @@ AS $$
 DECLARE
 	version CONSTANT text := federated.fed_version(client);
 BEGIN
-	IF session.config ? 'local_steps' AND federated.may_be_older(client, '0.6.0') THEN
+	IF federated.chooses_record_privacy(session.config) AND federated.may_be_older(client, '0.7.0') THEN
+		RETURN 'update fed: the session requires version 0.7.0 or later for dp_mode record';
+	ELSIF session.config ? 'local_steps' AND federated.may_be_older(client, '0.6.0') THEN
 		RETURN 'update fed: the session requires version 0.6.0 or later for local_steps';
 	END IF;
 	IF version IS NULL OR federated.version_parts(version) >= '{0,3,0}' THEN

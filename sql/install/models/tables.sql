@@ -9,13 +9,16 @@ CREATE TABLE federated.workloads (
 	owner_role		text NOT NULL,
 	created_at		timestamptz NOT NULL DEFAULT now(),
 	training		jsonb,
-	earlier_trainings jsonb NOT NULL DEFAULT '[]'
+	earlier_trainings jsonb NOT NULL DEFAULT '[]',
+	dp_mode			text
 );
 COMMENT ON TABLE federated.workloads IS 'Workloads: models to train, with their requirements for Islands';
 COMMENT ON COLUMN federated.workloads.requirements IS 'tags, minimum and predicate that an Island''s capabilities must meet';
 COMMENT ON COLUMN federated.workloads.trainable IS
 	'Regular expression on tensor names; tensors that do not match stay frozen. NULL: all float tensors are trained';
 COMMENT ON COLUMN federated.workloads.price IS 'Default price of the workload''s sessions; NULL: free';
+COMMENT ON COLUMN federated.workloads.dp_mode IS
+	'Default dp_mode of sessions that ask for noise, unless the config in training has one: record or NULL';
 COMMENT ON COLUMN federated.workloads.earlier_trainings IS
 	'Replaced definitions, oldest first, as {"last_version", "training"}. A version keeps the labels, columns and base that it was trained with';
 COMMENT ON COLUMN federated.workloads.training IS

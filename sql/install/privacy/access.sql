@@ -83,16 +83,18 @@ COMMENT ON VIEW federated.participant_privacy IS
 -- Delta of the composition: the least of the sessions'.
 CREATE OR REPLACE VIEW federated.workload_privacy WITH (security_invoker = true) AS
 SELECT w.id AS workload_id, w.name AS workload, i.host_id, own.sessions, spent.rounds, spent.epsilon, own.delta, spent.method, spent.rdp_order,
-	   coalesce(w.training #>> '{privacy,unit}', 'participant') AS unit
-FROM (SELECT s.workload_id, p.island_id, count(*) AS sessions, min(coalesce(d.delta, (s.config #> '{dp_record,delta}')::float8)) AS delta
+	   own.unit
+FROM (SELECT s.workload_id, p.island_id, coalesce(s.config #>> '{dp_record,unit}', 'participant') AS unit,
+			 count(*) AS sessions, min(d.delta) AS participant_delta,
+			 min(coalesce(d.delta, (s.config #> '{dp_record,delta}')::float8)) AS delta
 	  FROM federated.participants p JOIN federated.sessions s ON s.id = p.session_id
 	  LEFT JOIN federated.session_privacy d ON d.session_id = s.id
 	  WHERE d.session_id IS NOT NULL OR s.config ? 'dp_record' AND s.current_round > 0
-	  GROUP BY s.workload_id, p.island_id) own
+	  GROUP BY 1, 2, 3) own
 JOIN federated.workloads w ON w.id = own.workload_id
 JOIN federated.islands i ON i.id = own.island_id
-CROSS JOIN LATERAL federated.spent_by_workload(own.workload_id, own.island_id, own.delta) spent;
-COMMENT ON VIEW federated.workload_privacy IS 'Epsilon of each Island over all differentially private sessions of a workload';
+CROSS JOIN LATERAL federated.spent_by_workload(own.workload_id, own.island_id, own.participant_delta) spent;
+COMMENT ON VIEW federated.workload_privacy IS 'Epsilon of each Island over all differentially private sessions of a workload, in one row for each unit';
 
 GRANT SELECT ON federated.privacy_spent, federated.participant_privacy
 	TO federated_admin, federated_creator, federated_viewer, federated_auditor, federated_island;

@@ -2,11 +2,11 @@
 
 INSERT INTO federated.config_keys (key, type, minimum, exclusive, maximum, choices, default_value, description) VALUES
 ('dp_sigma', 'number', 0, true, 1000, NULL, NULL, 'Enable differential privacy with this noise multiplier: the standard deviation of the noise divided by the clip norm'),
-('dp_mode', 'text', NULL, false, NULL, '{central,local,distributed,record}', NULL, 'central: the coordinator clips updates and adds noise to the sum. local: each Island clips its own update and adds noise. distributed: the Islands add noise together, set automatically by secure_aggregation. record: sites protect each row or person by DP-SGD, set automatically for a workload that was created with epsilon. If not set: central, or distributed with secure_aggregation'),
+('dp_mode', 'text', NULL, false, NULL, '{central,local,distributed,record}', NULL, 'central: the coordinator clips updates and adds noise to the sum. local: each Island clips its own update and adds noise. distributed: the Islands add noise together, set automatically by secure_aggregation. record: Islands protect each row or person by DP-SGD, which suits a few sites. If not set: record if that is the workload''s default or it was created with epsilon; otherwise central, or distributed with secure_aggregation'),
 ('dp_clip_norm', 'number', 0, true, 1000000, NULL, NULL, 'Maximum L2 norm of an update. Larger updates are scaled down. If not set: 1'),
 ('dp_adaptive_clip', 'object', NULL, false, NULL, NULL, NULL, 'Instead of dp_clip_norm: adapt the clip norm to a quantile of the norms. {"initial", "quantile", "learning_rate", "count_noise"}. Defaults: 0.1, 0.5, 0.2, and a twentieth of the Islands in a round, but at least dp_sigma. Not with dp_mode local'),
 ('dp_delta', 'number', 0, true, 1, NULL, NULL, 'Delta for which epsilon is reported, at most 1 / participants. If not set: the smaller of 0.00001 and 1 / (10 × participants)'),
-('epsilon_budget', 'number', 0, true, 1000000, NULL, NULL, 'Maximum epsilon that the session may spend. Training ends before a round that would exceed it, and the last version is evaluated and published. With dp_mode record: the session''s share of the workload''s epsilon, by default all that is left'),
+('epsilon_budget', 'number', 0, true, 1000000, NULL, NULL, 'Maximum epsilon that the session may spend. Training ends before a round that would exceed it, and the last version is evaluated and published. With dp_mode record it chooses the noise, unless dp_sigma is set. On a workload that was created with epsilon, it is the session''s share, by default all that is left'),
 ('dp_weighting', 'text', NULL, false, NULL, '{uniform,samples}', NULL, 'uniform: every update has the same weight. samples: the weight grows with the samples, up to dp_sample_cap. If not set: uniform'),
 ('dp_sample_cap', 'integer', 1, false, 1000000000000, NULL, NULL, 'With dp_weighting samples: number of samples from which an update has full weight'),
 ('dp_divisor', 'number', 0, true, 1000000000, NULL, NULL, 'The noised sum is divided by this number, however many Islands take part. If not set: the planned number of Islands in a round'),
@@ -68,16 +68,18 @@ INSERT INTO federated.config_conflicts (private, stage, key, condition, allowed)
 (true, 'complete', 'update_encoding', 'exists($.dp_sigma) && !($.secure_aggregation == true) && $.given.update_encoding == "int8"',
  'int8 adds a rounding error that the accounting does not cover; allowed: f32, f16, bf16');
 
--- Record-level privacy, which a workload has or lacks
+-- Record-level privacy. A session's plan removes dp_mode record before its config is resolved.
 INSERT INTO federated.config_conflicts (stage, key, condition, allowed) VALUES
-('given', 'dp_mode', '$.dp_mode == "record"', 'central, local or distributed. The mode record needs a workload that was created with --epsilon');
+('given', 'dp_mode', '$.dp_mode == "record"',
+ 'central, local or distributed. To plan a session with the mode record, use federated_plan_session()');
 INSERT INTO federated.config_conflicts (private, stage, key, condition, allowed) VALUES
 (true, 'record', 'dp_mode', '$.dp_mode != "record"', 'the workload has record-level privacy, so the mode must be record'),
 (true, 'record', 'local_steps', 'exists($.local_steps)',
- 'the privacy accounting of the workload''s epsilon fixes the steps of a round'),
+ 'the accounting of record-level privacy fixes the steps of a round'),
 (true, 'record', 'buffer_size', 'exists($.buffer_size)', 'an Island may train more often than there are buffered rounds, which the budget does not cover');
 INSERT INTO federated.config_conflicts (private, stage, key, condition, allowed)
-SELECT true, 'record', k.key, format('exists($.%s)', k.key)::jsonpath, 'it belongs to participant-level privacy, and the workload has record-level privacy'
+SELECT true, 'record', k.key, format('exists($.%s)', k.key)::jsonpath,
+	   'it belongs to participant-level privacy (dp_mode central), but this session has record-level privacy'
 FROM federated.config_keys k WHERE k.key LIKE E'dp\\_%' AND k.key NOT IN ('dp_mode', 'dp_sigma') ORDER BY k.key COLLATE "C";
 INSERT INTO federated.config_conflicts (private, stage, key, condition, allowed)
 SELECT true, 'record', k.key, coalesce(k.condition, format('exists($.%s)', k.key))::jsonpath,

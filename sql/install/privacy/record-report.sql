@@ -39,29 +39,33 @@ CREATE OR REPLACE FUNCTION federated.record_notices(session federated.sessions) 
 LANGUAGE sql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
+	SELECT federated.chosen_notices(session) WHERE federated.chooses_record_privacy(session.config)
+	UNION ALL
 	SELECT unnest(array_remove(ARRAY[
-		federated.message('epsilon_share', format(
+		CASE WHEN w.training ? 'privacy' THEN federated.message('epsilon_share', format(
 			'this session spends record-level epsilon %s per %s, with dp_sigma %s; %s of the workload''s %s will be'
 			' left',
 			federated.short_number((plan -> 'epsilon_budget')::float8), plan ->> 'unit', plan -> 'noise_multiplier',
 			-- A session that is only planned has not reserved its share.
 			federated.short_number(round((federated.epsilon_left(w) - CASE WHEN session.id IS NULL
 				THEN (plan -> 'epsilon_budget')::float8 ELSE 0 END)::numeric, 6)::float8),
-			federated.short_number((w.training #> '{privacy,epsilon}')::float8))),
+			federated.short_number((w.training #> '{privacy,epsilon}')::float8))) END,
 		CASE WHEN (plan -> 'rounds')::integer < session.total_rounds THEN federated.message('fewer_rounds', format(
 			'with this dp_sigma the budget lasts for only %s of the %s rounds', plan -> 'rounds', session.total_rounds))
 		END,
 		(SELECT federated.message('idle_key', format(
-			'the workload''s record-level privacy overrides %s: a round has %s steps, each on %s %% of a site''s data'
-			' with learning rate %s, and all Islands have the same weight', string_agg(k, ', '), plan -> 'steps',
-			trim_scale(100 * (plan -> 'sampling_rate')::numeric), plan -> 'learning_rate'), array_agg(k))
-		 FROM unnest(federated.overridden_keys()) k
+			'the %s''s record-level privacy overrides %s: a round has %s steps, each on %s %% of a site''s data'
+			' with %s, and all Islands have the same weight', coalesce(plan ->> 'scope', 'workload'),
+			string_agg(k, ', '), plan -> 'steps', trim_scale(100 * (plan -> 'sampling_rate')::numeric),
+			coalesce('learning rate ' || (plan ->> 'learning_rate'), 'the trainer''s own learning rate')), array_agg(k))
+		 FROM unnest(federated.overridden_keys() || '{local_steps}') k
 		 WHERE (coalesce(w.training -> 'config', '{}') || session.given) ? k HAVING count(*) > 0),
 		federated.message('calibration_dropped', federated.calibration_notice(session)),
 		federated.message('rows_needed', format(
 			'with balanced classes, the noise costs little if each site has about %s %ss. With a rare outcome, a site'
 			' needs half that many cases of it',
-			to_char(federated.units_needed(plan, islands, v.parameters), 'FM999,999,999,999,999'), plan ->> 'unit'))],
+			to_char(federated.units_needed(plan, islands, coalesce(federated.linear_parameters(w), v.parameters)),
+					'FM999,999,999,999,999'), plan ->> 'unit'))],
 		NULL))
 	FROM (SELECT session.config -> 'dp_record', greatest((session.config -> 'min_participants')::bigint,
 				 least((session.config -> 'max_participants')::bigint, (federated.secagg_unnamed(session.workload_id)).islands))) s (plan, islands),
@@ -71,19 +75,32 @@ $$;
 COMMENT ON FUNCTION federated.record_notices(federated.sessions) IS
 	'At the start of a session with record-level privacy: what it spends, what it overrides, and how much data it needs. NULL for other sessions';
 
-CREATE OR REPLACE FUNCTION federated.record_statement(unit text, recipe text, epsilon float8, delta float8) RETURNS text
-LANGUAGE sql IMMUTABLE
+CREATE OR REPLACE FUNCTION federated.unit_text(session federated.sessions) RETURNS text
+LANGUAGE sql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
-	SELECT format('Record-level (epsilon = %1$s, delta = %2$s) differential privacy per %3$s, over all sessions of the workload: adding or removing %4$s '
+	SELECT CASE WHEN session.config #>> '{dp_record,unit}' = 'person' THEN 'all rows of one person'
+				WHEN w.training ->> 'recipe' = 'chat' THEN 'one conversation' ELSE 'one row' END
+	FROM federated.workloads w WHERE w.id = session.workload_id
+$$;
+COMMENT ON FUNCTION federated.unit_text(federated.sessions) IS
+	'Describe the unit that a session''s record-level privacy protects';
+
+CREATE OR REPLACE FUNCTION federated.record_statement(session federated.sessions, scope text, epsilon float8)
+RETURNS text
+LANGUAGE sql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+	SELECT format('Record-level (epsilon = %1$s, delta = %2$s) differential privacy per %3$s, over %6$s: adding or removing %4$s '
 				  'at one site changes the odds of any outcome by at most a factor e^%1$s (= %5$s), except with probability %2$s. With the exceptions that the model card lists, it covers the updates, '
 				  'the models and the final accuracy, also against the coordinator. It does not hide facts about a site or about groups. '
 				  'The accuracy and its number of examples include noise.',
-				  federated.short_bound(epsilon), federated.short_bound(delta), unit,
-				  CASE WHEN unit = 'person' THEN 'all rows of one person' WHEN recipe = 'chat' THEN 'one conversation' ELSE 'one row' END,
-				  federated.short_bound(federated.odds_factor(epsilon)))
+				  federated.short_bound(epsilon), federated.short_bound((session.config #> '{dp_record,delta}')::float8),
+				  session.config #>> '{dp_record,unit}', federated.unit_text(session),
+				  federated.short_bound(federated.odds_factor(epsilon)), scope)
 $$;
-COMMENT ON FUNCTION federated.record_statement(text, text, float8, float8) IS 'The guarantee of record-level privacy in words';
+COMMENT ON FUNCTION federated.record_statement(federated.sessions, text, float8) IS
+	'State the guarantee of record-level privacy over the sessions that scope describes';
 
 -- A site does not take its consent screen from the coordinator, so the Python package has the same list.
 CREATE OR REPLACE FUNCTION federated.record_exceptions(version_id bigint) RETURNS text[]
@@ -99,6 +116,9 @@ AS $$
 		'any use of the same data without epsilon, such as another workload or a model tuned at a site']
 		|| ARRAY(SELECT format('in particular the imported version %s, from which this model starts', a.version)
 				 FROM federated.ancestry(version_id) a WHERE a.session_id IS NULL AND a.version > 1)
+		|| (SELECT federated.chosen_exceptions(v)
+			FROM federated.model_versions v JOIN federated.workloads w ON w.id = v.workload_id
+			WHERE v.id = version_id AND w.training -> 'privacy' IS NULL)
 $$;
 COMMENT ON FUNCTION federated.record_exceptions(bigint) IS
 	'List what record-level privacy does not cover for a version and its descendants';
@@ -115,30 +135,47 @@ COMMENT ON FUNCTION federated.record_caveats(federated.model_versions) IS
 	'Return the exceptions and the note on calibration for a version''s provenance, also for versions of earlier releases';
 
 CREATE OR REPLACE FUNCTION federated.record_provenance(session federated.sessions) RETURNS jsonb
-LANGUAGE sql STABLE
+LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
-	SELECT plan - 'learning_rate' || jsonb_build_object(
-		'mode', 'record', 'rounds', rounds, 'epsilon', CASE rounds WHEN 0 THEN 0 ELSE federated.record_epsilon(plan, rounds) END,
-		'workload_epsilon', total, 'workload_budget', w.training #> '{privacy,epsilon}',
-		'statement', CASE rounds WHEN 0 THEN 'Nothing has been released yet.' ELSE federated.record_statement(plan ->> 'unit', w.training ->> 'recipe', total, (plan -> 'delta')::float8) END)
-	FROM (SELECT session.config -> 'dp_record', federated.charged_rounds(session.id), federated.workload_epsilon(session.workload_id, NULL) OFFSET 0) s (plan, rounds, total),
-		 federated.workloads w
-	WHERE w.id = session.workload_id
+DECLARE
+	plan CONSTANT jsonb := session.config -> 'dp_record';
+	rounds CONSTANT bigint := federated.charged_rounds(session.id);
+	total float8;
+	guarantee jsonb;
+BEGIN
+	IF federated.chooses_record_privacy(session.config) THEN
+		guarantee := federated.lineage_guarantee(session, rounds);
+	ELSE
+		total := federated.workload_epsilon(session.workload_id, NULL);
+		SELECT jsonb_build_object('workload_epsilon', total, 'workload_budget', w.training #> '{privacy,epsilon}',
+			'statement', CASE WHEN rounds > 0
+							  THEN federated.record_statement(session, 'all sessions of the workload', total) END)
+		INTO guarantee FROM federated.workloads w WHERE w.id = session.workload_id;
+	END IF;
+	RETURN plan - 'learning_rate' || guarantee || jsonb_build_object(
+		'mode', 'record', 'rounds', rounds,
+		'epsilon', CASE rounds WHEN 0 THEN 0 ELSE federated.record_epsilon(plan, rounds) END,
+		'statement', coalesce(guarantee ->> 'statement', 'Nothing has been released yet.'));
+END
 $$;
-COMMENT ON FUNCTION federated.record_provenance(federated.sessions) IS 'The record-level epsilon of a session and of its workload so far, and its meaning';
+COMMENT ON FUNCTION federated.record_provenance(federated.sessions) IS
+	'Return the record-level epsilon of a session so far, the total of its workload or lineage, and their meaning';
 
 CREATE OR REPLACE FUNCTION federated.record_report(session federated.sessions) RETURNS json
 LANGUAGE sql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
-	SELECT (federated.record_provenance(session) || jsonb_build_object(
-		'planned_epsilon', session.config #> '{dp_record,epsilon_budget}', 'workload_epsilon_left', federated.epsilon_left(w),
-		'warning', federated.privacy_warning((w.training #> '{privacy,epsilon}')::float8, NULL), 'notices', '[]'::jsonb,
+	SELECT (spent || CASE WHEN w.training ? 'privacy'
+						  THEN jsonb_build_object('workload_epsilon_left', federated.epsilon_left(w)) ELSE '{}' END
+		|| jsonb_build_object(
+		'planned_epsilon', spent -> 'epsilon_budget', 'notices', '[]'::jsonb,
+		'warning', federated.privacy_warning(greatest(spent -> 'epsilon_budget', spent -> 'workload_budget',
+													  spent -> 'lineage_epsilon')::float8, NULL),
 		'outside_epsilon', federated.record_exceptions(session.base_version_id),
 		'coordinator_sees', CASE WHEN federated.uses_secagg(session.config) THEN 'The sum of each round''s updates, with the noise of all sites.'
 								 ELSE 'Each update, with the noise that its site added.' END))::json
-	FROM federated.workloads w WHERE w.id = session.workload_id
+	FROM federated.workloads w, federated.record_provenance(session) spent WHERE w.id = session.workload_id
 $$;
 COMMENT ON FUNCTION federated.record_report(federated.sessions) IS 'The part on privacy in the document of a session with record-level privacy';
 

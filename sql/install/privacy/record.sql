@@ -2,7 +2,8 @@
 --
 -- The mode belongs to a workload, as "privacy" in its training. A session gets dp_mode record, and its plan in dp_record.
 -- It has no dp_sigma, so no part of participant-level privacy applies to it. Each site enforces the workload's epsilon with
--- its own ledger. The charges here divide that epsilon among the sessions and say what was spent.
+-- its own ledger. The charges here divide that epsilon among the sessions and say what was spent. On any other workload, a
+-- session can choose the mode: see record-choice.sql.
 
 CREATE OR REPLACE FUNCTION federated.protects_records(config jsonb) RETURNS boolean
 LANGUAGE plpgsql IMMUTABLE
@@ -201,28 +202,44 @@ CREATE OR REPLACE FUNCTION federated.overridden_keys() RETURNS text[]
 LANGUAGE sql IMMUTABLE
 SET search_path = pg_catalog, pg_temp
 AS $$ SELECT '{local_epochs,batch_size,learning_rate,learning_rate_schedule,min_learning_rate,warmup_rounds,weighting,sample_cap,secagg_sample_cap}'::text[] $$;
-COMMENT ON FUNCTION federated.overridden_keys() IS 'Config keys that record-level privacy replaces with the workload''s values';
+COMMENT ON FUNCTION federated.overridden_keys() IS 'Config keys that record-level privacy overrides';
+
+CREATE OR REPLACE FUNCTION federated.needs_record_plan(given jsonb, training jsonb) RETURNS boolean
+LANGUAGE plpgsql IMMUTABLE
+SET search_path = pg_catalog, pg_temp
+AS $$ BEGIN RETURN coalesce(training ? 'privacy' OR given @> '{"dp_mode": "record"}', false); END $$;
+COMMENT ON FUNCTION federated.needs_record_plan(jsonb, jsonb) IS
+	'Return whether a requested config, or the training of its workload, asks for record-level privacy';
 
 CREATE OR REPLACE FUNCTION federated.without_record_keys(config jsonb, training jsonb) RETURNS jsonb
 LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
+DECLARE
+	fixed jsonb := '{}';
 BEGIN
-	IF training -> 'privacy' IS NULL OR jsonb_typeof(config) IS DISTINCT FROM 'object' THEN
+	IF NOT federated.needs_record_plan(config, training) OR jsonb_typeof(config) IS DISTINCT FROM 'object' THEN
 		RETURN config;
 	END IF;
 	PERFORM federated.check_config_keys(config);
-	PERFORM federated.refuse_conflicts('record', config, config);
+	IF training ? 'privacy' THEN
+		PERFORM federated.refuse_conflicts('record', config, config);
+		fixed := jsonb_build_object('learning_rate', training #> '{privacy,learning_rate}',
+									'make_current', coalesce(config ->> 'make_current', 'always'));
+	ELSE
+		-- The current version may be a better model without noise, so make_current keeps its usual meaning.
+		PERFORM federated.refuse_conflicts('record', config, config - 'make_current');
+	END IF;
 	-- Every Island reports one sample, so all updates have the same weight.
 	RETURN (config - federated.overridden_keys() - '{dp_mode,dp_sigma,epsilon_budget}'::text[])
-		|| jsonb_build_object('learning_rate', training #> '{privacy,learning_rate}', 'publish', 'last', 'make_current', coalesce(config ->> 'make_current', 'always'))
+		|| fixed || '{"publish": "last"}'
 		|| CASE WHEN NOT federated.uses_secagg(config) THEN '{}'
 				WHEN coalesce(config ->> 'secagg_metrics', 'masked') <> 'masked' THEN '{"secagg_sample_cap": 1}'
 				ELSE '{"secagg_sample_cap": 1, "secagg_metric_bounds": {"evaluation": {"accuracy": 1, "num_examples": 10000}}}' END::jsonb;
 END
 $$;
 COMMENT ON FUNCTION federated.without_record_keys(jsonb, jsonb) IS
-	'For a workload with record-level privacy: check a config against it (22023), and return the part that is resolved like any other config';
+	'With record-level privacy: check a config against it (22023), and return the part that is resolved like any other config';
 
 CREATE OR REPLACE FUNCTION federated.record_share(given jsonb, workload federated.workloads) RETURNS float8
 LANGUAGE plpgsql STABLE
@@ -255,11 +272,14 @@ LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
 DECLARE
-	plan jsonb := (workload.training -> 'privacy') - 'epsilon';
-	share CONSTANT float8 := federated.record_share(given, workload);
+	total CONSTANT float8 := workload.training #> '{privacy,epsilon}';
+	plan jsonb := coalesce((workload.training -> 'privacy') - 'epsilon', federated.chosen_terms(workload.training));
+	share CONSTANT float8 := CASE WHEN total IS NULL THEN federated.chosen_epsilon(given, plan, total_rounds)
+								  ELSE federated.record_share(given, workload) END;
 	-- Rounded up, so that a site's own accounting never exceeds the budget by a rounding error.
-	needed CONSTANT numeric := federated.short_bound(1.000001 * @extschema@.federated_noise_multiplier(share, (plan -> 'sampling_rate')::float8,
-		total_rounds * (plan -> 'steps')::bigint, (plan -> 'delta')::float8));
+	needed CONSTANT numeric := CASE WHEN total IS NOT NULL OR given ? 'epsilon_budget' THEN
+		federated.short_bound(1.000001 * @extschema@.federated_noise_multiplier(share, (plan -> 'sampling_rate')::float8,
+			total_rounds * (plan -> 'steps')::bigint, (plan -> 'delta')::float8)) END;
 	rounds integer := 0;
 BEGIN
 	plan := plan || jsonb_build_object('noise_multiplier', greatest(0.001, coalesce((given -> 'dp_sigma')::numeric, needed)));
@@ -269,9 +289,12 @@ BEGIN
 	END LOOP;
 	plan := plan || jsonb_build_object('rounds', rounds, 'epsilon_budget', CASE WHEN given ? 'dp_sigma' AND rounds > 0
 		THEN least(share, federated.short_bound(federated.record_epsilon(plan, rounds))::float8) ELSE share END);
-	IF rounds = 0 OR federated.workload_epsilon(workload.id, plan) > (workload.training #> '{privacy,epsilon}')::float8 THEN
+	IF rounds = 0 OR total IS NOT NULL AND federated.workload_epsilon(workload.id, plan) > total THEN
 		PERFORM federated.refuse_private('dp_sigma', plan -> 'noise_multiplier',
 			format('this is too little noise for epsilon %s. %s rounds need at least %s, which is the default', share, total_rounds, needed));
+	ELSIF total IS NULL AND NOT given ? 'price' THEN
+		-- The workload's price was meant for sessions in which sites report their rows.
+		resolved := resolved #- '{price,per_thousand_samples}' #- '{price,max_samples}';
 	ELSIF federated.price_part(resolved, 'per_thousand_samples') > 0 THEN
 		PERFORM federated.refuse_private('price', resolved -> 'price', 'sites do not reveal their number of rows; pay per_round');
 	END IF;
@@ -279,4 +302,4 @@ BEGIN
 END
 $$;
 COMMENT ON FUNCTION federated.with_record_plan(jsonb, jsonb, federated.workloads, integer) IS
-	'A resolved config with dp_record: the workload''s terms, the noise, and the rounds and epsilon that the session may spend';
+	'A resolved config with dp_record: the terms, the noise, and the rounds and epsilon that the session may spend';

@@ -198,7 +198,7 @@ AS $$
 BEGIN
 	IF island_id IS DISTINCT FROM federated.caller_island() AND NOT federated.caller_is('federated_admin') THEN
 		RETURN NULL;
-	ELSIF (SELECT w.training ? 'privacy' FROM federated.workloads w WHERE w.id = spent_by_workload.workload_id) THEN
+	ELSIF delta IS NULL THEN
 		RETURN federated.spent_on_records(workload_id, NULL, island_id);
 	END IF;
 	RETURN federated.compose_privacy(
@@ -209,7 +209,8 @@ BEGIN
 END
 $$;
 COMMENT ON FUNCTION federated.spent_by_workload(bigint, bigint, float8) IS
-	'What all sessions of a workload cost an Island, for the Island and administrators; else NULL';
+	'Return what a workload''s sessions cost an Island: those with participant-level privacy at this delta, or without'
+	' one those with record-level privacy. NULL unless the caller is that Island or an administrator';
 
 GRANT EXECUTE ON FUNCTION federated.spent_by_session(uuid), federated.spent_by_participant(uuid, bigint), federated.most_spent(uuid),
 	federated.lost_record_rounds(uuid)

@@ -80,7 +80,7 @@ CREATE TABLE federated.record_charges (
 	last_round	integer
 );
 CREATE INDEX ON federated.record_charges (workload_id);
-COMMENT ON TABLE federated.record_charges IS 'What each session has spent of its workload''s record-level epsilon';
+COMMENT ON TABLE federated.record_charges IS 'Rounds that each session with record-level privacy was charged';
 COMMENT ON COLUMN federated.record_charges.plan IS 'dp_record of the session''s config';
 COMMENT ON COLUMN federated.record_charges.rounds IS
 	'Training rounds in which an upload began, those reserved when the session was deleted, and those charged as lost';

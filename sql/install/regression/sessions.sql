@@ -16,7 +16,8 @@ DECLARE
 	exact CONSTANT jsonb := '{"algorithm": ["fed_avg"], "aggregation": ["mean"], "weighting": ["uniform"], "server_optimizer": ["fed_avg"],
 		"server_learning_rate": [1], "proximal_mu": [0], "update_encoding": ["f32", "uint32"], "download_encoding": ["f32"],
 		"participation_fraction": [1], "intermittent": [false], "secagg_sample_cap": [1], "publish": ["last"], "sample_cap": [], "norm_bound": [],
-		"dp_sigma": [], "dp_clip_norm": [], "epsilon_budget": [], "buffer_size": [], "grace": [], "train_turns": [], "target": [], "patience": []}';
+		"dp_sigma": [], "dp_mode": [], "dp_clip_norm": [], "epsilon_budget": [],
+		"buffer_size": [], "grace": [], "train_turns": [], "target": [], "patience": []}';
 BEGIN
 	IF NOT federated.is_regression(workload.id) OR jsonb_typeof(given) IS DISTINCT FROM 'object' THEN
 		RETURN given;

@@ -8,6 +8,11 @@ LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
 BEGIN
+	config := federated.with_default_dp_mode(config, workload);
+	-- Unlike the other defaults, this one does not apply to a session without noise.
+	IF workload.training @> '{"config": {"dp_mode": "record"}}' THEN
+		workload.training := workload.training #- '{config,dp_mode}';
+	END IF;
 	config := federated.with_validation_defaults(config, workload, total_rounds);
 	RETURN federated.with_recipe_defaults(federated.with_regression_defaults(config, workload), workload.training);
 END

@@ -26,7 +26,7 @@ BEGIN
 		WHEN 'evaluation' THEN resolved - '{price,budget}'::text[]
 		ELSE federated.price_session(resolved, given, workload) END;
 	resolved := federated.settle_secagg(resolved, given, workload);
-	IF workload.training ? 'privacy' THEN
+	IF federated.needs_record_plan(with_defaults, workload.training) THEN
 		resolved := federated.with_record_plan(resolved, with_defaults, workload, total_rounds);
 	END IF;
 	PERFORM federated.check_statistics(resolved, workload);
@@ -219,7 +219,7 @@ BEGIN
 					   FROM unnest(federated.consenting_islands(workload.id, federated.unready_islands(planned))) u (id)
 					   JOIN federated.islands i ON i.id = u.id, federated.missing_consent(planned, i.id) reason
 					   WHERE reason IS NOT NULL),
-		'spends_all', CASE WHEN federated.protects_records(planned.config)
+		'spends_all', CASE WHEN workload.training ? 'privacy'
 						   THEN federated.epsilon_left(workload) - (planned.config #> '{dp_record,epsilon_budget}')::float8 < 0.05 END,
 		'credits', federated.planned_credits(planned, participants),
 		'privacy', federated.planned_epsilon(planned, federated.with_recipe_defaults(config, workload.training), participants));

@@ -48,6 +48,10 @@ BEGIN
 		RETURN given;
 	ELSIF training ? 'privacy' THEN
 		RETURN defaults || given;
+	ELSIF federated.needs_record_plan(given, training) THEN
+		-- The workload's defaults were meant for sessions that evaluate every round and choose their own steps.
+		RETURN (defaults - federated.forbidden_defaults(defaults || '{"dp_sigma": 1}')
+				- '{evaluate_every,local_steps}'::text[]) || given;
 	END IF;
 	-- A recipe named "module:class" may report no loss. If it does report one, its workload's config says so.
 	IF training ->> 'recipe' NOT LIKE '%:%' AND NOT (defaults || given) ?| '{best_metric,best_goal,target}' THEN

@@ -12,8 +12,8 @@ BEGIN
 END
 $$;
 COMMENT ON FUNCTION federated.site_terms(bigint, bigint) IS
-	'Return the terms that an Island or its group has stated for a workload: share, sum_slots, validate_only and'
-	' evaluations_left';
+	'Return the terms that an Island or its group has stated for a workload: share, sum_slots, validate_only,'
+	' evaluations_left and epsilon_left';
 
 CREATE OR REPLACE FUNCTION federated.validates(session federated.sessions) RETURNS boolean
 LANGUAGE plpgsql IMMUTABLE
@@ -30,6 +30,8 @@ DECLARE
 BEGIN
 	IF session.kind <> 'evaluation' AND terms @> '{"validate_only": true}' THEN
 		RETURN 'has joined only to validate';
+	ELSIF federated.chooses_record_privacy(session.config) THEN
+		RETURN federated.missing_record_consent(session, island_id, terms);
 	ELSIF NOT federated.validates(session) THEN
 		RETURN NULL;
 	END IF;
@@ -84,7 +86,8 @@ DECLARE
 BEGIN
 	IF jsonb_typeof(given) IS DISTINCT FROM 'object' OR kind = 'training' THEN
 		RETURN given;
-	ELSIF workload.training ? 'privacy' OR given ? 'dp_sigma' OR workload.training -> 'config' ? 'dp_sigma' THEN
+	ELSIF federated.needs_record_plan(given, workload.training) OR given ? 'dp_sigma'
+		OR workload.training -> 'config' ? 'dp_sigma' THEN
 		PERFORM federated.refuse_private_validation();
 	END IF;
 	PERFORM federated.check_config_keys(given);

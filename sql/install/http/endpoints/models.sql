@@ -18,6 +18,11 @@ SELECT federated.define_endpoint('set_training', 'workload_id bigint, training j
 	PERFORM @extschema@.federated_set_training(workload_id, training);
 	RETURN (SELECT row_to_json(w) FROM federated_api.workloads w WHERE w.id = workload_id);$$);
 
+SELECT federated.define_endpoint('set_dp_mode', 'workload_id bigint, dp_mode text', 'json', 'VOLATILE', '{creator}',
+	'Make record the default dp_mode of a workload, or remove the default with null. Returns the workload', $$
+	PERFORM @extschema@.federated_set_dp_mode(workload_id, dp_mode);
+	RETURN (SELECT row_to_json(w) FROM federated_api.workloads w WHERE w.id = workload_id);$$);
+
 SELECT federated.define_endpoint('delete_workload', 'workload_id bigint, with_models boolean DEFAULT false', 'json', 'VOLATILE', '{creator}',
 	'Delete a workload that has no sessions. If it has model versions, with_models must be true', $$
 	RETURN @extschema@.federated_delete_workload(workload_id, with_models);$$);
