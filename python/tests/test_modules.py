@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import json
+import sys
+import types
 from collections.abc import Callable
 from pathlib import Path
 from typing import Any
@@ -34,6 +36,15 @@ class Tied(nn.Module):
     def forward(self, x: torch.Tensor) -> torch.Tensor:
         found: torch.Tensor = self.head(self.norm(self.embed(x)))
         return found
+
+
+def test_a_plain_module_imports_no_class_of_transformers(monkeypatch):
+    requested = []
+    lazy = types.ModuleType("transformers")
+    lazy.__getattr__ = requested.append
+    monkeypatch.setitem(sys.modules, "transformers", lazy)
+    adapt(nn.Linear(2, 2))
+    assert requested == []
 
 
 def test_tensors_that_rest_get_no_gradients() -> None:

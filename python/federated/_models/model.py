@@ -104,5 +104,8 @@ def some(names: list[str]) -> str:
 
 def is_a(value: object, module: str, name: str) -> bool:
     """Call isinstance() for a class of a library that may not be installed."""
+    # Transformers imports a class on first access, which takes seconds for Trainer.
+    if all(base.__name__ != name for base in type(value).__mro__):
+        return False
     cls = getattr(sys.modules.get(module), name, None)
     return cls is not None and isinstance(value, cls)
