@@ -26,6 +26,8 @@ LIBRARIES = (
     *("psycopg", "pyarrow", "safetensors.torch", "peft"),
     # The first optimizer would import it.
     "torch._dynamo",
+    # The first adapter would import it, and with it bitsandbytes and PyTorch's compiler.
+    "peft.tuners.lora.bnb",
     *(f"transformers.models.{name}.modeling_{name}" for name in ("bert", "dinov2", "llama")),
 )
 # The interpreter or these libraries read such variables only once.
