@@ -50,6 +50,9 @@ FROM unnest(ARRAY['{"price": {"per_round": 1}}', '{"budget": 5}', '{"price": {"p
 SELECT test.outcome('regress_other', format('SELECT federated_set_price(%s, ''{"per_round": 9}'')', :workload)), test.outcome('regress_a', format('SELECT federated_set_price(%s, NULL)', :workload));
 SELECT test.try('regress_creator', format('SELECT federated_set_price(%s, ''{"per_round": "much"}'')', :workload));
 SELECT test.run_as('regress_creator', format('SELECT federated_set_price(%s, ''{"per_round": 1.5}'')', :workload));
+-- with that price, the default budget pays the Islands that accept the workload, and at least min_participants
+SELECT c, federated_plan_session(:workload, 4, c::jsonb) -> 'config' -> 'budget' AS budget
+FROM unnest(ARRAY['{}', '{"min_participants": 10}', '{"budget": 5}', '{"max_participants": 2}']) c;
 
 -- So much for an update -----------------------------------------------------------------------------
 SELECT test.start('per round', :workload, 3, '{"max_participants": 3, "min_participants": 3}') AS sid \gset

@@ -6,6 +6,7 @@ CREATE TABLE federated.island_processes (
 	last_seen	timestamptz NOT NULL,
 	PRIMARY KEY (island_id, workload, client)
 ) WITH (fillfactor = 50);
+DROP FUNCTION IF EXISTS federated.price_session(jsonb, jsonb, federated.workloads);
 DROP FUNCTION IF EXISTS federated.uncounted_steps(federated.sessions, federated.workloads, federated.heartbeats);
 ALTER TABLE federated.consents ADD COLUMN privacy_unit text;
 ALTER TABLE federated.workloads ADD COLUMN dp_mode text;

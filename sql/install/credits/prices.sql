@@ -131,7 +131,22 @@ $$;
 COMMENT ON FUNCTION federated.check_budget(jsonb, jsonb) IS
 	'Refuse (22023) a priced session whose cost has no end, or whose budget does not pay its first round';
 
-CREATE OR REPLACE FUNCTION federated.price_session(config jsonb, given jsonb, workload federated.workloads)
+CREATE OR REPLACE FUNCTION federated.default_budget(config jsonb, workload_id bigint, total_rounds integer)
+RETURNS numeric
+LANGUAGE sql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+	SELECT least(1000000000, federated.credits(total_rounds * federated.round_cost(config,
+		federated.sample_size(config, greatest(count(*), (config -> 'min_participants')::bigint)))))
+	FROM federated.consents c
+	JOIN federated.effective_islands i ON i.id = c.island_id AND i.suspended_at IS NULL
+	WHERE c.workload_id = default_budget.workload_id
+$$;
+COMMENT ON FUNCTION federated.default_budget(jsonb, bigint, integer) IS
+	'Return the maximum cost of a session, in credits, with the Islands that accept its workload now';
+
+CREATE OR REPLACE FUNCTION federated.price_session(config jsonb, given jsonb, workload federated.workloads,
+												   total_rounds integer)
 RETURNS jsonb
 LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
@@ -139,6 +154,11 @@ AS $$
 BEGIN
 	IF NOT config ? 'price' AND workload.price IS NOT NULL THEN
 		config := config || jsonb_build_object('price', workload.price);
+		-- A request that does not mention credits must also work on a workload with a price.
+		IF NOT given ?| '{budget,max_participants}'
+			AND federated.round_cost(config, 1) < federated.round_cost(config, 2) THEN
+			config := config || jsonb_build_object('budget', federated.default_budget(config, workload.id, total_rounds));
+		END IF;
 	END IF;
 	PERFORM federated.check_private_price(config);
 	PERFORM federated.check_budget(given, config);
@@ -151,7 +171,7 @@ BEGIN
 	RETURN config;
 END
 $$;
-COMMENT ON FUNCTION federated.price_session(jsonb, jsonb, federated.workloads) IS
+COMMENT ON FUNCTION federated.price_session(jsonb, jsonb, federated.workloads, integer) IS
 	'A session''s config with the price that holds for it: its own, otherwise the workload''s';
 
 CREATE OR REPLACE FUNCTION @extschema@.federated_set_price(workload_id bigint, price jsonb) RETURNS void

@@ -24,7 +24,7 @@ BEGIN
 	-- Only training is paid for.
 	resolved := CASE federated.session_kind(total_rounds, config)
 		WHEN 'evaluation' THEN resolved - '{price,budget}'::text[]
-		ELSE federated.price_session(resolved, given, workload) END;
+		ELSE federated.price_session(resolved, given, workload, total_rounds) END;
 	resolved := federated.settle_secagg(resolved, given, workload);
 	IF federated.needs_record_plan(with_defaults, workload.training) THEN
 		resolved := federated.with_record_plan(resolved, with_defaults, workload, total_rounds);
