@@ -30,30 +30,57 @@ write_fed() {
 		>"$1/login.log" 2>&1 || die "$(<"$1/login.log")"
 }
 
+# print_post TEXT PATH BODY: a curl command, on one line so that it is easy to copy.
+print_post() {
+	printf "\n%s\n  curl --noproxy '*' %s -H @%s --json '%s'\n" \
+		"$1" "http://127.0.0.1:$loopback_port/api/v1/federated/$2" "$work/creator/header" "$3"
+}
+
+# print_start TEXT NAME WORKLOAD_ID CONFIG
+print_start() {
+	print_post "$1" sessions "{\"name\": \"$2\", \"base_workload_id\": $3, \"total_rounds\": 10, \"config\": $4}"
+}
+
+# print_digits_requests VERSION: the documented request, its variants, and a rollback to this version.
+print_digits_requests() {
+	local usual="\"local_epochs\": 3, \"learning_rate\": 0.001, \"batch_size\": 32, \"min_participants\": $islands"
+	local average="\"algorithm\": \"fed_avg\", $usual"
+	local bounds='"secagg_metric_bounds": {"evaluation": {"accuracy": 1, "loss": 10, "num_examples": 200}}'
+	print_start "Improve this model. The Islands earn credits for their rounds and samples, and you pay:" \
+		Fine-tune 1 "{$average}"
+	print_post "When that session has ended, roll back to version $1, so that the next one starts from the same model:" \
+		rpc/rollback "{\"workload_id\": 1, \"version\": $1}"
+	print_start "The same with FedProx, which limits how far Islands with different data drift apart:" \
+		FedProx 1 "{\"algorithm\": \"fed_prox\", $usual}"
+	if [ "$islands" -ge 3 ]; then
+		print_start "The same with secure aggregation. The coordinator sees only sums, also of the metrics:" \
+			"Secure aggregation" 1 "{$average, \"secure_aggregation\": true, $bounds}"
+	fi
+}
+
 # show_dashboard SESSION: the token is printed because it is of no use once the temporary server is gone.
 show_dashboard() {
-	local url=http://127.0.0.1:$loopback_port home=$work/creator body
-	body='{"name": "Second try", "base_workload_id": 1, "total_rounds": 10, "config": {"algorithm": "fed_avg",'
-	body+=" \"local_epochs\": 3, \"learning_rate\": 0.1, \"batch_size\": 32, \"min_participants\": $islands}}"
+	local home=$work/creator link
 	(
 		umask 077
 		superuser "$work" sql -c "SELECT federated_issue_token('demo_creator', 'admin')" >"$home/admin-token"
 		printf 'Authorization: Bearer %s\n' "$(<"$home/admin-token")" >"$home/header"
 	)
 	write_fed "$home"
+	link=http://127.0.0.1:$loopback_port/training/#token=$(<"$home/admin-token")
+	printf '\nOpen the dashboard. This link signs you in:\n  %s\n\n' "$link"
+	as_creator "$fed" session watch "$1" | one_line_per_round || true
+	if [ "$example" = digits ]; then
+		print_digits_requests "$(sql -c "SELECT version FROM federated.versions WHERE current AND workload_id = 1")"
+	else
+		print_start "Start another session over HTTP:" "Second try" 1 "$config"
+	fi
 	cat <<-TXT
-
-		Open the dashboard. This link signs you in:
-		  $url/training/#token=$(<"$home/admin-token")
-
-		Start another session over HTTP:
-		  curl --noproxy '*' $url/api/v1/federated/sessions -H @$home/header --json '$body'
 
 		To run the commands that the dashboard shows, first run this in their terminal:
 		  export PATH=$home/bin:\$PATH
 
 		Ctrl-C ends the demo and deletes its data.
 	TXT
-	as_creator "$fed" session watch "$1" | one_line_per_round || true
 	while sleep 1; do :; done
 }

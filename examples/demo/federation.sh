@@ -6,7 +6,7 @@
 # Under DIR: server/ (cluster.sh), http/ (http.sh), examples/ (copied to where the
 # Islands' user can read them), islands/NAME/{data.npz,pgpass or token,state,log,pid}, creator/{pgpass,token},
 # viewer/token. Globals used: python, fed, http and those of presets.sh or custom-model.sh. Not needed: poll, the seconds between
-# two looks for a task over HTTPS; wrapper, a program that runs the trainer of an example.
+# two looks for a task over HTTPS; wrapper, a program that runs the trainer of an example; optimizer, that trainer's.
 
 database=federated
 
@@ -31,6 +31,15 @@ superuser() {
 	local dir=$1
 	shift
 	(cluster_use "$dir/server" "$database" && "$@")
+}
+
+# set_price DIR: the workload's sessions pay for rounds and samples, and their creator gets credits to pay with.
+set_price() {
+	superuser "$1" sql -v workload="$workload" >/dev/null <<-'SQL'
+		SELECT federated_grant_credits('demo_creator', 10000, 'for the demo'),
+			federated_set_price(federated_find_workload(:'workload'),
+				'{"per_round": 1, "per_thousand_samples": 2, "max_samples": 1500}');
+	SQL
 }
 
 role_of() { printf '%s\n' "${1//-/_}"; }
@@ -120,12 +129,14 @@ exchange_identities() {
 start_island() {
 	local home=$1/islands/$2 script=train.py as=exec_unprivileged directory=/ trainer run
 	if [ -z "$example" ]; then
-		as=exec directory=$own_directory trainer=$own_trainer
+		as=exec directory=$own_directory trainer=(--train "$own_trainer")
 	else
 		if [ "$net" = cnn ]; then script=train_torch.py; fi
-		trainer="$python ${wrapper:-} $1/examples/$example/$script --data $home/data.npz"
+		script="$1/examples/$example/$script --data $home/data.npz --optimizer ${optimizer:-sgd}"
+		trainer=(--worker "$python $script --worker")
+		if [ -n "${wrapper:-}" ]; then trainer=(--train "$python $wrapper $script"); fi
 	fi
-	run=("$as" setsid "$fed" island run --host-id "$2" --accept "$workload${3:+:$3}" --train "$trainer"
+	run=("$as" setsid "$fed" island run --host-id "$2" --accept "$workload${3:+:$3}" "${trainer[@]}"
 		--state-dir "$home/state" --journal "$home/journal")
 	if [ -e "$home/trust" ]; then run+=(--identity "$home/identity" --trust "$home/trust"); fi
 	(

@@ -19,7 +19,8 @@ list_versions() {
 		)
 		SELECT m.trained, v.version, coalesce(m.updates, '-'),
 			coalesce((SELECT string_agg(key || ' ' || round(value::numeric, 4), '  ' ORDER BY key)
-				FROM json_each_text(CASE json_typeof(e.evaluation) WHEN 'object' THEN e.evaluation END)), '-')
+				FROM json_each_text(CASE json_typeof(e.evaluation) WHEN 'object' THEN e.evaluation END)
+				WHERE key <> 'num_examples'), '-')
 		FROM model m
 		JOIN federated.versions v ON v.version_id = m.id AND v.status = ANY ('{$1}')
 		LEFT JOIN round e ON e.base_id = m.id
@@ -79,6 +80,15 @@ print_comparison() {
 	print_bar "all data in one place" "$3"
 	awk -v together="$1" -v alone="$2" 'BEGIN {
 		printf "Together the Islands reach %.1f%% without sharing their data. Alone they reach %.1f%% on average.\n", 100 * together, 100 * alone }'
+}
+
+# print_credits: what the Islands earned in the session, if it had a price.
+print_credits() {
+	sql <<-SQL
+		SELECT format('You paid %s credits for rounds and samples: %s.', trim_scale(sum(credits)),
+			string_agg(trim_scale(credits) || ' to ' || host_id, ', ' ORDER BY host_id))
+		FROM federated_api.earnings WHERE session_id = '$session' HAVING count(*) > 0
+	SQL
 }
 
 print_next() { printf '\nNext, %s\n\n' "$1"; }

@@ -12,6 +12,8 @@ from torch.nn import functional
 
 torch.set_num_threads(1)  # several Islands share this machine, and one thread repeats exactly
 
+OPTIMIZERS = {"sgd": torch.optim.SGD, "adam": torch.optim.Adam}
+
 
 class Digits(nn.Module):
     """Two 3x3 convolutions, one 2x2 pooling, one linear layer: 9,930 parameters."""
@@ -53,7 +55,7 @@ def initial(seed):
 
 
 def train(weights, images, labels, hyper, rng):
-    """Train from `weights` by mini-batch SGD; return the weights and the last epoch's mean loss.
+    """Train from `weights` by mini-batch SGD or Adam; return the weights and the last epoch's mean loss.
 
     FedProx adds (mu / 2) ||w - w_global||^2 to the loss, SCAFFOLD and FedDyn the product of the weights
     and hyper.correction; the loss returned is without these. `rng` (numpy) draws the order of the images
@@ -61,7 +63,7 @@ def train(weights, images, labels, hyper, rng):
     """
     model = to_model(weights)
     received = [value.detach().clone() for value in model.parameters()]
-    optimizer = torch.optim.SGD(model.parameters(), lr=hyper.learning_rate)
+    optimizer = OPTIMIZERS[hyper.optimizer](model.parameters(), lr=hyper.learning_rate)
     losses = []
     for _ in range(hyper.local_epochs):
         order = rng.permutation(len(labels))

@@ -9,6 +9,7 @@ output.bias (10,).
 import numpy as np
 
 HIDDEN = 64
+OPTIMIZERS = ("sgd", "adam")
 
 
 def initial(seed):
@@ -52,8 +53,22 @@ def gradients(weights, images, labels):
     }, loss
 
 
+class Adam:
+    """Adam (Kingma and Ba 2015) for one tensor, with PyTorch's defaults."""
+
+    def __init__(self):
+        self.steps, self.mean, self.square = 0, 0, 0
+
+    def direction(self, gradient):
+        """Return the next step, before it is scaled by the learning rate."""
+        self.steps += 1
+        self.mean = 0.9 * self.mean + 0.1 * gradient
+        self.square = 0.999 * self.square + 0.001 * gradient**2
+        return self.mean / (1 - 0.9**self.steps) / (np.sqrt(self.square / (1 - 0.999**self.steps)) + 1e-8)
+
+
 def train(weights, images, labels, hyper, rng):
-    """Train a copy of `weights` by mini-batch SGD; return it and the last epoch's mean loss.
+    """Train a copy of `weights` by mini-batch SGD or Adam; return it and the last epoch's mean loss.
 
     FedProx: hyper.proximal_mu adds (mu / 2) ||w - w_global||^2 to the loss, where w_global are the
     weights as received, that is mu (w - w_global) to every gradient. SCAFFOLD and FedDyn add
@@ -62,6 +77,7 @@ def train(weights, images, labels, hyper, rng):
     """
     current = {name: value.copy() for name, value in weights.items()}
     rate, mu = np.float32(hyper.learning_rate), np.float32(hyper.proximal_mu)
+    adam = {name: Adam() for name in weights}
     losses = []
     for _ in range(hyper.local_epochs):
         order = rng.permutation(len(labels))
@@ -74,7 +90,8 @@ def train(weights, images, labels, hyper, rng):
             slopes, loss = gradients(current, pixels, labels[batch])
             losses.append(loss)
             for name, value in current.items():
-                value -= rate * (slopes[name] + mu * (value - weights[name]) + (hyper.correction or {}).get(name, 0))
+                gradient = slopes[name] + mu * (value - weights[name]) + (hyper.correction or {}).get(name, 0)
+                value -= rate * (adam[name].direction(gradient) if hyper.optimizer == "adam" else gradient)
     return current, float(np.mean(losses)) if losses else 0.0
 
 

@@ -96,6 +96,12 @@ class Network(unittest.TestCase):
             expected = 0.1 * 0.5 * (steps[0.0, 1][name] - value)
             np.testing.assert_allclose(pull, expected, atol=1e-6)
 
+    def test_adam_matches_its_closed_form(self):
+        """The first step is the gradient's sign. After g and -g, the mean is -g / 19 and the square is g²."""
+        adam, gradient = mlp.Adam(), np.array([3.0, -0.02])
+        np.testing.assert_allclose(adam.direction(gradient), [1, -1], rtol=1e-5)
+        np.testing.assert_allclose(adam.direction(-gradient), [-1 / 19, 1 / 19], rtol=1e-5)
+
 
 class Contract(unittest.TestCase):
     """The trainer's files."""

@@ -7,6 +7,7 @@ zero, so that nothing but data and noise is in it.
 import numpy as np
 
 FEATURES = 30
+OPTIMIZERS = ("sgd",)
 
 
 def initial(seed):

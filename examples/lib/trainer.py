@@ -5,6 +5,7 @@ Environment in: FED_MODEL (safetensors), FED_TASK (JSON: round, config), FED_HOS
 Files out: FED_UPDATE (safetensors of the trained weights), FED_RESULT (JSON: num_samples, metrics).
 The received model is evaluated on the Island's own validation data first, then trained on; a task
 of kind "evaluate" stops after the evaluation. The same task gives the same bytes again.
+With --worker, one process serves all tasks of `fed island run --worker`.
 """
 
 import argparse
@@ -12,6 +13,7 @@ import dataclasses
 import json
 import math
 import os
+import sys
 import zlib
 
 import numpy as np
@@ -30,6 +32,7 @@ class Hyper:
     input_noise: float = 0.0
     # by name of the tensor: what to add to its gradients; None: nothing
     correction: dict | None = None
+    optimizer: str = "sgd"
 
     @classmethod
     def from_config(cls, config):
@@ -52,7 +55,7 @@ def checked(metrics):
     return metrics
 
 
-def run(network, data_path, environ):
+def run(network, data_path, environ, optimizer="sgd"):
     """Do the task that `environ` describes with the Island's data file; return the result."""
     with open(environ["FED_TASK"], encoding="utf-8") as file:
         task = json.load(file)
@@ -61,12 +64,13 @@ def run(network, data_path, environ):
     held = data["validation_inputs"], data["validation_labels"]
     result = {"num_samples": len(held[1])}
     if task.get("evaluate", True):
-        result["evaluation"] = checked(network.evaluate(weights, *held))
+        result["evaluation"] = checked({**network.evaluate(weights, *held), "num_examples": len(held[1])})
     if task["kind"] == "train":
         inputs, labels = data["train_inputs"], data["train_labels"]
-        hyper = Hyper.from_config(task["config"])
-        if "FED_CORRECTION" in environ:
-            hyper = dataclasses.replace(hyper, correction=safetensors_io.read(environ["FED_CORRECTION"]))
+        hyper = Hyper.from_config({"optimizer": optimizer, **task["config"]})
+        if "FED_CORRECTION" in environ:  # the corrections of SCAFFOLD and FedDyn assume plain SGD
+            correction = safetensors_io.read(environ["FED_CORRECTION"])
+            hyper = dataclasses.replace(hyper, correction=correction, optimizer="sgd")
         rng = task_rng(task, environ["FED_HOST_ID"])
         trained, loss = network.train(weights, inputs, labels, hyper, rng)
         steps = hyper.local_epochs * math.ceil(len(labels) / hyper.batch_size)  # FedNova and SCAFFOLD ask for them
@@ -78,8 +82,15 @@ def run(network, data_path, environ):
 
 
 def main(network):
-    """Command line of a trainer: one option, the Island's own data file."""
+    """Do the task of `fed island run --train`, or all tasks of `fed island run --worker`."""
     parser = argparse.ArgumentParser(description="Train one round for `fed island run --train`.")
     parser.add_argument("--data", required=True, help="the Island's .npz file, made by data.py of its example")
+    parser.add_argument("--optimizer", choices=network.OPTIMIZERS, default="sgd", help="local optimizer (default sgd)")
+    parser.add_argument("--worker", action="store_true", help="read tasks from the standard input until it closes")
     options = parser.parse_args()
-    print(json.dumps(run(network, options.data, os.environ)))
+    if not options.worker:
+        print(json.dumps(run(network, options.data, os.environ, options.optimizer)))
+        return
+    for line in sys.stdin:
+        run(network, options.data, json.loads(line), options.optimizer)
+        print(json.dumps({"fed": "done"}), flush=True)

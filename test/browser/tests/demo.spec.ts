@@ -1,19 +1,43 @@
-// Runs scripts/demo --dashboard without a network. The demo has a federation of its own.
+// Runs scripts/demo --dashboard without a network, and checks each promise of the service with the commands that it
+// prints. The demo has a federation of its own.
 import { execFileSync, spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
-import { existsSync, mkdirSync, readdirSync } from 'node:fs';
+import { existsSync, mkdirSync, readdirSync, readFileSync } from 'node:fs';
 import { expect, test } from '@playwright/test';
+import { card, cards, roundsBar, sessionPath, statusIn } from '../support/page';
 
 test.use({ ignoreHTTPSErrors: false });
 
-test('the demo’s link signs in, its commands work as printed, and Ctrl-C leaves nothing', async ({ page }, info) => {
+interface Session {
+  id: string;
+  name: string;
+  status: string;
+  config: Record<string, unknown>;
+  participants: { host_id: string; status: string; rounds_completed: number; total_samples: number }[];
+  current_round: number;
+  finished_at: string | null;
+  result_version: number;
+  outcome: { became_current: boolean; before: number; after: number };
+}
+interface Contribution {
+  host_id: string;
+  weight: number;
+  norm: number | null;
+}
+
+const SAMPLES = { 'island-a': 392, 'island-b': 457, 'island-c': 444 };
+const ISLANDS = Object.keys(SAMPLES);
+const ALL_SAMPLES = 1293;
+
+test('the demo keeps the promises of the service, and Ctrl-C leaves nothing', async ({ page }, info) => {
+  test.setTimeout(1_800_000);
   const cwd = info.outputPath('home');
   mkdirSync(cwd, { recursive: true });
   const offline = { POSTGREST: '', FEDERATED_POSTGREST_MIRROR: 'http://127.0.0.1:1', no_proxy: '*' };
   const env = { ...process.env, ...offline, XDG_CACHE_HOME: cwd, XDG_CONFIG_HOME: cwd };
   const shell = (command: string) => execFileSync('sh', ['-ec', command], { cwd, env, encoding: 'utf8' });
   // The demo leads a process group, as on a terminal. setpriv ends it if this process is killed.
-  const command = ['../../scripts/demo', '--dashboard', '--rounds', '1', '--islands', '2'];
+  const command = ['../../scripts/demo', '--dashboard'];
   const demo = spawn('setpriv', ['--pdeathsig', 'TERM', ...command], { env, detached: true });
   const exited = once(demo, 'exit');
   let output = '';
@@ -22,27 +46,144 @@ test('the demo’s link signs in, its commands work as printed, and Ctrl-C leave
     expect(output).toMatch(pattern);
     return pattern.exec(output)![0];
   };
+  const curl = (word: string) => printed(new RegExp(`curl --noproxy .*${word}.*`));
+  const post = (line: string) => JSON.parse(shell(`${line} --silent --fail-with-body`)) as Session;
+  const folder = () => printed(/\/\S*federated-demo-\w+/);
+  const origin = () => printed(/http:\/\/127\.0\.0\.1:\d+(?=\/training)/);
+  const get = async <T>(path: string): Promise<T> => {
+    const headers = { Authorization: `Bearer ${printed(/(?<=#token=)\S+/)}` };
+    const response = await page.request.get(`${origin()}/api/v1/federated/${path}`, { headers });
+    await expect(response).toBeOK();
+    return (await response.json()) as T;
+  };
+  const finished = async ({ id }: { id: string }): Promise<Session> => {
+    const status = async () => (await get<Session[]>(`sessions?id=eq.${id}&select=finished_at`))[0]!.finished_at;
+    await expect.poll(status, { timeout: 0, intervals: [2000] }).not.toBeNull();
+    return get<Session>(`sessions/${id}`);
+  };
+  const firstRound = ({ id }: Session) => get<Contribution[]>(`sessions/${id}/contributions?round=eq.1&order=host_id`);
+  const current = async () => (await get<{ version: number }[]>('workloads/1/versions?current=is.true'))[0]!.version;
+  const balance = async () => (await get<{ credits: number }[]>('balances?holder=eq.demo_creator'))[0]!.credits;
+  const expectGain = ({ status, outcome }: Session) => {
+    expect([status, outcome.became_current]).toEqual(['completed', true]);
+    expect(outcome.after).toBeGreaterThan(Math.max(0.8, outcome.before + 0.2));
+  };
+
   try {
-    await expect.poll(() => output.includes('completed') || demo.exitCode !== null, { timeout: 0 }).toBe(true);
+    await expect.poll(() => output.includes('Ctrl-C ends') || demo.exitCode !== null, { timeout: 0 }).toBe(true);
     if (!shell('command -v postgrest || true')) printed(/stand-in for it is used instead, on loopback only/);
-    await page.goto(printed(/http:\/\/127\.0\.0\.1:\d+\/training\/#token=\S+/));
-    await expect(page.getByRole('button', { name: 'Sign out' })).toBeVisible();
+    const [base, before] = [await current(), await balance()];
 
-    shell(`${printed(/curl --noproxy .*/)} --silent --fail-with-body`);
-    await page.reload();
-    await expect(page.getByRole('link', { name: 'Second try' })).toBeVisible();
+    const plain = await test.step('the README’s POST finds the Islands and improves the model', async () => {
+      const body = (text: string): unknown => JSON.parse(/'(\{\s*"name": "Fine-tune"[^']*)'/.exec(text)![1]!);
+      expect(body(curl('Fine-tune'))).toEqual(body(readFileSync('../../README.md', 'utf8')));
+      const session = await finished(post(curl('Fine-tune')));
+      expectGain(session);
+      return session;
+    });
 
-    await page.goto(new URL('/training/workloads/1/versions/1', page.url()).href);
-    const shown = page.getByRole('region', { name: 'Export the weights' });
-    await expect(shown).toContainText('--url https://');
-    shell(`${printed(/export PATH=.*/)}\n${await shown.innerText()}`);
+    await test.step('GET shows the session and each participant', () => {
+      const participants = Object.entries(SAMPLES).map(([host_id, samples]) => ({
+        host_id,
+        status: 'completed',
+        rounds_completed: 10,
+        total_samples: samples,
+      }));
+      expect(plain).toMatchObject({ name: 'Fine-tune', current_round: 10, total_rounds: 10, participants });
+    });
+
+    await test.step('FedAvg weights each Island by its data size', async () => {
+      const weights = (await firstRound(plain)).map(({ weight }) => weight);
+      expect(weights).toEqual(Object.values(SAMPLES).map((samples) => expect.closeTo(samples / ALL_SAMPLES, 6)));
+    });
+
+    await test.step('Islands earn credits for rounds and samples, and the creator pays', async () => {
+      const earnings = await get<{ credits: number }[]>(`earnings?session_id=eq.${plain.id}&order=host_id`);
+      const expected = Object.values(SAMPLES).map((samples) => expect.closeTo(10 * (1 + (2 * samples) / 1000), 6));
+      expect(earnings.map(({ credits }) => credits)).toEqual(expected);
+      expect(before - (await balance())).toBeCloseTo(10 * (3 + (2 * ALL_SAMPLES) / 1000), 6);
+    });
+
+    await test.step('the link signs in, and the dashboard has a card per participant', async () => {
+      await page.goto(printed(/http:\/\/127\.0\.0\.1:\d+\/training\/#token=\S+/));
+      await expect(page.getByRole('button', { name: 'Sign out' })).toBeVisible();
+      await page.goto(origin() + sessionPath(plain.id));
+      await expect(cards(page)).toHaveCount(3);
+      for (const host of ISLANDS) await expect(card(page, host)).toContainText('10 rounds');
+
+      await page.goto(`${origin()}/training/workloads/1/versions/1`);
+      const shown = page.getByRole('region', { name: 'Export the weights' });
+      await expect(shown).toContainText('--url https://');
+      shell(`${printed(/export PATH=.*/)}\n${await shown.innerText()}`);
+      await page.goto('about:blank');
+    });
+
+    await test.step('the result is a Cargo with its lineage, and can be rolled back', async () => {
+      const cargo = { version: plain.result_version, current: true, base_version: base, rounds: 10 };
+      expect(await get(`cargos?session_id=eq.${plain.id}`)).toMatchObject([{ ...cargo, participants: 3 }]);
+      post(curl('rollback'));
+      expect(await current()).toBe(base);
+    });
+
+    await test.step('FedProx keeps each Island closer to the same base', async () => {
+      const proximal = await finished(post(curl('fed_prox')));
+      expectGain(proximal);
+      const [near, far] = [await firstRound(proximal), await firstRound(plain)];
+      for (const index of ISLANDS.keys()) expect(near[index]!.norm).toBeLessThan(far[index]!.norm!);
+    });
+
+    await test.step('secure aggregation learns as much, and hides each update', async () => {
+      post(curl('rollback'));
+      const secure = await finished(post(curl('secure_aggregation')));
+      expectGain(secure);
+      expect(secure.config).toMatchObject({ secagg_mode: 'active', update_encoding: 'uint32' });
+      expect((await firstRound(secure)).filter(({ norm }) => norm !== null)).toEqual([]);
+    });
+
+    // This session outlasts the test, so the Islands are lost in the middle of it.
+    const endless = '"total_rounds": 500, "config": {"heartbeat_timeout": 15, ';
+    const { id } = post(curl('Fine-tune').replace('"total_rounds": 10, "config": {', endless));
+    const running = () => get<Session>(`sessions/${id}`);
+    const kill = (host: string) => shell(`kill -9 $(cat ${folder()}/islands/${host}.pid)`);
+    await expect.poll(async () => (await running()).status).toBe('training');
+    kill('island-c');
+
+    await test.step('the coordinator accepts only weight deltas', async () => {
+      const token = { Authorization: `Bearer ${readFileSync(`${folder()}/islands/island-c/token`, 'utf8').trim()}` };
+      const rpc = `${origin()}/api/v1/federated/rpc`;
+      await expect(async () => {
+        const task = await page.request.post(`${rpc}/next_task`, { headers: token, data: {} });
+        const { round_id } = (await task.json()) as { round_id: number };
+        const update = { 'X-Federated-Round': String(round_id), 'X-Federated-Samples': '1' };
+        const headers = { ...token, ...update, 'Content-Type': 'application/octet-stream' };
+        const response = await page.request.post(`${rpc}/submit_update`, { headers, data: 'age,died\n71,yes\n' });
+        expect(await response.json()).toMatchObject({ status: 'rejected', reason: 'wrong_length' });
+      }).toPass({ timeout: 120_000 });
+    });
+
+    await test.step('a session survives the loss of one Island of three', async () => {
+      await expect.poll(async () => (await running()).participants[2]!.status).toBe('dropped');
+      const round = (await running()).current_round;
+      await expect.poll(async () => (await running()).current_round).toBeGreaterThan(round + 1);
+    });
+
+    await test.step('the dashboard shows the progress and the loss', async () => {
+      await page.goto(origin() + sessionPath(id));
+      await expect(roundsBar(page)).toHaveAttribute('max', '500');
+      await expect(statusIn(card(page, 'island-c'))).toHaveText('Dropped out');
+      await page.goto('about:blank');
+    });
+
+    await test.step('it fails when more than half have dropped out', async () => {
+      kill('island-b');
+      expect(await finished({ id })).toMatchObject({ status: 'failed', reason_details: [{ code: 'dropped_out' }] });
+    });
   } finally {
     if (demo.exitCode === null) process.kill(-demo.pid!, 'SIGINT');
     await exited;
   }
   expect(demo.exitCode, output).toBe(130);
   expect(readdirSync(cwd)).toEqual(['digits-1.safetensors']);
-  const folder = printed(/\/\S*federated-demo-\w+/);
-  await expect.poll(() => spawnSync('pgrep', ['-af', folder], { encoding: 'utf8' }).stdout).toBe('');
-  expect(existsSync(folder)).toBe(false);
+  await expect.poll(() => spawnSync('pgrep', ['-af', folder()], { encoding: 'utf8' }).stdout).toBe('');
+  expect(existsSync(folder())).toBe(false);
 });

@@ -8,6 +8,8 @@ accuracy_of() { sed -n 's/^demo: .* accuracy=\([0-9.]*\) .*/\1/p' "$1"; }
 check_demo_output() {
 	! grep '[{}]' "$1" || die "the demo prints JSON"
 	[ "$(grep -c ' alone  .*%' "$1")" = 3 ] && grep -q '^Together the Islands reach 9' "$1" || die "the comparison is missing"
+	# Ten rounds of three updates, and 1,293 images a round.
+	grep -q '^You paid 55.86 credits' "$1" || die "the payment is missing"
 	grep -q '^Next, ' "$1" || die "the next step is missing"
 	tail -n 1 "$1" | grep -qE '^demo: status=completed rounds=10/10 islands=3 accuracy=\S+ central=\S+ alone=\S+ seconds=\S+ model=\S+$' ||
 		die "the last line is not the documented one"
@@ -65,7 +67,7 @@ post_as_in_readme() {
 	no_proxy='*' bash -ec "$("$top/test/docs/commands" "$top/README.md" /api/v1/federated/sessions)" | /usr/bin/python3 -c '
 import json, sys
 session = json.load(sys.stdin)
-assert (session["name"], session["status"], session["total_rounds"]) == ("Second try", "recruiting", 10), session
+assert (session["name"], session["status"], session["total_rounds"]) == ("Fine-tune", "recruiting", 10), session
 print(json.dumps(session)[:400])'
 }
 
