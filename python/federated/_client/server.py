@@ -191,6 +191,7 @@ class Server(Aliased):
             base: The base model: a name on the Hugging Face Hub, or a folder.
             revision: The branch, tag or commit of the base model on the Hub.
             config: Defaults for the config of the workload's sessions. They override the recipe's defaults.
+                `{"dp_mode": "record"}` applies only to sessions that set `dp_sigma` or `epsilon_budget`.
             epsilon: Turns on record-level differential privacy, with this total over all sessions. It protects each
                 row, or with the option `group` each person.
             privacy: With `epsilon`, other values for `delta`, `sampling_rate`, `steps`, `learning_rate` or `clip_norm`.
@@ -232,6 +233,9 @@ class Server(Aliased):
         if unknown := sorted(training["config"].keys() - set(allowed)):
             hint = "".join(f'. Did you mean "{key}"?' for key in difflib.get_close_matches(unknown[0], allowed, 1))
             raise FederatedError(f'unknown config key "{unknown[0]}"; valid keys: {", ".join(allowed)}{hint}')
+        if training["config"].get("dp_mode") == "record" and not ready.privacy:
+            # An older coordinator would store this default, and then refuse every session.
+            self._way.require("0.7.0", "the default dp_mode=record")
         if ready.privacy and "local_steps" in training["config"]:
             raise FederatedError("local_steps cannot be used with epsilon, whose accounting fixes the steps of a round")
         if ready.is_built_in and self._on_creation_notes:
