@@ -84,7 +84,10 @@ def test_a_command_names_the_coordinator_that_it_needs(server, monkeypatch, caps
     for recipe, more in refused:
         with pytest.raises(FederatedError, match=needs):
             server.create("too-new", recipe, **TABLE, **more)
-    with pytest.raises(FederatedError, match="needs version 0.7.0"), pytest.warns(UserWarning, match="gets revision 2"):
+    with (
+        pytest.raises(FederatedError, match="dp_mode=record needs"),
+        pytest.warns(UserWarning, match="gets revision 2"),
+    ):
         server.create("too-new", "table", **TABLE, config={"dp_mode": "record"})
     assert not server._way.rows("workloads", name="too-new")
     for words in (["validate", "on-0-4", "--folds", "3"], ["report", "on-0-4", str(tmp_path / "report.html")]):
