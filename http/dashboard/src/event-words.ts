@@ -11,7 +11,7 @@ export const AMOUNTS = [
   'seconds_paused', 'shared', 'summed', 't', 'to', 'total_rounds', 'updates', 'upper_round', 'version', 'without_turn',
 ] as const;
 
-type Word = 'holder' | 'host_id' | 'kind' | 'message' | 'problem' | 'reason' | 'replaced' | 'secagg_state' | 'state' | 'tag' | 'workload';
+type Word = 'dp_mode' | 'holder' | 'host_id' | 'kind' | 'message' | 'problem' | 'reason' | 'replaced' | 'secagg_state' | 'state' | 'tag' | 'workload';
 
 // As the server wrote it: an event has those of its kind.
 type Detail = Partial<Record<(typeof AMOUNTS)[number], number | null>> &
