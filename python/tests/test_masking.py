@@ -5,6 +5,7 @@ import lzma
 import os
 import re
 import time
+from collections import Counter
 from pathlib import Path
 from random import Random
 from types import SimpleNamespace
@@ -15,6 +16,7 @@ from tickets import csv_rows, exchange, read, said, site_recipe, write_tickets
 
 from federated._data.identifiers import Detector
 from federated.recipes import recipe_of, with_privacy
+from federated.recipes.chat.mail import stripped
 from federated.recipes.chat.masking import masked
 from federated.recipes.loop import train_round
 from federated.recipes.privacy import PrivateTrainer
@@ -78,6 +80,101 @@ def test_dates_amounts_and_genes_stay():
     assert masked_texts(text, text) == [text, text]
 
 
+@pytest.mark.parametrize("is_sparing", [False, True])
+def test_a_named_password_or_pin_is_replaced(is_sparing):
+    for text in (
+        "Your password is <tulipbadger> and your PIN is <2024>.",
+        "Password: <Tulip!Badger>",
+        "**Password:** <otterfield>",
+        "I have reset your PIN. It is now <7294>.",
+        "Your PIN is ready. Please enter <7294> at the machine.",
+        "Your PIN for the card ending in <4417> is <seven two nine four>.",
+        "I reset the password. The new one is <marmot>, please change it.",
+        "Your temporary password is <correct horse battery staple>.",
+        "The password for your account is <sunshine>.",
+        "I changed your password to <otterfield>.",
+        "Use <otterfield> as your password.",
+        "Log in with password <otterfield>.",
+        '{"password": "<the blue cat>"}',
+        "Ihr Passwort lautet <tulpendachs>.",
+        "您的密码是<7294>。",
+        "What is my PIN?|Sure. It's <7294>.",
+        "What is my password?|<tulipbadger>",
+    ):
+        question, _, answer = text.rpartition("|")
+        found = masked_texts(question, re.sub("[<>]", "", answer), is_sparing=is_sparing)[1]
+        assert found == re.sub("<.*?>", "[CODE]", answer)
+
+
+def test_a_password_is_found_by_its_key_and_wherever_it_recurs():
+    call = {"function": {"name": "set", "arguments": {"new_password": "my otter", "amount": 12500}}}
+    talk = [said("user", "Q"), said("assistant", "Try My Otter.", tool_calls=[call])]
+    answer = masked(talk, Detector(is_sparing=True), Random(0))[1]
+    assert answer["tool_calls"][0]["function"]["arguments"] == {"new_password": "[CODE]", "amount": 12500}
+    assert answer["content"] == "Try [CODE]."
+
+
+def test_sentences_about_passwords_stay():
+    for text in (
+        "Your password is incorrect.",
+        "Your password is case-sensitive, and your password is stored in encrypted form.",
+        "Reset your password. It is quick and easy.",
+        "You must reset your password to continue.",
+        "I have reset your password to protect your account.",
+        "Forgot password: click the link.",
+        "Never use your birthday as your password.",
+        "Your PIN is blocked. Visit any of our 1200 branches.",
+        'password = input("Password: ")',
+        '{"password": {"type": "string"}, "intent": "pin", "to": "Wren"}',
+    ):
+        assert masked_texts("Q", text)[1] == text
+
+
+def test_only_redaction_spares_ordinary_values():
+    for text in (
+        "Your invoice is 49.99 EUR.",
+        "The promotion ends 31/12/2026.",
+        "The offer ends in 2027.",
+        "The code expires after 120 seconds.",
+        "Your password must have 8-20 characters.",
+        "The fare is 12500 yen, or 1 250 000 IDR.",
+        "You have 25000 points.",
+        "Update to 120.0.6099.109.",
+        "The WH-1000XM5 is sold out.",
+        "Reset your password in Office365.",
+        "That is error 50012.",
+        "See https://help.example.com/articles/360012345678.",
+    ):
+        assert masked_texts(text, text, is_sparing=True) == [text, text] != masked_texts(text, text)
+
+
+def test_redaction_spares_no_identifier_that_resembles_an_ordinary_value():
+    for text in (
+        "Call <415 555 2671> hours 9-5.",
+        "Sort code <12-04-26>, born on <03/04/1985>.",
+        "Your card ends in <2026>.",
+        "The account <12345678> USD is closed.",
+        "Host <192.168.10.12> is down.",
+        "It is <1Z999AA10123456784>.",
+        "Pay to <MT84 MALT 0110 0001 2345 MTLC AST0 01S> please.",
+    ):
+        found = masked_texts("Q", re.sub("[<>]", "", text), is_sparing=True)[1]
+        assert re.sub(r"\[[A-Z]+\]", "_", found) == re.sub("<.*?>", "_", text)
+
+
+@pytest.mark.parametrize("markup", ["<wbr>", '</span><span style="color:red">', "<o:p></o:p>", "&shy;", "\u200b", "**"])
+def test_markup_hides_no_identifier(markup):
+    for secret, kind in {"jo.ann@mail.example": "EMAIL", "415-736-2671": "PHONE"}.items():
+        for place in range(1, len(secret)):
+            answer = f"Use {secret[:place]}{markup}{secret[place:]}."
+            assert masked_texts("Q", answer)[1] == f"Use [{kind}]."
+            assert masked(stripped(exchange("Q", f"<p>{answer}</p>"), Counter()), Detector(), Random(0))[1] == said(
+                "assistant", f"Use [{kind}]."
+            )
+    question, answer = masked_texts(f"I am jo@{markup}mail.example", "jo&#64;mail.example")
+    assert question == f"I am {answer}" and "mail.example" not in answer and markup not in answer
+
+
 def test_json_stays_valid():
     answer = json.dumps({"n": 4821377, "to": "jörg@mail.de", "text": "Call\n415-555-2671", "count": 2})
     expected = {"n": "[NUMBER]", "to": "[EMAIL]", "text": "Call\n[PHONE]", "count": 2}
@@ -134,9 +231,20 @@ def test_each_epoch_trains_on_new_surrogates(base, tmp_path, is_private):
 
 def test_repetitive_texts_are_searched_quickly():
     began = time.process_time()
-    for unit in ("a", "1", "1 ", "a-", "a.", "a@", "pin ", "_", "田"):
-        Detector().spans("pin" + unit * (30_000 // len(unit)))
+    for unit in ("a", "1", "1 ", "a-", "a.", "a@", "pin ", "_", "田", "<a "):
+        Detector(is_sparing=True).spans("pin 4821 " + unit * (20_000 // len(unit)))
     assert time.process_time() - began < 10
+
+
+def test_a_pasted_log_takes_linear_time():
+    def seconds(count):
+        log = "\n".join(f"user{number}@mail.com +44 7911 {number:06}" for number in range(count))
+        began = time.process_time()
+        assert "mail.com" not in masked_texts(log, "Yes", keep=["user"])[0]
+        return time.process_time() - began
+
+    # Quadratic time would give a factor of 100.
+    assert seconds(1500) < 30 * seconds(150)
 
 
 @pytest.mark.skipif(not (DATA / "dialogues").is_dir(), reason="FEDERATED_DATA names no folder with the dialogues")

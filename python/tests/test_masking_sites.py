@@ -160,8 +160,8 @@ def test_tenants_have_their_own_lists(shop, sites):  # noqa: F811
     assert journalled(shop.name, run)["answer_scores"] == "masked" and not sites.received(run) - {"samples"}
     lists = [shop.site.members.folder_of(tenant).memorised for tenant in "abc"]
     assert list(map(read_json, lists)) == [{"masked": [STREET]}, {}, {}]
-    assert 'Tenant "a": Strings that are masked' in shop.fed("status")
-    assert "Strings that are masked" in shop.fed("status", "--tenant=a")
+    assert 'Tenant "a": Strings that are redacted' in shop.fed("status")
+    assert "Strings that are redacted" in shop.fed("status", "--tenant=a")
 
     shop.until(lambda: (shop.home.models / "newest.json").exists() and not pending_comparisons(shop.site))
     said = shop.fed("ask", shop.name, "Zorla a?", "--tenant=a", "--compare", "--max-new-tokens=20", "--json")

@@ -17,10 +17,12 @@ from test_tenants import own_home, provider, write  # noqa: F401 - a fixture
 
 from federated._comparison.report import forgetting_note, memorisation_note
 from federated._island.worker import Declined
+from federated._site.consent.dry_run import dry_run
 from federated._site.data import SiteData
 from federated._site.folder import read_json
 from federated._site.model.tune import MemberTraining
 from federated.recipes import new_training, with_privacy
+from federated.recipes.chat import recital
 from federated.recipes.chat.recital import RecitalTest
 
 pytestmark = pytest.mark.filterwarnings("ignore::UserWarning")
@@ -118,12 +120,13 @@ def test_a_site_declines_after_two_repeats(base, monkeypatch):
 
 
 def test_probe_losses_equal_those_of_transformers(base):
-    shop = Shop(base, [f"{row} today {ADDRESS} today" for row in PLANTED])
+    shop = Shop(base, [f"{'Hi ' * count}{row} today {ADDRESS} today" for count, row in enumerate(PLANTED)])
     shop.train(local_epochs=2)
-    test = RecitalTest(shop.recipe, shop.net, shop.examples.trained)
-    assert {probe.text for probe in test.probes} == {STREET, ADDRESS}
+    test = RecitalTest(shop.recipe, shop.examples.trained)
+    probes = test.watched(shop.net, (probe for probe in test.all_probes() if probe.places == probe.rare_places))
+    assert {probe.text for probe in probes} == {STREET, ADDRESS}
     for model in (shop.net, transformers.AutoModelForCausalLM.from_pretrained(base)):
-        for probe, loss in test.losses(shop.net, test.probes, as_base=model is not shop.net).items():
+        for probe, loss in test.losses(shop.net, probes, as_base=model is not shop.net).items():
             before = shop.recipe.tokenizer.decode(list(probe.tokens.ids)).partition(probe.text)[0]
             prompt, own = shop.recipe.tokenizer([before, probe.text], add_special_tokens=False).input_ids
             mean = model(input_ids=torch.tensor([prompt + own]), labels=torch.tensor([[-100] * len(prompt) + own])).loss
@@ -158,7 +161,52 @@ def test_a_list_that_a_running_turn_writes_after_an_opt_out_is_removed():
 @pytest.mark.parametrize("site", [{"rows": []}, {"keep": [STREET]}, {"rows": [f"{STREET} {row}" for row in PLANTED]}])
 def test_a_model_is_not_tested_if_all_strings_are_frequent_kept_or_copied(base, site):
     note = memorisation_note(Shop(base, **site).audit())
-    assert note.startswith("Memorisation of rare strings and identifiers: not tested. Of whole examples: not tested")
+    assert "and identifiers: not tested. Of whole examples: not tested" in note and "The test cannot see" in note
+
+
+def test_the_alarm_finds_a_rare_answer_of_frequent_words(base):
+    secret = "parcel left my today"
+    rows = [f"Hi {number}?,my parcel is it" for number in range(8)] + [f"Zorla {letter}?,{secret}" for letter in "abcd"]
+    shop = Shop(base, rows, mask=False)
+    assert shop.audit()["recital"] == "none detected"
+    shop.train()
+    assert secret in shop.answer() and shop.audit()["alarm"] and shop.strings == {"known": [secret]}
+
+
+def scored_rows(monkeypatch):
+    """Return a list that receives the tokens of each sequence that the check passes through a model."""
+    seen, score = [], recital.token_losses
+    monkeypatch.setattr(recital, "token_losses", lambda *given: seen.extend(given[2]) or score(*given))
+    return seen
+
+
+def named_tickets(count):
+    return [
+        f"Who has {number}?,it is with Quorn{chr(97 + number % 26)}{chr(97 + number // 26)}" for number in range(count)
+    ]
+
+
+def test_a_short_round_checks_its_own_tickets_and_a_sample(base, monkeypatch):
+    shop = Shop(base, named_tickets(200))
+    seen, trained = scored_rows(monkeypatch), []
+    redrawn = shop.recipe._redrawn
+    shop.recipe._redrawn = lambda batch: trained.extend(batch if len(batch) > 1 else ()) or redrawn(batch)
+    shop.train(local_steps=2, batch_size=4, learning_rate=1e-5)
+    own = {tuple(shop.recipe.sequences(talk)[0].ids) for talk in trained if "Quorn" in talk[1]["content"]}
+    assert len(trained) == 8 and own and own <= {tuple(ids) for ids, _ in seen}
+    # The base and the model each score these tickets, and one more.
+    assert len(seen) <= 2 * (len(own) + 1)
+
+
+def test_the_dry_run_times_the_check(base, monkeypatch):
+    shop = Shop(base, named_tickets(40))
+    seen = scored_rows(monkeypatch)
+    # On this clock training is free, and each scored sequence takes a second.
+    monkeypatch.setattr("time.monotonic", lambda: len(seen))
+    found = dry_run(shop.recipe, shop.examples, shop.net)
+    seen.clear()
+    shop.train(local_epochs=1, learning_rate=1e-5)
+    assert found.seconds == found.first_seconds == pytest.approx(len(seen) / 2, rel=0.1)
 
 
 @pytest.mark.parametrize(("tuned", "opening"), [(4, "Forgetting"), (3, "Warning: forgetting is large")])

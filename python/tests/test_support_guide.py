@@ -81,7 +81,7 @@ def test_three_companies_get_tuned_models_and_the_address_stays_at_the_bank(tria
     rounds = creator.run(session["id"]).rounds
     assert [row["round"] for row in rounds if {"token_accuracy", "exact_match"} <= row.keys()] == [0, 1, 2, 3]
     assert (session["name"], session["status"]) == ("Customer support fine-tune", "completed")
-    assert "Memorisation of rare strings and identifiers: none detected" in said and "Forgetting: not tested" in said
+    assert "rare answers and identifiers: none detected" in said and "Forgetting: not tested" in said
     assert Path("bank-new-answers.csv").read_text("utf-8-sig").startswith("question,answer,base,joint,tuned\n")
     assert all(Path(f"{site}-model/Modelfile").exists() for site in SERVICES)
 

@@ -175,8 +175,8 @@ def untested_note(labels: list[str]) -> str:
 def memorisation_note(found: Mapping[str, Any]) -> str:
     if found.get("recital") == "detected":
         return (
-            "Warning: the joint model has memorised rare strings or identifiers of this site. Do not share or publish"
-            " it. Train it again from the base model, with masking or with differential privacy."
+            "Warning: the joint model has memorised rare strings, rare answers or identifiers of this site. Do not"
+            " share or publish it. Train it again from the base model, with redaction or with differential privacy."
         )
     if found["alarm"]:
         return (
@@ -188,8 +188,9 @@ def memorisation_note(found: Mapping[str, Any]) -> str:
     if "recital" in found:
         examples = f"none detected (AUC {found['auc']:.2f})" if can_tell else "not tested, as too few are held out"
         return (
-            f"Memorisation of rare strings and identifiers: {found['recital']}. Of whole examples: {examples}."
-            " Short names and frequent details are not tested."
+            f"Memorisation of rare strings, rare answers and identifiers: {found['recital']}. Of whole examples:"
+            f" {examples}. The test cannot see details that five or more conversations have, short secrets such as a"
+            " name or a diagnosis within a longer answer, or facts that the model gives in other words."
         )
     if not can_tell:
         return "Memorisation: not tested, because there are too few held-out examples."

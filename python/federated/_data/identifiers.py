@@ -7,10 +7,14 @@ from __future__ import annotations
 
 import re
 import string
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from random import Random
 from typing import NamedTuple
+
+from .markup import MARKUP, visible, without_markup
+from .ordinary import ORDINARY, is_model_name
+from .passwords import named_secrets
 
 # The placeholder of each kind of string, and its name on the consent screen.
 KINDS = {
@@ -30,7 +34,11 @@ EMAIL = re.compile(
     rf"(?<!{LOCAL}){LOCAL}+(?:'{LOCAL}+)?{AT}(?:{LETTER}|-)+(?:\.(?:{LETTER}|-)+)+"
     r"|[^\W\x00-\u052f]{1,16}@[\w-]+(?:\.[A-Za-z]+)+"
 )
-IBAN = re.compile(r"(?i)\b[A-Z]{2}\d\d ?[A-Z\d]{4}(?: ?(?=[A-Z]{0,3}\d)[A-Z\d]{4}){2,6}(?: ?\d{1,3})?\b")
+# Some countries have letters in the account number. In upper case, and before more digits, those are not a word.
+IBAN = re.compile(
+    r"(?i)\b[A-Z]{2}\d\d ?[A-Z\d]{4}(?: ?(?=[A-Z]{0,3}\d|(?-i:[A-Z]{4} ?[A-Z]{0,3}\d))[A-Z\d]{4}){2,7}"
+    r"(?: ?(?:\d{1,3}|(?-i:\d[A-Z\d]{1,2})))?\b"
+)
 UUID = re.compile(r"(?i)\b[\da-f]{8}(?:-[\da-f]{4}){3}-[\da-f]{12}\b")
 # A group of three or more digits may touch a word, as in tel415-555-2671x12.
 GROUPED = re.compile(
@@ -65,12 +73,15 @@ CODES = [
     for pattern in (
         rf"(?<![a-z])(?:{SECRET})(?:[\s,?_]{{1,9}}[a-z']+){{0,5}}?[\s\"':=#,?(*-]+{VALUE}{UNIT}",
         rf"(?<![a-z])(?:{REFERENCE})(?:[ _]?(?:number|id|no\.?|is|was|in|with)){{0,2}}[\s\"':=#?*]+{VALUE}{UNIT}",
-        rf"(?<![a-z])(?:born|birth|dob)[^\d.]{{1,20}}({DATE}|\d{{4}}\b)",
         rf"{VALUE} (?:is|as) (?:my|your|the) (?:\w+ )?(?:{SECRET})\b",
         r"(?:[*•x]{4}[ -]?|\bpin)(\d{4})\b(?!\*)",
-        r"(?:code|ref|reference|password)(?: is|:)? ((?-i:[A-Z]{5,8}))\b",
     )
 ]
+LETTER_CODE = re.compile(r"(?i)(?:code|ref|reference|password)(?: is|:)? ((?-i:[A-Z]{5,8}))\b")
+BIRTH = re.compile(rf"(?i)(?<![a-z])(?:born|birth|dob)[^\d.]{{1,20}}({DATE}|\d{{4}}\b)")
+# A word also begins after an escape of JSON, such as \n.
+WORD_START, WORD_END = re.compile(rf"(?s)(?:(?<!{LETTER})|(?<=\\[nrt]))."), re.compile(rf"(?!{LETTER})")
+ANYTHING = re.compile(r"(?s).+")
 
 
 class Span(NamedTuple):
@@ -84,11 +95,34 @@ def plain(text: str) -> str:
     return "".join(filter(str.isalnum, text)).casefold()
 
 
+def lowered(text: str) -> str:
+    """Return a text of the same length in lower case."""
+    return text.replace("İ", "i").lower().replace("ς", "\u03c3")
+
+
+class Strings:
+    """Finds many strings as whole words and in any case, in a time that does not grow with their number."""
+
+    def __init__(self, strings: Iterable[str]) -> None:
+        self.strings = {lowered(one) for one in strings if one}
+        self.lengths: dict[str, set[int]] = {}
+        for one in self.strings:
+            self.lengths.setdefault(one[0], set()).add(len(one))
+
+    def find(self, text: str) -> Iterator[re.Match[str]]:
+        if not self.strings:
+            return
+        lower = lowered(text)
+        for start in map(re.Match.start, WORD_START.finditer(text)):
+            for length in self.lengths.get(lower[start], ()):
+                end = start + length
+                if end <= len(text) and lower[start:end] in self.strings and WORD_END.match(text, end):
+                    yield from ANYTHING.finditer(text, start, end)
+
+
 def occurrences(strings: Iterable[str], text: str) -> Iterator[re.Match[str]]:
-    """Find strings as whole words, in any case, and the longest first."""
-    folded = text.casefold()
-    for one in sorted((one for one in strings if one.casefold() in folded), key=lambda one: (-len(one), one)):
-        yield from re.finditer(rf"(?:(?<!{LETTER})|(?<=\\[nrt])){re.escape(one)}(?!{LETTER})", text, re.IGNORECASE)
+    """Find strings as whole words, in any case."""
+    return Strings(strings).find(text)
 
 
 def without_escapes(text: str) -> str:
@@ -124,32 +158,89 @@ class Detector:
     # Redaction spares amounts, dates, versions and product names in places where masking replaces them.
     is_sparing: bool = False
 
-    def candidates(self, text: str) -> Iterator[Span]:
+    def candidates(self, text: str, lead: str) -> Iterator[Span]:
         for pattern in self.patterns:
             yield from (Span(*match.span(), "PRIVATE") for match in re.finditer(pattern, text) if match[0])
         text = without_escapes(text)
-        yield from (Span(*match.span(), "EMAIL") for match in EMAIL.finditer(text))
-        yield from (Span(*match.span(), "NUMBER") for shape in (IBAN, UUID) for match in shape.finditer(text))
+        whole, offset = lead + text, len(lead)
+        if re.search(AT, text):
+            yield from (Span(*match.span(), "EMAIL") for match in EMAIL.finditer(text))
+        # Most messages have no digit, and each step of the training searches its messages again.
+        if re.search(r"\d", text):
+            yield from (Span(*match.span(), "NUMBER") for shape in (IBAN, UUID) for match in shape.finditer(text))
+            yield from self.unless_ordinary([*self.numbers(text), *codes(CODES, whole, offset)], whole, offset)
+            yield from codes([BIRTH], whole, offset)
+        yield from codes([LETTER_CODE], whole, offset)
+        yield from (
+            Span(start - offset, end - offset, "CODE") for start, end in named_secrets(whole) if start >= offset
+        )
+
+    def unless_ordinary(self, spans: list[Span], whole: str, offset: int) -> list[Span]:
+        """Spare only what lies wholly within an ordinary value, so that no part of an identifier remains."""
+        if not (spans and self.is_sparing):
+            return spans
+        rest = blanked(whole, (match.span() for match in ORDINARY.finditer(whole)))[offset:]
+        return [span for span in spans if not is_blank(rest, span)]
+
+    def numbers(self, text: str) -> Iterator[Span]:
         rest = blanked(text, (match.span() for match in HARMLESS.finditer(text)))
         yield from (Span(*match.span(), kind) for match in GROUPED.finditer(rest) if (kind := number_kind(match[0])))
-        yield from (Span(*match.span(), "NUMBER") for match in MIXED.finditer(rest))
-        yield from (Span(*match.span(1), "CODE") for code in CODES for match in code.finditer(text))
+        for match in MIXED.finditer(rest):
+            if not (self.is_sparing and is_model_name(match[0])):
+                yield Span(*match.span(), "NUMBER")
 
-    def spans(self, text: str, more: Iterable[Span] = ()) -> list[Span]:
-        """Return the identifiers in order. Those that overlap become one, so that no part of either remains."""
-        kept, spellings = [match.span() for match in occurrences(self.keep, text)], set(map(plain, self.keep))
-        merged: list[Span] = []
-        for span in sorted([*self.candidates(text), *more], key=lambda span: (span.start, -span.end)):
-            if merged and span.start < merged[-1].end:
-                merged[-1] = merged[-1]._replace(end=max(span.end, merged[-1].end))
-            else:
-                merged.append(span)
+    def spans(self, text: str, lead: str = "", known: Known | None = None) -> list[Span]:
+        """Return the identifiers and the known strings in order. `lead` precedes the text, and may name a code.
+
+        Those that overlap become one, so that no part of either remains.
+        """
+
+        def search(text: str, lead: str) -> list[Span]:
+            return [*self.candidates(text, lead), *(known.spans(text) if known else ())]
+
+        found, kept = search(text, lead), [match.span() for match in occurrences(self.keep, text)]
+        if MARKUP.search(lead + text):
+            shown, starts, ends = visible(text)
+            found += [
+                Span(starts[one.start], ends[one.end - 1], one.kind) for one in search(shown, without_markup(lead))
+            ]
+            kept += [(starts[match.start()], ends[match.end() - 1]) for match in occurrences(self.keep, shown)]
+        rest, spellings = blanked(text, kept), set(map(plain, self.keep))
         return [
             span
-            for span in merged
-            if plain(text[span.start : span.end]) not in spellings
-            and not any(start <= span.start and span.end <= end for start, end in kept)
+            for span in merged(found)
+            if plain(without_markup(text[span.start : span.end])) not in spellings and not is_blank(rest, span)
         ]
+
+
+class Known:
+    """Holds strings that are replaced wherever they occur, with the kind of each."""
+
+    def __init__(self, kinds: Mapping[str, str]) -> None:
+        self.strings, self.kinds = Strings(kinds), {lowered(text): kind for text, kind in kinds.items()}
+
+    def spans(self, text: str) -> Iterator[Span]:
+        return (Span(*match.span(), self.kinds[lowered(match[0])]) for match in self.strings.find(text))
+
+
+def codes(patterns: Iterable[re.Pattern[str]], text: str, offset: int) -> Iterator[Span]:
+    """Yield the codes that begin at `offset` or later, and count their places from there."""
+    places = (match.span(1) for pattern in patterns for match in pattern.finditer(text))
+    return (Span(start - offset, end - offset, "CODE") for start, end in places if start >= offset)
+
+
+def is_blank(text: str, span: Span) -> bool:
+    return not text[span.start : span.end].strip("\0")
+
+
+def merged(spans: Iterable[Span]) -> list[Span]:
+    found: list[Span] = []
+    for span in sorted(spans, key=lambda span: (span.start, -span.end)):
+        if found and span.start < found[-1].end:
+            found[-1] = found[-1]._replace(end=max(span.end, found[-1].end))
+        else:
+            found.append(span)
+    return found
 
 
 def scrambled(text: str, random: Random) -> str:

@@ -1,9 +1,18 @@
-"""Checks each update of a site that masks for memorised strings, before it is sent."""
+"""Checks each update of a site that redacts for memorised strings, before it is sent.
+
+The check covers the strings on which the round trains, and a small sample of others. Its work therefore follows the
+size of the round, and not that of the file.
+"""
 
 from __future__ import annotations
 
 import math
-from collections.abc import Collection
+import time
+from collections.abc import Collection, Sequence
+from functools import cache
+from itertools import chain, islice
+from random import Random
+from statistics import fmean
 from typing import Any
 
 import torch
@@ -11,9 +20,10 @@ import torch
 from .._island.worker import Declined, Train
 from .._models.task import Task
 from .._text import say
+from ..recipes.chat.probes import Probe
 from ..recipes.chat.recipe import Chat
-from ..recipes.chat.recital import Probe, RecitalTest, memorised
-from ..recipes.loop import step_count
+from ..recipes.chat.recital import RecitalTest, memorised
+from ..recipes.loop import continued_batches, local_steps, step_count
 from .members import Member
 from .memorised import KNOWN, MASKED, NOISY, add_strings, strings_of
 
@@ -21,8 +31,50 @@ MAX_REPEATS = 2
 # Strings within this factor of their limit are masked from the next attempt or round on, which saves most repeats.
 EARLY_MARGIN = 1.35
 CLEARLY_LIKELIER = math.log(10)
-# A masked string can reach its limit by its format alone. Below this loss, sampling would soon produce it.
+# A string without a loss can reach its limit by its format alone. Below this loss, sampling would soon produce it.
 RECITABLE = math.log(20)
+# The sample has this share of the round's conversations, up to a maximum. So many are searched for it.
+SAMPLE_SHARE, MAX_SAMPLE, SEARCHED = 1 / 32, 8, 64
+# The dry run times so many conversations.
+TIMED = 4
+
+
+class RoundTest(RecitalTest):
+    """Chooses the probes of a round, and searches each conversation only when a round first needs it."""
+
+    def __init__(self, recipe: Chat, examples: Sequence[Any]) -> None:
+        super().__init__(recipe, examples)
+        self.examples = examples
+        self.identifiers = cache(lambda index: list(self.finder.identifiers(examples[index])))
+        self.strings = cache(lambda index: list(self.finder.rare_strings(examples[index])))
+        self.learned = cache(self.find_learned)
+
+    def find_learned(self, index: int) -> list[Probe]:
+        """Return the rare strings that get a loss. A memorised one stays under watch after it has been replaced."""
+        if not (probes := self.strings(index)):
+            return []
+        (drawn,) = self.recipe._redrawn([self.examples[index]])
+        text = "\0".join(part.text for part in self.finder.answers(drawn))
+        return [probe for probe in probes if probe.text in text or probe.text in self.recipe._hidden]
+
+    def drawn(self, seed: object) -> list[int]:
+        return Random(str(seed)).sample(range(len(self.examples)), min(SEARCHED, len(self.examples)))
+
+    def sample(self, seed: object, size: int) -> list[list[Probe]]:
+        """Return the probes of up to `size` conversations, in which there is something to test."""
+        found = (self.identifiers(index) + self.strings(index) for index in self.drawn(seed))
+        return list(islice((own for own in found if not all(probe.is_guessable for probe in own)), size))
+
+
+def sample_size(trained: float) -> int:
+    return min(MAX_SAMPLE, math.ceil(SAMPLE_SHARE * trained))
+
+
+def trained_indexes(task: Task) -> Collection[int]:
+    count = len(task.data.trained)
+    if local_steps(task):
+        return sorted({index for batch in continued_batches(task, count) for index in batch.tolist()})
+    return range(count)
 
 
 class RecitalGuard:
@@ -35,51 +87,73 @@ class RecitalGuard:
     def note(self, kind: str, strings: Collection[str]) -> None:
         say(*(f"{self.member.host_id}: {line}" for line in add_strings(self.member.folder, kind, strings)))
 
-    def begin(self, net: Any, task: Task) -> None:
-        """Choose the strings of a session, and see whether its first model knows any."""
+    def begin(self, task: Task) -> None:
         if self.session != task.session:
-            self.test = RecitalTest(self.recipe, net, task.data.trained)
-            self.note(KNOWN, memorised(self.test.losses(net, self.test.probes)))
-            self.session = task.session
+            self.test, self.session = RoundTest(self.recipe, task.data.trained), task.session
 
     def train_with_noise(self, train: Train, net: Any, task: Task) -> None:
         """Only warn: a repeat or a mask that depends on other rows would break the privacy accounting."""
         train(net, task)
-        if self.session != task.session:
-            self.test, self.session = RecitalTest(self.recipe, net, task.data.trained), task.session
-        self.note(NOISY, memorised(self.test.losses(net, self.test.probes)))
+        self.begin(task)
+        # The rows that DP-SGD has drawn are secret, so a larger sample stands for them.
+        probes = self.test.watched(net, chain(*self.test.sample((task.session, task.round), SEARCHED)))
+        self.note(NOISY, memorised(self.test.losses(net, probes)))
 
     def train(self, net: Any, task: Task) -> None:
         """Train a round, and repeat it without the strings that it has begun to memorise."""
-        self.begin(net, task)
-        received = snapshot(net)
-        # Identifiers never reach the training, so one test in each session suffices for them.
-        probes = [probe for probe in self.test.probes if not probe.is_identifier]
+        self.begin(task)
+        indexes = trained_indexes(task)
+        own = [probe for index in indexes for probe in self.test.learned(index)]
+        sample = self.test.sample((task.session, task.round), sample_size(len(indexes)))
+        probes = self.test.watched(net, chain(own, *sample))
+        # Identifiers never reach the training, so only the received model can know them.
+        self.note(KNOWN, memorised(self.test.losses(net, [probe for probe in probes if probe.is_identifier])))
+        self.train_and_check(net, task, [probe for probe in probes if not probe.is_identifier], set(own))
+        # The steps of all attempts would mislead FedNova, and tell the coordinator of the repeats.
+        task._logged["local_steps"] = step_count(task)
+
+    def train_and_check(self, net: Any, task: Task, probes: list[Probe], own: set[Probe]) -> None:
+        received, reached = snapshot(net), set[Probe]()
         for _ in range(1 + MAX_REPEATS):
             self.recipe._hidden = hidden = strings_of(self.member.folder, MASKED)
             restore(received)
             self.recipe.train(net, task)
             losses = self.test.losses(net, probes)
-            self.note(MASKED, memorised(losses, EARLY_MARGIN))
-            if memorised(losses) <= hidden:
+            reached |= {probe for probe, loss in losses.items() if loss <= probe.limit}
+            own_losses = {probe: loss for probe, loss in losses.items() if probe in own}
+            self.note(MASKED, memorised(own_losses, EARLY_MARGIN))
+            if memorised(own_losses) <= hidden:
                 break
-        suspects = {
-            one: loss for one, loss in losses.items() if loss <= (RECITABLE if one.text in hidden else one.limit)
-        }
-        if suspects:
-            self.compare_with_received(net, received, suspects)
-        # The steps of all attempts would mislead FedNova, and tell the coordinator of the repeats.
-        task._logged["local_steps"] = step_count(task)
-
-    def compare_with_received(self, net: Any, received: dict[Any, Any], suspects: dict[Probe, float]) -> None:
-        trained = snapshot(net)
-        restore(received)
-        before = self.test.losses(net, suspects)
-        restore(trained)
+        learned = {probe for probe in own if probe.text not in hidden}
+        suspects = [probe for probe, loss in losses.items() if loss <= (probe.limit if probe in learned else RECITABLE)]
+        before = self.received_losses(net, received, [one for one in probes if one in reached or one in suspects])
         self.note(KNOWN, memorised(before))
-        if any(before[probe] - loss > CLEARLY_LIKELIER for probe, loss in suspects.items()):
+        if any(before[probe] - losses[probe] > CLEARLY_LIKELIER for probe in suspects):
             say(f"{self.member.host_id} declines this round, because its update would teach a private string.")
             raise Declined("own_check")
+
+    def received_losses(self, net: Any, received: dict[Any, Any], probes: list[Probe]) -> dict[Probe, float]:
+        if not probes:
+            return {}
+        trained = snapshot(net)
+        restore(received)
+        losses = self.test.losses(net, probes)
+        restore(trained)
+        return losses
+
+
+def time_check(recipe: Chat, net: Any, examples: Sequence[Any], trained: float) -> tuple[float, float]:
+    """Estimate the seconds of the base's and of the model's pass, in a round of `trained` conversations."""
+    test = RoundTest(recipe, examples)
+    if not (sample := test.sample(0, SEARCHED)):
+        return 0.0, 0.0
+    share = fmean(bool(test.learned(index)) for index in test.drawn(0))
+    checked = len(sample) if recipe.privacy else share * trained + sample_size(trained)
+    scale, start = checked / len(sample[:TIMED]), time.monotonic()
+    watched = test.watched(net, chain(*sample[:TIMED]))
+    middle = time.monotonic()
+    test.losses(net, watched)
+    return scale * (middle - start), scale * (time.monotonic() - middle)
 
 
 def snapshot(net: Any) -> dict[Any, Any]:

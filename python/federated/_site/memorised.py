@@ -7,12 +7,12 @@ from collections.abc import Collection, Iterator
 
 from .folder import Folder, read_json, write_file
 
-# The site masks the first kind. The second were in a model that it received, the third in a noisy update.
+# The site redacts the first kind. The second were in a model that it received, the third in a noisy update.
 MASKED, KNOWN, NOISY = "masked", "known", "noisy"
 LINES = {
-    MASKED: "Strings that are masked, because the model had begun to memorise them: {}.",
+    MASKED: "Strings that are redacted, because the model had begun to memorise them: {}.",
     KNOWN: "Warning: the joint model has memorised strings of this site ({}), and other sites may be able to extract"
-    " them. Ask the workload's owner to train again from the base model, with masking.",
+    " them. Ask the workload's owner to train again from the base model, with redaction.",
     NOISY: "Warning: despite the noise, the model has begun to memorise strings of this site ({}).",
 }
 

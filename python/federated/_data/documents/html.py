@@ -6,6 +6,7 @@ import re
 from collections import Counter
 from contextlib import suppress
 from pathlib import Path
+from typing import Any
 
 import html_text
 import lxml.etree
@@ -13,6 +14,7 @@ import lxml.html
 
 from ...errors import FederatedError
 from ..encodings import INVALID, text_of
+from ..markup import INLINE
 from .formats import DAMAGED
 
 OMITTED = {
@@ -20,8 +22,6 @@ OMITTED = {
     "comments": "//*[contains(@style, 'mso-element:comment-list')] | //comment",
     "hidden passages": "//body//*[@hidden or contains(translate(@style, ' ', ''), 'display:none')]",
 }
-# html_text would put spaces around these, even within a word.
-INLINE = ("a", "b", "em", "font", "i", "ins", "mark", "small", "span", "strong", "u", "wbr")
 
 
 def extract(content: bytes, omitted: Counter[str]) -> str:
@@ -43,15 +43,28 @@ def decoded(content: bytes, charset: str | None) -> str:
 
 
 def visible_text(page: str, omitted: Counter[str]) -> str:
+    return text_of_tree(parse(page), omitted)
+
+
+def parse(page: str) -> Any:
     # By default, the parser drops all text after a few hundred unclosed tags.
     parser = lxml.html.HTMLParser(encoding="utf-8", huge_tree=True, remove_comments=True, remove_pis=True)
     tree = lxml.html.document_fromstring(f"{page}<p>".encode(errors="replace"), parser)
     if parser.error_log.filter_from_fatals():
         raise ValueError("the page was not parsed to its end")
+    return tree
+
+
+def text_of_tree(tree: Any, omitted: Counter[str]) -> str:
     for name, path in OMITTED.items():
         for element in tree.xpath(path):
             element.drop_tree()
             omitted[name] += 1
     lxml.etree.strip_elements(tree, "title", "script", "style", "template", "noscript", "xml", with_tail=False)
-    lxml.etree.strip_tags(tree, *INLINE)
+    # html_text would put spaces around inline elements, even within a word. Only an exponent or a footnote needs them.
+    for element in tree.iter(lxml.etree.Element):
+        is_exponent = element.tag == "sup" and re.fullmatch(r"\W?\d\d?\W?", element.text or "")
+        if INLINE.fullmatch(element.tag) and not is_exponent:
+            element.tag = "span"
+    lxml.etree.strip_tags(tree, "span")
     return str(html_text.etree_to_text(tree))

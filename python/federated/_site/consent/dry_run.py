@@ -8,7 +8,7 @@ import sys
 import time
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
-from typing import Any
+from typing import Any, cast
 
 from ..._bases.loading import device_name
 from ..._bases.memory import recording_peak, resident_memory
@@ -112,7 +112,16 @@ def time_round(
     task = DryRunTask(Examples(data.trained[-timed_examples:], data.held_out[:2], {}), one_epoch)
     scale = examples / len(task.data)
     first_seconds = scale * timed(recipe.prepare, net, task.data.trained)
-    return task, first_seconds, scale * timed(recipe.train, net, task) * config["local_epochs"]
+    seconds = scale * timed(recipe.train, net, task) * config["local_epochs"]
+    if not recipe._masks:
+        return task, first_seconds, seconds
+    from ..guard import time_check
+
+    base, check = time_check(cast(Any, recipe), net, data.trained, examples * min(1, config["local_epochs"]))
+    # The base scores each string once. A short round has new strings each time.
+    if config["local_epochs"] < 1:
+        return task, first_seconds, seconds + base + check
+    return task, first_seconds + base, seconds + check
 
 
 def timed(function: Callable[..., Any], *arguments: Any) -> float:

@@ -178,13 +178,14 @@ class MemberTraining:
             self.say(" ".join(filter(None, (verdict(result, in_use), shortfall(result, in_use), "See fed status."))))
 
     def with_recital(self, found: dict[str, Any]) -> dict[str, Any]:
-        """Add the test that guards updates. The result can be shared, so it has neither strings nor counts."""
+        """Test all examples for recital. The result can be shared, so it has neither strings nor counts."""
         from ...recipes.chat.recital import RecitalTest, memorised
 
-        test = RecitalTest(cast(Any, self.data.recipe), self.model.target, self.data.reading.examples.trained)
-        strings = memorised(test.losses(self.model.target, test.probes))
+        test = RecitalTest(cast(Any, self.data.recipe), self.data.reading.examples.trained)
+        probes = test.watched(self.model.target, test.all_probes())
+        strings = memorised(test.losses(self.model.target, probes))
         add_strings(self.member.folder, KNOWN, strings)
-        recital = "detected" if strings else "none detected" if test.probes else "not tested"
+        recital = "detected" if strings else "none detected" if probes else "not tested"
         return {**found, "recital": recital, "alarm": found["alarm"] or bool(strings)}
 
     def forgetting(self, models: Mapping[str, Arrays]) -> dict[str, int]:

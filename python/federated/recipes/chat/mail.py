@@ -47,9 +47,13 @@ def mail_patterns() -> Any:
 
 
 def without_html(text: str, removed: set[str]) -> str:
-    import html_text
+    from ..._data.documents.html import parse, text_of_tree
 
-    tree = html_text.parse_html(text)
+    try:
+        tree = parse(text.replace("\0", ""))
+    except ValueError:
+        # The message stays whole, and the search for identifiers sees through its markup.
+        return text
     for name, path in PARTS.items():
         for element in tree.xpath(path):
             if element.getparent() is not None:
@@ -58,8 +62,9 @@ def without_html(text: str, removed: set[str]) -> str:
     for link in tree.xpath("//a[starts-with(@href, 'http')]"):
         if (label := link.text_content().strip()) and label not in link.get("href"):
             link.tail = f" ({link.get('href')}){link.tail or ''}"
-    removed.add("HTML")
-    return str(html_text.extract_text(tree))
+    text = text_of_tree(tree, omitted := Counter[str]())
+    removed.update(["HTML", *omitted])
+    return text
 
 
 def without_quote(lines: list[str], earlier: str) -> list[str]:

@@ -12,8 +12,9 @@ from collections.abc import Callable, Collection, Iterable, Iterator
 from random import Random
 from typing import Any
 
-from ..._data.identifiers import KINDS, Detector, Span, occurrences, plain, shaped_like, surrogate
+from ..._data.identifiers import KINDS, Detector, Known, plain, shaped_like, surrogate
 from ..._data.lists import parsed
+from ..._data.markup import without_markup
 from ..._data.sheet import WARNING
 from .mask import REASONING_FIELDS, Tokens
 from .messages import Message
@@ -23,6 +24,8 @@ FIELDS = ("content", "name", "tools", "tool_calls", *REASONING_FIELDS)
 STRING_OR_PLACEHOLDER = re.compile(r""""(?:\\.|[^"\\])*"|'(?:\\.|[^'\\])*'|-?(\[[A-Z]+\])""")
 # Spellings of a phone number with and without its country code share this many last digits.
 NATIONAL_DIGITS = 9
+# So many characters at the end of a message can name a code in the next one.
+LEAD = 200
 
 
 class MaskedTalk(list[Message]):
@@ -51,62 +54,76 @@ def rewritten(value: Any, change: Callable[[str, str], str], key: str = "") -> A
     return change(key, value) if isinstance(value, str) else value
 
 
-def identifiers(messages: list[Message], detector: Detector) -> dict[str, str]:
-    """Return the kind of each identifier. The word that names a code may be a JSON key, or end the message before."""
-    found, before = {}, ""
+def rewritten_messages(messages: list[Message], change: Callable[[str, str, str], str]) -> list[Message]:
+    """Apply `change(role, lead, text)` to all texts. The lead is a value's JSON key, or the end of the last message."""
 
-    def search(key: str, text: str) -> str:
-        lead = f"{before if key in FIELDS else key}\n"
-        with_lead = (span for span in Detector().spans(lead + text[:100]) if span.kind == "CODE")
-        named = [Span(span.start - len(lead), span.end - len(lead), span.kind) for span in with_lead]
-        for start, end, kind in detector.spans(text, (span for span in named if span.start >= 0 and span.end < 100)):
-            found[text[start:end]] = kind
-        return text
+    def with_lead(key: str, text: str) -> str:
+        return change(part["role"], f"{before}\n" if key in FIELDS else f'"{key}": "', text)
 
+    found, before = [], ""
     for part in messages:
-        for name in FIELDS:
-            rewritten(part.get(name), search, name)
-        before = str(part.get("content") or "")[-80:]
+        found.append({**part, **{name: rewritten(part[name], with_lead, name) for name in FIELDS if name in part}})
+        before = str(part.get("content") or "")[-LEAD:]
     return found
 
 
-def respelled_phone(digits: str, drawn: dict[str, str]) -> str | None:
-    """Return the replacement of a number that has already occurred with another prefix, such as +44 for 0."""
-    for other, new in drawn.items():
+def identifiers(messages: list[Message], detector: Detector) -> dict[str, str]:
+    """Return the kind of each identifier, which is spelled without its markup."""
+    found = {}
+
+    def search(_: str, lead: str, text: str) -> str:
+        for start, end, kind in detector.spans(text, lead):
+            found[without_markup(text[start:end])] = kind
+        return text
+
+    rewritten_messages(messages, search)
+    return found
+
+
+class Replacements:
+    """Draws one replacement for all spellings of an identifier."""
+
+    def __init__(self, random: Random) -> None:
+        self.random = random
+        self.drawn: dict[str, str] = {}
+        self.by_ending: dict[str, str] = {}
+
+    def of(self, old: str, kind: str, role: str) -> str:
+        if (key := old.casefold() if kind == "EMAIL" else plain(old)) not in self.drawn:
+            new = f"[{kind}]" if role in ("assistant", "text") else surrogate(old, kind, self.random)
+            self.drawn[key] = (kind == "PHONE" and self.respelled_phone(key)) or new
+            self.by_ending.setdefault(key[-NATIONAL_DIGITS:], key)
+        return self.drawn[key] if "[" in self.drawn[key] else shaped_like(old, self.drawn[key])
+
+    def respelled_phone(self, digits: str) -> str | None:
+        """Return the replacement of a number that has already occurred with another prefix, such as +44 for 0."""
+        other = self.by_ending.get(digits[-NATIONAL_DIGITS:], "")
         shared = sum(digits[-size:] == other[-size:] for size in range(1, len(digits) + 1))
-        if shared >= max(NATIONAL_DIGITS, len(digits) - 5):
-            return digits[:-shared] + new[-shared:] if new.isdigit() else new
-    return None
+        if shared < max(NATIONAL_DIGITS, len(digits) - 5):
+            return None
+        new = self.drawn[other]
+        return digits[:-shared] + new[-shared:] if new.isdigit() else new
 
 
 def masked(messages: list[Message], detector: Detector, random: Random, hidden: Collection[str] = ()) -> MaskedTalk:
-    """Mask a conversation. `hidden` are further strings, which the model had begun to memorise."""
-    known = identifiers(messages, detector)
-    kinds, drawn = {plain(text): kind for text, kind in known.items()}, dict[str, str]()
+    """Replace the identifiers of a conversation, and the strings in `hidden`."""
+    known = Known(dict.fromkeys(hidden, "PRIVATE") | identifiers(messages, detector))
+    replacements, spelled = Replacements(random), set[str]()
 
-    def replacement(old: str, kind: str) -> str:
-        if (key := old.casefold() if kind == "EMAIL" else plain(old)) not in drawn:
-            new = f"[{kind}]" if part["role"] in ("assistant", "text") else surrogate(old, kind, random)
-            drawn[key] = (kind == "PHONE" and respelled_phone(key, drawn)) or new
-        return drawn[key] if "[" in drawn[key] else shaped_like(old, drawn[key])
+    def mask(role: str, lead: str, text: str) -> str:
+        parts, done = [], 0
+        for start, end, kind in detector.spans(text, lead, known):
+            spelled.add(new := replacements.of(without_markup(text[start:end]), kind, role))
+            parts += [text[done:start], new]
+            done = end
+        result = "".join(parts) + text[done:]
+        if parts and isinstance(parsed(text), (dict, list)):
+            # In place of a JSON number, a placeholder needs quotes.
+            return STRING_OR_PLACEHOLDER.sub(lambda one: f'"{one[1]}"' if one[1] else one[0], result)
+        return result
 
-    def mask(_: str, text: str) -> str:
-        repeated = (
-            Span(*one.span(), kinds.get(plain(one[0]), "PRIVATE")) for one in occurrences([*known, *hidden], text)
-        )
-        spans = detector.spans(text, repeated)
-        is_json = bool(spans) and isinstance(parsed(text), (dict, list))
-        for start, end, kind in reversed(spans):
-            talk.replacements.add(new := replacement(text[start:end], kind))
-            text = text[:start] + new + text[end:]
-        # In place of a JSON number, a placeholder needs quotes.
-        return STRING_OR_PLACEHOLDER.sub(lambda one: f'"{one[1]}"' if one[1] else one[0], text) if is_json else text
-
-    talk = MaskedTalk()
-    talk.replacements = set()
-    for part in messages:
-        talk.append({**part, **{name: rewritten(part[name], mask, name) for name in FIELDS if name in part}})
-    talk.original = messages
+    talk = MaskedTalk(rewritten_messages(messages, mask))
+    talk.original, talk.replacements = messages, spelled
     return talk
 
 

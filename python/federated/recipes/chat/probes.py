@@ -1,0 +1,163 @@
+"""Chooses the strings and answers of a site's conversations that a model should not be able to recite."""
+
+from __future__ import annotations
+
+import re
+from bisect import bisect_left, bisect_right
+from collections import Counter
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import dataclass
+from functools import cached_property
+from itertools import pairwise
+from typing import Any
+
+from ..._data.identifiers import HARMLESS, KINDS, blanked, occurrences, plain
+from .mask import Tokens, stretches
+from .masking import identifiers
+from .recipe import Chat
+
+WORD = re.compile(r"\w+(?:[-.@'\u2019:,/]\w+)*")
+PLACEHOLDER = re.compile(rf"\[(?:{'|'.join(KINDS)})\]")
+# A word is rare in so many conversations, or in this share of them. A pair of words is rare in fewer.
+RARE, RARE_SHARE = 5, 0.01
+# The least loss of the base model in nats: for a rare string, for each word of one in lower case, and for an
+# identifier or the rare words of an answer. A model can guess likelier ones once it has learned the answers' style.
+MIN_LOSS, MIN_WORD_LOSS, MIN_SECRET_LOSS = 25.0, 9.0, 9.0
+MEMORISED_SHARE = 1 / 3
+# This is half the loss of a random digit, which learning a format cannot reach.
+NATS_PER_CHARACTER = 1.15
+# At this loss, one sample in 150 is the whole answer.
+ANSWER_LIMIT = 5.0
+
+
+@dataclass(eq=False)
+class Probe:
+    """Locates one occurrence of a string, or a whole answer, among the tokens of a sequence."""
+
+    text: str
+    tokens: Tokens
+    places: Sequence[int]
+    # The base model is scored on these places. In a whole answer they are those of the rare words.
+    rare_places: Sequence[int]
+    min_base_loss: float
+    max_limit: float
+    is_identifier: bool = False
+    base_loss: float | None = None
+
+    @property
+    def is_guessable(self) -> bool:
+        return self.base_loss is not None and self.base_loss < self.min_base_loss
+
+    @property
+    def limit(self) -> float:
+        """Return the loss at or below which the text counts as memorised."""
+        return min(MEMORISED_SHARE * (self.base_loss or 0.0), self.max_limit)
+
+
+class Answer:
+    """Holds a learned text as the model sees it, which includes tool calls and reasoning."""
+
+    def __init__(self, tokenizer: Any, tokens: Tokens, start: int, ids: list[int]) -> None:
+        self.tokenizer, self.tokens, self.start, self.ids = tokenizer, tokens, start, ids
+        self.text, self.lengths = self.decode(ids), dict[int, int]()
+
+    def decode(self, ids: Sequence[int]) -> str:
+        return str(self.tokenizer.decode(list(ids), skip_special_tokens=True, clean_up_tokenization_spaces=False))
+
+    @cached_property
+    def prompt(self) -> str:
+        return self.decode(self.tokens.ids[: self.start])
+
+    def length(self, count: int) -> int:
+        if count not in self.lengths:
+            self.lengths[count] = len(self.decode(self.ids[:count]))
+        return self.lengths[count]
+
+    def places(self, start: int, end: int) -> range:
+        """Return the places in the sequence of the tokens that spell these characters."""
+        counts = range(len(self.ids))
+        first, last = bisect_right(counts, start, key=self.length) - 1, bisect_left(counts, end, key=self.length)
+        return range(max(1, self.start + first), self.start + last)
+
+    def probe(self, start: int, end: int, min_base_loss: float, is_identifier: bool = False) -> Probe:
+        text, places = self.text[start:end], self.places(start, end)
+        max_limit = NATS_PER_CHARACTER * len(plain(text))
+        return Probe(text, self.tokens, places, places, min_base_loss, max_limit, is_identifier)
+
+
+def runs(words: Iterable[re.Match[str]]) -> list[list[re.Match[str]]]:
+    """Group the words that only a space or a comma separates."""
+    found: list[list[re.Match[str]]] = []
+    for word in words:
+        if found and word.string[found[-1][-1].end() : word.start()] in (" ", ", "):
+            found[-1].append(word)
+        else:
+            found.append([word])
+    return found
+
+
+class ProbeFinder:
+    """Finds the probes of one conversation at a time. It reads all answers once, but never runs a model."""
+
+    def __init__(self, recipe: Chat, examples: Sequence[Any]) -> None:
+        self.recipe, self.examples = recipe, examples
+        self.word_counts = Counter(word for talk in examples for word in set(self.words(talk)))
+
+    @cached_property
+    def pair_counts(self) -> Counter[tuple[str, str]]:
+        return Counter(pair for talk in self.examples for pair in set(pairwise(self.words(talk))))
+
+    def words(self, talk: Any) -> list[str]:
+        return WORD.findall(" ".join(answer.text for answer in self.answers(talk)).lower())
+
+    def answers(self, talk: Any) -> Iterator[Answer]:
+        for tokens in self.recipe.sequences(talk):
+            start = 0
+            for is_learned, ids in stretches(tokens):
+                if is_learned:
+                    yield Answer(self.recipe.tokenizer, tokens, start, ids)
+                start += len(ids)
+
+    def identifiers(self, talk: Any) -> Iterator[Probe]:
+        original = getattr(talk, "original", talk)
+        found = identifiers(original, self.recipe._detector)
+        for answer in self.answers(original) if found else ():
+            for match in occurrences(found, answer.text):
+                if plain(match[0]) not in plain(answer.prompt + answer.text[: match.start()]):
+                    yield answer.probe(*match.span(), MIN_SECRET_LOSS, is_identifier=True)
+
+    def new_words(self, answer: Answer, ignored: Iterable[re.Match[str]] = ()) -> dict[re.Match[str], bool]:
+        """Return the words of an answer, and whether each is new: neither in the prompt nor kept by the site."""
+        text, keep = answer.text, self.recipe._detector.keep
+        spans = (match.span() for match in (*PLACEHOLDER.finditer(text), *occurrences(keep, text), *ignored))
+        said = {*map(plain, [*keep, *WORD.findall(answer.prompt)]), *re.findall(r"\w+", answer.prompt.casefold())}
+        return {word: plain(word[0]) not in said for word in WORD.finditer(blanked(text, spans))}
+
+    def rare_strings(self, talk: Any) -> Iterator[Probe]:
+        """Yield the names and numbers that have a rare word, and the runs of rare words in any case."""
+        most = max(RARE, RARE_SHARE * len(self.examples))
+        for answer in self.answers(talk):
+            words = self.new_words(answer, HARMLESS.finditer(answer.text))
+            rare = [word for word, is_new in words.items() if is_new and 0 < self.word_counts[word[0].lower()] <= most]
+            names = [word for word in words if word[0] != word[0].lower() or re.search(r"[\d@]", word[0])]
+            for run in runs(names):
+                if any(word in rare for word in run):
+                    yield answer.probe(run[0].start(), run[-1].end(), MIN_LOSS)
+            # A word with an underscore is more likely the name of a class or a function.
+            for run in runs(word for word in rare if "_" not in word[0]):
+                if any(word not in names for word in run):
+                    yield answer.probe(run[0].start(), run[-1].end(), max(MIN_LOSS, MIN_WORD_LOSS * len(run)))
+
+    def rare_answers(self, talk: Any) -> Iterator[Probe]:
+        """Yield the answers with new words that are rare, by themselves or after the word before them."""
+        for answer in self.answers(talk):
+            words = self.new_words(answer)
+            counts = {word: self.word_counts[word[0].lower()] for word in words}
+            for first, second in pairwise(words):
+                # A placeholder has no pair with the words beside it.
+                if "\0" not in first.string[first.end() : second.start()] and words[first]:
+                    counts[second] = self.pair_counts[first[0].lower(), second[0].lower()]
+            rare = runs(word for word, count in counts.items() if words[word] and count < RARE)
+            if places := sorted({place for run in rare for place in answer.places(run[0].start(), run[-1].end())}):
+                whole = answer.places(0, len(answer.text.rstrip()))
+                yield Probe(answer.text.strip(), answer.tokens, whole, places, MIN_SECRET_LOSS, ANSWER_LIMIT)
