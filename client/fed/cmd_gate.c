@@ -71,7 +71,9 @@ static json_t *
 reply_to(const json_t *request, const FedPolicy *policy, FedError *err)
 {
 	const FedJournal journal = {.path = fed_json_text(request, "journal"), .stream = -1};
-	const FedGate gate = {policy, false, journal.path == NULL ? NULL : &journal, json_object_get(request, "task")};
+	const json_t *task = json_object_get(request, "task");
+	const FedGate gate = {policy, json_object_get(task, "record_privacy") != NULL,
+	journal.path == NULL ? NULL : &journal, task};
 	json_t	   *message = json_object_get(request, "message");
 
 	if (message == NULL)

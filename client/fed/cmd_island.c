@@ -42,6 +42,7 @@ static const char usage[] =
 "  --download-encoding E encoding of downloaded models: f32, f16 or bf16 (default: set by the session)\n"
 "  --policy FILE         local policy of the data owner, a JSON file\n"
 "  --record-privacy JSON the trainer runs DP-SGD: the workload's \"privacy\", and the file \"ledger\"; or @FILE\n"
+"  --dp-sgd UNIT         the trainer runs DP-SGD for each row or person if a session has dp_mode record\n"
 "  --identity FILE       identity key for secure aggregation, from fed island keygen\n"
 "  --trust FILE          trusted keys of other Islands, from fed island trust; reloaded when it changes\n"
 "  --journal FILE        record everything that is sent, as JSON lines\n"
@@ -235,6 +236,8 @@ prepare(const Given *given, Made *made, FedIsland *island, FedError *err)
 	if (island->state_dir == NULL || !choose_trainer(given, made, island, err) ||
 		!lock_state(island, err) || (given->members == NULL && !fed_island_keep_journal(island, &made->journal, given->journal, err)))
 		return fed_fail(NULL, err);
+	if (given->members == NULL && !fed_island_offer_dp_sgd(island, island->state_dir, err))
+		return fed_fail(NULL, err);
 	island->member = (FedMember) {.host_id = island->host_id, .root = fed_path_join(island->state_dir, "secagg"),
 	.journal = island->journal, .policy = island->policy};
 	return island->member.root == NULL ? fed_fail(NULL, err) : FED_EXIT_OK;
@@ -328,6 +331,7 @@ clean_up(FedIsland *island, Made *made)
 	fed_transport_free(island->t);
 	fed_policy_free(island->policy);
 	json_decref(island->record_terms);
+	json_decref(island->session_terms);
 	fed_trust_free((FedTrust *) island->member.trust);
 	fed_identity_wipe(&made->identity);
 	free((char *) island->capabilities);
@@ -365,7 +369,8 @@ run_or_step(int argc, char **argv, bool step)
 		{"--only", &island.only, NULL, NULL, NULL}, {"--once", &island.once, NULL, NULL, NULL},
 		{"--exit-when-done", NULL, &island.exit_when_done, NULL, NULL}, {"--back", &back, NULL, NULL, NULL},
 		{"--on-version", &island.on_version, NULL, NULL, NULL}, {"--record-privacy", &given.record_privacy, NULL, NULL, NULL},
-		{"--members", &given.members, NULL, NULL, NULL}, {NULL, NULL, NULL, NULL, NULL}
+		{"--members", &given.members, NULL, NULL, NULL}, {"--dp-sgd", &island.dp_sgd, NULL, NULL, NULL},
+		{NULL, NULL, NULL, NULL, NULL}
 	};
 	FedError	err = {0};
 	int			code;
@@ -380,6 +385,10 @@ run_or_step(int argc, char **argv, bool step)
 		return fed_usage_error(usage, "\"fed island step\" requires an --interval of at most %d seconds", MAX_BACK);
 	if (given.members != NULL && single_option(&given, &island) != NULL)
 		return fed_usage_error(usage, "--members cannot be used with %s", single_option(&given, &island));
+	if (island.dp_sgd != NULL && strcmp(island.dp_sgd, "row") != 0 && strcmp(island.dp_sgd, "person") != 0)
+		return fed_usage_error(usage, "--dp-sgd must be row or person, but is \"%s\"", island.dp_sgd);
+	if (island.dp_sgd != NULL && (given.region != NULL || given.record_privacy != NULL))
+		return fed_usage_error(usage, "--dp-sgd cannot be used with --region or --record-privacy");
 	if (poll != NULL && common.url == NULL)
 		fed_warn_ignored("--poll", "without --url, because the database announces new tasks");
 	if (given.trust != NULL && given.identity == NULL && given.members == NULL)

@@ -180,7 +180,7 @@ hide_paths(const FedIsland *island, FedErrorKind kind, char *text)
 bool
 fed_island_decline(const FedIsland *island, const FedTask *task, FedError why, FedError *err)
 {
-	const FedGate gate = fed_island_gate(island, NULL);
+	const FedGate gate = fed_island_task_gate(island, task, NULL);
 	double		patience = begin_last_word(island->t);
 	bool		ok;
 
@@ -197,7 +197,9 @@ fed_island_decline(const FedIsland *island, const FedTask *task, FedError why, F
 bool
 fed_island_has_charged(const FedIsland *island, const FedTask *task)
 {
-	return island->record_terms != NULL && fed_budget_is_charged(island->record_terms, island->host_id, task);
+	const json_t *terms = fed_island_terms(island, task);
+
+	return terms != NULL && fed_budget_is_charged(terms, island->host_id, task);
 }
 
 /* A failure only leaves the round reserved. Coordinators before 0.6.0 lack the call, and reserve nothing. */

@@ -114,6 +114,7 @@ close_member(FedGroupMember *member)
 	fed_journal_close(&member->journal);
 	fed_identity_wipe(&member->identity);
 	json_decref(island->record_terms);
+	json_decref(island->session_terms);
 	free((char *) island->capabilities);
 	free((char *) island->member.root);
 	free((char *) island->state_dir);
@@ -131,10 +132,12 @@ fed_group_member_open(FedGroupMember *member, const FedIsland *lead, FedError *e
 	*island = (FedIsland) {
 		.t = lead->t, .host_id = member->host_id, .accepts = lead->accepts, .trainer = lead->trainer, .model_dir = lead->model_dir,
 		.policy = lead->policy, .update_encoding = lead->update_encoding, .download_encoding = lead->download_encoding,
-		.heartbeat = lead->heartbeat, .takes_turns = true,
+		.heartbeat = lead->heartbeat, .takes_turns = true, .dp_sgd = lead->dp_sgd,
 		.member = {.t = lead->t, .host_id = member->host_id, .trust = lead->member.trust, .policy = lead->policy}
 	};
+	/* The ledger is in the group's directory, so that a member who is erased and returns gets no new budget. */
 	member->is_open = read_entry(member, lead, &entry, err) && declare(island, &entry, err) &&
+		fed_island_offer_dp_sgd(island, lead->state_dir, err) &&
 		open_state(island, lead, entry.state_dir, err) && fed_island_keep_journal(island, &member->journal, entry.journal, err) &&
 		open_identity(member, entry.identity, err);
 	island->member.journal = island->journal;

@@ -18,6 +18,7 @@
 #include "island/update.h"
 #include "round/record_budget.h"
 #include "round/record_neighbours.h"
+#include "round/record_privacy.h"
 #include "round/rounds.h"
 #include "server/session.h"
 #include "server/workload.h"
@@ -53,6 +54,23 @@ fed_island_keep_journal(FedIsland *island, FedJournal *journal, const char *path
 	island->journal = journal;
 	return fed_journal_open(journal, path, err) && (!has_budget || fed_journal_hold(journal, err)) &&
 		keep_sum(journal, island->state_dir, err);
+}
+
+bool
+fed_island_offer_dp_sgd(FedIsland *island, const char *ledger_dir, FedError *err)
+{
+	double		limit = fed_policy_record_epsilon(island->policy);
+
+	if (island->dp_sgd == NULL || island->record_terms != NULL)
+		return true;
+	if (limit == 0 && fed_policy_demands_noise(island->policy))
+	{
+		fed_log_warning("--dp-sgd has no effect, because the policy demands noise and has no \"record_epsilon\"");
+		return true;
+	}
+	island->session_terms = fed_record_session_terms(island->dp_sgd, limit, ledger_dir, island->host_id, err);
+	island->accepts.privacy_unit = island->dp_sgd;
+	return island->session_terms != NULL;
 }
 
 bool
@@ -250,6 +268,8 @@ fed_island_forget(const FedIsland *island, FedSessionEnded ended, void *arg)
 	fed_spool_forget(island->state_dir, ended, arg);
 	if (island->record_terms != NULL)
 		fed_budget_release(island->record_terms, island->host_id, ended, arg);
+	if (island->session_terms != NULL)
+		fed_budget_release(island->session_terms, island->host_id, ended, arg);
 }
 
 void

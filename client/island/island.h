@@ -38,6 +38,8 @@ typedef struct FedIsland
 	const FedJournal *journal;	/* or NULL */
 	FedPolicy  *policy;			/* or NULL: everything is allowed */
 	json_t	   *record_terms;	/* of record-level privacy, or NULL: the trainer has none */
+	const char *dp_sgd;			/* the unit that the trainer protects in sessions that choose it, or NULL */
+	json_t	   *session_terms;	/* for those sessions, or NULL */
 	int			update_encoding;	/* a FedEncoding, or FED_AS_ASKED */
 	int			download_encoding;
 	double		heartbeat;		/* seconds */
@@ -64,6 +66,28 @@ fed_island_gate(const FedIsland *island, const json_t *task)
 {
 	return (FedGate) {island->policy, island->record_terms != NULL, island->journal, task};
 }
+
+/* Returns the gate for everything that a task causes, including the reason for declining it. */
+static inline FedGate
+fed_island_task_gate(const FedIsland *island, const FedTask *task, const json_t *document)
+{
+	FedGate		gate = fed_island_gate(island, document);
+
+	gate.record_privacy |= task->record_choice.unit != NULL;
+	return gate;
+}
+
+/* Returns the terms of record-level privacy that govern a task, or NULL. */
+static inline const json_t *
+fed_island_terms(const FedIsland *island, const FedTask *task)
+{
+	if (island->record_terms == NULL && task->record_choice.unit != NULL)
+		return island->session_terms;
+	return island->record_terms;
+}
+
+/* Offers dp_sgd to sessions, unless the policy rules that out. The ledger is kept under ledger_dir. */
+extern bool fed_island_offer_dp_sgd(FedIsland *island, const char *ledger_dir, FedError *err);
 
 /*
  * Introduces itself and does tasks until the session with which it is to end is

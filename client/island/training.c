@@ -87,14 +87,18 @@ is_known_to_be_over(void *transport, const char *session_id)
 	return over;
 }
 
-/* Returns the trainer's document. A session that was cancelled a moment ago may still hold a part of the budget. */
+/*
+ * Returns the trainer's document. The caller releases the round's terms in any case. A session that was cancelled a
+ * moment ago may still hold a part of the budget.
+ */
 static char *
 begin_private(const FedTraining *training, FedRecordRound *round, const char *document, FedError *err)
 {
 	const FedIsland *island = training->island;
+	json_t	   *terms = fed_record_terms_for(fed_island_terms(island, training->task), training->task);
 	char	   *private;
 
-	*round = (FedRecordRound) {island->record_terms, &island->owner, island->state_dir, training->task, false};
+	*round = (FedRecordRound) {terms, &island->owner, island->state_dir, training->task, false};
 	private = fed_record_begin(round, document, err);
 	if (private != NULL || round->terms == NULL)
 		return private;
@@ -111,7 +115,9 @@ fed_training_check_budget(const FedTraining *training, FedError *err)
 
 	if (training->task->record_noise == 0 || training->task->evaluate_only)
 		return true;
-	if ((private = begin_private(training, &round, training->task->document, err)) == NULL)
+	private = begin_private(training, &round, training->task->document, err);
+	json_decref(round.terms);
+	if (private == NULL)
 		return false;
 	free(private);
 	return true;
@@ -132,6 +138,7 @@ run_within_budget(FedTraining *training, const char *document, FedError *err)
 	training->files.charge = &charge;
 	ok = private != NULL && run_trainer(training, private, err) && fed_record_end(&round, private, &training->result, err);
 	training->files.charge = NULL;
+	json_decref(round.terms);
 	free(private);
 	return ok;
 }
@@ -163,7 +170,7 @@ bool
 fed_training_run(FedTraining *training, const char *document, FedError *err)
 {
 	json_t	   *task = fed_json_parse(document, "the task", FED_ERR_PROTOCOL, err);
-	const FedGate gate = fed_island_gate(training->island, task);
+	const FedGate gate = fed_island_task_gate(training->island, training->task, task);
 	bool		ok = task != NULL && check_task(gate, err) && run_within_budget(training, document, err) &&
 		(training->task->evaluate_only || check_steps(&gate, &training->result, err)) &&
 		fed_result_release(&training->result, &gate, err);

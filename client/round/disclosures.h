@@ -23,7 +23,7 @@ typedef enum FedSafeguard
 	FED_UNSHARED,				/* its --share lacks the content's word */
 	FED_BEFORE_SHARE,			/* it agreed before --share existed */
 	FED_BASIC_METRICS,			/* it agreed with version 0.3.0, whose screen did not name this metric */
-	FED_RECORD_PRIVACY,			/* the workload has an epsilon */
+	FED_RECORD_PRIVACY,			/* the workload or the session has record-level privacy */
 	FED_DEMANDS_NOISE,			/* the policy demands noise, and the site did not choose --share itself */
 	FED_POLICY_HIDES,			/* the policy's secagg_weights is hidden */
 	FED_SESSION_HIDES,			/* the session hides sample counts, and would not mask this content */

@@ -6,7 +6,7 @@
  * "require":
  * ["secure_aggregation" | "differential_privacy" | "local_differential_privacy"
  * …], "metrics": [name …], "min_noise_multiplier": x, "lifetime_epsilon": x,
- * "lifetime_delta": x, "secagg_mode": "active" | "semi_honest",
+ * "lifetime_delta": x, "record_epsilon": x, "secagg_mode": "active" | "semi_honest",
  * "secagg_weights": "declared" | "hidden", "secagg_metrics": "none" | "masked" |
  * "visible", "max_reveals_per_base": n, "max_clip_norm": x, "share_trainer_errors":
  * true | false, "recipes": [name …], "bases": [name …]}. Every key may be left
@@ -170,7 +170,8 @@ check_rule(const char *key, const json_t *value, FedError *err)
 	if (strcmp(key, "max_local_epochs") == 0)
 		return (fed_json_whole(value, &whole) && whole >= 1) ||
 			fed_error_set(err, FED_ERR_USAGE, "\"max_local_epochs\" in the policy must be an integer of at least 1");
-	if (strcmp(key, "lifetime_epsilon") == 0 || strcmp(key, "min_noise_multiplier") == 0 || strcmp(key, "max_clip_norm") == 0)
+	if (strcmp(key, "lifetime_epsilon") == 0 || strcmp(key, "record_epsilon") == 0 ||
+		strcmp(key, "min_noise_multiplier") == 0 || strcmp(key, "max_clip_norm") == 0)
 		return (json_is_number(value) && json_number_value(value) > 0) ||
 			fed_error_set(err, FED_ERR_USAGE, "\"%s\" in the policy must be a positive number", key);
 	if (strcmp(key, "lifetime_delta") == 0)
@@ -182,7 +183,7 @@ check_rule(const char *key, const json_t *value, FedError *err)
 						 "unknown key \"%s\" in the policy; the allowed keys are workloads, min_cohort, require, metrics,"
 						 " min_noise_multiplier, lifetime_epsilon, lifetime_delta, max_local_epochs, max_clip_norm,"
 						 " secagg_mode, secagg_weights, secagg_metrics, max_reveals_per_base, share_trainer_errors,"
-						 " recipes, bases",
+						 " record_epsilon, recipes, bases",
 						 key);
 }
 
@@ -264,6 +265,19 @@ fed_policy_demands_noise(const FedPolicy *policy)
 		json_object_get(rules, "min_noise_multiplier") != NULL || fed_policy_has_budget(policy);
 }
 
+double
+fed_policy_record_epsilon(const FedPolicy *policy)
+{
+	return policy == NULL ? 0 : json_number_value(json_object_get(policy->rules, "record_epsilon"));
+}
+
+/* The other rules on noise protect the Island as a whole. Only its owner may accept a smaller unit in their place. */
+static bool
+approves_record_noise(const FedPolicy *policy, const FedTask *task)
+{
+	return task->record_choice.unit != NULL && fed_policy_record_epsilon(policy) > 0;
+}
+
 const FedSecaggPolicy *
 fed_policy_secagg(const FedPolicy *policy)
 {
@@ -282,10 +296,14 @@ fed_policy_free(FedPolicy *policy)
 }
 
 static bool
-check_protections(const json_t *required, const FedTask *task, FedError *err)
+check_protections(const FedPolicy *policy, const FedTask *task, FedError *err)
 {
+	const json_t *required = json_object_get(policy->rules, "require");
+
 	if (contains(required, "secure_aggregation") && !task->secure_aggregation)
 		return fed_error_set(err, FED_ERR_POLICY, "the policy requires secure aggregation, but the session does not use it");
+	if (approves_record_noise(policy, task))
+		return true;
 	if (contains(required, "differential_privacy") && !task->differential_privacy)
 		return fed_error_set(err, FED_ERR_POLICY, "the policy requires differential privacy, but the session does not use it");
 	if (contains(required, "local_differential_privacy") && !task->local_privacy)
@@ -365,7 +383,8 @@ fed_policy_affords(const FedPolicy *policy, const FedTask *task, const FedSpent 
 	double		budget;
 	double		delta = USUAL_DELTA;
 
-	if (policy == NULL || !fed_json_number(policy->rules, "lifetime_epsilon", &budget))
+	if (policy == NULL || approves_record_noise(policy, task) ||
+		!fed_json_number(policy->rules, "lifetime_epsilon", &budget))
 		return true;
 	fed_json_number(policy->rules, "lifetime_delta", &delta);
 	return check_budget(budget, delta, task, spent, err);
@@ -402,6 +421,15 @@ fed_policy_allows_steps(const FedPolicy *policy, const json_t *config, int64_t s
 	return steps * batch <= epochs * (double) samples || fed_error_set(err, FED_ERR_POLICY, FED_REASON_STEPS);
 }
 
+/* DP-SGD ignores local_epochs, so the limit applies to the passes over the data that its steps add up to. */
+static bool
+allows_record_steps(const FedPolicy *policy, const FedRecordChoice *choice, FedError *err)
+{
+	double		epochs = choice->sampling_rate * (double) choice->steps;
+
+	return choice->unit == NULL || fed_policy_allows_epochs(policy, (int64_t) fmax(1, ceil(epochs - 1e-9)), err);
+}
+
 bool
 fed_policy_allows(const FedPolicy *policy, const FedTask *task, const FedSpent *spent, FedError *err)
 {
@@ -419,8 +447,10 @@ fed_policy_allows(const FedPolicy *policy, const FedTask *task, const FedSpent *
 	/* With secure aggregation the trainer gets the config of the task text, which fed_check_policy() checks. */
 	if (task->secagg == NULL && !fed_policy_allows_epochs(policy, task->local_epochs, err))
 		return false;
-	if (!check_protections(json_object_get(policy->rules, "require"), task, err))
+	if (!allows_record_steps(policy, &task->record_choice, err) || !check_protections(policy, task, err))
 		return false;
+	if (approves_record_noise(policy, task))
+		return true;
 	if (fed_json_number(policy->rules, "min_noise_multiplier", &least) && !check_noise(least, task, err))
 		return false;
 	if (policy->secagg.max_clip_norm > 0 && !check_clipping(policy->secagg.max_clip_norm, task, err))

@@ -88,6 +88,9 @@ typedef struct FedConsent
 	int			hides_labels;
 } FedConsent;
 
+/* Returns the total that the policy approves for sessions that choose record-level privacy, or 0 if it names none. */
+extern double fed_policy_record_epsilon(const FedPolicy *policy);
+
 /* Never returns NULL. */
 extern const FedConsent *fed_policy_consent(const FedPolicy *policy);
 

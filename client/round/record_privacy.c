@@ -4,6 +4,7 @@
  */
 #include "round/record_privacy.h"
 
+#include <float.h>
 #include <inttypes.h>
 #include <limits.h>
 #include <math.h>
@@ -69,6 +70,59 @@ fed_record_terms(const char *argument, FedError *err)
 	return terms;
 }
 
+json_t *
+fed_record_session_terms(const char *unit, double limit, const char *state_dir, const char *host_id, FedError *err)
+{
+	char	   *dir = fed_path_join(state_dir, "session-ledgers");
+	double		epsilon = limit > 0 ? limit : DBL_MAX;
+	char		file[NAME_MAX + 1];
+	char	   *name;
+	json_t	   *terms = NULL;
+
+	snprintf(file, sizeof(file), "%s.jsonl", host_id);
+	if (dir != NULL && (name = fed_path_encode(file)) != NULL)
+	{
+		terms = json_pack("{s:s, s:s, s:s++, s:f, s:f, s:f, s:s, s:s}", "scope", "session", "unit", unit,
+						  "ledger", dir, "/", name, "epsilon", epsilon, "site_epsilon", epsilon,
+						  "delta", FED_SITE_DELTA, "dataset", "", "workload", "");
+		free(name);
+	}
+	if (!(terms != NULL || fed_error_memory(err)) || !fed_make_directory(dir, err))
+	{
+		json_decref(terms);
+		terms = NULL;
+	}
+	free(dir);
+	return terms;
+}
+
+json_t *
+fed_record_terms_for(const json_t *terms, const FedTask *task)
+{
+	json_t	   *own = json_deep_copy(terms);
+
+	if (json_object_get(own, "scope") != NULL)
+	{
+		json_object_set_new(own, "sampling_rate", json_real(task->record_choice.sampling_rate));
+		json_object_set_new(own, "steps", json_integer(task->record_choice.steps));
+	}
+	return own;
+}
+
+/* The coordinator states the epsilon of the session's mechanism, so the Island must not apply another one. */
+static bool
+check_choice(const json_t *terms, const FedRecordChoice *choice, FedError *err)
+{
+	if (choice->unit == NULL)
+		return true;
+	if (json_object_get(terms, "scope") == NULL)
+		return fed_error_set(err, FED_ERR_TRAINER, "the site agreed to a workload with an epsilon, but the session"
+							 " chooses record-level privacy by itself");
+	return strcmp(choice->unit, fed_json_text(terms, "unit")) == 0 ||
+		fed_error_public(err, FED_ERR_TRAINER, "the session protects each %s, but this Island's trainer each %s",
+						 choice->unit, fed_json_text(terms, "unit"));
+}
+
 static char *
 with_mechanism(const json_t *terms, const FedTask *task, const char *document, double noise, FedError *err)
 {
@@ -126,7 +180,8 @@ fed_record_begin(FedRecordRound *round, const char *document, FedError *err)
 		fed_error_set(err, FED_ERR_TRAINER, "the session requires record-level privacy, which this Island's trainer does not implement");
 	else if (noise == 0)
 		fed_error_set(err, FED_ERR_TRAINER, "the site agreed to train with record-level privacy, but the session does not use it");
-	else if (round->is_charged || (noise = fed_budget_account(round->terms, round->owner, task, 0, err)) > 0)
+	else if (check_choice(round->terms, &task->record_choice, err) &&
+			 (round->is_charged || (noise = fed_budget_account(round->terms, round->owner, task, 0, err)) > 0))
 		return with_mechanism(round->terms, task, document, noise, err);
 	return NULL;
 }
@@ -163,6 +218,9 @@ fed_record_end(FedRecordRound *round, const char *document, FedResult *result, F
 	double		applied = confirmed_noise(document, result);
 	char		path[PATH_MAX];
 
+	/* An ordinary evaluate() is exact. The gate removes its figures, because none is marked as noisy. */
+	if (applied == 0 && round->task->evaluate_only && round->task->record_choice.unit != NULL)
+		return true;
 	if (applied == 0)
 		return fed_error_set(err, FED_ERR_TRAINER, "the trainer did not confirm record-level privacy:"
 							 " FED_RESULT must contain a copy of the task's \"record_privacy\"");

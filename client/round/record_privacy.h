@@ -2,9 +2,9 @@
  * record_privacy.h
  *		Record-level differential privacy: the trainer runs DP-SGD, and fed keeps the budget.
  *
- * The terms are what the site agreed to. An Island that has terms accepts only tasks of
- * dp_mode record, and one without terms accepts none of those. The session chooses only
- * the noise multiplier, and the ledger decides whether the site can afford it.
+ * The terms are what the site agreed to. In a workload with an epsilon they fix the mechanism: the Island accepts only
+ * tasks of dp_mode record, the session chooses only the noise multiplier, and the ledger decides whether the site can
+ * afford it. Session terms (--dp-sgd) leave the whole mechanism to sessions that choose it, and have their own ledger.
  */
 #ifndef FED_ROUND_RECORD_PRIVACY_H
 #define FED_ROUND_RECORD_PRIVACY_H
@@ -21,9 +21,16 @@ extern json_t *fed_record_terms(const char *argument, FedError *err);
 /* The same from a value that is parsed already. */
 extern json_t *fed_record_terms_of(const json_t *given, FedError *err);
 
+/* Returns an Island's session terms, whose ledger is under state_dir. limit is an epsilon, or 0 for none. */
+extern json_t *fed_record_session_terms(const char *unit, double limit, const char *state_dir, const char *host_id,
+										FedError *err);
+
+/* Returns a copy of the terms with the mechanism that the task's session has chosen, if any. terms may be NULL. */
+extern json_t *fed_record_terms_for(const json_t *terms, const FedTask *task);
+
 typedef struct FedRecordRound
 {
-	const json_t *terms;		/* may be NULL */
+	json_t	   *terms;			/* from fed_record_terms_for() */
 	const FedOwner *owner;
 	const char *state_dir;
 	const FedTask *task;

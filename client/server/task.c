@@ -111,6 +111,22 @@ positive(const json_t *config, const char *key, double fallback, double *out, Fe
 		fed_error_set(err, FED_ERR_PROTOCOL, "the session's \"%s\" is not a positive number", key);
 }
 
+static bool
+parse_record_choice(const json_t *plan, FedRecordChoice *out, FedError *err)
+{
+	const char *unit = fed_json_text(plan, "unit");
+
+	if (json_object_get(plan, "scope") == NULL)
+		return true;
+	if (unit != NULL)
+		out->unit = strcmp(unit, "row") == 0 ? "row" : strcmp(unit, "person") == 0 ? "person" : NULL;
+	fed_json_number(plan, "sampling_rate", &out->sampling_rate);
+	fed_json_int(plan, "steps", &out->steps);
+	return (out->unit != NULL && out->sampling_rate > 0 && out->sampling_rate <= 1 && out->steps >= 1 &&
+			out->steps <= INT32_MAX) ||
+		fed_error_set(err, FED_ERR_PROTOCOL, "the session's \"dp_record\" lacks a valid unit, sampling_rate or steps");
+}
+
 /*
  * What the session promises about privacy, and what of it is for the Island to
  * do. A mode that is not known may be one in which Islands add noise; to send
@@ -124,6 +140,8 @@ parse_privacy(const json_t *config, FedTask *task, FedError *err)
 	if (mode != NULL && strcmp(mode, "record") == 0)
 	{
 		task->epsilon = -1;
+		if (!parse_record_choice(json_object_get(config, "dp_record"), &task->record_choice, err))
+			return false;
 		fed_json_int(json_object_get(config, "dp_record"), "rounds", &task->record_rounds);
 		return (fed_json_number(json_object_get(config, "dp_record"), "noise_multiplier", &task->record_noise) && task->record_noise > 0) ||
 			fed_error_set(err, FED_ERR_PROTOCOL, "the session's \"dp_mode\" is \"record\", but no noise multiplier is set");

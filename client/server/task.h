@@ -21,6 +21,14 @@
 /* Room for the name of a workload or a session: 200 characters in UTF-8. */
 #define FED_NAME_SIZE (4 * 200 + 1)
 
+/* The DP-SGD of a session that has chosen record-level privacy, in a workload without an epsilon. */
+typedef struct FedRecordChoice
+{
+	const char *unit;			/* "row" or "person"; NULL in any other session */
+	double		sampling_rate;
+	int64_t		steps;			/* of a round */
+} FedRecordChoice;
+
 typedef struct FedTask
 {
 	int64_t		round_id;
@@ -49,6 +57,7 @@ typedef struct FedTask
 	double		noise_multiplier;	/* with differential_privacy */
 	double		record_noise;	/* the noise multiplier of DP-SGD in dp_mode record, which is none of the above; else 0 */
 	int64_t		record_rounds;	/* the rounds that its budget allows; 0: not stated */
+	FedRecordChoice record_choice;
 	double		clip_norm;		/* with local_privacy, or distributed_privacy that does not adapt it */
 	double		learning_rate;	/* of this round */
 	int64_t		local_epochs;	/* 0: not stated */

@@ -395,7 +395,10 @@ fed_accept_workload(FedTransport *t, int64_t workload_id, int64_t num_samples, c
 	const FedNamedCall call = {"accept_workload", privacy_unit == NULL ? 2 : 3, {FED_NUMBER("workload_id", workload_id),
 	FED_SAMPLES(num_samples), FED_TEXT("privacy_unit", privacy_unit)}};
 
-	return call_void(t, &call, err);
+	/* A coordinator before 0.4.0 lacks the argument, and has no sessions that would need it. */
+	return call_void(t, &call, err) ||
+		(privacy_unit != NULL && fed_is_unknown_function(err) &&
+		 fed_accept_workload(t, workload_id, num_samples, NULL, err));
 }
 
 bool

@@ -39,6 +39,33 @@ allows(const char *text, const FedTask *task, double stated, FedError *err)
 	return ok;
 }
 
+static void
+test_record_choice(void)
+{
+	const FedTask chosen = {.record_noise = 1, .record_choice = {"row", 0.2, 15}, .local_epochs = 1, .epsilon = -1};
+	const FedTask of_workload = {.record_noise = 1, .epsilon = -1};
+	const char *const demands[] = {
+		"\"require\":[\"differential_privacy\"]", "\"require\":[\"local_differential_privacy\"]",
+		"\"min_noise_multiplier\":0.5", "\"lifetime_epsilon\":100"
+	};
+	char		alone[100];
+	char		approved[100];
+	FedError	err = {0};
+
+	for (size_t i = 0; i < sizeof(demands) / sizeof(*demands); i++)
+	{
+		snprintf(alone, sizeof(alone), "{%s}", demands[i]);
+		snprintf(approved, sizeof(approved), "{%s, \"record_epsilon\":3}", demands[i]);
+		check(!allows(alone, &chosen, 0, &err) && allows(approved, &chosen, 0, &err),
+			  "a session's record-level noise meets a demand for noise only with record_epsilon");
+		check(!allows(approved, &of_workload, 0, &err), "which covers no other task");
+	}
+	check(!allows("{\"require\":[\"secure_aggregation\"], \"record_epsilon\":3}", &chosen, 0, &err),
+		  "and does not replace secure aggregation");
+	check(allows("{\"max_local_epochs\":3}", &chosen, 0, &err) && !allows("{\"max_local_epochs\":2}", &chosen, 0, &err),
+		  "the steps of DP-SGD count as local epochs");
+}
+
 static bool
 refused(const char *text)
 {
@@ -337,6 +364,7 @@ main(void)
 	test_lost_journal();
 	test_new_journal();
 	test_hold();
+	test_record_choice();
 	test_clip_norm();
 	test_journal();
 	check(refused("{\"secagg_mode\":\"none\"}") && refused("{\"secagg_weights\":1}") && refused("{\"secagg_metrics\":\"all\"}") &&

@@ -88,6 +88,8 @@ main(void)
 	check(refused("{\"dp_sigma\": 3, \"dp_clip_norm\": -1}", "\"dp_clip_norm\""), "a clip norm below 0");
 	check(refused("{\"dp_sigma\": 3, \"dp_mode\": \"shuffled\"}", "\"shuffled\", which this version of fed does not support"),
 		  "a mode that is not known");
+	check(refused("{\"dp_mode\": \"record\", \"dp_record\": {\"scope\": \"session\", \"unit\": \"row\", \"steps\": 1,"
+				  " \"noise_multiplier\": 1}}", "sampling_rate"), "a session that chooses DP-SGD states all of it");
 	check(fed_is_session_id("5f1d3a52-0c4e-4a77-9b1e-2d6c8f00a101"), "a session's id");
 	check(!fed_is_session_id("5F1D3A52-0c4e-4a77-9b1e-2d6c8f00a101"), "the same in other letters is none");
 	check(!fed_is_session_id("5f1d3a520-c4e-4a77-9b1e-2d6c8f00a101"), "nor with its hyphens elsewhere");

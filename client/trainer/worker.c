@@ -248,6 +248,7 @@ fixed_reason(const char *name)
 		{"small_folds", "a fold could reveal single rows of the site; use fewer folds or --leave-one-site-out"},
 		{"too_many_steps", FED_REASON_STEPS},
 		{"own_check", "the update did not pass the site's own check; try a lower learning rate or fewer epochs"},
+		{"no_units", "the site cannot divide its data into the units of record-level privacy; its log says why"},
 		{"already_evaluated", "the site has already evaluated this version on another part of the same data"},
 	};
 

@@ -184,6 +184,16 @@ class TrainingSpec:
         return found if self.base else found.without_base or found
 
     @property
+    def leaves_privacy_to_sessions(self) -> bool:
+        """Return whether a session can choose record-level privacy. A custom recipe may mix its rows in any way."""
+        return not (self.privacy or self.is_custom or self.descriptor.is_exact)
+
+    @property
+    def privacy_unit(self) -> str:
+        """Return the unit of record-level privacy, whether the workload or a session turns it on."""
+        return str(self.privacy.get("unit") or ("person" if self.options.get("group") else "row"))
+
+    @property
     def contents(self) -> tuple[str, ...]:
         """Return what an update can hold besides weights."""
         usual = self.descriptor.private_contents if self.privacy else self.descriptor.contents

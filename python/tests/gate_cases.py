@@ -50,6 +50,7 @@ POLICIES = {
     "noise multiplier": {"min_noise_multiplier": 2},
     "noise budget": {"lifetime_epsilon": 8},
     "noise at the site": {"require": ["local_differential_privacy"]},
+    "noise within an epsilon": {"min_noise_multiplier": 2, "record_epsilon": 4},
 }
 FOLD = {"validation": {"fold": 1, "parts": 2}}
 TASKS = {
@@ -58,6 +59,9 @@ TASKS = {
     "validation": ("evaluate", 0, {}),
     "fold training": ("train", 2, FOLD),
     "fold evaluation": ("evaluate", 2, FOLD),
+    # The session has chosen dp_mode record.
+    "record training": ("train", 2, {}),
+    "record evaluation": ("evaluate", 2, {}),
 }
 # Each mode says whether the round is masked, and has the session's secagg_weights and secagg_metrics.
 MODES = [
@@ -109,6 +113,10 @@ class Case:
         return self.task.startswith(("validation", "fold"))
 
     @property
+    def is_noisy(self):
+        return self.epsilon or self.task.startswith("record")
+
+    @property
     def hides_samples(self):
         return self.weights in ("hidden", "unit")
 
@@ -148,10 +156,9 @@ class Case:
         if not self.task:
             return SUMMARY | REASONS | (TENANTS if self.tenants else {})
         if not self.task.endswith("training"):
-            return EVALUATION | (NOISY if self.epsilon else {})
-        return (
-            EVALUATION | TRAINING | {name: f"holds.{name}" for name in RECIPES[self.recipe][1 + self.epsilon].split()}
-        )
+            return EVALUATION | (NOISY if self.is_noisy else {})
+        held = "" if self.is_noisy and not self.epsilon else RECIPES[self.recipe][1 + self.epsilon]
+        return EVALUATION | TRAINING | {name: f"holds.{name}" for name in held.split()}
 
     def request(self):
         message = {}
@@ -164,7 +171,7 @@ class Case:
         if self.weights:
             config = dict(config, secure_aggregation=True, secagg_weights=self.weights, secagg_metrics=self.metrics)
         task = {"kind": kind, "total_rounds": rounds, "config": config} | ({} if self.is_masked else {"round_id": 1})
-        return {"message": message, "task": task}
+        return {"message": message, "task": task | ({"record_privacy": {}} if self.task.startswith("record") else {})}
 
     def released(self, reply):
         if "declined" in reply:

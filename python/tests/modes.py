@@ -151,7 +151,8 @@ SITE_DATA = {
     "--max-evaluations 7": r"at\s+most\s+7\s+versions",
     **REGRESSION_ONLY,
     **CHAT_ONLY,
-    **all_of("exit 1\n.*needs a workload with record-level privacy", "--max-epsilon 5", "--dataset ward"),
+    "--max-epsilon 5": r"up\s+to\s+epsilon\s+5\s",
+    "--dataset ward": "exit 1\n.*needs a workload with record-level privacy",
 }
 
 MODES = [

@@ -4,14 +4,27 @@ Both are written by hand. Never derive them from client/round/disclosures.c, or 
 """
 
 import json
-from itertools import combinations
+from itertools import combinations, product
 
 import pytest
-from gate_cases import ANSWER_SCORES, DECLINED, NOISY, NOT_AGREED, ROW_COUNTS, Case, ask, decide_all
+from gate_cases import (
+    ANSWER_SCORES,
+    DECLINED,
+    NOISY,
+    NOT_AGREED,
+    POLICIES,
+    RECIPES,
+    ROW_COUNTS,
+    Case,
+    ask,
+    decide_all,
+    settings_of,
+)
 from sites import settings_with
 from test_web import TREE
 
 from federated._site.gate import Gate
+from federated._site.options import apply_options
 
 LOSSES = {"metrics/loss", "training_metrics/loss"}
 SIZES = {"evaluated", "noisy_evaluated", "counts"}
@@ -51,7 +64,7 @@ def promised(case):
         case.validates and not case.is_pooled and ("site-results" not in share or case.policy == "masked"),
         case.validates and case.policy == "no metrics",
         # With epsilon, no session learns a sample count.
-        case.policy == "hidden" and not case.hides_samples and not case.epsilon,
+        case.policy == "hidden" and not case.hides_samples and not case.is_noisy,
         # These tensors hold counts of rows or labels.
         case.policy == "hidden" and not case.is_masked and fields & {"hessian", "class_means"},
         case.was_promised_totals and fields & {"hessian", "class_means"},
@@ -59,13 +72,13 @@ def promised(case):
     if case.task and any(declines):
         return DECLINED
     withheld = [
-        (case.epsilon, fields - WITHIN_EPSILON),
+        (case.is_noisy, fields - WITHIN_EPSILON),
         ("counts" not in share, {"counts"}),
         ("cohort" not in share, {"missing"} if case.is_before_share else COHORT),
-        (case.consent == "0.3.0" and case.recipe != "custom", {"metrics/auc", "evaluated"}),
+        (case.consent == "0.3.0" and case.recipe != "custom", {"metrics/auc", "evaluated", "noisy_evaluated"}),
         (case.recipe != "custom" and (case.recipe != "chat" or case.is_before_gate), ANSWER_SCORES),
         (case.consent == "narrow", NOT_AGREED),
-        (case.was_promised_totals, LABEL_COUNTS),
+        (case.was_promised_totals, {*LABEL_COUNTS, "noisy_accuracy"}),
         (case.hides_samples and not case.is_masked, {"samples"}),
         (case.hides_samples and not case.hides_metrics, SIZES),
         (case.policy == "hidden" and not case.hides_metrics, {*SIZES, *ROW_COUNTS, *COHORT, "steps"}),
@@ -146,7 +159,7 @@ def test_the_gate_releases_exactly_what_the_manual_promises(decisions):
 def test_decisions_differ_from_0_5_0_only_as_the_manual_says(decisions):
     seen, unexplained = set(), []
     for case, new in decisions.items():
-        if case.consent == "narrow" or is_refused_earlier(case):
+        if case.consent == "narrow" or case.task.startswith("record") or is_refused_earlier(case):
             continue
         old = released_by_0_5_0(case)
         if case.metrics == "none":
@@ -162,6 +175,24 @@ def test_decisions_differ_from_0_5_0_only_as_the_manual_says(decisions):
     assert seen == set(corrections(case))
     manual = "".join((TREE / "docs" / page).read_text() for page in ("islands.md", "validation.md", "tenants.md"))
     assert [words for words in seen if words not in manual] == []
+
+
+@pytest.mark.parametrize("policy", POLICIES)
+def test_a_site_offers_dp_sgd_only_where_no_safeguard_is_lost_without_approval(policy, tmp_path):
+    settings = settings_of(Case("0.5.0", policy, False, "chat", False), tmp_path)
+    for masks, epsilon in product((None, True), (None, 5)):
+        gate = Gate(apply_options(settings, {"--mask": masks, "--max-epsilon": epsilon}, {}))
+        approved = POLICIES[policy].get("record_epsilon", epsilon)
+        takes_part = approved or not (masks or policy.startswith("noise"))
+        assert (gate.dp_sgd_unit, gate.rules.get("record_epsilon")) == ("row" if takes_part else None, approved)
+
+
+def test_only_recipes_with_the_shared_loop_offer_dp_sgd():
+    units = {name: Gate(settings_with(training=training)).dp_sgd_unit for name, (training, *_) in RECIPES.items()}
+    assert {name for name, unit in units.items() if unit != "row"} == {"regression", "adjusted", "custom"}
+    table = RECIPES["table"][0]
+    assert Gate(settings_with(training=table | {"options": {"group": "patient"}})).dp_sgd_unit == "person"
+    assert not Gate(settings_with(training=table, validate_only=True)).dp_sgd_unit
 
 
 def release(message, **terms):
@@ -183,6 +214,9 @@ def test_a_hessian_with_a_small_cell_is_declined(terms, least):
 @pytest.mark.parametrize("content", ["hessian", "class_means", "word_counts"])
 def test_exact_statistics_are_declined_with_epsilon(content):
     assert "declined" in release({"holds": {content: 40}}, training={"privacy": {"epsilon": 3}})
+    request = {"message": {"holds": {content: 40}}, "task": {"round_id": 1}}
+    plain, chosen = ask(request, request | {"task": {"round_id": 1, "record_privacy": {}}})
+    assert "message" in plain and "declined" in chosen
 
 
 def test_the_journal_names_only_the_released_contents(tmp_path):

@@ -18,6 +18,7 @@ from test_web import token
 import federated
 from federated._client.invitations import create_invitation
 from federated._site import runner
+from federated._site.consent import ledger
 from federated._site.gate import Gate
 from federated._site.site import open_site
 
@@ -29,6 +30,8 @@ LEFT JOIN federated.update_sums s ON s.update_id = u.id
 WHERE r.session_id = %s AND i.host_id LIKE %s
 """
 DECLARED = "SELECT num_samples FROM federated.consents JOIN federated.islands i ON i.id = island_id WHERE host_id = %s"
+RECORD = {"dp_mode": "record", "epsilon_budget": 2, "make_current": "never"}
+WITHIN_EPSILON = {"weights", "steps", "noisy_accuracy", "noisy_evaluated"}
 
 
 class Consortium:
@@ -128,6 +131,9 @@ def test_terms_hold_with_and_without_secure_aggregation(sites):
         contents = journalled(name, run)
         assert contents.keys() >= {"weights", "samples", "metrics"} and set(contents.values()) == {"masked"}
 
+    run = sites.train(3, islands=[control, masked, hidden], secure_aggregation=True, secagg_weights="hidden", **RECORD)
+    assert not sites.received(run) and journalled(hidden, run) == dict.fromkeys(WITHIN_EPSILON, "masked")
+
     run = sites.start(1, islands=[hidden])
     sites.until(lambda: "requires sample counts to be hidden" in sites.processes[-1].log.read_text())
     assert not sites.received(run) and not journalled(hidden, run)
@@ -138,12 +144,36 @@ def test_terms_hold_with_and_without_secure_aggregation(sites):
     assert journalled(hidden).keys() == {"round_time", "reason"}
 
 
+def check_approved_epsilon(sites, approving, abstaining):
+    """Both sites demand noise, and one has approved epsilon 2.5 for sessions that choose record-level privacy."""
+    declared = sites.owner.sql(DECLARED, approving)
+    sites.owner.file.write_text(sites.owner.file.read_text() + "33,3,no\n44,4,yes\n")
+    run = sites.train(1, **RECORD)
+    assert journalled(approving, run).keys() == WITHIN_EPSILON and not journalled(abstaining, run)
+    assert sites.owner.sql(DECLARED, approving) == declared
+    assert "up to epsilon 2.5" in " ".join(sites.log(approving).read_text().split())
+    assert "--max-epsilon" in sites.owner.fed("status", abstaining)
+
+    (status,) = json.loads(sites.owner.fed("status", approving, "--json"))
+    said, privacy = "\n".join(status["messages"]), run.document["privacy"]
+    assert all(line in said for line in (privacy["statement"], *privacy["outside_epsilon"]))
+    assert f"have spent epsilon {privacy['epsilon']:.2f} per row" in said
+    # Releases since 0.5.0 replay each line with this key into the budget for workloads with an epsilon.
+    assert not ledger.entries() and "record_noise_multiplier" not in open_site(approving).folder.journal.read_text()
+
+    run = sites.start(1, **RECORD)
+    sites.until(lambda: run.status == "failed")
+    assert "(epsilon 2.5) that the site agreed to" in run.document["participants"][0]["reason"]
+    assert "weights" not in journalled(approving, run)
+
+
 def test_noise_policy_sends_counts_only_by_choice(sites):
     default = sites.join("gate-noise", min_noise_multiplier=2)
-    chosen = sites.join("gate-chosen", "--share=all", min_noise_multiplier=2)
+    chosen = sites.join("gate-chosen", "--share=all", "--max-epsilon=2.5", min_noise_multiplier=2)
     # The noise could make the result current, and a private version cannot be validated.
     run = sites.train(2, dp_sigma=2, dp_mode="local", make_current="never")
     assert "weights" in journalled(default, run) and "counts" not in journalled(default, run)
+    check_approved_epsilon(sites, chosen, default)
     validator = sites.join("gate-validator", "--validate-only")
     start = "SELECT federated_start_session(name, id, 0, %s) FROM federated.workloads WHERE name = %s"
     config = json.dumps({"min_participants": 1, "heartbeat_timeout": 600})
@@ -203,6 +233,9 @@ def test_tenants_send_label_counts_only_after_the_corrected_screen(sites):
     sites.until(lambda: "counts" not in sites.summary(name)["terms"]["share"])
     run = sites.train(2, publish="last")
     assert sites.received(run) == {"samples", "training", "local_steps", "loss", "evaluation"}
+    private = sites.train(2, **RECORD)
+    assert journalled(name, private).keys() == WITHIN_EPSILON - {"noisy_accuracy"}
+    assert "have spent epsilon 2.00 per row" in sites.owner.fed("status", name, "--tenant=w0")
     # The screen of one tenant shows the terms in force.
     sites.check_screen(name, run, screen=sites.owner.fed("join", "--resume", name, "--tenant=w0", "--dry-run"))
     for said in (sites.log(name).read_text(), sites.owner.fed("status", name)):

@@ -15,6 +15,9 @@ from test_record_privacy import flat  # noqa: E402
 
 from federated._data.sheet import GROUP  # noqa: E402
 from federated._site import dataset  # noqa: E402
+from federated._site.data import MemberData  # noqa: E402
+from federated._site.folder import Folder  # noqa: E402
+from federated._site.members import Member  # noqa: E402
 from federated.recipes import new_training, recipe_of, with_privacy  # noqa: E402
 from federated.recipes.clipping import clipped_sum, trainable  # noqa: E402
 from federated.recipes.privacy import units_of  # noqa: E402
@@ -31,6 +34,13 @@ def table(folder, revision=3, **options):
 
 def table_of_0_4_0(folder, **options):
     return table(folder, 2, **options)
+
+
+def table_of_0_3_0(folder, **options):
+    training, values = table(folder, 1, **options)
+    training["options"]["columns"] = {column["name"]: column for column in training["options"]["columns"]}
+    # The median of these ages moves with each row.
+    return training, {**values, "age": [*map(str, range(100)), *[""] * 10]}
 
 
 def text(folder, **options):
@@ -58,12 +68,26 @@ def chat(folder, **options):
     return recipe.training, {"question": ["Why?", "How?", "Who?"], "answer": ["No " * n for n in range(1, 9)]}
 
 
-def units_in(recipe, rows, path, answers):
-    """Return the training units and the held-out units of a file with these rows."""
+def masked_chat(folder, **options):
+    training, values = chat(folder, mask=True, **options)
+    return training, {**values, "answer": [*values["answer"], "a@b.org", "c@d.org"]}
+
+
+def read(recipe, net, rows, path, answers):
+    """Return the recipe that trains with noise, and the training units and held-out units of a file with these rows."""
     with path.open("w", newline="") as file:
         csv.writer(file).writerows(rows)
-    data, unit = dataset.load(recipe, path, answers)[1], recipe.privacy["unit"]
-    return units_of(data.trained, data.groups, unit), units_of(data.held_out, data.held_out_groups, unit)
+    member = Member("north", Folder(path.parent), "north", "", None)
+    getattr(recipe, "embeddings", {}).clear()
+    data = MemberData(member, recipe, dataset.Reading(path, *dataset.load(recipe, path, answers)))
+    if not recipe.privacy:
+        # An ordinary session has come first, and has filled the recipe's caches.
+        recipe.prepare(net, data.reading.examples.trained)
+    data = data.for_task({"charge": "on request"})
+    found, unit = data.reading.examples, data.recipe.privacy["unit"]
+    assert found.is_independent
+    sides = units_of(found.trained, found.groups, unit), units_of(found.held_out, found.held_out_groups, unit)
+    return data.recipe, sides
 
 
 def counted(sides):
@@ -71,16 +95,22 @@ def counted(sides):
 
 
 def gradient_sum(recipe, net, units):
-    getattr(recipe, "embeddings", {}).clear()
     recipe.prepare(net, [example for unit in units for example in unit])
     return flat(clipped_sum(recipe, net, units, CLIP_NORM, recipe.is_rowwise))
 
 
+WORKLOADS = [table, table_of_0_4_0, text, label_lists, image, chat]
+# The workload has an epsilon, or a session of an ordinary workload chooses record-level privacy.
+CASES = [(one, "workload") for one in WORKLOADS]
+CASES += [(one, "session") for one in (table, table_of_0_3_0, text, label_lists, image, masked_chat)]
+
+
 @pytest.mark.parametrize("unit", ["row", "grouped-row", "person"])
-@pytest.mark.parametrize("workload", [table, table_of_0_4_0, text, label_lists, image, chat])
-def test_one_unit_changes_one_unit(workload, unit, tmp_path):
+@pytest.mark.parametrize(("workload", "scope"), CASES)
+def test_one_unit_changes_one_unit(workload, scope, unit, tmp_path):
     training, values = workload(tmp_path, **({"group": "patient"} if unit == "person" else {}))
-    recipe, draw = recipe_of(with_privacy(training, 3, {}), "north"), random.Random(0)
+    training = with_privacy(training, 3, {}) if scope == "workload" else training
+    recipe, draw = recipe_of(training, "north"), random.Random(0)
     answers = {GROUP: "patient"} if unit == "grouped-row" else {}
     answers |= {"annotated": "all"} if workload is label_lists else {}
     torch.manual_seed(0)
@@ -94,9 +124,9 @@ def test_one_unit_changes_one_unit(workload, unit, tmp_path):
     # The image recipe groups by a column named "patient" without being asked.
     header = ["remark" if unit == "row" else "patient", *values]
     rows = [header, *(new_row() for _ in range(200 if training["recipe"] == "table" else 36))]
-    before = units_in(recipe, rows, tmp_path / "rows.csv", answers)
-    total, distances = gradient_sum(recipe, net, before[0]), []
-    for trial in range(30):
+    private, before = read(recipe, net, rows, tmp_path / "rows.csv", answers)
+    total, distances = gradient_sum(private, net, before[0]), []
+    for trial in range(30 if scope == "workload" else 6):
         neighbour = list(rows)
         spellings = [f"new{trial}", f"NEW{trial}", f" new{trial}"]
         for row in map(new_row, spellings if unit == "person" else [None]):
@@ -104,8 +134,8 @@ def test_one_unit_changes_one_unit(workload, unit, tmp_path):
                 # The longest text of a batch decides the padding of all others.
                 row[1] += " again" * 25
             neighbour.insert(draw.choice([1, draw.randint(1, len(neighbour))]), row)
-        after = units_in(recipe, neighbour, tmp_path / "rows.csv", answers)
+        private, after = read(recipe, net, neighbour, tmp_path / "rows.csv", answers)
         assert not counted(before) - counted(after) and (counted(after) - counted(before)).total() <= 1, trial
-        if workload is not chat or trial < 3:
-            distances.append(float((gradient_sum(recipe, net, after[0]) - total).norm()) / CLIP_NORM)
+        if training["recipe"] != "chat" or trial < 3:
+            distances.append(float((gradient_sum(private, net, after[0]) - total).norm()) / CLIP_NORM)
     assert max(distances) == pytest.approx(1, abs=0.001)

@@ -11,6 +11,7 @@ from contextlib import suppress
 from pathlib import Path
 from types import SimpleNamespace
 
+import numpy as np
 import pytest
 from conftest import add_island
 from sites import saved_site, settings_with
@@ -455,3 +456,40 @@ def test_a_trainer_without_it_is_not_eligible(cluster, server):
     with pytest.raises(FederatedError, match="needs a trainer with record-level differential privacy per row"):
         add_island(cluster, "record-plain").run("record-plain", recipe.build(), recipe.train, samples=10)
     assert not any(row["ready"] for row in server.islands("record-plain"))
+
+
+def test_a_trainer_that_declares_dp_sgd_is_charged_first_and_never_sends_without_noise(cluster, server, tmp_path):
+    name, net = "record-own", {"weight": np.zeros(2, np.float32)}
+    server.publish(name, net)
+    island, mechanisms = add_island(cluster, name), []
+    ledger, journal = island.options["state_dir"] / "session-ledgers" / f"{name}.jsonl", tmp_path / "journal"
+    island.options.update(dp_sgd="row", journal=journal)
+
+    def train(net, task):
+        assert len(ledger.read_text().splitlines()) == len(mechanisms) + 1
+        mechanisms.append(task.record_privacy)
+        net["weight"] += 1
+        if len(mechanisms) == 1:
+            task.confirm_record_privacy()
+        return {"loss": 0.123}
+
+    runs = []
+    for _ in range(2):
+        runs.append(server.start(name, 1, min_participants=1, dp_mode="record", dp_sigma=4))
+        with suppress(FederatedError):
+            island.run(name, net, train, samples=77, evaluate=lambda net: {"accuracy": 0.5}, until_done=True)
+    assert mechanisms == [{"unit": "row", "noise_multiplier": 4, "sampling_rate": 0.2, "steps": 10}] * 2
+    assert [run.status for run in runs] == ["completed", "failed"]
+    sent = [line for line in map(json.loads, journal.read_text().splitlines()) if line["event"] == "sending"]
+    assert [(line["num_samples"], line["metrics"]) for line in sent] == [(1, {"evaluation": {}, "training": {}})] * 2
+    first = json.loads(ledger.read_text().splitlines()[0])
+    assert first["workload_spent"] == pytest.approx(runs[0].document["privacy"]["epsilon"])
+
+
+def test_a_session_trains_only_the_linear_part_of_a_table():
+    recipe = recipe_of(new_training("table", columns=COLUMNS, target="ill"))._with_privacy()
+    net = random_net(recipe)
+    before = {name: tensor.clone() for name, tensor in net.state_dict().items()}
+    PrivateTrainer(recipe).train(net, task(independent(rows(50)), noise_multiplier=1))
+    changed = {name for name, tensor in net.state_dict().items() if not torch.equal(tensor, before[name])}
+    assert changed == {"linear.weight", "linear.bias"} and len(trainable(net)) == len(before)

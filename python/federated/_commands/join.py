@@ -81,7 +81,7 @@ def make_parser() -> Parser:
         choices=[*policy.PROTECTIONS, "none"],
         help="decline sessions that lack noise or secure-aggregation; repeatable; none removes the requirement",
     )
-    add("--max-epsilon", metavar="E", type=epsilon, help="your record-level privacy budget for all workloads together")
+    add("--max-epsilon", metavar="E", type=epsilon, help="the total record-level epsilon that you approve")
     add("--dataset", metavar="NAME", help="declare that workloads with another NAME use none of these people")
     add("--policy", metavar="FILE", type=Path, help='your own rules as JSON, such as {"min_cohort": 5}')
     add("--recipe", metavar="MODULE:CLASS", help="consent to a recipe that is not built in")

@@ -34,6 +34,8 @@ class Task(Aliased):
         trains: False if the task only evaluates the model.
         active: The names of the tensors that this round trains. The others are frozen.
         received: The tensors of the global model, as numpy arrays.
+        record_privacy: The DP-SGD that this task requires, or None: a dict with `unit`, `noise_multiplier`,
+            `sampling_rate` and `steps`.
         document: The complete task, as the coordinator sent it.
     """
 
@@ -52,6 +54,7 @@ class Task(Aliased):
         self.trains: bool = self.document["kind"] == "train"
         self._evaluates: bool = self.document.get("evaluate", True)
         self.active: list[str] = self.document.get("active") or sorted(received)
+        self.record_privacy: dict[str, Any] | None = self.document.get("record_privacy")
         self.received = received
         self.data = data
         self._logged: dict[str, float] = {}
@@ -114,9 +117,9 @@ class Task(Aliased):
             )
 
     def confirm_record_privacy(self) -> None:
-        """State that this task was done with the mechanism in `task.document["record_privacy"]`.
+        """State that this task was done with the mechanism in `task.record_privacy`.
 
-        In a workload with record-level privacy, nothing is sent without this call. Built-in recipes make it themselves.
+        Under record-level privacy, nothing is sent without this call. Built-in recipes make it themselves.
         """
         self._confirmed = {"record_privacy": self.document["record_privacy"]}
 

@@ -40,6 +40,8 @@ class Federation:
         self.folder = beside if directory is None else directory.absolute() / "islands"
         self.folder.mkdir(mode=0o700, exist_ok=not self.is_temporary)
         self.secure = False
+        # The unit that the training function protects, if the session has record-level privacy.
+        self.dp_sgd: str | None = None
         self.errors: list[BaseException] = []
         self.serving: list[tuple[Sites, threading.Thread]] = []
         # Before version 0.4.0 the extension has none, and each site needs a role and a fed of its own.
@@ -117,6 +119,7 @@ class Federation:
             state_dir=first.with_suffix(".group"),
             trust=self.folder / "trust" if self.secure else None,
             heartbeat=1,
+            dp_sgd=self.dp_sgd,
         )
         for site in sites:
             site.fetch = partial(group._fetch, workload, member=site.host_id)

@@ -73,6 +73,7 @@ def simulate(
         check_sites(workers, splits, config)
     place = None if directory is None else Path(directory)
     federation = Federation([worker.host_id for worker in workers], place)
+    federation.dp_sgd = "row" if config.get("dp_mode") == "record" else None
     run = None
     try:
         server = federation.creator(secure=bool(config.get("secure_aggregation")))

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import copy
 import json
 import math
 from collections import defaultdict
@@ -18,10 +19,10 @@ from .._connections.coordinator import Coordinator
 from .._data import Question
 from .._data.identifiers import Detector
 from .._island.island import show_event
-from .._island.worker import Evaluate, Train, Worker, with_count
+from .._island.worker import Declined, Evaluate, Train, Worker, with_count
 from .._models import Model, adapt
 from .._models.task import Task
-from .._text import say
+from .._text import one_line, say
 from ..errors import FederatedError
 from . import dataset
 from .consent import budget
@@ -61,6 +62,29 @@ class MemberData:
         from .guard import RecitalGuard
 
         return RecitalGuard(self.member, cast(Any, self.recipe))
+
+    @cached_property
+    def private(self) -> MemberData:
+        """The same rows for a session that chooses record-level privacy, with no example depending on another unit."""
+        recipe, sheet = self.recipe._with_privacy(), copy.copy(self.reading.sheet)
+        sheet.notes, sheet.found = [], dict(sheet.found)
+        reading = replace(self.reading, sheet=sheet, examples=dataset.examples_of(recipe, sheet))
+        # The ordinary reading has been compared with the consent.
+        return MemberData(replace(self.member, baseline=None), recipe, reading)
+
+    def for_task(self, task: Mapping[str, str]) -> MemberData:
+        if self.recipe.privacy or not is_private(task):
+            return self
+        try:
+            return self.private
+        except FederatedError as error:
+            say(one_line(f"{self.member.host_id} declines a session with record-level privacy: {error}"))
+            raise Declined("no_units") from None
+
+
+def is_private(task: Mapping[str, str]) -> bool:
+    """Return whether fed applies record-level privacy. The task's document does not count: the coordinator wrote it."""
+    return "charge" in task
 
 
 def evaluation_of(recipe: Recipe, sends_all_metrics: bool) -> Evaluate:
@@ -213,11 +237,11 @@ class SiteData:
         """Return whether a member is known to be in the data still. Otherwise they are read before its turn."""
         return True
 
-    def declare(self, coordinator: Coordinator, workload: Mapping[str, Any]) -> None:
+    def declare(self, coordinator: Coordinator, workload: Mapping[str, Any], hides_counts: bool = False) -> None:
         """Tell the coordinator what the last reading has changed."""
         samples = len(self.largest.reading.examples)
-        if self.declared_samples != samples:
-            self.gate.send_samples(coordinator, self.site.folder, workload["id"], samples)
+        if self.declared_samples != samples and not hides_counts:
+            self.gate.send_samples(coordinator, self.site.folder, workload, samples)
             self.declared_samples = samples
 
     def fed_options(self) -> dict[str, Any]:
@@ -269,6 +293,7 @@ class SiteData:
         if data is None or data.changes:
             return False
         self.journal(task["FED_SESSION"], [data])
+        data = data.for_task(task)
         turn = Turn(self.site.settings, data.member.folder, data.recipe, data.reading, task)
         turn.check()
         data.recipe._adjusts, data.recipe._needs_crowd = self.gate.adjustment

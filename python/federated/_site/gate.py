@@ -141,6 +141,19 @@ class Gate:
         needs_masks = content.action == "mask" or "secure_aggregation" in self.rules.get("require", ())
         return True, needs_masks and not self.settings.adjust
 
+    @property
+    def needs_epsilon(self) -> bool:
+        """Return whether record-level noise would replace a safeguard, for which the site must approve an epsilon."""
+        return self.settings.masks or policy.demands_noise(self.rules)
+
+    @property
+    def dp_sgd_unit(self) -> str | None:
+        """Return the unit that the site offers to sessions that choose record-level privacy, or None."""
+        spec = self.settings.spec
+        is_approved = "record_epsilon" in self.rules or not self.needs_epsilon
+        is_able = spec.leaves_privacy_to_sessions and not self.settings.validate_only
+        return spec.privacy_unit if is_able and is_approved else None
+
     def release(self, figures: Mapping[str, Any], folder: Folder | None) -> dict[str, Any]:
         """Return the figures that may leave. With a folder, they are about to be sent and get a line in its journal."""
         return dict(
@@ -155,14 +168,20 @@ class Gate:
         if evaluations_used is not None and "validation" in self.shared:
             # With this, a cross-validation need not stop halfway.
             terms["evaluations_left"] = max(0, self.settings.max_evaluations - evaluations_used)
-        return self.release(figures, folder) | ({"terms": terms} if self.shared else {})
+        terms = terms if self.shared else {}
+        if self.dp_sgd_unit and "record_epsilon" in self.rules:
+            # An upper bound, which spares the site sessions that could never fit. Its ledger decides the rest.
+            terms["epsilon_left"] = self.rules["record_epsilon"]
+        return self.release(figures, folder) | ({"terms": terms} if terms else {})
 
     def send_summary(self, coordinator: Coordinator, folder: Folder, evaluations_used: int) -> None:
         replace_summary(coordinator, folder.host_id, self.settings.workload, self.summary(folder, evaluations_used))
 
-    def send_samples(self, coordinator: Coordinator, folder: Folder, workload_id: int, samples: int) -> None:
+    def send_samples(self, coordinator: Coordinator, folder: Folder, workload: Mapping[str, Any], samples: int) -> None:
         if self.release({"samples": samples}, folder):
-            coordinator.call("accept_workload", workload_id=workload_id, num_samples=samples)
+            # A call without the unit would withdraw it. Only a coordinator whose workloads have a dp_mode stores it.
+            unit = {"privacy_unit": self.dp_sgd_unit} if "dp_mode" in workload else {}
+            coordinator.call("accept_workload", workload_id=workload["id"], num_samples=samples, **unit)
 
 
 def replace_summary(coordinator: Coordinator, host_id: str, workload: str, summary: Mapping[str, Any]) -> None:

@@ -29,6 +29,9 @@ def apply_options(settings: Settings, options: Mapping[str, Any], answers: Mappi
             f"{names[0]} needs an invitation for many Islands."
             " Ask an administrator of the coordinator for one: fed workload invite WORKLOAD NAME --max-islands N"
         )
+    if new.budget.max_epsilon and new.spec.leaves_privacy_to_sessions:
+        new = replace(new, budget=replace(new.budget, max_epsilon=None, session_epsilon=new.budget.max_epsilon))
+        given = [name for name in given if name != "--max-epsilon"]
     if not new.has_record_privacy and (names := [name for name in given if name in options_of(Budget())]):
         raise FederatedError(
             f"{names[0]} needs a workload with record-level privacy, but this one has none."

@@ -12,7 +12,7 @@ from .._connections.coordinator import Coordinator
 from .._text import one_line
 from ..errors import NO_CONNECTION, FederatedError
 from . import keys, lifecycle, memorised
-from .consent import budget, gaps
+from .consent import budget, gaps, session_budget
 from .consent.changes import workload_change
 from .gate import hides_labels, labels_notice
 from .model.compare import Comparison, pending_comparisons
@@ -43,6 +43,8 @@ class SiteReport:
         self.site, self.status, self.is_running = site, site.status, site.folder.is_running()
         self.model = installed(site.folder.models)
         self.problems = self.find_problems()
+        # The coordinator's statements on the newest session and on that of the model in use.
+        self.guarantees: list[dict[str, Any]] = []
         # These describe the model, and the coordinator corrects them.
         self.outdated, self.is_current, self.news = self.status.outdated, False, ""
         try:
@@ -106,11 +108,20 @@ class SiteReport:
             upcoming = outlook(coordinator, sessions, site.settings.has_record_privacy) if continues else ""
             yield f"{self.state(change or reason)} {self.last_session(sessions, version.get('session_id'), upcoming)}"
             yield from [] if site.settings.tenants else exclusions(coordinator, sessions)
+            yield from self.session_privacy(coordinator, sessions, version.get("session_id"))
             if workload is None:
                 yield self.alert(f'The workload "{site.settings.workload}" no longer exists on the coordinator.')
                 return
             yield from self.key_status(coordinator, workload)
             self.compare_model(coordinator, workload, change, continues)
+
+    def session_privacy(
+        self, coordinator: Coordinator, sessions: list[dict[str, Any]], source: str | None
+    ) -> Iterator[str]:
+        latest = newest(sessions)
+        shown = [row for row in sessions if row is latest or row["id"] == source]
+        self.guarantees = list(filter(None, (session_budget.guarantee_of(coordinator, row) for row in shown)))
+        yield from session_budget.guarantee_lines(self.guarantees)
 
     def compare_model(
         self, coordinator: Coordinator, workload: Mapping[str, Any], change: str | None, continues: bool
@@ -144,7 +155,7 @@ class SiteReport:
         if latest is None:
             return f"No session has started yet.{upcoming}"
         sent = sum(member.journal.updates_sent() for member in self.site.members.known())
-        is_noisy = self.site.settings.has_record_privacy
+        is_noisy = self.site.settings.has_record_privacy or latest.get("dp_mode") == "record"
         return f"{progress(latest, latest['id'] == source, is_noisy)}{upcoming} Updates sent so far: {sent}."
 
     def key_status(self, coordinator: Coordinator, workload: Mapping[str, Any]) -> Iterator[str]:
@@ -186,11 +197,13 @@ class SiteReport:
         yield from gaps.shared_budget(site) if site.status.state is not State.LEFT else ()
         if hides_labels(site.settings) and site.status.state is not State.LEFT:
             yield labels_notice(site.name)
+        yield from session_budget.abstention(site) if site.status.state is not State.LEFT else ()
         if isinstance(members, Tenants):
             yield from tenant_report.overview(site, tenant_report.facts_of(members))
             return
         (member,) = members.known()
         yield from budget.describe(site.settings, member.dataset)
+        yield from session_budget.describe(site.settings, site.folder, member.host_id)
         yield from memorised.describe(member.folder)
         if self.model:
             yield from own_evaluation(self.model, site.settings) if "held_out" in self.model else ()
@@ -212,6 +225,7 @@ class SiteReport:
             "folder": model.get("folder"),
             "comparison": Comparison(site, own, model).shareable() if own and model else None,
             "privacy": own and budget.account(site.settings, own.dataset),
+            "session_privacy": self.guarantees,
             "messages": self.lines(),
             "name": site.name,
             "alerts": self.alerts,

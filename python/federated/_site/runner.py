@@ -28,7 +28,7 @@ from ..errors import FederatedError
 from . import keys, service
 from .consent import gaps
 from .consent.changes import workload_change
-from .data import SiteData
+from .data import SiteData, is_private
 from .gate import GateRefusal
 from .model.follow import Follower
 from .model.install import remove_leftovers
@@ -130,7 +130,8 @@ class CheckedTasks(Conversation):
         self.data, self.site = data, (site := data.site)
         files = {"state_dir": site.folder.fed_state, "trust": site.folder.trust}
         rules = data.gate.write_policy(site.folder)
-        self.island = site.connection.island(site.host_id, policy=rules, **files, **data.fed_options())
+        terms = {"policy": rules, "dp_sgd": data.gate.dp_sgd_unit}
+        self.island = site.connection.island(site.host_id, **terms, **files, **data.fed_options())
         self.worker = data.make_worker()
         self.follower = Follower(site, partial(data.release, self.worker))
         self.checked_sessions: set[str] = set()
@@ -265,7 +266,7 @@ class CheckedTasks(Conversation):
             with tolerating_outage():
                 coordinator = self.site.connection.open()
                 if workload := self.check_workload(coordinator):
-                    self.data.declare(coordinator, workload)
+                    self.data.declare(coordinator, workload, hides_counts=is_private(task))
                     self.checked_sessions.add(task["FED_SESSION"])
                     return True
             time.sleep(1)

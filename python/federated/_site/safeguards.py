@@ -104,7 +104,7 @@ NO_SAFEGUARD = (
     # These concern only what happens at the site.
     *("compare", "use", "on_version", "on_version_directory", "device", "merges_4bit", "yes_accepts_changes"),
     # A release that ignores one of these cannot do what it limits.
-    *("max_evaluations", "adjust"),
+    *("max_evaluations", "adjust", "budget.session_epsilon"),
 )
 
 

@@ -44,6 +44,8 @@ class Budget:
     dataset: str = option("--dataset", "")
     # Set only until the site has agreed. It then moves to the file that all sites of this user share.
     max_epsilon: float | None = option("--max-epsilon")
+    # That option in a workload without an epsilon: the total for sessions that choose record-level privacy.
+    session_epsilon: float | None = None
 
 
 @dataclass(frozen=True)

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import copy
 import random
 from typing import Any
 
@@ -43,10 +42,7 @@ class SharedModel:
 
     def recipe_for(self, split_salt: str | None) -> Recipe:
         """Return a copy of the recipe that shares the objects that build() has loaded, such as the tokenizer."""
-        own = copy.copy(self.recipe)
-        vars(own).update(
-            {name: copy.copy(value) for name, value in vars(own).items() if isinstance(value, (dict, list, set))}
-        )
+        own = self.recipe._copy()
         own.split_salt, own.cache_file = split_salt, None
         return own
 

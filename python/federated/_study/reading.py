@@ -66,12 +66,12 @@ def read_texts(path: Path, wanted: Sequence[str], answers: Mapping[str, str]) ->
 def read_images(path: Path, answers: Mapping[str, str]) -> Sheet:
     from .._data.image_sheet import PATIENT_COLUMNS, list_images, scan
     from .._data.intensity import Scale
-    from ..recipes.image.labels import add_dicom_patients, merge_patients
+    from ..recipes.image.labels import add_dicom_patients, with_merged_patients
 
     sheet = list_images(path, answers)
     add_dicom_patients(sheet, scan(sheet, Cache(None, "files"), Scale()))
     if column := sheet.find(GROUP, *PATIENT_COLUMNS):
-        merge_patients(sheet, column)
+        sheet = with_merged_patients(sheet, column)
     for line, row in sheet.rows:
         row[IDENTITY] = sheet.pictures[line].digest
     return sheet

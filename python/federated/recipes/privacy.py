@@ -1,13 +1,14 @@
 """Record-level differential privacy: DP-SGD (Abadi et al. 2016) on a recipe's per-example loss.
 
-fed chooses the mechanism of each task from the site's terms and charges it. This module applies it.
+fed takes the mechanism of each task from the site's terms or the session, and charges it. This module applies it.
 """
 
 from __future__ import annotations
 
 import math
 import os
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
 from typing import Any
 
 import numpy as np
@@ -98,6 +99,16 @@ def mechanism_of(task: Task) -> Mapping[str, Any]:
     return mechanism
 
 
+@contextmanager
+def frozen(parameters: Iterable[Tensor]) -> Iterator[None]:
+    changed = [parameter.requires_grad_(False) for parameter in parameters if parameter.requires_grad]
+    try:
+        yield
+    finally:
+        for parameter in changed:
+            parameter.requires_grad_(True)
+
+
 # For each session and split of the data: the sum of (sampling rate / noise multiplier)² over its steps.
 Paid = dict[tuple[str, int], float]
 
@@ -107,7 +118,7 @@ def split_of(task: Task) -> tuple[str, int]:
 
 
 class PrivateTrainer:
-    """Takes the place of a recipe's `train` and `evaluate` in a workload with record-level privacy."""
+    """Takes the place of a recipe's `train` and `evaluate` under record-level privacy."""
 
     def __init__(self, recipe: Recipe, paid: Paid | None = None) -> None:
         refuse_own_loop(recipe)
@@ -126,7 +137,9 @@ class PrivateTrainer:
             # This round takes no step, so there is nothing to add the term to.
             task.proximal(net)
         else:
-            self.descend(net, task, units, mechanism)
+            with frozen(recipe._frozen_under_noise(net)):
+                # A session leaves the learning rate and the clip norm to the recipe.
+                self.descend(net, task, units, {**recipe.private_training, **mechanism})
         if changed := [name for name, now in net.named_buffers() if not torch.equal(now, buffers.get(name, now))]:
             raise FederatedError(
                 f'the buffer "{changed[0]}" is computed from the data without noise, so record-level privacy'

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import copy
 from abc import ABC, abstractmethod
 from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
@@ -118,7 +119,7 @@ class Recipe(ABC):
             raise FederatedError(f'recipe "{training["recipe"]}" needs a base model')
         self.training = training
         self.given = {**self.options, **given}
-        # The terms of record-level privacy; None if the workload has none.
+        # The terms of record-level privacy, or None. A session can turn it on, so only `_spec` may shape the model.
         self.privacy: Mapping[str, Any] | None = training.get("privacy")
         # A classifier sets the names of its classes.
         self.class_names: list[str] = []
@@ -132,6 +133,21 @@ class Recipe(ABC):
     @property
     def is_built_in(self) -> bool:
         return not self._spec.is_custom
+
+    def _copy(self) -> Recipe:
+        """Return a copy with its own caches, which shares the loaded objects, such as the tokenizer."""
+        own = copy.copy(self)
+        vars(own).update(
+            {name: copy.copy(value) for name, value in vars(own).items() if isinstance(value, (dict, list, set))}
+        )
+        return own
+
+    def _with_privacy(self) -> Recipe:
+        """Return the recipe for a session that chooses record-level privacy. It trains the same model."""
+        own = self._copy()
+        # Which strings a model had begun to memorise depends on all rows.
+        own.privacy, own._hidden = {"unit": self._spec.privacy_unit}, frozenset()
+        return own
 
     @property
     def protects_persons(self) -> bool:
@@ -270,6 +286,10 @@ class Recipe(ABC):
         """A new optimizer for one round of DP-SGD. It must not depend on the data."""
         return torch.optim.Adam((parameter for parameter in net.parameters() if parameter.requires_grad), learning_rate)
 
+    def _frozen_under_noise(self, net: Any) -> Iterable[torch.Tensor]:
+        """Return the parameters that DP-SGD leaves alone, because their noise would cost more than they gain."""
+        return ()
+
     def private_statistic(self, net: Any, task: Task) -> Statistic | None:
         """Under record-level privacy: what this round measures, or None if it trains. The data must not decide."""
         return None
@@ -322,8 +342,8 @@ class Recipe(ABC):
             unknown = {line for line, row in sheet.rows if line in examples and is_missing(row.get(column))}
             left_out = dict(sorted({**left_out, **dict.fromkeys(unknown, f"{column} is missing")}.items()))
             examples = {line: example for line, example in examples.items() if line not in unknown}
-        if column is None and self.split_salt is None and self.recipe_revision == 1 and not self.privacy:
-            return split(examples.values(), left_out)
+        if column is None and self.split_salt is None and self.recipe_revision == 1 and not self._spec.privacy:
+            return split(examples.values(), left_out, is_independent=self.privacy is not None)
         keys = dict(zip(examples, self.split_keys(examples.values()), strict=True))
         if column is not None:
             groups = {line: row.get(column) for line, row in sheet.rows if line in keys}

@@ -53,9 +53,16 @@ def in_force(settings: Settings) -> dict[str, Any]:
         required.discard("noise")
     elif limit := settings.bounds.max_local_epochs:
         rules["max_local_epochs"] = min(limit, rules.get("max_local_epochs", limit))
+    if (epsilon := settings.budget.session_epsilon) and settings.spec.leaves_privacy_to_sessions:
+        rules["record_epsilon"] = min(epsilon, rules.get("record_epsilon", epsilon))
     if required:
         rules["require"] = sorted({*rules.get("require", ()), *(PROTECTIONS[name] for name in required)})
     return rules
+
+
+def demands_noise(rules: Mapping[str, Any]) -> bool:
+    kinds = {"differential_privacy", "local_differential_privacy"} & set(rules.get("require", ()))
+    return bool(kinds or rules.keys() & {"min_noise_multiplier", "lifetime_epsilon"})
 
 
 def limits_of(rules: Mapping[str, Any]) -> dict[str, Any]:

@@ -20,7 +20,7 @@ from ..dataset import Reading, account
 from ..gate import Gate
 from ..members import Member
 from ..settings import Settings
-from . import budget, gaps, policy
+from . import budget, gaps, policy, session_budget
 from .sent import Sent
 
 if TYPE_CHECKING:
@@ -116,6 +116,7 @@ def protections(data: SiteData, sent: Sent, only: Member | None) -> Iterator[str
     member = only or by_dataset.get(budget.most_spent(by_dataset) or "") if recipe.privacy else None
     yield from budget.describe(site.settings, member.dataset if member else site.settings.budget.dataset)
     yield from guarantees(recipe, sent)
+    yield from session_budget.approval(sent.gate)
     yield from (*gaps.repeated_people(recipe, reading), *gaps.voided_guarantees(site, reading))
     yield from (*gaps.stale_ledger(site), *gaps.shared_budget(site))
     if path := site.settings.policy:

@@ -81,7 +81,8 @@ class Sent:
         self.contents = [one for one in table if one.is_sent]
         self.withheld = [one for one in table if not one.is_sent]
         # A content reveals label counts if the safeguard that hides them would remove all or part of it.
-        harmless = gate.table(keys, hides_labels=True) if self.details["labels"] else table
+        has_exact_labels = self.details["labels"] and not data.recipe.privacy
+        harmless = gate.table(keys, hides_labels=True) if has_exact_labels else table
         self.revealing = [one for one in self.contents if one not in harmless]
 
     def has(self, *names: str) -> bool:

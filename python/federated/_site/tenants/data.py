@@ -244,7 +244,7 @@ class TenantData(SiteData):
             )
         return False
 
-    def declare(self, coordinator: Coordinator, workload: Mapping[str, Any]) -> None:
+    def declare(self, coordinator: Coordinator, workload: Mapping[str, Any], hides_counts: bool = False) -> None:
         # fed registers the tenants of the members file, but only the site knows that a tenant is gone.
         self.tenants.retire_others(coordinator)
 
@@ -273,7 +273,8 @@ class TenantData(SiteData):
         seed = json.loads(Path(task["FED_TASK"]).read_text())["config"].get("seed", task["FED_SESSION"])
         self.reload(worker)
         # Keyed, because the coordinator knows the session's seed, and a recipe may draw noise.
-        self.shared.begin_turn(data.recipe, self.tenants.keyed_hash([seed, task["FED_ROUND"], data.member.host_id]))
+        key = self.tenants.keyed_hash([seed, task["FED_ROUND"], data.member.host_id])
+        self.shared.begin_turn(data.for_task(task).recipe, key)
         return super().begin_turn(worker, task)
 
     def for_each(self, members: list[Member], work: Callable[[MemberData], None]) -> None:

@@ -12,7 +12,7 @@ from ..._tables import Table
 from ..._text import one_line
 from ...errors import FederatedError
 from .. import memorised
-from ..consent import budget
+from ..consent import budget, session_budget
 from ..members import Member
 from ..model.compare import Comparison, pending_comparisons
 from ..model.install import installed
@@ -107,6 +107,7 @@ def describe(tenants: Tenants, member: Member, facts: Mapping[str, Any]) -> Iter
     if model := installed(tenants.folder.models):
         yield f"It uses version {model['version']}{', tuned on its data' * (facts['model'] == 'tuned')}."
     yield from budget.describe(tenants.settings, member.dataset)
+    yield from session_budget.describe(tenants.settings, tenants.folder, member.host_id)
     yield from memorised.describe(member.folder)
     if model and tenants.serves(member):
         yield from Comparison(Site(tenants.folder, tenants.settings), member, model).describe()

@@ -16,7 +16,7 @@ from ..._bases.loading import from_files
 from ..._models.task import Task, declare_content
 from ..loop import is_exact_mean, micro_batches, round_seed
 from ..persons import cell_sizes, person_numbers
-from ..recipe import Examples, Statistic
+from ..recipe import Examples, Recipe, Statistic
 from ..targets import label_losses
 from .base import BaseClassifier, Example
 from .calibration import CountedStatistics, LabelSetStatistics
@@ -49,7 +49,14 @@ class Classifier(BaseClassifier):
 
     @property
     def is_rowwise(self) -> bool:
-        return self.is_frozen and self.is_built_in
+        # Only the heads of a workload with an epsilon are linear layers.
+        return self.is_frozen and self.is_built_in and bool(self._spec.privacy)
+
+    def _with_privacy(self) -> Recipe:
+        own = super()._with_privacy()
+        # These were computed in padded batches, so other rows may have changed them.
+        vars(own)["embeddings"] = {}
+        return own
 
     @property
     def statistics(self) -> type[Statistics]:

@@ -6,6 +6,7 @@ import re
 import shlex
 from collections import Counter
 from collections.abc import Collection, Iterator, Mapping, Sequence
+from copy import copy
 from difflib import get_close_matches
 from pathlib import Path
 from typing import Any
@@ -101,8 +102,11 @@ def add_dicom_patients(sheet: ImageSheet, patients: Mapping[int, str]) -> None:
     sheet.notes.append("Patients are told apart by the PatientID of the DICOM files.")
 
 
-def merge_patients(sheet: ImageSheet, column: str) -> None:
-    """Gives patients who share an image the same name, so that duplicates too stay on one side of the split."""
+def with_merged_patients(sheet: ImageSheet, column: str) -> ImageSheet:
+    """Return a copy in which patients who share an image have one name, so that duplicates stay on one side.
+
+    The sheet itself stays as it was read, because a session with record-level privacy makes its examples from it.
+    """
     parents: dict[Any, Any] = {}
 
     def root(node: tuple[int, str]) -> tuple[int, str]:
@@ -116,7 +120,9 @@ def merge_patients(sheet: ImageSheet, column: str) -> None:
             patient = (0, plain_class(row[column]).casefold())
             first, second = sorted([root(patient), root((1, sheet.pictures[line].digest))])
             parents[second] = first
-    for line, row in sheet.rows:
-        is_image_alone, name = root((1, sheet.pictures[line].digest))
-        if not is_image_alone:
-            row[column] = name
+    merged = copy(sheet)
+    merged.rows = []
+    for row in sheet.rows:
+        is_image_alone, name = root((1, sheet.pictures[row.line].digest))
+        merged.rows.append(row if is_image_alone else row._replace(values={**row.values, column: name}))
+    return merged

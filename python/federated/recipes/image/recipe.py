@@ -34,7 +34,7 @@ from ..classifier.head import LOGIT_SCALE, Head
 from ..recipe import Examples
 from .contact_sheet import as_seen, contact_sheet
 from .encoder import check_encoder, embedding_norm, is_last_layer
-from .labels import add_dicom_patients, check_layout, duplicate_notes, label_notes, merge_patients
+from .labels import add_dicom_patients, check_layout, duplicate_notes, label_notes, with_merged_patients
 
 FEW_HELD_OUT = 10
 # Embeddings of similar images vary in few directions, so even a few images say much about their covariance.
@@ -79,7 +79,8 @@ class ImageClassifier(Classifier):
         return classifier
 
     def network(self, for_export: bool) -> Network:
-        head = CentredHead if self.privacy else partial(Head, max_shrinkage=MAX_SHRINKAGE, statistics=self.statistics)
+        usual = partial(Head, max_shrinkage=MAX_SHRINKAGE, statistics=self.statistics)
+        head = CentredHead if self._spec.privacy else usual
         return Network(self.load_classifier(for_export), 0.0, self.scale, ["classifier"], head, self.given["rank"])
 
     def read_data(self, path: Path, answers: Mapping[str, str]) -> Sheet:
@@ -105,7 +106,7 @@ class ImageClassifier(Classifier):
             found = {line: example for line, example in found.items() if line not in left_out}
         # Under record-level privacy no example may change sides because of another one.
         if not self.privacy and (column := self.group_column(sheet)):
-            merge_patients(sheet, column)
+            sheet = with_merged_patients(sheet, column)
         # Without a salt, hold_out() would split like version 0.3.0, which ignores split_keys().
         self.split_salt = self.split_salt or ""
         examples = self.hold_out(sheet, found, left_out)

@@ -65,6 +65,12 @@ class Tabular(Schema, Recipe):
     def make_optimizer(self, net: Any, learning_rate: float, examples: int) -> torch.optim.Optimizer:
         return net.make_optimizer(learning_rate, examples)
 
+    def _frozen_under_noise(self, net: Any) -> Iterable[torch.Tensor]:
+        # A workload with an epsilon has a hidden layer only if its creator asked for one.
+        if self._spec.privacy or not isinstance(net, TabularNetwork) or net.hidden is None or net.output is None:
+            return ()
+        return [*net.hidden.parameters(), *net.output.parameters()]
+
     def examples(self, sheet: Sheet) -> Examples:
         sheet._require_memory_by_cell()
         columns = list(self.read(sheet, with_target=True).by_column.values())

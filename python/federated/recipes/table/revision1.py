@@ -39,12 +39,11 @@ class Numbers(Tabular, SchemaRevision1):
         return torch.optim.AdamW(net.parameters(), learning_rate, weight_decay=min(0.5, 30 / examples))
 
     def examples(self, sheet: Sheet) -> Examples:
-        """Missing cells get the median of the site's training rows."""
+        """Missing cells get the median of the site's training rows, or with privacy the middle of the range."""
         examples = super().examples(sheet)
         columns = zip(*(inputs for inputs, _ in examples.trained), strict=True)
-        medians = [
-            statistics.median([value for value in column if not math.isnan(value)] or [0.0]) for column in columns
-        ]
+        known = ([] if self.privacy else [value for value in column if not math.isnan(value)] for column in columns)
+        medians = [statistics.median(values or [0.0]) for values in known]
         for inputs, _ in (*examples.trained, *examples.held_out):
             inputs[:] = [median if math.isnan(value) else value for value, median in zip(inputs, medians, strict=True)]
         return examples

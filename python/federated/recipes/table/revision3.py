@@ -46,7 +46,7 @@ class ColumnarTabular(Tabular, SchemaRevision3):
 
     def build(self) -> torch.nn.Module:
         net = super().build()
-        if self.privacy and self.is_built_in and self.given["calibrate"] and len(self.class_names) == 2:
+        if self._spec.privacy and self.is_built_in and self.given["calibrate"] and len(self.class_names) == 2:
             net.calibration = Calibration().to(self.device)
         return net
 

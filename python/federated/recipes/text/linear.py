@@ -100,7 +100,7 @@ class NgramClassifier(TextRecipe):
         return math.sqrt(labels if self._is_multi_label else 1 - 1 / labels)
 
     def build(self) -> nn.Module:
-        return NgramNetwork(len(self.class_names), LOGIT_SCALE * self.gain, bool(self.privacy)).to(self.device)
+        return NgramNetwork(len(self.class_names), LOGIT_SCALE * self.gain, bool(self._spec.privacy)).to(self.device)
 
     def retain(self, texts: Collection[str]) -> None:
         self.vectors = {text: vector for text, vector in self.vectors.items() if text in texts}

@@ -127,7 +127,7 @@ class TextClassifier(TextRecipe, Classifier):
         kind = AutoModelForSequenceClassification
         classifier = load(kind, self.folder, **options) if for_export else self.load_base(kind, True, **options)
         offset, scale = pass_embedding(classifier, mean_layer)
-        head = PlainHead if self.privacy else partial(Head, statistics=self.statistics)
+        head = PlainHead if self._spec.privacy else partial(Head, statistics=self.statistics)
         added = added_modules(classifier, mean_layer)
         return Network(classifier, offset, scale, added, head, self.given["rank"], self._targets)
 
