@@ -1,7 +1,6 @@
 """Federated learning: train as an Island, simulate a federation, or control sessions from a notebook."""
 
 import importlib as _importlib
-import typing as _typing
 
 from . import _moved, _version
 
@@ -28,7 +27,9 @@ _MODULES = ("flower", "writers")
 
 _moved.install()
 
-if _typing.TYPE_CHECKING:
+# Importing the constant from typing would slow down the start of every fed command.
+TYPE_CHECKING = False
+if TYPE_CHECKING:
     # For editors and type checkers. A test compares these imports with the lists above.
     from . import flower as flower
     from . import writers as writers

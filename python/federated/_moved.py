@@ -3,13 +3,18 @@
 from __future__ import annotations
 
 import importlib
-import importlib.util
 import sys
-from collections.abc import Sequence
-from importlib.abc import Loader, MetaPathFinder
 from importlib.machinery import ModuleSpec
-from types import CodeType, ModuleType
-from typing import TYPE_CHECKING, ClassVar
+
+# Every fed command imports this module, and typing and importlib.abc would take longer than the command itself.
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+    from importlib.abc import Loader
+    from types import CodeType, ModuleType
+    from typing import ClassVar
+else:
+    Loader = object
 
 # These packages, with all their modules, now begin with an underscore.
 MADE_PRIVATE = ("bases", "commands", "data", "models", "results")
@@ -78,15 +83,21 @@ def new_paths(old: str) -> list[str] | None:
     """Return the modules that replace a released path, or None if there was no such path."""
     if old in MOVED:
         return MOVED[old].split()
-    is_private_now = old.partition(".")[0] in MADE_PRIVATE and importlib.util.find_spec(f"._{old}", __package__)
-    return [f"_{old}"] if is_private_now else None
+    if old.partition(".")[0] not in MADE_PRIVATE:
+        return None
+    from importlib.util import find_spec
+
+    return [f"_{old}"] if find_spec(f"._{old}", __package__) else None
 
 
-class MovedModules(MetaPathFinder, Loader):
+class MovedModules(Loader):
     def find_spec(self, name: str, path: Sequence[str] | None, target: ModuleType | None = None) -> ModuleSpec | None:
         package, _, old = name.partition(".")
         new = new_paths(old) if package == __package__ else None
         return None if new is None else ModuleSpec(name, self, loader_state=new, is_package=not new)
+
+    def create_module(self, spec: ModuleSpec) -> None:
+        """Ask for the default module object."""
 
     def exec_module(self, module: ModuleType) -> None:
         assert module.__spec__ is not None

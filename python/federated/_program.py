@@ -1,22 +1,21 @@
-"""The command fed that came with this package."""
+"""The command fed that came with this package.
+
+The commands that are written in C start through this module, so its functions import their own libraries.
+"""
 
 from __future__ import annotations
 
 import os
 import re
-import subprocess
-from pathlib import Path
-
-from psycopg.conninfo import conninfo_to_dict, make_conninfo
 
 from .errors import FederatedError, with_exit_code
 
-OWN = Path(__file__).parent / "bin" / "fed"
+OWN = os.path.join(os.path.dirname(__file__), "bin", "fed")
 
 
 def path() -> str:
     """The program; the environment's FEDERATED_FED names another one."""
-    program = os.environ.get("FEDERATED_FED") or str(OWN)
+    program = os.environ.get("FEDERATED_FED") or OWN
     if not os.access(program, os.X_OK):
         raise FederatedError(f"the fed executable was not found at {program}; reinstall this package with pip")
     return program
@@ -44,6 +43,8 @@ def reason(log: str) -> str:
 
 def without_password(dsn: str) -> tuple[str, dict[str, str]]:
     """A connection string for the command line, which others can read, and the environment for the rest."""
+    from psycopg.conninfo import conninfo_to_dict, make_conninfo
+
     parts = conninfo_to_dict(dsn)
     password = parts.pop("password", None)
     return make_conninfo("", **parts), {} if password is None else {"PGPASSWORD": str(password)}
@@ -51,6 +52,8 @@ def without_password(dsn: str) -> tuple[str, dict[str, str]]:
 
 def run(*arguments: str, env: dict[str, str] | None = None, given: str = "") -> str:
     """Its standard output; FederatedError if it fails."""
+    import subprocess
+
     done = subprocess.run([path(), *arguments], env=env, input=given, capture_output=True, text=True)
     if done.returncode != 0:
         raise with_exit_code(explain(done.stderr), done.returncode if done.returncode in (2, 3, 4) else 1)

@@ -141,6 +141,14 @@ def test_an_invitation_names_the_address(
         assert f"\ncurl -fsS https://{place}/get/install | sh\n" in said.err
 
 
+def test_a_command_in_c_starts_without_libraries(programs: Path) -> None:
+    """Each of these takes longer to import than such a command takes to run."""
+    done = run(sys.executable, "-S", "-X", "importtime", programs / "fed", "--version")
+    imported = set(re.findall(r"\| +(\S+)$", done.stderr, re.MULTILINE))
+    assert done.stdout.startswith("fed ") and "federated._program" in imported
+    assert imported.isdisjoint({"psycopg", "numpy", "typing", "pathlib", "subprocess", "tempfile", "importlib.abc"})
+
+
 def test_without_the_package() -> None:
     refused = run(_program.path(), "new", "project")
     assert refused.returncode == 2 and "pip install" in refused.stderr

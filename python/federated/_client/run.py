@@ -9,6 +9,7 @@ import warnings
 from collections.abc import Callable
 from typing import Any
 
+from .._connections.coordinator import OVER as OVER
 from .._connections.coordinator import Coordinator
 from .._moved import Aliased
 from .._signals import resending_lost
@@ -18,7 +19,6 @@ from .display import NOT_METRICS, Screen, has_noisy_metrics, lost, summary
 from .judge import Judge
 from .versions import Version, find_version
 
-OVER = ("completed", "failed", "cancelled")
 LOOK_SECONDS = 0.3
 # Each look costs the coordinator a query of the whole session, so a long one is polled less often.
 MAX_LOOK_SECONDS = 1.0

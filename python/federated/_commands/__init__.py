@@ -1,4 +1,7 @@
-"""The fed commands that are written in Python. Each has a module with a function `command(arguments)`."""
+"""The fed commands that are written in Python. Each has a module with a function `command(arguments)`.
+
+The commands that are written in C start through `fed()`, so the other functions import their own libraries.
+"""
 
 from __future__ import annotations
 
@@ -6,15 +9,9 @@ import gc
 import importlib
 import io
 import os
-import select
-import signal
 import sys
-import tempfile
-import traceback
-from pathlib import Path
 
-from .._signals import resending_lost
-from .._text import one_line
+from .. import _program
 from ..errors import NEEDED, FederatedError
 
 # Each command and its module. The table in client/fed/commands.c describes them for `fed --help`.
@@ -47,6 +44,8 @@ def find(arguments: list[str]) -> str | None:
 
 def discard_closed_output() -> bool:
     """Discard further output if its reader, such as head, has exited. Return whether it has."""
+    import select
+
     poller = select.poll()
     poller.register(1, select.POLLERR)
     if is_closed := bool(poller.poll(0)):
@@ -54,8 +53,25 @@ def discard_closed_output() -> bool:
     return is_closed
 
 
+def report_unexpected(name: str, error: Exception) -> None:
+    """Print one line and save the traceback. A typical cause is a bug in a recipe."""
+    import tempfile
+    import traceback
+
+    from .._text import one_line
+
+    with tempfile.NamedTemporaryFile("w", prefix="fed-", suffix=".log", delete=False) as file:
+        traceback.print_exception(error, file=file)
+    reason = one_line(f"{type(error).__name__}: {error}")[:300]
+    print(f"fed: {name} has failed: {reason}. Details are in {file.name}", file=sys.stderr)
+
+
 def run(arguments: list[str]) -> int:
     """Run a command that the fed executable has delegated, and return an exit status as fed defines them."""
+    import signal
+
+    from .._signals import resending_lost
+
     if isinstance(sys.stdout, io.TextIOWrapper):
         # The data may contain characters that the terminal cannot encode.
         sys.stdout.reconfigure(errors="replace")
@@ -89,11 +105,7 @@ def run(arguments: list[str]) -> int:
         print(f"fed: {name} has run out of memory. Use a machine with more, or a smaller file", file=sys.stderr)
         return 1
     except Exception as error:
-        # A typical cause is a bug in a recipe.
-        with tempfile.NamedTemporaryFile("w", prefix="fed-", suffix=".log", delete=False) as file:
-            traceback.print_exc(file=file)
-        reason = one_line(f"{type(error).__name__}: {error}")[:300]
-        print(f"fed: {name} has failed: {reason}. Details are in {file.name}", file=sys.stderr)
+        report_unexpected(name, error)
         return 1
     except (KeyboardInterrupt, EOFError):
         return 130
@@ -109,10 +121,9 @@ def main() -> None:
 
 def fed() -> None:
     """Run the package's program `fed`, which hands the commands that are written in C to the executable."""
-    from .. import _program
-
     if find(sys.argv[1:]):
-        sys.exit(run(sys.argv[1:]))
+        main()
     # The executable hands some commands back, and this folder need not be on the PATH.
-    os.environ.setdefault("FEDERATED_PYTHON", str(Path(sys.argv[0]).resolve().with_name("fed-python")))
+    folder = os.path.dirname(os.path.realpath(sys.argv[0]))
+    os.environ.setdefault("FEDERATED_PYTHON", os.path.join(folder, "fed-python"))
     os.execv(_program.path(), ["fed", *sys.argv[1:]])

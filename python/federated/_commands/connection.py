@@ -7,16 +7,18 @@ import json
 import subprocess
 import sys
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from .. import _program
-from .._client.server import Server
 from .._connections.web import Web, token_of
-from .._data import Question
-from .._data.mapping import as_answers, parse_maps
 from .._text import one_line, short_list, warn
 from ..errors import FederatedError, with_exit_code
 from .options import Parser, given_options
+
+# These import numpy and the recipes, which many commands do without.
+if TYPE_CHECKING:
+    from .._client.server import Server
+    from .._data import Question
 
 CONNECTION = ("--dsn", "--url", "--token-file", "--ca-file", "--insecure")
 REFUSED = 4
@@ -66,6 +68,8 @@ def settings_of(options: list[str]) -> dict[str, Any]:
 
 def server_of(args: argparse.Namespace, verified: bool = True) -> Server:
     """Return the coordinator's client. If not `verified`, only warn about an unverified database, as 0.3.0 used it."""
+    from .._client.server import Server
+
     try:
         settings = settings_of(connection_options(args))
     except FederatedError as error:
@@ -113,6 +117,8 @@ def add_maps(command: argparse._ActionsContainer, purpose: str) -> None:
 
 def answers_of(args: argparse.Namespace) -> dict[str, str]:
     """Return the answers that --answer and --map give to questions about a file, for _data.read()."""
+    from .._data.mapping import as_answers, parse_maps
+
     return {**dict(answer.partition("=")[::2] for answer in args.answer), **as_answers(parse_maps(args.map))}
 
 

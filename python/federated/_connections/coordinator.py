@@ -24,6 +24,9 @@ from ..errors import NO_CONNECTION, FederatedError, with_exit_code
 # How long a server that restarts is waited for.
 PATIENCE = 60.0
 
+# The statuses of a session that has ended.
+OVER = ("completed", "failed", "cancelled")
+
 # SQLSTATE of the notice that a new session waits for Islands. Programs often start them just after the session, and a
 # Run shows which ones are missing.
 WAITING_FOR_ISLANDS = "55000"

@@ -5,8 +5,7 @@ from __future__ import annotations
 from contextlib import AbstractContextManager, nullcontext
 from dataclasses import dataclass
 
-from .._client.run import OVER
-from .._connections.coordinator import Coordinator
+from .._connections.coordinator import OVER, Coordinator
 from ..errors import FederatedError
 from .folder import Folder
 from .journal import Journal
