@@ -16,8 +16,10 @@
 #include "common/log.h"
 #include "common/stop.h"
 #include "common/text.h"
+#include "config.h"
 #include "login.h"
 #include "options.h"
+#include "outcome.h"
 #include "server.h"
 #include "server/task.h"
 #include "server/workload.h"
@@ -33,14 +35,14 @@
 #define SESSION_USAGE "  SESSION               session name, id, or id prefix of at least 4 characters\n"
 
 static const char start_usage[] =
-"usage: fed session start [NAME] --workload W --rounds N [--config JSON|@FILE] [--watch]\n"
+"usage: fed session start [NAME] --workload W --rounds N [--config SETTING]... [--watch]\n"
 "       fed session start [NAME] --config @FILE [OPTION]...\n"
 "  Starts a session from the workload's current version and prints its id.\n"
 "  Warnings from the coordinator go to standard error.\n"
 "  NAME                  name of the session (default: W)\n"
 "  --workload W          name or id of the workload\n"
 "  --rounds N            number of rounds; with 0 the session only evaluates\n"
-"  --config JSON         session config, such as {\"min_participants\": 3}; or @FILE.\n"
+"  --config SETTING      session config: KEY=VALUE, such as min_participants=3; JSON or @FILE. Repeatable.\n"
 "                        A settings file of the dashboard also gives defaults for NAME, W and N\n"
 "  --watch               follow the session until it ends, like fed session watch\n"
 FED_COMMON_USAGE;
@@ -200,11 +202,11 @@ fed_cmd_session_start(int argc, char **argv)
 {
 	FedCommon	common = {0};
 	Request		request = {0};
-	const char *given = "{}";
+	FedConfigOption config = {0};
 	bool		watches = false;
 	const FedOption options[] = {
-		{"--workload", &request.workload, NULL, NULL, NULL}, {"--rounds", &request.rounds, NULL, NULL, NULL},
-		{"--config", &given, NULL, NULL, NULL}, {"--watch", NULL, &watches, NULL, NULL}, {NULL, NULL, NULL, NULL, NULL}
+		{"--workload", &request.workload}, {"--rounds", &request.rounds},
+		{"--config", .each = fed_config_add, .arg = &config}, {"--watch", NULL, &watches}, {NULL}
 	};
 	FedTransport *t = NULL;
 	FedError	err = {0};
@@ -213,13 +215,14 @@ fed_cmd_session_start(int argc, char **argv)
 
 	fed_options_parse_up_to(argc, argv, start_usage, options, &common, &request.name, 1);
 	fed_log_configure(false, false);
-	request.config = fed_json_argument("--config", given, FED_MAX_CONFIG, &err);
-	if (request.config == NULL || !unwrap_settings(&request, &err))
-		return fed_fail(NULL, &err);
-	if (request.workload == NULL || request.rounds == NULL)
+	request.config = fed_config_read_object(&config, &err);
+	if (request.config == NULL || !unwrap_settings(&request, &err) || !fed_config_merge(&config, &request.config, &err))
+		code = fed_fail(NULL, &err);
+	else if (request.workload == NULL || request.rounds == NULL)
 		code = fed_usage_error(start_usage, "--workload and --rounds are required");
 	else
 		t = fed_open_coordinator(&common, &code);
+	fed_config_free(&config);
 	if (t == NULL)
 	{
 		free(request.config);

@@ -117,7 +117,7 @@ def test_folds_resume_and_give_the_same_figures_with_secure_aggregation(study, f
     assert fed(*command, "--rounds", 2, "--json") == plain and len(study.creator.runs()) == sessions
     assert "2-fold cross-validation already finished" in fed(*command, "--dry-run")
     assert "needs 2 sessions" in fed(*command, "--again", "--dry-run")
-    assert "differs in: batch_size." in fed(*command, "--config", '{"batch_size": 3, "seed": 1}', "--dry-run")
+    assert "differs in: batch_size." in fed(*command, "--config", '{"seed": 1}', "--config=batch_size=3", "--dry-run")
     assert plain["run"] == validation.plan["run"] and [site["rows"] for site in plain["sites"]] == [300, 200, 12]
     assert [row[0] for row in plain["table"][1:]] == ["v-north", "v-south", "v-west *", "All, pooled"]
     while_running(study.sites.values(), lambda: "on your 300 cross-validated examples" in fed("status", "v-north"))

@@ -26,7 +26,8 @@ from .._training import Input, descriptor_named
 from ..errors import FederatedError
 from ..recipes import recipe_class, recipe_of
 from . import ask, drafting, join, workload
-from .connection import settle, text_of
+from .config import add_config, read_config
+from .connection import settle
 from .options import Parser, given_options
 
 WORKLOAD = "study"
@@ -46,7 +47,7 @@ def parser() -> Parser:
     add("--out", metavar="DIR", type=Path, help="new folder for the model and the report (default: simulation)")
     add("--rounds", metavar="N", type=join.epochs, help=f"number of rounds (default: {ROUNDS}; chat: {CHAT_ROUNDS})")
     add("--compare", choices=("yes", "no"), metavar="yes|no", help="with no, train on all rows and compare nothing")
-    add("--config", action="append", default=[], metavar="SETTING", help="session config: KEY=VALUE, JSON or @FILE")
+    add_config(cli, "session config")
     for name in CELL_BOUNDS:
         add(name, metavar="N", type=join.row_count, help="regression: the sites' bound, as for fed join (default: 3)")
     join.add_mask_lists(add)
@@ -59,7 +60,7 @@ def parser() -> Parser:
 
 def command(arguments: list[str]) -> int:
     args = parse(parser(), arguments)
-    config = session_config(args.config)
+    config = read_config(args.config)
     with ExitStack() as stack:
         for number in (signal.SIGTERM, signal.SIGHUP):
             if signal.getsignal(number) != signal.SIG_IGN:
@@ -114,20 +115,6 @@ def parse(cli: Parser, arguments: list[str]) -> argparse.Namespace:
 
 def changed(args: argparse.Namespace, **changes: Any) -> argparse.Namespace:
     return argparse.Namespace(**vars(args) | changes)
-
-
-def session_config(settings: list[str]) -> dict[str, Any]:
-    """Accept the spellings of both fed workload create and fed session start."""
-    config: dict[str, Any] = {}
-    for setting in settings:
-        if not setting.lstrip().startswith(("{", "@")):
-            config.update([workload.pair(setting)])
-            continue
-        try:
-            config |= {**json.loads(text_of("--config", setting[1:]) if setting[0] == "@" else setting)}
-        except (ValueError, TypeError) as error:
-            raise FederatedError(f"--config {setting} is not a JSON object: {error}") from None
-    return config
 
 
 def claim_folder(given: Path | None, stack: ExitStack) -> Path:

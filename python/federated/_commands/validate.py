@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import argparse
-import contextlib
 import json
 import shlex
 import sys
@@ -17,8 +16,9 @@ from .._tables import Table
 from .._text import one_line, say
 from .._version import is_older
 from ..errors import FederatedError
+from .config import add_config, read_config, without_replaced_objects
 from .connection import parser, print_json, server_of
-from .options import ask_yes_or_no, given_options
+from .options import Parser, ask_yes_or_no, given_options
 
 FORMS = [f"WORKLOAD {way} [OPTION]..." for way in ("--leave-one-site-out", "--folds K", "--at SITE")]
 
@@ -33,11 +33,12 @@ def parse(arguments: list[str]) -> argparse.Namespace:
     add("--version", metavar="N", type=int, help="version to validate (default: the current one)")
     add("--rounds", metavar="N", type=int, help="rounds of each training (default: as planned for the version)")
     add("--start", metavar="N", type=int, help="imported version that has seen no site's rows (default: 1)")
-    add("--config", metavar="JSON", type=config, default={}, help='keys to override, such as {"islands": […]}')
+    add_config(cli, "config keys to override, such as islands=A,B")
     add("--again", action="store_true", help="repeat a finished cross-validation, for example on new data")
     add("--dry-run", action="store_true", help="only say how many sessions and credits are needed")
     add("--yes", action="store_true", help="spend credits without being asked")
     args: argparse.Namespace = cli.parse_args(arguments)
+    args.config = overrides(cli, args.config)
     if len(given_options(args, "--leave-one-site-out", "--folds", "--at")) != 1:
         cli.error("give exactly one of --leave-one-site-out, --folds and --at")
     for name, low, high in (("folds", 2, 20), ("rounds", 1, 1_000_000), ("start", 1, 999_999_999)):
@@ -48,11 +49,14 @@ def parse(arguments: list[str]) -> argparse.Namespace:
     return args
 
 
-def config(text: str) -> dict[str, Any]:
-    with contextlib.suppress(ValueError):
-        if isinstance(value := json.loads(text), dict) and isinstance(value.get("islands", []), list):
-            return value
-    raise argparse.ArgumentTypeError(f'must be a JSON object, with a list for "islands", but is {text}')
+def overrides(cli: Parser, settings: list[str]) -> dict[str, Any]:
+    try:
+        config = read_config(without_replaced_objects(settings))
+    except FederatedError as error:
+        cli.error(str(error))
+    if not isinstance(islands := config.get("islands", []), list):
+        cli.error(f"--config islands must be a list, such as north,south, but is {json.dumps(islands)}")
+    return config
 
 
 def progress(text: str) -> None:

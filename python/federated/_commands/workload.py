@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import argparse
-import json
 import shlex
 import sys
 from contextlib import redirect_stdout, suppress
@@ -12,11 +11,12 @@ from typing import Any
 
 from .._client.server import Server
 from .._client.versions import Version
-from .._text import say, warn
+from .._text import say
 from .._training import descriptor_named
 from ..errors import FederatedError
 from . import drafting
-from .connection import add_server, print_json, server_of, text_of
+from .config import add_config, pairs, read_config
+from .connection import add_server, print_json, server_of
 from .options import Parser, warn_ignored
 
 
@@ -26,7 +26,7 @@ def parser() -> Parser:
     add("name", metavar="NAME")
     add("--recipe", required=True, help="chat, text, image, table, regression, or MODULE:CLASS")
     add_recipe_options(cli)
-    add("--config", action="append", default=[], metavar="KEY=VALUE", help="default for a config key of its sessions")
+    add_config(cli, "default config of its sessions")
     # Version 0.4.0 took this prefix for --epsilon.
     add("--e", dest="epsilon", type=epsilon, help=argparse.SUPPRESS)
     add = drafting.add_options(cli).add_argument
@@ -104,7 +104,7 @@ def recipe_options(args: argparse.Namespace) -> dict[str, Any]:
 
 
 def create(args: argparse.Namespace, recipe_args: dict[str, Any]) -> dict[str, Any] | None:
-    config = pairs("--config", args.config)
+    config = read_config(args.config)
     # Connect first, so that a connection error does not discard the user's edits to a draft.
     server = server_of(args)
     if args.like:
@@ -139,28 +139,3 @@ def create_version(
         recipe_revision=args.recipe_revision,
         **recipe_args,
     )
-
-
-def pairs(option: str, arguments: list[str]) -> dict[str, Any]:
-    values: dict[str, Any] = {}
-    for key, value in map(pair, arguments):
-        if values.get(key, value) != value:
-            warn(f"{option} {key} is given more than once; the last value is used")
-        values[key] = value
-    return values
-
-
-def pair(argument: str) -> tuple[str, Any]:
-    """Parse KEY=VALUE, where the value is JSON, @FILE with JSON, a comma-separated list or text."""
-    key, equals, value = argument.partition("=")
-    if not equals:
-        raise FederatedError(f'"{argument}" must be KEY=VALUE')
-    if value.startswith("@"):
-        try:
-            return key, json.loads(text_of(key, value[1:]))
-        except ValueError as error:
-            raise FederatedError(f'{key} "{value[1:]}" is not valid JSON: {error}') from None
-    try:
-        return key, json.loads(value)
-    except ValueError:
-        return key, value.split(",") if "," in value else value

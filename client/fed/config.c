@@ -1,0 +1,152 @@
+/*
+ * config.c
+ *		The option --config, which the Python commands read in the same way.
+ */
+#include "config.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "common/json.h"
+#include "common/text.h"
+#include "options.h"
+
+/* Earlier releases read any existing file without "@", so its name may contain "=". */
+static bool
+is_object(const char *argument)
+{
+	char		first = argument[strspn(argument, " \t\r\n")];
+
+	return strchr("{[@", first) != NULL || strcmp(argument, "-") == 0 || access(argument, F_OK) == 0;
+}
+
+static json_t *
+split_at_commas(const char *text)
+{
+	json_t	   *list = json_array();
+
+	do
+	{
+		size_t		length = strcspn(text, ",");
+
+		if (json_array_append_new(list, json_stringn(text, length)) != 0)
+		{
+			json_decref(list);
+			return NULL;
+		}
+		text += length;
+	} while (*text++ != '\0');
+	return list;
+}
+
+/* A value is JSON, @FILE with JSON, a comma-separated list or text. */
+static json_t *
+parse_value(const char *text, FedError *err)
+{
+	json_t	   *value;
+
+	if (text[0] == '@')
+	{
+		char	   *content = fed_text_argument(text, FED_MAX_CONFIG, err);
+
+		value = content == NULL ? NULL : fed_json_value(content, text + 1, FED_ERR_LOCAL, err);
+		free(content);
+		return value;
+	}
+	value = json_loads(text, JSON_DECODE_ANY, NULL);
+	if (value == NULL)
+		value = strchr(text, ',') != NULL ? split_at_commas(text) : json_string(text);
+	if (value == NULL)
+		fed_error_set(err, FED_ERR_LOCAL, "a value of --config is not valid UTF-8");
+	return value;
+}
+
+static void
+add_pair(FedConfigOption *option, const char *argument)
+{
+	char		key[128];
+	size_t		length = strcspn(argument, "=");
+	json_t	   *value;
+	json_t	   *earlier;
+
+	if (argument[length] != '=' || length == 0 || length >= sizeof(key))
+	{
+		fed_error_set(&option->err, FED_ERR_LOCAL,
+					  "--config must be KEY=VALUE, a JSON object or a file, but is \"%s\"", argument);
+		return;
+	}
+	snprintf(key, sizeof(key), "%.*s", (int) length, argument);
+	if ((value = parse_value(argument + length + 1, &option->err)) == NULL)
+		return;
+	if (option->overrides == NULL)
+		option->overrides = json_object();
+	earlier = json_object_get(option->overrides, key);
+	if (earlier != NULL && !json_equal(earlier, value))
+		fprintf(stderr, "fed: warning: --config %s is given more than once; the last value is used\n", key);
+	if (json_object_set_new(option->overrides, key, value) != 0)
+		fed_error_set(&option->err, FED_ERR_LOCAL, "a key of --config is not valid UTF-8");
+}
+
+/* A second object replaces the first instead of adding to it, as in earlier releases. */
+static void
+add_object(FedConfigOption *option, const char *argument)
+{
+	if (option->object != NULL && strcmp(option->object, argument) != 0)
+		fputs("fed: warning: --config is given more than once; the last value is used\n", stderr);
+	option->object = argument;
+	if (option->overrides == NULL)
+		return;
+	json_object_update_missing(option->overrides, option->defaults);
+	json_decref(option->defaults);
+	option->defaults = option->overrides;
+	option->overrides = NULL;
+}
+
+void
+fed_config_add(void *option, const char *argument)
+{
+	if (is_object(argument))
+		add_object(option, argument);
+	else
+		add_pair(option, argument);
+}
+
+char *
+fed_config_read_object(const FedConfigOption *option, FedError *err)
+{
+	if (option->err.message[0] == '\0')
+		return fed_json_argument("--config", option->object != NULL ? option->object : "{}", FED_MAX_CONFIG, err);
+	*err = option->err;
+	return NULL;
+}
+
+bool
+fed_config_merge(const FedConfigOption *option, char **config, FedError *err)
+{
+	json_t	   *object;
+
+	if (option->defaults == NULL && option->overrides == NULL)
+		return true;
+	/* fed_json_parse() would round a seed of 19 digits. */
+	object = json_loads(*config, 0, NULL);
+	if (!json_is_object(object))
+	{
+		json_decref(object);
+		return fed_error_set(err, FED_ERR_LOCAL, "--config is not a JSON object, or has a number that is too large");
+	}
+	json_object_update_missing(object, option->defaults);
+	json_object_update(object, option->overrides);
+	free(*config);
+	*config = fed_json_shortest(object);
+	json_decref(object);
+	return *config != NULL || fed_error_memory(err);
+}
+
+void
+fed_config_free(FedConfigOption *option)
+{
+	json_decref(option->defaults);
+	json_decref(option->overrides);
+}
