@@ -5,33 +5,34 @@
 #include "cards.h"
 
 #include <inttypes.h>
-#include <limits.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/ioctl.h>
+#include <sys/param.h>
 #include <unistd.h>
 
 #include "common/text.h"
+#include "terminal.h"
 
 /* Without a terminal, a line counts the participants if there are more. */
 #define MOST_IN_A_LINE 12
+
+#define MAX_NAME 20
+#define LINE_SIZE 2100
+
+typedef struct Canvas
+{
+	int			width;			/* of the terminal; 0 for a pipe */
+	bool		wraps;			/* otherwise long lines are shortened */
+	int			lines;			/* printed so far */
+} Canvas;
 
 /* As the dashboard shows it. */
 static const char *
 status_words(const char *status)
 {
 	return strcmp(status, "gradient_sent") == 0 ? "update sent" : status;
-}
-
-static int
-terminal_width(void)
-{
-	struct winsize size;
-
-	if (ioctl(STDOUT_FILENO, TIOCGWINSZ, &size) == 0 && size.ws_col >= 20)
-		return size.ws_col;
-	return 80;
 }
 
 static bool
@@ -54,25 +55,38 @@ append(char *line, size_t size, const char *format,...)
 	va_end(args);
 }
 
-/* One line, cut to the terminal, the rest of what stood there erased. Without cards it is printed plainly. */
 static void
-put_line(FedCards *cards, int width, const char *text)
+put_line(Canvas *canvas, const char *text)
 {
-	char		line[1024];
+	char		line[LINE_SIZE];
 
-	snprintf(line, sizeof(line), "%.*s", width - 1, text);
+	snprintf(line, sizeof(line), "%s", text);
 	fed_text_clean(line);
-	printf(cards == NULL ? "%s\n" : "%s\033[K\n", line);
-	if (cards != NULL)
-		cards->lines++;
+	if (canvas->width == 0)
+		puts(line);
+	else if (canvas->wraps)
+		canvas->lines += fed_print_wrapped(stdout, line, 0, 4, canvas->width);
+	else
+	{
+		fed_text_shorten(line, canvas->width - 1);
+		printf("%s\033[K\n", line);
+		canvas->lines++;
+	}
+}
+
+/* The published version need not be the last round's, and a second figure would compete with the verdict's. */
+static bool
+shows_metrics(const Canvas *canvas, const FedSession *session)
+{
+	return canvas->width == 0 || session->judgement == NULL;
 }
 
 static void
-put_bar(FedCards *cards, int width, const FedSession *session)
+put_bar(Canvas *canvas, const FedSession *session)
 {
 	char		line[512];
 	char		bar[64];
-	int			cells = width > 70 ? 30 : 10;
+	int			cells = canvas->width == 0 || canvas->width > 100 ? 30 : 10;
 	int			full = session->total_rounds == 0 ? 0
 		: (int) (cells * session->current_round / session->total_rounds);
 
@@ -80,32 +94,44 @@ put_bar(FedCards *cards, int width, const FedSession *session)
 	memset(bar, '#', (size_t) full);
 	bar[cells] = '\0';
 	snprintf(line, sizeof(line), "[%s] round %" PRId64 "/%" PRId64 "  %s  %s%s", bar, session->current_round,
-			 session->total_rounds, session->status, session->recruiting, session->metrics);
-	put_line(cards, width, line);
+			 session->total_rounds, session->status, session->recruiting,
+			 shows_metrics(canvas, session) ? session->metrics : "");
+	put_line(canvas, line);
 }
 
 static void
-put_labelled(FedCards *cards, int width, const char *label, const char *text)
+put_labelled(Canvas *canvas, const char *label, const char *text)
 {
-	char		line[700];
+	char		line[LINE_SIZE];
 
 	if (text[0] == '\0')
 		return;
 	snprintf(line, sizeof(line), "%s: %s", label, text);
-	put_line(cards, width, line);
+	put_line(canvas, line);
 }
 
 static void
-put_card(FedCards *cards, int width, const FedParticipant *p)
+put_cards(Canvas *canvas, const FedSession *session)
 {
-	char		line[512];
+	int			name_width = canvas->width == 0 ? MAX_NAME : 0;
 
-	if (strcmp(p->status, FED_MISSING) == 0)
-		snprintf(line, sizeof(line), "  %-20.20s %-13s %s", p->host_id, p->status, p->reason);
-	else
-		snprintf(line, sizeof(line), "  %-20.20s %-13s %4" PRId64 " rounds %8" PRId64 " samples  %s", p->host_id,
-				 status_words(p->status), p->rounds_completed, p->total_samples, p->reason[0] != '\0' ? p->reason : p->metrics);
-	put_line(cards, width, line);
+	for (size_t i = 0; i < session->n_participants; i++)
+		name_width = MAX(name_width, (int) strnlen(session->participants[i].host_id, MAX_NAME));
+	for (size_t i = 0; i < session->n_participants; i++)
+	{
+		const FedParticipant *p = &session->participants[i];
+		char		line[512] = "";
+
+		append(line, sizeof(line), "  %-*.*s %-13s ", name_width, MAX_NAME, p->host_id, status_words(p->status));
+		if (strcmp(p->status, FED_MISSING) != 0)
+			append(line, sizeof(line), "%4" PRId64 " rounds %8" PRId64 " samples  ", p->rounds_completed,
+				   p->total_samples);
+		if (p->reason[0] != '\0')
+			append(line, sizeof(line), "%s", p->reason);
+		else if (strcmp(p->status, FED_MISSING) != 0 && shows_metrics(canvas, session))
+			append(line, sizeof(line), "%s", p->metrics);
+		put_line(canvas, line);
+	}
 }
 
 static void
@@ -128,40 +154,40 @@ append_counts(char *line, size_t size, const FedSession *session)
 }
 
 static void
-put_counts(FedCards *cards, int width, const FedSession *session)
+put_counts(Canvas *canvas, const FedSession *session)
 {
 	char		line[256] = "";
 
 	append_counts(line, sizeof(line), session);
-	put_labelled(cards, width, "Islands", line);
-	put_line(cards, width, "\"fed session show\" lists them");
+	put_labelled(canvas, "Islands", line);
+	put_line(canvas, "\"fed session show\" lists them");
 }
 
 static void
-put_session(FedCards *cards, int width, const FedSession *session)
+put_header(Canvas *canvas, const FedSession *session)
 {
-	put_line(cards, width, session->name);
-	put_bar(cards, width, session);
-	put_labelled(cards, width, "privacy", session->privacy);
-	put_labelled(cards, width, "secure aggregation", session->secagg);
-	put_labelled(cards, width, "notice", session->notices);
-	/* Lines that have scrolled off the screen cannot be redrawn. */
-	if (cards != NULL && !fits_terminal((size_t) cards->lines + session->n_participants))
-		put_counts(cards, width, session);
-	else
-	{
-		for (size_t i = 0; i < session->n_participants; i++)
-			put_card(cards, width, &session->participants[i]);
-	}
+	put_line(canvas, session->name);
+	put_bar(canvas, session);
+	put_labelled(canvas, "privacy", session->privacy);
+	put_labelled(canvas, "secure aggregation", session->secagg);
+	put_labelled(canvas, "notice", session->notices);
 }
 
 static void
 draw(FedCards *cards, const FedSession *session)
 {
+	/* The last drawing is never replaced, so it can have whole lines. */
+	Canvas		canvas = {fed_terminal_width(stdout), .wraps = fed_session_is_over(session)};
+
 	if (cards->lines > 0)
-		printf("\033[%dA", cards->lines);
-	cards->lines = 0;
-	put_session(cards, terminal_width(), session);
+		printf(canvas.wraps ? "\033[%dA\033[J" : "\033[%dA", cards->lines);
+	put_header(&canvas, session);
+	/* Lines that have scrolled off the screen cannot be redrawn. */
+	if (fits_terminal((size_t) canvas.lines + session->n_participants))
+		put_cards(&canvas, session);
+	else
+		put_counts(&canvas, session);
+	cards->lines = canvas.lines;
 	/* The previous drawing may have been longer. */
 	fputs("\033[J", stdout);
 	fflush(stdout);
@@ -170,7 +196,10 @@ draw(FedCards *cards, const FedSession *session)
 void
 fed_cards_print(const FedSession *session)
 {
-	put_session(NULL, INT_MAX, session);
+	Canvas		canvas = {fed_terminal_width(stdout), .wraps = true};
+
+	put_header(&canvas, session);
+	put_cards(&canvas, session);
 	fflush(stdout);
 }
 

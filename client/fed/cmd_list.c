@@ -4,23 +4,16 @@
  */
 #include <stdlib.h>
 #include <string.h>
-#include <sys/param.h>
-#include <unistd.h>
 
-#include <unistr.h>
-#include <uniwidth.h>
-
+#include "cells.h"
 #include "commands.h"
 #include "common/json.h"
 #include "common/log.h"
 #include "common/text.h"
 #include "login.h"
 #include "server.h"
-#include "server/session.h"
 #include "server/workload.h"
-
-#define MAX_COLUMNS 8
-#define CELL_SIZE 1024
+#include "terminal.h"
 
 static const char workload_usage[] =
 "usage: fed workload list\n"
@@ -28,8 +21,9 @@ static const char workload_usage[] =
 FED_COMMON_USAGE;
 
 static const char model_usage[] =
-"usage: fed model list WORKLOAD\n"
-"  Lists the model versions of a workload, newest first.\n"
+"usage: fed model list WORKLOAD [--all]\n"
+"  Lists the model versions of a workload, newest first. On a terminal the current version leads.\n"
+"  --all                 on a terminal, also list the versions of intermediate rounds and of validations\n"
 FED_COMMON_USAGE;
 
 static const char island_usage[] =
@@ -39,116 +33,70 @@ static const char island_usage[] =
 FED_COMMON_USAGE;
 
 static const char session_usage[] =
-"usage: fed session list\n"
-"  Lists the sessions that you have access to, newest first.\n"
+"usage: fed session list [--all]\n"
+"  Lists the sessions that you have access to, newest first. On a terminal the running ones lead.\n"
+"  --all                 on a terminal, also list the sessions of validations\n"
 FED_COMMON_USAGE;
 
-typedef struct Column
+/* A terminal shows the rows in this order. */
+typedef enum Rank
 {
-	const char *title;
-	const char *key;
-} Column;
+	RANK_LEADING,
+	RANK_ORDINARY,
+	RANK_HIDDEN					/* shown only with --all */
+} Rank;
 
 typedef struct List
 {
 	const char *failure;
 	FedListing	listing;
-	Column		columns[MAX_COLUMNS + 1];
+	FedColumn	columns[FED_MAX_COLUMNS + 1];
 	void		(*print_plain) (const json_t *row); /* for a pipe, instead of the columns */
+	Rank		(*rank) (const json_t *row);	/* NULL: all rows are ordinary */
+	const char *hidden;			/* names the hidden rows */
 } List;
 
-/* Whether the metrics of a session or a model version have the noise of record-level privacy. */
-static bool
-has_noisy_metrics(const json_t *row)
-{
-	const char *mode = fed_json_text(row, "dp_mode");
-
-	if (mode == NULL)
-		mode = fed_json_text(json_object_get(json_object_get(row, "provenance"), "privacy"), "mode");
-	return mode != NULL && strcmp(mode, "record") == 0;
-}
-
-/* The versions of a cross-validation show their kind instead of "ready", so that nobody takes them for models. */
-static const json_t *
-cell_value(const json_t *row, const char *key)
-{
-	const json_t *value = json_object_get(row, key);
-	const json_t *kind = json_object_get(row, "kind");
-
-	if (strcmp(key, "status") != 0 || !json_is_string(kind) || !json_is_string(value) ||
-		strcmp(json_string_value(value), "ready") != 0)
-		return value;
-	return strcmp(json_string_value(kind), "fold") == 0 || strcmp(json_string_value(kind), "left_out") == 0
-		? kind : value;
-}
-
-/* Returns its width on a terminal. */
-static int
-format_cell(const json_t *row, const char *key, char *out)
-{
-	const json_t *value = cell_value(row, key);
-	bool		is_time = strstr(key, "_at") != NULL || strcmp(key, "last_seen") == 0;
-
-	out[0] = '\0';
-	if (json_is_string(value))
-		snprintf(out, CELL_SIZE, "%.*s", is_time ? (int) strlen("2030-01-31T12:00") : CELL_SIZE - 1, json_string_value(value));
-	else if (json_is_integer(value))
-		snprintf(out, CELL_SIZE, "%lld", (long long) json_integer_value(value));
-	else if (json_is_boolean(value))
-		strcpy(out, json_is_true(value) ? "yes" : "no");
-	else
-		fed_describe_evaluation(value, has_noisy_metrics(row), out, CELL_SIZE);
-	if (out[0] == '\0')
-		strcpy(out, "-");
-	fed_text_clean(out);
-	return u8_strwidth((const uint8_t *) out, "UTF-8");
-}
-
-/* widths is NULL for a pipe, which gets tabs between the cells. */
 static void
-print_row(const json_t *row, const Column *columns, const int *widths)
+print_with_tabs(const json_t *row, const FedColumn *columns)
 {
-	char		cell[CELL_SIZE];
+	char		cell[FED_CELL_SIZE];
 
-	for (int c = 0; columns[c].key != NULL; c++)
+	for (const FedColumn *column = columns; column->title != NULL; column++)
 	{
-		int			width = format_cell(row, columns[c].key, cell);
-
-		if (columns[c + 1].key == NULL)
-			puts(cell);
-		else if (widths == NULL)
-			printf("%s\t", cell);
-		else
-			printf("%s%*s", cell, widths[c] - width + 2, "");
+		fed_format_cell(row, column, false, cell);
+		printf("%s%c", cell, column[1].title == NULL ? '\n' : '\t');
 	}
 }
 
 static void
-print_table(const json_t *rows, const Column *columns)
+print_on_terminal(const json_t *rows, const List *list, bool shows_all, int width)
 {
-	int			widths[MAX_COLUMNS];
-	char		cell[CELL_SIZE];
+	json_t	   *shown = json_array();
+	char		note[200];
 
-	for (int c = 0; columns[c].key != NULL; c++)
+	for (Rank rank = RANK_LEADING; rank <= (shows_all ? RANK_HIDDEN : RANK_ORDINARY); rank++)
 	{
-		bool		last = columns[c + 1].key == NULL;
-
-		widths[c] = (int) strlen(columns[c].title);
 		for (size_t i = 0; i < json_array_size(rows); i++)
 		{
-			int			width = format_cell(json_array_get(rows, i), columns[c].key, cell);
-
-			widths[c] = MAX(widths[c], width);
+			if (rank == (list->rank == NULL ? RANK_ORDINARY : list->rank(json_array_get(rows, i))))
+				json_array_append(shown, json_array_get(rows, i));
 		}
-		printf("%-*s%s", last ? 0 : widths[c] + 2, columns[c].title, last ? "\n" : "");
 	}
-	for (size_t i = 0; i < json_array_size(rows); i++)
-		print_row(json_array_get(rows, i), columns, widths);
+	fed_print_table(shown, list->columns, width);
+	if (json_array_size(shown) < json_array_size(rows))
+	{
+		snprintf(note, sizeof(note), "--all shows %zu more, from %s.", json_array_size(rows) - json_array_size(shown),
+				 list->hidden);
+		fed_print_wrapped(stdout, note, 0, 0, width);
+	}
+	json_decref(shown);
 }
 
 static bool
-print_rows(const json_t *rows, const List *list, bool json, FedError *err)
+print_rows(const json_t *rows, const List *list, bool json, bool shows_all, FedError *err)
 {
+	int			width = fed_terminal_width(stdout);
+
 	if (json)
 	{
 		char	   *text = fed_json_shortest(rows);
@@ -158,8 +106,8 @@ print_rows(const json_t *rows, const List *list, bool json, FedError *err)
 		puts(text);
 		free(text);
 	}
-	else if (isatty(STDOUT_FILENO))
-		print_table(rows, list->columns);
+	else if (width > 0)
+		print_on_terminal(rows, list, shows_all, width);
 	else
 	{
 		for (size_t i = 0; i < json_array_size(rows); i++)
@@ -167,7 +115,7 @@ print_rows(const json_t *rows, const List *list, bool json, FedError *err)
 			if (list->print_plain != NULL)
 				list->print_plain(json_array_get(rows, i));
 			else
-				print_row(json_array_get(rows, i), list->columns, NULL);
+				print_with_tabs(json_array_get(rows, i), list->columns);
 		}
 	}
 	return true;
@@ -191,7 +139,7 @@ fall_back_to_session_list(FedTransport *t, json_t **rows, FedError *err)
 
 /* workload may be NULL. */
 static int
-show(FedCommon *common, const List *list, const char *workload)
+show(FedCommon *common, const List *list, const char *workload, bool shows_all)
 {
 	FedListing	listing = list->listing;
 	FedError	err = {0};
@@ -209,7 +157,7 @@ show(FedCommon *common, const List *list, const char *workload)
 	if (ok)
 	{
 		ok = (strcmp(listing.source, "sessions") != 0 || fall_back_to_session_list(t, &rows, &err)) &&
-			print_rows(rows, list, common->json, &err);
+			print_rows(rows, list, common->json, shows_all, &err);
 		json_decref(rows);
 	}
 	else if (strcmp(listing.source, "islands") == 0 && strcmp(err.sqlstate, "42501") == 0)
@@ -221,40 +169,110 @@ show(FedCommon *common, const List *list, const char *workload)
 int
 fed_cmd_workload_list(int argc, char **argv)
 {
-	static const List list = {"could not list workloads", {"workloads", NULL, "id"},
-	{{"ID", "id"}, {"NAME", "name"}, {"VERSION", "current_version"}, {"OWNER", "owner"}, {"CREATED", "created_at"}}};
+	static const List list = {
+		"could not list workloads", {"workloads", NULL, "id"},
+		{
+			{"ID", "id", fed_cell_value},
+			{"NAME", "name", fed_cell_value, FED_COLUMN_SHORTEN},
+			{"VERSION", "current_version", fed_cell_value},
+			{"OWNER", "owner", fed_cell_value, FED_COLUMN_SHORTEN},
+			{"CREATED", "created_at", fed_cell_time, FED_COLUMN_DROP}
+		}
+	};
 	FedCommon	common = {0};
 
 	fed_options_parse(argc, argv, workload_usage, fed_no_options, &common, NULL, 0);
-	return show(&common, &list, NULL);
+	return show(&common, &list, NULL, false);
+}
+
+static Rank
+rank_version(const json_t *row)
+{
+	bool		is_intermediate = json_is_null(json_object_get(row, "published_at")) &&
+		json_is_integer(json_object_get(row, "round"));
+
+	if (json_is_true(json_object_get(row, "current")))
+		return RANK_LEADING;
+	if (json_array_size(json_object_get(row, "tags")) > 0)
+		return RANK_ORDINARY;
+	return is_intermediate || fed_is_validation_version(row) ? RANK_HIDDEN : RANK_ORDINARY;
+}
+
+/* Scripts rely on these columns. */
+static void
+print_version(const json_t *row)
+{
+	static const FedColumn columns[] = {
+		{"VERSION", "version", fed_cell_value}, {"CURRENT", "current", fed_cell_value},
+		{"STATUS", "status", fed_cell_version_status}, {"ROUND", "round", fed_cell_value},
+		{"CREATED", "created_at", fed_cell_time}, {"METRICS", "metrics", fed_cell_metrics}, {NULL}
+	};
+
+	print_with_tabs(row, columns);
 }
 
 int
 fed_cmd_model_list(int argc, char **argv)
 {
-	static const List list = {"could not list model versions", {"versions", NULL, "version.desc,version_id"},
-	{{"VERSION", "version"}, {"CURRENT", "current"}, {"STATUS", "status"}, {"ROUND", "round"}, {"CREATED", "created_at"},
-	{"METRICS", "metrics"}}};
+	static const List list = {
+		"could not list model versions", {"versions", NULL, "version.desc,version_id"},
+		{
+			{"VERSION", "version", fed_cell_value},
+			{"CURRENT", "current", fed_cell_value},
+			{"STATUS", "status", fed_cell_version_status},
+			{"VERDICT", "judgement", fed_cell_verdict},
+			{"METRICS", "metrics", fed_cell_figure},
+			{"ROUND", "round", fed_cell_value, FED_COLUMN_DROP},
+			{"CREATED", "created_at", fed_cell_time, FED_COLUMN_DROP}
+		},
+		print_version, rank_version, "intermediate rounds or validations"
+	};
 	FedCommon	common = {0};
+	bool		shows_all = false;
+	const FedOption options[] = {{"--all", NULL, &shows_all}, {NULL}};
 	const char *workload;
 
-	fed_options_parse(argc, argv, model_usage, fed_no_options, &common, &workload, 1);
-	return show(&common, &list, workload);
+	fed_options_parse(argc, argv, model_usage, options, &common, &workload, 1);
+	return show(&common, &list, workload, shows_all);
 }
 
 int
 fed_cmd_island_list(int argc, char **argv)
 {
-	static const List all = {"could not list Islands", {"islands", NULL, "host_id"},
-	{{"ISLAND", "host_id"}, {"LAST SEEN", "last_seen"}, {"REGISTERED", "registered_at"}, {"SUSPENDED", "suspended_at"}}};
-	static const List eligible = {"could not list Islands", {"eligible_islands", NULL, "host_id", .is_function = true},
-	{{"ISLAND", "host_id"}, {"ELIGIBLE", "eligible"}, {"REASON", "reason"}}};
+	static const List all = {
+		"could not list Islands", {"islands", NULL, "host_id"},
+		{
+			{"ISLAND", "host_id", fed_cell_value, FED_COLUMN_SHORTEN},
+			{"LAST SEEN", "last_seen", fed_cell_time},
+			{"REGISTERED", "registered_at", fed_cell_time, FED_COLUMN_DROP},
+			{"SUSPENDED", "suspended_at", fed_cell_time}
+		}
+	};
+	static const List eligible = {
+		"could not list Islands", {"eligible_islands", NULL, "host_id", .is_function = true},
+		{
+			{"ISLAND", "host_id", fed_cell_value, FED_COLUMN_SHORTEN},
+			{"ELIGIBLE", "eligible", fed_cell_value},
+			{"REASON", "reason", fed_cell_value, FED_COLUMN_WRAP}
+		}
+	};
 	FedCommon	common = {0};
 	const char *workload = NULL;
 	const FedOption options[] = {{"--workload", &workload}, {NULL}};
 
 	fed_options_parse(argc, argv, island_usage, options, &common, NULL, 0);
-	return show(&common, workload == NULL ? &all : &eligible, workload);
+	return show(&common, workload == NULL ? &all : &eligible, workload, false);
+}
+
+/* Of a validation's many sessions, only the one that is running stands for it. */
+static Rank
+rank_session(const json_t *row)
+{
+	bool		has_ended = fed_json_text(row, "finished_at") != NULL;
+
+	if (fed_json_text(row, "validation_run") != NULL && (has_ended || fed_json_text(row, "started_at") == NULL))
+		return RANK_HIDDEN;
+	return has_ended ? RANK_ORDINARY : RANK_LEADING;
 }
 
 /* The line that every release has printed. */
@@ -275,11 +293,22 @@ print_session(const json_t *s)
 int
 fed_cmd_session_list(int argc, char **argv)
 {
-	static const List list = {"could not list sessions", {"sessions", NULL, "created_at.desc,id"},
-		{{"ID", "id"}, {"NAME", "name"}, {"WORKLOAD", "workload"}, {"STATUS", "status"}, {"ROUND", "current_round"},
-	{"OF", "total_rounds"}, {"CREATED", "created_at"}, {"METRICS", "evaluation"}}, print_session};
+	static const List list = {
+		"could not list sessions", {"sessions", NULL, "created_at.desc,id"},
+		{
+			{"ID", "id", fed_cell_session_id},
+			{"NAME", "name", fed_cell_value, FED_COLUMN_SHORTEN},
+			{"WORKLOAD", "workload", fed_cell_value, FED_COLUMN_DROP},
+			{"STATUS", "status", fed_cell_session_status},
+			{"METRICS", "evaluation", fed_cell_figure},
+			{"CREATED", "created_at", fed_cell_time, FED_COLUMN_DROP}
+		},
+		print_session, rank_session, "validations"
+	};
 	FedCommon	common = {0};
+	bool		shows_all = false;
+	const FedOption options[] = {{"--all", NULL, &shows_all}, {NULL}};
 
-	fed_options_parse(argc, argv, session_usage, fed_no_options, &common, NULL, 0);
-	return show(&common, &list, NULL);
+	fed_options_parse(argc, argv, session_usage, options, &common, NULL, 0);
+	return show(&common, &list, NULL, shows_all);
 }

@@ -49,7 +49,7 @@ FED_COMMON_USAGE;
 
 static const char show_usage[] =
 "usage: fed session show SESSION\n"
-"  Shows the state of a session and of its participants.\n"
+"  Shows the state of a session and of its participants, and the published version with its verdict.\n"
 SESSION_USAGE FED_COMMON_USAGE;
 
 static const char watch_usage[] =
@@ -100,13 +100,17 @@ parse_without_start_notices(const char *document, FedError *err)
 {
 	json_t	   *object = start_notices[0] == '\0' ? NULL : json_loads(document, 0, NULL);
 	json_t	   *notices = json_object_get(object, "notices");
+	const json_t *details = json_object_get(object, "notice_details");
 	char	   *shorter;
 	FedSession *session;
 
 	for (size_t i = json_array_size(notices); i > 0; i--)
 	{
-		const char *notice = json_string_value(json_array_get(notices, i - 1));
+		/* The database protocol sends a notice's hint separately, so only the text before it is compared. */
+		const char *notice = fed_json_text(json_array_get(details, i - 1), "text");
 
+		if (notice == NULL)
+			notice = json_string_value(json_array_get(notices, i - 1));
 		if (notice != NULL && strstr(start_notices, notice) != NULL)
 			json_array_remove(notices, i - 1);
 	}
@@ -243,15 +247,6 @@ fed_cmd_session_start(int argc, char **argv)
 	return code;
 }
 
-static void
-print_outcome(const FedSession *session)
-{
-	if (session->reason[0] != '\0')
-		printf("%s: %s\n", session->status, session->reason);
-	if (session->privacy_said != NULL)
-		puts(session->privacy_said);
-}
-
 static bool
 has_invited_nobody(const FedSession *session)
 {
@@ -293,7 +288,7 @@ watch(FedTransport *t, const char *id, double pause, double grace, bool json, Fe
 		{
 			code = strcmp(session->status, "completed") == 0 ? FED_EXIT_OK : FED_EXIT_FAILED;
 			if (!json)
-				print_outcome(session);
+				fed_print_outcome(session, false);
 		}
 		/* Nobody reads it any more. */
 		if (code < 0 && ferror(stdout))
@@ -436,7 +431,7 @@ run_show(Target *target)
 	{
 		printf("session %s\n", session->id);
 		fed_cards_print(session);
-		print_outcome(session);
+		fed_print_outcome(session, true);
 	}
 	fed_session_free(session);
 	free(document);

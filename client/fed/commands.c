@@ -22,6 +22,7 @@ const FedCommand fed_commands[] = {
 	{NULL, "workload invite", NULL, "print an invitation code for a site", fed_cmd_workload_invite},
 	{NULL, "workload revoke", fed_cmd_workload_revoke, "revoke a site's unused invitation code"},
 	{NULL, "workload list", fed_cmd_workload_list, "list workloads"},
+	{NULL, "workload delete", fed_cmd_workload_delete, "delete a workload with its model versions"},
 	{NULL, "island list", fed_cmd_island_list, "list Islands, or show which can train a workload"},
 	{NULL, "model list", fed_cmd_model_list, "list the model versions of a workload"},
 	{NULL, "model validate", NULL, "estimate how well a model does on new rows and at new sites"},

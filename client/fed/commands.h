@@ -54,6 +54,7 @@ extern int	fed_cmd_session_resume(int argc, char **argv);
 extern int	fed_cmd_session_show(int argc, char **argv);
 extern int	fed_cmd_session_start(int argc, char **argv);
 extern int	fed_cmd_session_watch(int argc, char **argv);
+extern int	fed_cmd_workload_delete(int argc, char **argv);
 extern int	fed_cmd_workload_invite(int argc, char **argv);
 extern int	fed_cmd_workload_revoke(int argc, char **argv);
 extern int	fed_cmd_workload_list(int argc, char **argv);

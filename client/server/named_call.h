@@ -19,6 +19,7 @@ typedef enum FedArgumentType
 {
 	FED_ARGUMENT_NUMBER,		/* bigint */
 	FED_ARGUMENT_INTEGER,		/* integer */
+	FED_ARGUMENT_BOOLEAN,
 	FED_ARGUMENT_UUID,
 	FED_ARGUMENT_TEXT,
 	FED_ARGUMENT_JSON,			/* an object in text */
@@ -33,7 +34,7 @@ typedef struct FedArgument
 {
 	const char *name;
 	FedArgumentType type;
-	int64_t		number;			/* NUMBER, INTEGER */
+	int64_t		number;			/* NUMBER, INTEGER, BOOLEAN */
 	const void *value;			/* text, bytes or int32_t's; NULL is null */
 	size_t		len;			/* of bytes, or how many int32_t's */
 	bool		null;			/* NUMBER, INTEGER: none */
@@ -41,6 +42,7 @@ typedef struct FedArgument
 
 #define FED_NUMBER(name, n) ((FedArgument) {(name), FED_ARGUMENT_NUMBER, .number = (n)})
 #define FED_INTEGER(name, n) ((FedArgument) {(name), FED_ARGUMENT_INTEGER, .number = (n)})
+#define FED_BOOLEAN(name, b) ((FedArgument) {(name), FED_ARGUMENT_BOOLEAN, .number = (b)})
 #define FED_UUID(name, text) ((FedArgument) {(name), FED_ARGUMENT_UUID, .value = (text)})
 #define FED_TEXT(name, text) ((FedArgument) {(name), FED_ARGUMENT_TEXT, .value = (text)})
 #define FED_JSON(name, text) ((FedArgument) {(name), FED_ARGUMENT_JSON, .value = (text)})

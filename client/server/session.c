@@ -50,6 +50,40 @@ fed_describe_evaluation(const json_t *metrics, bool is_noisy, char *out, size_t 
 	fed_describe_metrics(metrics, is_noisy, out + strlen(out), size - strlen(out));
 }
 
+static const char *
+main_metric(const json_t *metrics)
+{
+	static const char *const preferred[] = {"accuracy", "r2", "loss"};
+	const char *name;
+	json_t	   *value;
+
+	for (size_t i = 0; i < sizeof(preferred) / sizeof(*preferred); i++)
+	{
+		if (json_is_number(json_object_get(metrics, preferred[i])))
+			return preferred[i];
+	}
+	json_object_foreach((json_t *) metrics, name, value)
+	{
+		if (json_is_number(value) && !is_count(name))
+			return name;
+	}
+	return NULL;
+}
+
+void
+fed_describe_main_metric(const json_t *metrics, bool is_noisy, char *out, size_t size)
+{
+	const char *name = main_metric(metrics);
+	bool		is_mean;
+
+	out[0] = '\0';
+	if (name == NULL)
+		return;
+	is_mean = strcmp(name, "accuracy") != 0 && strcmp(name, "loss") != 0 && !json_object_get(metrics, "pooled_cases");
+	snprintf(out, size, "%s%s %.3g%s", is_mean ? "mean " : "", name, json_number_value(json_object_get(metrics, name)),
+			 is_noisy ? " (noisy)" : "");
+}
+
 /* The count comes first, as a long line is cut. */
 void
 fed_describe_metrics(const json_t *metrics, bool is_noisy, char *out, size_t size)
@@ -254,13 +288,17 @@ join_notices(const json_t *notices, char *out, size_t size)
 }
 
 static bool
-parse_members(const json_t *object, FedSession *out, FedError *err)
+parse_members(json_t *object, FedSession *out, FedError *err)
 {
 	const json_t *participants = json_object_get(object, "participants");
 	const json_t *recruiting = json_object_get(object, "recruiting");
+	const json_t *judgement = json_object_get(json_object_get(object, "outcome"), "judgement");
 	const char *dp_mode = fed_json_text(json_object_get(object, "privacy"), "mode");
 	bool		is_noisy = dp_mode != NULL && strcmp(dp_mode, "record") == 0;
 
+	out->document = json_incref(object);
+	if (json_is_object(judgement))
+		out->judgement = judgement;
 	fed_json_copy(object, "id", out->id, sizeof(out->id));
 	fed_json_copy(object, "name", out->name, sizeof(out->name));
 	fed_json_copy(object, "status", out->status, sizeof(out->status));
@@ -331,6 +369,7 @@ fed_session_free(FedSession *session)
 		return;
 	free(session->participants);
 	free(session->privacy_said);
+	json_decref(session->document);
 	free(session);
 }
 

@@ -42,6 +42,8 @@ typedef struct FedSession
 	char		privacy[200];	/* "epsilon 3.1 of 8 …", or "" without differential privacy */
 	char		secagg[160];	/* "active, round 2, attempt 1 of 3: mask …", or "" without secure aggregation */
 	char	   *privacy_said;	/* what that means, in the server's words; NULL without */
+	json_t	   *document;		/* its texts have not been cleaned */
+	const json_t *judgement;	/* the verdict on the result, inside document; NULL if there is none */
 	size_t		n_participants;
 	FedParticipant *participants;
 } FedSession;
@@ -58,6 +60,9 @@ extern void fed_describe_metrics(const json_t *metrics, bool is_noisy, char *out
 
 /* Describes the evaluation of several Islands, and says whether it is pooled or a mean. */
 extern void fed_describe_evaluation(const json_t *metrics, bool is_noisy, char *out, size_t size);
+
+/* Describes only the main metric of such an evaluation, for a narrow column. */
+extern void fed_describe_main_metric(const json_t *metrics, bool is_noisy, char *out, size_t size);
 
 /* Whether it has come to an end: completed, failed or cancelled. */
 extern bool fed_session_is_over(const FedSession *session);

@@ -13,6 +13,7 @@ REFUSED = r"exit [12]\n(?s:.*)^fed: .*OPTION"
 JSON = r"exit \d\n[\[{]"
 STUDY = "python/tests/test_study.py"
 TENANTS = "python/tests/test_tenants.py"
+TERMINAL = "python/tests/test_terminal.py"
 VALIDATION = "python/tests/test_validation.py"
 
 
@@ -54,6 +55,7 @@ ENDED_SESSION = NEW_SESSION + "SELECT federated_cancel_session(id) FROM federate
 PAUSED_SESSION = NEW_SESSION + "SELECT federated_pause_session(id) FROM federated.sessions"
 SESSION = "SELECT status, reason, config -> 'min_participants' FROM federated.sessions"
 NO_WORKLOAD = "SELECT federated_delete_workload(id, true) FROM federated.workloads WHERE name = 'fresh'"
+NEW_WORKLOAD = NO_WORKLOAD + "; SELECT federated_create_workload('fresh')"
 WORKLOAD = "SELECT trainable, training FROM federated.workloads WHERE name = 'fresh'"
 
 ISLAND = {
@@ -357,8 +359,9 @@ MODES = [
     ),
     Mode("workload revoke", "risk site", {"--json": JSON}, prepare=INVITE),
     Mode("workload list", "", {"--json": JSON}),
+    Mode("workload delete", "fresh", {"--yes": "exit 0", "--yes --json": JSON}, WORKLOAD, NEW_WORKLOAD, exit_code=2),
     Mode("island list", "", {"--workload toy": "^north\t(yes|no)\t", "--json": JSON}),
-    Mode("model list", "toy", {"--json": JSON}),
+    Mode("model list", "toy", {"--all": TERMINAL, "--json": JSON}),
     Mode("model report", "risk report.html", {"--version 1": "on version 1", "--json": JSON}),
     Mode(
         "model validate",
@@ -417,7 +420,7 @@ MODES = [
         SESSION,
         NEW_SESSION,
     ),
-    Mode("session list", "", {"--json": JSON}, prepare=NEW_SESSION),
+    Mode("session list", "", {"--all": TERMINAL, "--json": JSON}, prepare=NEW_SESSION),
     Mode("session show", "nightly", {"--json": JSON}, prepare=NEW_SESSION),
     Mode("session watch", "nightly", {"--json": JSON}, prepare=ENDED_SESSION, exit_code=1),
     Mode("session pause", "nightly", {"--reason lunch": '"paused", "lunch"', "--json": JSON}, SESSION, NEW_SESSION),

@@ -43,6 +43,7 @@ def test_both_know_all_commands(programs: Path) -> None:
         "invite",
         "revoke",
         "list",
+        "delete",
     ]
     for form in (["model", "export", "w", "d", "--as=peft"], ["export"]):
         assert fed(*form, "-h").stdout.startswith("usage: fed model export WORKLOAD DIR --as FORMAT")

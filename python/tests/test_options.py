@@ -8,7 +8,6 @@ from __future__ import annotations
 import http.server
 import json
 import os
-import pty
 import re
 import shlex
 import shutil
@@ -26,11 +25,13 @@ import numpy as np
 import pytest
 from modes import IGNORED, JOIN, KEY, MODES, NEW_SESSION, NO_WORKLOAD, TRAINER, Mode
 from safetensors.numpy import save_file
+from terminal import on_a_terminal
 from test_web import TREE, token, url  # noqa: F401
 
 import federated
 from federated import _commands as commands
 from federated import _program
+from federated._commands.config import read_config, without_replaced_objects
 from federated._simulation.cluster import Cluster
 
 CONNECTION = {"--dsn", "--url", "--token-file", "--ca-file", "--insecure"}
@@ -442,15 +443,6 @@ def test_login(
     assert settings()["source"] == "libpq's defaults"
 
 
-def on_a_terminal(*words: str) -> list[str]:
-    ours, theirs = pty.openpty()
-    subprocess.run([_program.path(), *words], stdout=theirs, check=True)
-    try:
-        return os.read(ours, 65536).decode().splitlines()
-    finally:
-        os.close(ours), os.close(theirs)
-
-
 def test_lists_and_sessions(
     fed: Fed,
     cluster: Cluster,
@@ -498,6 +490,45 @@ def test_lists_and_sessions(
             fed("model", "rollback", "toy", version, *where)
             rows = [line.split("\t") for line in fed("model", "list", "toy", *where).out.splitlines()]
             assert [row[0] for row in rows if row[1] == "yes"] == [version]
+
+
+@pytest.mark.usefixtures("toy")
+def test_both_programs_read_config_alike(fed: Fed, cluster: Cluster, tmp_path: Path) -> None:
+    (tmp_path / "rate").write_text("0.25")
+    (tmp_path / "a=b.json").write_text(json.dumps({"batch_size": 4, "seed": 2**62 + 1}))
+    server = federated.connect(cluster.dsn("alice"))
+    start = ["session", "start", "--workload=toy", "--rounds=1", "--dsn", cluster.dsn("alice")]
+    for settings, expected in (
+        (["algorithm=fed_prox", "allow_join=false"], {"algorithm": "fed_prox", "allow_join": False}),
+        (["learning_rate=@rate", "islands=a,b,c"], {"learning_rate": 0.25, "islands": ["a", "b", "c"]}),
+        (["batch_size=3", "local_epochs=2", "a=b.json"], {"batch_size": 4, "local_epochs": 2, "seed": 2**62 + 1}),
+        (['{"local_epochs": 5}', "@a=b.json", "seed=1", "seed=2"], {"batch_size": 4, "seed": 2}),
+    ):
+        started = fed(*start, *(f"--config={setting}" for setting in settings))
+        assert started.code == 0, started.err
+        (run := server.run(started.out.strip())).cancel()
+        assert run.document["given"] == read_config(without_replaced_objects(settings)) == expected
+    for setting, message in (("seed", "must be KEY=VALUE"), ("=1", "must be KEY=VALUE"), ("seed=@none", "none")):
+        refused = fed(*start, "--config", setting)
+        assert refused.code == 1 and message in refused.err
+        with pytest.raises(federated.FederatedError, match=message):
+            read_config([setting])
+
+
+def test_workload_delete(fed: Fed, cluster: Cluster, url: str, tmp_path: Path) -> None:  # noqa: F811
+    (tmp_path / "token").touch(0o600)
+    (tmp_path / "token").write_text(token(cluster, "alice", "creator"))
+    server = federated.connect(cluster.dsn("alice"))
+    for where in (["--dsn", cluster.dsn("alice")], ["--url", url, "--token-file", "token"]):
+        server.publish("typo", {"w": np.zeros(2, np.float32)})
+        (run := server.start("typo", 1, min_participants=9)).cancel()
+        delete = ["workload", "delete", "typo", *where]
+        assert f"fed session delete {run.id[:8]}\n" in fed(*delete, "--yes").err
+        fed("session", "delete", run.id[:8], *where)
+        assert fed(*delete).code == 2
+        on_a_terminal(*delete, typed="\n", status=1)
+        assert 'deleted workload "typo" with 1 model version' in on_a_terminal(*delete, typed="y\n")[-1]
+        assert "does not exist" in fed(*delete, "--yes").err
 
 
 # The shell programs that users run. Only their option parsers run here, because they change the machine.

@@ -3,7 +3,6 @@
 import json
 import math
 import os
-import pty
 import random
 import subprocess
 from concurrent.futures import ThreadPoolExecutor
@@ -15,6 +14,7 @@ import numpy as np
 import pytest
 from conftest import add_island
 from sites import saved_site, settings_with
+from terminal import on_a_terminal
 
 from federated import FederatedError, _program
 
@@ -285,19 +285,6 @@ class Study:
         return [json.loads(line) for line in self.ledger.read_text().splitlines()]
 
 
-def listed(cluster, *words: str) -> list[str]:
-    """The lines of a list of fed, which shows all columns only on a terminal."""
-    ours, theirs = pty.openpty()
-    lines = []
-    with open(ours) as screen, subprocess.Popen([_program.path(), *words, "--dsn", cluster.dsn()], stdout=theirs):
-        os.close(theirs)
-        # The end of a terminal's output is an error.
-        with suppress(OSError):
-            while line := screen.readline():
-                lines.append(line)
-    return lines
-
-
 def test_only_noisy_values_leave_and_both_ledgers_agree(cluster, server, tmp_path):
     study = Study(cluster, server, tmp_path, "record-a")
 
@@ -316,9 +303,11 @@ def test_only_noisy_values_leave_and_both_ledgers_agree(cluster, server, tmp_pat
     assert rounds[1]["workload_spent"] == pytest.approx(report["workload_epsilon"]) == pytest.approx(3, abs=0.01)
     assert evaluation["noise_multiplier"] == pytest.approx(report["noise_multiplier"] / (0.2 * 20**0.5))
     assert "differential privacy per row" in study.last.last().card
-    (session,) = (line for line in listed(cluster, "session", "list") if study.last.id in line)
-    for line in (session, listed(cluster, "model", "list", "record-a")[1]):
-        assert "accuracy" in line and "(both noisy)" in line and "95% CI" not in line
+    sessions = on_a_terminal("session", "list", "--dsn", cluster.dsn())
+    (session,) = (line for line in sessions if line.startswith(study.last.id[:8]))
+    versions = ("model", "list", "record-a", "--dsn", cluster.dsn())
+    for line in (session, on_a_terminal(*versions)[1], _program.run(*versions).splitlines()[0]):
+        assert "accuracy" in line and "noisy)" in line and "95% CI" not in line
 
 
 def test_a_site_has_one_budget_for_each_dataset_and_unit(cluster, server, tmp_path):

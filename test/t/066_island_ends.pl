@@ -73,7 +73,7 @@ for my $case ([ qr/^fed: --accept requires a workload name, not ""$/m, '--accept
 	like($err, $message, "@options is refused");
 	cmp_ok(scalar(split(/\n/, $err)), '<', 5, 'briefly');
 }
-like((run_command([ 'fed', 'session', 'list', '--all' ]))[1], qr/^fed: unknown option --all\nusage: fed session list\nfed session list --help shows all options\.$/,
+like((run_command([ 'fed', 'session', 'list', '--every' ]))[1], qr/^fed: unknown option --every\nusage: fed session list \[--all\]\nfed session list --help shows all options\.$/,
 	'so is an option of a command that has none');
 like((run_command([ 'fed', 'session', 'start', 'x', '--workload', 'x', '--rounds', '9' x 20 ]))[1], qr/^fed: --rounds must be an integer of at least 0, not "9{20}"$/,
 	'and a number that no computer takes');

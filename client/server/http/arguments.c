@@ -46,6 +46,8 @@ value_of(const FedArgument *argument)
 		case FED_ARGUMENT_NUMBER:
 		case FED_ARGUMENT_INTEGER:
 			return argument->null ? json_null() : json_integer((json_int_t) argument->number);
+		case FED_ARGUMENT_BOOLEAN:
+			return json_boolean(argument->number);
 		case FED_ARGUMENT_INTEGERS:
 			return numbers_value(argument);
 		case FED_ARGUMENT_HEADER:

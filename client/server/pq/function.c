@@ -12,6 +12,7 @@
 static const char *const sql_types[] = {
 	[FED_ARGUMENT_NUMBER] = "bigint",
 	[FED_ARGUMENT_INTEGER] = "integer",
+	[FED_ARGUMENT_BOOLEAN] = "boolean",
 	[FED_ARGUMENT_UUID] = "uuid",
 	[FED_ARGUMENT_TEXT] = "text",
 	[FED_ARGUMENT_JSON] = "jsonb",
@@ -48,7 +49,7 @@ static bool
 is_made_text(const FedArgument *argument)
 {
 	return argument->type == FED_ARGUMENT_NUMBER || argument->type == FED_ARGUMENT_INTEGER ||
-		argument->type == FED_ARGUMENT_INTEGERS;
+		argument->type == FED_ARGUMENT_BOOLEAN || argument->type == FED_ARGUMENT_INTEGERS;
 }
 
 PGresult *

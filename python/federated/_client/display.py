@@ -79,13 +79,45 @@ def lost(document: dict[str, Any]) -> list[dict[str, Any]]:
     return [participant for participant in document["participants"] if participant["status"] == "dropped"]
 
 
+def judgement_of(document: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the coordinator's verdict on a session's result. It is empty without a result, and before 0.7.0."""
+    return (document.get("outcome") or {}).get("judgement") or {}
+
+
+def verdict_lines(judgement: Mapping[str, Any]) -> list[str]:
+    """Return the headline, the figure and the caveat, as far as the verdict has them."""
+    lines = [f"{judgement['headline']}."] if judgement else []
+    if figure := judgement.get("figure"):
+        lines.append(f"{figure['text']}.")
+    if caveat := judgement.get("caveat"):
+        lines.append(caveat["text"])
+    return [one_line(line) for line in lines]
+
+
+class Judgement(dict[str, Any]):
+    """A verdict that fits a table's cell when it is printed."""
+
+    def __str__(self) -> str:
+        figure = self.get("figure")
+        return one_line(f"{self['label']}, {figure['short']}" if figure else self["label"])
+
+
+def shown_reason(document: Mapping[str, Any]) -> str | None:
+    """Return the session's reason, without the decision if the verdict's caveat explains that."""
+    if not judgement_of(document):
+        return document["reason"] or None
+    decision = document["outcome"]["code"]
+    return "; ".join(part["text"] for part in document["reason_details"] if part["code"] != decision)
+
+
 def summary(document: dict[str, Any]) -> str:
-    """The session in a line."""
-    reason = f": {document['reason']}" if document["reason"] else ""
+    """Describe the session in a line, which the verdict on its result follows."""
+    reason = f": {text}" if (text := shown_reason(document)) else ""
     done = f"round {document['current_round']}/{document['total_rounds']}"
     there = len(document["participants"]) - len(lost(document))
     made = f", with {there} of {len(document['participants'])} Islands remaining" if lost(document) and there else ""
-    return one_line(f"{document['name']}: {document['status']}, {done}{made}{reason}")
+    state = one_line(f"{document['name']}: {document['status']}, {done}{made}{reason}")
+    return "\n".join([state, *verdict_lines(judgement_of(document))])
 
 
 class Screen:
@@ -134,7 +166,7 @@ def picture(document: dict[str, Any], rows: Table) -> str:
     curves = [(name, [(row["round"], row[name]) for row in rows if name in row]) for name in names]
     is_noisy = has_noisy_metrics(document)
     cards = "".join(card(participant, is_noisy) for participant in document["participants"])
-    title = html.escape(summary(document))
+    title = html.escape(summary(document)).replace("\n", "<br>")
     counted = [row for row in rows if "num_examples" in row]
     newest = "".join(
         html.escape(f"after round {row['round']}: {words(row, is_noisy)}") + "<br>" for row in counted[-1:]

@@ -24,6 +24,7 @@ from .._results.origins import origin_of
 from .._tables import Table
 from .._values import plain, whole
 from ..errors import FederatedError
+from .display import Judgement
 from .invitations import create_invitation
 from .judge import Judge
 from .run import Run
@@ -399,6 +400,9 @@ class Server(Aliased):
     def runs(self) -> Table:
         """List all sessions that you may see, newest first."""
         found = self._way.rows("session_list" if isinstance(self._way, Database) else "sessions")
+        for row in found:
+            if row.get("judgement"):
+                row["judgement"] = Judgement(row["judgement"])
         return Table(sorted(found, key=lambda row: str(row["created_at"]), reverse=True))
 
     def compare(self, *runs: Run) -> Table:

@@ -193,7 +193,9 @@ def named(arguments: Mapping[str, object]) -> str:
 
 def show_notice(diagnostic: psycopg.errors.Diagnostic) -> None:
     if diagnostic.severity_nonlocalized in ("NOTICE", "WARNING") and diagnostic.sqlstate != WAITING_FOR_ISLANDS:
-        warnings.warn(one_line(diagnostic.message_primary or ""), stacklevel=2)
+        # The hint is the remedy. The session document joins the two in the same way.
+        parts = [diagnostic.message_primary, (diagnostic.message_hint or "").removesuffix(".")]
+        warnings.warn(one_line(". ".join(filter(None, parts))), stacklevel=2)
 
 
 def is_lost(error: psycopg.Error) -> bool:

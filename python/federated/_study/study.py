@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import Any
 
 from .._bases.memory import free_memory
-from .._client.display import basis_words, has_noisy_metrics, metric_words
+from .._client.display import basis_words, has_noisy_metrics, judgement_of, metric_words, verdict_lines
 from .._client.run import Run
 from .._client.versions import Version
 from .._comparison.training import numbered
@@ -104,6 +104,12 @@ def counts_text(*parts: Examples) -> str:
 def held_out_metrics(run: Run, version: Version) -> Iterator[str]:
     """Describe the sites' own evaluations of the initial and the saved model, for a simulation without test rows."""
     document = run.document
+    if judgement := judgement_of(document):
+        # No result of a simulation becomes current, so that needs no explanation.
+        if (judgement.get("caveat") or {}).get("code") == document["outcome"]["code"]:
+            del judgement["caveat"]
+        yield from verdict_lines(judgement)
+        return
     evaluations = {one["base_version_id"]: one["evaluation"] for one in document["rounds"] if one["evaluation"]}
     models = {"before training": document["rounds"][0]["base_version_id"], FEDERATED: version.facts["version_id"]}
     if models[FEDERATED] not in evaluations:

@@ -1,0 +1,112 @@
+/*
+ * outcome.c
+ *		Prints how a session has ended: its reason, its published version and the coordinator's verdict on it.
+ */
+#include "outcome.h"
+
+#include <inttypes.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/json.h"
+#include "common/text.h"
+#include "terminal.h"
+
+static void __attribute__((format(printf, 3, 4)))
+print_paragraph(FILE *stream, int indent, const char *format,...)
+{
+	va_list		args;
+	char	   *text;
+
+	va_start(args, format);
+	if (vasprintf(&text, format, args) >= 0)
+	{
+		fed_text_clean(text);
+		fed_print_wrapped(stream, text, 0, indent, fed_terminal_width(stream));
+		free(text);
+	}
+	va_end(args);
+}
+
+/* The verdict's caveat replaces the part of the reason that explains the decision, which could contradict it. */
+static void
+print_other_reasons(const FedSession *session)
+{
+	const json_t *decision = json_object_get(json_object_get(session->document, "outcome"), "code");
+	json_t	   *reason;
+	size_t		i;
+
+	json_array_foreach(json_object_get(session->document, "reason_details"), i, reason)
+	{
+		if (!json_equal(json_object_get(reason, "code"), decision) && fed_json_text(reason, "text") != NULL)
+			print_paragraph(stdout, 2, "%s: %s", session->status, fed_json_text(reason, "text"));
+	}
+}
+
+static void
+print_privacy(const char *statement)
+{
+	for (const char *line = statement; *line != '\0'; line += strspn(line, "\n"))
+	{
+		int			length = (int) strcspn(line, "\n");
+
+		print_paragraph(stdout, 0, "%.*s", length, line);
+		line += length;
+	}
+}
+
+static void
+print_version(FILE *stream, const json_t *document)
+{
+	const json_t *became_current = json_object_get(json_object_get(document, "outcome"), "became_current");
+	int64_t		version;
+
+	if (fed_json_int(document, "result_version", &version))
+		print_paragraph(stream, 2, "published: version %" PRId64 "%s", version,
+						json_is_true(became_current) ? ", which became the current version" : "");
+}
+
+static void
+print_verdict(FILE *stream, const json_t *judgement, bool with_details)
+{
+	const char *headline = fed_json_text(judgement, "headline");
+	const char *figure = fed_json_text(json_object_get(judgement, "figure"), "text");
+	const char *caveat = fed_json_text(json_object_get(judgement, "caveat"), "text");
+	const json_t *details = json_object_get(judgement, "details");
+
+	if (headline == NULL)
+		return;
+	fputc('\n', stream);
+	print_paragraph(stream, 0, "%s.", headline);
+	if (figure != NULL)
+		print_paragraph(stream, 0, "%s.", figure);
+	if (caveat != NULL)
+		print_paragraph(stream, 0, "%s", caveat);
+	if (!with_details || json_array_size(details) == 0)
+		return;
+	fputs("\nDetails:\n", stream);
+	for (size_t i = 0; i < json_array_size(details); i++)
+	{
+		if (json_is_string(json_array_get(details, i)))
+			print_paragraph(stream, 2, "- %s", json_string_value(json_array_get(details, i)));
+	}
+}
+
+void
+fed_print_outcome(const FedSession *session, bool with_details)
+{
+	bool		is_terminal = fed_terminal_width(stdout) > 0;
+	FILE	   *stream = is_terminal ? stdout : stderr;
+
+	if (is_terminal && session->judgement != NULL)
+		print_other_reasons(session);
+	else if (session->reason[0] != '\0')
+		print_paragraph(stdout, 2, "%s: %s", session->status, session->reason);
+	if (session->privacy_said != NULL)
+		print_privacy(session->privacy_said);
+	fflush(stdout);
+	print_version(stream, session->document);
+	print_verdict(stream, session->judgement, with_details);
+}

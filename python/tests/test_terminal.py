@@ -1,0 +1,196 @@
+"""Lists and verdicts as fed and the Python client show them. A mock coordinator supplies the extreme cases."""
+
+import copy
+import http.server
+import json
+import re
+import subprocess
+import threading
+import unicodedata
+from types import SimpleNamespace
+
+import pytest
+from terminal import on_a_terminal
+
+from federated import _program
+from federated._client.display import Judgement, summary
+from federated._study.study import held_out_metrics
+from federated._tables import Table
+
+ID = "1a2b3c4d-0000-4000-8000-000000000001"
+TIME = "2030-01-31T12:00:00+00:00"
+METRICS = {"num_examples": 144, "accuracy": 0.8611, "loss": 0.4123, "auc": 0.9134, "recall": 0.8, "precision": 0.7}
+JUDGEMENT = {
+    "label": "No clear change",
+    "headline": "Version 7 is not clearly different from version 1",
+    "figure": {"short": "accuracy 0.972", "text": "Accuracy fell from 0.979 to 0.972 on 144 held-out rows"},
+    "caveat": {"code": "worse_than_base", "text": "It did not become current."},
+    "details": ["Held-out rows: " + "a long remark " * 12 + "\033[2Jwith an end."],
+}
+VERDICT = [f"{JUDGEMENT['headline']}.", f"{JUDGEMENT['figure']['text']}.", "It did not become current."]
+SESSION = {
+    "id": ID,
+    "name": "nightly",
+    "workload": "digits",
+    "status": "completed",
+    "current_round": 10,
+    "total_rounds": 10,
+    "owner_role": "alice",
+    **dict.fromkeys(["created_at", "started_at", "finished_at"], TIME),
+    "evaluation": METRICS,
+    "judgement": JUDGEMENT,
+}
+DOCUMENT = {
+    **{key: SESSION[key] for key in ("id", "name", "status", "current_round", "total_rounds")},
+    "participants": [{"host_id": "north", "status": "completed", "rounds_completed": 10, "metrics": METRICS}],
+    "rounds": [{"kind": "evaluate", "round": 10, "evaluation": METRICS}],
+    "notices": ["the noise is large. " * 8 + "Lower dp_sigma"],
+    "result_version": 7,
+    "reason": "no improvement for 4 rounds; the result is worse than its base",
+    "reason_details": [
+        {"code": "patience", "text": "no improvement for 4 rounds"},
+        {"code": "worse_than_base", "text": "the result is worse than its base"},
+    ],
+    "outcome": {"code": "worse_than_base", "became_current": False, "judgement": JUDGEMENT},
+}
+
+
+def version(number, **columns):
+    row = {"version": number, "current": False, "status": "ready", "kind": "training", "round": number - 1}
+    return {**row, "created_at": TIME, "published_at": TIME, "metrics": METRICS, **columns}
+
+
+ANSWERS = {
+    "workloads": [{"id": 1, "name": "digits", "owner": "a-long-name-" * 5, "current_version": 7, "created_at": TIME}],
+    "versions": [
+        *(version(number, kind="fold") for number in range(41, 11, -1)),
+        version(11),
+        *(version(number, published_at=None, status="retired") for number in (10, 9, 8)),
+        version(7, current=True, judgement=JUDGEMENT),
+        version(1, kind="import", round=None, metrics=None),
+    ],
+    "sessions": [
+        *[{**SESSION, "name": "fold", "validation_run": "r", "judgement": None}] * 30,
+        SESSION,
+        {**SESSION, "name": "病院の学習 " * 9, "status": "training", "finished_at": None, "judgement": None},
+    ],
+    "islands": [{"host_id": "north-" * 20, "last_seen": TIME, "registered_at": TIME, "suspended_at": TIME}],
+    "eligible_islands": [{"host_id": "north", "eligible": False, "reason": "it lacks a GPU, " * 9 + "so add one"}],
+    "session": DOCUMENT,
+}
+
+
+class Coordinator(http.server.BaseHTTPRequestHandler):
+    def do_GET(self):
+        self.rfile.read(int(self.headers.get("Content-Length", 0)))
+        path, _, query = self.path.partition("?")
+        is_later_page = re.search("offset=[1-9]", query)
+        body = json.dumps([] if is_later_page else self.server.answers[path.rpartition("/")[2]]).encode()
+        self.send_response(200)
+        self.send_header("Content-Type", "application/json")
+        self.send_header("Content-Length", str(len(body)))
+        self.end_headers()
+        self.wfile.write(body)
+
+    do_POST = do_GET
+
+    def log_message(self, *_):
+        pass
+
+
+@pytest.fixture
+def coordinator(tmp_path):
+    (tmp_path / "token").touch(0o600)
+    (tmp_path / "token").write_text("aaaa.bbbb.cccc")
+    with http.server.ThreadingHTTPServer(("127.0.0.1", 0), Coordinator) as server:
+        server.answers = copy.deepcopy(ANSWERS)
+        server.options = [f"--url=http://127.0.0.1:{server.server_port}", f"--token-file={tmp_path}/token"]
+        threading.Thread(target=server.serve_forever, args=[0.05], daemon=True).start()
+        yield server
+        server.shutdown()
+
+
+def shown(coordinator, command, width=80):
+    return on_a_terminal(*command.split(), *coordinator.options, width=width)
+
+
+def piped(coordinator, command):
+    words = [_program.path(), *command.split(), *coordinator.options]
+    return subprocess.run(words, capture_output=True, text=True, check=True)
+
+
+def cells(line):
+    return re.split("  +", line)
+
+
+def columns_of(line):
+    return sum(2 if unicodedata.east_asian_width(character) == "W" else 1 for character in line)
+
+
+@pytest.mark.parametrize(
+    "command",
+    ["workload list", "model list digits", "session list", "island list", "island list --workload digits"],
+)
+def test_a_list_fits_the_terminal(coordinator, command):
+    for width in (20, 47, 80, 132):
+        lines = shown(coordinator, command, width)
+        assert len(lines) > 1 and max(map(columns_of, lines)) <= width, lines
+
+
+def test_the_current_version_leads(coordinator):
+    _, *rows, note = shown(coordinator, "model list digits")
+    assert [cells(row)[:5] for row in rows] == [
+        ["7", "yes", "ready", "No clear change", "accuracy 0.972"],
+        ["11", "no", "ready", "-", "accuracy 0.861"],
+        ["1", "no", "ready", "-", "-"],
+    ]
+    assert note.startswith("--all shows 33 more")
+    _, *everything = shown(coordinator, "model list digits --all")
+    assert [cells(row)[0] for row in everything[:4]] == ["7", "11", "1", "41"] and len(everything) == 36
+
+
+def test_running_sessions_lead(coordinator):
+    _, running, ended, note = shown(coordinator, "session list")
+    assert cells(running)[1].endswith("…") and "training 10/10" in running
+    assert cells(ended) == ["1a2b3c4d", "nightly", "digits", "No clear change", "accuracy 0.972"]
+    assert note.startswith("--all shows 30 more") and len(shown(coordinator, "session list --all")) == 33
+    _, running, ended, _ = shown(coordinator, "session list", width=400)
+    assert ended.startswith(ID) and "completed 10/10: No clear change" in ended and "precision 0.7" in running
+
+
+def test_a_reason_is_never_cut(coordinator):
+    reason = ANSWERS["eligible_islands"][0]["reason"]
+    assert " ".join(" ".join(shown(coordinator, "island list --workload digits")).split()).endswith(reason)
+
+
+def test_a_pipe_gets_the_lists_of_earlier_releases(coordinator):
+    versions = piped(coordinator, "model list digits").stdout.splitlines()
+    assert [line.split("\t")[0] for line in versions] == [str(row["version"]) for row in ANSWERS["versions"]]
+    assert versions[-2].startswith("7\tyes\tready\t6\t2030-01-31T12:00\tmean over Islands: 144 examples, accuracy")
+    sessions = piped(coordinator, "session list").stdout.splitlines()
+    assert len(sessions) == 32 and sessions[30] == f"{ID}  completed     10/10   digits               nightly"
+    assert json.loads(piped(coordinator, "session list --json").stdout) == ANSWERS["sessions"]
+
+
+@pytest.mark.parametrize("verb", ["show", "watch"])
+def test_a_session_ends_with_one_verdict(coordinator, verb):
+    lines = [re.sub(r"\033\[[JK]", "", line) for line in shown(coordinator, f"session {verb} {ID}")]
+    text, start = "\n".join(lines), lines.index("completed: no improvement for 4 rounds")
+    assert lines[start + 1 : start + 6] == ["published: version 7", "", *VERDICT]
+    assert "worse" not in text and "0.861" not in text and "\033" not in text and "Lower dp_sigma" in text
+    assert ("with an end." in text) == (verb == "show") and max(map(len, lines)) <= 80
+
+    new = piped(coordinator, f"session {verb} {ID}")
+    assert new.stderr.splitlines()[:5] == ["published: version 7", "", *VERDICT]
+    del coordinator.answers["session"]["outcome"]
+    assert new.stdout == piped(coordinator, f"session {verb} {ID}").stdout
+    old = "\n".join(shown(coordinator, f"session {verb} {ID}", width=200))
+    assert f"completed: {DOCUMENT['reason']}" in old and "accuracy 0.8611" in old and "Version 7" not in old
+
+
+def test_python_shows_the_same_verdict():
+    state = "nightly: completed, round 10/10: "
+    assert summary(DOCUMENT).splitlines() == [state + "no improvement for 4 rounds", *VERDICT]
+    assert summary({**DOCUMENT, "outcome": None}) == state + DOCUMENT["reason"]
+    assert Table([{"judgement": Judgement(JUDGEMENT)}]).cells() == [["No clear change, accuracy 0.972"]]
+    assert list(held_out_metrics(SimpleNamespace(document=copy.deepcopy(DOCUMENT)), None)) == VERDICT[:2]
