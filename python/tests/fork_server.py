@@ -29,6 +29,7 @@ LIBRARIES = (
     # The first adapter would import it, and with it bitsandbytes and PyTorch's compiler.
     "peft.tuners.lora.bnb",
     *(f"transformers.models.{name}.modeling_{name}" for name in ("bert", "dinov2", "llama")),
+    *sys.argv[1:],
 )
 # The interpreter or these libraries read such variables only once.
 READ_ON_IMPORT = re.compile(r"HF_|TRANSFORMERS_|TORCH_|CUDA|OMP_|LANG|LC_|PYTHON(?!PATH|UNBUFFERED)")
@@ -169,7 +170,7 @@ class Server:
 
 
 def preload():
-    if LIBRARIES[-1] not in sys.modules:
+    if "torch" not in sys.modules:
         for name in LIBRARIES:
             importlib.import_module(name)
         # A garbage collection in a fork would visit these objects, and so copy their pages.

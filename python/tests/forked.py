@@ -1,4 +1,7 @@
-"""Starts Python programs with PyTorch already imported. See fork_server.py and fork_client.py."""
+"""Starts Python programs with PyTorch already imported. See fork_server.py and fork_client.py.
+
+`python forked.py COMMAND...` runs a command whose descendants start that way.
+"""
 
 from __future__ import annotations
 
@@ -19,8 +22,8 @@ from waiting import PATIENCE
 
 
 @contextmanager
-def fork_server() -> Iterator[None]:
-    """Run a server for the descendants of this process. It imports PyTorch when the first of them needs it."""
+def fork_server(*libraries: str) -> Iterator[None]:
+    """Run a server for this process's descendants. It imports PyTorch and `libraries` when the first one asks."""
     env = {name: value for name, value in os.environ.items() if name != "PYTHONPATH"}
     # The path of a socket must stay short.
     with (
@@ -29,7 +32,7 @@ def fork_server() -> Iterator[None]:
     ):
         port.bind(address := f"{folder}/socket")
         port.listen()
-        command = [sys.executable, Path(__file__).with_name("fork_server.py")]
+        command = [sys.executable, Path(__file__).with_name("fork_server.py"), *libraries]
         with (
             subprocess.Popen(command, env=env, stdin=port, stdout=subprocess.PIPE),
             mock.patch.dict(os.environ, FEDERATED_FORK_SERVER=address, FEDERATED_STARTUP=fork_client.__file__),
@@ -93,3 +96,7 @@ class Forked:
 
 # A program would be killed when the garbage collector closes its connection.
 RUNNING: set[Forked] = set()
+
+if __name__ == "__main__":
+    with fork_server():
+        sys.exit(subprocess.call(sys.argv[1:]))

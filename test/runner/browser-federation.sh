@@ -41,6 +41,14 @@ write_python_command() {
 	chmod 755 "$1"
 }
 
+# with_fork_server COMMAND...: its Python commands start with PyTorch already imported. The system's Python, which runs
+# the trainers, keeps its own bytecode.
+with_fork_server() {
+	local kept
+	kept=$(find_package_environment)
+	PYTHONPYCACHEPREFIX=$kept/bytecode "$kept/bin/python" "$top/python/tests/forked.py" env -u PYTHONPYCACHEPREFIX "$@"
+}
+
 # write_island_command DIR FILE COMMAND...: a script that does it to the federation from outside.
 write_island_command() {
 	local dir=$1 file=$2
@@ -82,6 +90,6 @@ browse() {
 		FED_CHROMIUM=$(command -v chromium-headless-shell)
 		export FED_CHROMIUM
 		cd "$top/test/browser" || exit
-		"$cpu_time" stamp npx playwright test --pass-with-no-tests --output "$dir/playwright" "$@"
+		with_fork_server "$cpu_time" stamp npx playwright test --pass-with-no-tests --output "$dir/playwright" "$@"
 	)
 }

@@ -12,7 +12,8 @@ from forked import fork_server
 
 @pytest.fixture(scope="session", autouse=True)
 def preloaded_torch():
-    with fork_server():
+    # Releases before 0.7.0 import the Trainer in every site.
+    with fork_server("transformers.trainer"):
         yield
 
 
