@@ -60,7 +60,8 @@ $$;
 CALL test.drive(:'first');
 CALL test.finish(:'first', '{1,1,1,1}');
 SELECT test.status(:'first'), test.participants(:'first'), * FROM test.guarantee(:'first');
-SELECT test.start('second', :workload, 1, :'noisy') AS second \gset
+SELECT federated_session(:'first') #> '{participants,0,total_samples}' AS declared_samples;
+SELECT test.start('second', :workload, 1, :'noisy'::jsonb || '{"make_current": "always"}') AS second \gset
 SELECT federated_session(:'second') #>> '{notices,0}' AS notice;
 CALL test.drive(:'second');
 CALL test.finish(:'second', '{1,1,1,1}');
@@ -75,6 +76,17 @@ CALL test.drive(:'plain');
 CALL test.finish(:'plain', '{1,1,1,1}');
 SELECT federated_statement(result_version_id) #>> '{privacy,outside_epsilon,-1}' AS outside
 FROM federated.sessions WHERE id = :'second';
+-- That session's evaluation of its base has no noise
+SELECT result_version_id AS base FROM federated.sessions WHERE id = :'second' \gset
+BEGIN;
+UPDATE federated.rounds SET evaluation = '{"accuracy": 0.5, "num_examples": 100}' WHERE base_version_id = :base;
+UPDATE federated.round_details d SET evaluation = '{"accuracy": 0.5, "num_examples": 100}'
+FROM federated.rounds r WHERE r.id = d.round_id AND r.base_version_id = :base;
+SELECT e ->> 'session' AS session, e -> 'noisy' AS noisy, e -> 'accuracy_interval' AS accuracy_interval
+FROM jsonb_array_elements(federated_statement(:base) -> 'evaluations') e;
+SELECT card ~ '[|] plain [|].*95% CI' AS has_interval, card ~ '"learning_rate"' AS shows_unused_key
+FROM federated_model_card(:base) card;
+ROLLBACK;
 SELECT jsonb_path_query_array(test.choice(:'noisy', '{notice_details}')::jsonb, '$[*].code') AS notices;
 SELECT test.start('third', :workload, 1, :'noisy'::jsonb || '{"make_current": "always"}') AS third \gset
 CALL test.drive(:'third');

@@ -143,7 +143,7 @@ SET search_path = pg_catalog, pg_temp
 AS $$
 DECLARE
 	training CONSTANT jsonb := facts -> 'training';
-	session CONSTANT jsonb := training -> 'session';
+	session jsonb := training -> 'session';
 	part text;
 BEGIN
 	IF training ->> 'secret' IS NULL THEN
@@ -156,6 +156,10 @@ BEGIN
 				   coalesce(training ->> 'updates', 'not disclosed, because Islands were sampled secretly'),
 				   coalesce(training ->> 'samples' || ', counting the largest number that each participant reported in a round',
 							'not disclosed'));
+	IF federated.chooses_record_privacy(session -> 'config') THEN
+		-- These keys hold defaults that no Island used.
+		session := jsonb_set(session, '{config}', (session -> 'config') - federated.overridden_keys());
+	END IF;
 	IF session IS NULL THEN
 		RETURN part || E'\n\nParticipants and rounds are shown only to users who may see the session.';
 	ELSIF jsonb_typeof(session) = 'null' THEN
@@ -198,7 +202,7 @@ AS $$
 			|| E'| Date | Session | Owner | Islands | Evaluation |\n|---|---|---|---|---|\n'
 			|| string_agg(format('| %s | %s | %s | %s | %s |', federated.card_time(e ->> 'at'), federated.markdown(e ->> 'session'),
 					federated.markdown(e ->> 'owner'), coalesce(islands, 'not shown'),
-					federated.evaluation_text(e -> 'metrics', federated.has_noisy_metrics(facts))), E'\n' ORDER BY place)
+					federated.evaluation_text(e -> 'metrics', (e -> 'noisy')::boolean)), E'\n' ORDER BY place)
 		 FROM measured WHERE NOT original))
 $$;
 COMMENT ON FUNCTION federated.card_evaluation(jsonb) IS 'The part of a model card on the published evaluation and on later ones';

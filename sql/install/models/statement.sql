@@ -143,11 +143,12 @@ LANGUAGE sql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
 	SELECT coalesce(jsonb_agg(jsonb_build_object('session_id', e.session_id, 'session', e.name, 'owner', e.owner_role, 'at', e.closed_at,
-				'original', e.original, 'metrics', e.evaluation,
-				'accuracy_interval', CASE WHEN NOT federated.has_noisy_metrics(version.provenance) THEN federated.accuracy_interval(e.evaluation) END,
+				'original', e.original, 'metrics', e.evaluation, 'noisy', e.noisy,
+				'accuracy_interval', CASE WHEN NOT e.noisy THEN federated.accuracy_interval(e.evaluation) END,
 				'islands', CASE WHEN federated.caller_island() IS NULL AND e.session_id NOT IN (SELECT federated.secret_sessions(false))
 								THEN federated.evaluators(e.stored) END) ORDER BY e.id), '[]')
 	FROM (SELECT stored, r.id, r.session_id, r.closed_at, r.evaluation, s.name, s.owner_role,
+				 federated.protects_records(s.config) AS noisy,
 				 coalesce(s.id = (federated.full_version(version)).session_id AND r.evaluation = version.metrics, false) AS original
 		  FROM federated.rounds stored JOIN federated.sessions s ON s.id = stored.session_id CROSS JOIN LATERAL federated.shown_round(stored) r
 		  WHERE stored.base_version_id = version.id AND stored.state = 'closed' AND r.evaluation <> '{}' AND federated.sees_session(s.id)
