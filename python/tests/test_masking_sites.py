@@ -87,8 +87,12 @@ def test_a_terminal_asks_for_ratings_and_redaction(shop, monkeypatch):
     monkeypatch.setattr("builtins.input", lambda prompt: prompts.append(prompt) or ("a" if "all" in prompt else "yes"))
     screen = unwrapped(shop.fed("join", *shop.invitation()))
     assert 'Which values of "rating" mark good answers?' in screen and "Redact them (recommended)?" in screen
-    assert "Masked before training (e-mail addresses: 1)" in screen and len(prompts) == 3
+    assert "Redacted before training (e-mail addresses: 1)" in screen and len(prompts) == 3
     assert shop.site.settings.redacts and shop.site.settings.summary["left_out"] == 1
+    assert "Rare phrases are not learned" in screen and "redaction is no guarantee" in screen
+    monkeypatch.setattr("sys.stdin.isatty", lambda: False)
+    less = shop.fed("join", "--resume", shop.name, "--redact=no", "--mask=yes", status=1)
+    assert "share more (rare phrases)" in unwrapped(less) and shop.site.settings.redacts
 
 
 @pytest.mark.usefixtures("idle")

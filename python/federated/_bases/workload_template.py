@@ -22,6 +22,8 @@ SWITCHES = {
     "thinking_mode": ("chat", "thinking"),
     "reasoning_effort": ("none", "high"),
 }
+# In a template, a site's system message stands between these.
+SYSTEM_START, SYSTEM_END = "{% set site_system = ", "{# end of the site's system message #}"
 
 
 def workload_template(tokenizer: Any, keeps_reasoning: bool, adapter: Mapping[str, Any] | None = None) -> Any:
@@ -43,6 +45,27 @@ def workload_template(tokenizer: Any, keeps_reasoning: bool, adapter: Mapping[st
 
 def literal(value: Any) -> str:
     return json.dumps(value, ensure_ascii=False)
+
+
+def with_default_system(template: str, system: str, has_role: bool) -> str:
+    """Give a conversation without a system message this one, as training does. `has_role` is the template's."""
+    default = (
+        "{% if messages[0].role not in ('system', 'developer') %}"
+        "{% set messages = [{'role': 'system', 'content': site_system}] + messages %}{% endif %}"
+    )
+    if not has_role:
+        question = "dict(messages[1], content=messages[0].content + '\\n\\n' + messages[1].content)"
+        default += f"{{% set messages = [{question}] + messages[2:] %}}"
+    # Jinja drops a line break after a comment, so the template's own first one survives.
+    return f"{SYSTEM_START}{literal(system)} %}}{default}{SYSTEM_END}\n{template}"
+
+
+def split_system(template: str) -> tuple[str, str]:
+    """Return the message and the template that with_default_system() has joined. Other templates have no message."""
+    if not template.startswith(SYSTEM_START):
+        return "", template
+    system, end = json.JSONDecoder().raw_decode(template, len(SYSTEM_START))
+    return system, template[end:].partition(f"{SYSTEM_END}\n")[2]
 
 
 def captured(template: str, name: str) -> str:

@@ -17,6 +17,7 @@ from .._results.forms import FORMS
 from .._results.ollama import model_name
 from .._results.predictor import training_of, write_training
 from .._results.sql.script import TITLE, default_name, sql_script
+from .._results.system_message import write_system
 from .._results.table_predictor import SITE_ANSWERS, Predictor
 from .._site.model.install import export_tuned, site_answers
 from .._site.model.loading import load_folder, local_model, name_clash
@@ -56,8 +57,14 @@ def joint_version(args: argparse.Namespace, stack: ExitStack) -> Version:
 
 
 def include_site_answers(args: argparse.Namespace, sites: Sequence[Site]) -> None:
-    """Add the maps of the site at which a table model is exported."""
+    """Add the maps or the system message of the site at which a model is exported."""
     folder = Path(args.folder)
+    if len(messages := {site.settings.system for site in sites}) > 1:
+        warn(
+            f"the sites {', '.join(site.name for site in sites)} have different system messages, so the export has none"
+        )
+    elif messages:
+        write_system(folder, messages.pop())
     if sites and descriptor_of(training := training_of(folder)).is_tabular:
         write_training(folder, {**training, SITE_ANSWERS: shared_answers(training, sites)})
 

@@ -15,6 +15,7 @@ from typing import Any
 
 from .._bases import load_tokenizer
 from .._bases.chat_template import ANSWER, EXCHANGE, OTHER, QUESTION, end_token, render, takes_system
+from .._bases.workload_template import split_system
 from ..errors import FederatedError
 
 # A placeholder for the text of a follow-up question.
@@ -71,11 +72,12 @@ def write_modelfile(folder: Path) -> None:
     tokenizer = load_tokenizer(folder)
     lines = []
     if tokenizer.chat_template:
+        site_system, tokenizer.chat_template = split_system(tokenizer.get_chat_template())
         declare_bos(folder, tokenizer)
         lines.append(f'TEMPLATE """{template(tokenizer)}"""')
         lines += [f'PARAMETER stop "{end}"' for end in [stop_text(tokenizer)] if end]
         # SYSTEM is plain text. Without it, the template writes the default message itself.
-        if (system := own_instructions(tokenizer)) and TODAY not in system:
+        if (system := site_system or own_instructions(tokenizer)) and TODAY not in system:
             lines.append(f'SYSTEM """{system}"""')
     (folder / "Modelfile").write_text("\n".join([f"FROM {weights(folder)}", *lines, *sampling(folder)]) + "\n")
 

@@ -12,7 +12,7 @@ from .._models import adapt
 from .._training import TrainingSpec, descriptor_of
 from ..errors import FederatedError
 
-UNMERGED = "unmerged.json"
+UNMERGED, TEMPLATE = "unmerged.json", "chat_template.jinja"
 
 
 def can_stay_unmerged(training: Mapping[str, Any]) -> bool:
@@ -27,10 +27,8 @@ def write_unmerged(model: Path, folder: Path, training: Mapping[str, Any]) -> No
     (folder / UNMERGED).write_text(json.dumps(training, indent=2))
 
 
-def open_unmerged(folder: Path) -> tuple[Any, Any]:
-    """Return the model as it was trained, and its tokenizer."""
+def unmerged_recipe(folder: Path) -> Any:
     from ..recipes import recipe_of
-    from ..recipes.memory import build
 
     try:
         training = dict(json.loads((folder / UNMERGED).read_text()))
@@ -39,11 +37,26 @@ def open_unmerged(folder: Path) -> tuple[Any, Any]:
     # A folder must not make this process import a custom recipe.
     if not can_stay_unmerged(training):
         raise FederatedError(f'"{folder / UNMERGED}" does not describe a 4-bit chat or text model; copy it again')
-    recipe: Any = recipe_of(training)
+    return recipe_of(training)
+
+
+def unmerged_tokenizer(folder: Path) -> Any:
+    """Return a chat model's tokenizer, with the template that has the site's system message if there is one."""
+    tokenizer = unmerged_recipe(folder).tokenizer
+    if (folder / TEMPLATE).exists():
+        tokenizer.chat_template = (folder / TEMPLATE).read_text("utf-8")
+    return tokenizer
+
+
+def open_unmerged(folder: Path) -> tuple[Any, Any]:
+    """Return the model as it was trained, and its tokenizer."""
+    from ..recipes.memory import build
+
+    recipe = unmerged_recipe(folder)
     net = build(recipe)
     adapt(net).restore(folder / "model.safetensors")
-    if not descriptor_of(training).has_head:
-        return net, recipe.tokenizer
+    if not descriptor_of(recipe.training).has_head:
+        return net, unmerged_tokenizer(folder)
     classifier, last = net.encoder.get_base_model() if net.has_adapter else net.encoder, net.last_layer()
     # The head stays in float32, because its whitening amplifies rounding.
     last.register_forward_pre_hook(lambda _, inputs: inputs[0].float())

@@ -219,9 +219,10 @@ def train_round(recipe: Objective, net: Any, task: Task) -> float:
         # For dropout.
         torch.manual_seed(round_seed(task) + 1)
         for step, batch in enumerate(steps(task)):
-            for loss in backward(recipe, net, recipe._redrawn(batch), divisor, optimizer.zero_grad):
+            drawn = recipe._redrawn(batch)
+            for loss in backward(recipe, net, drawn, divisor, optimizer.zero_grad):
                 loss_sum += loss.item()
-            weight_sum += weights_of(recipe, batch).sum() if local_steps(task) else 0
+            weight_sum += weights_of(recipe, drawn).sum() if local_steps(task) or drawn is not batch else 0
             torch.nn.utils.clip_grad_norm_(parameters, recipe.max_grad_norm)
             # After clipping, which would weaken the term whenever the data's gradient is large.
             if isinstance(proximal := task.proximal(net), torch.Tensor):

@@ -89,6 +89,8 @@ class Recipe(ABC):
     # A site's choices for redaction, and the strings that its models had begun to memorise.
     _site_masks = _site_redacts = False
     _detector = Detector()
+    # Whether the model stays at the site, and whether such a model follows the rule of rare phrases.
+    _is_tuning, _redacts_tuning = False, True
     _hidden: frozenset[str] = frozenset()
     _memory_budget = MemoryBudget()
     _micro_batch_share = 1.0
@@ -228,7 +230,7 @@ class Recipe(ABC):
         return False
 
     def _redrawn(self, examples: Sequence[Any]) -> Sequence[Any]:
-        """Return the examples as one step trains on them. Each may depend only on itself."""
+        """Return the examples as one step trains on them. Under record-level privacy, none depends on another."""
         return examples
 
     def _fold_refusal(self, examples: Examples, folds: int) -> str | None:

@@ -131,6 +131,10 @@ def local_work(data: SiteData, found: DryRun) -> Iterator[str]:
         yield f"A round takes {duration(found.seconds)} on this machine and uses {found.memory / 1e9:.1f} GB of memory."
         yield from found.notes
     yield from local_training(replace(settings, summary={"seconds_a_round": round(found.seconds)}))
+    if settings.redacts and not settings.redact_tuning:
+        yield f"{WARNING}your tuned model learns rare phrases, so it can recite one customer's details to another."
+    elif settings.redacts and settings.use == "tuned":
+        yield "Tuning skips rare phrases too, because the model answers other customers (--redact-tuning no opts out)."
 
 
 def local_rounds(tuning: int, session_rounds: int) -> int:

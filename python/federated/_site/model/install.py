@@ -20,6 +20,7 @@ from ..._results.forms import FORMS, unpack
 from ..._results.ollama import into_ollama, model_names
 from ..._results.origins import origin_of, refuse_strangers, replace_export, write_origin
 from ..._results.predictor import RECIPE, training_of, write_training
+from ..._results.system_message import write_system
 from ..._results.table_predictor import SITE_ANSWERS
 from ..._results.unmerged import write_unmerged
 from ..._text import warn
@@ -74,6 +75,7 @@ def install(
     has_base = write_model(file.path, new, base, training, form)
     if settings:
         write_site_answers(new, settings)
+        write_system(new, settings.system)
     if file.digest and not file.is_tuned and descriptor_of(training).is_tabular:
         # An imported version arrives without its number, which an SQL export needs.
         write_origin(new, {"workload": workload, "version": str(file.version), "digest": file.digest})
@@ -138,12 +140,14 @@ def link_current(place: Path) -> None:
 
 
 def refresh(folder: Path, settings: Settings) -> None:
-    """Give the model in use its link and the site's maps, after an upgrade, a crash or a change of the maps."""
+    """Give the model in use its link and the site's maps and system message, after an upgrade, crash or change."""
     if (model := installed(folder)) and (place := folder / Path(model["folder"]).name).is_dir():
         # A damaged model is reported when it is used, and must not stop the training.
         with contextlib.suppress(FederatedError, OSError):
             link_current(place)
             write_site_answers(place, settings)
+            for own in {place, folder / Path(model.get("joint", place)).name}:
+                write_system(own, settings.system)
 
 
 def site_answers(training: Mapping[str, Any], settings: Settings) -> dict[str, str]:

@@ -10,8 +10,9 @@ from pathlib import Path
 from typing import Any
 
 from ..._bases.files import fetch
-from ..._bases.loading import choose_device, load, load_tokenizer
+from ..._bases.loading import choose_device, load
 from ..._results.forms import open_folder
+from ..._results.system_message import tokenizer_of, write_system
 from ..._text import one_line, warn
 from ...errors import FederatedError
 from ..folder import Folder, joined_folders
@@ -114,6 +115,7 @@ def written_out(tuning: Comparison) -> Iterator[Path]:
         write_model(
             tuning.member.folder.tuned_weights, folder, None, training, form_in_use(tuning.site.settings, training)
         )
+        write_system(folder, tuning.site.settings.system)
         yield folder
 
 
@@ -125,7 +127,7 @@ def models_to_compare(site: Site, folder: Path) -> Iterator[tuple[str, tuple[Any
     joint, training = Path(model.get("joint", model["folder"])), model["training"]
     options: dict[str, Any] = {"dtype": "auto", "load_in_4bit": site.settings.keeps_adapter}
     base = fetch(training["base"])
-    yield "base", (load(language_model_class(base), base, **options), load_tokenizer(joint))
+    yield "base", (load(language_model_class(base), base, **options), tokenizer_of(joint))
     yield "joint", open_folder(joint)
     if folder.resolve() != joint.resolve():
         yield "tuned" if folder.name.endswith("-tuned") else folder.name, open_folder(folder)

@@ -69,6 +69,7 @@ class LocalTraining:
     def __init__(self, site: Site) -> None:
         self.site, self.installed = site, installed(site.folder.models) or {}
         self.data = data_of(Site(site.folder, replace(site.settings, training=self.installed["training"])))
+        self.data.recipe._is_tuning, self.data.recipe._redacts_tuning = True, site.settings.redact_tuning
         if not self.data.recipe.has_example_losses:
             raise FederatedError("the recipe does not define example_losses; join with --compare no --use joint")
         self.file = site.folder.comparison / "joint.safetensors"
@@ -134,7 +135,10 @@ class MemberTraining:
         local.data.shared.begin_turn(recipe, host_id.encode())
         recipe._micro_batch_share = MICRO_BATCH_SHARE
         self.trainer = recipe_trainer(recipe, self.model, examples, local.config, host_id, self.folder)
-        inputs = [self.settings.answers, recipe.split_salt, definition(self.installed["training"]), self.trainer.config]
+        training = definition(self.installed["training"])
+        inputs: list[object] = [self.settings.answers, recipe.split_salt, training, self.trainer.config]
+        if recipe._redacts or recipe._system:
+            inputs += [recipe._redacts, recipe._redacts_tuning, self.settings.keep, recipe._system]
         self.key = hashlib.sha256(json.dumps([data.reading.digest, *inputs], sort_keys=True).encode()).hexdigest()
         saved = Comparison(local.site, self.member, self.installed)
         self.state = saved.state if saved.state.get("key") == self.key else identity(self.installed)

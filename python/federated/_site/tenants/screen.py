@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 
 from .members import Tenants
 
@@ -22,6 +22,13 @@ def overview(tenants: Tenants, count: int, examples: int, errors: Mapping[str, E
     yield f"Tenants by {tenancy.column}: {count:,} with {examples:,} examples, {others}."
     if count + len(tenants.served_elsewhere()) > tenancy.max_islands:
         yield f"Warning: your invitation is for {tenancy.max_islands:,} Islands, so some tenants cannot join."
+
+
+def redaction(shares: Sequence[float]) -> str:
+    return (
+        f"Phrases are counted within each tenant, which leaves {min(shares):.0%} to {max(shares):.0%} of a tenant's"
+        " answer tokens."
+    )
 
 
 def terms(tenants: Tenants) -> Iterator[str]:

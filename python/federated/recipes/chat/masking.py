@@ -10,7 +10,7 @@ import re
 from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Iterator
 from random import Random
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from ..._data.identifiers import KINDS, Detector, Known, plain, shaped_like, surrogate
 from ..._data.lists import parsed
@@ -18,6 +18,9 @@ from ..._data.markup import without_markup
 from ..._data.sheet import WARNING
 from .mask import REASONING_FIELDS, Tokens
 from .messages import Message
+
+if TYPE_CHECKING:
+    from .redaction import Redaction
 
 # The fields of a message whose text a chat template can show.
 FIELDS = ("content", "name", "tools", "tool_calls", *REASONING_FIELDS)
@@ -36,6 +39,8 @@ class MaskedTalk(list[Message]):
     replacements: set[str]
     # A conversation that is drawn for one step is not worth a place in the recipe's cache.
     tokens: list[Tokens] | None = None
+    # The rule of rare phrases, with the counts of the Island that has this conversation.
+    redaction: Redaction | None = None
 
 
 def rewritten(value: Any, change: Callable[[str, str], str], key: str = "") -> Any:
@@ -127,18 +132,20 @@ def masked(messages: list[Message], detector: Detector, random: Random, hidden: 
     return talk
 
 
-def masking_notes(talks: Iterable[list[Message]], detector: Detector, masks: bool) -> Iterator[str]:
+def masking_notes(talks: Iterable[list[Message]], detector: Detector, masks: bool, redacts: bool) -> Iterator[str]:
     """Count the distinct identifiers for the consent screen. It may be a log, so it shows none of them."""
     kinds = Counter({plain(text): kind for one in talks for text, kind in identifiers(one, detector).items()}.values())
     counts = ", ".join(f"{name}: {kinds[kind]:,}" for kind, name in KINDS.items() if kinds[kind])
     if not masks:
-        risk = "The model can recite them at other sites. To mask them, add --mask yes."
+        risk = "The model can recite them at other sites. To redact them, add --redact yes."
         yield f"{WARNING}your file has identifiers ({counts}). {risk}" if kinds else "Identifiers found: none."
         return
-    yield f"Masked before training ({counts or 'nothing found'}). To keep one, such as your hotline, add --keep TEXT."
+    verb = "Redacted" if redacts else "Masked"
+    yield f"{verb} before training ({counts or 'nothing found'}). To keep one, such as your hotline, add --keep TEXT."
     if detector.keep:
         yield f"{WARNING}these strings are kept, and reach all sites through the model: {', '.join(detector.keep)}."
-    yield (
-        f"{WARNING}despite masking, names and frequent details can still reach other sites."
-        " Tuning protects no secret, because every site has the joint model."
-    )
+    if not redacts:
+        yield (
+            f"{WARNING}despite masking, names and frequent details can still reach other sites."
+            " Tuning protects no secret, because every site has the joint model."
+        )

@@ -157,6 +157,20 @@ def learned(messages: list[Message]) -> list[int]:
     ]
 
 
+def has_system(messages: list[Any]) -> bool:
+    return any(isinstance(part, dict) and part.get("role") in ("system", "developer") for part in messages[:1])
+
+
+def with_system(messages: list[Any], system: str | None) -> list[Any]:
+    """Put a system message before a conversation that has none. The tools stay with the first message."""
+    is_conversation = bool(messages) and isinstance(messages[0], dict) and messages[0].get("role") != "text"
+    if not system or not is_conversation or has_system(messages):
+        return messages
+    first = dict(messages[0])
+    tools = {"tools": first.pop("tools")} if "tools" in first else {}
+    return [{"role": "system", "content": system, **tools}, first, *messages[1:]]
+
+
 def problem(messages: Any) -> str | None:
     """Why a conversation cannot be learned."""
     if not all(isinstance(part, dict) and part.get("role") for part in messages):

@@ -33,6 +33,7 @@ from ..._bases.workload_template import workload_template
 from ..._data import Sheet
 from ..._data.file_sheet import FileSheet
 from ..._data.identifiers import Detector
+from ..._data.sheet import GROUP
 from ..._data.text_files import CONTENT, read_texts, without_copies
 from ..._models.task import Task
 from ..._text import one_line
@@ -41,12 +42,14 @@ from ...errors import FederatedError
 from ..loop import micro_batches, within_memory
 from ..lora import resolve_targets
 from ..recipe import Examples, Recipe
+from .authors import author_names
 from .formats import ANSWERS, CONVERSATIONS, QUESTIONS, conversations
 from .mask import IGNORED, Encoder, Tokens, Unlearnable, stretches
 from .masking import MaskedTalk, masked, masking_notes
-from .messages import Message, learned, problem
+from .messages import Message, learned, problem, with_system
 from .passages import passages_of
-from .report import notes_on
+from .redaction import Redaction, conversation_ids, rule_notes
+from .report import notes_on, system_notes
 
 GREETING = "Conversations whose opening greeting is skipped, because the base model's chat template does not allow it"
 CUT = "Conversations that are too long, and keep only the answers that fit"
@@ -126,6 +129,11 @@ class Chat(Recipe):
     def _masks(self) -> bool:
         return self._redacts or self._site_masks or (self.is_built_in and self.given.get("mask") is True)
 
+    @property
+    def _drops_rare_phrases(self) -> bool:
+        """Under record-level privacy the rule is off for updates, because it depends on other rows."""
+        return self._redacts and (self._redacts_tuning if self._is_tuning else not self.privacy)
+
     def _read_rows(self, path: Path, answers: Mapping[str, str]) -> Sheet:
         if not self.is_built_in:
             return super()._read_rows(path, answers)
@@ -155,7 +163,8 @@ class Chat(Recipe):
         )
         talks = [one for own in parts.values() for one in own]
         notes = [f"The documents are learned as {len(talks):,} passages."]
-        whole.note = "\n".join([*notes, *masking_notes(talks, self._detector, self._masks)])
+        notes += masking_notes(talks, self._detector, self._masks, self._redacts)
+        whole.note = "\n".join([*notes, *self._count_phrases(sheet, whole)])
         return whole
 
     def examples(self, sheet: Sheet) -> Examples:
@@ -169,7 +178,7 @@ class Chat(Recipe):
         found, keys, remarks = {}, {}, Counter[str]()
         for line, talk in read.items():
             try:
-                found[line], changes = self._fitted(list(talk), tidies)
+                found[line], changes = self._fitted(with_system(list(talk), self._system), tidies)
             except Unlearnable as reason:
                 left_out[line] = str(reason)
                 continue
@@ -182,9 +191,29 @@ class Chat(Recipe):
             [self._stored(by_key[id(key)]) for key in side] for side in (examples.trained, examples.held_out)
         )
         notes = list(notes_on(sheet, list(found.values()), self.encoder, remarks))
-        notes += masking_notes(found.values(), self._detector, self._masks) if self.is_built_in else ()
-        examples.note = "\n".join(notes)
+        notes += system_notes(read.values()) if self._system else ()
+        notes += masking_notes(found.values(), self._detector, self._masks, self._redacts) if self.is_built_in else ()
+        examples.note = "\n".join([*notes, *self._count_phrases(sheet, examples)])
         return examples
+
+    def _count_phrases(self, sheet: Sheet, examples: Examples) -> list[str]:
+        """Give the examples the counts of their training rows, and return the consent screen's lines on them."""
+        if not self._drops_rare_phrases:
+            return ["Rare phrases are learned too, because the noise protects them."] if self._redacts else []
+        talks, sources = examples.trained, [examples.groups] if examples.groups else []
+        are_documents = all(talk[0]["role"] == "text" for talk in talks)
+        # Equal passages of different documents are no copies, and a document's passages are one group.
+        if not isinstance(sheet, FileSheet):
+            sources.append(conversation_ids([talk.original for talk in talks]))
+        authors = None if are_documents else author_names(sheet, (talk.original for talk in talks), self._tidies)
+        # A site's own model may sign with the site's names.
+        names = set[str]().union(*authors.values()) if authors and not self._is_tuning else set[str]()
+        redaction = Redaction(self.encoder, talks, sources, names, self._detector.keep)
+        # A fold of a cross-validation also trains on held-out rows.
+        for talk in (*talks, *examples.held_out):
+            talk.redaction = redaction
+        unit = "persons" if sheet.found.get(GROUP) else "documents" if are_documents else "conversations"
+        return [*rule_notes(redaction.learned_share, unit, authors)]
 
     def _fitted(self, messages: list[Any], cuts: bool) -> tuple[list[Any], list[str]]:
         """Return as much of a conversation as the base can learn, and the remarks on what it has lost."""
@@ -211,14 +240,17 @@ class Chat(Recipe):
         return masked(messages, self._detector, Random(0)) if self._masks else messages
 
     def _redrawn(self, examples: Sequence[Any]) -> Sequence[Any]:
-        return [self._redrawn_talk(talk) if isinstance(talk, MaskedTalk) else talk for talk in examples]
+        return [self._redrawn_talk(talk, SystemRandom()) if isinstance(talk, MaskedTalk) else talk for talk in examples]
 
-    def _redrawn_talk(self, talk: MaskedTalk) -> MaskedTalk:
-        drawn = masked(talk.original, self._detector, SystemRandom(), self._hidden)
-        if drawn != talk:
+    def _redrawn_talk(self, talk: MaskedTalk, random: Random) -> MaskedTalk:
+        drawn = masked(talk.original, self._detector, random, self._hidden)
+        if self._drops_rare_phrases:
+            assert talk.redaction, "examples() counts the phrases"
+            drawn = talk.redaction.apply(drawn, random)
+        if drawn.tokens or drawn != talk:
             # A surrogate can have a few more tokens than the one whose length was checked.
             end = None if math.isinf(self.context_length) else int(self.context_length)
-            drawn.tokens = [Tokens(ids[:end], labels[:end]) for ids, labels in self.encode(drawn)]
+            drawn.tokens = [Tokens(ids[:end], labels[:end]) for ids, labels in drawn.tokens or self.encode(drawn)]
         return drawn
 
     def session_metrics(self, net: Any, task: Task) -> dict[str, float]:
@@ -287,6 +319,8 @@ class Chat(Recipe):
         return self.encoder.ids(self.encoder.text(messages, asks))
 
     def show(self, example: Any) -> str:
+        if self._drops_rare_phrases:
+            example = self._redrawn_talk(example, Random(0))
         return "\n".join(map(one_line, self.shown_lines(example)))
 
     def shown_lines(self, example: Any) -> Iterator[str]:

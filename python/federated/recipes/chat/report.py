@@ -3,14 +3,24 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from itertools import islice
 from typing import Any
 
 from ..._data import Sheet
 from ..._data.lists import parsed
+from ..._data.sheet import WARNING
 from .mask import Encoder, Unlearnable
-from .messages import CONTENT_FIELDS, ROLE_FIELDS, WEIGHT_FIELDS, Message, first_field, has_messages, learned
+from .messages import (
+    CONTENT_FIELDS,
+    ROLE_FIELDS,
+    WEIGHT_FIELDS,
+    Message,
+    first_field,
+    has_messages,
+    has_system,
+    learned,
+)
 
 # How many conversations with a field are rendered to find out whether the chat template reads it.
 SAMPLE = 20
@@ -26,6 +36,15 @@ def notes_on(sheet: Sheet, talks: list[list[Message]], encoder: Encoder, remarks
     if fields := message_fields(sheet, talks, encoder):
         yield f"Message fields used: {', '.join(name for name in fields if fields[name])}."
         yield f"Message fields not used: {', '.join(name for name in fields if not fields[name]) or 'none'}."
+
+
+def system_notes(talks: Collection[list[Any]]) -> Iterator[str]:
+    """Say where a site's system message is not used."""
+    if count := sum(map(has_system, talks)):
+        yield (
+            f"{WARNING}{count:,} of {len(talks):,} conversations keep their own system message instead of that of"
+            " --system. If it comes from a column, --answer system=none ignores it."
+        )
 
 
 def remarks_on(messages: list[Message], encoder: Encoder) -> Iterator[str]:

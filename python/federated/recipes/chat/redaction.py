@@ -1,0 +1,130 @@
+"""Applies the rule of rare phrases to the conversations of one Island, and explains it on the consent screen."""
+
+from __future__ import annotations
+
+from array import array
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from functools import lru_cache
+from random import Random
+
+from ..._data.sheet import WARNING
+from .authors import name_pattern
+from .mask import IGNORED, Encoder, Tokens
+from .masking import MaskedTalk
+from .messages import Message
+from .phrases import MIN_SOURCES, Sources, Speller, frequent, phrases
+from .surrogates import Lexicon, Substitution, words_of
+
+# The share of learned tokens is measured on at most this many conversations. They are in the order of a hash.
+SAMPLE = 500
+# Below this share, the consent screen names the choices.
+LOW_SHARE = 0.5
+
+
+def conversation_ids(talks: Sequence[list[Message]]) -> list[int]:
+    """Give copies the same ID, whatever their case, spacing and system message.
+
+    Some exports have a row for each answer, with the conversation up to it. Those rows are copies too.
+    """
+    chains = []
+    for talk in talks:
+        chain = [0]
+        for part in (part for part in talk if part["role"] not in ("system", "developer")):
+            calls = [call["function"] for call in part.get("tool_calls") or ()]
+            chain.append(hash((chain[-1], part["role"], *f"{part['content']} {calls}".casefold().split())))
+        chains.append(chain[1:])
+    longest = {prefix: chain[-1] for chain in sorted(chains, key=len) for prefix in chain}
+    return [longest[chain[-1]] for chain in chains]
+
+
+@lru_cache(maxsize=1)
+def readers_of(encoder: Encoder) -> tuple[Speller, Lexicon]:
+    """Share what depends only on the tokenizer among tenants and readings."""
+    return Speller(encoder), Lexicon(encoder.tokenizer)
+
+
+class Redaction:
+    """Knows what is frequent among the training conversations of one Island.
+
+    `names` are the site's own, and the strings in `keep` are always learned.
+    """
+
+    def __init__(
+        self,
+        encoder: Encoder,
+        talks: Sequence[MaskedTalk],
+        sources: Sources,
+        names: Collection[str],
+        keep: Sequence[str],
+    ) -> None:
+        self.encoder, self.keep = encoder, keep
+        self.speller, lexicon = readers_of(encoder)
+        spellings, words = counted_words(talks, sources)
+        pattern = name_pattern(names, lambda word: word in spellings and word in lexicon.ordinary)
+        self.substitution = Substitution(lexicon, words, pattern, keep)
+        random, hashes, sample = Random(0), [], list[tuple[MaskedTalk, list[Tokens]]]()
+        for talk in talks:
+            sequences = self.encode(drawn := self.substitution.apply(talk, random))
+            found = (one for text in self.speller.answers(sequences) for _, one in self.phrases(text, drawn))
+            hashes.append(array("q", set(found)))
+            if len(sample) < SAMPLE:
+                sample.append((drawn, sequences))
+        self.frequent = frequent(hashes, sources)
+        learned = sum(label_count(self.without_rare(*one)) for one in sample)
+        self.learned_share = learned / sum(label_count(sequences) for _, sequences in sample)
+
+    def encode(self, talk: MaskedTalk) -> list[Tokens]:
+        return self.encoder.sequences(talk, self.encoder.prompt)
+
+    def phrases(self, text: str, talk: MaskedTalk) -> Iterator[tuple[range, int]]:
+        return phrases(text, {*talk.replacements, *self.keep})
+
+    def without_rare(self, talk: MaskedTalk, sequences: Sequence[Tokens]) -> list[Tokens]:
+        def rare_places(text: str) -> Iterator[range]:
+            return (place for place, phrase in self.phrases(text, talk) if phrase not in self.frequent)
+
+        return [self.speller.without_loss(tokens, rare_places) for tokens in sequences]
+
+    def apply(self, talk: MaskedTalk, random: Random) -> MaskedTalk:
+        """Return a conversation with new surrogates, and with tokens whose labels follow the rule."""
+        drawn = self.substitution.apply(talk, random)
+        drawn.tokens = self.without_rare(drawn, self.encode(drawn))
+        return drawn
+
+
+def counted_words(talks: Sequence[MaskedTalk], sources: Sources) -> tuple[set[str], set[str]]:
+    """Return all words as they are spelled, and the frequent ones in lower case."""
+    spellings, hashes = set[str](), []
+    for talk in talks:
+        spellings |= (words := words_of(talk.original))
+        hashes.append(array("q", {hash(word.casefold()) for word in words}))
+    found = frequent(hashes, sources)
+    return spellings, {word for word in map(str.casefold, spellings) if hash(word) in found}
+
+
+def label_count(sequences: Sequence[Tokens]) -> int:
+    return sum(len(labels) - labels.count(IGNORED) for _, labels in sequences)
+
+
+def rule_notes(share: float, unit: str, names: Mapping[str, Collection[str]] | None) -> Iterator[str]:
+    """State the rule. `unit` is what it counts, and `names` is None if the data cannot have authors."""
+    yield (
+        f"Rare phrases are not learned: a word of an answer gets a loss only if at least {MIN_SOURCES} {unit} have it"
+        f" after the same word. That leaves {share:.0%} of your answers' tokens."
+    )
+    if share < LOW_SHARE:
+        yield (
+            f"{WARNING}only {share:.0%} of your answers' tokens will be learned, because few of your phrases recur."
+            f" You can add more {unit}, exempt standard replies with --keep TEXT, or let your own model learn the rest"
+            " with --use tuned --redact-tuning no. If your answers hold no secrets but identifiers, and the workload"
+            " does not require redaction, use --redact no --mask yes."
+        )
+    if names:
+        count = len({name for own in names.values() for name in own})
+        yield f"Your agents' names ({count:,}, from {', '.join(names)}) are kept out of the joint model."
+    elif names is not None:
+        yield "The joint model can learn your agents' names. If a column has them, add --answer author=COLUMN."
+    yield (
+        f"{WARNING}redaction is no guarantee. Whatever {MIN_SOURCES} {unit} contain can reach other sites, and so can"
+        " a secret that consists of frequent phrases. In a session with record-level privacy, noise replaces this rule."
+    )
