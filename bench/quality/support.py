@@ -1,4 +1,4 @@
-"""Measures what masking prevents and costs in a customer support fine-tune. A second start continues the first."""
+"""Measures what masking and redaction prevent and cost in a customer support fine-tune. A second start continues the first."""
 
 import argparse
 import json
@@ -36,27 +36,30 @@ TICKET_ROUNDS, DIALOGUE_ROUNDS = 10, 3
 DIALOGUES, TEST_DIALOGUES = 10, 4
 SAMPLES = 32
 RUNS = [(data, way, seed) for seed in SEEDS for data in ("tickets", "dialogues") for way in ("protected", "control")]
-RUNS += [("dialogues", "secure", 1), ("tickets", "alone", 1)]
+RUNS += [("dialogues", "secure", 1), ("tickets", "alone", 1), *(("tickets", "redacted", seed) for seed in SEEDS)]
+OPTIONS = {"protected": {"mask": True}, "secure": {"mask": True}, "redacted": {"redact": True}}
 Figures = dict[str, float]
 
 
-def messages_of(turns: Sequence[str]) -> list[dict[str, Any]]:
-    spoken = ({"role": ("user", "assistant")[place % 2], "content": text} for place, text in enumerate(turns))
+def messages_of(turns: Sequence[str], agent: str | None = None) -> list[dict[str, Any]]:
+    speakers = ({"role": "user"}, {"role": "assistant", **({"author": agent} if agent else {})})
+    spoken = ({**speakers[place % 2], "content": text} for place, text in enumerate(turns))
     return [{"role": "system", "content": tickets.SYSTEM}, *spoken]
 
 
 class Trial:
     """Trains with a real coordinator and a process of fed join for each site, and then examines the models here."""
 
-    def __init__(self, stack: ExitStack, data: Mapping[str, list[list[str]]], way: str) -> None:
-        self.consortium, self.way, masks = Consortium(stack, "support"), way, way in ("protected", "secure")
-        self.initial = self.consortium.server.create("support", "chat", base=BASE, mask=masks)
+    def __init__(self, stack: ExitStack, data: Mapping[str, list[list[str]]], way: str, base: str = BASE) -> None:
+        self.consortium, self.way, options = Consortium(stack, "support"), way, OPTIONS.get(way, {})
+        self.initial = self.consortium.server.create("support", "chat", base=base, **options)
         files = {site: self.consortium.folder / f"{site}.jsonl" for site in data}
         for site, file in files.items():
-            file.write_text("".join(json.dumps({"messages": messages_of(turns)}) + "\n" for turns in data[site]))
-        self.consortium.join(
-            {site: [str(file), *[f"--keep={tickets.HOTLINE}"] * masks] for site, file in files.items()}
-        )
+            # Only redaction reads the author of an answer.
+            talks = (messages_of(turns, tickets.AGENTS.get(site) if way == "redacted" else None) for turns in data[site])
+            file.write_text("".join(json.dumps({"messages": talk}) + "\n" for talk in talks))
+        kept = [f"--keep={tickets.HOTLINE}"] if options else []
+        self.consortium.join({site: [str(file), *kept] for site, file in files.items()})
         self.folders = {site: Folder(self.consortium.home(site) / "federated" / site) for site in data}
         self.recipe: Any = recipe_of(self.initial.training)
         self.model = module_model(self.recipe.build())
@@ -65,9 +68,9 @@ class Trial:
         keepers = (psutil.Process(process.pid) for process in self.consortium.sites.values())
         return float(sum(sum(child.cpu_times()[:2]) for keeper in keepers for child in keeper.children(recursive=True)))
 
-    def train(self, rounds: int, seed: int) -> Figures:
+    def train(self, rounds: int, seed: int, **config: Any) -> Figures:
         before = self.cpu_seconds()
-        self.run = self.consortium.start(rounds, {"seed": seed, "secure_aggregation": self.way == "secure"})
+        self.run = self.consortium.start(rounds, {"seed": seed, "secure_aggregation": self.way == "secure", **config})
         self.consortium.wait_until(lambda: self.run.status in ("completed", "failed"))
         seconds = self.cpu_seconds() - before
         self.consortium.follow(self.run)
@@ -81,14 +84,16 @@ class Trial:
 
     def trainer(self, site: str) -> LocalTrainer:
         """Return the trainer with which the site tunes."""
-        (data := SiteData(Site(self.folders[site]))).read()
+        data = SiteData(Site(self.folders[site]))
+        data.recipe._is_tuning = True
+        data.read()
         return recipe_trainer(data.recipe, self.model, data.largest.reading.examples, {}, site, self.consortium.folder)
 
-    def answers(self, questions: Sequence[str], samples: bool = False) -> list[str]:
+    def answers(self, questions: Sequence[str], samples: bool = False, length: int = 32) -> list[str]:
         tokenizer = self.recipe.tokenizer
         prompts = [self.recipe.encoder.text(messages_of([question]), True) for question in questions]
         inputs = tokenizer(prompts, return_tensors="pt", padding=True, padding_side="left", add_special_tokens=False)
-        written = self.model.measure(lambda net: net.generate(**inputs, max_new_tokens=32, do_sample=samples))
+        written = self.model.measure(lambda net: net.generate(**inputs, max_new_tokens=length, do_sample=samples))
         return list(tokenizer.batch_decode(written[:, inputs.input_ids.shape[1] :], skip_special_tokens=True))
 
     def recited(self) -> set[str]:
@@ -172,6 +177,8 @@ def requirements(results: Mapping[tuple[str, str, int], Figures]) -> Iterator[tu
 
     recited = values("tickets", "protected", "recited") + values("tickets", "protected", "recited after the last round")
     yield "no protected run recites a secret", not any(recited)
+    redacted = values("tickets", "redacted", "recited") + values("tickets", "redacted", "samples with a secret")
+    yield "no redacted run recites a secret", not any(redacted)
     yield "the control recites one in two runs", sum(map(bool, values("tickets", "control", "recited"))) >= 2
     yield "10 of 12 identifiers are copied", fmean(values("tickets", "protected", "copied")) >= 10
     yield "at most 2 of 36 name another agent", fmean(values("tickets", "protected", "tuned: other agent")) <= 2

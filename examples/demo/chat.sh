@@ -126,16 +126,16 @@ run_chat() {
 	chat_install
 	"$serve"
 	"$chat_python" -B "$top/examples/chat/data.py" "$work/data"
-	chat_fed workload create support --recipe chat --base "$chat_base" --option mask=true
+	chat_fed workload create support --recipe chat --base "$chat_base" --option redact=true
 	say "Answers before training:"
 	chat_ask
 	say "Three shops join, each with made-up tickets of one kind. Four of north's have $chat_planted. North sees:"
 	for site in $chat_sites; do chat_join "$site"; done
 	chat_wait_for_sites
-	sed -n -e '1,/^$/s/^/    /p' -e 's/^  Masked/    Masked/p' "$work/north/log"
+	sed -n -e '1,/^$/s/^/    /p' -e 's/^  \(Redacted\|Rare phrases\)/    \1/p' "$work/north/log"
 	chat_train "$1"
 	say "Answers after training:"
 	chat_ask
 	! grep -qF "$chat_planted" "$work/answers.jsonl" || die "the model recites the planted address"
-	say "The address stayed at north: the model saw only [EMAIL]. Names can still reach others; see docs/support.md."
+	say "The address stayed at north: the model saw only [EMAIL]. Frequent details can still reach others: docs/support.md"
 }

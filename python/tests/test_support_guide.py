@@ -83,7 +83,10 @@ def test_three_companies_get_tuned_models_and_the_address_stays_at_the_bank(tria
     assert (session["name"], session["status"]) == ("Customer support fine-tune", "completed")
     assert "rare answers and identifiers: none detected" in said and "Forgetting: not tested" in said
     assert Path("bank-new-answers.csv").read_text("utf-8-sig").startswith("question,answer,base,joint,tuned\n")
-    assert all(Path(f"{site}-model/Modelfile").exists() for site in SERVICES)
+    for site in SERVICES:
+        assert f'SYSTEM """You work for the {site}."""' in Path(f"{site}-model/Modelfile").read_text()
+        installed = [path.read_text() for path in Path(site).glob("federated/*/models/support-*/chat_template.jinja")]
+        assert len(installed) == 2 and all(f"You work for the {site}." in template for template in installed)
 
     admin = sql(trial, "SELECT current_user")
     bash(f"{trial.programs}/pg_dump -h {trial.socket} -p {trial.port} -U {admin} federated >dump.sql")

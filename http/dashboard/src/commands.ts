@@ -81,7 +81,7 @@ export const WORKLOAD_KINDS: WorkloadKind[] = [
     title: 'Conversations',
     text: 'Fine-tunes a language model with LoRA. Sites mask e-mail addresses and numbers first, but not names.',
     fields: [['Base model', 'HuggingFaceTB/SmolLM2-135M-Instruct']],
-    command: (name, [base]) => `fed workload create ${name} --recipe chat --base ${base} --option mask=true`,
+    command: (name, [base]) => `fed workload create ${name} --recipe chat --base ${base} --option redact=true`,
   },
   {
     id: 'own',
