@@ -158,6 +158,6 @@ SELECT test.planned(training::jsonb, config::jsonb) FROM (VALUES
 	('{"recipe": "text", "config": {"aggregation": "median"}}', '{"secure_aggregation": true}')) c (training, config);
 
 -- A masked loss at its bound cannot be compared
-SELECT bound, federated.objection_by_base(jsonb_populate_record(s, jsonb_build_object('config', s.config
+SELECT bound, federated.base_obstacle(jsonb_populate_record(s, jsonb_build_object('config', s.config
 	|| jsonb_build_object('secagg_metrics', 'masked', 'secagg_metric_bounds', jsonb_build_object('evaluation', jsonb_build_object('loss', bound))))))
 FROM federated.sessions s, unnest('{0.3,0.7}'::float8[]) bound WHERE s.id = :'sid';

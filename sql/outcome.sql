@@ -3,6 +3,7 @@
 \pset footer off
 \pset tuples_only on
 -- A curve has one list for each round, with each Island's evaluation. A number is a loss, and null is no evaluation.
+-- An Island reports 100 samples, unless its evaluation has "samples".
 CREATE FUNCTION test.play(session uuid, curve jsonb) RETURNS uuid LANGUAGE plpgsql AS $$
 DECLARE
 	reports jsonb;
@@ -12,10 +13,12 @@ BEGIN
 	LOOP
 		EXIT WHEN test.status(session) <> 'training';
 		PERFORM CASE (SELECT kind FROM federated.rounds WHERE id = test.round(session))
-			WHEN 'train' THEN test.submit(x, session, 100, '{1}', m) ELSE test.evaluate(x, session, 100, m) END
+			WHEN 'train' THEN test.submit(x, session, samples, '{1}', m) ELSE test.evaluate(x, session, samples, m) END
 		FROM jsonb_array_elements(reports) WITH ORDINALITY e (r, n), chr(96 + n::integer) x,
 			 jsonb_strip_nulls(jsonb_build_object('evaluation',
-				CASE jsonb_typeof(r) WHEN 'number' THEN jsonb_build_object('loss', r) ELSE r END)) m;
+				CASE jsonb_typeof(r) WHEN 'number' THEN jsonb_build_object('loss', r)
+									 WHEN 'object' THEN r - 'samples' END)) m,
+			 coalesce((r ->> 'samples')::integer, 100) samples;
 		PERFORM test.until_null(session);
 	END LOOP;
 	RETURN session;
@@ -40,6 +43,10 @@ CREATE FUNCTION test.brief(session uuid) RETURNS text LANGUAGE sql AS $$
 					 o ->> 'code', 'current ' || (federated.current_version((d ->> 'workload_id')::bigint)).version)
 	FROM test.doc(session) d, jsonb_extract_path(d, 'outcome') o
 $$;
+CREATE FUNCTION test.box(session uuid) RETURNS text LANGUAGE sql AS $$
+	SELECT concat_ws(' | ', j ->> 'code', j ->> 'tone', j ->> 'headline', j #>> '{figure,text}', j #>> '{caveat,text}')
+	FROM jsonb_extract_path(test.doc(session), 'outcome', 'judgement') j
+$$;
 CREATE FUNCTION test.codes(details jsonb) RETURNS text LANGUAGE sql AS $$
 	SELECT string_agg(concat(d ->> 'code', ' ', d -> 'subjects'), ', ') FROM jsonb_array_elements(details) d
 $$;
@@ -57,6 +64,48 @@ FROM jsonb_array_elements('[[0.5, 0.5], [2, 2], [0.9999, 0.9999], [1, 1], [1.004
 							[null, null]]') after;
 SELECT test.doc(test.run('[[1, 3], [1, 2]]')) -> 'outcome', test.doc(test.run('[[1, 1]]', rounds => 1)) -> 'outcome';
 SELECT test.brief(test.run('[[1, 1]]')), test.brief(test.run('[[1, 1], [2, 2]]', '{"make_current": "always"}'));
+
+-- Base and result have the result's weights and the same Islands. The reported means are 0.87 for the base in the first
+-- two lines, and 0.63 in the third
+SELECT test.box(test.run(format('[[{"accuracy": 0.9, "samples": %s}, {"accuracy": 0.6, "samples": %s}],
+								  [{"accuracy": %s}, {"accuracy": %s}]]', a, 1000 - a, x, y)::jsonb))
+FROM (VALUES (900, 0.9, 0.6), (900, 0.98, 0.72), (100, 0.8, 0.5)) c (a, x, y);
+SELECT test.box(test.run('[[1, 5, null], [null, 5, 9]]')), test.box(test.run('[[1, null], [null, 2]]'));
+-- So the last version is not the best merely because its weights differ
+SELECT test.brief(test.run('[[9, 9], [1, 3], [{"loss": 1.1, "samples": 900}, 3.1]]', '{"publish": "best"}'));
+-- A differentially private session shows no mean over some of its Islands
+SELECT d #>> '{outcome,reason}', d #> '{outcome,before}', d #> '{outcome,judgement,details}'
+FROM test.doc(test.run('[[1, 2, 9], [2, 3, null]]', '{"dp_sigma": 5, "min_participants": 3}')) d;
+
+-- "Better" and "worse" need more than noise. On 144 rows, 1.96 standard errors are 0.056 between 0.90 and 0.97
+SELECT test.box(test.run(format('[[{%1$s: %2$s}, {%1$s: %2$s}], [%3$s, %3$s]]', to_json(metric), before,
+								jsonb_build_object(metric, after, 'num_examples', n))::jsonb))
+FROM (VALUES ('accuracy', 0.90, 0.97, 72), ('accuracy', 0.92, 0.97, 72), ('accuracy', 0.97, 0.96, 72),
+			 ('accuracy', 0.1, 1, 14), ('loss', 7.087, 7.050, 500), ('loss', 7.087, 6.34, 500)) c (metric, before, after, n);
+
+-- Noise of one parameter: dp_sigma / 3 times the largest update, and more in local mode or with further masked Islands
+SET client_min_messages = error;
+SELECT test.workload('noise', 0) AS w \gset
+SELECT test.accept(:w, 'abc') \gset
+CREATE FUNCTION test.noise_notices(workload bigint, config jsonb) RETURNS SETOF text LANGUAGE sql AS $$
+	SELECT concat_ws(': ', n ->> 'code', coalesce(n ->> 'ratio', n ->> 'text'))
+	FROM jsonb_path_query(test.run_as('regress_creator', format('SELECT federated_plan_session(%s, 1, %L)', workload,
+		'{"min_participants": 3}' || config))::jsonb, '$.notice_details[*] ? (@.code starts with "nois")') n
+$$;
+SELECT c, ARRAY(SELECT test.noise_notices(:w, c))
+FROM jsonb_array_elements('[{"dp_sigma": 15}, {"dp_sigma": 18}, {"dp_sigma": 15, "dp_mode": "local"},
+	{"dp_sigma": 90, "secure_aggregation": true, "secagg_mode": "semi_honest"}, {"dp_sigma": 30, "min_participants": 12},
+	{"dp_sigma": 36, "min_participants": 12, "secure_aggregation": true, "secagg_mode": "semi_honest"}]') c;
+-- Once the current version is evaluated, the start says what it takes to replace it
+SELECT test.box(test.play(test.start('plain', :w, 1), '[[2, 2, 2], [1, 1, 1]]'));
+SELECT c, test.noise_notices(:w, c)
+FROM jsonb_array_elements('[{"dp_sigma": 60}, {"dp_sigma": 63}, {"dp_sigma": 63, "make_current": "always"},
+	{"dp_sigma": 63, "secure_aggregation": true, "secagg_mode": "semi_honest"}, {"dp_sigma": 1, "dp_mode": "record"}]') c;
+SELECT test.box(s), test.codes(test.doc(s) -> 'notice_details')
+FROM (VALUES (63, '[[null, null, null], [null, null, null]]'), (63, '[[1, 1, 1], [9, 9, 9]]'),
+			 (60, '[[null, null, null], [null, null, null]]')) c (sigma, curve),
+	 test.play(test.start('noisy', :w, 1, jsonb_build_object('dp_sigma', sigma, 'min_participants', 3)), curve::jsonb) s;
+RESET client_min_messages;
 
 -- A first model is judged against a constant, and the next one against its base
 SELECT m, test.brief(test.run(format('[[9, 9], [%1$s, %1$s]]', m || '{"loss": 0.5}')::jsonb))

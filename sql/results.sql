@@ -66,7 +66,7 @@ SELECT test.run_as('regress_a', format('SELECT federated_model_slice(%s, 0) IS N
 -- visible metrics of a session with secure aggregation, too, but not masked ones
 BEGIN;
 UPDATE federated.rounds SET base_version_id = federated_find_version(:workload, 2) WHERE id = test.round(:'sid'); -- as if it had not been asked yet
-SELECT more, federated.version_to_compare(m) IS NOT NULL AS compares, federated.objection_by_current(m)
+SELECT more, federated.version_to_compare(m) IS NOT NULL AS compares, federated.comparison_veto(m, 'session')
 FROM federated.sessions s,
 	 unnest(ARRAY['{"secagg_metrics": "visible"}', '{"secagg_metrics": "masked"}', '{"secagg_metrics": "masked", "make_current": "always"}']::jsonb[]) more,
 	 LATERAL jsonb_populate_record(s, jsonb_build_object('config', s.config || '{"secure_aggregation": true}' || more)) m

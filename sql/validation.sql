@@ -119,10 +119,31 @@ SELECT test.run(1, '{}', :'a', :'b'), test.newest();
 SELECT regexp_matches(test.run_as('regress_creator', format('SELECT federated_report(federated_find_version(%s))', :w)), '<td>island-b.*', 'gn') AS line;
 ROLLBACK;
 
--- Folds give an estimate only when all are complete
+-- Folds give an estimate only when all are complete, which replaces the stored judgement
+SELECT federated.store_judgements('infinity') AS left_over, federated.read_judgement(:v) #>> '{figure,text}' AS figure;
 SELECT test.run(1, format('{"base_version": "1", "validation": {"version": 2, "run": "r", "parts": 2, "fold": %s}}', fold)::jsonb, :'a', :'b'),
 	   substring(test.newest() FROM '^folds.*') AS estimate
 FROM generate_series(1, 2) fold;
+
+-- Document, lists, card and report show the same verdict and figure
+SELECT federated.read_judgement(:v) #>> '{figure,text}' AS figure, federated.store_judgements('infinity') AS left_over;
+SELECT j ->> 'headline' AS headline, j = s.judgement AS sessions, j = v.judgement AS versions,
+	   j = federated_validations(:w) #> '{0,judgement}' AS validations,
+	   strpos(federated_model_card(:v), format('**%s.** %s.', j ->> 'headline', j #>> '{figure,text}')) > 0 AS card,
+	   strpos(federated_report(:v), format('%s</h2><p>%s.', j ->> 'headline', j #>> '{figure,text}')) > 0 AS report
+FROM federated_api.versions v JOIN federated_api.sessions s ON s.id = v.session_id,
+	 jsonb_extract_path(federated_session(s.id)::jsonb, 'outcome', 'judgement') j
+WHERE v.version_id = :v;
+SELECT r AS role, test.run_as('regress_' || r, format('SELECT federated.read_judgement(%s) ->> ''evidence''', :v)) AS evidence
+FROM unnest('{admin,creator,other,viewer,auditor,a}'::text[]) r;
+-- Another creator's evidence counts only for those who may see it
+BEGIN;
+SELECT test.run(0, '{}', NULL, NULL, :'a');
+UPDATE federated.sessions SET owner_role = 'regress_other' WHERE kind = 'evaluation';
+SELECT federated.store_judgements('infinity') AS left_over;
+SELECT r AS role, test.run_as('regress_' || r, format('SELECT federated.read_judgement(%s) ->> ''evidence''', :v)) AS evidence
+FROM unnest('{admin,creator,other}'::text[]) r;
+ROLLBACK;
 
 -- Held-out rows choose nothing, a start has not seen them, and differential privacy excludes validation
 SELECT test.try('regress_creator', format('SELECT federated_start_session(''s'', %s, %s, %L)', :w, rounds, config)) AS refusal

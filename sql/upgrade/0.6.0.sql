@@ -11,3 +11,10 @@ DROP FUNCTION IF EXISTS federated.uncounted_steps(federated.sessions, federated.
 ALTER TABLE federated.consents ADD COLUMN privacy_unit text;
 ALTER TABLE federated.workloads ADD COLUMN dp_mode text;
 DROP FUNCTION IF EXISTS federated.record_statement(text, text, float8, float8);
+CREATE TABLE federated.judgements (
+	version_id	bigint PRIMARY KEY REFERENCES federated.model_versions ON DELETE CASCADE,
+	judgement	jsonb,
+	is_shared	boolean NOT NULL
+);
+CREATE INDEX ON federated.model_versions (id) WHERE published_at IS NOT NULL;
+DROP FUNCTION IF EXISTS federated.estimates_of;

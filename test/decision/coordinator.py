@@ -15,6 +15,7 @@ TRAINING = {
     "group": {"recipe": "table"},
     "epsilon": {"recipe": "table", "privacy": PRIVACY},
     "regression": {"recipe": "regression"},
+    "noisy": None,
 }
 
 
@@ -54,6 +55,13 @@ class Coordinator(federation.Server):
             " JOIN federated.model_versions v ON v.id = r.base_version_id"
             " WHERE r.session_id = %s AND r.state = 'open' AND t.state = 'assigned' ORDER BY 1", session)
 
+    def shown_judgements(self, session):
+        """Return a result's judgement as the two lists and the provenance have it."""
+        return self.run(
+            "SELECT l.judgement, v.judgement, federated_statement(v.version_id) -> 'judgement'"
+            " FROM federated.sessions s JOIN federated_api.sessions l USING (id)"
+            " JOIN federated_api.versions v ON v.version_id = s.result_version_id WHERE s.id = %s", session)[0]
+
     def participants(self, session):
         return {name for name, in self.run(
             "SELECT i.host_id FROM federated.participants p JOIN federated.islands i ON i.id = p.island_id"
@@ -68,12 +76,13 @@ class Workload:
         self.islands = ["north", "chain.1", "chain.2"] if kind == "group" else ["north", "south", "west"]
         self.id = coordinator.call("owner", "create_workload", name)
         self.import_weights(weights(1))
-        self.set_defaults({})
+        if TRAINING[kind]:
+            self.set_defaults({})
         capabilities = {"data": {name: {"terms": {"share": ["validation", "site-results"]}}}}
         for island in "chain", *self.islands:
             coordinator.call(island, "heartbeat", capabilities)
         for island in self.islands:
-            coordinator.call(island, "accept_workload", self.id, 1, "row" if kind == "epsilon" else None)
+            coordinator.call(island, "accept_workload", self.id, 1, "row" if kind in ("epsilon", "noisy") else None)
 
     def set_defaults(self, config):
         config = {"heartbeat_timeout": 86400, **config}

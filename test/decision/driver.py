@@ -8,9 +8,16 @@ from dataclasses import replace
 from psycopg import errors
 
 from coordinator import Workload, weights
+from judgement import check_judgement
 from model import BECOMES_CURRENT, Model, Plan, Session
 
 LIAR = "north"
+# The Islands differ in their loss, and in how their training rows relate to their held-out rows. A comparison that
+# does not weight base and result alike gets the wrong sign.
+OFFSETS = {"north": -300, "south": 200, "west": 100}
+TRAINING_ROWS = {"north": 8}
+HELD_OUT_ROWS, FEW_ROWS = 20000, 3
+NOISE = {"drowning": {"dp_sigma": 100, "min_participants": 2}, "record": {"dp_sigma": 10, "dp_mode": "record"}}
 
 
 class Action:
@@ -64,6 +71,8 @@ class Driver:
             actual = outcome and (outcome["code"], outcome["became_current"])
             expected = session.code and (session.code, session.code in BECOMES_CURRENT)
             assert actual == expected, f"The outcome is {actual}, but must be {expected}: {document['reason']}"
+            if session.result and session.plan.kind == "training":
+                self.counts[check_judgement(outcome, session, self.model)] += 1
         actual, expected = self.workload.current_number(), self.model.current.number
         assert actual == expected, f"The current version is {actual}, but must be {expected}."
 
@@ -126,7 +135,7 @@ class Driver:
     def validate(self, method):
         """Let the coordinator plan a cross-validation of the current version, and complete all its parts."""
         model, version = self.model, self.model.current
-        require(version.kind == "training" and not model.is_private)
+        require(version.kind == "training" and not model.is_private and not model.is_noisy)
         require(version.is_repeatable() and len(version.lineage[-1].trainers - model.departed) >= 2)
         rounds = 2 if model.is_regression else 1
         steps = self.call("owner", "start_validation", self.workload.version_id(version.number), method,
@@ -161,18 +170,29 @@ class Driver:
         self.model.departed.add(island)
 
     def delete_sessions(self):
+        require(not self.model.is_noisy)
         for session in require([s for s in self.model.sessions if s.code]):
             self.call(session.plan.creator, "delete_session", session.id)
             session.deleted = True
             self.model.sessions.remove(session)
 
     def set_default(self, make_current):
+        require(not self.model.is_noisy)
         self.workload.set_defaults({"make_current": make_current} if make_current else {})
         self.model.choice = make_current
 
     def review(self):
-        """Check that later actions have changed no session's outcome."""
+        """Check that later actions have changed no session's decision, and that all places show one judgement."""
         self.check(self.model.sessions)
+        for session in self.model.sessions:
+            if session.result and session.plan.kind == "training":
+                judgement = self.call(session.plan.creator, "session", session.id)["outcome"]["judgement"]
+                shown = self.coordinator.shown_judgements(session.id)
+                assert all(other == judgement for other in shown), f"{shown} differ from {judgement}."
+
+    def store_judgements(self):
+        """Do what housekeeping does between two actions."""
+        self.coordinator.run("SELECT federated.store_judgements('infinity')")
 
     # Sessions
 
@@ -186,6 +206,7 @@ class Driver:
     def make_config(self, plan, base):
         first, second, last = self.workload.islands
         config = {"min_participants": 1, "seed": 1, "publish": "last", "keep_versions": "all"}
+        config |= {"heartbeat_timeout": 86400, **NOISE.get(plan.noise, {})}
         config |= {
             "list": {"islands": [first, second]},
             "other_list": {"islands": [first, last]},
@@ -229,7 +250,8 @@ class Driver:
             self.train(session, round_id, number, islands)
         else:
             for island in islands:
-                self.call(island, "submit_evaluation", round_id, 1, self.evaluate(session, island, number))
+                rows = self.reported_rows(session, FEW_ROWS if session.plan.has_few_rows else HELD_OUT_ROWS)
+                self.call(island, "submit_evaluation", round_id, rows, self.evaluate(session, island, number))
         return True
 
     def train(self, session, round_id, number, islands):
@@ -238,12 +260,20 @@ class Driver:
         target = weights(result.number, len(session.versions), result.converged, len(session.trainers))
         update = (target - self.workload.read_weights(number)).tobytes()
         for island in islands:
-            if self.model.is_private:
+            if self.protects_records(session):
                 self.call(island, "next_task", session.id)  # reserves the round's epsilon
-            answer = self.call(island, "submit_update", round_id, update, 1, self.evaluate(session, island, number))
+            rows = self.reported_rows(session, TRAINING_ROWS.get(island, 1))
+            metrics = {} if session.plan.is_blind() else self.evaluate(session, island, number)
+            answer = self.call(island, "submit_update", round_id, update, rows, metrics)
             assert answer["status"] == "accepted", answer
         session.trainers.update(islands)
         self.coordinator.advance(session.id)
+
+    def protects_records(self, session):
+        return self.model.is_private or session.plan.noise == "record"
+
+    def reported_rows(self, session, rows):
+        return 1 if self.protects_records(session) else rows
 
     def evaluate(self, session, island, number):
         """Return the metrics that an Island reports for a version."""
@@ -252,8 +282,11 @@ class Driver:
         is_trained, loss = version in session.versions, version.loss
         if version is not session.base and plan.result == ("unevaluated" if is_trained else "skips_current"):
             return {}
+        if plan.result == "silent":
+            return {}
+        version.is_evaluated = True
         if session.versions and version is session.versions[-1]:
             if plan.has_liar and island == LIAR:
                 loss += -600 if plan.result == "worse" else 600
             session.reports[island] = loss
-        return {"evaluation": {"loss": loss}}
+        return {"evaluation": {"loss": loss + OFFSETS.get(island, 0)}}

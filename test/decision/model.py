@@ -17,12 +17,18 @@ class Plan:
     kind: str = "training"
     base: str = "current"  # or first, newest
     sites: str = "all"  # or list, other_list, limit, sampling, drop_out
-    result: str = "better"  # or much_better, same, worse, unevaluated, skips_current, unconverged
+    result: str = "better"  # or much_better, same, worse, unevaluated, skips_current, unconverged, silent
     make_current: str | None = None
     creator: str = "owner"  # or guest
     aggregation: str = "mean"
     has_liar: bool = False
     rounds: int = 1
+    noise: str | None = None  # or drowning, record
+    has_few_rows: bool = False
+
+    def is_blind(self):
+        """Return whether the Islands evaluate no other version than the result."""
+        return self.result == "silent" or self.noise == "record"
 
 
 @dataclass(eq=False)
@@ -32,6 +38,8 @@ class Version:
     loss: int = FIRST_LOSS
     lineage: tuple = ()  # the sessions whose updates it contains
     converged: bool = True
+    is_evaluated: bool = False
+    was_current: bool = False
 
     def is_repeatable(self):
         """Return whether the owner still has all sessions that led to this version."""
@@ -69,6 +77,7 @@ class Model:
     def __init__(self, workload, islands):
         self.is_regression = workload == "regression"
         self.is_private = workload == "epsilon"
+        self.is_noisy = workload == "noisy"
         self.islands, self.departed = islands, set()
         self.current = Version(1)
         self.published, self.sessions = [self.current], []
@@ -89,6 +98,7 @@ class Model:
         for session in self.sessions:
             session.superseded = session.code is not None and (is_chosen or version is not session.result)
         self.current, self.is_chosen = version, is_chosen
+        version.was_current = True
 
     def import_version(self, number, original):
         version = Version(number, loss=original.loss, lineage=original.lineage) if original else Version(number)
@@ -142,9 +152,11 @@ class Model:
         # Early stopping may replace the result that the session itself has made current.
         continues = self.current in (session.base, session.result)
         compares = choice == "unless_worse" or not (choice or self.is_regression or self.is_private)
-        loss = self.reported_loss(session) if compares and not stopped_early else None
-        lacks_base = loss is None and not stopped_early
-        lacks_current = not continues and (stopped_early or plan.result == "skips_current")
+        is_compared = not stopped_early and not plan.is_blind()
+        loss = self.reported_loss(session) if compares and is_compared else None
+        lacks_base = loss is None and is_compared
+        lacks_current = not continues and (stopped_early or is_compared and plan.result == "skips_current")
+        is_unchecked = plan.is_blind() and not stopped_early
         rules = {
             "fold": plan.kind == "fold",
             "validation": plan.kind != "training",
@@ -157,13 +169,14 @@ class Model:
             "worse_than_base": loss and loss > session.base.loss,
             "worse_than_current": loss and not continues and not lacks_current and loss > self.current.loss,
             "not_compared": compares and (lacks_base or lacks_current),
+            "noisy_result": choice != "always" and plan.noise and is_unchecked and self.current.is_evaluated,
             "always": choice == "always",
         }
         return next((code for code, holds in rules.items() if holds), "accepted")
 
     @staticmethod
     def reported_loss(session):
-        """Pool the result's losses. All Islands agree on other versions, so this also gives the median change."""
+        """Pool the result's losses, without each Island's constant offset. This also gives the median change."""
         losses = list(session.reports.values())
         if session.plan.aggregation == "median" and len(losses) >= 3:
             return median(losses)

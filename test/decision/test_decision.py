@@ -23,6 +23,8 @@ ROLLBACK, ROLL_FORWARD = Action("rollback", to="first"), Action("rollback", to="
 FOLD = Action("run", kind="fold", base="first", result="much_better")
 LIST = Action("run", base="first", sites="list", result="much_better")
 LIMIT = Action("run", base="first", sites="limit", result="much_better")
+DROWNED = Action("run", noise="drowning", result="silent")
+RECORD = Action("run", noise="record")
 
 # Examples and short sequences follow this session, so that there is a trained version to protect.
 FIRST_SESSION = Action("run", rounds=2)
@@ -61,6 +63,15 @@ EXAMPLES = [
     ("plain", "not_compared", [Action("run", result="unevaluated")]),
     ("plain", "not_compared", [Action("run", base="first", result="skips_current")]),
     ("plain", "not_compared", [BEGIN, IMPORT, STOP]),
+    ("noisy", "noisy_result", [DROWNED]),
+    ("noisy", "noisy_result", [Action("run", noise="record", base="first", make_current="unless_worse")]),
+    ("noisy", "always", [RECORD, Action("run", noise="record", make_current="always")]),
+    ("noisy", "accepted", [IMPORT, RECORD]),
+    ("noisy", "accepted", [Action("run", noise="drowning", base="first", result="much_better")]),
+    ("noisy", "accepted", [Action("run", result="silent")]),
+    ("noisy", "accepted", [DROWNED, STOP]),
+    ("plain", "accepted", [Action("run", result="same")]),
+    ("plain", "worse_than_base", [Action("run", result="worse", has_few_rows=True), ROLL_FORWARD]),
     ("plain", "no_improvement", [RUN, STOP_AT_BASE, STOP_AT_BASE]),
     ("regression", "no_improvement", [Action("run", result="unconverged", make_current="always"), RUN, STOP_AT_BASE]),
     ("plain", "no_result", [BEGIN, CANCEL]),
@@ -78,6 +89,8 @@ def make_current_values(workload):
 
 def random_plan(rng, workload):
     """Draw the options of a session that the workload allows."""
+    if workload == "noisy":
+        return random_noisy_plan(rng)
     if workload != "epsilon" and rng.random() < 0.15:
         return {"kind": rng.choice(["evaluation", "fold", "left_out"]), "base": "first", "result": "much_better"}
     choices = {
@@ -86,6 +99,7 @@ def random_plan(rng, workload):
         "result": ["much_better", "same", "worse", "unevaluated", "skips_current"],
         "make_current": make_current_values(workload),
         "creator": ["owner", "owner", "guest"],
+        "has_few_rows": [True, False, False],
     }
     if workload == "regression":
         choices["result"] = ["unconverged", "worse"]
@@ -96,6 +110,17 @@ def random_plan(rng, workload):
         if workload != "epsilon":
             choices |= {"aggregation": ["median"], "has_liar": [True]}
     return {key: rng.choice(values) for key, values in choices.items() if rng.random() < 0.5}
+
+
+def random_noisy_plan(rng):
+    choices = {
+        "noise": ["drowning", "record", None],
+        "base": ["current", "current", "first", "newest"],
+        "result": ["silent", "silent", "much_better", "worse", "unevaluated", "skips_current"],
+        "make_current": [None, None, *make_current_values("noisy")],
+        "creator": ["owner", "owner", "owner", "guest"],
+    }
+    return {key: rng.choice(values) for key, values in choices.items()}
 
 
 def random_action(rng, workload):
@@ -165,6 +190,7 @@ class DecisionTest(unittest.TestCase):
                 driver = Driver(self.coordinator, workload, f"FEDERATED_TEST_SEED={SEED}, sequence {number}")
                 while len(driver.history) < RANDOM_LENGTH:
                     driver.apply(random_action(rng, workload))
+                    driver.store_judgements()
                 while driver.apply(FINISH):
                     pass
                 driver.apply(Action("review"))

@@ -38,7 +38,9 @@ SET search_path = pg_catalog, pg_temp
 AS $$
 	SELECT h.version_id FROM federated.workload_heads h JOIN federated.model_versions v ON v.id = h.version_id
 	WHERE h.workload_id = session.workload_id AND v.status = 'ready' AND v.id <> session.base_version_id
-	  AND federated.guards_current(session) AND federated.session_veto(session) IS NULL
+	  AND federated.guards_current(session) AND federated.first_veto(session) IS NULL
+	  -- With record-level privacy, a site has paid for the evaluation of the result only.
+	  AND NOT federated.protects_records(session.config)
 	  AND (federated.watched_metric(session, federated.result_evaluation(session))).value IS NOT NULL
 $$;
 COMMENT ON FUNCTION federated.rival_version(federated.sessions) IS
@@ -54,7 +56,7 @@ DECLARE
 BEGIN
 	-- Each masked sum uses up part of what its Islands may reveal. The limit ends a session whose rival keeps changing.
 	IF rival IS NULL OR rival = ANY (compared) OR cardinality(compared) >= 5 OR federated.masks_round(session, 'evaluate')
-		OR federated.objection_by_base(session) IS NOT NULL THEN
+		OR coalesce(federated.base_obstacle(session), federated.base_veto(session)) IS NOT NULL THEN
 		RETURN NULL;
 	END IF;
 	RETURN rival;
@@ -84,16 +86,73 @@ $$;
 COMMENT ON FUNCTION federated.open_comparison(federated.sessions, bigint) IS
 	'Have the Islands that evaluated a session''s result evaluate another version, on the same data';
 
-CREATE OR REPLACE FUNCTION federated.mean_of_common(one bigint, other bigint, metric text, OUT first float8, OUT second float8)
-LANGUAGE sql STABLE
+-- The means of two rounds can differ for the same model: trainers count training rows in one task and held-out rows in
+-- another, and Islands come and go. So both are taken over the same Islands, with the weights of the later round.
+--
+-- The rounds' own figures are compared if they are already alike, which keeps them pooled; if they are masked; or if
+-- the rounds are two samples of a fleet, whose few common Islands would say less.
+CREATE OR REPLACE FUNCTION federated.compare_rounds(session federated.sessions, metric text, later federated.rounds,
+													earlier federated.rounds) RETURNS jsonb
+LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
-	SELECT (sum((a.metrics -> metric)::numeric * a.weight) / sum(a.weight))::float8, (sum((b.metrics -> metric)::numeric * a.weight) / sum(a.weight))::float8
-	FROM federated.weighted_reports(one, 'evaluation') a JOIN federated.weighted_reports(other, 'evaluation') b USING (island_id)
-	WHERE a.metrics ? metric AND b.metrics ? metric
+DECLARE
+	before float8 := earlier.evaluation ->> metric;
+	after float8 := later.evaluation ->> metric;
+	examples numeric := coalesce(later.evaluation ->> 'effective_examples', later.evaluation ->> 'num_examples',
+								 later.total_samples::text);
+	pairs record;
+	is_reweighted boolean;
+BEGIN
+	SELECT count(a.value + b.value) AS common, count(*) AS islands, least(count(a.value), count(b.value)) AS fewer,
+		   bool_and(a.weight IS NOT DISTINCT FROM b.weight) AS is_alike, sum(a.weight) AS total_weight,
+		   sum(a.weight) FILTER (WHERE b.value IS NOT NULL) AS weight, sum(a.weight * b.value) AS before,
+		   sum(a.weight * a.value) FILTER (WHERE b.value IS NOT NULL) AS after
+	INTO pairs
+	FROM federated.metric_reports(later.id, metric) a
+	FULL JOIN federated.metric_reports(earlier.id, metric) b USING (island_id);
+	is_reweighted := pairs.common > 0 AND 2 * pairs.common >= pairs.fewer AND NOT pairs.is_alike;
+	IF is_reweighted THEN
+		before := pairs.before / pairs.weight;
+		after := pairs.after / pairs.weight;
+		examples := round(examples * pairs.weight / pairs.total_weight);
+	ELSIF NOT pairs.is_alike THEN
+		-- Two samples of a fleet differ mainly by their Islands.
+		examples := least(examples, pairs.fewer);
+	END IF;
+	RETURN jsonb_strip_nulls(jsonb_build_object(
+		'metric', metric, 'before', before, 'after', after, 'examples', examples, 'common', pairs.common,
+		'median_change', federated.median_change(session, metric, later.id, earlier.id),
+		-- The creator of a differentially private session must not learn a mean over fewer Islands than its rounds show.
+		'is_secret', is_reweighted AND pairs.common < pairs.islands AND federated.is_private(session.config)));
+END
 $$;
-COMMENT ON FUNCTION federated.mean_of_common(bigint, bigint, text) IS
-	'A metric in two rounds, averaged over the Islands that reported it in both, with the weights of the first; NULL if there is none';
+COMMENT ON FUNCTION federated.compare_rounds(federated.sessions, text, federated.rounds, federated.rounds) IS
+	'Return a metric before and after, weighted alike, with the number of examples and of common Islands';
+
+CREATE OR REPLACE FUNCTION federated.metric_reports(round_id bigint, metric text)
+RETURNS TABLE (island_id bigint, value numeric, weight bigint)
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+BEGIN
+	RETURN QUERY SELECT r.island_id, (r.metrics -> metric)::numeric, r.weight
+	FROM federated.weighted_reports(round_id, 'evaluation') r WHERE r.metrics ? metric;
+END
+$$;
+COMMENT ON FUNCTION federated.metric_reports(bigint, text) IS 'List the Islands that reported a metric in a round';
+
+CREATE OR REPLACE FUNCTION federated.change_of(comparison jsonb) RETURNS numeric
+LANGUAGE plpgsql IMMUTABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+BEGIN
+	RETURN coalesce((comparison -> 'median_change')::numeric,
+					(comparison -> 'after')::numeric - (comparison -> 'before')::numeric);
+END
+$$;
+COMMENT ON FUNCTION federated.change_of(jsonb) IS
+	'Return the change that decides a comparison: the median, or else that of the means. NULL if a side is missing';
 
 -- The median is unweighted, because an Island also reports its own weight.
 CREATE OR REPLACE FUNCTION federated.median_change(session federated.sessions, metric text, later bigint,
@@ -106,13 +165,12 @@ BEGIN
 		RETURN NULL;
 	END IF;
 	RETURN (
-		SELECT CASE WHEN count(v.after - v.before) >= 3 THEN federated.median(array_agg(v.after - v.before))
+		SELECT CASE WHEN count(a.value - b.value) >= 3 THEN federated.median(array_agg(a.value - b.value))
 					-- With sampling, the two rounds may have hardly an Island in common.
-					WHEN least(count(v.after), count(v.before)) >= 3
-						THEN federated.median(array_agg(v.after)) - federated.median(array_agg(v.before)) END
-		FROM federated.weighted_reports(later, 'evaluation') a
-		FULL JOIN federated.weighted_reports(earlier, 'evaluation') b USING (island_id),
-		LATERAL (SELECT (a.metrics -> metric)::numeric, (b.metrics -> metric)::numeric) v (after, before));
+					WHEN least(count(a.value), count(b.value)) >= 3
+						THEN federated.median(array_agg(a.value)) - federated.median(array_agg(b.value)) END
+		FROM federated.metric_reports(later, metric) a
+		FULL JOIN federated.metric_reports(earlier, metric) b USING (island_id));
 END
 $$;
 COMMENT ON FUNCTION federated.median_change(federated.sessions, text, bigint, bigint) IS
@@ -156,40 +214,29 @@ $$;
 COMMENT ON FUNCTION federated.is_outvoted(federated.sessions, federated.rounds, text) IS
 	'Return whether only a minority reported a metric in a round of a Byzantine-robust session';
 
-CREATE OR REPLACE FUNCTION federated.worse_than(code text, rival text, metric text, sign integer, result float8,
-												other float8, median numeric) RETURNS jsonb
+CREATE OR REPLACE FUNCTION federated.worse_than(code text, rival text, comparison jsonb) RETURNS jsonb
 LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
 DECLARE
 	brief CONSTANT text := 'the result is worse than ' || rival;
+	metric CONSTANT text := comparison ->> 'metric';
+	median CONSTANT numeric := comparison -> 'median_change';
 BEGIN
-	IF sign * median < 0 THEN
-		RETURN federated.message(code, format('%s: the median change in %s over the Islands is %s%s', brief, metric,
-			CASE WHEN median > 0 THEN '+' END,
-			CASE WHEN abs(median) BETWEEN 1e-6 AND 1e15 THEN trim_scale(round(median, 6))::text
-				 ELSE ltrim(to_char(median, '9.99EEEE')) END), ARRAY[metric], brief);
-	ELSIF median IS NULL AND sign * result < sign * other THEN
-		RETURN federated.message(code, format('%s: %s %s instead of %s', brief, metric,
-			round(result::numeric, 6)::float8, round(other::numeric, 6)::float8), ARRAY[metric], brief);
+	IF ((comparison -> 'sign')::integer * federated.change_of(comparison) < 0) IS NOT TRUE THEN
+		RETURN NULL;
 	END IF;
-	RETURN NULL;
+	RETURN federated.message(code, brief || CASE
+		WHEN (comparison -> 'is_secret')::boolean THEN ''
+		WHEN median IS NULL THEN format(': %s %s instead of %s', metric,
+			round((comparison -> 'after')::numeric, 6)::float8, round((comparison -> 'before')::numeric, 6)::float8)
+		ELSE format(': the median change in %s over the Islands is %s%s', metric, CASE WHEN median > 0 THEN '+' END,
+			CASE WHEN abs(median) BETWEEN 1e-6 AND 1e15 THEN trim_scale(round(median, 6))::text
+				 ELSE ltrim(to_char(median, '9.99EEEE')) END) END, ARRAY[metric], brief);
 END
 $$;
-COMMENT ON FUNCTION federated.worse_than(text, text, text, integer, float8, float8, numeric) IS
-	'Return the reason if a result is worse than another version, by the median change or else by the means';
-
--- Otherwise a result would pass because the Islands on which it is worst did not evaluate it.
-CREATE OR REPLACE FUNCTION federated.lost_evaluators(base federated.rounds, result federated.rounds, metric text) RETURNS boolean
-LANGUAGE sql STABLE
-SET search_path = pg_catalog, pg_temp
-AS $$
-	WITH before AS (SELECT r.island_id FROM federated.weighted_reports(base.id, 'evaluation') r WHERE r.metrics ? metric),
-		 after AS (SELECT r.island_id FROM federated.weighted_reports(result.id, 'evaluation') r WHERE r.metrics ? metric)
-	SELECT EXISTS (TABLE before EXCEPT TABLE after) AND NOT EXISTS (TABLE after EXCEPT TABLE before)
-$$;
-COMMENT ON FUNCTION federated.lost_evaluators(federated.rounds, federated.rounds, text) IS
-	'Whether only some of the Islands that evaluated the base have evaluated the result, and no others';
+COMMENT ON FUNCTION federated.worse_than(text, text, jsonb) IS
+	'Return the reason if a comparison shows that a result is worse than another version';
 
 -- Sites use a recipe's current version without anybody looking at it first.
 CREATE OR REPLACE FUNCTION federated.expects_evaluation(workload_id bigint) RETURNS boolean
@@ -202,87 +249,120 @@ AS $$
 $$;
 COMMENT ON FUNCTION federated.expects_evaluation(bigint) IS 'Whether a workload has a recipe and a current version with a held-out loss';
 
-CREATE OR REPLACE FUNCTION federated.base_comparison(session federated.sessions, OUT metric text, OUT sign integer,
-													 OUT before float8, OUT after float8, OUT median numeric)
+CREATE OR REPLACE FUNCTION federated.compare_with_base(session federated.sessions) RETURNS jsonb
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+DECLARE
+	base CONSTANT federated.rounds := federated.base_evaluation(session);
+	watched CONSTANT record := federated.watched_metric(session, base);
+BEGIN
+	RETURN federated.compare_rounds(session, watched.metric, federated.result_evaluation(session), base)
+		|| jsonb_build_object('sign', watched.sign);
+END
+$$;
+COMMENT ON FUNCTION federated.compare_with_base(federated.sessions) IS
+	'Compare a session''s result with its base, by the deciding metric';
+
+CREATE OR REPLACE FUNCTION federated.compare_with_rival(session federated.sessions) RETURNS jsonb
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+DECLARE
+	rival CONSTANT bigint := federated.rival_version(session);
+	result federated.rounds;
+	watched record;
+BEGIN
+	IF rival IS NULL THEN
+		RETURN NULL;
+	END IF;
+	result := federated.result_evaluation(session);
+	watched := federated.watched_metric(session, result);
+	RETURN federated.compare_rounds(session, watched.metric, result, federated.full_round((
+			SELECT r FROM federated.rounds r
+			WHERE r.session_id = session.id AND r.compares AND r.base_version_id = rival AND r.state = 'closed')))
+		|| jsonb_build_object('sign', watched.sign, 'version', (federated.get_version(rival)).version);
+END
+$$;
+COMMENT ON FUNCTION federated.compare_with_rival(federated.sessions) IS
+	'Compare a session''s result with a current version other than its base; NULL if that is not needed';
+
+CREATE OR REPLACE FUNCTION federated.base_obstacle(session federated.sessions) RETURNS jsonb
 LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
 DECLARE
 	base CONSTANT federated.rounds := federated.base_evaluation(session);
 	result CONSTANT federated.rounds := federated.result_evaluation(session);
+	watched CONSTANT record := federated.watched_metric(session, base);
+	after CONSTANT float8 := result.evaluation ->> watched.metric;
+	bound CONSTANT float8 := session.config #> ARRAY['secagg_metric_bounds', 'evaluation', watched.metric];
 BEGIN
-	SELECT w.metric, w.value, w.sign INTO metric, before, sign FROM federated.watched_metric(session, base) w;
-	after := result.evaluation ->> metric;
-	-- The creator of a differentially private session must not learn a mean over fewer Islands than its rounds show.
-	IF after IS NULL OR federated.is_private(session.config) THEN
-		RETURN;
-	ELSIF federated.lost_evaluators(base, result, metric) THEN
-		SELECT m.first, m.second INTO after, before FROM federated.mean_of_common(result.id, base.id, metric) m;
-	END IF;
-	median := federated.median_change(session, metric, result.id, base.id);
-END
-$$;
-COMMENT ON FUNCTION federated.base_comparison(federated.sessions) IS
-	'Return the deciding metric of a session, with its values for the base and for the result';
-
-CREATE OR REPLACE FUNCTION federated.objection_by_base(session federated.sessions) RETURNS jsonb
-LANGUAGE plpgsql STABLE
-SET search_path = pg_catalog, pg_temp
-AS $$
-DECLARE
-	c CONSTANT record := federated.base_comparison(session);
-	bound CONSTANT float8 := session.config #> ARRAY['secagg_metric_bounds', 'evaluation', c.metric];
-	obstacle CONSTANT text := CASE
+	RETURN federated.message('not_compared', 'the result could not be compared: ' || CASE
 		WHEN NOT federated.guards_current(session) THEN NULL
-		WHEN c.after IS NULL AND (c.before IS NOT NULL
-								  OR federated.missing_metric(session, federated.base_evaluation(session)) IS NOT NULL)
-			THEN format('no Island reported its %s', c.metric)
-		WHEN coalesce((federated.result_evaluation(session)).evaluation, '{}') = '{}'
-			 AND federated.expects_evaluation(session.workload_id)
+		WHEN after IS NULL AND (watched.value IS NOT NULL OR federated.missing_metric(session, base) IS NOT NULL)
+			THEN format('no Island reported its %s', watched.metric)
+		WHEN coalesce(result.evaluation, '{}') = '{}' AND federated.expects_evaluation(session.workload_id)
 			THEN 'the session has no metrics, and the current version was evaluated'
-		WHEN session.config ->> 'secagg_metrics' = 'masked' AND c.sign < 0 AND least(c.after, c.before) >= 0.999 * bound
-			THEN format('its %s was clamped to its limit in secagg_metric_bounds', c.metric) END;
-BEGIN
-	RETURN coalesce(
-		federated.message('not_compared', 'the result could not be compared: ' || obstacle, ARRAY[c.metric]),
-		federated.worse_than('worse_than_base', 'the version that training began with', c.metric, c.sign, c.after,
-							 c.before, c.median));
+		WHEN session.config ->> 'secagg_metrics' = 'masked' AND watched.sign < 0
+			 AND least(after, watched.value) >= 0.999 * bound
+			THEN format('its %s was clamped to its limit in secagg_metric_bounds', watched.metric) END,
+		ARRAY[watched.metric]);
 END
 $$;
-COMMENT ON FUNCTION federated.objection_by_base(federated.sessions) IS
-	'Return the reason if a session''s result is worse than its base or could not be compared with it';
+COMMENT ON FUNCTION federated.base_obstacle(federated.sessions) IS
+	'Return the reason if a session''s result had to be compared with its base, but could not be';
 
-CREATE OR REPLACE FUNCTION federated.objection_by_current(session federated.sessions) RETURNS jsonb
+CREATE OR REPLACE FUNCTION federated.base_veto(session federated.sessions) RETURNS jsonb
 LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
 DECLARE
-	rival CONSTANT bigint := federated.rival_version(session);
-	result CONSTANT federated.rounds := federated.result_evaluation(session);
-	compared CONSTANT bigint := (SELECT r.id FROM federated.rounds r
-								 WHERE r.session_id = session.id AND r.compares AND r.base_version_id = rival AND r.state = 'closed');
-	watched record;
-	value record;
+	veto CONSTANT jsonb := federated.worse_than('worse_than_base', 'the version that training began with',
+												federated.compare_with_base(session));
 BEGIN
-	IF rival IS NULL THEN
-		RETURN NULL;
-	ELSIF federated.masks_round(session, 'evaluate') THEN
-		RETURN federated.message('not_compared',
-			'the result was not compared with the current version, because metrics are masked');
-	END IF;
-	SELECT * INTO watched FROM federated.watched_metric(session, result);
-	SELECT * INTO value FROM federated.mean_of_common(result.id, compared, watched.metric);
-	IF value.first IS NULL THEN
-		RETURN federated.message('not_compared', format(
-			'the result could not be compared: no Island evaluated both the result and the current version, %s',
-			(federated.get_version(rival)).version));
-	END IF;
-	RETURN federated.worse_than('worse_than_current', 'the current version', watched.metric, watched.sign, value.first,
-								value.second, federated.median_change(session, watched.metric, result.id, compared));
+	-- Two clamped values differ only by rounding.
+	RETURN CASE WHEN veto IS NOT NULL AND federated.base_obstacle(session) IS NULL THEN veto END;
 END
 $$;
-COMMENT ON FUNCTION federated.objection_by_current(federated.sessions) IS
-	'That a session''s result is worse than a current version other than its base, or could not be compared with it; otherwise NULL';
+COMMENT ON FUNCTION federated.base_veto(federated.sessions) IS 'Object if a session''s result is worse than its base';
+
+CREATE OR REPLACE FUNCTION federated.rival_veto(session federated.sessions) RETURNS jsonb
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+BEGIN
+	RETURN federated.worse_than('worse_than_current', 'the current version', federated.compare_with_rival(session));
+END
+$$;
+COMMENT ON FUNCTION federated.rival_veto(federated.sessions) IS
+	'Object if a session''s result is worse than a current version other than its base';
+
+CREATE OR REPLACE FUNCTION federated.comparison_veto(session federated.sessions, cause text) RETURNS jsonb
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+DECLARE
+	rival jsonb;
+BEGIN
+	-- Early stopping has compared the version with the base on the creator's data, but with no other version.
+	IF cause = 'early_stopping' THEN
+		RETURN CASE WHEN federated.guards_current(session) AND NOT federated.continues_current(session)
+			THEN federated.message('not_compared',
+				'early stopping did not compare the result with the current version') END;
+	END IF;
+	rival := federated.compare_with_rival(session);
+	RETURN coalesce(federated.base_obstacle(session), federated.message('not_compared', CASE
+		WHEN rival IS NULL THEN NULL
+		WHEN federated.masks_round(session, 'evaluate')
+			THEN 'the result was not compared with the current version, because metrics are masked'
+		WHEN rival -> 'common' = '0' THEN format(
+			'the result could not be compared: no Island evaluated both the result and the current version, %s',
+			rival -> 'version') END));
+END
+$$;
+COMMENT ON FUNCTION federated.comparison_veto(federated.sessions, text) IS
+	'Object if a comparison that a session''s result needs has failed';
 
 CREATE OR REPLACE FUNCTION federated.unevaluated_result(session federated.sessions) RETURNS jsonb
 LANGUAGE sql STABLE

@@ -96,25 +96,52 @@ $$;
 COMMENT ON FUNCTION federated.rollback_veto(federated.sessions) IS
 	'Object if the owner has rolled back since a session began, and has not undone that';
 
-CREATE OR REPLACE FUNCTION federated.session_veto(session federated.sessions) RETURNS jsonb
+CREATE OR REPLACE FUNCTION federated.convergence_veto(version federated.model_versions) RETURNS jsonb
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+BEGIN
+	RETURN CASE WHEN NOT version.converged THEN federated.message('not_converged', format('the fit has not converged by'
+		' round %s: start a session with more rounds, or use a ridge penalty', version.round_no)) END;
+END
+$$;
+COMMENT ON FUNCTION federated.convergence_veto(federated.model_versions) IS 'Object if a regression has not converged';
+
+-- One line for each row of the table in docs/reference/decision.md, in its order. Without a version and a cause, only
+-- the rules apply that hold however good a result is.
+CREATE OR REPLACE FUNCTION federated.first_veto(session federated.sessions,
+												version federated.model_versions DEFAULT NULL, cause text DEFAULT NULL)
+RETURNS jsonb
 LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
 DECLARE
 	choice CONSTANT text := federated.users_choice(session);
+	is_forced CONSTANT boolean := choice IS NOT DISTINCT FROM 'always';
+	has_session CONSTANT boolean := session.workload_id IS NOT NULL;
+	is_result CONSTANT boolean := cause IN ('session', 'early_stopping');
+	compares CONSTANT boolean := coalesce(session.config ->> 'make_current', 'unless_worse') = 'unless_worse';
+	fold CONSTANT jsonb := federated.message('fold', 'the model of a fold only serves its cross-validation');
+	validation CONSTANT jsonb := federated.message('validation', 'a validation never changes the current version');
+	never CONSTANT jsonb := federated.message('never', 'make_current is never');
 BEGIN
 	RETURN coalesce(
-		CASE WHEN session.kind <> 'training'
-			 THEN federated.message('validation', 'a validation never changes the current version') END,
-		CASE WHEN session.config ->> 'make_current' = 'never'
-			 THEN federated.message('never', 'make_current is never') END,
-		federated.ownership_veto(session),
-		CASE WHEN choice IS DISTINCT FROM 'always' THEN federated.rollback_veto(session) END,
-		CASE WHEN choice IS NULL THEN federated.experiment_veto(session) END);
+		CASE WHEN version.kind = 'fold' THEN fold END,
+		CASE WHEN session.kind <> 'training' THEN validation END,
+		CASE WHEN session.config ->> 'make_current' = 'never' THEN never END,
+		CASE WHEN has_session THEN federated.ownership_veto(session) END,
+		CASE WHEN has_session AND NOT is_forced THEN federated.rollback_veto(session) END,
+		CASE WHEN has_session AND choice IS NULL THEN federated.experiment_veto(session) END,
+		CASE WHEN is_result THEN federated.superseded_veto(session) END,
+		CASE WHEN is_result AND NOT is_forced THEN federated.convergence_veto(version) END,
+		CASE WHEN cause = 'session' AND compares THEN federated.base_veto(session) END,
+		CASE WHEN cause = 'session' AND compares THEN federated.rival_veto(session) END,
+		CASE WHEN is_result AND compares THEN federated.comparison_veto(session, cause) END,
+		CASE WHEN is_result AND NOT is_forced THEN federated.noise_veto(session, cause) END);
 END
 $$;
-COMMENT ON FUNCTION federated.session_veto(federated.sessions) IS
-	'Return why no result of a session can become current, however good it is, or NULL';
+COMMENT ON FUNCTION federated.first_veto(federated.sessions, federated.model_versions, text) IS
+	'Return the first rule that keeps a version, or any result of a session, from becoming current; NULL if none does';
 
 CREATE OR REPLACE FUNCTION federated.veto_notice(session federated.sessions) RETURNS SETOF jsonb
 LANGUAGE plpgsql STABLE
@@ -124,33 +151,12 @@ BEGIN
 	RETURN QUERY
 	SELECT veto || jsonb_build_object('text', (veto ->> 'text') || ', so its result will not become current'
 		|| CASE veto ->> 'code' WHEN 'experiment' THEN ' unless make_current is given' ELSE '' END)
-	FROM federated.shown_message(federated.session_veto(session)) veto
+	FROM federated.shown_message(federated.first_veto(session)) veto
 	WHERE veto ->> 'code' IN ('experiment', 'rolled_back', 'not_owner');
 END
 $$;
 COMMENT ON FUNCTION federated.veto_notice(federated.sessions) IS
 	'Say in advance that a session''s result will not become current, unless its creator asked for that';
-
-CREATE OR REPLACE FUNCTION federated.quality_objection(version federated.model_versions, cause text,
-													   session federated.sessions) RETURNS jsonb
-LANGUAGE plpgsql STABLE
-SET search_path = pg_catalog, pg_temp
-AS $$
-BEGIN
-	IF NOT version.converged THEN
-		RETURN federated.message('not_converged', format('the fit has not converged by round %s: start a session with'
-			' more rounds, or use a ridge penalty', version.round_no));
-	ELSIF cause = 'session' THEN
-		RETURN coalesce(federated.objection_by_base(session), federated.objection_by_current(session));
-	END IF;
-	-- Early stopping has compared the version with the base on the creator's data, but with no other version.
-	RETURN CASE WHEN federated.guards_current(session) AND NOT federated.continues_current(session)
-				THEN federated.message('not_compared',
-					'early stopping did not compare the result with the current version') END;
-END
-$$;
-COMMENT ON FUNCTION federated.quality_objection(federated.model_versions, text, federated.sessions) IS
-	'Return why a session''s result is provisional, worse than another version or not comparable, or NULL';
 
 CREATE OR REPLACE FUNCTION federated.decide_current(version federated.model_versions, cause text,
 													session federated.sessions) RETURNS jsonb
@@ -158,27 +164,22 @@ LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
 DECLARE
-	is_forced CONSTANT boolean := federated.users_choice(session) IS NOT DISTINCT FROM 'always';
-	objection jsonb;
-	veto jsonb;
+	veto CONSTANT jsonb := federated.first_veto(session, version, cause);
+	decision CONSTANT jsonb := coalesce(veto, CASE
+		WHEN session.id IS NULL THEN federated.message('chosen', 'the workload''s owner chose this version')
+		WHEN federated.users_choice(session) = 'always' THEN federated.message('always', 'make_current is always')
+		ELSE federated.message('accepted', 'the result passed every check that applies to this session') END);
+	caveat jsonb;
 BEGIN
-	IF cause IN ('session', 'early_stopping') THEN
-		objection := federated.quality_objection(version, cause, session);
-		veto := coalesce(
-			federated.session_veto(session),
-			federated.superseded_veto(session),
-			CASE WHEN NOT version.converged AND NOT is_forced THEN objection END,
-			CASE WHEN coalesce(session.config ->> 'make_current', 'unless_worse') = 'unless_worse' THEN objection END);
+	-- A user should learn of a poor result even if an earlier rule or "always" has decided.
+	IF decision ->> 'code' NOT IN ('worse_than_base', 'worse_than_current', 'not_compared')
+		AND session.id IS NOT NULL AND (veto IS NOT NULL OR NOT federated.guards_current(session)) THEN
+		caveat := coalesce(federated.convergence_veto(version),
+						   CASE cause WHEN 'session' THEN federated.base_veto(session) END,
+						   federated.comparison_veto(session, cause));
 	END IF;
-	IF version.kind = 'fold' THEN
-		veto := federated.message('fold', 'the model of a fold only serves its cross-validation');
-	END IF;
-	RETURN coalesce(veto, CASE
-			WHEN session.id IS NULL THEN federated.message('chosen', 'the workload''s owner chose this version')
-			WHEN is_forced THEN federated.message('always', 'make_current is always')
-			ELSE federated.message('accepted', 'the result passed every check that applies to this session') END)
-		|| jsonb_strip_nulls(jsonb_build_object('current', veto IS NULL, 'cause', cause,
-												'caveat', nullif(objection, veto)));
+	RETURN decision || jsonb_strip_nulls(jsonb_build_object('current', veto IS NULL, 'cause', cause,
+															'caveat', nullif(caveat, veto)));
 END
 $$;
 COMMENT ON FUNCTION federated.decide_current(federated.model_versions, text, federated.sessions) IS
@@ -207,6 +208,7 @@ BEGIN
 		INSERT INTO federated.workload_heads VALUES (version.workload_id, version.id, now(), federated.current_actor())
 		ON CONFLICT (workload_id) DO UPDATE
 			SET version_id = excluded.version_id, moved_at = excluded.moved_at, moved_by = excluded.moved_by;
+		PERFORM federated.forget_judgement(version.id), federated.forget_judgement(previous);
 	END IF;
 	RETURN decision;
 END

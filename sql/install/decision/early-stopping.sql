@@ -96,6 +96,7 @@ BEGIN
 	-- The round comes before the current version in the order of locks.
 	PERFORM federated.abandon_round(session.id, 'the session ended');
 	PERFORM federated.lock_head(session.workload_id), federated.hold_version(best.id);
+	PERFORM federated.forget_judgement(session.result_version_id);
 	IF best.id = session.base_version_id THEN
 		decision := federated.withdraw_result(session);
 		reasons := ARRAY[CASE WHEN session.finished_at IS NOT NULL THEN decision - '{current,cause}'::text[] END];

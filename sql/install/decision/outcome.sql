@@ -1,6 +1,7 @@
 -- The outcome in a session's document: the verdict on its result, and the decision about it.
 --
--- The verdict is for display. It rests on the same comparison as the decision, but never affects it.
+-- The verdict gives the direction of a change, however small the sample. People read the judgement (judgement.sql),
+-- which also asks whether the change is more than noise. Neither affects the decision.
 
 CREATE OR REPLACE FUNCTION federated.is_negligible(change numeric, before numeric) RETURNS boolean
 LANGUAGE sql IMMUTABLE
@@ -11,65 +12,102 @@ $$;
 COMMENT ON FUNCTION federated.is_negligible(numeric, numeric) IS
 	'Return whether a change is within 0.1%, or does not show in three significant digits';
 
-CREATE OR REPLACE FUNCTION federated.verdict_on_base(session federated.sessions, result federated.rounds) RETURNS jsonb
+CREATE OR REPLACE FUNCTION federated.verdict_on_base(session federated.sessions) RETURNS jsonb
 LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
 DECLARE
-	c CONSTANT record := federated.base_comparison(session);
+	comparison CONSTANT jsonb := federated.compare_with_base(session);
 	base CONSTANT federated.rounds := federated.base_evaluation(session);
-	change CONSTANT numeric := coalesce(c.median, c.after::numeric - c.before::numeric);
+	result CONSTANT federated.rounds := federated.result_evaluation(session);
+	change CONSTANT numeric := federated.change_of(comparison);
+	sign CONSTANT integer := comparison -> 'sign';
 	-- One Island's report must not set the scale either.
-	scale CONSTANT numeric := CASE WHEN c.median IS NULL THEN c.before::numeric ELSE federated.median(ARRAY(
-		SELECT (r.metrics -> c.metric)::numeric FROM federated.weighted_reports(base.id, 'evaluation') r)) END;
-	verdict CONSTANT text := CASE WHEN federated.is_negligible(change, scale) THEN 'about_the_same'
-								  WHEN c.sign * change > 0 THEN 'better' ELSE 'worse' END;
-	-- If either evaluation lacks some Islands, the two may rest on different data.
-	is_certain CONSTANT boolean := NOT EXISTS (
-		SELECT FROM unnest(ARRAY[base, result]) r
-		WHERE coalesce(cardinality(federated.evaluators(r)), 0)
-			  < (SELECT count(*) FROM federated.participants p WHERE p.session_id = session.id));
+	scale CONSTANT numeric := CASE WHEN NOT comparison ? 'median_change' THEN (comparison -> 'before')::numeric
+		ELSE federated.median(ARRAY(SELECT r.value FROM federated.metric_reports(base.id, comparison ->> 'metric') r))
+	END;
+	evaluators integer;
+	participants bigint;
 BEGIN
 	IF change IS NULL OR base.id = result.id THEN
 		RETURN NULL;
 	END IF;
-	RETURN jsonb_build_object('verdict', verdict, 'against', 'base', 'certain', is_certain, 'metric', c.metric,
-		'goal', CASE c.sign WHEN 1 THEN 'max' ELSE 'min' END, 'before', c.before, 'after', c.after,
-		'median_change', c.median,
-		'words', format('%s %s version %s', CASE WHEN is_certain THEN 'is' ELSE 'appears' END,
-						CASE verdict WHEN 'about_the_same' THEN 'about the same as' ELSE verdict || ' than' END,
-						(federated.get_version(session.base_version_id)).version));
+	evaluators := (SELECT min(coalesce(cardinality(federated.evaluators(r)), 0)) FROM unnest(ARRAY[base, result]) r);
+	participants := (SELECT count(*) FROM federated.participants p WHERE p.session_id = session.id);
+	RETURN jsonb_build_object('against', 'base', 'metric', comparison -> 'metric',
+		'certain', evaluators >= participants, 'evaluators', evaluators, 'participants', participants,
+		'verdict', CASE WHEN federated.is_negligible(change, scale) THEN 'about_the_same'
+						WHEN sign * change > 0 THEN 'better' ELSE 'worse' END,
+		'goal', CASE sign WHEN 1 THEN 'max' ELSE 'min' END, 'median_change', comparison -> 'median_change',
+		'beyond_chance', federated.exceeds_noise(comparison ->> 'metric', scale, scale + change,
+												 (comparison -> 'examples')::numeric),
+		'examples', comparison -> 'examples')
+		|| CASE WHEN comparison -> 'is_secret' = 'true' THEN '{}'
+				ELSE jsonb_build_object('before', comparison -> 'before', 'after', comparison -> 'after') END;
 END
 $$;
-COMMENT ON FUNCTION federated.verdict_on_base(federated.sessions, federated.rounds) IS
+COMMENT ON FUNCTION federated.verdict_on_base(federated.sessions) IS
 	'Judge a session''s result against its base; NULL if one of them was not evaluated';
 
--- Nearly anything beats untrained weights, so a first model must beat a constant prediction by more than chance.
-CREATE OR REPLACE FUNCTION federated.verdict_on_constant(result federated.rounds) RETURNS jsonb
+CREATE OR REPLACE FUNCTION federated.verdict_on_constant(estimate jsonb) RETURNS jsonb
 LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
 DECLARE
-	metrics CONSTANT jsonb := result.evaluation;
-	skill CONSTANT numeric := CASE WHEN metrics ? 'baseline_loss'
-		THEN coalesce(1 - (metrics -> 'loss')::numeric / nullif((metrics -> 'baseline_loss')::numeric, 0), 0)
-		ELSE (metrics -> 'r2')::numeric END;
-	low CONSTANT numeric := (
-		SELECT f #>> '{metrics,skill,low}' FROM federated.round_sums s, federated.figures(s.sums, metrics) f
-		WHERE s.round_id = result.id AND f @> '{"reliable": true}');
+	overall CONSTANT jsonb := estimate -> 'overall';
+	baseline CONSTANT numeric := coalesce(overall ->> 'baseline_loss', estimate #>> '{first_model,baseline_loss}');
+	skill CONSTANT numeric := coalesce((overall #>> '{metrics,skill,value}')::numeric,
+		CASE baseline WHEN 0 THEN 0 ELSE 1 - (overall #>> '{metrics,loss,value}')::numeric / baseline END,
+		(overall #>> '{metrics,r2,value}')::numeric);
+	low CONSTANT numeric := CASE WHEN overall @> '{"reliable": true}' THEN overall #>> '{metrics,skill,low}' END;
+	examples CONSTANT numeric := coalesce(overall ->> 'effective_rows', overall ->> 'rows',
+										  estimate #>> '{comparison,examples}');
 BEGIN
 	IF skill IS NULL THEN
-		RETURN CASE WHEN metrics ? 'majority_accuracy' THEN '{"against": "constant"}' END;
+		RETURN CASE WHEN estimate -> 'first_model' ? 'majority_accuracy'
+					THEN '{"verdict": "not_compared", "against": "constant"}' END;
 	END IF;
 	RETURN jsonb_build_object('against', 'constant', 'certain', skill <= 0.01 OR low > 0 IS TRUE,
 		'verdict', CASE WHEN skill <= 0.01 OR low <= 0 THEN 'no_better' ELSE 'better' END,
-		'words', CASE WHEN skill <= 0.01 THEN 'is no' WHEN low <= 0 THEN 'is not clearly' WHEN low > 0 THEN 'is'
-					  ELSE 'appears' END
-			|| ' better than predicting the ' || CASE WHEN metrics ? 'r2' THEN 'mean' ELSE 'class frequencies' END);
+		'beyond_chance', CASE WHEN overall @> '{"reliable": false}' THEN false WHEN skill <= 0.01 THEN true
+							  ELSE coalesce(low > 0, federated.exceeds_noise('loss', 1, 1 - skill, examples)) END,
+		'examples', examples);
 END
 $$;
-COMMENT ON FUNCTION federated.verdict_on_constant(federated.rounds) IS
-	'Judge an evaluation against a constant prediction; NULL if the model has no such baseline';
+COMMENT ON FUNCTION federated.verdict_on_constant(jsonb) IS
+	'Judge an estimate against a constant prediction; NULL if the model has no such baseline';
+
+-- Nearly anything beats untrained weights, so a first model must beat a constant prediction. That compares means, which
+-- one Island could set, and needs held-out rows, which a regression lacks.
+CREATE OR REPLACE FUNCTION federated.training_evidence(session federated.sessions, evaluation jsonb) RETURNS jsonb
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+DECLARE
+	is_first CONSTANT boolean := (federated.get_version(session.base_version_id)).kind = 'import'
+		AND NOT federated.uses_median(session) AND NOT federated.is_regression(session.workload_id);
+BEGIN
+	RETURN jsonb_build_object('comparison', federated.verdict_on_base(session), 'first_model', CASE WHEN is_first THEN
+		jsonb_build_object('baseline_loss', evaluation -> 'baseline_loss',
+						   'majority_accuracy', evaluation -> 'majority_accuracy') END);
+END
+$$;
+COMMENT ON FUNCTION federated.training_evidence(federated.sessions, jsonb) IS
+	'Return the verdict against the base, and the baselines of a first model, for the estimate of a training session';
+
+CREATE OR REPLACE FUNCTION federated.first_model_verdict(estimates jsonb) RETURNS jsonb
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+DECLARE
+	own CONSTANT jsonb := jsonb_path_query_first(estimates, '$[*] ? (exists(@.first_model))');
+BEGIN
+	RETURN CASE WHEN own IS NOT NULL
+		THEN coalesce(federated.verdict_on_constant(estimates -> 0), federated.verdict_on_constant(own)) END;
+END
+$$;
+COMMENT ON FUNCTION federated.first_model_verdict(jsonb) IS
+	'Judge a first model against a constant prediction, by its best estimate; NULL for any other version';
 
 CREATE OR REPLACE FUNCTION federated.session_verdict(session federated.sessions, version federated.model_versions)
 RETURNS jsonb
@@ -79,35 +117,40 @@ AS $$
 DECLARE
 	result CONSTANT federated.rounds := federated.result_evaluation(session);
 	watched CONSTANT record := federated.watched_metric(session, result);
-	decision CONSTANT jsonb := federated.decision_of(session);
-	verdict jsonb := '{"verdict": "not_compared", "words": "is ready"}';
+	estimates CONSTANT jsonb := federated.evidence_of(version);
+	judgement CONSTANT jsonb := federated.judge(version, estimates);
+	verdict jsonb := '{"verdict": "not_compared"}';
 BEGIN
-	IF session.kind <> 'training' THEN
-		RETURN jsonb_build_object('verdict', 'validation', 'headline', CASE WHEN session.config ? 'validation'
-			THEN format('This is one part of the validation of version %s', session.config #> '{validation,version}')
-			ELSE format('Version %s was evaluated', version.version) END);
-	ELSIF watched.value IS NOT NULL THEN
+	IF watched.value IS NOT NULL THEN
 		verdict := verdict || jsonb_build_object('metric', watched.metric, 'after', watched.value,
 												 'goal', CASE watched.sign WHEN 1 THEN 'max' ELSE 'min' END);
 	END IF;
 	verdict := verdict || coalesce(
-		CASE WHEN NOT version.converged THEN '{"verdict": "not_converged", "words": "has not converged"}'
-			 -- Early stopping has judged on the creator's data, which the Islands' metrics may contradict.
-			 WHEN decision ->> 'code' = 'no_improvement' THEN '{"verdict": "no_better", "against": "held_out",
-				 "words": "is no better than its base on the held-out data"}'
-			 WHEN decision ->> 'cause' = 'early_stopping'
-				 THEN '{"verdict": "better", "against": "held_out", "words": "was the best on the held-out data"}'
-			 -- A constant prediction is compared by means, which one Island could set.
-			 WHEN version.converged IS NULL AND NOT federated.uses_median(session)
-				  AND (federated.get_version(session.base_version_id)).kind = 'import'
-				 THEN federated.verdict_on_constant(result) END,
-		federated.verdict_on_base(session, result), '{}');
-	RETURN (verdict - 'words')
-		|| jsonb_build_object('headline', format('Version %s %s', version.version, verdict ->> 'words'));
+		federated.verdict_without_metrics(version, federated.decision_of(session)),
+		federated.first_model_verdict(estimates),
+		'{"median_change": null}' || federated.own_comparison(estimates), '{}');
+	RETURN (verdict - '{beyond_chance,examples,evaluators,participants}'::text[]) || jsonb_build_object(
+		'judgement', judgement, 'headline', judgement -> 'headline',
+		'validated', federated.validated_estimate(estimates));
 END
 $$;
 COMMENT ON FUNCTION federated.session_verdict(federated.sessions, federated.model_versions) IS
-	'Return the verdict on a session''s result, with its metric and a headline';
+	'Return the verdict on the result of a training session, with its metric, its judgement and any validation';
+
+-- Early stopping has judged on the creator's data, which the Islands' metrics may contradict.
+CREATE OR REPLACE FUNCTION federated.verdict_without_metrics(version federated.model_versions, decision jsonb)
+RETURNS jsonb
+LANGUAGE plpgsql IMMUTABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+BEGIN
+	RETURN CASE WHEN NOT version.converged THEN '{"verdict": "not_converged"}'
+				WHEN decision ->> 'code' = 'no_improvement' THEN '{"verdict": "no_better", "against": "held_out"}'
+				WHEN decision ->> 'cause' = 'early_stopping' THEN '{"verdict": "better", "against": "held_out"}' END;
+END
+$$;
+COMMENT ON FUNCTION federated.verdict_without_metrics(federated.model_versions, jsonb) IS
+	'Return the verdict on a fit that has not converged or on the result of early stopping; otherwise NULL';
 
 CREATE OR REPLACE FUNCTION federated.decision_of(session federated.sessions) RETURNS jsonb
 LANGUAGE plpgsql STABLE
@@ -116,7 +159,7 @@ AS $$
 BEGIN
 	RETURN coalesce(
 		(SELECT o.decision FROM federated.session_outcomes o WHERE o.session_id = session.id),
-		CASE WHEN session.kind <> 'training' THEN federated.session_veto(session)
+		CASE WHEN session.kind <> 'training' THEN federated.first_veto(session)
 			 WHEN session.result_version_id IS NULL THEN federated.message('no_result', 'the session has no result')
 			 ELSE federated.message('unknown', coalesce(federated.shown_reason(session),
 														'the session ended before decisions were recorded')) END
@@ -147,8 +190,13 @@ BEGIN
 		RETURN outcome;
 	END IF;
 	version := federated.get_version(coalesce(session.result_version_id, session.base_version_id));
-	RETURN outcome || federated.session_verdict(session, version) || jsonb_build_object(
-		'validated', CASE session.kind WHEN 'training' THEN federated.validated_estimate(version) END);
+	IF session.kind = 'training' THEN
+		RETURN outcome || federated.session_verdict(session, version);
+	END IF;
+	RETURN outcome || jsonb_build_object('verdict', 'validation', 'validated', NULL, 'headline', CASE
+		WHEN session.config ? 'validation'
+			THEN format('This is one part of the validation of version %s', session.config #> '{validation,version}')
+		ELSE format('Version %s was evaluated', version.version) END);
 END
 $$;
 COMMENT ON FUNCTION federated.session_outcome(federated.sessions) IS

@@ -30,3 +30,11 @@ CREATE TABLE federated.kept_trainers (
 CREATE INDEX ON federated.kept_trainers (workload_id);
 COMMENT ON TABLE federated.kept_trainers IS 'Sites that trained the versions of a deleted session';
 COMMENT ON COLUMN federated.kept_trainers.members IS 'Number of members that trained, if the site is a group';
+
+CREATE TABLE federated.judgements (
+	version_id	bigint PRIMARY KEY REFERENCES federated.model_versions ON DELETE CASCADE,
+	judgement	jsonb,
+	is_shared	boolean NOT NULL
+);
+COMMENT ON TABLE federated.judgements IS 'Cached judgements of published versions. Read federated.versions.judgement';
+COMMENT ON COLUMN federated.judgements.is_shared IS 'Whether some evidence belongs to others than the version''s owner';

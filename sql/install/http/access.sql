@@ -23,7 +23,8 @@ SELECT s.id, s.name, s.status, s.current_round, s.total_rounds, s.workload_id, w
 		  AND r.base_version_id <= coalesce(s.result_version_id, s.current_version_id)
 		ORDER BY r.round_no DESC, r.kind LIMIT 1) AS evaluated_by,
 	   (SELECT count(*) FROM federated.participants p WHERE p.session_id = s.id) AS participant_count,
-	   s.kind, s.reason_code, s.config #>> '{validation,run}' AS validation_run
+	   s.kind, s.reason_code, s.config #>> '{validation,run}' AS validation_run,
+	   federated.read_judgement(s.result_version_id) AS judgement
 FROM federated.sessions s JOIN federated.workloads w ON w.id = s.workload_id
 LEFT JOIN federated.session_details d ON d.session_id = s.id;
 COMMENT ON VIEW federated_api.sessions IS 'Training sessions that the caller may see. evaluated_by is the number of Islands behind evaluation';
@@ -75,7 +76,7 @@ COMMENT ON VIEW federated_api.tensors IS 'Tensors of workloads';
 CREATE OR REPLACE VIEW federated_api.versions WITH (security_invoker = true) AS
 SELECT v.version_id, v.workload_id, v.workload, v.version, v.status, v.current, v.parent_id, v.parameters, v.metrics, v.digest,
 	   v.owner_role AS owner, v.created_at, v.published_at, v.tags, v.session_id, v.round, v.provenance,
-	   v.held_out, v.kind, v.converged
+	   v.held_out, v.kind, v.converged, v.judgement
 FROM federated.versions v;
 COMMENT ON VIEW federated_api.versions IS 'Model versions. New sessions start from the one marked "current"';
 

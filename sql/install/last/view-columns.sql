@@ -56,6 +56,7 @@ BEGIN
 			('{session_list}', 'kind', 'training, evaluation, or the training of a cross-validation: fold or left_out'),
 			('{session_list}', 'reason_code', 'Stable code of reason, or of its last part'),
 			('{session_list}', 'validation_run', 'Cross-validation that the session is a part of'),
+			(NULL, 'judgement', 'Verdict on the published version and its main figure, from its best evidence'),
 			('{versions}', 'kind', 'import, or the kind of its session; unknown if that was deleted before 0.6.0'),
 			('{versions}', 'converged', 'Whether a regression has converged; NULL for other models'),
 			('{session_list}', 'stop_reason', 'Why training stops before total_rounds'),

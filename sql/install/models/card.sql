@@ -54,6 +54,16 @@ $$;
 COMMENT ON FUNCTION federated.markdown_prose(text) IS
 	'Escape sentences for Markdown, but leave decimal points and punctuation readable';
 
+CREATE OR REPLACE FUNCTION federated.card_judgement(judgement jsonb) RETURNS text
+LANGUAGE sql IMMUTABLE STRICT
+SET search_path = pg_catalog, pg_temp
+AS $$
+	SELECT '**' || federated.markdown_prose(judgement ->> 'headline') || '.**' || concat(
+		' ' || federated.markdown_prose((judgement #>> '{figure,text}') || '.'),
+		' ' || federated.markdown_prose(judgement #>> '{caveat,text}'))
+$$;
+COMMENT ON FUNCTION federated.card_judgement(jsonb) IS 'State a judgement in Markdown; NULL if there is none';
+
 CREATE OR REPLACE FUNCTION federated.card_estimate(estimate jsonb) RETURNS text
 LANGUAGE sql IMMUTABLE
 SET search_path = pg_catalog, pg_temp
@@ -74,7 +84,7 @@ AS $$
 			 WHEN federated.is_simulation() THEN 'A model from fed simulate, whose sites all ran on one machine.'
 			 ELSE 'A model trained with federated learning: Islands sent weight updates, never their data.' END || E'\n',
 		(facts ->> 'fit') || E'\n',
-		federated.card_estimate(facts -> 'validated') || E'\n',
+		federated.card_judgement(facts -> 'judgement') || E'\n',
 		'| | |', '|---|---|',
 		format('| Status | %s%s |', facts ->> 'status', CASE
 			WHEN (facts -> 'current')::boolean THEN ', current'
@@ -189,7 +199,8 @@ AS $$
 		FROM jsonb_array_elements(facts -> 'evaluations') WITH ORDINALITY evaluations (e, place))
 	SELECT concat_ws(E'\n\n', '## Evaluation',
 		federated.card_estimate(facts -> 'validated') || ' ' || federated.markdown_prose(facts #>> '{validated,method}')
-			|| ' Quote this estimate, and not the figures below.',
+			|| CASE WHEN facts #> '{validated,kind}' = facts #> '{judgement,evidence}'
+					THEN ' Quote this estimate, and not the figures below.' ELSE '' END,
 		coalesce(CASE WHEN facts ->> 'recipe' = 'regression' THEN 'On the rows of the fit: '
 					  WHEN facts -> 'metrics' ? 'pooled_cases' THEN 'On the Islands'' held-out rows: ' ELSE
 					  format('Means over the Islands, weighted by %s: ', CASE WHEN facts -> 'metrics' ? 'num_examples' THEN 'evaluated examples' ELSE 'samples' END) END

@@ -184,7 +184,7 @@ AS $$
 		'frozen_tensors', (SELECT count(*) FROM federated.tensors t WHERE t.workload_id = w.id AND NOT t.trainable),
 		'recipe', federated.training_of(w, version.version) -> 'recipe', 'base', federated.training_of(w, version.version) -> 'base',
 		'software', version.provenance -> 'software', 'kind', version.kind, 'converged', version.converged,
-		'validated', federated.validated_estimate(version),
+		'validated', federated.validated_estimate(estimates), 'judgement', federated.judge(version, estimates),
 		'lineage', federated.stated_lineage(version), 'descendants', federated.count_descendants(version),
 		'training', federated.stated_training(version), 'metrics', version.metrics,
 		'accuracy_interval', CASE WHEN NOT federated.has_noisy_metrics(version.provenance) THEN federated.accuracy_interval(version.metrics) END,
@@ -192,7 +192,7 @@ AS $$
 		'held_out', version.held_out, 'privacy', (version.provenance -> 'privacy') || federated.record_caveats(version),
 		'secure_aggregation', (SELECT federated.uses_secagg(s.config) FROM federated.sessions s WHERE s.id = (federated.full_version(version)).session_id))
 		|| federated.stated_columns(federated.training_of(w, version.version) -> 'options')
-	FROM federated.workloads w WHERE w.id = version.workload_id
+	FROM federated.workloads w, federated.evidence_of(version) estimates WHERE w.id = version.workload_id
 $$;
 COMMENT ON FUNCTION federated.statement(federated.model_versions) IS 'All facts about a version that the caller may know';
 

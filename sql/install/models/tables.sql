@@ -71,6 +71,7 @@ CREATE INDEX ON federated.model_versions (parent_id) WHERE parent_id IS NOT NULL
 CREATE INDEX ON federated.model_versions (source_id) WHERE source_id IS NOT NULL;
 CREATE INDEX ON federated.model_versions (session_id) WHERE session_id IS NOT NULL;
 CREATE INDEX ON federated.model_versions (workload_id) WHERE kind IS NULL;
+CREATE INDEX ON federated.model_versions (id) WHERE published_at IS NOT NULL;
 -- For the foreign keys: a vector that goes is looked up here.
 CREATE INDEX ON federated.model_versions (vector_id) WHERE vector_id IS NOT NULL;
 CREATE INDEX ON federated.model_versions (frozen_id) WHERE frozen_id IS NOT NULL;

@@ -8,7 +8,8 @@ SELECT s.id, s.name, s.status, s.current_round, s.total_rounds, w.name AS worklo
 	   s.created_at, s.started_at, s.finished_at, s.upper_session, s.upper_island,
 	   coalesce(d.stop_reason, s.stop_reason) AS stop_reason, coalesce(d.best_value, s.best_value) AS best_value,
 	   coalesce(d.last_error, s.last_error) AS last_error,
-	   s.kind, s.reason_code, s.config #>> '{validation,run}' AS validation_run
+	   s.kind, s.reason_code, s.config #>> '{validation,run}' AS validation_run,
+	   federated.read_judgement(s.result_version_id) AS judgement
 FROM federated.sessions s JOIN federated.workloads w ON w.id = s.workload_id
 LEFT JOIN federated.session_details d ON d.session_id = s.id;
 COMMENT ON VIEW federated.session_list IS 'Sessions with their status and progress';
@@ -70,7 +71,8 @@ SELECT v.id AS version_id, w.name AS workload, v.workload_id, v.version, v.statu
 	   v.parent_id, coalesce(v.session_id, d.session_id, CASE WHEN v.round_no IS NOT NULL THEN federated.private_session_of(v.id) END) AS session_id,
 	   v.round_no AS round, v.parameters, coalesce(d.metrics, v.metrics) AS metrics, encode(v.digest, 'hex') AS digest,
 	   coalesce(jsonb_set(v.provenance, '{samples}', d.samples), v.provenance) AS provenance,
-	   v.owner_role, v.created_at, v.published_at, v.held_out, v.kind, v.converged
+	   v.owner_role, v.created_at, v.published_at, v.held_out, v.kind, v.converged,
+	   federated.read_judgement(v.id) AS judgement
 FROM federated.model_versions v
 JOIN federated.workloads w ON w.id = v.workload_id
 LEFT JOIN federated.version_details d ON d.version_id = v.id

@@ -31,7 +31,10 @@ LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
 BEGIN
-	RETURN QUERY SELECT federated.session_idle_keys(session) UNION ALL SELECT federated.goal_notices(session);
+	RETURN QUERY
+	SELECT federated.session_idle_keys(session)
+	UNION ALL SELECT federated.goal_notices(session)
+	UNION ALL SELECT n FROM federated.drowning_notice(session) n WHERE n IS NOT NULL;
 END
 $$;
 COMMENT ON FUNCTION federated.config_notices(federated.sessions) IS
@@ -47,7 +50,8 @@ BEGIN
 		SELECT federated.message('unverified_keys', n, federated.unverified_islands(session))
 		FROM federated.unverified_notice(session) n
 		UNION ALL SELECT federated.record_notices(session) WHERE federated.protects_records(session.config)
-		UNION ALL SELECT federated.uncounted_steps_notice(session);
+		UNION ALL SELECT federated.uncounted_steps_notice(session)
+		UNION ALL SELECT federated.noise_veto_notice(session);
 	END IF;
 	RETURN QUERY
 	SELECT federated.veto_notice(session)

@@ -195,7 +195,15 @@ COMMENT ON FUNCTION federated.noise_of_mean(jsonb, bigint) IS
 CREATE OR REPLACE FUNCTION federated.noise_ratio(config jsonb, participants bigint, parameters bigint) RETURNS float8
 LANGUAGE plpgsql IMMUTABLE
 SET search_path = pg_catalog, pg_temp
-AS $$ BEGIN RETURN federated.noise_of_mean(config, participants) * sqrt(parameters::float8); END $$;
+AS $$
+DECLARE
+	-- In distributed mode the honest Islands must add enough noise by themselves, but all add their share.
+	shares CONSTANT float8 := CASE WHEN federated.is_distributed(config)
+		THEN federated.sample_size(config, participants)::float8 / federated.honest_updates(config) END;
+BEGIN
+	RETURN federated.noise_of_mean(config, participants) * sqrt(parameters * greatest(1, shares));
+END
+$$;
 COMMENT ON FUNCTION federated.noise_ratio(jsonb, bigint, bigint) IS
 	'How many times as long as the longest possible step the noise of a round is';
 
@@ -228,7 +236,7 @@ DECLARE
 	least_there CONSTANT bigint := coalesce(federated.privacy_population(config), (config -> 'min_participants')::bigint);
 	admitted CONSTANT bigint := (SELECT CASE config ->> 'secagg_mode' WHEN 'active' THEN u.islands - coalesce(cardinality(u.without), 0)
 											 ELSE u.islands END FROM federated.secagg_unnamed(session.workload_id) u);
-	parameters CONSTANT bigint := (SELECT v.parameters FROM federated.model_versions v WHERE v.id = session.base_version_id);
+	drowning CONSTANT jsonb := federated.drowning_notice(session);
 	planned federated.spent_privacy;
 	warning text;
 	notice text;
@@ -241,12 +249,11 @@ BEGIN
 		RETURN;
 	END IF;
 	PERFORM federated.check_first_round(session);
-	-- Models still learn at four times: the mean of many rounds averages the noise out.
-	IF federated.noise_ratio(config, least_there, parameters) > 5 THEN
+	IF drowning IS NOT NULL THEN
 		RAISE WARNING USING
 			MESSAGE = 'the noise added in this session can make the model useless',
-			DETAIL = federated.noise_notice(config, least_there, parameters) || '.',
-			HINT = 'Add participants, train fewer parameters (a smaller adapter), or lower dp_sigma. With few sites, use record-level privacy instead: create the workload with --epsilon.';
+			DETAIL = (drowning ->> 'text') || '.',
+			HINT = (drowning ->> 'hint') || '.';
 	END IF;
 	planned := federated.planned_privacy(config, least_there, session.total_rounds);
 	planned.epsilon := least(planned.epsilon, (config -> 'epsilon_budget')::float8);
@@ -259,8 +266,7 @@ BEGIN
 			HINT = 'Raise dp_sigma, run fewer rounds, or set epsilon_budget. Compare the options with SELECT * FROM federated_plan_privacy(...).';
 	END IF;
 	FOREACH notice IN ARRAY array_remove(federated.privacy_notices(config, planned.epsilon) || federated.excess_notice(config, admitted)
-												 || CASE WHEN federated.noise_ratio(config, least_there, parameters) <= 5
-														 THEN federated.noise_notice(config, least_there, parameters) END, NULL)
+		|| CASE WHEN drowning IS NULL THEN (federated.session_noise(session)).description END, NULL)
 	LOOP
 		RAISE NOTICE '%', notice;
 	END LOOP;

@@ -21,6 +21,8 @@ BEGIN
 		WHEN 'count earlier rounds' THEN RETURN federated.count_earlier_rounds(until => clock_timestamp() + interval '200 milliseconds');
 		WHEN 'screen earlier sessions' THEN RETURN federated.screen_earlier_sessions(clock_timestamp() + interval '200 milliseconds');
 		WHEN 'backfill earlier versions' THEN PERFORM federated.backfill_versions();
+		WHEN 'store judgements' THEN
+			RETURN federated.store_judgements(clock_timestamp() + interval '200 milliseconds');
 		WHEN 'delete session' THEN
 			PERFORM federated.delete_session(s) FROM (SELECT * FROM federated.sessions s WHERE s.id = target::uuid FOR UPDATE SKIP LOCKED) s;
 		WHEN 'purge events of session' THEN PERFORM federated.purge_session(target::uuid);
@@ -131,7 +133,7 @@ BEGIN
 	RETURN (SELECT sum(federated.try_chore(chore))
 			FROM unnest(ARRAY['delete expired tokens', 'delete old heartbeats', 'delete old deliveries', 'empty the trash', 'follow renamed roles',
 							  'apply retention', 'drop retired tables', 'erase small updates', 'count earlier rounds',
-							  'screen earlier sessions', 'backfill earlier versions']) chore);
+							  'screen earlier sessions', 'backfill earlier versions', 'store judgements']) chore);
 END
 $$;
 COMMENT ON FUNCTION federated.maintain() IS 'Housekeeping of a database; returns how much is still to be done: page tables that wait to be dropped, and what was due by age';

@@ -110,6 +110,7 @@ BEGIN
 	INSERT INTO federated.session_outcomes VALUES (session_id, to_jsonb(reasons), decision)
 	ON CONFLICT ON CONSTRAINT session_outcomes_pkey
 	DO UPDATE SET reasons = excluded.reasons, decision = excluded.decision;
+	PERFORM federated.forget_judgement(federated.judged_version(s)) FROM federated.sessions s WHERE s.id = session_id;
 	RETURN whole;
 END
 $$;

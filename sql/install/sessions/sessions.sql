@@ -182,8 +182,13 @@ CREATE OR REPLACE FUNCTION federated.announce_session(session federated.sessions
 LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
+DECLARE
+	notice CONSTANT jsonb := (SELECT n FROM federated.noise_veto_notice(session) n);
 BEGIN
 	PERFORM federated.announce_privacy(session);
+	IF notice IS NOT NULL THEN
+		RAISE NOTICE USING MESSAGE = notice ->> 'text', HINT = (notice ->> 'hint') || '.';
+	END IF;
 	PERFORM federated.announce_idle_keys(session);
 	PERFORM federated.announce_unverified(session);
 	PERFORM federated.announce_excluded_devices(session);

@@ -107,12 +107,12 @@ $$;
 COMMENT ON FUNCTION federated.with_reliability(jsonb, bigint[]) IS
 	'Judge figures without sums by the counts that are known otherwise. Without any, the key stays absent';
 
-CREATE OR REPLACE FUNCTION federated.estimate(kind text, rounds bigint[]) RETURNS jsonb
+CREATE OR REPLACE FUNCTION federated.estimate(kind text, rounds bigint[], with_sites boolean) RETURNS jsonb
 LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
 DECLARE
-	sites CONSTANT jsonb := federated.site_results(rounds);
+	sites CONSTANT jsonb := CASE WHEN with_sites THEN federated.site_results(rounds) ELSE '[]' END;
 	sums jsonb;
 	overall jsonb;
 	at timestamptz;
@@ -139,13 +139,14 @@ BEGIN
 					 AND NOT EXISTS (SELECT FROM federated.tasks t WHERE t.round_id = r.id AND t.island_id = p.island_id AND t.state = 'done')));
 END
 $$;
-COMMENT ON FUNCTION federated.estimate(text, bigint[]) IS 'Combine the evaluations of some rounds into one estimate';
+COMMENT ON FUNCTION federated.estimate(text, bigint[], boolean) IS
+	'Combine the evaluations of some rounds into one estimate. The results by site take most of the time';
 
 CREATE OR REPLACE FUNCTION federated.run_estimate(parts federated.sessions[]) RETURNS jsonb
 LANGUAGE sql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
-	SELECT federated.estimate(federated.validation_kind(parts[1]), rounds)
+	SELECT federated.estimate(federated.validation_kind(parts[1]), rounds, true)
 		|| ((parts[1].config -> 'validation') - '{fold,left_out}'::text[])
 		|| (SELECT jsonb_build_object('rounds', p.total_rounds,
 									  'start', (federated.get_version(p.base_version_id)).version)
@@ -155,21 +156,23 @@ $$;
 COMMENT ON FUNCTION federated.run_estimate(federated.sessions[]) IS
 	'Return the estimate of a cross-validation, or NULL if it is unfinished';
 
-CREATE OR REPLACE FUNCTION federated.direct_estimate(session federated.sessions) RETURNS jsonb
+CREATE OR REPLACE FUNCTION federated.direct_estimate(session federated.sessions, with_sites boolean) RETURNS jsonb
 LANGUAGE sql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
 	SELECT federated.estimate(CASE WHEN session.kind <> 'evaluation' THEN 'held_out' WHEN p.is_external THEN 'external'
-								   ELSE 'evaluation' END, ARRAY[r.id])
+								   ELSE 'evaluation' END, ARRAY[r.id], with_sites)
 		|| jsonb_build_object('session_id', session.id, 'noisy', federated.protects_records(session.config),
 			'apparent', nullif(federated.is_regression(session.workload_id) AND NOT p.is_external, false),
 			'selected', session.config ->> 'publish' = 'best' OR session.config ?| '{target,patience}')
+		-- This is kept with the estimate, so that the version's judgement outlives the session.
+		|| CASE session.kind WHEN 'training' THEN federated.training_evidence(session, r.evaluation) ELSE '{}' END
 	FROM federated.result_evaluation(session) r,
 		 (SELECT bool_and(p.is_external IS TRUE) FROM federated.participants p
 		  WHERE p.session_id = session.id) p (is_external)
 	WHERE r.evaluation <> '{}'
 $$;
-COMMENT ON FUNCTION federated.direct_estimate(federated.sessions) IS
+COMMENT ON FUNCTION federated.direct_estimate(federated.sessions, boolean) IS
 	'Return the evaluation that a session published its result with, or that of a session of zero rounds';
 
 CREATE OR REPLACE FUNCTION federated.estimated_version(session federated.sessions) RETURNS bigint
@@ -201,9 +204,10 @@ LANGUAGE plpgsql VOLATILE
 SET search_path = pg_catalog, pg_temp
 AS $$
 BEGIN
+	PERFORM federated.forget_judgement(federated.judged_version(session));
 	INSERT INTO federated.kept_estimates
 	SELECT session.workload_id, e.version, e.source, e.owner, federated.without_sites(e.estimate)
-	FROM (SELECT v.version, session.id::text, session.owner_role, federated.direct_estimate(session)
+	FROM (SELECT v.version, session.id::text, session.owner_role, federated.direct_estimate(session, false)
 		  FROM federated.model_versions v WHERE v.id = federated.estimated_version(session)
 			-- The evaluation at a left-out site is a figure by site.
 			AND NOT (session.kind = 'evaluation' AND session.config ? 'validation')
@@ -221,15 +225,15 @@ $$;
 COMMENT ON FUNCTION federated.keep_estimate(federated.sessions) IS
 	'Keep the pooled figures of a session that is about to be deleted, and those of its cross-validation';
 
-CREATE OR REPLACE FUNCTION federated.estimates_of(version federated.model_versions, only_validated boolean)
+CREATE OR REPLACE FUNCTION federated.estimates_of(version federated.model_versions, with_sites boolean)
 RETURNS SETOF jsonb
 LANGUAGE sql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
 	WITH live (source, estimate) AS MATERIALIZED (
-		SELECT s.id::text, federated.direct_estimate(s) FROM federated.sessions s
+		SELECT s.id::text, federated.direct_estimate(s, with_sites) FROM federated.sessions s
 		WHERE version.id IN (s.base_version_id, s.result_version_id) AND federated.estimated_version(s) = version.id
-		  AND (s.kind = 'evaluation' OR NOT only_validated) AND federated.sees_session(s.id)
+		  AND federated.sees_session(s.id)
 		UNION ALL
 		SELECT r.key, federated.run_estimate(r.parts) FROM federated.validation_runs(version.workload_id) r
 		WHERE r.version = estimates_of.version.version
@@ -244,7 +248,7 @@ AS $$
 			THEN kept.estimate - 'deleted'
 				 || jsonb_build_object('sites', live.estimate -> 'sites', 'overall', live.estimate -> 'overall')
 		ELSE coalesce(kept.estimate, live.estimate) END) e
-	WHERE e IS NOT NULL AND NOT (only_validated AND (e ? 'changed' OR e ->> 'kind' IN ('evaluation', 'held_out')))
+	WHERE e IS NOT NULL
 	ORDER BY e ? 'changed', array_position('{true,NULL,false}', (e #> '{overall,reliable}')::boolean),
 			 -- Where the events are unknown, few rows must mean few events.
 			 e @@ '!exists($.overall.reliable) && $.overall.rows < 100 && exists($.overall.metrics.keyvalue()
@@ -255,17 +259,36 @@ $$;
 COMMENT ON FUNCTION federated.estimates_of(federated.model_versions, boolean) IS
 	'List the estimates of a version that the caller may read. The first is the one to quote';
 
-CREATE OR REPLACE FUNCTION federated.validated_estimate(version federated.model_versions) RETURNS jsonb
+CREATE OR REPLACE FUNCTION federated.evidence_of(version federated.model_versions, with_sites boolean DEFAULT false)
+RETURNS jsonb
 LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
 BEGIN
-	RETURN (SELECT (federated.estimate_words(e) - 'notes') || jsonb_build_object('kind', e -> 'kind')
-			FROM federated.estimates_of(version, true) e WHERE federated.caller_island() IS NULL LIMIT 1);
+	RETURN to_jsonb(ARRAY(SELECT e || federated.estimate_words(e) FROM federated.estimates_of(version, with_sites) e
+						  WHERE federated.caller_island() IS NULL));
 END
 $$;
-COMMENT ON FUNCTION federated.validated_estimate(federated.model_versions) IS
-	'Return the estimate to quote in words, if it comes from cross-validation or external validation';
+COMMENT ON FUNCTION federated.evidence_of(federated.model_versions, boolean) IS
+	'Return the estimates of a version with their words, the best first; none to an Island';
+
+CREATE OR REPLACE FUNCTION federated.is_validation(estimate jsonb) RETURNS boolean
+LANGUAGE sql IMMUTABLE
+RETURN estimate ->> 'kind' NOT IN ('evaluation', 'held_out') AND NOT estimate ? 'changed';
+COMMENT ON FUNCTION federated.is_validation(jsonb) IS
+	'Return whether an estimate comes from external validation, or from cross-validation of the version''s training';
+
+CREATE OR REPLACE FUNCTION federated.validated_estimate(estimates jsonb) RETURNS jsonb
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+BEGIN
+	RETURN (SELECT jsonb_build_object('kind', e -> 'kind', 'title', e -> 'title', 'method', e -> 'method',
+									  'summary', e -> 'summary')
+			FROM jsonb_array_elements(estimates) e WHERE federated.is_validation(e) LIMIT 1);
+END
+$$;
+COMMENT ON FUNCTION federated.validated_estimate(jsonb) IS 'Return the best validation among estimates, in words';
 
 CREATE OR REPLACE FUNCTION @extschema@.federated_validation(version_id bigint) RETURNS jsonb
 LANGUAGE plpgsql STABLE SECURITY DEFINER
@@ -273,6 +296,7 @@ SET search_path = pg_catalog, pg_temp
 AS $$
 DECLARE
 	subject CONSTANT federated.model_versions := federated.known_version(version_id);
+	estimates CONSTANT jsonb := federated.evidence_of(subject, with_sites => true);
 BEGIN
 	IF federated.caller_island() IS NOT NULL THEN
 		RAISE EXCEPTION USING
@@ -284,10 +308,11 @@ BEGIN
 			SELECT run || '{"estimate": null}'
 			FROM federated.validation_runs(subject.workload_id) r, federated.run_document(r.parts) run
 			WHERE r.version = subject.version AND run ->> 'status' <> 'completed'),
+		'judgement', federated.judge(subject, estimates),
 		'estimates', ARRAY(
-			SELECT e || federated.estimate_words(e)
+			SELECT (e - '{comparison,first_model}'::text[])
 				|| jsonb_build_object('table', federated.estimate_table(e), 'plots', federated.estimate_plots(e))
-			FROM federated.estimates_of(subject, false) e));
+			FROM jsonb_array_elements(estimates) e));
 END
 $$;
 COMMENT ON FUNCTION @extschema@.federated_validation(bigint) IS

@@ -21,6 +21,16 @@ $$;
 COMMENT ON FUNCTION federated.html_table(jsonb, text) IS
 	'Write rows of text as a table. The first row is the header, and rows with a null are left out';
 
+CREATE OR REPLACE FUNCTION federated.report_judgement(judgement jsonb) RETURNS text
+LANGUAGE sql STABLE STRICT
+SET search_path = pg_catalog, pg_temp
+AS $$
+	SELECT '<section>' || federated.html(judgement ->> 'headline', 'h2') || concat(
+		federated.html((judgement #>> '{figure,text}') || '.', 'p'), federated.html(judgement #>> '{caveat,text}', 'p'),
+		'</section>')
+$$;
+COMMENT ON FUNCTION federated.report_judgement(jsonb) IS 'Write the verdict, its figure and its caveat';
+
 CREATE OR REPLACE FUNCTION federated.report_advice(estimates jsonb, is_lost boolean) RETURNS text
 LANGUAGE sql STABLE
 SET search_path = pg_catalog, pg_temp
@@ -31,7 +41,6 @@ AS $$
 			CASE WHEN is_lost THEN '<p>Unknown: the sessions of this version were deleted with their estimates.</p>'
 				 ELSE '<p>None: no evaluation of this version is available to you.</p>' END),
 		federated.html(best ->> 'method', 'p'),
-		CASE WHEN best @@ '$.overall.metrics.skill.low <= 0' THEN federated.html(best #>> '{notes,0}', 'p') END,
 		CASE WHEN best @@ '($.kind == "held_out" || $.kind == "evaluation")'
 			 THEN CASE WHEN is_lost THEN '<p>Any earlier validation of this version was deleted with its sessions.'
 				  WHEN estimates @? '$[*] ? (@.kind != "held_out" && @.kind != "evaluation" && !exists(@.changed))'
@@ -175,7 +184,8 @@ LANGUAGE plpgsql STABLE SECURITY DEFINER
 SET search_path = pg_catalog, pg_temp
 AS $$
 DECLARE
-	estimates CONSTANT jsonb := @extschema@.federated_validation(version_id) -> 'estimates';
+	validation CONSTANT jsonb := @extschema@.federated_validation(version_id);
+	estimates CONSTANT jsonb := validation -> 'estimates';
 	version CONSTANT federated.model_versions := federated.known_version(version_id);
 	workload CONSTANT federated.workloads := (SELECT w FROM federated.workloads w WHERE w.id = version.workload_id);
 	facts CONSTANT jsonb := federated.statement(version);
@@ -195,7 +205,7 @@ th, td { border-bottom: 1px solid #ccc; padding: .3em .5em; text-align: left; ve
 ul { list-style: none; padding: 0; font-size: .85em } small, ul { color: #555 }
 @page { margin: 15mm } @media print { body { font-size: 8.5pt; margin: 0; padding: 0 } } @media screen { section { overflow-x: auto } }
 </style>$head$, federated.html(title, 'title'), '</head><body>', federated.html(title, 'h1'),
-		federated.report_fit(federated.fit_summary(version)),
+		federated.report_judgement(validation -> 'judgement'), federated.report_fit(federated.fit_summary(version)),
 		federated.report_advice(estimates, version.parent_id IS NOT NULL
 			AND federated.has_unknown_trainers(ARRAY[(federated.full_version(version)).session_id])),
 		(SELECT string_agg(federated.report_estimate(e), E'\n') FROM jsonb_array_elements(estimates) e),

@@ -182,8 +182,12 @@ SET search_path = pg_catalog, pg_temp
 AS $$
 BEGIN
 	PERFORM federated.get_workload(workload_id);
-	RETURN to_jsonb(ARRAY(SELECT federated.run_document(r.parts) FROM federated.validation_runs(workload_id) r
-						  WHERE federated.caller_island() IS NULL));
+	RETURN to_jsonb(ARRAY(
+		SELECT run || jsonb_build_object('judgement', CASE WHEN run ->> 'status' = 'completed' THEN (
+			SELECT federated.read_judgement(v.id) FROM federated.model_versions v
+			WHERE v.workload_id = federated_validations.workload_id AND v.version = r.version) END)
+		FROM federated.validation_runs(workload_id) r, federated.run_document(r.parts) run
+		WHERE federated.caller_island() IS NULL));
 END
 $$;
 COMMENT ON FUNCTION @extschema@.federated_validations(bigint) IS

@@ -49,7 +49,8 @@ FROM extension e, unnest(e.extconfig, e.extcondition) c (relation, condition)
 -- Rows that the script stores. Secrets, processes and homes differ between databases.
 UNION ALL
 SELECT r.name, 'row ' || row_number() OVER (PARTITION BY r.name ORDER BY stored.row), stored.row
-FROM extension e JOIN relation r ON r.relkind = 'r' AND NOT r.oid = ANY (e.extconfig) AND r.relname NOT IN ('token_secrets', 'worker_runs', 'homes'),
+FROM extension e JOIN relation r ON r.relkind = 'r' AND NOT r.oid = ANY (e.extconfig)
+	AND r.relname NOT IN ('token_secrets', 'worker_runs', 'homes', 'judgements'),
 	 unnest(xpath('//stored/text()', query_to_xml(format('SELECT to_jsonb(t) AS stored FROM %s t', r.oid::regclass), false, false, ''))::text[]) stored (row)
 
 -- Functions with all their attributes, aggregates, casts, types

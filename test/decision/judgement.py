@@ -1,0 +1,64 @@
+"""These checks hold for the box that shows a result: its parts agree with each other and with the model."""
+
+import re
+
+HEADLINES = {
+    "better": r"(is|appears) better than",
+    "worse": r"(is|appears) worse than",
+    "about_the_same": r"about the same",
+    "inconclusive": r"not clearly",
+    "no_better": r"no better",
+    "selected": r"was the best",
+    "not_converged": r"not converged",
+    "not_evaluated": r"not evaluated",
+    "not_compared": r"is ready|was validated",
+}
+# With the driver's many rows, a smaller change of the loss is noise, and a larger one is not.
+NOISE, SIGNAL = 3, 20
+
+
+def check_judgement(outcome, session, model):
+    """Check the judgement of a session's result, and return its code."""
+    judgement = outcome["judgement"]
+    try:
+        check_words(outcome, judgement)
+        check_caveat(outcome, judgement, session, model)
+        if judgement.get("against") == "base":
+            check_change(judgement, session, model)
+    except AssertionError as error:
+        raise AssertionError(f"{error} {judgement}") from None
+    return judgement["code"]
+
+
+def check_words(outcome, judgement):
+    code, figure = judgement["code"], judgement.get("figure", {})
+    matches = [name for name, pattern in HEADLINES.items() if re.search(pattern, judgement["headline"])]
+    assert matches == [code] and outcome["headline"] == judgement["headline"], "The headline denies the code."
+    others = figure.get("text", "") + judgement.get("caveat", {}).get("text", "")
+    assert not re.search("better|worse|the same as", others), "The box has a second verdict."
+    assert code != "not_evaluated" or not figure, "A version that was not evaluated has a figure."
+    if code in ("better", "worse"):
+        assert outcome["verdict"] == code, "The judgement denies the verdict."
+        assert not re.search({"better": "rose|stayed", "worse": "fell|stayed"}[code], figure["text"]), "Wrong figure."
+    assert judgement["tone"] != "good" or code == "better", "Only a gain is good."
+    assert judgement["tone"] == "warn" or code not in ("worse", "no_better", "not_converged"), "A loss must warn."
+
+
+def check_caveat(outcome, judgement, session, model):
+    is_refused = judgement.get("caveat", {}).get("code") == outcome["code"]
+    if session.result is model.current:
+        assert not is_refused, "The caveat denies that the version is current."
+    elif not outcome["became_current"] and not session.result.was_current:
+        assert is_refused, "The caveat omits that the version did not become current."
+
+
+def check_change(judgement, session, model):
+    change = model.reported_loss(session) - session.base.loss
+    direction = "better" if change < 0 else "worse"
+    if session.plan.has_few_rows or model.is_private:
+        allowed = ["inconclusive"]
+    elif abs(change) <= NOISE:
+        allowed = ["about_the_same", "inconclusive"] if change else ["about_the_same"]
+    else:
+        allowed = [direction] if abs(change) >= SIGNAL else [direction, "about_the_same", "inconclusive"]
+    assert judgement["code"] in allowed, f"A change of {change} must be one of {allowed}."
