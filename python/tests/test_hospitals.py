@@ -131,7 +131,7 @@ def test_four_hospitals_with_epsilon_3_and_secure_aggregation(cluster, url, tmp_
         for host_id, folder in folders.items():
             monkeypatch.setenv("XDG_DATA_HOME", str(folder))
             here("keys", host_id, "--words", here("keys", host_id).splitlines()[1])
-        start = [_program.path(), *command_in(page, "session start"), *connection]
+        start = [_program.path(), *command_in(page, f"session start --workload {name}"), *connection]
         started = subprocess.run(start, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True).stdout
         assert "0 of the workload's 3 will be left" in started and "Record-level (epsilon = 3," in started, started
         run = admin.run(next(row["id"] for row in admin.runs() if row["workload"] == name))
