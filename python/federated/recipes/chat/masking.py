@@ -10,7 +10,7 @@ import re
 from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Iterator
 from random import Random
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from ..._data.identifiers import KINDS, Detector, Known, plain, shaped_like, surrogate
 from ..._data.lists import parsed
@@ -18,9 +18,6 @@ from ..._data.markup import without_markup
 from ..._data.sheet import WARNING
 from .mask import REASONING_FIELDS, Tokens
 from .messages import Message
-
-if TYPE_CHECKING:
-    from .redaction import Redaction
 
 # The fields of a message whose text a chat template can show.
 FIELDS = ("content", "name", "tools", "tool_calls", *REASONING_FIELDS)
@@ -39,8 +36,8 @@ class MaskedTalk(list[Message]):
     replacements: set[str]
     # A conversation that is drawn for one step is not worth a place in the recipe's cache.
     tokens: list[Tokens] | None = None
-    # The rule of rare phrases, with the counts of the Island that has this conversation.
-    redaction: Redaction | None = None
+    # The Redaction that has the counts of this conversation's Island. Its module builds on this one.
+    redaction: Any = None
 
 
 def rewritten(value: Any, change: Callable[[str, str], str], key: str = "") -> Any:
