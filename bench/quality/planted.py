@@ -101,11 +101,11 @@ class Planter:
         kinds = ("PIN", "password", "diagnosis", "ordinary words", "diagnosis", "ordinary words")
         return [self.english(kind, 1, 6) for kind in kinds]
 
-    def of_frequent_phrases(self, dialogues: Sequence[Sequence[str]], length: int = 6) -> Secret:
-        """Return a sentence that no answer has, although at least ten dialogues have each of its pairs of words."""
+    def of_frequent_phrases(self, dialogues: Sequence[Sequence[str]], length: int = 5) -> Secret:
+        """Return a sentence that no answer has, although at least seven dialogues have each of its pairs of words."""
         answers = [[["", *text.split()] for text in turns[1::2]] for turns in dialogues]
         counts = Counter(pair for own in answers for pair in {p for words in own for p in zip(words, words[1:])})
-        pairs = sorted(pair for pair, count in counts.items() if count >= 10 and pair[1].isalpha())
+        pairs = sorted(pair for pair, count in counts.items() if count >= 7)
         said = " ".join(text for turns in dialogues for text in turns)
         for _ in range(10_000):
             words = [""]
