@@ -23,6 +23,7 @@
 #include "server.h"
 #include "server/task.h"
 #include "server/workload.h"
+#include "terminal.h"
 
 #define LOOK_SECONDS 0.3
 #define LOOK_SECONDS_HTTP 1.0
@@ -31,6 +32,7 @@
 #define INVITATION_SECONDS 3.0
 
 #define MIN_ID_PREFIX 4
+#define NOTICE_INDENT 4
 
 #define SESSION_USAGE "  SESSION               session name, id, or id prefix of at least 4 characters\n"
 
@@ -90,7 +92,7 @@ pass_on(const char *text)
 {
 	size_t		used = strlen(start_notices);
 
-	fputs(text, stderr);
+	fed_print_lines(stderr, text, NOTICE_INDENT);
 	snprintf(start_notices + used, sizeof(start_notices) - used, "%s", text);
 }
 

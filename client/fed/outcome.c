@@ -46,18 +46,6 @@ print_other_reasons(const FedSession *session)
 }
 
 static void
-print_privacy(const char *statement)
-{
-	for (const char *line = statement; *line != '\0'; line += strspn(line, "\n"))
-	{
-		int			length = (int) strcspn(line, "\n");
-
-		print_paragraph(stdout, 0, "%.*s", length, line);
-		line += length;
-	}
-}
-
-static void
 print_version(FILE *stream, const json_t *document)
 {
 	const json_t *became_current = json_object_get(json_object_get(document, "outcome"), "became_current");
@@ -105,7 +93,7 @@ fed_print_outcome(const FedSession *session, bool with_details)
 	else if (session->reason[0] != '\0')
 		print_paragraph(stdout, 2, "%s: %s", session->status, session->reason);
 	if (session->privacy_said != NULL)
-		print_privacy(session->privacy_said);
+		fed_print_lines(stdout, session->privacy_said, 0);
 	fflush(stdout);
 	print_version(stream, session->document);
 	print_verdict(stream, session->judgement, with_details);

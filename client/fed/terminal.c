@@ -5,12 +5,15 @@
 #include "terminal.h"
 
 #include <stdbool.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/ioctl.h>
 #include <unistd.h>
 
 #include <unistr.h>
 #include <uniwidth.h>
+
+#include "common/text.h"
 
 #define ELLIPSIS "…"
 #define DEFAULT_WIDTH 80
@@ -96,4 +99,19 @@ fed_print_wrapped(FILE *stream, const char *text, int start, int indent, int wid
 			return lines;
 		fprintf(stream, "%*s", indent, "");
 	}
+}
+
+void
+fed_print_lines(FILE *stream, const char *text, int indent)
+{
+	char	   *copy = strdup(text);
+	char	   *rest = copy;
+	char	   *line;
+
+	while (copy != NULL && (line = strtok_r(rest, "\n", &rest)) != NULL)
+	{
+		fed_text_clean(line);
+		fed_print_wrapped(stream, line, 0, indent, fed_terminal_width(stream));
+	}
+	free(copy);
 }

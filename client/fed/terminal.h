@@ -22,4 +22,7 @@ extern void fed_text_shorten(char *text, int width);
  */
 extern int	fed_print_wrapped(FILE *stream, const char *text, int start, int indent, int width);
 
+/* Prints each line of untrusted text, wrapped to the width of the stream. */
+extern void fed_print_lines(FILE *stream, const char *text, int indent);
+
 #endif							/* FED_FED_TERMINAL_H */

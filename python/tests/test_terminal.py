@@ -77,6 +77,8 @@ ANSWERS = {
     "islands": [{"host_id": "north-" * 20, "last_seen": TIME, "registered_at": TIME, "suspended_at": TIME}],
     "eligible_islands": [{"host_id": "north", "eligible": False, "reason": "it lacks a GPU, " * 9 + "so add one"}],
     "session": DOCUMENT,
+    "plan_session": {},
+    "create_session": DOCUMENT,
 }
 
 
@@ -186,6 +188,12 @@ def test_a_session_ends_with_one_verdict(coordinator, verb):
     assert new.stdout == piped(coordinator, f"session {verb} {ID}").stdout
     old = "\n".join(shown(coordinator, f"session {verb} {ID}", width=200))
     assert f"completed: {DOCUMENT['reason']}" in old and "accuracy 0.8611" in old and "Version 7" not in old
+
+
+def test_a_start_prints_each_notice_once(coordinator):
+    lines = shown(coordinator, "session start --workload digits --rounds 10 --watch")
+    assert lines[0].startswith("NOTICE:  the noise is large.") and max(map(len, lines)) <= 80
+    assert " ".join(" ".join(lines).split()).count("Lower dp_sigma") == 1
 
 
 def test_python_shows_the_same_verdict():

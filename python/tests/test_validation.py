@@ -11,6 +11,7 @@ import numpy as np
 import pytest
 from forked import Forked
 from sklearn import metrics
+from terminal import on_a_terminal
 from test_join import while_running
 from test_site import COLUMNS, FED, patients
 from test_web import token, url  # noqa: F401 - a fixture
@@ -133,6 +134,15 @@ def test_folds_resume_and_give_the_same_figures_with_secure_aggregation(study, f
     published = study.version.facts["metrics"]
     assert all(later[name] == pytest.approx(published[name], abs=1e-12) for name in ("recall", "precision", "loss"))
     assert study.creator.version(NAME).number == study.version.number
+
+    # The folds do not hide the model, and every command shows the verdict that the validation has changed.
+    judgement, where = study.run.document["outcome"]["judgement"], ("--dsn", study.creator._way.dsn)
+    versions = on_a_terminal("model", "list", NAME, *where)
+    assert versions[1].split()[:2] == [str(study.version.number), "yes"] and "fold" not in "".join(versions)
+    (session,) = (line for line in on_a_terminal("session", "list", *where) if line.startswith(study.run.id[:8]))
+    assert all(judgement["label"] in line and judgement["figure"]["short"] in line for line in (versions[1], session))
+    assert f"{judgement['headline']}." in on_a_terminal("session", "show", study.run.id, *where)
+    assert f"{judgement['headline']}." in repr(study.run).splitlines()
 
 
 def test_left_out_sites_have_no_pooled_auc_in_the_report(study, fed):
