@@ -164,7 +164,7 @@ ROLLBACK;
 
 -- The card, the statement and the outcome lead with the best validated estimate. Changed training is none
 CREATE FUNCTION test.leads(session uuid) RETURNS text LANGUAGE sql AS $$
-	SELECT concat_ws(' | ', substring(test.read('model_card') FROM '[*][*].*?[*][*]'),
+	SELECT concat_ws(' | ', substring(test.read('model_card') FROM '[*][*][^\n]*'),
 		test.read('statement')::jsonb #>> '{validated,kind}',
 		test.run_as('regress_creator', format('SELECT federated_session(%L) #> ''{outcome,validated,kind}''', session)))
 $$;
@@ -172,6 +172,12 @@ SELECT test.validate(a) > '', test.work(), test.leads(:'joint')
 FROM unnest(ARRAY[:'folds' || ', 2', :'folds', :'sites', :'external']) a;
 SELECT test.estimates();
 SELECT (federated.current_version(:w)).version;
+
+-- A plot does not spread out sites that its table cannot tell apart
+SELECT array_agg(tick[1]) FROM regexp_matches(federated.forest_plot('{
+	"sites": [{"host_id": "a", "rows": 1, "metrics": {"auc": {"value": 0.97221, "low": 0.97220, "high": 0.97222}}}],
+	"overall": {"rows": 2, "metrics": {"auc": {"value": 0.97224, "low": 0.97223, "high": 0.97225}}}}', 'auc'),
+	'>([0-9.]+)<', 'g') tick;
 
 -- Deletion and retention keep pooled figures and sites for the same readers, and no figure or name of a member
 CREATE VIEW test.readers AS

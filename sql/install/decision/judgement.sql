@@ -49,7 +49,8 @@ END
 $$;
 COMMENT ON FUNCTION federated.judged_code(jsonb) IS 'Return a verdict, or "inconclusive" if it could be noise';
 
--- A validation has no figure for the base, so it is judged against a constant prediction.
+-- A validation has no figure for the base, so it is judged against a constant prediction, or else only stated.
+-- Lesser evidence never speaks for it, but a clear loss against the base must not be hidden.
 CREATE OR REPLACE FUNCTION federated.best_verdict(version federated.model_versions, estimates jsonb, decision jsonb)
 RETURNS jsonb
 LANGUAGE plpgsql STABLE
@@ -64,8 +65,8 @@ BEGIN
 		CASE WHEN federated.is_validation(best) AND version.converged IS NOT FALSE THEN on_constant END,
 		federated.verdict_without_metrics(version, decision),
 		CASE WHEN federated.judged_code(on_base) = 'worse' THEN on_base END,
-		CASE version.kind WHEN 'import' THEN on_constant ELSE federated.first_model_verdict(estimates) END,
-		on_base,
+		CASE WHEN federated.is_validation(best) THEN NULL WHEN version.kind = 'import' THEN on_constant
+			 ELSE coalesce(federated.first_model_verdict(estimates), on_base) END,
 		jsonb_build_object('verdict', CASE WHEN best IS NULL THEN 'not_evaluated' ELSE 'not_compared' END));
 END
 $$;

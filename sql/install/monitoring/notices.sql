@@ -31,10 +31,7 @@ LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
 BEGIN
-	RETURN QUERY
-	SELECT federated.session_idle_keys(session)
-	UNION ALL SELECT federated.goal_notices(session)
-	UNION ALL SELECT n FROM federated.drowning_notice(session) n WHERE n IS NOT NULL;
+	RETURN QUERY SELECT federated.session_idle_keys(session) UNION ALL SELECT federated.goal_notices(session);
 END
 $$;
 COMMENT ON FUNCTION federated.config_notices(federated.sessions) IS
@@ -112,6 +109,8 @@ BEGIN
 		  SELECT federated.unevaluated_result(session) WHERE session.status = 'completed'
 		  UNION ALL
 		  SELECT federated.update_notices(session) WHERE federated.caller_island() IS NULL
+		  UNION ALL
+		  SELECT federated.drowning_notice(session)
 		  UNION ALL
 		  SELECT federated.message('parent_awaited', 'the region is waiting for the parent coordinator''s next round')
 		  WHERE session.status = 'training' AND (federated.open_round_of(session.id)).id IS NULL

@@ -207,7 +207,8 @@ BEGIN
 	PERFORM federated.require_argument('base_workload_id', base_workload_id);
 	workload := federated.get_workload(base_workload_id);
 	planned := federated.planned_session(workload, total_rounds, config);
-	notices := ARRAY(SELECT federated.start_notices(planned) UNION ALL SELECT federated.config_notices(planned));
+	notices := ARRAY(SELECT federated.start_notices(planned) UNION ALL SELECT federated.config_notices(planned)
+					 UNION ALL SELECT n FROM federated.drowning_notice(planned) n WHERE n IS NOT NULL);
 
 	ready := federated.ready_islands(planned);
 	participants := greatest(least(cardinality(ready), federated.most_participants(planned.config)),

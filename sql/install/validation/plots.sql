@@ -64,7 +64,9 @@ AS $$
 	), axis AS (
 		SELECT first, ceil(r.high / step) * step - first AS span
 		FROM (SELECT min(low), max(high) FROM lines HAVING count(*) BETWEEN 2 AND 18) r (low, high),
-			 power(10, greatest(-12, floor(log(r.high - r.low)))) step, numeric_mul(floor(r.low / step), step) first
+			 -- The axis is no finer than the three digits of the table, which would show all lines alike.
+			 power(10, greatest(-12, floor(log(r.high - r.low)), floor(log(greatest(abs(r.low), abs(r.high)))) - 1)) step,
+			 numeric_mul(floor(r.low / step), step) first
 	)
 	SELECT (SELECT string_agg(format('<path d="M%s 26V261" stroke="#ddd"/>', 105 + 85 * i) || federated.svg_text(105 + 85 * i, 275, trim_scale(first + span * i / 2)::text), '')
 			FROM generate_series(0, 2) i)
