@@ -247,6 +247,19 @@ admit(const json_t *terms, const FedOwner *owner, const FedTask *task, const Fed
 	return ok;
 }
 
+/* A session that chooses its noise may meet no limit here, so only this keeps a repeated round within its epsilon. */
+static bool
+has_used_plan(const FedLedger *ledger, const FedTask *task, const json_t *entry)
+{
+	int64_t		charged = 0;
+
+	if (task->record_choice.unit == NULL || task->record_rounds == 0)
+		return false;
+	for (size_t i = 0; i < json_array_size(ledger->entries); i++)
+		charged += fed_entries_agree(json_array_get(ledger->entries, i), entry, same_plan);
+	return charged >= task->record_rounds;
+}
+
 static bool
 check_round(const json_t *terms, const FedOwner *owner, const FedTask *task, const FedLedger *ledger, json_t *entry,
 			FedError *err)
@@ -254,6 +267,9 @@ check_round(const json_t *terms, const FedOwner *owner, const FedTask *task, con
 	if (task->record_noise < FED_LEAST_Z || task->record_noise > FED_MOST_Z)
 		return fed_error_public(err, FED_ERR_TRAINER, "the session's noise multiplier %g is out of range",
 								task->record_noise);
+	if (has_used_plan(ledger, task, entry))
+		return fed_error_set(err, FED_ERR_TRAINER, "this round would exceed the session's epsilon, because the Island"
+							 " had to train an earlier round twice");
 	return (contains(ledger->entries, entry, same_plan) || admit(terms, owner, task, ledger, err)) &&
 		check_limits(terms, ledger, entry, "round", err);
 }

@@ -149,7 +149,14 @@ with_mechanism(const json_t *terms, const FedTask *task, const char *document, d
 static void
 unreleased_path(const FedRecordRound *round, char path[PATH_MAX])
 {
-	snprintf(path, PATH_MAX, "%s/charged-%s-%" PRId64 "-%a", round->state_dir, round->task->session_id, round->task->round, round->task->record_noise);
+	const FedTask *task = round->task;
+	char		chosen[64] = "";
+
+	/* The name has everything that the coordinator chooses, so that a cheap charge cannot pay for a costly round. */
+	if (task->record_choice.unit != NULL)
+		snprintf(chosen, sizeof(chosen), "-%a-%" PRId64, task->record_choice.sampling_rate, task->record_choice.steps);
+	snprintf(path, PATH_MAX, "%s/charged-%s-%" PRId64 "-%a%s", round->state_dir, task->session_id, task->round,
+			 task->record_noise, chosen);
 }
 
 bool
