@@ -76,6 +76,10 @@ CALL test.drive(:'plain');
 CALL test.finish(:'plain', '{1,1,1,1}');
 SELECT federated_statement(result_version_id) #>> '{privacy,outside_epsilon,-1}' AS outside
 FROM federated.sessions WHERE id = :'second';
+BEGIN;
+SELECT federated_delete_session(:'plain') ->> 'name' AS deleted;
+SELECT federated_session(:'second')::jsonb #>> '{privacy,outside_epsilon,-1}' AS outside;
+ROLLBACK;
 -- That session's evaluation of its base has no noise
 SELECT result_version_id AS base FROM federated.sessions WHERE id = :'second' \gset
 BEGIN;
@@ -96,6 +100,15 @@ SELECT test.card_privacy(:'third');
 SELECT base, jsonb_path_exists(test.choice(:'noisy'::jsonb || base, '{notice_details}')::jsonb,
 							   '$[*] ? (@.code == "unprotected_base")') AS has_no_epsilon
 FROM unnest(ARRAY['{}', '{"base_version": "1"}']::jsonb[]) base;
+
+-- There is no budget in which a cancelled round could stay reserved
+SELECT test.start('cancelled', :workload, 1, :'noisy') AS cancelled \gset
+CALL test.drive(:'cancelled');
+SELECT test.run_as('regress_a', 'SELECT federated_next_task()') IS NOT NULL AS has_task;
+SELECT federated_cancel_session(:'cancelled');
+SELECT federated.reserved_rounds(c) AS begun,
+	   federated_session(c.session_id)::jsonb @? '$.notice_details[*] ? (@.code == "epsilon_reserved")' AS is_reserved
+FROM federated.record_charges c WHERE c.session_id = :'cancelled';
 
 -- Epsilons of different units are never added
 SELECT test.start('central', :workload, 1, '{"dp_sigma": 5, "base_version": "1"}') AS central \gset

@@ -224,17 +224,31 @@ $$;
 COMMENT ON FUNCTION federated.lineage_guarantee(federated.sessions, bigint) IS
 	'Return the guarantee after so many rounds of a session that chooses record-level privacy';
 
+-- A deleted session is known only by the versions that it published.
+CREATE OR REPLACE FUNCTION federated.noiseless_sessions(workload federated.workloads) RETURNS bigint
+LANGUAGE sql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+	SELECT count(id) FROM (
+		SELECT s.id FROM federated.sessions s
+		WHERE s.workload_id = workload.id AND s.started_at IS NOT NULL AND NOT s.config ?| '{dp_sigma,dp_record}'
+		UNION
+		SELECT v.session_id FROM federated.model_versions v
+		WHERE v.workload_id = workload.id AND v.published_at IS NOT NULL AND NOT v.provenance ? 'privacy') known
+$$;
+COMMENT ON FUNCTION federated.noiseless_sessions(federated.workloads) IS
+	'Count the sessions without noise that a workload is known to have had';
+
 CREATE OR REPLACE FUNCTION federated.chosen_exceptions(version federated.model_versions) RETURNS text[]
 LANGUAGE sql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
 	SELECT array_remove(ARRAY[
 		'the base model ' || (federated.training_of(w, version.version) #>> '{base,name}'),
+		CASE WHEN w.training IS NULL THEN 'a fault in the DP-SGD of a site''s own trainer, which fed cannot check' END,
 		'what the sites declare when they join or their data change, such as their numbers of rows and labels',
 		'sessions outside this version''s lineage, and any session without noise on this workload'
-			|| (SELECT CASE count(*) WHEN 0 THEN '' ELSE format(', which has had %s so far', count(*)) END
-				FROM federated.sessions s
-				WHERE s.workload_id = w.id AND s.started_at IS NOT NULL AND NOT s.config ?| '{dp_sigma,dp_record}')],
+			|| coalesce(', which has had at least ' || nullif(federated.noiseless_sessions(w), 0), '')],
 		NULL)
 	FROM federated.workloads w WHERE w.id = version.workload_id
 $$;

@@ -128,7 +128,9 @@ LANGUAGE sql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
 	SELECT CASE WHEN federated.has_noisy_metrics(version.provenance) THEN jsonb_build_object('outside_epsilon', federated.record_exceptions(version.id),
-		'calibration', 'Clipping makes a model understate rare outcomes. Even after a calibration round, probabilities of very rare outcomes stay uncalibrated.')
+		'calibration', 'Clipping makes a model understate rare outcomes. ' || CASE
+			WHEN version.provenance #>> '{privacy,scope}' = 'session' THEN 'This session did not correct that.'
+			ELSE 'Even after a calibration round, probabilities of very rare outcomes stay uncalibrated.' END)
 		ELSE '{}' END
 $$;
 COMMENT ON FUNCTION federated.record_caveats(federated.model_versions) IS

@@ -66,7 +66,7 @@ AS $$
 	SELECT format('a site may have begun to train round %s, so its epsilon stays reserved; the workload has %s left',
 				  session.current_round, federated.short_number(federated.epsilon_left(w)))
 	FROM federated.record_charges c JOIN federated.workloads w ON w.id = c.workload_id
-	WHERE c.session_id = session.id AND federated.reserved_rounds(c) > 0
+	WHERE c.session_id = session.id AND w.training ? 'privacy' AND federated.reserved_rounds(c) > 0
 $$;
 COMMENT ON FUNCTION federated.reservation_notice(federated.sessions) IS
 	'Say that an ended session keeps the epsilon of a round of which nothing arrived; NULL if it does not';
