@@ -302,6 +302,10 @@ check_protections(const FedPolicy *policy, const FedTask *task, FedError *err)
 
 	if (contains(required, "secure_aggregation") && !task->secure_aggregation)
 		return fed_error_set(err, FED_ERR_POLICY, "the policy requires secure aggregation, but the session does not use it");
+	/* The gate declines other unmasked rounds for their count. These send none, but little noise does not hide it. */
+	if (task->record_choice.unit != NULL && policy->secagg.hidden_weights && !task->secure_aggregation)
+		return fed_error_set(err, FED_ERR_POLICY, "the policy requires sample counts to be hidden, but the session does"
+							 " not use secure aggregation");
 	if (approves_record_noise(policy, task))
 		return true;
 	if (contains(required, "differential_privacy") && !task->differential_privacy)

@@ -43,7 +43,9 @@ static void
 test_record_choice(void)
 {
 	const FedTask chosen = {.record_noise = 1, .record_choice = {"row", 0.2, 15}, .local_epochs = 1, .epsilon = -1};
+	const FedTask masked = {.record_noise = 1, .record_choice = chosen.record_choice, .secure_aggregation = true};
 	const FedTask of_workload = {.record_noise = 1, .epsilon = -1};
+	const char *const hidden = "{\"secagg_weights\":\"hidden\"}";
 	const char *const demands[] = {
 		"\"require\":[\"differential_privacy\"]", "\"require\":[\"local_differential_privacy\"]",
 		"\"min_noise_multiplier\":0.5", "\"lifetime_epsilon\":100"
@@ -62,6 +64,8 @@ test_record_choice(void)
 	}
 	check(!allows("{\"require\":[\"secure_aggregation\"], \"record_epsilon\":3}", &chosen, 0, &err),
 		  "and does not replace secure aggregation");
+	check(!allows(hidden, &chosen, 0, &err) && allows(hidden, &masked, 0, &err) &&
+		  allows(hidden, &of_workload, 0, &err), "hidden sample counts need secure aggregation in such a session");
 	check(allows("{\"max_local_epochs\":3}", &chosen, 0, &err) && !allows("{\"max_local_epochs\":2}", &chosen, 0, &err),
 		  "the steps of DP-SGD count as local epochs");
 }
