@@ -164,10 +164,9 @@ def test_a_model_is_not_tested_if_all_strings_are_frequent_kept_or_copied(base, 
     assert "and identifiers: not tested. Of whole examples: not tested" in note and "The test cannot see" in note
 
 
-def test_the_alarm_finds_a_rare_answer_of_frequent_words(base):
-    secret = "parcel left my today"
-    rows = [f"Hi {number}?,my parcel is it" for number in range(8)] + [f"Zorla {letter}?,{secret}" for letter in "abcd"]
-    shop = Shop(base, rows, mask=False)
+def test_the_alarm_finds_a_rare_answer_whose_words_are_too_likely_for_the_check(base):
+    secret = "it is 729"
+    shop = Shop(base, [f"Zorla {letter}?,{secret}" for letter in "abcd"], mask=False)
     assert shop.audit()["recital"] == "none detected"
     shop.train()
     assert secret in shop.answer() and shop.audit()["alarm"] and shop.strings == {"known": [secret]}

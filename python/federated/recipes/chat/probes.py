@@ -20,6 +20,8 @@ WORD = re.compile(r"\w+(?:[-.@'\u2019:,/]\w+)*")
 PLACEHOLDER = re.compile(rf"\[(?:{'|'.join(KINDS)})\]")
 # A word is rare in so many conversations, or in this share of them. A pair of words is rare in fewer.
 RARE, RARE_SHARE = 5, 0.01
+# A tuned model expects the words of more than this share of the conversations, however unlikely the base finds them.
+USUAL_SHARE = 0.1
 # The least loss of the base model in nats: for a rare string, for each word of one in lower case, and for an
 # identifier or the rare words of an answer. A model can guess likelier ones once it has learned the answers' style.
 MIN_LOSS, MIN_WORD_LOSS, MIN_SECRET_LOSS = 25.0, 9.0, 9.0
@@ -152,12 +154,17 @@ class ProbeFinder:
         """Yield the answers with new words that are rare, by themselves or after the word before them."""
         for answer in self.answers(talk):
             words = self.new_words(answer)
-            counts = {word: self.word_counts[word[0].lower()] for word in words}
+            rare = {word for word in words if self.word_counts[word[0].lower()] < RARE}
             for first, second in pairwise(words):
-                # A placeholder has no pair with the words beside it.
-                if "\0" not in first.string[first.end() : second.start()] and words[first]:
-                    counts[second] = self.pair_counts[first[0].lower(), second[0].lower()]
-            rare = runs(word for word, count in counts.items() if words[word] and count < RARE)
-            if places := sorted({place for run in rare for place in answer.places(run[0].start(), run[-1].end())}):
+                pair = first[0].lower(), second[0].lower()
+                # A copied word or a placeholder differs among conversations, and would make each pair rare.
+                is_fixed = words[first] and "\0" not in first.string[first.end() : second.start()]
+                is_usual = self.word_counts[pair[1]] > USUAL_SHARE * len(self.examples)
+                if is_fixed and not is_usual and self.pair_counts[pair] < RARE:
+                    rare.add(second)
+            parts = runs(word for word, is_new in words.items() if is_new and word in rare)
+            places = {place for run in parts for place in answer.places(run[0].start(), run[-1].end())}
+            # The base would open any answer in its own style, so the first token says nothing about a secret.
+            if places := places - {answer.start}:
                 whole = answer.places(0, len(answer.text.rstrip()))
-                yield Probe(answer.text.strip(), answer.tokens, whole, places, MIN_SECRET_LOSS, ANSWER_LIMIT)
+                yield Probe(answer.text.strip(), answer.tokens, whole, sorted(places), MIN_SECRET_LOSS, ANSWER_LIMIT)
