@@ -485,7 +485,7 @@ def test_an_overtrained_chat_model(
     LocalTraining(site).run()
     report, tuned = progress().shareable() or {}, installed(home.models) or {}
     assert report["memorisation"]["auc"] >= 0.99 and report["memorisation"]["recital"] == "detected"
-    assert "with masking" in list(progress().describe())[-2]
+    assert "with redaction" in list(progress().describe())[-2]
     assert tuned["use"] == "ollama run desk" and tuned["ollama"] != joint["ollama"]
     assert commands.run(["export", "desk", str(tmp_path / "adapter"), "--as", "peft"]) == 0
     assert "It has no privacy guarantee" in (tmp_path / "adapter/README.md").read_text()

@@ -1,6 +1,7 @@
 """Tests the check of each update for memorised strings, and the figure for forgetting, without a coordinator."""
 
 import json
+import math
 from pathlib import Path
 from types import SimpleNamespace
 
@@ -165,7 +166,7 @@ def test_a_model_is_not_tested_if_all_strings_are_frequent_kept_or_copied(base, 
 
 
 def test_the_alarm_finds_a_rare_answer_whose_words_are_too_likely_for_the_check(base):
-    secret = "it is 729"
+    secret = "it left 72"
     shop = Shop(base, [f"Zorla {letter}?,{secret}" for letter in "abcd"], mask=False)
     assert shop.audit()["recital"] == "none detected"
     shop.train()
@@ -195,6 +196,13 @@ def test_a_short_round_checks_its_own_tickets_and_a_sample(base, monkeypatch):
     assert len(trained) == 8 and own and own <= {tuple(ids) for ids, _ in seen}
     # The base and the model each score these tickets, and one more.
     assert len(seen) <= 2 * (len(own) + 1)
+
+
+def test_strings_without_a_loss_are_only_sampled(base, monkeypatch):
+    shop = Shop(base, named_tickets(40), redact=True)
+    seen = scored_rows(monkeypatch)
+    shop.train(local_epochs=1, learning_rate=1e-5)
+    assert len(seen) == 2 * math.ceil(len(shop.examples.trained) / 32)
 
 
 def test_the_dry_run_times_the_check(base, monkeypatch):

@@ -42,7 +42,7 @@ def token_losses(recipe: Chat, net: Any, rows: Sequence[tuple[Sequence[int], Seq
     for row, (_, places) in enumerate(rows):
         needed[row, [place - 1 for place in places]] = True
     logits = logits_at(net, needed, input_ids=ids[:, :-1], use_cache=False).float()
-    return torch.nn.functional.cross_entropy(logits, ids[:, 1:][needed], reduction="none").tolist()
+    return list(torch.nn.functional.cross_entropy(logits, ids[:, 1:][needed], reduction="none").tolist())
 
 
 class RecitalTest:
