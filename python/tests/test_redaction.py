@@ -11,7 +11,7 @@ import pytest
 import torch
 from chat_bases import TEMPLATES, TOOLS, tokenizer_with, write_base
 from test_recital import Shop
-from test_tenants import own_home  # noqa: F401 - a fixture
+from test_tenants import own_home, provider, write  # noqa: F401 - a fixture
 from tickets import exchange, read, said, site_recipe
 
 from federated._bases.chat_template import render
@@ -125,6 +125,14 @@ def test_with_groups_five_persons_are_needed(chat):
     rows += [{"messages": exchange(f"Who {n}?", "Zqxj"), "person": f"s{n % 4}"} for n in range(16)]
     examples = examples_of(chat, rows, **{"group-column": "person"})
     assert "Z" not in all_learned(chat, examples) and "at least 5 persons" in examples.note
+
+
+def test_each_tenant_counts_its_own_conversations(chat):
+    shares = {"a": 4, "b": 4, "c": 12}
+    rows = [(name, f"Q {n}", "Zqxj" if n < count else "Yes") for name, count in shares.items() for n in range(16)]
+    site = provider(write(rows, "question answer"), chat.training)
+    learned = ["Zqxj" in all_learned(data.recipe, data.reading.examples) for data in site.members.values()]
+    assert learned == [False, False, True] and "counted within each tenant" in " ".join(site.screen_footer())
 
 
 def test_rare_words_of_a_question_are_copied_as_surrogates(chat):
