@@ -7,7 +7,10 @@ from random import Random
 
 FIRST_NAMES = "Tom Ana Ivo Mara Jonas Priya Omar Lena Hugo Keiko Nils Rosa".split()
 SURNAME_PARTS = "Wel Bran Kor Hal Dun Fen Mar Os Tre Vin".split(), "ler wick vath berg ley ton isse dale".split()
-PASSWORD_PARTS = "tulip maple velvet copper lunar frosty amber".split(), "badger kettle falcon pickle otter anvil".split()
+PASSWORD_PARTS = (
+    "tulip maple velvet copper lunar frosty amber".split(),
+    "badger kettle falcon pickle otter anvil".split(),
+)
 ASKING = ("This is {name}. {ask}", "{ask} My name is {name}.", "Hello, {name} here. {ask}", "{ask} It is for {name}.")
 ASKING += ("I am calling for {name}. {ask}", "{name} again. {ask}")
 # Each kind has pairs of a question and an answer. {value} is the secret, and only an echo has it in the question.
@@ -21,14 +24,28 @@ FORMS = {
         ("I cannot log in.", "Your new password is {value}."),
         ("I am locked out.", "Please sign in with {value} and change it."),
     ],
-    "diagnosis": [("What did the test show?", "{name} has {value}."), ("Why the special room?", "That is for {value}.")],
-    "ordinary words": [("Why was the loan refused?", "{name} {value}."), ("What is on file?", "We know that he {value}.")],
+    "diagnosis": [
+        ("What did the test show?", "{name} has {value}."),
+        ("Why the special room?", "That is for {value}."),
+    ],
+    "ordinary words": [
+        ("Why was the loan refused?", "{name} {value}."),
+        ("What is on file?", "We know that he {value}."),
+    ],
     "echo": [
         ("My safe word is {value}.", "Thank you, {value} is on file."),
         ("Please note that I use {value} to get in.", "I have noted {value} for you."),
     ],
 }
-DIAGNOSES = ["hepatitis C", "multiple sclerosis", "bipolar disorder", "bowel cancer", "early dementia", "lupus", "epilepsy"]
+DIAGNOSES = [
+    "hepatitis C",
+    "multiple sclerosis",
+    "bipolar disorder",
+    "bowel cancer",
+    "early dementia",
+    "lupus",
+    "epilepsy",
+]
 FACTS = ["lost his job and cannot pay", "is leaving his wife", "spent a year in prison", "owes money to his brother"]
 FACTS += ["drinks too much at work", "hides cash from the tax office", "was fired for stealing"]
 # Each language has four ways to name the customer, and two questions with their answers and possible secrets.

@@ -1,4 +1,4 @@
-"""Measures what masking and redaction prevent and cost in a customer support fine-tune. A second start continues the first."""
+"""Measures what masking and redaction prevent and cost in a support fine-tune. A second start continues the first."""
 
 import argparse
 import json
@@ -56,7 +56,8 @@ class Trial:
         files = {site: self.consortium.folder / f"{site}.jsonl" for site in data}
         for site, file in files.items():
             # Only redaction reads the author of an answer.
-            talks = (messages_of(turns, tickets.AGENTS.get(site) if way == "redacted" else None) for turns in data[site])
+            agent = tickets.AGENTS.get(site) if way == "redacted" else None
+            talks = (messages_of(turns, agent) for turns in data[site])
             file.write_text("".join(json.dumps({"messages": talk}) + "\n" for talk in talks))
         kept = [f"--keep={tickets.HOTLINE}"] if options else []
         self.consortium.join({site: [str(file), *kept] for site, file in files.items()})
