@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+import shlex
 import sys
 from collections.abc import Sequence
 
@@ -12,6 +13,11 @@ CONTROL_CHARACTERS = re.compile("[\x00-\x1f\x7f-\x9f\u200e\u200f\u2028-\u202e\u2
 def one_line(text: str) -> str:
     """Replace the characters with which untrusted text could end a line or control a terminal."""
     return CONTROL_CHARACTERS.sub(" ", text)
+
+
+def shell_words(*words: object) -> str:
+    """Quote the words of a printed command, so that a shell takes each one literally when the user pastes it."""
+    return shlex.join(map(str, words))
 
 
 def say(*lines: str) -> None:

@@ -18,7 +18,7 @@ from typing import TYPE_CHECKING, Any, TypeVar
 
 from .._data import Question
 from .._data.mapping import parse_maps
-from .._text import one_line
+from .._text import one_line, shell_words
 from .._training import Input, descriptor_named
 from ..errors import FederatedError
 from .connection import add_answers, add_maps, connection_options, settle
@@ -245,8 +245,8 @@ def write_draft(args: argparse.Namespace, recipe_options: Mapping[str, Any]) -> 
     words += [] if args.epsilon is None else ["--epsilon", f"{args.epsilon:g}"]
     words += [] if args.recipe_revision is None else ["--recipe-revision", str(args.recipe_revision)]
     words += ["--option", f"privacy={json.dumps(args.privacy)}"] if args.privacy else []
-    command = shlex.join(
-        ["fed", "workload", "create", args.name, "--recipe", args.recipe, *words, *connection_options(args)]
+    command = shell_words(
+        "fed", "workload", "create", args.name, "--recipe", args.recipe, *words, *connection_options(args)
     )
     print(f"Edit {args.draft}, then run:\n    {command}")
     return {"draft": str(args.draft), "command": command}

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import argparse
-import shlex
 import sys
 from collections.abc import Mapping, Sequence
 from contextlib import ExitStack
@@ -24,7 +23,7 @@ from .._site.model.loading import load_folder, local_model, name_clash
 from .._site.model.lookup import tuned_model
 from .._site.site import Site, all_sites
 from .._site.status import State
-from .._text import warn
+from .._text import shell_words, warn
 from .._training import TrainingSpec, descriptor_of
 from ..errors import FederatedError
 from ..recipes import TABULAR
@@ -97,7 +96,7 @@ def export_folder(args: argparse.Namespace, is_remote: bool) -> tuple[str, str]:
         training, name = model["training"], f"version {model['version']} of {args.workload}, tuned at {member.host_id},"
         warn(TUNED.format(**model))
     advice = NEXT["table" if descriptor_of(training).has_no_base else args.form]
-    return name, advice.format(folder=shlex.quote(args.folder), name=model_name(args.workload))
+    return name, advice.format(folder=shell_words(args.folder), name=model_name(args.workload))
 
 
 def table_model(args: argparse.Namespace, is_remote: bool) -> Predictor:
@@ -140,7 +139,7 @@ def export_function(args: argparse.Namespace, is_remote: bool) -> tuple[str, str
         sys.stdout.buffer.write(script)
     else:
         file.write_bytes(script)
-    advice = NEXT["sql"].format(folder=shlex.quote(args.folder), name=".".join(filter(None, (args.schema, name))))
+    advice = NEXT["sql"].format(folder=shell_words(args.folder), name=".".join(filter(None, (args.schema, name))))
     return "version {version} of {workload}".format(**origin), advice
 
 

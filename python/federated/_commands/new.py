@@ -7,6 +7,7 @@ import shutil
 import sys
 from pathlib import Path
 
+from .._text import shell_words
 from .options import Parser
 
 TEMPLATE = Path(__file__).parents[1] / "template"
@@ -24,5 +25,6 @@ def command(arguments: list[str]) -> int:
     for path in sorted(TEMPLATE.glob("*.py")):
         shutil.copy(path, folder)
     needed = "" if importlib.util.find_spec("torch") else "pip install torch && "
-    print(f"Created model.py, simulate.py and island.py in {folder}. Try: {needed}cd {folder} && python simulate.py")
+    trial = f"{needed}cd {shell_words(folder)} && python simulate.py"
+    print(f"Created model.py, simulate.py and island.py in {folder}. Try: {trial}")
     return 0

@@ -7,7 +7,6 @@ import ipaddress
 import json
 import os
 import re
-import shlex
 import signal
 import sys
 import time
@@ -21,7 +20,7 @@ from .._serve.network import free_port, is_address, own_address
 from .._serve.trial import TrialCoordinator, dump
 from .._signals import resending_lost
 from .._simulation.cluster import find_programs
-from .._text import warn
+from .._text import shell_words, warn
 from ..errors import FederatedError
 from .connection import settings_of
 from .options import Parser, given_options
@@ -116,7 +115,7 @@ def log_in(trial: TrialCoordinator, plain_port: int | None = None) -> str:
     """Write the login that client/fed/login.c reads, unless that is one for another coordinator."""
     config = os.environ.get("XDG_CONFIG_HOME", "")
     file = Path(config if config.startswith("/") else Path.home() / ".config", "federated/login/login.json")
-    option = f"--dsn {shlex.quote(trial.user_dsn())}"
+    option = f"--dsn {shell_words(trial.user_dsn())}"
     is_here = is_https_login(file, trial)
     if is_here and tokens.is_valid(trial, file.with_name("token")):
         return f"You are logged in to {trial.url}."

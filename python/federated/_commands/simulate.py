@@ -6,7 +6,6 @@ import argparse
 import itertools
 import json
 import os
-import shlex
 import signal
 from collections.abc import Iterator
 from contextlib import ExitStack, suppress
@@ -21,7 +20,7 @@ from .._data.sheet import Sheet
 from .._data.summary import by_cause
 from .._study import partition, reading
 from .._study.consortium import Consortium
-from .._text import say
+from .._text import say, shell_words
 from .._training import Input, descriptor_named
 from ..errors import FederatedError
 from ..recipes import recipe_class, recipe_of
@@ -237,16 +236,16 @@ def next_steps(args: argparse.Namespace, config: dict[str, Any], out: Path, site
         create += ["--ignore", args.by] if args.by and args.descriptor.is_tabular and not args.like else []
     joining = site_options(args) + repeated(args, *["--answer"] * args.descriptor.generates_text)
     questions = {Input.ROWS: "--file NEW.csv", Input.IMAGES: "FOLDER"}
-    settings = shlex.quote(json.dumps({"min_participants": len(sites), **config}))
+    settings = shell_words(json.dumps({"min_participants": len(sites), **config}))
     yield ""
     yield f"The model and report.html are in {out} (simulated: no privacy guarantee)."
     if args.descriptor.trainer:
-        yield f"""  fed ask {shlex.quote(f"{out}/")} {questions.get(args.descriptor.input, "'TEXT'")}"""
+        yield f"""  fed ask {shell_words(f"{out}/")} {questions.get(args.descriptor.input, "'TEXT'")}"""
     yield "To do this with real sites:"
     yield "  fed serve trial/ --listen 0.0.0.0    # and in another terminal:"
-    yield f"  fed workload create {WORKLOAD} {shlex.join(create)}"
-    yield f"  fed workload invite {WORKLOAD} {sites[0]}    # for each site, which then runs:"
-    yield f"  {shlex.join(['fed', 'join', 'HOST:7432', 'FILE', *joining])}"
+    yield f"  fed workload create {WORKLOAD} {shell_words(*create)}"
+    yield f"  fed workload invite {WORKLOAD} {shell_words(sites[0])}    # for each site, which then runs:"
+    yield f"  {shell_words('fed', 'join', 'HOST:7432', 'FILE', *joining)}"
     if config.get("secure_aggregation"):
-        yield f"  fed keys {sites[0]}    # at each site, when all have joined"
+        yield f"  fed keys {shell_words(sites[0])}    # at each site, when all have joined"
     yield f"  fed session start --workload {WORKLOAD} --rounds {args.rounds} --config {settings} --watch"

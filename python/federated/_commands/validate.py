@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import argparse
 import json
-import shlex
 import sys
 import warnings
 from collections.abc import Mapping
@@ -13,7 +12,7 @@ from typing import Any
 from .._client.legacy_validation import LegacyValidation
 from .._client.validation import Validation
 from .._tables import Table
-from .._text import one_line, say
+from .._text import one_line, say, shell_words
 from .._version import is_older
 from ..errors import FederatedError
 from .config import add_config, read_config, without_replaced_objects
@@ -122,5 +121,5 @@ def validate(args: argparse.Namespace) -> int:
         print_json(**{key: value for key, value in estimate.items() if key != "plots"})
     else:
         show(estimate)
-        say(f"Next: fed model report {shlex.quote(args.workload)} report.html --version {version.number}")
+        say(f"Next: fed model report {shell_words(args.workload)} report.html --version {version.number}")
     return 0

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import argparse
-import shlex
 import sys
 from contextlib import redirect_stdout, suppress
 from pathlib import Path
@@ -11,7 +10,7 @@ from typing import Any
 
 from .._client.server import Server
 from .._client.versions import Version
-from .._text import say
+from .._text import say, shell_words
 from .._training import descriptor_named
 from ..errors import FederatedError
 from . import drafting
@@ -120,7 +119,7 @@ def create(args: argparse.Namespace, recipe_args: dict[str, Any]) -> dict[str, A
         print("Epsilon protects each example separately. If a person can have several, use a workload with --group.")
     print(
         f'Workload "{args.name}" (ID {number}) now has version {version.number}.'
-        f" To invite a site: fed workload invite {shlex.quote(args.name)} SITE"
+        f" To invite a site: fed workload invite {shell_words(args.name)} SITE"
     )
     return {"workload_id": number, "workload": args.name, "version": version.number}
 

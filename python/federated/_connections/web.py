@@ -6,7 +6,6 @@ import functools
 import http.client
 import json
 import os
-import shlex
 import ssl
 import tempfile
 import time
@@ -18,6 +17,7 @@ from pathlib import Path
 from typing import Any
 
 from .. import _program
+from .._text import shell_words
 from .._values import plain
 from .._version import VERSION
 from ..errors import NO_CONNECTION, FederatedError, with_exit_code
@@ -187,6 +187,6 @@ def token_of(token: str | None, token_file: str | Path | None) -> str:
     if token is None:
         file = Path(str(file))
         if file.exists() and file.stat().st_mode & 0o077:
-            raise FederatedError(f'"{file}" is accessible to other users; run chmod 600 {shlex.quote(str(file))}')
+            raise FederatedError(f'"{file}" is accessible to other users; run chmod 600 {shell_words(file)}')
         token = file.read_text()
     return token.strip()

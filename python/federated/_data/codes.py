@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 import re
-import shlex
 from collections import Counter
 from collections.abc import Collection, Iterable, Mapping
 from typing import Any
 
+from .._text import shell_words
 from .classes import plain_class
 
 INTEGER = re.compile(r"-?\d{1,9}")
@@ -50,7 +50,7 @@ def shift_warning(column: str, counts: Mapping[str, int], names: Iterable[Any]) 
     if not (shift := code_shift(found, codes)):
         return None
     own = sorted(value for value in found if value - shift in codes)
-    options = shlex.join(word for value in own for word in ("--map", f"{column}:{value}={value - shift}"))
+    options = " ".join(shell_words("--map", f"{column}:{value}={value - shift}") for value in own)
     return (
         f"{column} has the codes {', '.join(map(str, own))}, but the workload uses"
         f" {', '.join(map(str, sorted(codes)))}. If your {own[0]} means its {own[0] - shift}, rows get the wrong class."

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import math
 import re
-import shlex
 import unicodedata
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
@@ -13,7 +12,7 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
-from .._text import short_list
+from .._text import shell_words, short_list
 from ..errors import FederatedError
 from .cells import Array, Cells
 from .cells import Row as Row
@@ -52,7 +51,7 @@ class Question(FederatedError):
 
     def __init__(self, key: str, text: str, choices: Iterable[str], default: str | None = None) -> None:
         self.key, self.text, self.choices, self.default = key, text, list(choices), default
-        options = short_list([shlex.quote(f"{key}={choice}") for choice in self.choices], " or ")
+        options = short_list([shell_words(f"{key}={choice}") for choice in self.choices], " or ")
         super().__init__(f"{text} Answer with {options}")
 
 

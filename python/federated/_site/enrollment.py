@@ -8,7 +8,7 @@ from dataclasses import replace
 from typing import Any
 
 from .._connections import trial
-from .._text import one_line
+from .._text import one_line, shell_words
 from ..errors import FederatedError
 from .consent import policy
 from .folder import full_name, read_json, root, write_json
@@ -51,8 +51,9 @@ def invited_site(url: str, invitation: Mapping[str, Any], file: str) -> Site:
     if saved.url != url and not trial.is_trial(saved.url):
         raise FederatedError(
             f'{site.name} has already joined "{one_line(workload)}" at {saved.url} from this machine. If that'
-            f" coordinator has moved, run fed join --resume {site.name} --address {url}. If this is another one, ask"
-            f" for an invitation with another Island name, or remove {site.folder.path} if you no longer need it"
+            f" coordinator has moved, run fed join --resume {site.name} --address {shell_words(url)}. If this is"
+            f" another one, ask for an invitation with another Island name, or remove {site.folder.path} if you no"
+            " longer need it"
         )
     # The site keeps its choices, its tenants' pseudonyms and its split: with another one, its held-out rows would
     # include some that the model was trained on.

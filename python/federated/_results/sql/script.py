@@ -8,6 +8,7 @@ from collections.abc import Mapping
 from dataclasses import replace
 
 from ..._data import Sheet
+from ..._text import shell_words
 from ...errors import FederatedError
 from ...recipes.table.cells import ABSENT
 from ..table_predictor import Predictor
@@ -59,7 +60,8 @@ def table_of(predictor: Predictor, answers: Mapping[str, str]) -> Sheet:
     for name in predictor._schema.inputs:
         sheet.found[name] = place = "" if sheet.answers.get(name) == ABSENT else sheet.answers.get(name, name)
         if not place and sheet.answers.get(name) != ABSENT:
-            raise FederatedError(f'the input "{name}" needs a column name; pass --answer {name}=COLUMN')
+            option = shell_words("--answer", f"{name}=COLUMN")
+            raise FederatedError(f'the input "{name}" needs a column name; pass {option}')
         if place and (other := inputs.setdefault(identifier(place), name)) != name:
             raise FederatedError(
                 f'the inputs "{other}" and "{name}" would be the same column, whose name has at most {NAME_BYTES}'

@@ -9,7 +9,7 @@ import numpy as np
 
 from ..._data.numbers import is_missing
 from ..._data.sheet import GROUP
-from ..._text import say
+from ..._text import say, shell_words
 from ...errors import FederatedError
 from ..dataset import Reading, is_query
 from ..site import Site, all_sites
@@ -41,7 +41,7 @@ def repeated_people(recipe: Recipe, reading: Reading) -> Iterator[str]:
             yield (
                 f"{found} epsilon does not protect them, only single rows. Ask the owner for a workload with --group."
                 if recipe.privacy
-                else f'{found} add --group "{name}", or the model is evaluated on people it was trained on.'
+                else f"{found} add --group {shell_words(name)}, or the model is evaluated on people it was trained on."
             )
 
 
@@ -84,7 +84,7 @@ def refuse_second_name(site: Site, reading: Reading) -> None:
         if is_in_use and has_same_data(other, reading):
             raise FederatedError(
                 f'{other.name} has the same data as the dataset "{name}", and a second name would double their privacy'
-                f' budget. Use --dataset "{name}", and raise its budget with --max-epsilon if you mean to'
+                f" budget. Use --dataset {shell_words(name)}, and raise its budget with --max-epsilon if you mean to"
             )
 
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import contextlib
-import shlex
 import shutil
 import tempfile
 from collections.abc import Mapping
@@ -23,7 +22,7 @@ from ..._results.predictor import RECIPE, training_of, write_training
 from ..._results.system_message import write_system
 from ..._results.table_predictor import SITE_ANSWERS
 from ..._results.unmerged import write_unmerged
-from ..._text import warn
+from ..._text import shell_words, warn
 from ..._training import Input, descriptor_of
 from ...errors import FederatedError
 from ...recipes import schema_of
@@ -179,7 +178,7 @@ def form_in_use(settings: Settings | None, training: Mapping[str, Any] | None) -
 
 def usage(place: Path, workload: str, training: Mapping[str, Any] | None, has_base: bool) -> str:
     """Say how to use a model. At a site that has joined, fed ask finds it by its workload."""
-    recipe, ask = descriptor_of(training), f"fed ask {shlex.quote(workload if training else str(place))}"
+    recipe, ask = descriptor_of(training), f"fed ask {shell_words(workload if training else str(place))}"
     if recipe.is_classifier or has_base:
         return f"the model is in {place}; try it with {ask} " + ("FOLDER" if recipe.input is Input.IMAGES else '"TEXT"')
     return f"{ask} --file NEW.csv" if recipe.is_tabular else f"the model is in {place}"

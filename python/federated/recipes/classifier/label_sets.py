@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import re
-import shlex
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from difflib import get_close_matches
@@ -15,6 +14,7 @@ from ..._data.lists import parsed
 from ..._data.mapping import site_mapping
 from ..._data.numbers import is_missing
 from ..._data.sheet import text_of_cell
+from ..._text import shell_words
 from ...errors import FederatedError
 from ..metrics import NO, UNKNOWN, YES
 from .labels import listed
@@ -86,8 +86,8 @@ def from_columns(sheet: Sheet, names: Sequence[str], columns: Mapping[str, str])
             found[line] = tuple(marks.values())
     for name, column in columns.items():
         if {mark_of(mappings[name](row.get(column))) for _, row in sheet.rows} == {YES, UNKNOWN}:
-            option = shlex.quote(f"{column}:=no")
-            sheet.warn(f'{column} is never "no", and an empty cell is unknown. If it means no, add --map {option}.')
+            option = shell_words("--map", f"{column}:=no")
+            sheet.warn(f'{column} is never "no", and an empty cell is unknown. If it means no, add {option}.')
     return found, left_out
 
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import re
-import shlex
 from collections import Counter
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from copy import copy
@@ -18,6 +17,7 @@ from ..._data.intensity import Scale, draft_ranges
 from ..._data.numbers import is_missing
 from ..._data.sheet import GROUP, MAP, text_of_cell
 from ..._data.summary import by_cause
+from ..._text import shell_words
 from ...errors import FederatedError
 from ..classifier.labels import listed
 from ..classifier.sample import LabelDraft, draft_labels
@@ -72,8 +72,8 @@ def label_notes(sheet: ImageSheet, labels: Mapping[int, int], names: Sequence[st
     cells = (text_of_cell(row.get(sheet.found["label"])).strip() for line, row in sheet.rows if line not in labels)
     for cell, count in Counter(filter(None, cells)).most_common(MAX_NOTES):
         (meant,) = get_close_matches(cell, names, 1) or ["LABEL"]
-        option = shlex.quote(f"label:{cell}={meant}")
-        yield f'Images with the unknown label "{cell}": {count:,}. To use them, rename it or add --map {option}.'
+        option = shell_words("--map", f"label:{cell}={meant}")
+        yield f'Images with the unknown label "{cell}": {count:,}. To use them, rename it or add {option}.'
 
 
 def duplicate_notes(examples: Collection[tuple[Picture, int]]) -> Iterator[str]:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import shlex
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from pathlib import Path
@@ -12,6 +11,7 @@ import numpy as np
 
 from ..._data.classes import loose_name
 from ..._data.sheet import WARNING, Question
+from ..._text import shell_words
 from ..table import draft as table
 from ..table.sample import SampleColumn
 from .design import Design
@@ -48,7 +48,7 @@ def warnings_on(design: Design, sample: table.Draft) -> Iterator[str | None]:
     if sample.doubt:
         yield (
             f'nothing shows which value of "{design.target}" is the event, so {design.event} is a guess. Choose with'
-            f" --option positive={' or '.join(map(shlex.quote, sample.doubt.choices))}"
+            f" --option positive={' or '.join(map(shell_words, sample.doubt.choices))}"
         )
     if design.family == "cox":
         yield check_intervals(design, design.outcomes[0].name)

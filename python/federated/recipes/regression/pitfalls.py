@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import re
-import shlex
 from collections.abc import Iterator, Mapping, Sequence
 from itertools import combinations
 
@@ -11,6 +10,7 @@ import numpy as np
 
 from ..._data.cells import Array
 from ..._data.sheet import plain_name
+from ..._text import shell_words
 from ...errors import FederatedError
 from ..table.sample import SampleColumn
 from .design import Design
@@ -65,7 +65,7 @@ def follow_up_warnings(design: Design, columns: Mapping[str, SampleColumn]) -> I
         option = "" if design.time_column else "--exposure or " if design.family == "poisson" else "--time or "
         yield (
             f'"{name}" seems to be part of the follow-up. As a predictor it distorts every estimate:'
-            f" add {option}--ignore {shlex.quote(name)}"
+            f" add {option}--ignore {shell_words(name)}"
         )
 
 
@@ -79,7 +79,7 @@ def check_intervals(design: Design, time: str) -> str | None:
             " or delayed entry) is not supported: every row is at risk from time 0, so use one row for each person"
         )
         if name in design.inputs and STOP.fullmatch(plain_name(time)):
-            raise FederatedError(f"{problem}. If that is so already, add --ignore {shlex.quote(name)}")
+            raise FederatedError(f"{problem}. If that is so already, add --ignore {shell_words(name)}")
         return f"{problem}."
     return None
 
@@ -90,5 +90,5 @@ def check_status(target: SampleColumn) -> None:
         raise FederatedError(
             f'"{target.name}" has the values {", ".join(sorted(target.values))}, but Cox regression needs two.'
             " Competing events are not supported. For a cause-specific hazard, count the other events as censored:"
-            f" --map {target.name}:EVENT=yes --map {target.name}:OTHER,OTHER=no"
+            f" {shell_words('--map', f'{target.name}:EVENT=yes', '--map', f'{target.name}:OTHER,OTHER=no')}"
         )

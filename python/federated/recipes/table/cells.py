@@ -21,7 +21,7 @@ from ..._data.mapping import site_mapping
 from ..._data.numbers import CURRENCY, currency_of, decimal_sign, is_missing, is_number, limit_of, number
 from ..._data.sheet import PERCENT, Percent, text_of_cell, yes_or_no
 from ..._data.units import known_unit, unit_in_name
-from ..._text import one_line
+from ..._text import one_line, shell_words
 from ...errors import FederatedError
 from .columns import Column
 from .encoded import Cell, EncodedColumn
@@ -89,7 +89,7 @@ def locate(sheet: Sheet, columns: Sequence[Column]) -> dict[str, str]:
                 both = " and ".join(other for other in places if places[other] == place)
                 raise FederatedError(
                     f'the column "{place}" cannot be used for both {both};'
-                    f" pass --answer {name}={ABSENT} if your data has no such column"
+                    f" pass --answer {shell_words(f'{name}={ABSENT}')} if your data has no such column"
                 )
             raise sheet.which_column(name, labels[name])
     return places
@@ -292,7 +292,8 @@ class ColumnReader:
                 name = self.column.name
                 self.sheet.warn(
                     f"{unknown:,} of {counts.total():,} values of {name} are not among its classes"
-                    f" ({self.column.allowed}), so they count as missing. Translate them with --map {name}:OLD=NEW."
+                    f" ({self.column.allowed}), so they count as missing."
+                    f" Translate them with --map {shell_words(f'{name}:OLD=NEW')}."
                 )
 
     def check_truth_values(self, counts: Counter[str], unknown: int) -> None:
@@ -302,7 +303,7 @@ class ColumnReader:
             if column.classes and spelled.index(text) is None and (index := column.classes.index(text)) is not None:
                 self.sheet.warn(
                     f'"{text}" in {column.name} is read as {column.values[index]}, but other values are unknown.'
-                    f" Translate all of them with --map {column.name}:OLD=NEW."
+                    f" Translate all of them with --map {shell_words(f'{column.name}:OLD=NEW')}."
                 )
 
     def check_stated_unit(self) -> None:
@@ -336,9 +337,10 @@ class ColumnReader:
                 f" example in line {self.sheet.lines[outside[0]]}: {cells[outside[0]].remark}. Is the unit wrong?"
             )
             if len(outside) > len(inside) and "wrong-units" not in self.sheet.allowed:
+                option = shell_words("--map", f"{column.name}:CODE=?")
                 raise FederatedError(
                     f"{problem}{' Most rows would be clamped or left out.' * self.clamps}"
-                    f' If a special value means "not measured", add --map {column.name}:CODE=?. If the values are'
+                    f' If a special value means "not measured", add {option}. If the values are'
                     " right, the workload needs a wider range"
                 )
             self.sheet.warn(problem)

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import math
-import shlex
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
@@ -18,7 +17,7 @@ from ..._data.numbers import decimal_sign, is_missing, is_number
 from ..._data.sheet import text_of_cell
 from ..._data.summary import by_cause, lines_of
 from ..._data.totals import reject_totals
-from ..._text import short_list
+from ..._text import shell_words, short_list
 from ...errors import FederatedError
 from ..metrics import AFFIRMATIVE
 from .column_names import bookkeeping_columns
@@ -210,7 +209,7 @@ def describe_target(result: Draft, column: SampleColumn, about: About) -> None:
         rest = ",".join(map(str, values[1:]))
         result.notes.append(
             f'The target "{column.name}" has {len(values)} classes. To predict yes or no instead, add'
-            f" --map {column.name}:{values[0]}=no --map {column.name}:{rest}=yes"
+            f" {shell_words('--map', f'{column.name}:{values[0]}=no', '--map', f'{column.name}:{rest}=yes')}"
         )
 
 
@@ -222,7 +221,7 @@ def advice(
     inputs = [columns[about["name"]] for about in options["columns"] if "ignore" not in about]
     for column in (column for column in inputs if not column.is_target):
         if column.name == "index" or column.name.endswith(("_complete", "_timestamp")):
-            yield f'If "{column.name}" is only bookkeeping, add --ignore {shlex.quote(column.name)}'
+            yield f'If "{column.name}" is only bookkeeping, add --ignore {shell_words(column.name)}'
         # A person's equal rows are one observation.
         rows = dict.fromkeys(zip(context.persons, column.texts, target.texts, strict=True))
         if gives_away(
@@ -230,10 +229,10 @@ def advice(
         ):
             yield (
                 f'Warning: "{column.name}" alone predicts the target almost perfectly. If it is known only afterwards,'
-                f" add --ignore {shlex.quote(column.name)}"
+                f" add --ignore {shell_words(column.name)}"
             )
     if person is not None:
         yield (
             f'"{person.name}" has {len(person.cells):,} values in {len(person.texts):,} rows. If these are people, add'
-            f" --group {shlex.quote(person.name)}, or the model is evaluated on people it was trained on."
+            f" --group {shell_words(person.name)}, or the model is evaluated on people it was trained on."
         ) + " Without it, epsilon protects only single rows, not a person with several." * context.is_private

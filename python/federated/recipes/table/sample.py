@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import math
 import re
-import shlex
 import statistics
 from collections import Counter
 from collections.abc import Callable, Iterable, Mapping, Sequence
@@ -23,6 +22,7 @@ from ..._data.durations import are_durations, in_unit, unit_of
 from ..._data.mapping import ValueMap
 from ..._data.numbers import currency_of, is_missing, is_number, limit_of, number
 from ..._data.sheet import text_of_cell
+from ..._text import shell_words
 from .column_names import hints_of
 from .leakage import Value
 from .people import MANY_VALUES, are_people, identifier_kind
@@ -124,7 +124,7 @@ class SampleColumn:
             elif text in self.cells and (are_numbers or is_no_answer):
                 self.notes.append(
                     f'In "{self.name}", {text_of_cell(code)} is labelled "{label}". If that is not a value, add'
-                    f" --missing {shlex.quote(f'{self.name}={text}')}"
+                    f" --missing {shell_words(f'{self.name}={text}')}"
                 )
 
     def as_in_file(self, values: list[Any]) -> list[Any]:
@@ -284,8 +284,8 @@ class SampleColumn:
         codes = [] if self.is_target else missing_codes(values)
         if not context.guesses_codes:
             if suspects := ",".join(str(code) for code in codes if code in values):
-                option = shlex.quote(f"{self.name}={suspects}")
-                self.notes.append(f'Warning: if {suspects} in "{self.name}" means missing, add --missing {option}')
+                option = shell_words("--missing", f"{self.name}={suspects}")
+                self.notes.append(f'Warning: if {suspects} in "{self.name}" means missing, add {option}')
             codes = []
         self.missing += [code for code in codes if code not in map(typed, self.missing)]
         self.values = {text: value for text, value in by_text.items() if value not in codes}

@@ -15,6 +15,7 @@ from ..._data.numbers import is_missing
 from ..._data.sheet import text_of_cell
 from ..._data.summary import by_cause
 from ..._data.text_files import CONTENT, TEXT_COLUMNS, has_file_names, is_folder, read_texts, without_copies
+from ..._text import shell_words
 from ...errors import FederatedError
 from ..classifier.base import BaseClassifier, Example
 from ..classifier.sample import LabelDraft, draft_labels
@@ -71,7 +72,8 @@ def texts_of(sheet: Sheet, column: str | None = None) -> tuple[dict[int, str], d
     """Return the texts by line, and the reason for each other line."""
     column = CONTENT if isinstance(sheet, FileSheet) else column or sheet.need("text", "the texts", *TEXT_COLUMNS)
     if column != CONTENT and has_file_names(sheet, column):
-        sheet.warn(f'the texts in "{column}" look like file names. To read the files, add --answer path={column}.')
+        option = shell_words("--answer", f"path={column}")
+        sheet.warn(f'the texts in "{column}" look like file names. To read the files, add {option}.')
     cells = {line: row.get(column) for line, row in sheet.rows}
     # Rows that a program passes have not been through the reader.
     texts = {line: SURROGATE.sub("\ufffd", text_of_cell(cell)) for line, cell in cells.items() if not is_missing(cell)}
