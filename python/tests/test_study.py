@@ -271,7 +271,7 @@ def test_chat_with_one_row_for_each_message(capsys):
     assert abs(models["x alone"]["loss_above_federated"]["value"]) < 0.6, "both took the same steps on similar data"
     assert fed("ask simulation/ Hello") == 0
     assert fed("ask simulation/ Hello --compare") == 1 and "simulation/report.html" in capsys.readouterr().err
-    assert re.findall("usable counts|no results by site", Path("simulation/report.html").read_text()) == []
+    assert re.findall("usable counts|not broken down by site", Path("simulation/report.html").read_text()) == []
 
 
 @pytest.mark.parametrize(

@@ -118,7 +118,7 @@ my %function = (
 	diff => [ 404, { version_id => 0, other_version_id => 0 }, qw(admin creator island) ],
 	model_card => [ 404, { version_id => 0 }, @everybody ],
 	validation => [ 404, { version_id => 0 }, @without_island ],
-	validations => [ 404, { workload_id => 0 }, @without_island ],
+	validations => [ 404, { workload_id => 0 }, @everybody ],
 	plan_validation => [ 404, { version_id => 0, method => 'folds' }, qw(admin creator) ],
 	start_validation => [ 404, { version_id => 0, method => 'folds' }, qw(admin creator) ],
 	stop_early => [ 404, { id => $unknown, best_version => 1 }, qw(admin creator) ],

@@ -191,9 +191,9 @@ BEGIN
 END
 $$;
 COMMENT ON FUNCTION @extschema@.federated_validations(bigint) IS
-	'List a workload''s cross-validations, the newest first, with their status and sessions';
+	'List a workload''s cross-validations, the newest first, with their status and sessions. Empty for an Island';
 GRANT EXECUTE ON FUNCTION @extschema@.federated_validations(bigint)
-	TO federated_admin, federated_creator, federated_viewer, federated_auditor;
+	TO federated_admin, federated_creator, federated_island, federated_viewer, federated_auditor;
 
 CREATE OR REPLACE FUNCTION federated.dequeue_part(part federated.sessions) RETURNS text
 LANGUAGE plpgsql VOLATILE

@@ -107,7 +107,8 @@ AS $$
 		 ' A mean of recall, precision, AUC or R-squared over sites can be far from the pooled figure.'),
 		('exists($.deleted)', 'Any results by site were deleted with their sessions.'),
 		('$.sites.size() == 0 && !exists($.deleted)',
-		 'There are no results by site: privacy protections hid them, or the sites have not agreed to them.'),
+		 'This estimate is not broken down by site. That needs the sites'' consent, and a session without secure'
+		 ' aggregation or differential privacy.'),
 		('$.kind == "leave_one_site_out" && exists($.sites[*].metrics.auc)', 'AUCs are not pooled, because each site was scored by a different model.'),
 		('$.kind == "leave_one_site_out"', 'The overall line describes these sites. Its intervals do not predict the result at a further site.'),
 		('$.kind == "folds" && !exists($.overall.metrics.concordance)', 'The intervals ignore the variation between trainings, and can be too narrow.'),

@@ -8,7 +8,9 @@ from standin.config import quote
 from standin.errors import ApiError
 
 OPERATORS = {"eq": "=", "neq": "<>", "gt": ">", "gte": ">=", "lt": "<", "lte": "<=", "like": "LIKE",
-             "ilike": "ILIKE", "match": "~", "imatch": "~*", "cs": "@>", "cd": "<@", "isdistinct": "IS DISTINCT FROM"}
+             "ilike": "ILIKE", "match": "~", "imatch": "~*", "cs": "@>", "cd": "<@", "isdistinct": "IS DISTINCT FROM",
+             "ov": "&&", "sl": "<<", "sr": ">>", "nxl": "&>", "nxr": "&<", "adj": "-|-"}
+TEXT_SEARCHES = ("fts", "plfts", "phfts", "wfts")
 IS = {"null": "NULL", "not_null": "NOT NULL", "true": "TRUE", "false": "FALSE", "unknown": "UNKNOWN"}
 RESERVED = ("select", "order", "limit", "offset", "columns", "on_conflict")
 SELECT_SECONDS = 1.7 / 7000 ** 2
@@ -35,7 +37,7 @@ def identifier(name):
 
 def is_filter(key, value):
     """Whether a query argument of a function is a filter on its result instead."""
-    return "." in key or re.split(r"[.(]", value)[0] in ("not", "is", "in", "fts", *OPERATORS)
+    return "." in key or re.split(r"[.(]", value)[0] in ("not", "is", "in", *TEXT_SEARCHES, *OPERATORS)
 
 
 def bad(what, value, details="unexpected input"):

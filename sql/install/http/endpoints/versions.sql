@@ -37,7 +37,7 @@ SELECT federated.define_endpoint('start_validation',
 	RETURN @extschema@.federated_start_validation(version_id, method, folds, rounds, start_version, config, again);$$);
 
 SELECT federated.define_endpoint('validations', 'workload_id bigint', 'jsonb', 'STABLE',
-	'{admin,creator,viewer,auditor}', 'List a workload''s cross-validations with their status and sessions', $$
+	'{admin,creator,island,viewer,auditor}', 'List a workload''s cross-validations with their status and sessions', $$
 	RETURN @extschema@.federated_validations(workload_id);$$);
 
 SELECT federated.define_endpoint('report', 'version_id bigint', 'federated_api."text/plain"', 'STABLE', '{admin,creator,viewer,auditor}',
