@@ -61,7 +61,7 @@ part_inputs() {
 		upgrade compat         | releases regress secagg examples http python
 		sites                  | releases examples http python pytest
 		quality slow-quality   | bench examples python
-		dashboard              | dashboard browser javascript examples bench releases server core docs/reference/config.md docs/reference/metrics.md
+		dashboard              | dashboard browser javascript examples bench releases server core docs
 		phones slow-phones     | browser javascript examples http bench releases
 		browser                | browser dashboard examples http python packaging
 		python examples families studies oldest | python pytest examples http dashboard bench packaging docs
