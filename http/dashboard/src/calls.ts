@@ -1,5 +1,5 @@
 // The calls that the dashboard makes, by their paths.
-import { get, getFile, getText, post } from './api';
+import { get, getFile, getPage, getText, post, readByPost, type Page } from './api';
 import { ROUTINE } from './event-words';
 import { SITE } from './route';
 import type {
@@ -51,6 +51,21 @@ async function getRows<T>(path: string, limit: number, query: Record<string, str
   return rows;
 }
 
+export const ROWS_PER_PAGE = 25;
+
+export interface PageQuery {
+  search: string; // in names
+  skip: number;
+}
+
+const containing = (text: string): string => `ilike.*${text.replace(/[\\%_]/g, '\\$&')}*`;
+
+const paged = (column: string, { search, skip }: PageQuery): Record<string, string | number> => ({
+  limit: ROWS_PER_PAGE,
+  offset: skip,
+  ...(search ? { [column]: containing(search) } : {}),
+});
+
 export interface ListQuery {
   status: string | null;
   workload: string | null; // its name
@@ -70,7 +85,7 @@ export const listSessions = ({ status, workload, search, order, limit }: ListQue
       order: `${order && ORDERS[order] ? `${ORDERS[order]},` : ''}created_at.desc,id`,
       ...(status ? { status: `eq.${status}` } : {}),
       ...(workload ? { workload: `eq.${workload}` } : {}),
-      ...(search ? { name: `ilike.*${search.replace(/[\\%_]/g, '\\$&')}*` } : {}),
+      ...(search ? { name: containing(search) } : {}),
     },
     signal,
   );
@@ -81,7 +96,7 @@ export const tryToken = (token: string): Promise<unknown> => get(`${API}/session
 // Returns the document with a page of the participants whose names contain `search`, and the counts of them all.
 export async function getSession(id: string, signal: AbortSignal, part: Record<string, string | number> = {}) {
   type Overview = { session: Session; counts: StatusCount };
-  const { session, counts } = await get<Overview>('/rpc/session_overview', { query: { id, ...part }, signal });
+  const { session, counts } = await readByPost<Overview>('/rpc/session_overview', { id, ...part }, signal);
   return { ...session, counts } as Session;
 }
 
@@ -108,15 +123,21 @@ export const listEvents = (sessionId: string, limit: number, ids: string | null,
 export const listVersions = (sessionId: string, limit: number, signal: AbortSignal): Promise<Version[]> =>
   getRows(`${API}/versions`, limit, { session_id: `eq.${sessionId}`, status: 'eq.ready', order: 'published_at.desc.nullslast,version.desc' }, signal);
 
-export const getVersion = async (workloadId: number, version: number, signal: AbortSignal): Promise<Version | undefined> =>
-  (await get<Version[]>(`${API}/versions`, { query: { workload_id: `eq.${workloadId}`, version: `eq.${version}` }, signal }))[0];
+// A judgement costs the coordinator time, so pages that show none leave it out.
+const WITHOUT_JUDGEMENT = {
+  select: 'version_id,workload_id,version,kind,status,current,converged,metrics,parameters,created_at,published_at,'
+    + 'owner,tags,session_id,provenance',
+};
+
+export async function getVersion(workloadId: number, version: number, signal: AbortSignal) {
+  const query = { workload_id: `eq.${workloadId}`, version: `eq.${version}`, ...WITHOUT_JUDGEMENT };
+  return (await get<Version[]>(`${API}/versions`, { query, signal })).at(0);
+}
 
 export const getProvenance = (versionId: number, signal: AbortSignal): Promise<Provenance> => get('/rpc/statement', { query: { version_id: versionId }, signal });
 
 export const getValidation = (versionId: number, signal: AbortSignal): Promise<{ estimates: Estimate[]; regression: Fit | null }> =>
   get('/rpc/validation', { query: { version_id: versionId }, signal });
-
-export const getEstimates = async (versionId: number, signal: AbortSignal): Promise<Estimate[]> => (await getValidation(versionId, signal)).estimates;
 
 export const listValidations = (workloadId: number, signal: AbortSignal): Promise<ValidationRun[]> =>
   get('/rpc/validations', { query: { workload_id: workloadId }, signal });
@@ -154,8 +175,9 @@ export async function listParticipants(sessionIds: string[], signal: AbortSignal
 }
 
 // The nodes of the lineage that people know, the newest first: published ones, and of those between rounds the tagged ones.
-export async function listPublished(workloadId: number, limit: number, signal: AbortSignal): Promise<Version[]> {
-  const query = { workload_id: `eq.${workloadId}`, published_at: 'not.is.null', order: 'version.desc' };
+export async function listPublished(workloadId: number, limit: number, isJudged: boolean, signal: AbortSignal) {
+  const columns = isJudged ? {} : WITHOUT_JUDGEMENT;
+  const query = { workload_id: `eq.${workloadId}`, published_at: 'not.is.null', order: 'version.desc', ...columns };
   const [models, currentPart] = await Promise.all([
     getRows<Version>(`${API}/versions`, limit, { ...query, kind: 'not.in.(fold,left_out)' }, signal),
     getRows<Version>(`${API}/versions`, 1, { ...query, kind: 'in.(fold,left_out)', current: 'is.true' }, signal),
@@ -169,6 +191,11 @@ export const listTagged = (workloadId: number, signal: AbortSignal): Promise<Ver
 // What the next sessions start from, one of each workload.
 export const listCurrent = (signal: AbortSignal): Promise<Version[]> => getRows(`${API}/versions`, MANY, { current: 'is.true', order: 'workload_id' }, signal);
 
+export async function getCurrent(workloadId: number, signal: AbortSignal): Promise<Version | undefined> {
+  const query = { workload_id: `eq.${workloadId}`, current: 'is.true' };
+  return (await get<Version[]>(`${API}/versions`, { query, signal }))[0];
+}
+
 export const getCard = (versionId: number): Promise<string> => getText(`${API}/versions/${versionId}/card`);
 
 export const workloadOwner = async (workloadId: number, signal: AbortSignal): Promise<string | undefined> =>
@@ -180,15 +207,22 @@ export const rollBack = (workloadId: number, version: number): Promise<Version> 
 export const verifyEvents = (sessionId: string): Promise<ChainVerdict[]> =>
   get('/rpc/verify_events', { query: { session_id: sessionId } });
 
-export const listEarnings = (sessionId: string, signal: AbortSignal): Promise<Earning[]> =>
-  get(`${API}/earnings`, { query: { session_id: `eq.${sessionId}`, order: 'host_id' }, signal });
+export function listEarnings(sessionId: string, page: PageQuery, signal: AbortSignal): Promise<Page<Earning>> {
+  const query = { session_id: `eq.${sessionId}`, order: 'host_id', ...paged('host_id', page) };
+  return getPage(`${API}/earnings`, { query, signal });
+}
 
 export const listBudgetWarnings = (sessionId: string, signal: AbortSignal): Promise<FedEvent[]> =>
   get(`${API}/events`, { query: { session_id: `eq.${sessionId}`, kind: 'eq.budget_low', order: 'id.desc', limit: 1 }, signal });
 
 // Escrows belong to sessions, whose pages show them.
-export const listBalances = (signal: AbortSignal): Promise<Balance[]> =>
-  get(`${API}/balances`, { query: { kind: 'in.(owner,island)', order: 'kind.desc,holder', limit: 1000 }, signal });
+const ACCOUNTS = { kind: 'in.(owner,island)', order: 'kind.desc,holder' };
+
+export const listBalances = (page: PageQuery, signal: AbortSignal): Promise<Page<Balance>> =>
+  getPage(`${API}/balances`, { query: { ...ACCOUNTS, ...paged('holder', page) }, signal });
+
+export const findBalance = async (filter: Record<string, string>, signal: AbortSignal): Promise<Balance | undefined> =>
+  (await get<Balance[]>(`${API}/balances`, { query: { ...ACCOUNTS, ...filter, limit: 1 }, signal }))[0];
 
 export const listPrices = (): Promise<UsualPrice[]> => get(`${API}/prices`);
 
@@ -199,8 +233,10 @@ export const listStatement = (accountId: number, limit: number, signal: AbortSig
 export const listCharges = (sessionId: string, limit: number, signal: AbortSignal): Promise<FedEvent[]> =>
   get(`${API}/events`, { query: { session_id: `eq.${sessionId}`, kind: 'eq.privacy_charged', order: 'id.desc', limit }, signal });
 
-export const listParticipantPrivacy = (sessionId: string, signal: AbortSignal): Promise<ParticipantPrivacy[]> =>
-  get(`${API}/participant_privacy`, { query: { session_id: `eq.${sessionId}`, epsilon: 'not.is.null', order: 'host_id' }, signal });
+export function listParticipantPrivacy(sessionId: string, page: PageQuery, signal: AbortSignal) {
+  const query = { session_id: `eq.${sessionId}`, epsilon: 'not.is.null', order: 'host_id', ...paged('host_id', page) };
+  return getPage<ParticipantPrivacy>(`${API}/participant_privacy`, { query, signal });
+}
 
 const ATTEMPT = 'round,kind,attempt,state,mode,n,t,advertised,shared,committed,agreed,revealed,deadline,reason,began_at,ended_at';
 
@@ -217,7 +253,7 @@ export const getAttemptHashes = async (sessionId: string, round: number, attempt
   )[0];
 
 export const listContributions = (sessionId: string, round: number, signal: AbortSignal): Promise<Contribution[]> =>
-  get(`${API}/contributions`, { query: { session_id: `eq.${sessionId}`, round: `eq.${round}`, order: 'host_id' }, signal });
+  getRows(`${API}/contributions`, MANY, { session_id: `eq.${sessionId}`, round: `eq.${round}` }, signal);
 
 export const listIslandMetrics = (sessionId: string, hosts: string[], signal: AbortSignal): Promise<IslandMetrics[]> =>
   getRows(
@@ -260,8 +296,8 @@ export const hasInstaller = (): Promise<boolean> =>
     () => false,
   );
 
-export const listIslands = (search: string, skip: number, signal: AbortSignal): Promise<IslandOverview> =>
-  get('/rpc/island_overview', { query: { search, skip }, signal });
+export const listIslands = (query: PageQuery, signal: AbortSignal): Promise<IslandOverview> =>
+  readByPost('/rpc/island_overview', query, signal);
 
 export async function listHealth(signal: AbortSignal): Promise<Check[]> {
   const checks = await get<Check[]>('/rpc/health', { signal });

@@ -79,7 +79,7 @@ export const WORKLOAD_KINDS: WorkloadKind[] = [
   {
     id: 'chat',
     title: 'Conversations',
-    text: 'Fine-tunes a language model with LoRA. Sites mask e-mail addresses and numbers first, but not names.',
+    text: 'Fine-tunes a language model with LoRA. Sites redact identifiers and rare phrases, which is no guarantee.',
     fields: [['Base model', 'HuggingFaceTB/SmolLM2-135M-Instruct']],
     command: (name, [base]) => `fed workload create ${name} --recipe chat --base ${base} --option redact=true`,
   },

@@ -72,8 +72,8 @@ const PLANS: Plan[] = [
   },
   {
     id: 'noise',
-    title: 'Participant-level differential privacy',
-    text: 'Noise hides each Island’s entire contribution to the model. This reduces accuracy, especially with few Islands.',
+    title: 'Differential privacy',
+    text: 'Noise limits what the model reveals about its training data. More noise protects more, and costs accuracy.',
     keys: ['dp_sigma', 'epsilon_budget'],
     others: /^dp_/,
     starts: { dp_sigma: '1' },

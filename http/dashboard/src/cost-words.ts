@@ -1,28 +1,15 @@
 // What a session will cost, before it is started.
 import { priceWords } from './credit-words';
-import { formatCredits, formatEpsilon, formatMetric, formatShare, plural } from './format';
+import { formatCredits, formatEpsilon, formatShare, plural } from './format';
 import type { PlannedCredits, PlannedPrivacy, SessionPlan } from './types';
 
 const sure = (posterior: number): string => (posterior > 0.999 ? 'more than 99.9%' : formatShare(posterior));
-
-const MOST_NOISE = 4; // times the largest update
-
-// Noise against the longest step that a round can make.
-function noiseWords({ noise_length, longest_step }: PlannedPrivacy): string[] {
-  if (noise_length === null || longest_step === null) return [];
-  const ratio = noise_length / longest_step;
-  const verdict = ratio > MOST_NOISE ? 'The model will barely learn.' : ratio > 1 ? 'Training will be slow and unstable.' : 'The model should be able to learn.';
-  return [`In each round, the norm of the noise is ${formatMetric(Number(ratio.toPrecision(2)))} times that of the largest possible update. ${verdict}`];
-}
-
-export const isTooNoisy = ({ noise_length, longest_step }: PlannedPrivacy): boolean => noise_length !== null && longest_step !== null && noise_length > MOST_NOISE * longest_step;
 
 export function privacyCost(cost: PlannedPrivacy, { participants }: SessionPlan, rounds: number): string[] {
   return [
     `${plural(cost.rounds, 'round')} with ${plural(participants, 'Island')} will spend epsilon ${formatEpsilon(cost.epsilon)}. Lower values mean stronger privacy.`,
     ...(cost.rounds < rounds ? [`The session will end after ${cost.rounds} of ${plural(rounds, 'round')}, because another round would exceed the epsilon budget.`] : []),
     `An attacker’s confidence in a guess about one Island can rise from 50% to ${sure(cost.best_posterior)}.`,
-    ...noiseWords(cost),
   ];
 }
 

@@ -129,3 +129,17 @@ export function describeChart(name: string, { rounds, curves }: Curves): string 
   const parts = curves.map((curve) => describeCurve(curve, rounds)).filter((part) => part !== null);
   return `Chart of ${name} by round: ${parts.length ? parts.join('; ') : 'no values yet'}.`;
 }
+
+const LEAST_STEPS = 20;
+
+// Widens a chart's range, so that a difference which formatScore() rounds away takes at most 5% of its height.
+export function visibleRange(low: number, high: number): [number, number] {
+  const size = Math.max(Math.abs(low), Math.abs(high));
+  const step = size === 0 || (size >= 0.01 && size <= 10) ? 0.001 : 10 ** (Math.floor(Math.log10(size)) - 2);
+  const span = LEAST_STEPS * step;
+  if (high - low >= span) return [low, high];
+  const centred = (low + high - span) / 2;
+  // Zero and one are the limits of most metrics.
+  const start = Math.min(low >= 0 ? Math.max(0, centred) : centred, high <= 1 ? 1 - span : Infinity);
+  return [start, start + span];
+}

@@ -1,4 +1,4 @@
-// Record-level differential privacy, which a workload imposes on all of its sessions. Its epsilon is always shown
+// Record-level differential privacy, which a workload imposes or a session chooses. Its epsilon is always shown
 // with its unit, because it cannot be compared with a participant-level epsilon.
 import type { Choice } from './config-groups';
 import { formatEpsilon, formatMetric } from './format';
@@ -13,11 +13,25 @@ export const hasNoisyMetrics = (version: Version): boolean => isRecordLevel(vers
 
 const ofBudget = (spent = 0, budget: number | null | undefined): string => `${formatEpsilon(spent)}${budget == null ? '' : ` of ${formatMetric(budget)}`}`;
 
-export const recordFacts = (privacy: SessionPrivacy): [name: string, value: string][] => [
-  [`Epsilon per ${privacy.unit}, this session`, ofBudget(privacy.epsilon, privacy.epsilon_budget)],
-  [`Epsilon per ${privacy.unit}, all sessions`, ofBudget(privacy.workload_epsilon, privacy.workload_budget)],
-  [`Epsilon per ${privacy.unit}, left for new sessions`, formatMetric(privacy.workload_epsilon_left ?? 0)],
-];
+export function recordFacts(privacy: SessionPrivacy): [name: string, value: string][] {
+  const per = `Epsilon per ${privacy.unit}`;
+  const own: [string, string] = [`${per}, this session`, ofBudget(privacy.epsilon, privacy.epsilon_budget)];
+  if (privacy.scope === 'session') {
+    const total = privacy.lineage_epsilon;
+    return [own, [`${per}, the model’s lineage`, total == null ? 'none is claimed' : formatEpsilon(total)]];
+  }
+  return [
+    own,
+    [`${per}, all sessions`, ofBudget(privacy.workload_epsilon, privacy.workload_budget)],
+    [`${per}, left for new sessions`, formatMetric(privacy.workload_epsilon_left ?? 0)],
+  ];
+}
+
+// The epsilon of one session says nothing about a model whose base was trained without noise.
+export function modelEpsilonWords({ scope, unit, lineage_epsilon, workload_epsilon }: SessionPrivacy): string {
+  const total = scope === 'session' ? lineage_epsilon : workload_epsilon;
+  return total == null ? 'no epsilon is claimed for the model' : `epsilon ${formatEpsilon(total)} per ${unit}`;
+}
 
 // The coordinator refuses these keys and values for such a workload, or replaces them with the workload's own.
 // A browser test compares both lists with its rules.
@@ -45,12 +59,16 @@ const withChoices = (rule: ConfigKey, keep: (value: string) => boolean): ConfigK
 const narrowed = (rule: ConfigKey): ConfigKey =>
   rule.key === 'price' ? { ...rule, hiddenParts: ['per_thousand_samples', 'max_samples'] } : withChoices(rule, (value) => isOffered(rule.key, value));
 
-// What the start form offers for a workload with these terms, or without any.
-export function schemaFor(schema: Schema, terms: RecordTerms | undefined): Schema {
-  if (!terms) return { ...schema, rules: schema.rules.map((rule) => withChoices(rule, (value) => rule.key !== 'dp_mode' || value !== 'record')) };
+// Returns the settings that the start form offers for a session with this source of record-level privacy, or none.
+export function schemaFor(schema: Schema, source: 'workload' | 'session' | null): Schema {
+  if (source === null) {
+    const isOther = (key: string, value: string) => key !== 'dp_mode' || value !== 'record';
+    return { ...schema, rules: schema.rules.map((rule) => withChoices(rule, (value) => isOther(rule.key, value))) };
+  }
+  const kept = source === 'session' ? ['dp_mode', 'make_current'] : [];
   return {
     ...schema,
-    rules: schema.rules.filter(({ key }) => !isUnavailableKey(key)).map(narrowed),
+    rules: schema.rules.filter(({ key }) => kept.includes(key) || !isUnavailableKey(key)).map(narrowed),
     algorithms: schema.algorithms.filter(({ name }) => isOffered('algorithm', name)),
   };
 }

@@ -7,7 +7,9 @@ import { useOnce } from './poll';
 export const lastingUrl = (publicUrl: string | null): string =>
   (location.protocol === 'http:' && publicUrl) || serverUrl();
 
-export function useServerUrl(): string {
-  const { data } = useOnce('address', async () => (location.protocol === 'http:' ? (await getAddress()).url : null));
-  return lastingUrl(data ?? null);
+// Returns undefined while the address is being loaded, so that nobody copies a command with the wrong one.
+export function useServerUrl(): string | undefined {
+  const isPlain = location.protocol === 'http:';
+  const { data, error } = useOnce('address', async () => (isPlain ? (await getAddress()).url : null));
+  return isPlain && data === undefined && !error ? undefined : lastingUrl(data ?? null);
 }

@@ -4,6 +4,7 @@ import { controlId } from './components/field';
 import { boxOf, groupKeys, keysOf, startsOfGroup, type Choice } from './config-groups';
 import { fieldsOf } from './config-parts';
 import { keepDraft, readDraft } from './draft';
+import { rowChoice, unitOf, withMode, withUnit, type Unit } from './privacy-unit';
 import { fillFor, purposeOf, PURPOSES, type Purpose } from './purposes';
 import { budgetChoice, schemaFor } from './record-privacy';
 import { regressionSchema } from './regression';
@@ -36,8 +37,29 @@ function withDefaults(texts: Texts | undefined, workloads: Workload[]): Texts {
   return { total_rounds: DEFAULT_ROUNDS, ...texts, base_workload_id: ids.find((id) => id === texts?.base_workload_id) ?? (ids.length === 1 ? ids[0]! : '') };
 }
 
+function schemaOf(complete: Schema, workload: Workload | undefined, protectsRows: boolean): Schema {
+  if (workload?.training?.recipe === 'regression') return regressionSchema(complete);
+  if (workload?.training?.privacy) return schemaFor(complete, 'workload');
+  return schemaFor(complete, protectsRows ? 'session' : null);
+}
+
+// Returns the settings that are offered, in their groups, and the texts that count for the request.
+function settingsOf(texts: Texts, on: ReadonlySet<string>, complete: Schema, workload: Workload | undefined) {
+  const terms = workload?.training?.privacy;
+  const protectsRows = on.has('noise') && unitOf(texts, workload) === 'row';
+  const schema = schemaOf(complete, workload, protectsRows);
+  const { always, choices } = groupKeys(schema.rules, schema.stages);
+  const adapted = (choice: Choice): Choice => {
+    if (choice.id !== 'noise') return choice;
+    if (terms) return budgetChoice(choice, terms);
+    return protectsRows ? rowChoice(choice) : choice;
+  };
+  const named = { ...withMode(texts, workload, on.has('mask')), name: texts.name?.trim() || (workload?.name ?? '') };
+  return { schema, groups: { always, choices: choices.map(adapted) }, counting: whatCounts(named, on, schema) };
+}
+
 export function useStartForm(complete: Schema) {
-  const { workloads, stages } = complete;
+  const { workloads } = complete;
   const [draft] = useState(() => {
     const kept = readDraft();
     if (!kept?.request) return kept;
@@ -53,14 +75,16 @@ export function useStartForm(complete: Schema) {
   useEffect(() => keepDraft(texts, on, purpose), [texts, on, purpose]);
   const workload = workloads.find(({ id }) => String(id) === texts.base_workload_id);
   const terms = workload?.training?.privacy;
-  const schema = workload?.training?.recipe === 'regression' ? regressionSchema(complete) : schemaFor(complete, terms);
+  const shown = withoutGeneralBounds(texts, workload);
+  const { schema, groups, counting } = settingsOf(shown, on, complete, workload);
   const { rules } = schema;
-  const { always, choices } = groupKeys(rules, stages);
-  const groups = { always, choices: choices.map((choice) => (terms && choice.id === 'noise' ? budgetChoice(choice, terms) : choice)) };
+  const units = {
+    unit: unitOf(texts, workload),
+    chooseUnit: (unit: Unit) => setTexts(withUnit(texts, unit)),
+    settingsFor: (unit: Unit) => settingsOf(withUnit(shown, unit), on, complete, workload),
+  };
 
   const featured = PURPOSES.find(({ id }) => id === purpose)!.fields.flatMap((key) => rules.filter((rule) => rule.key === key));
-  const shown = withoutGeneralBounds(texts, workload);
-  const counting = whatCounts({ ...shown, name: shown.name?.trim() || (workload?.name ?? '') }, on, schema);
   const isOutside = (name: string) => ARGUMENTS.includes(name) || featured.some(({ key }) => key === name);
   const boxes = groups.choices.map(boxOf);
 
@@ -119,7 +143,7 @@ export function useStartForm(complete: Schema) {
     setTimeout(() => focusOn(names[0]));
   };
 
-  return { ...groups, schema, workload, terms, texts: shown, featured, isOutside, isOpen, setOpen, purpose, choosePurpose, fill, search, setSearch, set, on, turn, problems, show, counting, idle: withoutEffect(on, groups.choices, counting) };
+  return { ...groups, ...units, schema, workload, terms, texts: shown, featured, isOutside, isOpen, setOpen, purpose, choosePurpose, fill, search, setSearch, set, on, turn, problems, show, counting, idle: withoutEffect(on, groups.choices, counting) };
 }
 
 export type StartState = ReturnType<typeof useStartForm>;

@@ -17,20 +17,22 @@ export interface Message {
   causes?: Record<string, string>; // of drop-outs, by Island
 }
 
-export type Quoted = Pick<Estimate, 'title' | 'summary' | 'method'>;
+// The coordinator's one verdict on a version, from its best evidence. Islands get none.
+export interface Judgement {
+  headline: string;
+  label: string; // short enough for a list
+  tone: 'good' | 'plain' | 'warn';
+  evidence?: string;
+  figure?: { short: string; text: string };
+  caveat?: { code: string; text: string };
+  details: string[];
+}
 
 export interface Outcome {
-  became_current: boolean;
-  code: string;
-  verdict: string | null;
+  code: string; // of the decision about the current version
   metric: string | null;
   headline?: string;
-  before?: number;
-  after?: number;
-  median_change?: number | null;
-  against?: 'base' | 'constant' | 'held_out';
-  certain?: boolean;
-  validated?: Quoted | null;
+  judgement?: Judgement | null;
 }
 
 export interface ValidationRequest {
@@ -56,6 +58,7 @@ export interface ValidationRun {
   parts_done: number;
   changed?: string;
   departed?: string;
+  judgement?: Judgement | null; // on the validated version
   created_at: string;
   sessions: { id: string; name: string; status: SessionStatus; whole: boolean }[];
 }
@@ -77,6 +80,7 @@ export interface SessionRow {
   finished_at: string | null;
   rounds_done: number;
   evaluation: Metrics | null; // the last
+  judgement?: Judgement | null;
   evaluated_by?: number | null; // Islands behind it
   participant_count?: number;
   dp_mode?: string | null;
@@ -111,7 +115,9 @@ export interface Round {
 
 export type Config = Record<string, unknown>;
 
-export interface Session extends Omit<SessionRow, 'rounds_done' | 'evaluation' | 'evaluated_by' | 'participant_count' | 'dp_mode'> {
+type ListColumn = 'rounds_done' | 'evaluation' | 'judgement' | 'evaluated_by' | 'participant_count' | 'dp_mode';
+
+export interface Session extends Omit<SessionRow, ListColumn> {
   participants: Participant[]; // with `counts`, at most a page
   counts?: StatusCount;
   config: Config;
@@ -202,6 +208,8 @@ export interface SessionPrivacy {
   clip_norm?: number;
   sampling_rate?: number;
   steps?: number;
+  scope?: 'session'; // absent if the workload enforces a budget, which the last three keys describe
+  lineage_epsilon?: number | null; // null: no epsilon is claimed for the model
   workload_epsilon?: number;
   workload_budget?: number;
   workload_epsilon_left?: number;
@@ -218,8 +226,6 @@ export interface PlannedPrivacy {
   epsilon: number;
   rounds: number; // that a budget allows
   best_posterior: number;
-  noise_length: number | null; // null where the number of parameters is not known
-  longest_step: number | null;
   warning: string | null;
   notices: string[] | null;
 }
@@ -325,6 +331,7 @@ export interface Workload {
   owner: string;
   trainable: string | null; // of which tensors, by their names; null: of all
   training?: Training | null; // how Islands without a program of their own train it
+  dp_mode?: string | null; // the default of sessions with noise
   current_version: number | null;
   created_at: string;
 }
@@ -332,6 +339,7 @@ export interface Workload {
 export interface Version {
   kind?: string;
   converged?: boolean | null;
+  judgement?: Judgement | null;
   version_id: number;
   workload_id: number;
   version: number;
@@ -349,7 +357,7 @@ export interface Version {
 
 // The facts behind a model card, as far as the caller may know them.
 export interface Provenance {
-  validated: Quoted | null;
+  judgement?: Judgement | null;
   imported: boolean;
   digest: string | null;
   trainable_tensors: number;
@@ -359,7 +367,7 @@ export interface Provenance {
   software: Record<string, string> | null;
   lineage: { version: number; base_version?: number; session_id?: string; rounds?: number; participants?: number }[];
   training: { rounds: number; participants: number; samples: number | null; sites?: string[]; session?: { id: string; name: string } | null } | null;
-  evaluations: { session_id: string; session: string; at: string; original: boolean; metrics: Metrics; islands: string[] | null }[];
+  evaluations: { session_id: string; session: string; at: string; original: boolean; noisy?: boolean; metrics: Metrics; islands: string[] | null }[];
   held_out: Metrics | null;
   privacy: SessionPrivacy | null;
   secure_aggregation: boolean | null;

@@ -9,7 +9,7 @@ export function marksOf(version: Version, session: Session | undefined): string[
     version.current ? 'current' : '',
     session && version.version === session.base_version ? 'base of this session' : '',
     session && version.version === session.result_version ? 'result of this session' : '',
-    version.published_at === null ? 'intermediate' : '',
+    version.published_at === null ? 'intermediate' : 'Cargo',
     isPart(version) ? 'part of a validation' : '',
     version.converged === false && version.published_at !== null ? 'not converged' : '',
     STATUSES[version.status] ?? humanize(version.status).toLowerCase(),

@@ -12,14 +12,12 @@ test('epsilon is never stated too small', () => {
 
 const plan: SessionPlan = { config: {}, ready: ['a', 'b', 'c'], participants: 3, credits: null, privacy: null };
 
-test('what privacy costs, with and without a model, and with a budget', () => {
-  const cost = { epsilon: 4.3771, rounds: 10, best_posterior: 0.988, noise_length: 12, longest_step: 1, warning: null, notices: null };
+test('what privacy costs, with and without a budget', () => {
+  const cost = { epsilon: 4.3771, rounds: 10, best_posterior: 0.988, warning: null, notices: null };
   assert.deepEqual(privacyCost(cost, plan, 10), [
     '10 rounds with 3 Islands will spend epsilon 4.378. Lower values mean stronger privacy.',
     'An attacker’s confidence in a guess about one Island can rise from 50% to 98.8%.',
-    'In each round, the norm of the noise is 12 times that of the largest possible update. The model will barely learn.',
   ]);
-  assert.equal(privacyCost({ ...cost, noise_length: null }, plan, 10).length, 2);
   assert.equal(privacyCost({ ...cost, rounds: 5 }, plan, 10)[1], 'The session will end after 5 of 10 rounds, because another round would exceed the epsilon budget.');
 });
 

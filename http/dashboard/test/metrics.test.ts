@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { curveBasis, evaluationWords } from '../src/evaluation';
-import { comparedCurves, describeChart, fewerReportsWords, finalEvaluations, islandCurves, metricCurves, metricNames, tellingIslands } from '../src/metrics';
+import { comparedCurves, describeChart, fewerReportsWords, finalEvaluations, islandCurves, metricCurves, metricNames, tellingIslands, visibleRange } from '../src/metrics';
 import type { Participant, Round, Session } from '../src/types';
 
 const round = (number: number, kind: Round['kind'], evaluation: Record<string, number>, training: Record<string, number> = {}) =>
@@ -86,4 +86,14 @@ test('curves and figures say whether they are pooled', () => {
   assert.match(curveBasis([pooled, mean]), /weighted means in others$/);
   assert.match(curveBasis([coarse]), /the AUC is a mean$/);
   assert.equal(evaluationWords(coarse, 3), 'AUC 0.800 (pooled, but the AUC is a mean over Islands)');
+});
+
+test('a chart does not magnify a difference that its labels cannot show', () => {
+  const range = (low: number, high: number) => visibleRange(low, high).map((end) => Number(end.toPrecision(4)));
+  assert.deepEqual(range(0.972222, 0.972241), [0.9622, 0.9822]);
+  assert.deepEqual(range(1234, 1234.4), [1134, 1334]);
+  assert.deepEqual(range(1, 1), [0.98, 1]);
+  assert.deepEqual(range(0, 0), [0, 0.02]);
+  assert.deepEqual(range(0.87, 0.91), [0.87, 0.91]);
+  assert.deepEqual(range(0.0001, 0.0009), [0.0001, 0.0009]);
 });

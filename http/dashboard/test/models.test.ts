@@ -72,8 +72,8 @@ test('creators download versions of their workloads, and those that they have tr
 
 test('marks of versions', () => {
   const session = { base_version: 1, result_version: 2 } as Session;
-  assert.deepEqual(marksOf(version(1, null, current), session), ['current', 'base of this session']);
-  assert.deepEqual(marksOf(version(2, 1, { status: 'retired' }), session), ['result of this session', 'weights deleted']);
+  assert.deepEqual(marksOf(version(1, null, current), session), ['current', 'base of this session', 'Cargo']);
+  assert.deepEqual(marksOf(version(2, 1, { status: 'retired' }), session), ['result of this session', 'Cargo', 'weights deleted']);
   assert.deepEqual(marksOf(version(3, 1, { status: 'abandoned', published_at: null }), session), ['intermediate', 'abandoned']);
 });
 

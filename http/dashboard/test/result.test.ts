@@ -4,9 +4,9 @@ import { evaluationsCsv } from '../src/csv';
 import { withEvaluators } from '../src/evaluators';
 import { eventText } from '../src/event-words';
 import { listsAll, participantCount, readyCount } from '../src/counts';
-import { earlierRoundWords, reasonWords, resultOf as shown } from '../src/result';
+import { earlierRoundWords, evaluatorCount, protectionWords, reasonWords } from '../src/result';
 import { allLabels, labelCounts, ownSites, type Site } from '../src/sites';
-import type { Metrics, Outcome, Round, Session, Version } from '../src/types';
+import type { Metrics, Round, Session, Version } from '../src/types';
 import { absencesOf, secondsLeft, timeLeftWords, waitingFor } from '../src/waiting';
 
 // Round n evaluates version n.
@@ -17,69 +17,27 @@ const rounds = (...evaluations: Metrics[]): Round[] =>
   });
 const session = (given: object): Session => ({ id: 'x', name: 'A', status: 'completed', config: {}, base_version: 1, participants: [{ host_id: 'a' }, { host_id: 'b' }], ...given }) as unknown as Session;
 const version = (number: number) => ({ version: number, version_id: number }) as Version;
-const BETTER = { verdict: 'better', certain: true, became_current: true, code: 'accepted', metric: 'loss' };
-
-function resultOf(ended: Session, result: Version, changes: Partial<Outcome> = {}) {
-  const outcome = { ...BETTER, headline: 'Version 2 is better than version 1', ...changes };
-  return shown({ ...ended, outcome }, outcome, result);
-}
-
-test('the result says whether it is better, on how many examples, and with which privacy', () => {
-  assert.deepEqual(resultOf(session({ rounds: rounds({ accuracy: 0.2 }, { accuracy: 0.5, num_examples: 100 }) }), version(2)), {
-    tone: 'good',
-    headline: 'Version 2 is better than version 1',
-    sentence: 'Accuracy rose from 0.200 to 0.500 (95% CI 0.404 to 0.596) on 100 examples at 2 Islands, after training without differential privacy or secure aggregation.',
-    caveats: [],
-  });
-});
-
-test('a chat model is compared with its base in token accuracy and exact matches', () => {
-  const base = { loss: 2, token_accuracy: 0.4, exact_match: 0.1 };
-  const trained = { loss: 1, token_accuracy: 0.7, exact_match: 0.25, num_examples: 40 };
-  const { sentence } = resultOf(session({ rounds: rounds(base, trained) }), version(2));
-  assert.match(sentence, /^Loss fell .*, token.accuracy rose from 0\.400 to 0\.700,? and exact.match rose/);
-  assert.match(sentence, /from 0\.100 to 0\.250 on 40 examples/);
-});
-
-test('the tone follows the outcome, whatever the figures and the wording', () => {
-  const ended = session({ rounds: rounds({ loss: 1 }, { loss: 9 }), reason: 'The current version stays' });
-  const tone = (changes: Partial<Outcome>) => resultOf(ended, version(2), changes).tone;
-  assert.equal(tone({}), 'good');
-  for (const changes of [{ certain: false }, { verdict: 'about_the_same' }]) assert.equal(tone(changes), 'plain');
-  for (const verdict of ['worse', 'no_better', 'not_converged']) assert.equal(tone({ verdict }), 'warn');
-  assert.equal(tone({ became_current: false }), 'warn');
-  assert.match(resultOf(ended, version(2), { median_change: -0.5 }).sentence, /median .* in loss: .0\.500\.$/);
-  assert.match(resultOf(ended, version(2), { against: 'constant' }).sentence, /^Loss is 9/);
-});
-
-test('a model that only predicts the most common class is no success', () => {
-  const { tone, caveats } = resultOf(session({ config: { best_metric: 'loss' }, rounds: rounds({ loss: 1 }, { loss: 0.2, accuracy: 0.947, majority_accuracy: 0.947 }) }), version(2));
-  assert.equal(tone, 'warn');
-  assert.match(caveats[0]!, /most common class has an accuracy of 0\.947/);
-});
-
-test('an evaluation by fewer Islands is marked', () => {
-  const [base, last] = rounds({ loss: 1 }, { loss: 0.5 });
-  const { sentence } = resultOf(session({ rounds: [base, { ...last, updates: 1 }], secure_aggregation: { mode: 'active' } }), version(2));
-  assert.equal(sentence, 'Loss fell from 1.000 to 0.500 at 1 of 2 Islands, after training with secure aggregation, but without differential privacy.');
-});
 
 test('an Island that sent an update without an evaluation has not evaluated', () => {
   const closed = session({ rounds: rounds({ loss: 1 }, { loss: 0.5 }).map((round, place) => ({ ...round, closed_at: at(place) })) });
   const evaluation = (session_id: string, islands: string[] | null) => ({ session_id, session: '', at: at(1), original: true, metrics: {}, islands });
-  const resultWith = (...evaluations: ReturnType<typeof evaluation>[]) => resultOf(withEvaluators(closed, evaluations), version(2));
-  assert.match(resultWith(evaluation('x', ['a'])).sentence, / at 1 of 2 Islands,/);
-  assert.match(resultWith(evaluation('other', ['a']), evaluation('x', null)).sentence, / at 2 Islands,/);
+  const countWith = (...evaluations: ReturnType<typeof evaluation>[]) =>
+    evaluatorCount(withEvaluators(closed, evaluations).rounds[1]!);
+  assert.equal(countWith(evaluation('x', ['a'])), 1);
+  assert.equal(countWith(evaluation('other', ['a']), evaluation('x', null)), 2);
 });
 
-test('a regression has its error in the unit of the target', () => {
-  const { sentence } = resultOf(session({ rounds: rounds({ loss: 0.2, mae: 16 }, { loss: 0.02, mae: 4.1843 }) }), version(2));
-  assert.match(sentence, /^Loss fell from 0\.200 to 0\.020 and MAE fell from 16\.0 to 4\.184 at/);
+test('a judgement replaces the reason for the decision, but no other', () => {
+  const reason_details = [{ code: 'patience', text: 'no progress' }, { code: 'worse_than_base', text: 'it is worse' }];
+  const words = (judgement: object | null) =>
+    reasonWords(session({ reason_details, outcome: { code: 'worse_than_base', judgement } }));
+  assert.equal(words({}), 'No progress.');
+  assert.equal(words(null), 'No progress. It is worse.');
 });
 
 test('a result from an earlier round says so', () => {
   const best = session({ config: { publish: 'best' }, rounds: rounds({ loss: 1 }, { loss: 0.5 }, { loss: 0.7 }) });
-  best.outcome = BETTER;
+  best.outcome = { code: 'accepted', metric: 'loss' };
   assert.match(earlierRoundWords(best, version(2)), /^Version 2 is the model after round 1, which had the best loss\./);
   assert.equal(earlierRoundWords(best, version(3)), '');
 });
@@ -92,15 +50,20 @@ test('a reason names a button instead of SQL, and does not quote each Island', (
 });
 
 test('noise from a test seed is not called differential privacy', () => {
-  const sentence = (insecure_seed: boolean) => resultOf(session({ rounds: rounds({}), privacy: { mode: 'central', epsilon: 2, insecure_seed } }), version(2)).sentence;
-  assert.match(sentence(false), /with participant-level differential privacy/);
-  assert.match(sentence(true), /without differential privacy/);
+  const privacy = { mode: 'central', statement: '', epsilon: 2 };
+  assert.equal(protectionWords(privacy, false), 'with participant-level differential privacy (epsilon 2)');
+  assert.match(protectionWords({ ...privacy, insecure_seed: true }, false), /^without differential privacy/);
+});
+
+test('a model has the record-level epsilon of its workload or lineage, never that of one session', () => {
+  const words = (more: object) => protectionWords({ mode: 'record', statement: '', unit: 'row', epsilon: 1, ...more }, false);
+  assert.match(words({ workload_epsilon: 2.991 }), /\(epsilon 2\.991 per row\)/);
+  assert.match(words({ scope: 'session', lineage_epsilon: 1.5 }), /\(epsilon 1\.5 per row\)/);
+  assert.match(words({ scope: 'session', lineage_epsilon: null }), /\(no epsilon is claimed for the model\)/);
 });
 
 test('a noisy accuracy has no interval', () => {
   const metrics = { accuracy: 0.8, num_examples: 120.4 };
-  const { sentence } = resultOf(session({ rounds: rounds({}, metrics), privacy: { mode: 'record', unit: 'row', workload_epsilon: 2.991 } }), version(2));
-  assert.equal(sentence, 'Accuracy is 0.800 on about 120 rows or persons (both noisy) at 2 Islands, after training with record-level differential privacy (epsilon 2.991 per row).');
   assert.doesNotMatch(eventText({ id: 1, at: '', actor: '', kind: 'round_closed', detail: { round: 2, evaluation: metrics } }, true), /CI/);
 });
 

@@ -8,7 +8,8 @@ import { env } from './env';
 export const DESKTOP = { width: 1280, height: 900 };
 export const PHONE = { width: 360, height: 740 };
 
-// Contrast depends on the colour scheme and structure on the width, so two of the four cover both.
+// Contrast depends on the colour scheme and structure on the width, so two of the four cover both. The others are only
+// for screenshots.
 const LOOKS = [
   { colorScheme: 'light', size: DESKTOP, isAudited: true },
   { colorScheme: 'light', size: PHONE, isAudited: false },
@@ -17,8 +18,11 @@ const LOOKS = [
 ] as const;
 
 async function findings(page: Page): Promise<string[]> {
+  // Loading axe costs as much as an audit, so a document gets it once.
+  const source = (await page.evaluate(() => 'axe' in window)) ? { axeSource: ';' } : {};
   // The pages have no frames, so axe needs no second page to merge their results.
-  const { violations } = await new AxeBuilder({ page }).setLegacyMode().options({ resultTypes: ['violations'] }).withTags(['wcag2a', 'wcag2aa']).analyze();
+  const builder = new AxeBuilder({ page, ...source }).setLegacyMode();
+  const { violations } = await builder.options({ resultTypes: ['violations'] }).withTags(['wcag2a', 'wcag2aa']).analyze();
   return violations
     .filter((violation) => violation.impact === 'serious' || violation.impact === 'critical')
     .map((violation) => `${violation.id}: ${violation.nodes.map((node) => node.html).join(' | ')}`);
@@ -27,6 +31,7 @@ async function findings(page: Page): Promise<string[]> {
 export async function expectGoodLooks(page: Page, name: string): Promise<void> {
   const before = page.viewportSize()!;
   for (const { colorScheme, size, isAudited } of LOOKS) {
+    if (!isAudited && !env.screenshots) continue;
     const look = `${name}-${colorScheme}-${size.width}`;
     await page.emulateMedia({ colorScheme, reducedMotion: 'reduce' }); // colours change at once
     await page.setViewportSize(size);

@@ -35,6 +35,31 @@ export function addUnattended(): void {
   }
 }
 
+// The same Islands accept this workload of the creator, and declare that they can protect each row.
+export function addUnattendedWorkload(name: string): string {
+  addUnattended();
+  const id = sql(`SET SESSION AUTHORIZATION demo_creator; SELECT federated_create_workload('${name}')`).split('\n').at(-1)!;
+  sql(`SELECT federated_import_model(${id}, '\\x${smallModel()}'); ${asEach(`federated_accept_workload(${id}, NULL, 'row')`)}`);
+  return id;
+}
+
+const asEach = (call: string): string =>
+  [1, 2, 3].map((n) => `SET SESSION AUTHORIZATION unattended_${n}; SELECT ${call};`).join('');
+
+// Answers their tasks until all sessions of the workload have ended. Each round improves the accuracy.
+export async function trainUnattended(name: string): Promise<void> {
+  const answers = asEach(`federated_heartbeat(), (
+    SELECT CASE task ->> 'kind' WHEN 'train' THEN federated_submit_update(round, '\\x0000003f0000003f', 100, metrics)
+                                ELSE federated_submit_evaluation(round, 100, metrics) END
+    FROM federated_next_task(NULL, '${name}') task, int8(task ->> 'round_id') round,
+         jsonb_build_object('evaluation', jsonb_build_object('num_examples', 100,
+           'accuracy', CASE task ->> 'version' WHEN '1' THEN 0.5 ELSE 0.8 END)) metrics
+    WHERE task IS NOT NULL)`);
+  const left = `RESET SESSION AUTHORIZATION; SELECT count(*) FROM federated.sessions s
+    JOIN federated.workloads w ON w.id = s.workload_id WHERE w.name = '${name}' AND s.finished_at IS NULL`;
+  await expect.poll(() => sql(answers + left).split('\n').at(-1), { intervals: [300] }).toBe('0');
+}
+
 const newest = (id: string, column: string): string =>
   sql(`SELECT ${column} FROM federated.secagg_attempts WHERE session_id = '${id}' ORDER BY id DESC LIMIT 1`);
 

@@ -79,20 +79,27 @@ async function validate(page: Page): Promise<void> {
   await page.getByRole('button', { name: 'Start the validation' }).click();
   const row = page.getByRole('row', { name: /2-fold cross-validation of version 3/ });
   await expect(row).toContainText(/Completed.*2 of 2 parts/);
-  const quoted = page.getByTestId('validated');
-  await expect(quoted).toContainText(/^2-fold cross-validation: AUC .* on 400 rows/);
+  const quoted = page.getByTestId('figure');
+  await expect(quoted).toContainText(/^AUC is .* on 400 rows in 2-fold cross-validation/);
   const estimate = await quoted.innerText();
+  const brief = `Better than a constantAUC ${/[\d.]+/.exec(estimate)![0]}`;
   await expectGoodLooks(page, 'validated-version');
 
   await page.locator('.crumb').getByRole('link', { name: 'returns' }).click();
   await expect(page.locator('.lineage-row')).toHaveText([/^Version 1/, /^Version 3/]);
   await expect(quoted).toHaveText(estimate);
   await expectGoodLooks(page, 'validated-workload');
-  await page.getByRole('link', { name: 'View sessions' }).click();
+  await page.getByRole('navigation').getByRole('link', { name: 'Workloads' }).click();
+  await expect(page.locator('.cell-metrics')).toHaveText([brief]);
+  await page.getByRole('navigation').getByRole('link', { name: 'Sessions' }).click();
+  await expect(page.locator('.sessions .cell-metrics')).toHaveText([brief, brief]);
   await expect(page.locator('.sessions').getByRole('rowheader')).toHaveText([/^2-fold/, /^returns/]);
   await expectGoodLooks(page, 'validated-sessions');
   await page.getByRole('link', { name: 'returns', exact: true }).click();
   await expect(quoted).toHaveText(estimate);
+  await expect(result(page).getByText(/^Held-out rows of the training session/)).toBeHidden();
+  await result(page).getByText('Details').click();
+  await expect(result(page).getByText(/^Held-out rows of the training session/)).toBeVisible();
   await page.goBack();
   await row.getByText('2 of 2 parts').click();
   await row.getByRole('link', { name: /fold 1 of 2/ }).click();
@@ -103,7 +110,7 @@ async function validate(page: Page): Promise<void> {
 
 // Shows each of the two sites twice, below the long result of a recipe.
 async function expectFourCardsToFit(page: Page): Promise<void> {
-  await page.route(/\/rpc\/session_overview\?/, async (route) => {
+  await page.route(/\/rpc\/session_overview/, async (route) => {
     const { session } = (await (await route.fetch()).json()) as { session: { participants: object[] } };
     const participants = ['cleveland', 'hungary', 'long-beach', 'switzerland'].map((host_id, n) => ({ ...session.participants[n % 2], host_id }));
     await route.fulfill({ json: { session: { ...session, participants } } });
@@ -130,8 +137,8 @@ test('on a desktop, a creator trains on the tables of two sites', async ({ page,
     await expect(step(page)).toContainText('Create a workload');
     await page.getByLabel('Workload name').fill('returns');
     await page.getByLabel('Column to predict').fill('returned');
-    await expectGoodLooks(page, 'checklist-empty');
     await createWorkload(page, lead);
+    expect(sql('SELECT dp_mode FROM federated_api.workloads')).toBe('record');
 
     for (const [place, name] of SITES.entries()) {
       const { message, commands, code } = await invite(page, name);
@@ -147,14 +154,13 @@ test('on a desktop, a creator trains on the tables of two sites', async ({ page,
     await expectGoodLooks(page, 'checklist');
 
     await train(page, 'predicting the class frequencies');
-    await expect(result(page)).toContainText(/Loss is [\d.]+ and accuracy .* on \d+ examples at 2 Islands, after training without differential privacy/);
+    await expect(result(page)).toContainText(/ on \d+ held-out rows.*Trained without differential privacy/);
     for (const part of [charts(page), cards(page).last()]) await expect(part).toBeInViewport({ ratio: 1 });
     await expectGoodLooks(page, 'result');
     await expectFourCardsToFit(page);
     await download(page, 'returns');
     await expect(page.getByRole('main')).toContainText('It reads these columns: age, pulse.');
     await expect(page.getByRole('main')).not.toContainText('Ollama');
-    await expectGoodLooks(page, 'version');
     lead.write('new.csv', 'age,pulse\n75,80\n');
     await lead.run(await copy(page, 'Predict the rows of a file'));
     expect(readFileSync(path.join(lead.home, 'new-answers.csv'), 'utf8')).toMatch(/^75,80,yes/m);

@@ -14,7 +14,7 @@ test.use({ viewport: { width: WIDTH, height: 800 } });
 test('the first screen of a session has its result, its curve, its Islands and the way to its model', async ({ page, request, finished }) => {
   const { id } = env.readmePicture ? await runSession(request, 'Digits at three sites', 15, CONFIG) : finished;
   await openAs(page, 'creator', sessionPath(id));
-  await expect(result(page)).toContainText(/Version \d+ is better than version 1Accuracy rose from 0\.\d{3} to 0\.\d{3} at 3 Islands, after training without differential privacy/);
+  await expect(result(page)).toContainText(/Version \d+ is better than version 1Accuracy rose from 0\.\d{3} to 0\.\d{3} on 144 held-out rows/);
   for (const part of [result(page).getByRole('link', { name: 'Use this model' }), cards(page).last(), charts(page).locator('canvas')]) await expect(part).toBeInViewport({ ratio: 1 });
   if (!env.readmePicture) return;
 

@@ -34,7 +34,7 @@ test.beforeEach(async ({ page }) => {
 });
 
 test('the start form offers nothing that the coordinator refuses or overrides', async ({ page }) => {
-  await expect(want(page, 'Participant-level differential privacy')).toHaveCount(0);
+  await expect(want(page, 'Differential privacy')).toHaveCount(0);
   for (const box of await page.locator('input[id^="field-choice-"]').all()) await box.check();
   // One config for each option of a menu, and for each other field.
   const offered = await page.locator('form :is(select, textarea, input[type=text])').evaluateAll((fields) =>
@@ -106,16 +106,16 @@ test('a session takes a share of the budget, shows its epsilon per person, and g
   await expect(epsilons).toHaveText([/this session(0\.9\d+|1) of 1$/, /all sessions(0\.9\d+|1) of 3$/, /new sessions2$/]);
   await expect(panel).toContainText('all rows of one person');
   await answerRound(id, 'evaluate', (round) => `federated_submit_evaluation(${round}, 1, '{"evaluation": {"accuracy": 0.8, "num_examples": 40}}')`);
-  await expect(result(page)).toContainText(/Accuracy is 0\.800 on about 120 rows or persons \(both noisy\) at 3 Islands, after training with record-level differential privacy \(epsilon [\d.]+ per person\)/);
+  await expect(result(page)).toContainText(/Accuracy is 0\.800 on about 120 .*with noise.*Trained with record-level differential privacy \(epsilon [\d.]+ per person\)/);
   await expect(page.getByRole('region', { name: 'Metrics' })).toContainText('about 0.800 accuracy');
   await expect(page.getByRole('region', { name: 'Events' })).toContainText('published: accuracy 0.8');
-  await expect(page.getByRole('region', { name: 'Model versions' })).toContainText('both noisy');
+  await expect(page.getByRole('region', { name: 'Model versions' })).toContainText('noisy');
   await expect(page.getByRole('main')).not.toContainText('95% CI');
   await expectGoodLooks(page, 'record-level');
   for (const link of ['Use this model', 'Workloads', 'Sessions']) {
     await page.getByRole('link', { name: link, exact: true }).first().click();
     await expect(page.getByRole('heading', { level: 1 })).toHaveText(link === 'Use this model' ? 'patients, version 2' : link);
-    await expect(page.getByRole('main')).toContainText('both noisy');
+    await expect(page.getByRole('main')).toContainText('noisy');
     await expect(page.getByRole('main')).not.toContainText('95% CI');
   }
 });

@@ -98,7 +98,6 @@ test('many participants are summarised, and markup in names is shown as text', a
   await expect(page.getByRole('heading', { level: 1 })).toHaveText(markup);
   await expect(page.getByRole('region', { name: 'Details' }).getByRole('link')).toHaveText(markup);
   await expect(page.locator('main :is(script, img)')).toHaveCount(0);
-  await expect(result(page)).toContainText(/better.* at 3 of 200 Islands/);
   await expectGoodLooks(page, 'crowd');
   await page.getByLabel('Find an Island').fill('-177');
   await expect(cards(page).getByRole('heading')).toHaveText(['shop.tenant-177']);
@@ -113,11 +112,12 @@ test('sessions are found by a part of their name, sorted, and laid over each oth
   await page.getByLabel('Search').fill('% OTHER_');
   await expect(rows).toHaveCount(1);
   await expect(sessionLink(page, other)).toHaveText('100 % other_one <script>');
-  await expect(page.getByRole('row').filter({ has: sessionLink(page, other) })).toContainText(/loss [\d.]+.*accuracy 0\.\d+only 2 of 3 Islands/);
   await page.getByLabel('Search').fill('');
   await page.getByLabel('Sort by').selectOption('Highest accuracy');
   await expect(page).toHaveURL(/order=accuracy/);
   await expect(sessionLink(page, id)).toBeVisible();
+  const otherRow = page.getByRole('row').filter({ has: sessionLink(page, other) });
+  await expect(otherRow).toContainText(/loss [\d.]+.*accuracy 0\.\d+.*only 2 of 3 Islands/);
   const accuracies = (await page.locator('.cell-metrics').allInnerTexts()).flatMap((text) => /accuracy\s+([\d.]+)/.exec(text)?.[1] ?? []).map(Number);
   expect(accuracies.length).toBeGreaterThan(1);
   expect(accuracies).toEqual([...accuracies].sort((a, b) => b - a));

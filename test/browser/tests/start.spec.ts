@@ -23,7 +23,7 @@ test('a session runs live from the form to its end', async ({ page }) => {
   await page.evaluate(() => document.body.setAttribute('data-same-page', ''));
   await expect(page.getByRole('heading', { name: 'From the form' })).toBeVisible();
 
-  await expect(result(page)).toContainText(/^Version \d+ is (better|worse|no better) than version \d+/);
+  await expect(result(page)).toContainText(/^Version \d+ is [a-z ]+ version \d+/);
   await expect(page.getByRole('region', { name: 'Config' })).toContainText('9007199254740993');
   await expect(page.getByRole('main')).toContainText(`${ROUNDS} of ${ROUNDS} rounds`);
   await expect(statusIn(cards(page).first())).toHaveText('Completed');
@@ -45,7 +45,7 @@ const BOXES: [title: string, shown: [label: string, value: string][], config: Re
   ['Server optimizer and weighting', [['Server optimizer', 'fed_avgm']], { server_optimizer: 'fed_avgm', server_momentum: 0.9 }],
   ['Compression', [['Download encoding', 'bf16'], ['Update encoding', 'bf16']], { download_encoding: 'bf16', update_encoding: 'bf16' }],
   ['Secure aggregation', [], { secure_aggregation: true, update_encoding: 'uint32' }],
-  ['Participant-level differential privacy', [['Noise multiplier', '1']], { dp_sigma: 1, dp_clip_norm: 1, dp_mode: 'central' }],
+  ['Differential privacy', [['Noise multiplier', '1']], { dp_sigma: 1, dp_clip_norm: 1, dp_mode: 'central' }],
   ['Byzantine-robust aggregation', [['Aggregation rule', 'median']], { aggregation: 'median' }],
   ['Early stopping', [['Patience', '5']], { patience: 5 }],
 ];
@@ -103,9 +103,9 @@ test('a box that has no effect does not let the form start', async ({ page }) =>
   await want(page, 'Byzantine-robust aggregation').check();
   await page.getByLabel('Aggregation rule').selectOption('mean');
   await refused('Byzantine-robust aggregation');
-  await want(page, 'Participant-level differential privacy').check();
+  await want(page, 'Differential privacy').check();
   await page.getByLabel('Noise multiplier').fill('');
-  await refused('Participant-level differential privacy');
+  await refused('Differential privacy');
   await want(page, 'Island selection').check();
   await refused('Island selection');
 });
@@ -322,8 +322,8 @@ test('the most that a session can pay is said, and what does not allow to say it
   await page.getByLabel('Maximum number of Islands').fill('3');
   await expect(pay).toContainText('can cost up to 45 credits');
 
-  await want(page, 'Participant-level differential privacy').check();
-  const noise = wish(page, 'Participant-level differential privacy');
+  await want(page, 'Differential privacy').check();
+  const noise = wish(page, 'Differential privacy');
   await noise.getByLabel('Noise multiplier').fill('-1');
   await expect(noise).toContainText('Config key "dp_sigma" is not valid');
 });

@@ -14,6 +14,7 @@ import { Cost } from './costs';
 import { IslandChoice } from './island-choice';
 import { KeyField } from './key-field';
 import { SettingsFile } from './settings-file';
+import { UnitChoice } from './unit-choice';
 
 export interface Parts {
   form: StartState;
@@ -50,6 +51,7 @@ function Groups({ choices, hasFields, ...parts }: Parts & { choices: Choice[]; h
       error={form.problems[boxOf(choice)]}
       fields={hasFields ? (rules) => <OtherFields rules={rules} {...parts} /> : null}
     >
+      {choice.id === 'noise' && form.on.has('noise') && !form.terms && <UnitChoice form={form} />}
       <Cost id={choice.id} plan={planned.plan} rounds={numberIn(form.texts.total_rounds)} />
     </ChoiceGroup>
   ));

@@ -4,7 +4,7 @@ import { useEffect, useRef, useState } from 'preact/hooks';
 import uPlot from 'uplot';
 import { metricName } from '../evaluation';
 import { formatCount, formatMetric, formatScore } from '../format';
-import { describeChart, legendPoint, metricLabel, type Curves } from '../metrics';
+import { describeChart, legendPoint, metricLabel, visibleRange, type Curves } from '../metrics';
 
 const MOST_ROWS = 500;
 
@@ -23,13 +23,17 @@ const columns = ({ rounds, curves }: Curves): uPlot.AlignedData => [rounds, ...c
 
 const isPositive = ({ curves }: Curves): boolean => curves.every(({ values }) => values.every((value) => value === null || value > 0));
 
+// A curve without values has no bounds.
+const linearRange = (_plot: uPlot, low: number | null, high: number | null): uPlot.Range.MinMax =>
+  low === null || high === null ? [null, null] : uPlot.rangeNum(...visibleRange(low, high), 0.1, true);
+
 function options({ curves }: Curves, isLogarithmic: boolean, place: HTMLElement, onCursor: (index: number | null) => void): uPlot.Options {
   const axis = { stroke: colour('--muted'), grid: { stroke: colour('--line'), width: 1 }, ticks: { show: false }, font: '12px system-ui, sans-serif' };
   return {
     ...sizeOf(place),
     legend: { show: false },
     cursor: { drag: { x: true, y: false }, y: false },
-    scales: { x: { time: false, range: ({ data: [rounds] }, first, last) => (rounds.length > 1 ? [first, last] : [0, (rounds[0] ?? 0) + 1]) }, y: { distr: isLogarithmic ? 3 : 1 } },
+    scales: { x: { time: false, range: ({ data: [rounds] }, first, last) => (rounds.length > 1 ? [first, last] : [0, (rounds[0] ?? 0) + 1]) }, y: isLogarithmic ? { distr: 3 } : { range: linearRange } },
     axes: [
       { ...axis, values: ticks(formatCount), label: 'Round', labelFont: axis.font, labelSize: 18, incrs: [1, 2, 5, 10, 20, 50, 100, 200, 500, 1000, 5000, 10000, 50000, 100000], size: 28 },
       // as wide as its longest label

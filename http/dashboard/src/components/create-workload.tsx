@@ -8,7 +8,15 @@ import { Command } from './command';
 import { FedSetup } from './fed-setup';
 import { Field } from './field';
 
-const PROTECTIONS: [string, string][] = [['no', 'No'], ['row', 'Yes, each has one row'], ['person', 'Yes, some have several rows']];
+const PROTECTIONS: [string, string][] = [
+  ['no', 'Each session decides'],
+  ['row', 'Yes, each has one row'],
+  ['person', 'Yes, some have several rows'],
+];
+const OPTIONAL = 'A session that turns on differential privacy protects each row. A budget for all sessions cannot be'
+  + ' added later.';
+const ENFORCED = 'Every session has record-level differential privacy, which costs some accuracy and limits the total'
+  + ' training. It does not cover a sample file, so use made-up rows.';
 const PRIVACY_FIELDS = [
   { label: 'Epsilon for all sessions', example: '3', key: '--epsilon' },
   { label: 'Column that identifies a patient', example: 'patient_id', key: '--group' },
@@ -25,6 +33,8 @@ export function CreateWorkload({ who }: { who: Account }) {
   const hasEpsilon = kind.command('', []).includes('--recipe') && id !== 'regression';
   const privacy = PRIVACY_FIELDS.slice(0, hasEpsilon ? PROTECTIONS.findIndex(([one]) => one === protection) : 0);
   const options = privacy.flatMap(({ key, example }) => [key, typed[key]?.trim() || example]);
+  // Noise that hides whole Islands needs far more of them than such a workload usually has.
+  if (hasEpsilon && privacy.length === 0) options.push('--config', 'dp_mode=record');
   return (
     <div class="create">
       <div>
@@ -34,7 +44,7 @@ export function CreateWorkload({ who }: { who: Account }) {
       {hasEpsilon && (
         <div>
           <Chips legend="Protect each patient?" showsLegend choices={PROTECTIONS} chosen={protection} choose={protect} />
-          <p class="muted">Record-level differential privacy costs some accuracy, limits the total training, and cannot be added later.{privacy.length > 0 && ' It does not cover a sample file, so use made-up rows.'}</p>
+          <p class="muted">{privacy.length > 0 ? ENFORCED : OPTIONAL}</p>
         </div>
       )}
       <div class="fields">
@@ -47,7 +57,7 @@ export function CreateWorkload({ who }: { who: Account }) {
       <FedSetup who={who} />
       <div>
         <p>Run this command in a terminal. The workload then appears here.</p>
-        <Command label="Create a workload">{createCommand(kind, name!, values, url, options)}</Command>
+        {url && <Command label="Create a workload">{createCommand(kind, name!, values, url, options)}</Command>}
       </div>
     </div>
   );

@@ -1,6 +1,7 @@
 // The top of every page: where one can go, and who one is.
 import { mayCreate, mayWatch, signOut, type Account } from '../account';
 import { forgetDraft } from '../draft';
+import { guidePath } from '../guides';
 import { creditsPath, islandsPath, Link, sessionsPath, SITE, startPath, workloadsPath, type Route } from '../route';
 import { Time } from './time';
 
@@ -9,6 +10,7 @@ export function Header({ who, at }: { who: Account | null; at: Route }) {
     forgetDraft();
     signOut();
   };
+  const manual = <a class="manual" href={guidePath(at)}>Manual</a>;
   return (
     <header class="top">
       <div class="top-inner">
@@ -16,6 +18,7 @@ export function Header({ who, at }: { who: Account | null; at: Route }) {
           <img src={`${SITE}/training/icon.svg`} alt="" width="28" height="28" />
           <span>federated</span>
         </Link>
+        {!who && manual}
         {who && (
           <>
             <nav aria-label="Main">
@@ -48,6 +51,7 @@ export function Header({ who, at }: { who: Account | null; at: Route }) {
                   </small>
                 )}
               </span>
+              {manual}
               <button type="button" class="button small" onClick={leave}>
                 Sign out
               </button>

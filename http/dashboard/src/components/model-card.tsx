@@ -1,7 +1,7 @@
 // A model card, drawn from the same provenance as the coordinator's card in Markdown.
 import { useState } from 'preact/hooks';
 import { getCard } from '../calls';
-import { basisWords, intervalWords, countWords, distinctMetrics, evaluationWords } from '../evaluation';
+import { basisWords, intervalWords, countWords, distinctMetrics } from '../evaluation';
 import { formatCount, formatScore, listWords, plural, someNames } from '../format';
 import { metricLabel } from '../metrics';
 import { hasNoisyMetrics } from '../record-privacy';
@@ -15,9 +15,9 @@ import { Fact } from './fact';
 import { Icon } from './icon';
 import { MetricWords } from './metric-words';
 import { Panel } from './panel';
-import { QuotedEstimate } from './quoted-estimate';
 import { SessionLink } from './session-link';
 import { Time } from './time';
+import { Verdict } from './verdict';
 
 interface Props {
   workload: Workload;
@@ -36,25 +36,28 @@ function Figures({ metrics, isNoisy }: { metrics: Metrics; isNoisy: boolean }) {
   );
 }
 
-function Evaluation({ version, facts }: Props) {
+function OwnEvaluation({ version, facts }: Props) {
+  const { metrics } = version;
+  if (Object.keys(metrics).length === 0) return <p class="muted">This version was published without an evaluation.</p>;
   const isNoisy = hasNoisyMetrics(version);
   const islands = facts.evaluations.find(({ original }) => original)?.islands;
+  return (
+    <>
+      <p class="muted">
+        Its own session evaluated it{countWords(metrics, isNoisy)} at {islands ? someNames(islands, 8) : 'the Islands'}
+        {basisWords(metrics, Object.keys(metrics))}:
+      </p>
+      <Figures metrics={metrics} isNoisy={isNoisy} />
+    </>
+  );
+}
+
+function Evidence(props: Props) {
+  const { facts } = props;
   const later = facts.evaluations.filter(({ original }) => !original);
   return (
-    <section>
-      <h3>Evaluation</h3>
-      {facts.validated ? (
-        <>
-          <QuotedEstimate estimate={facts.validated} />
-          <p class="muted">{facts.validated.method}</p>
-          <p class="muted">Its own session, not to be quoted: {evaluationWords(version.metrics, 4) || 'no figures'}.</p>
-        </>
-      ) : (
-        <Figures metrics={version.metrics} isNoisy={isNoisy} />
-      )}
-      <p class="muted">
-        {Object.keys(version.metrics).length === 0 ? 'This version was published without an evaluation.' : `Evaluated${countWords(version.metrics, isNoisy)} by ${islands ? someNames(islands, 8) : 'the Islands'}${basisWords(version.metrics, Object.keys(version.metrics))}.`}
-      </p>
+    <>
+      <OwnEvaluation {...props} />
       {facts.held_out && (
         <p>
           On the central test set: <MetricWords metrics={facts.held_out} most={4} isNoisy={false} />
@@ -64,16 +67,16 @@ function Evaluation({ version, facts }: Props) {
         <details>
           <summary>{plural(later.length, 'later evaluation')}</summary>
           <ul>
-            {later.map(({ session_id, session, at, metrics, islands: by }) => (
+            {later.map(({ session_id, session, at, metrics, noisy = false, islands: by }) => (
               <li key={`${session_id} ${at}`}>
                 <SessionLink id={session_id} names={{ [session_id]: session }} />
-                {by && `, by ${plural(by.length, 'Island')}`}: <MetricWords metrics={metrics} most={2} isNoisy={isNoisy} />
+                {by && `, by ${plural(by.length, 'Island')}`}: <MetricWords metrics={metrics} most={2} isNoisy={noisy} />
               </li>
             ))}
           </ul>
         </details>
       )}
-    </section>
+    </>
   );
 }
 
@@ -102,6 +105,7 @@ function Lineage({ workload, version, facts, names }: Props) {
         <li key={step.version} class={step.version === version.version ? 'is-current' : ''}>
           <div class="lineage-row">
             <strong>{step.version === version.version ? `Version ${step.version}` : <Link to={versionPath(workload.id, step.version)}>Version {step.version}</Link>}</strong>
+            <span class="mark">Cargo</span>
             <span class="muted lineage-origin">{step.rounds === undefined ? 'imported' : `${plural(step.rounds, 'round')} with ${plural(step.participants, 'Island')}`}</span>
             <SessionLink id={step.session_id} names={names} />
           </div>
@@ -131,13 +135,16 @@ function Facts({ workload, version, facts: { recipe, base, training, software, d
 }
 
 export function ModelCard(props: Props) {
-  const { workload, version } = props;
+  const { workload, version, facts: { judgement } } = props;
   const [error, setError] = useState<unknown>();
   const saveCard = () => getCard(version.version_id).then((text) => save(new Blob([text], { type: 'text/markdown' }), `${fileName(workload.name)}-${version.version}.md`), setError);
   return (
     <Panel id="card" title="Model card">
       <div class="model-card">
-        <Evaluation {...props} />
+        <section>
+          <h3>Evaluation</h3>
+          {judgement ? <Verdict judgement={judgement}><Evidence {...props} /></Verdict> : <Evidence {...props} />}
+        </section>
         <section>
           <h3>Privacy</h3>
           <Privacy {...props} />

@@ -15,7 +15,7 @@ function Figures({ estimate: { title, method, plots, notes, table } }: { estimat
   return (
     <>
       <p>{method}</p>
-      <div class="plots">
+      <div class="plots" tabIndex={plots.length === 1 ? 0 : undefined}>
         {plots.map((plot) => <img key={plot.title} alt={plot.title} src={`data:image/svg+xml,${encodeURIComponent(plot.svg)}`} />)}
       </div>
       <div class="estimate-table" role="group" aria-label={`${title}: figures`} tabIndex={0}>

@@ -6,14 +6,13 @@ import { Unreachable } from '../api';
 import { createSession } from '../calls';
 import { boxOf } from '../config-groups';
 import { fieldsOf, firstField } from '../config-parts';
-import { isTooNoisy } from '../cost-words';
 import { forgetDraft, requestKey } from '../draft';
 import { fieldError, type FieldError } from '../field-errors';
-import { sentence } from '../format';
 import { usePoll } from '../poll';
 import { navigate, sessionPath } from '../route';
 import { numberIn, writeNumber } from '../read-number';
 import { termsWords } from '../record-privacy';
+import { messageWords } from '../result';
 import { currentPlan, useSessionPlan } from '../session-plan';
 import { loadSites } from '../sites';
 import { isEffective, type Schema } from '../start-config';
@@ -90,13 +89,12 @@ function Warnings({ form, planned: { plan }, refused }: Parts & { refused: Field
   if (refused) return refused.field !== null && form.isOutside(refused.field) ? null : <Notice>{refused.text}</Notice>;
   // Eligible names the Islands with unverified keys.
   const planned = (plan?.notice_details ?? []).filter(({ code }) => code !== 'unverified_keys');
-  const notices = rounds > 0 ? planned.map(({ text }) => text) : [];
+  const notices = rounds > 0 ? planned.map(messageWords) : [];
   return (
     <>
       {!form.isOpen && ['noise', 'pay'].map((id) => <Cost key={id} id={id} plan={plan} rounds={rounds} />)}
-      {!form.terms && plan?.privacy && isTooNoisy(plan.privacy) && <Notice>The noise of differential privacy will outweigh the updates. Use more Islands or a lower noise multiplier. To protect each patient at a few sites, create a workload with “Protect each patient?” instead.</Notice>}
       {notices.map((notice) => (
-        <Notice key={notice}>{sentence(notice)}</Notice>
+        <Notice key={notice}>{notice}</Notice>
       ))}
     </>
   );

@@ -52,7 +52,7 @@ export function Validations({ workloadId, version }: { workloadId: number; versi
   if (runs.length === 0) return null;
   return (
     <Panel id="validations" title="Validations" note="To stop one, cancel its running part">
-      <table class="list">
+      <table class="list runs">
         <thead>
           <tr>
             <th scope="col">Validation</th>

@@ -5,7 +5,6 @@ import { announce } from '../announce';
 import { listPublished, listTagged, rollBack, sessionNames, workloadOwner } from '../calls';
 import { lineageOf, originOf, type LineageNode } from '../lineage';
 import { retryNow, SELDOM, useKept, usePoll, useRefreshed } from '../poll';
-import { hasNoisyMetrics } from '../record-privacy';
 import { Link, versionPath } from '../route';
 import { useStore } from '../store';
 import type { Session, Version } from '../types';
@@ -13,11 +12,11 @@ import { ActionDialog } from './action-dialog';
 import { Alert } from './alert';
 import { Download } from './download';
 import { Marks } from './marks';
-import { MetricWords } from './metric-words';
 import { More } from './more';
 import { Panel } from './panel';
 import { SessionLink } from './session-link';
 import { Time } from './time';
+import { VersionResult } from './verdict';
 
 const STEP = 50;
 
@@ -27,9 +26,9 @@ interface Family {
   names: Record<string, string>; // of the sessions that made them
 }
 
-async function loadFamily(workloadId: number, limit: number, signal: AbortSignal): Promise<Family> {
+async function loadFamily(workloadId: number, limit: number, isJudged: boolean, signal: AbortSignal): Promise<Family> {
   const [published, tagged, owner] = await Promise.all([
-    listPublished(workloadId, limit, signal),
+    listPublished(workloadId, limit, isJudged, signal),
     listTagged(workloadId, signal),
     workloadOwner(workloadId, signal),
   ]);
@@ -78,7 +77,7 @@ function Row({ node, workload, session, names, mayMove, mayFetch, head, ask }: O
       </span>
       {!session && (
         <span class="small-lines">
-          <MetricWords metrics={version.metrics} most={2} isNoisy={hasNoisyMetrics(version)} isBrief />
+          <VersionResult version={version} />
         </span>
       )}
       <span class="lineage-actions">
@@ -124,7 +123,7 @@ export function VersionTree({ workload, session, title, mark = '' }: Props) {
   const [asking, setAsking] = useState<Version | null>(null);
   const { data: latest, error, put, refresh } = usePoll(
     `lineage ${workload.id} ${limit}`,
-    (signal) => loadFamily(workload.id, limit, signal),
+    (signal) => loadFamily(workload.id, limit, !session, signal),
     () => SELDOM,
   );
   const data = useKept(latest);
@@ -154,7 +153,7 @@ export function VersionTree({ workload, session, title, mark = '' }: Props) {
   };
 
   return (
-    <Panel id="lineage" title={title} note={`How the model versions of ${workload.name} derive from each other`}>
+    <Panel id="lineage" title={title} note={`The history of ${workload.name}. A Cargo is a published version`}>
       {lineageOf(data.versions).map((line) => (
         <Line
           key={line[0]!.version.version}

@@ -16,6 +16,7 @@ import { MetricWords } from '../components/metric-words';
 import { PageTitle } from '../components/page-title';
 import { Panel } from '../components/panel';
 import { Status } from '../components/status';
+import { BriefVerdict } from '../components/verdict';
 import { differences } from '../config-differences';
 import { labelOf } from '../config-labels';
 import { evaluationsCsv } from '../csv';
@@ -82,6 +83,7 @@ const FACTS: [name: string, fact: (session: Compared) => ComponentChildren][] = 
   ['Workload', ({ workload_id, workload }) => <Link to={workloadPath(workload_id)}>{workload}</Link>],
   ['Versions', versionsText],
   ['Status', ({ status }) => <Status status={status} />],
+  ['Result', ({ outcome }) => (outcome?.judgement ? <BriefVerdict judgement={outcome.judgement} /> : '–')],
   ['Progress', roundsText],
   ['Participants', (session) => plural(participantCount(session), 'Island')],
   ['Training time', trainingTime],

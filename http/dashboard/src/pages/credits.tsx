@@ -1,10 +1,11 @@
 // Accounts that one may see, and the statement of one of them: one's own, unless another is chosen.
 import { useState } from 'preact/hooks';
 import type { Account } from '../account';
-import { listBalances, listStatement, sessionNames } from '../calls';
+import { findBalance, listBalances, listStatement, sessionNames } from '../calls';
 import { Alert } from '../components/alert';
 import { More } from '../components/more';
 import { PageTitle } from '../components/page-title';
+import { PagedList, usePaged } from '../components/paging';
 import { Panel } from '../components/panel';
 import { SessionLink } from '../components/session-link';
 import { Time } from '../components/time';
@@ -90,40 +91,71 @@ function Statement({ balance }: { balance: Balance }) {
   );
 }
 
-function Choice({ balances, chosen, choose }: { balances: Balance[]; chosen: Balance; choose: (id: number) => void }) {
-  if (balances.length < 2) return null;
-  return (
-    <label class="inline-field">
-      <span class="label">Account</span>
-      <select value={String(chosen.account_id)} onChange={(event) => choose(Number(event.currentTarget.value))}>
-        {balances.map((balance) => (
-          <option key={balance.account_id} value={String(balance.account_id)}>
-            {balance.holder} ({balance.kind}): {formatCredits(balance.credits)}
-          </option>
-        ))}
-      </select>
-    </label>
+function Accounts({ chosen, choose }: { chosen: number; choose: (id: number) => void }) {
+  const list = usePaged('balances', listBalances, SELDOM);
+  if ((list.data?.total ?? 0) < 2 && !list.paging.hasSearched) return null;
+  const row = ({ account_id: id, holder, kind, credits }: Balance) => (
+    <tr key={id}>
+      <th scope="row">
+        <label class="turn">
+          <input type="radio" name="account" checked={id === chosen} onChange={() => choose(id)} />
+          <span>
+            {holder} <span class="muted">{kind === 'island' ? 'Island' : kind}</span>
+          </span>
+        </label>
+      </th>
+      <td class="end">{formatCredits(credits)}</td>
+    </tr>
   );
+  return (
+    <Panel id="accounts" title="Accounts" note="Choose one to see its statement">
+      <Alert error={list.error} />
+      <PagedList list={list} noun="account">
+        {(balances) => (
+          <div class="accounts">
+            <table class="list">
+              <thead>
+                <tr>
+                  <th scope="col">Account</th>
+                  <th scope="col" class="end">Balance</th>
+                </tr>
+              </thead>
+              <tbody>{balances.map(row)}</tbody>
+            </table>
+          </div>
+        )}
+      </PagedList>
+    </Panel>
+  );
+}
+
+async function loadAccount(id: number | null, who: Account, signal: AbortSignal): Promise<Balance | null> {
+  const wanted = id === null ? { holder: `eq.${who.subject}` } : { account_id: `eq.${id}` };
+  return (await findBalance(wanted, signal)) ?? (await findBalance({}, signal)) ?? null;
 }
 
 export function CreditsPage({ who }: { who: Account }) {
   const [id, setId] = useState<number | null>(null);
-  const { data: balances, error } = usePoll('balances', listBalances, () => SELDOM);
-  const chosen = balances?.find((balance) => balance.account_id === id) ?? balances?.find((balance) => balance.holder === who.subject) ?? balances?.[0];
+  const { data, error } = usePoll(`account ${id}`, (signal) => loadAccount(id, who, signal), () => SELDOM);
+  const chosen = useKept(data);
   return (
     <>
       <div class="page-head">
         <PageTitle>Credits</PageTitle>
-        {balances && chosen && <Choice balances={balances} chosen={chosen} choose={setId} />}
       </div>
       <Alert error={error} />
-      {!balances && !error && <p class="loading">Loading …</p>}
-      {balances && !chosen && (
+      {chosen === undefined && !error && <p class="loading">Loading …</p>}
+      {chosen === null && (
         <div class="panel empty">
           <p>You have no account yet. One is created when you first receive credits or start a paid session.</p>
         </div>
       )}
-      {chosen && <Statement key={chosen.account_id} balance={chosen} />}
+      {chosen && (
+        <div class="columns halves">
+          <Accounts chosen={id ?? chosen.account_id} choose={setId} />
+          <Statement key={chosen.account_id} balance={chosen} />
+        </div>
+      )}
     </>
   );
 }

@@ -1,5 +1,4 @@
 // Who is there, what each Island can train, and how the server is; administrators invite, suspend and remove.
-import { useState } from 'preact/hooks';
 import { mayAdminister, mayWatch, type Account } from '../account';
 import { listHealth, listIslands } from '../calls';
 import { problemWords } from '../causes';
@@ -8,17 +7,17 @@ import { Health } from '../components/health';
 import { InviteIsland } from '../components/invite-island';
 import { IslandActions } from '../components/island-actions';
 import { PageTitle } from '../components/page-title';
+import { Pager, SearchField, usePaged } from '../components/paging';
 import { Status } from '../components/status';
 import { Ago, Time } from '../components/time';
 import { tally, total } from '../counts';
 import { declaredWords, measuredWords } from '../data-words';
 import { formatCount, plural } from '../format';
 import { islandStatus, STATUS_WORDS } from '../phase';
-import { OFTEN, useKept, usePoll, useSettled } from '../poll';
+import { OFTEN, usePoll } from '../poll';
 import { Link, sessionPath, workloadPath } from '../route';
 import type { Accepted, IslandOverview, IslandRow } from '../types';
 
-const PAGE = 25;
 const MANY = 12; // from which on one looks for a name
 
 function Ready({ workloads }: { workloads: Accepted[] }) {
@@ -128,53 +127,29 @@ function countWords(counts: IslandOverview['counts']): string {
     .join(', ');
 }
 
-function Pager({ skip, matches, turn }: { skip: number; matches: number; turn: (skip: number) => void }) {
-  if (matches <= PAGE && skip === 0) return null;
-  return (
-    <p class="muted below">
-      {formatCount(skip + 1)} to {formatCount(Math.min(skip + PAGE, matches))} of {plural(matches, 'Island')}{' '}
-      <button type="button" class="button small" disabled={skip === 0} onClick={() => turn(skip - PAGE)}>
-        Previous
-      </button>{' '}
-      <button type="button" class="button small" disabled={skip + PAGE >= matches} onClick={() => turn(skip + PAGE)}>
-        Next
-      </button>
-    </p>
-  );
-}
-
 function Watched({ who }: { who: Account }) {
-  const [{ search, skip }, setPage] = useState({ search: '', skip: 0 });
-  const setSearch = (text: string) => setPage({ search: text, skip: 0 });
-  const asked = useSettled(search);
   const health = usePoll('health', listHealth, () => 5 * OFTEN);
-  const load = (signal: AbortSignal) => listIslands(asked, skip, signal);
-  const { data, error, refresh } = usePoll(`islands ${skip} ${asked}`, load, () => 2 * OFTEN);
-  const { islands, counts = [], total: matches = 0 } = useKept(data) ?? {};
+  const { data, error, refresh, paging } = usePaged('islands', listIslands, 2 * OFTEN);
+  const { islands, counts = [], total: matches = 0 } = data ?? {};
   return (
     <>
       {health.data && <Health checks={health.data} />}
       {mayAdminister(who) && <InviteIsland onInvited={refresh} />}
       <Alert error={error ?? health.error} />
       {!islands && !error && <p class="loading">Loading …</p>}
-      {(counts.length > 0 || search !== '') && (
+      {(counts.length > 0 || paging.hasSearched) && (
         <div class="tools">
           <p>{countWords(counts)}</p>
-          {(total(counts.map(({ count }) => count)) > MANY || search !== '') && (
-            <label class="inline-field">
-              <span class="label">Search</span>
-              <input type="search" value={search} placeholder="Part of a name" onInput={(event) => setSearch(event.currentTarget.value)} />
-            </label>
-          )}
+          {(total(counts.map(({ count }) => count)) > MANY || paging.hasSearched) && <SearchField paging={paging} />}
         </div>
       )}
       {islands && islands.length > 0 && (
-        <Table islands={islands} counts={counts} find={setSearch} mayAct={mayAdminister(who)} onChange={refresh} />
+        <Table islands={islands} counts={counts} find={paging.find} mayAct={mayAdminister(who)} onChange={refresh} />
       )}
-      <Pager skip={skip} matches={matches} turn={(next) => setPage({ search, skip: next })} />
+      <Pager paging={paging} total={matches} noun="Island" />
       {islands?.length === 0 && (
         <div class="panel empty">
-          <p>{asked === '' ? 'No Islands are registered yet.' : 'No Islands match your search.'}</p>
+          <p>{paging.hasSearched ? 'No Islands match your search.' : 'No Islands are registered yet.'}</p>
         </div>
       )}
     </>

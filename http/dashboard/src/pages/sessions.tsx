@@ -13,6 +13,7 @@ import { SitesWarning } from '../components/sites-warning';
 import { Status } from '../components/status';
 import { Time } from '../components/time';
 import { RunParts } from '../components/validations';
+import { BriefVerdict } from '../components/verdict';
 import { formatCount, plural } from '../format';
 import { STATUS_WORDS } from '../phase';
 import { OFTEN, SELDOM, useKept, usePoll, useSettled } from '../poll';
@@ -72,13 +73,26 @@ function Search({ at }: { at: At }) {
   );
 }
 
-interface Marking {
+interface RowOptions {
   marked: string[]; // ids of sessions to compare
   mark: (id: string) => void;
+  isSortedByMetric: boolean;
+}
+
+// The session's own evaluation is lesser evidence than a judgement, but it explains the order by loss or accuracy.
+function Result({ session, isSortedByMetric }: { session: SessionRow; isSortedByMetric: boolean }) {
+  const { judgement, evaluation } = session;
+  if (judgement && !isSortedByMetric) return <BriefVerdict judgement={judgement} />;
+  return (
+    <>
+      <MetricWords metrics={evaluation} most={2} isNoisy={session.dp_mode === 'record'} />
+      <FewerIslands evaluators={session.evaluated_by} participants={session.participant_count ?? 0} />
+    </>
+  );
 }
 
 // The roles stay those of a table when a narrow screen lays it out otherwise.
-function Row({ session, marked, mark }: { session: SessionRow } & Marking) {
+function Row({ session, marked, mark, isSortedByMetric }: { session: SessionRow } & RowOptions) {
   const done = session.rounds_done;
   return (
     <tr role="row">
@@ -101,8 +115,7 @@ function Row({ session, marked, mark }: { session: SessionRow } & Marking) {
         </span>
       </td>
       <td role="cell" class="cell-metrics">
-        <MetricWords metrics={session.evaluation} most={2} isNoisy={session.dp_mode === 'record'} />
-        <FewerIslands evaluators={session.evaluated_by} participants={session.participant_count ?? 0} />
+        <Result session={session} isSortedByMetric={isSortedByMetric} />
       </td>
       <td role="cell" class="cell-time">
         <Time at={session.created_at} />
@@ -125,7 +138,8 @@ function ValidationRow({ session, run }: { session: SessionRow; run: ValidationR
         </span>
       </th>
       <td role="cell" class="cell-status"><Status status={runStatus(run)} /></td>
-      <td role="cell" class="cell-progress" colSpan={2}><RunParts run={run} /></td>
+      <td role="cell" class="cell-progress"><RunParts run={run} /></td>
+      <td role="cell" class="cell-metrics">{run.judgement && <BriefVerdict judgement={run.judgement} />}</td>
       <td role="cell" class="cell-time"><Time at={run.created_at} /></td>
       <td role="cell" class="cell-time optional" />
     </tr>
@@ -140,7 +154,7 @@ async function loadRows(query: ListQuery, signal: AbortSignal): Promise<Listed[]
   return sessions.map((session) => ({ ...session, ...runOf.get(session.id) }));
 }
 
-function Table({ sessions, ...marking }: { sessions: Listed[] } & Marking) {
+function Table({ sessions, ...options }: { sessions: Listed[] } & RowOptions) {
   return (
     <table class="list boxed sessions" role="table">
       <caption class="visually-hidden">Training sessions, newest first</caption>
@@ -159,7 +173,7 @@ function Table({ sessions, ...marking }: { sessions: Listed[] } & Marking) {
             Progress
           </th>
           <th scope="col" role="columnheader">
-            Evaluation
+            {options.isSortedByMetric ? 'Evaluation' : 'Result'}
           </th>
           <th scope="col" role="columnheader">
             Created
@@ -174,7 +188,7 @@ function Table({ sessions, ...marking }: { sessions: Listed[] } & Marking) {
           session.run ? (
             <ValidationRow key={session.id} session={session} run={session.run} />
           ) : (
-            <Row key={session.id} session={session} {...marking} />
+            <Row key={session.id} session={session} {...options} />
           ),
         )}
       </tbody>
@@ -229,6 +243,7 @@ export function Sessions({ at, who }: { at: At; who: Account }) {
   const isFirstVisit = sessions?.length === 0 && !status && !workload && !search && mayCreate(who);
   useScrollBack(sessions !== undefined);
   const mark = (id: string) => setMarked(marked.includes(id) ? marked.filter((other) => other !== id) : [...marked, id]);
+  const rowOptions = { marked, mark, isSortedByMetric: order === 'loss' || order === 'accuracy' };
   return (
     <>
       <div class="page-head">
@@ -250,7 +265,7 @@ export function Sessions({ at, who }: { at: At; who: Account }) {
       {!sessions && !error && <p class="loading">Loading …</p>}
       {sessions && <SitesWarning sessions={sessions.filter(({ run }) => !run)} />}
       {isFirstVisit && <Checklist who={who} />}
-      {sessions && !isFirstVisit && (sessions.length > 0 ? <Table sessions={sessions} marked={marked} mark={mark} /> : <Empty at={at} who={who} />)}
+      {sessions && !isFirstVisit && (sessions.length > 0 ? <Table sessions={sessions} {...rowOptions} /> : <Empty at={at} who={who} />)}
       {sessions && sessions.length > 0 && <More shown={sessions.length} limit={limit} isLoading={data === undefined} onMore={() => setLimit(limit + STEP)} />}
     </>
   );

@@ -42,7 +42,7 @@ function Uses({ workload, version, recipe, who }: { workload: Workload; version:
         <span class="muted">The weights, as a safetensors file</span>
       </div>
       <FedSetup who={who} />
-      {usesOf(workload.name, recipe, version.version, url).map(({ title, command }) => (
+      {url && usesOf(workload.name, recipe, version.version, url).map(({ title, command }) => (
         <div key={title}>
           <h3>{title}</h3>
           <Command label={title}>{command}</Command>

@@ -1,50 +1,48 @@
 // One workload: its Islands, its versions, and who may use them.
 import { mayCreate, mayDownload, type Account } from '../account';
-import { getProvenance, getWorkload, listCurrent } from '../calls';
+import { getCurrent, getWorkload } from '../calls';
 import { Alert } from '../components/alert';
-import { MetricWords } from '../components/metric-words';
 import { PageTitle } from '../components/page-title';
 import { Panel } from '../components/panel';
-import { QuotedEstimate } from '../components/quoted-estimate';
 import { StartButton } from '../components/start-button';
 import { Time } from '../components/time';
 import { ValidateButton } from '../components/validate-button';
 import { Validations } from '../components/validations';
+import { Verdict, VersionResult } from '../components/verdict';
 import { VersionTree } from '../components/version-tree';
 import { WorkloadIslands } from '../components/workload-islands';
 import { SELDOM, usePoll } from '../poll';
-import { hasNoisyMetrics, termsWords } from '../record-privacy';
+import { termsWords } from '../record-privacy';
 import { sizeWords } from '../regression';
 import { Link, sessionsPath, versionPath, workloadsPath } from '../route';
-import type { Quoted, Version, Workload } from '../types';
+import type { Version, Workload } from '../types';
 import { isUntrained } from '../version-marks';
 
 interface Model {
   workload: Workload;
   version: Version | undefined; // the current one
-  validated: Quoted | null;
 }
 
 async function loadModel(id: number, signal: AbortSignal): Promise<Model | null> {
-  const [workload, current] = await Promise.all([getWorkload(id, signal), listCurrent(signal)]);
-  if (!workload) return null;
-  const version = current.find(({ workload_id }) => workload_id === id);
-  return { workload, version, validated: version ? (await getProvenance(version.version_id, signal)).validated : null };
+  const [workload, version] = await Promise.all([getWorkload(id, signal), getCurrent(id, signal)]);
+  return workload ? { workload, version } : null;
 }
 
-function Facts({ model: { workload, version, validated } }: { model: Model }) {
+function Facts({ model: { workload, version } }: { model: Model }) {
   return (
     <section class="panel" aria-label="Overview">
-      {validated && <QuotedEstimate estimate={validated} />}
+      {version?.judgement && <Verdict judgement={version.judgement} />}
       <dl class="facts first">
         <div>
           <dt>Current version</dt>
           <dd>{version ? version.version : 'none'}</dd>
         </div>
-        <div>
-          <dt>{validated ? 'Its own session, not to be quoted' : 'Evaluation'}</dt>
-          <dd>{version && Object.keys(version.metrics).length > 0 ? <MetricWords metrics={version.metrics} most={2} isNoisy={hasNoisyMetrics(version)} isBrief /> : '–'}</dd>
-        </div>
+        {version && !version.judgement && (
+          <div>
+            <dt>Evaluation</dt>
+            <dd><VersionResult version={version} /></dd>
+          </div>
+        )}
         <div>
           <dt>Trained parameters</dt>
           <dd>{version ? sizeWords(workload, version) : '–'}</dd>
@@ -72,6 +70,12 @@ function Facts({ model: { workload, version, validated } }: { model: Model }) {
           <div>
             <dt>Record-level differential privacy</dt>
             <dd>{termsWords(workload.training.privacy)}</dd>
+          </div>
+        )}
+        {workload.dp_mode === 'record' && !workload.training?.privacy && (
+          <div>
+            <dt>Differential privacy</dt>
+            <dd>protects each row, if a session turns it on</dd>
           </div>
         )}
         {workload.trainable !== null && (

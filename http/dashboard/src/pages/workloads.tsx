@@ -3,11 +3,10 @@ import { mayCreate, type Account } from '../account';
 import { listCurrent, listWorkloads } from '../calls';
 import { Alert } from '../components/alert';
 import { CreateWorkload } from '../components/create-workload';
-import { MetricWords } from '../components/metric-words';
 import { PageTitle } from '../components/page-title';
 import { Time } from '../components/time';
+import { VersionResult } from '../components/verdict';
 import { OFTEN, usePoll } from '../poll';
-import { hasNoisyMetrics } from '../record-privacy';
 import { sizeWords } from '../regression';
 import { Link, workloadPath } from '../route';
 import type { Version, Workload } from '../types';
@@ -32,7 +31,7 @@ function Row({ model: { workload, version } }: { model: Model }) {
       </th>
       <td>{version ? `Version ${version.version}` : 'no version yet'}</td>
       <td class="cell-metrics">
-        {version && Object.keys(version.metrics).length > 0 ? <MetricWords metrics={version.metrics} most={2} isNoisy={hasNoisyMetrics(version)} /> : '–'}
+        {version ? <VersionResult version={version} /> : '–'}
       </td>
       <td class="optional">{version ? sizeWords(workload, version) : '–'}</td>
       <td class="cell-time optional">
@@ -44,13 +43,13 @@ function Row({ model: { workload, version } }: { model: Model }) {
 
 function Table({ models }: { models: Model[] }) {
   return (
-    <table class="list boxed">
+    <table class="list boxed workloads">
       <caption class="visually-hidden">Workloads by name</caption>
       <thead>
         <tr>
           <th scope="col">Workload</th>
           <th scope="col">Current version</th>
-          <th scope="col">Evaluation</th>
+          <th scope="col">Result</th>
           <th scope="col" class="optional">
             Trained parameters
           </th>

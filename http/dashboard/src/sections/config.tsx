@@ -31,7 +31,7 @@ export function ConfigList({ session }: SectionProps) {
           Save settings
         </button>
       </p>
-      <p class="note">
+      <p class="note" hidden={!url}>
         To start a session from the file: <code>{`fed session start --config ${quoted(`@${fileName(session.name)}.json`)} --url ${url}`}</code>
       </p>
     </Panel>

@@ -4,24 +4,14 @@ import { ifAllowed } from '../api';
 import { listBudgetWarnings, listEarnings } from '../calls';
 import { Fact } from '../components/fact';
 import { Icon } from '../components/icon';
+import { PagedList, usePaged } from '../components/paging';
 import { Panel } from '../components/panel';
 import { priceWords } from '../credit-words';
 import { eventText } from '../event-words';
 import { formatCount, formatCredits } from '../format';
-import { OFTEN, SELDOM, useKept, usePoll } from '../poll';
-import { isActive, type Earning, type FedEvent, type Price, type Session, type SessionCredits } from '../types';
+import { OFTEN, SELDOM, usePoll } from '../poll';
+import { isActive, type Earning, type Price, type Session, type SessionCredits } from '../types';
 import type { SectionProps } from './section';
-
-interface Payments {
-  earnings: Earning[];
-  warnings: FedEvent[];
-}
-
-async function loadPayments(session: Session, signal: AbortSignal): Promise<Payments> {
-  const warned = isActive(session) ? ifAllowed(listBudgetWarnings(session.id, signal)) : [];
-  const [earnings, warnings] = await Promise.all([listEarnings(session.id, signal), warned]);
-  return { earnings, warnings };
-}
 
 function Earnings({ earnings }: { earnings: Earning[] }) {
   return (
@@ -52,13 +42,13 @@ function Earnings({ earnings }: { earnings: Earning[] }) {
 }
 
 function Account({ session, credits }: { session: Session; credits: SessionCredits }) {
-  const { data: latest } = usePoll(
-    `credits ${session.id} ${isActive(session)}`,
-    (signal) => loadPayments(session, signal),
-    () => (isActive(session) ? OFTEN : SELDOM),
+  const [key, period] = [`${session.id} ${isActive(session)}`, isActive(session) ? OFTEN : SELDOM];
+  const earnings = usePaged(`earnings ${key}`, (page, signal) => listEarnings(session.id, page, signal), period);
+  const { data: warning } = usePoll(
+    `budget ${key}`,
+    async (signal) => (isActive(session) && (await ifAllowed(listBudgetWarnings(session.id, signal)))[0]) || null,
+    () => period,
   );
-  const data = useKept(latest);
-  const warning = isActive(session) && data?.warnings[0];
   return (
     <Panel id="credits" title="Credits" note={`Islands earn ${priceWords(session.config.price as Price | undefined)}`}>
       {warning && (
@@ -73,7 +63,7 @@ function Account({ session, credits }: { session: Session; credits: SessionCredi
         <Fact name="Left in escrow" value={formatCredits(credits.left)} />
         <Fact name="Refunded" value={formatCredits(credits.refunded)} />
       </dl>
-      {data && data.earnings.length > 0 && <Earnings earnings={data.earnings} />}
+      <PagedList list={earnings} noun="Island">{(rows) => <Earnings earnings={rows} />}</PagedList>
     </Panel>
   );
 }

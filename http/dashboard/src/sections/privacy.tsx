@@ -3,6 +3,7 @@ import { ifAllowed } from '../api';
 import { listCharges, listParticipantPrivacy } from '../calls';
 import { Fact } from '../components/fact';
 import { Icon } from '../components/icon';
+import { PagedList, usePaged } from '../components/paging';
 import { Panel } from '../components/panel';
 import { formatCount, formatEpsilon, formatMetric, formatShare } from '../format';
 import { OFTEN, SELDOM, useKept, usePoll } from '../poll';
@@ -12,19 +13,6 @@ import { isActive, type ParticipantPrivacy, type Session, type SessionPrivacy } 
 import type { SectionProps } from './section';
 
 const MOST_CHARGES = 50;
-
-interface Accounting {
-  charges: Charge[];
-  participants: ParticipantPrivacy[];
-}
-
-async function loadAccounting(session: Session, signal: AbortSignal): Promise<Accounting> {
-  const [charges, participants] = await Promise.all([
-    ifAllowed(listCharges(session.id, MOST_CHARGES, signal)),
-    ifAllowed(listParticipantPrivacy(session.id, signal)),
-  ]);
-  return { charges: chargesOf(charges), participants };
-}
 
 function Charges({ charges, most }: { charges: Charge[]; most: number | null }) {
   return (
@@ -119,12 +107,10 @@ function Meaning({ privacy }: { privacy: SessionPrivacy }) {
 }
 
 function Account({ session, privacy }: { session: Session; privacy: SessionPrivacy }) {
-  const { data: latest } = usePoll(
-    `privacy ${session.id} ${isActive(session)}`,
-    (signal) => loadAccounting(session, signal),
-    () => (isActive(session) ? OFTEN : SELDOM),
-  );
-  const accounting = useKept(latest);
+  const [key, period] = [`${session.id} ${isActive(session)}`, isActive(session) ? OFTEN : SELDOM];
+  const loadCharges = (signal: AbortSignal) => ifAllowed(listCharges(session.id, MOST_CHARGES, signal));
+  const charges = chargesOf(useKept(usePoll(`charges ${key}`, loadCharges, () => period).data) ?? []);
+  const spent = usePaged(`epsilon ${key}`, (page, signal) => listParticipantPrivacy(session.id, page, signal), period);
   const most = mostEpsilon(privacy);
   return (
     <Panel id="privacy" title="Participant-level differential privacy" note={trustWords(privacy)}>
@@ -138,8 +124,8 @@ function Account({ session, privacy }: { session: Session; privacy: SessionPriva
       </dl>
       {most !== null && <progress class="bar" value={Math.min(privacy.epsilon ?? 0, most)} max={most} aria-label="Epsilon spent" aria-valuetext={spentWords(privacy)} />}
       <Meaning privacy={privacy} />
-      {accounting && accounting.charges.length > 0 && <Charges charges={accounting.charges} most={most} />}
-      {accounting && accounting.participants.length > 0 && <Participants participants={accounting.participants} />}
+      {charges.length > 0 && <Charges charges={charges} most={most} />}
+      <PagedList list={spent} noun="Island">{(rows) => <Participants participants={rows} />}</PagedList>
     </Panel>
   );
 }
@@ -153,7 +139,7 @@ function RecordLevel({ privacy }: { privacy: SessionPrivacy }) {
         ))}
         <Fact name="Delta" value={formatMetric(privacy.delta ?? 0)} />
         <Fact name="Noise multiplier" value={formatMetric(privacy.noise_multiplier ?? 0)} />
-        <Fact name="Clip norm" value={formatMetric(privacy.clip_norm ?? 0)} />
+        {privacy.clip_norm != null && <Fact name="Clip norm" value={formatMetric(privacy.clip_norm)} />}
         <Fact name="Sampling rate" value={formatShare(privacy.sampling_rate ?? 0)} />
         <Fact name="Steps per round" value={formatCount(privacy.steps ?? 0)} />
       </dl>

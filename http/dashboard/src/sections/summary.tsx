@@ -1,29 +1,28 @@
 // The top of a session's page: its result, or else its progress and what it is waiting for.
 import { account, mayDownload } from '../account';
-import { getEstimates, getVersion, workloadOwner } from '../calls';
+import { getVersion, workloadOwner } from '../calls';
 import { mainCauses } from '../causes';
 import { useNow } from '../clock';
 import { Banner } from '../components/banner';
 import { Countdown } from '../components/countdown';
-import { Icon } from '../components/icon';
 import { MissingIslands } from '../components/missing-islands';
 import { RoundsBar } from '../components/progress';
-import { QuotedEstimate } from '../components/quoted-estimate';
-import { loadEvaluations, withEvaluators } from '../evaluators';
+import { Verdict } from '../components/verdict';
 import { formatCount, plural, someNames } from '../format';
 import { phaseOf, roundsDone } from '../phase';
 import { SELDOM, usePoll } from '../poll';
-import { earlierRoundWords, messageWords, reasonWords, resultOf } from '../result';
+import { earlierRoundWords, messageWords, protectionWords, reasonWords } from '../result';
 import { Link, versionPath, workloadPath } from '../route';
 import { useStore } from '../store';
-import { isActive, type Session } from '../types';
+import { isActive, type Judgement, type Session } from '../types';
 import { secondsLeft, timeLeftWords, waitingFor } from '../waiting';
 import type { SectionProps } from './section';
 
 function Notices({ session }: SectionProps) {
+  const reason = reasonWords(session);
   return (
     <>
-      {session.reason && <p class="reason">{reasonWords(session)}</p>}
+      {reason && <p class="reason">{reason}</p>}
       {mainCauses(session).map(({ text, islands }) => (
         <p key={text} class="reason">
           <strong>{someNames(islands)}</strong> dropped out: {text}
@@ -76,7 +75,7 @@ function Progress({ session }: SectionProps) {
     <section class="panel summary" aria-label="Progress">
       <div class="overview-line">
         <p class="headline" data-testid="phase">
-          {(session.kind !== 'training' && session.outcome?.headline) || phase.text}
+          {session.outcome?.headline ?? phase.text}
         </p>
         {phase.deadline && <Deadline session={session} deadline={phase.deadline} />}
       </div>
@@ -94,47 +93,39 @@ function Progress({ session }: SectionProps) {
   );
 }
 
-async function loadResult({ id, kind, workload_id, result_version }: Session, signal: AbortSignal) {
-  if (result_version === null || kind !== 'training') return null;
-  const [version, owner = ''] = await Promise.all([getVersion(workload_id, result_version, signal), workloadOwner(workload_id, signal)]);
-  if (!version) return null;
-  const [evaluations, estimates] = await Promise.all([
-    loadEvaluations(version.version_id, signal),
-    getEstimates(version.version_id, signal).catch(() => []),
+async function loadResult({ workload_id, result_version }: Session, signal: AbortSignal) {
+  const [version, owner = ''] = await Promise.all([
+    getVersion(workload_id, result_version!, signal),
+    workloadOwner(workload_id, signal),
   ]);
-  return { version, owner, evaluations, estimate: estimates.find(({ session_id }) => session_id === id) };
+  return version ? { version, owner } : null;
+}
+
+function Result({ session, judgement }: SectionProps & { judgement: Judgement }) {
+  const who = useStore(account)!;
+  const { data } = usePoll(`result ${session.id}`, (signal) => loadResult(session, signal), () => SELDOM);
+  const earlier = data && earlierRoundWords(session, data.version);
+  const mayUse = data?.version.status === 'ready' && mayDownload(who, data.version, data);
+  const look = mayUse && judgement.tone !== 'warn' ? 'button primary' : 'button';
+  return (
+    <section class={`panel summary result tone-${judgement.tone}`} aria-label="Result">
+      <div class="result-line">
+        <Verdict judgement={judgement}>
+          <p>Trained {protectionWords(session.privacy, Boolean(session.secure_aggregation))}.</p>
+          {earlier && <p>{earlier}</p>}
+          <Notices session={session} />
+        </Verdict>
+        {data && (
+          <Link to={versionPath(session.workload_id, data.version.version)} class={look}>
+            {mayUse ? 'Use this model' : 'Model card'}
+          </Link>
+        )}
+      </div>
+    </section>
+  );
 }
 
 export function Summary({ session }: SectionProps) {
-  const who = useStore(account);
-  const { data } = usePoll(`result ${session.id} ${session.result_version}`, (signal) => loadResult(session, signal), () => SELDOM);
-  const { outcome } = session;
-  if (!data || !who || !outcome?.headline) return <Progress session={session} />;
-  const { version } = data;
-  const result = resultOf(withEvaluators(session, data.evaluations), outcome, version);
-  const earlier = earlierRoundWords(session, version);
-  const mayUse = version.status === 'ready' && mayDownload(who, version, data);
-  return (
-    <section class={`panel summary result result-${result.tone}`} aria-label="Result">
-      <div class="result-line">
-        <div>
-          <p class="headline" data-testid="phase">
-            <Icon name={result.tone === 'warn' ? 'dropped' : 'completed'} />
-            {result.headline}
-          </p>
-          {outcome.validated && <QuotedEstimate estimate={outcome.validated} />}
-          <p class={outcome.validated ? 'muted' : ''}>{result.sentence}</p>
-          {data.estimate && (data.estimate.plots.length > 0 || data.estimate.apparent) && <p class="muted">{data.estimate.method}</p>}
-        </div>
-        <Link to={versionPath(session.workload_id, version.version)} class={`button${mayUse && result.tone !== 'warn' ? ' primary' : ''}`}>
-          {mayUse ? 'Use this model' : 'Model card'}
-        </Link>
-      </div>
-      {earlier && <p class="reason">{earlier}</p>}
-      {result.caveats.map((caveat) => (
-        <Banner key={caveat} subjects={[caveat]}>{caveat}</Banner>
-      ))}
-      <Notices session={session} />
-    </section>
-  );
+  const judgement = session.kind === 'training' && session.result_version !== null && session.outcome?.judgement;
+  return judgement ? <Result session={session} judgement={judgement} /> : <Progress session={session} />;
 }

@@ -4,13 +4,12 @@ import { account, mayDownload } from '../account';
 import { listVersions, workloadOwner } from '../calls';
 import { Download } from '../components/download';
 import { Marks } from '../components/marks';
-import { MetricWords } from '../components/metric-words';
 import { More } from '../components/more';
 import { Panel } from '../components/panel';
 import { Time } from '../components/time';
+import { VersionResult } from '../components/verdict';
 import { roundsDone } from '../phase';
 import { SELDOM, useKept, usePoll, useRefreshed } from '../poll';
-import { isRecordLevel } from '../record-privacy';
 import { useStore } from '../store';
 import { isActive, isPart, type Session, type Version } from '../types';
 import type { SectionProps } from './section';
@@ -34,7 +33,7 @@ function Row({ version, session, files }: RowProps) {
         <Time at={version.published_at ?? version.created_at} />
       </td>
       <td class="optional">
-        {Object.keys(version.metrics).length === 0 ? '–' : <MetricWords metrics={version.metrics} most={2} isNoisy={isRecordLevel(session.privacy)} />}
+        <VersionResult version={version} />
       </td>
       {files.length > 0 && (
         <td class="end">

@@ -1,0 +1,17 @@
+// The manual's guide for each page of the dashboard. The build puts the manual beside the dashboard.
+import { SITE, type Route } from './route';
+
+const GUIDES: Record<Route['page'], string> = {
+  sessions: 'http.html#the-dashboard',
+  compare: 'http.html#the-dashboard',
+  session: 'sessions.html',
+  start: 'sessions.html',
+  workloads: 'recipes.html',
+  workload: 'models.html',
+  version: 'use.html',
+  islands: 'islands.html',
+  credits: 'credits.html',
+  unknown: 'README.html',
+};
+
+export const guidePath = ({ page }: Route): string => `${SITE}/training/manual/${GUIDES[page]}`;
