@@ -119,8 +119,7 @@ check_choice(const json_t *terms, const FedRecordChoice *choice, FedError *err)
 		return fed_error_set(err, FED_ERR_TRAINER, "the site agreed to a workload with an epsilon, but the session"
 							 " chooses record-level privacy by itself");
 	return strcmp(choice->unit, fed_json_text(terms, "unit")) == 0 ||
-		fed_error_public(err, FED_ERR_TRAINER, "the session protects each %s, but this Island's trainer each %s",
-						 choice->unit, fed_json_text(terms, "unit"));
+		fed_error_set(err, FED_ERR_TRAINER, "the session protects another unit than this Island's trainer (--dp-sgd)");
 }
 
 static char *

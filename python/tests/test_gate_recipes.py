@@ -15,7 +15,12 @@ from federated.recipes import recipe_of
 from federated.recipes.privacy import PrivateTrainer
 
 pytestmark = pytest.mark.filterwarnings("ignore::UserWarning")
-CASES = [*VARIANTS, ("text", {"epsilon": 3}), ("table", {"recipe_revision": 2, "epsilon": 3})]
+CASES = [
+    *VARIANTS,
+    ("text", {"epsilon": 3}),
+    ("image", {"epsilon": 3}),
+    ("table", {"recipe_revision": 2, "epsilon": 3}),
+]
 
 
 @pytest.mark.parametrize(("name", "variant"), CASES, ids=str)

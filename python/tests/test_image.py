@@ -14,7 +14,7 @@ import torch
 import transformers
 from PIL import Image
 from test_image_files import edited
-from test_record_privacy import independent, task
+from test_record_privacy import flat, independent, task
 from test_site import clinic  # noqa: F401
 from test_text import exported
 
@@ -31,6 +31,7 @@ from federated._site.model.tune import LocalTraining
 from federated._site.site import Site, folder_of
 from federated.recipes import new_training, privacy, recipe_of, with_privacy
 from federated.recipes.classifier.centring import Centre
+from federated.recipes.clipping import clipped_sum
 from federated.recipes.recipe import Statistic
 
 COLOURS = {"blue": (60, 60, 200), "green": (60, 200, 60), "red": (200, 60, 60)}
@@ -237,30 +238,47 @@ def test_a_statistic_is_clipped_sampled_and_noised_like_a_gradient(monkeypatch):
     assert Centre(8).contributions(100 * torch.randn(50, 8)).norm(dim=1).max() == pytest.approx(1)
 
 
-def test_private_training_centres_nearly_parallel_embeddings(base, monkeypatch):
+@pytest.mark.parametrize("has_bias", [True, False])
+@pytest.mark.parametrize("has_start", [True, False])
+def test_an_ordinary_head_is_clipped_as_autograd_would_clip_it(base, has_bias, has_start):
+    torch.manual_seed(0)
+    recipe, vectors = recipe_on(base), 0.1 * torch.randn(30, 32) + 0.1
+    recipe.embeddings, units = dict(enumerate(vectors)), [[(index, index % 3)] for index in range(30)]
+    net = recipe.build()
+    net.head.has_bias = has_bias
+    if has_start:
+        net.head.statistics.measure(vectors, torch.arange(30) % 3, 1)
+    quick, exact = (flat(clipped_sum(recipe, net, units, 5, is_rowwise)) for is_rowwise in (True, False))
+    torch.testing.assert_close(quick, exact, atol=1e-3, rtol=1e-3)
+
+
+@pytest.mark.parametrize("scope", ["workload", "session"])
+def test_private_training_centres_nearly_parallel_embeddings(base, monkeypatch, scope):
     monkeypatch.setattr(privacy.os, "urandom", random.Random(1).randbytes)
-    recipe = recipe_of(with_privacy(recipe_on(base).training, 3, {}))
+    terms = recipe_of(with_privacy(recipe_on(base).training, 3, {})).privacy
+    recipe = recipe_on(base)._with_privacy()
+    recipe = recipe if scope == "session" else recipe_of({**recipe.training, "privacy": terms})
     noise = torch.randn(1200, 32, generator=torch.Generator().manual_seed(0))
     vectors = 0.17 + 0.03 * torch.eye(32)[torch.arange(1200) % 3] + 0.005 * noise
     recipe.embeddings, examples = dict(enumerate(vectors)), [(index, index % 3) for index in range(1200)]
 
     def after_session(**config):
         net, trainer = recipe.build(), privacy.PrivateTrainer(recipe)
-        given = task(independent(examples), **recipe.privacy, noise_multiplier=3)
+        given = task(independent(examples), **terms, noise_multiplier=3)
         for number in range(1, 7):
             vars(given).update(round=number, total_rounds=6, config=config)
             trainer.train(net, given)
         with torch.no_grad():
             torch.testing.assert_close(net.last_layer()(vectors * net.scale), net.head(vectors), atol=0.01, rtol=0)
-        return net.head.statistics, recipe.report(net, examples)["metrics"]["loss"]
+        return net.head, recipe.report(net, examples)["metrics"]["loss"]
 
-    centre, loss = after_session()
-    assert (
-        centre.rounds == 2 and (centre.estimate()[0] - vectors.mean(0)).norm() < 0.03 and centre.sums.abs().max() <= 1
-    )
+    head, loss = after_session(secure_aggregation=True)
+    centre = head.start.centre if scope == "session" else head.statistics.estimate()[0]
+    assert (centre - vectors.mean(0)).norm() < 0.03 and all(part.abs().max() <= 1 for part in head.statistics.buffers())
+    assert scope == "session" or head.statistics.rounds == 2
     # The median would distort the sums.
-    centre, uncentred_loss = after_session(aggregation="median")
-    assert centre.rounds == 0 and loss < uncentred_loss / 2
+    head, uncentred_loss = after_session(aggregation="median")
+    assert not head.statistics.sums.any() and loss < uncentred_loss / 2
 
 
 def test_three_commands(clinic, base, scans, tmp_path, monkeypatch):  # noqa: F811

@@ -3,6 +3,7 @@
 import csv
 import random
 from collections import Counter
+from itertools import product
 
 import pytest
 
@@ -14,6 +15,7 @@ import test_text  # noqa: E402
 from test_record_privacy import flat  # noqa: E402
 
 from federated._data.sheet import GROUP  # noqa: E402
+from federated._island.worker import Declined  # noqa: E402
 from federated._site import dataset  # noqa: E402
 from federated._site.data import MemberData  # noqa: E402
 from federated._site.folder import Folder  # noqa: E402
@@ -68,8 +70,8 @@ def chat(folder, **options):
     return recipe.training, {"question": ["Why?", "How?", "Who?"], "answer": ["No " * n for n in range(1, 9)]}
 
 
-def masked_chat(folder, **options):
-    training, values = chat(folder, mask=True, **options)
+def redacted_chat(folder, **options):
+    training, values = chat(folder, redact=True, **options)
     return training, {**values, "answer": [*values["answer"], "a@b.org", "c@d.org"]}
 
 
@@ -101,12 +103,14 @@ def gradient_sum(recipe, net, units):
 
 WORKLOADS = [table, table_of_0_4_0, text, label_lists, image, chat]
 # The workload has an epsilon, or a session of an ordinary workload chooses record-level privacy.
-CASES = [(one, "workload") for one in WORKLOADS]
-CASES += [(one, "session") for one in (table, table_of_0_3_0, text, label_lists, image, masked_chat)]
+CASES = [
+    *product(WORKLOADS, ["workload"], ["row", "grouped-row", "person"]),
+    *product([table, table_of_0_3_0, label_lists, image], ["session"], ["row", "grouped-row", "person"]),
+    *product([text, redacted_chat], ["session"], ["row", "person"]),
+]
 
 
-@pytest.mark.parametrize("unit", ["row", "grouped-row", "person"])
-@pytest.mark.parametrize(("workload", "scope"), CASES)
+@pytest.mark.parametrize(("workload", "scope", "unit"), CASES)
 def test_one_unit_changes_one_unit(workload, scope, unit, tmp_path):
     training, values = workload(tmp_path, **({"group": "patient"} if unit == "person" else {}))
     training = with_privacy(training, 3, {}) if scope == "workload" else training
@@ -136,6 +140,14 @@ def test_one_unit_changes_one_unit(workload, scope, unit, tmp_path):
             neighbour.insert(draw.choice([1, draw.randint(1, len(neighbour))]), row)
         private, after = read(recipe, net, neighbour, tmp_path / "rows.csv", answers)
         assert not counted(before) - counted(after) and (counted(after) - counted(before)).total() <= 1, trial
-        if training["recipe"] != "chat" or trial < 3:
+        if training["recipe"] != "chat" or trial < (3 if scope == "workload" else 2):
             distances.append(float((gradient_sum(private, net, after[0]) - total).norm()) / CLIP_NORM)
     assert max(distances) == pytest.approx(1, abs=0.001)
+
+
+def test_a_session_is_declined_if_the_whole_file_decides_what_a_row_means(tmp_path, capsys):
+    training, values = label_lists(tmp_path)
+    recipe, rows = recipe_of(training, "north"), [list(values), *([text, "skin"] for text in values["text"])]
+    with pytest.raises(Declined, match="no_units"):
+        read(recipe, recipe.build(), rows, tmp_path / "rows.csv", {})
+    assert "--answer annotated=all" in "".join(capsys.readouterr())

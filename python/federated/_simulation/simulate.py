@@ -61,6 +61,7 @@ def simulate(
             the returned object. Repeating the call resumes an interrupted session. The functions and data may
             change in between, but not the sites, `rounds` or the config.
         **config: Keys of the session's config, such as `learning_rate=0.1`. The same `seed` gives the same model.
+            With `dp_mode="record"`, `train` must apply `task.record_privacy` and confirm it.
     """
     model = adapt(net)
     processes = whole(processes, "processes")

@@ -83,7 +83,7 @@ def by_hooks(recipe: Objective, net: Any, units: Sequence[Unit], clip_norm: floa
 
     The norms follow from the inner products of these vectors, so no per-unit gradient is ever stored.
     """
-    layers = [part for part in net.modules() if isinstance(part, nn.Linear) and trainable(part)]
+    layers = [part for part in net.modules() if is_linear(part) and trainable(part)]
     calls: dict[nn.Module, tuple[Tensor, Tensor]] = {}
 
     def record(layer: nn.Module, given: tuple[Tensor, ...], output: Tensor) -> None:
@@ -97,11 +97,11 @@ def by_hooks(recipe: Objective, net: Any, units: Sequence[Unit], clip_norm: floa
     owner = torch.repeat_interleave(sizes)
     at_outputs = torch.autograd.grad((losses / sizes[owner]).sum(), [calls[layer][1] for layer in layers])
 
-    # A bias is a weight whose input is always 1. Rows that cancel need float64, which not every GPU has.
+    # Rows that cancel need float64, which not every GPU has.
     owner = owner.cpu() if owner.device.type in WITHOUT_FLOAT64 else owner
     pairs = {}
     for layer, gradient in zip(layers, at_outputs, strict=True):
-        for parameter, given in ((layer.weight, calls[layer][0]), (layer.bias, gradient.new_ones(len(owner), 1))):
+        for parameter, given in zip((layer.weight, layer.bias), inputs_of(layer, calls[layer][0]), strict=True):
             if parameter is not None and parameter.requires_grad:
                 pairs[parameter] = (gradient.to(owner.device).double(), given.to(owner.device).double())
     squares = sum(row_squares(gradient, given, owner, len(units)) for gradient, given in pairs.values())
@@ -114,6 +114,18 @@ def by_hooks(recipe: Objective, net: Any, units: Sequence[Unit], clip_norm: floa
         .to(parameter.device)
         for parameter, (gradient, given) in pairs.items()
     }
+
+
+def is_linear(module: nn.Module) -> bool:
+    return isinstance(module, nn.Linear) or hasattr(module, "linear_inputs")
+
+
+def inputs_of(layer: Any, given: Tensor) -> tuple[Tensor, Tensor]:
+    """Return the inputs of a layer's weight and bias. A plain bias is a weight whose input is always 1."""
+    if isinstance(layer, nn.Linear):
+        return given, given.new_ones(len(given), 1)
+    inputs: tuple[Tensor, Tensor] = layer.linear_inputs(given)
+    return inputs
 
 
 def row_squares(gradient: Tensor, given: Tensor, owner: Tensor, units: int) -> Tensor:

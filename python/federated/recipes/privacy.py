@@ -132,7 +132,8 @@ class PrivateTrainer:
         buffers = {name: buffer.clone() for name, buffer in net.named_buffers()} if not recipe.is_built_in else {}
         recipe.prepare(net, task.data.trained)
         if statistic := recipe.private_statistic(net, task):
-            declare_content(task, "calibration")
+            if statistic.content:
+                declare_content(task, statistic.content)
             statistic.store(noisy_sum(statistic, units, mechanism, recipe.is_rowwise))
             # This round takes no step, so there is nothing to add the term to.
             task.proximal(net)

@@ -47,6 +47,8 @@ class Statistic(NamedTuple):
     contributions: Callable[[Sequence[Any]], torch.Tensor]
     # Puts the noisy sum into the model.
     store: Callable[[torch.Tensor], None]
+    # Its name at the gate, unless the consent screen counts it among the weights.
+    content: str | None = None
 
 
 class Recipe(ABC):

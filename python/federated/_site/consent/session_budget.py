@@ -37,7 +37,7 @@ def approval(gate: Gate) -> Iterator[str]:
         return
     replaced = ["the noise for your site as a whole"] if demands_noise(gate.rules) else []
     if gate.settings.masks:
-        replaced.append("the redaction of rare and memorised strings")
+        replaced.append("the checks for rare and memorised strings")
     yield (
         f"Sessions may protect each {unit_name(gate.settings)} with noise that this machine adds, up to epsilon"
         f" {gate.rules['record_epsilon']:g} over all such sessions (delta {DELTA:g})."

@@ -12,7 +12,7 @@ import math
 import torch
 from torch import Tensor, nn
 
-from .head import PlainHead
+from .head import Head, PlainHead
 
 # To which an embedding's offset from the centre is clipped, in each of these rounds.
 RADII = (1.0, 0.5)
@@ -34,7 +34,8 @@ class Centre(nn.Module):
 
     def __init__(self, width: int) -> None:
         super().__init__()
-        self.register_buffer("sums", torch.zeros(len(RADII), width + 2))
+        self.size = width + len(WEIGHTS)
+        self.register_buffer("sums", torch.zeros(len(RADII), self.size))
 
     @property
     def rounds(self) -> int:
@@ -51,19 +52,53 @@ class Centre(nn.Module):
 
     def contributions(self, embeddings: Tensor) -> Tensor:
         """To the next round's sums. Each row has a norm of at most 1."""
-        offsets = embeddings - self.estimate()[0]
-        norms = offsets.norm(dim=1, keepdim=True).clamp(max=1)
-        numbers = torch.cat([norms, torch.ones_like(norms)], 1) * norms.new_tensor(WEIGHTS)
-        return torch.cat([clipped(offsets / RADII[self.rounds]), numbers], 1) / NORM
+        return contributions(embeddings - self.estimate()[0], RADII[self.rounds])
 
     def store(self, noisy_sum: Tensor) -> None:
-        sums = NORM * noisy_sum / noisy_sum.new_tensor([1] * (len(noisy_sum) - 2) + list(WEIGHTS))
+        sums = unweighted(noisy_sum)
         self.sums[self.rounds] = sums / max(FULL_COUNT, float(sums[-1]))
 
     def measure(self, embeddings: Tensor, labels: Tensor, factor: float, seed: int = 0) -> None:
         """Without noise, for the model that a site trains alone and never sends."""
         for _ in RADII:
             self.store(FULL_COUNT * self.contributions(embeddings).mean(0))
+
+
+class SessionCentre:
+    """Makes the same estimate in an ordinary head, which keeps it in place of the statistics of its first round."""
+
+    def __init__(self, head: Head, round_number: int, factor: float) -> None:
+        self.head, self.radius, self.factor = head, RADII[round_number - 1], factor
+        self.centre = head.weight.new_zeros(head.weight.shape[1]) if head.start is None else head.start.centre
+        self.size = len(self.centre) + len(WEIGHTS)
+
+    @staticmethod
+    def is_due(head: Head, round_number: int) -> bool:
+        """Return whether nothing has been learned yet. Only measured statistics have a scarcity."""
+        if round_number == 1:
+            return head.is_untrained
+        is_blank = max(float(part.detach().abs().max()) for part in (head.weight, head.statistics.scarcity)) < TOLERANCE
+        return is_blank and head.start is not None
+
+    def contributions(self, embeddings: Tensor) -> Tensor:
+        return contributions(embeddings - self.centre, self.radius)
+
+    def store(self, noisy_sum: Tensor) -> None:
+        sums = unweighted(noisy_sum)
+        count = max(1.0, float(sums[-1]))
+        centre = self.centre.cpu() + self.radius * clipped(sums[None, :-2] / count)[0]
+        spread = min(1.0, max(MIN_SPREAD, float(sums[-2]) / count))
+        self.head.statistics.assume(centre, spread, self.factor * min(1.0, count / FULL_COUNT))
+
+
+def contributions(offsets: Tensor, radius: float) -> Tensor:
+    norms = offsets.norm(dim=1, keepdim=True).clamp(max=1)
+    numbers = torch.cat([norms, torch.ones_like(norms)], 1) * norms.new_tensor(WEIGHTS)
+    return torch.cat([clipped(offsets / radius), numbers], 1) / NORM
+
+
+def unweighted(noisy_sum: Tensor) -> Tensor:
+    return NORM * noisy_sum / noisy_sum.new_tensor([1] * (len(noisy_sum) - 2) + list(WEIGHTS))
 
 
 def clipped(rows: Tensor) -> Tensor:

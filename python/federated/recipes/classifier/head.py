@@ -71,6 +71,13 @@ class Statistics(nn.Module):
         self.products.copy_(factor * embeddings.T @ embeddings)
         self.scarcity.fill_(factor)
 
+    def assume(self, centre: Tensor, spread: float, factor: float) -> None:
+        """Describe equal classes around one centre, so that the head only centres and scales its embeddings."""
+        variance = spread**2 / len(centre)
+        self.shares.fill_(factor / len(self.shares))
+        self.sums.copy_(factor / len(self.shares) * centre)
+        self.products.copy_(factor * (torch.outer(centre, centre) + variance * torch.eye(len(centre))))
+
     def noise(self) -> float:
         """Of differential privacy, or of rounding in secure aggregation. Without it the products are symmetric."""
         return float((self.products - self.products.T).square().mean().sqrt())
@@ -154,9 +161,22 @@ class Head(nn.Module):
         start = self.start
         if start is None:
             return LOGIT_SCALE * (embeddings @ self.weight.T + self.has_bias * self.bias)
-        one = 1 if self.has_bias else embeddings @ start.constant[:, None]
-        whitened = (embeddings - one * start.centre) @ start.whitening
+        whitened, one = self.features(embeddings)
         return LOGIT_SCALE * (whitened @ (start.weight + self.weight).T + one * (start.bias + self.bias))
+
+    def features(self, embeddings: Tensor) -> tuple[Tensor, Tensor]:
+        """Return the inputs of the weight and of the bias."""
+        start, one = self.start, embeddings.new_ones(len(embeddings), 1)
+        if start is None:
+            return embeddings, one if self.has_bias else torch.zeros_like(one)
+        if not self.has_bias:
+            one = embeddings @ start.constant[:, None]
+        return (embeddings - one * start.centre) @ start.whitening, one
+
+    def linear_inputs(self, embeddings: Tensor) -> tuple[Tensor, Tensor]:
+        """Let clipping treat the head as a linear layer with these inputs."""
+        whitened, one = self.features(embeddings)
+        return LOGIT_SCALE * whitened, LOGIT_SCALE * one
 
     def as_linear(self) -> tuple[Tensor, Tensor]:
         """The weight and bias of a linear layer that computes the same."""

@@ -20,8 +20,8 @@ from ..recipe import Examples, Recipe, Statistic
 from ..targets import label_losses
 from .base import BaseClassifier, Example
 from .calibration import CountedStatistics, LabelSetStatistics
-from .centring import RADII, CentredHead
-from .head import LOGIT_SCALE, Statistics
+from .centring import RADII, Centre, CentredHead, SessionCentre
+from .head import LOGIT_SCALE, Head, Statistics
 from .network import Network
 
 # So large that the noise of a later differentially private session leaves the statistics intact, yet within float16.
@@ -40,6 +40,8 @@ class Classifier(BaseClassifier):
     private_training: ClassVar[Mapping[str, float]] = {"learning_rate": 0.005, "clip_norm": LOGIT_SCALE}
     # The start is derived whenever a model is loaded, so the revisions of version 0.4.0 keep theirs.
     calibrates_start: ClassVar[bool] = False
+    # Whether the embeddings are so nearly parallel that DP-SGD first estimates their centre.
+    _needs_centre: ClassVar[bool] = False
 
     def __init__(self, training: Mapping[str, Any]) -> None:
         super().__init__(training)
@@ -49,8 +51,7 @@ class Classifier(BaseClassifier):
 
     @property
     def is_rowwise(self) -> bool:
-        # Only the heads of a workload with an epsilon are linear layers.
-        return self.is_frozen and self.is_built_in and bool(self._spec.privacy)
+        return self.is_frozen and self.is_built_in
 
     def _with_privacy(self) -> Recipe:
         own = super()._with_privacy()
@@ -145,10 +146,17 @@ class Classifier(BaseClassifier):
     def private_statistic(self, net: Any, task: Task) -> Statistic | None:
         # At least two rounds are left for training.
         is_early = task.round <= min(len(RADII), task.total_rounds - 2)
-        if not (isinstance(net.head, CentredHead) and net.head.can_centre and is_early and can_sum(task)):
+        if not (self._needs_centre and is_early and can_sum(task)):
             return None
-        centre = net.head.statistics
-        return Statistic(centre.sums.shape[1], lambda unit: centre.contributions(self.embed(net, unit)), centre.store)
+        head = net.head
+        centre: Centre | SessionCentre
+        if isinstance(head, CentredHead) and head.can_centre:
+            centre = head.statistics
+        elif isinstance(head, Head) and SessionCentre.is_due(head, task.round):
+            centre = SessionCentre(head, task.round, statistics_factor(task))
+        else:
+            return None
+        return Statistic(centre.size, lambda unit: centre.contributions(self.embed(net, unit)), centre.store)
 
     def train(self, net: Any, task: Task) -> None:
         if not (net.head.is_untrained and can_sum(task)):
@@ -158,9 +166,7 @@ class Classifier(BaseClassifier):
         with torch.no_grad():
             embeddings, truth = self.embed(net, examples), self.truth(examples)
             loss = label_losses(net.head(embeddings), truth).mean()
-            # Secure aggregation clamps what is larger than its range.
-            factor = task.config.get("secagg_range", 1) if task.config.get("secure_aggregation") else STATISTICS_FACTOR
-            net.head.statistics.measure(embeddings, truth, min(factor, STATISTICS_FACTOR), round_seed(task))
+            net.head.statistics.measure(embeddings, truth, statistics_factor(task), round_seed(task))
         declare_content(task, "class_means", min(self._label_sizes(task.data), default=None))
         # This round takes no step, so there is nothing to add the term to.
         task.proximal(net)
@@ -180,6 +186,12 @@ class Classifier(BaseClassifier):
                 f"Warning: {few:,} of your labels {'has' if few == 1 else 'have'} fewer than {FEW} {unit}. Without"
                 " secure aggregation, the coordinator can infer much of the content of these examples."
             )
+
+
+def statistics_factor(task: Task) -> float:
+    # Secure aggregation clamps what is larger than its range.
+    factor: float = task.config.get("secagg_range", 1) if task.config.get("secure_aggregation") else STATISTICS_FACTOR
+    return min(factor, STATISTICS_FACTOR)
 
 
 def can_sum(task: Task) -> bool:

@@ -10,6 +10,7 @@ from difflib import get_close_matches
 from pathlib import Path
 from typing import Any
 
+from ..._data import Row
 from ..._data.cache import Cache
 from ..._data.classes import plain_class
 from ..._data.image_sheet import PATIENT_COLUMNS, ImageSheet, Picture, list_images, scan
@@ -122,7 +123,7 @@ def with_merged_patients(sheet: ImageSheet, column: str) -> ImageSheet:
             parents[second] = first
     merged = copy(sheet)
     merged.rows = []
-    for row in sheet.rows:
-        is_image_alone, name = root((1, sheet.pictures[row.line].digest))
-        merged.rows.append(row if is_image_alone else row._replace(values={**row.values, column: name}))
+    for line, row in sheet.rows:
+        is_image_alone, name = root((1, sheet.pictures[line].digest))
+        merged.rows.append(Row(line, row if is_image_alone else {**row, column: name}))
     return merged

@@ -48,6 +48,7 @@ class ImageClassifier(Classifier):
     options: ClassVar[Mapping[str, Any]] = {"labels": None, "rank": 0, "positive": "", "group": "", "scale": 0.0}
     # The noisy estimate of the embeddings' spread is too high rather than too low, which makes gradients smaller.
     private_training: ClassVar[Mapping[str, float]] = {**Classifier.private_training, "clip_norm": LOGIT_SCALE / 2}
+    _needs_centre = True
     # Revision 1 scales each image by itself.
     pixel_scale: Scale | None = None
 

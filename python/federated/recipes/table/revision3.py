@@ -62,6 +62,7 @@ class ColumnarTabular(Tabular, SchemaRevision3):
             calibration.SIZE,
             lambda unit: layer.cells(*self.logits_and_labels(net, unit) or ()),
             lambda counts: layer.store(counts / (mechanism["steps"] * mechanism["sampling_rate"])),
+            "calibration",
         )
 
     def examples(self, sheet: Sheet) -> Examples:
