@@ -183,7 +183,10 @@ fed_record_begin(FedRecordRound *round, const char *document, FedError *err)
 	unreleased_path(round, path);
 	round->is_charged = !task->evaluate_only && access(path, F_OK) == 0;
 	if (round->terms == NULL)
+	{
 		fed_error_set(err, FED_ERR_TRAINER, "the session requires record-level privacy, which this Island's trainer does not implement");
+		fed_error_hint(err, "declare DP-SGD with " OPTION " if the workload has an epsilon, or else with --dp-sgd");
+	}
 	else if (noise == 0)
 		fed_error_set(err, FED_ERR_TRAINER, "the site agreed to train with record-level privacy, but the session does not use it");
 	else if (check_choice(round->terms, &task->record_choice, err) &&

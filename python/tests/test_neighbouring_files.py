@@ -42,7 +42,7 @@ def table_of_0_3_0(folder, **options):
     training, values = table(folder, 1, **options)
     training["options"]["columns"] = {column["name"]: column for column in training["options"]["columns"]}
     # The median of these ages moves with each row.
-    return training, {**values, "age": [*map(str, range(100)), *[""] * 10]}
+    return training, {**values, "age": [*(str(n / 100) for n in range(10_000)), *[""] * 1000]}
 
 
 def text(folder, **options):
