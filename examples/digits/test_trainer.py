@@ -8,17 +8,20 @@ import pathlib
 import sys
 import tempfile
 import unittest
+from unittest import mock
 
 import numpy as np
 
 sys.path.append(str(pathlib.Path(__file__).resolve().parent.parent / "lib"))
 
 import data
+import dp_sgd
 import mlp
 import safetensors_io
 import trainer
 
 CONFIG = {"local_epochs": 2, "learning_rate": 0.2, "batch_size": 16, "proximal_mu": 0.1, "seed": 5}
+TERMS = {"unit": "row", "noise_multiplier": 2.0, "sampling_rate": 0.2, "steps": 10}
 
 
 class Safetensors(unittest.TestCase):
@@ -103,6 +106,56 @@ class Network(unittest.TestCase):
         np.testing.assert_allclose(adam.direction(-gradient), [-1 / 19, 1 / 19], rtol=1e-5)
 
 
+def flat(tensors):
+    return np.concatenate([value.ravel() for value in tensors.values()])
+
+
+class Private(unittest.TestCase):
+    """DP-SGD applies exactly the mechanism that is accounted. Statistical bounds are at least six standard errors."""
+
+    def setUp(self):
+        images, labels = data.load_images()
+        self.rows, self.weights = (images[:40], labels[:40]), mlp.initial(3)
+
+    def test_each_row_adds_its_own_clipped_gradient(self):
+        exact = {**TERMS, "noise_multiplier": 0, "sampling_rate": 1}
+        centered = {**self.weights}
+        centered["hidden.bias"] = centered["hidden.bias"] + dp_sgd.GRAY * centered["hidden.weight"].sum(axis=1)
+        rows = [flat(mlp.gradients(centered, x[None] - dp_sgd.GRAY, y[None])[0]) for x, y in zip(*self.rows)]
+        norms = np.linalg.norm(rows, axis=1)
+        for clip_norm in (dp_sgd.CLIP_NORM, float(np.median(norms))):
+            with mock.patch.object(dp_sgd, "CLIP_NORM", clip_norm):
+                found = flat(dp_sgd.noisy_sum(self.weights, *self.rows, exact))
+            np.testing.assert_allclose(found, np.minimum(1, clip_norm / norms) @ rows, atol=1e-4)
+
+    def test_noise_is_gaussian_also_without_rows(self):
+        nothing = [part[:0] for part in self.rows]
+        with mock.patch.object(dp_sgd, "CLIP_NORM", 3):
+            noise = np.concatenate([flat(dp_sgd.noisy_sum(self.weights, *nothing, TERMS)) for _ in range(20)])
+        self.assertAlmostEqual(noise.mean(), 0, delta=0.15)
+        self.assertAlmostEqual(noise.std(), 6, delta=0.1)
+        self.assertAlmostEqual(np.mean(abs(noise) > 12), 0.0455, delta=0.005)
+
+    def test_each_step_draws_a_poisson_sample(self):
+        with mock.patch.object(dp_sgd, "row_gradients", wraps=dp_sgd.row_gradients) as spy:
+            dp_sgd.train(self.weights, *self.rows, trainer.Hyper(), {**TERMS, "steps": 400})
+        sizes = [len(call.args[2]) for call in spy.call_args_list]
+        self.assertEqual(len(sizes), 400)
+        self.assertAlmostEqual(np.mean(sizes), 40 * 0.2, delta=0.8)
+        self.assertAlmostEqual(np.var(sizes), 40 * 0.2 * 0.8, delta=3)
+
+    def test_rows_act_only_through_the_noisy_sums(self):
+        def train(count):
+            with mock.patch.object(dp_sgd, "noisy_sum", lambda *_: mlp.initial(4)):
+                return flat(dp_sgd.train(self.weights, *(part[:count] for part in self.rows), trainer.Hyper(), TERMS))
+
+        np.testing.assert_array_equal(train(40), train(7))
+
+    def test_both_counts_of_the_evaluation_have_noise(self):
+        counts = [dp_sgd.evaluate(self.weights, *self.rows, TERMS)["num_examples"] for _ in range(1000)]
+        self.assertAlmostEqual(np.std(counts), 2 * np.sqrt(2), delta=0.4)
+
+
 class Contract(unittest.TestCase):
     """The trainer's files."""
 
@@ -121,7 +174,7 @@ class Contract(unittest.TestCase):
         environ = {name: str(self.dir / name[4:].lower()) for name in names}
         (self.dir / "update").unlink(missing_ok=True)
         with contextlib.redirect_stdout(io.StringIO()):
-            trainer.run(mlp, self.dir / "island-a.npz", {**environ, "FED_HOST_ID": "island-a"})
+            trainer.run(mlp, self.dir / "island-a.npz", {**environ, "FED_HOST_ID": "island-a"}, dp_sgd=dp_sgd)
         update = self.dir / "update"
         result = json.loads((self.dir / "result").read_text(encoding="utf-8"))
         return result, update.read_bytes() if update.exists() else None
@@ -145,6 +198,13 @@ class Contract(unittest.TestCase):
         result, update = self.run_task(kind="evaluate")
         self.assertEqual(sorted(result), ["evaluation", "num_samples"])
         self.assertIsNone(update)
+
+    def test_private_task_confirms_its_terms_and_ignores_the_seed(self):
+        result, update = self.run_task(record_privacy=TERMS)
+        self.assertEqual(result, {"num_samples": 1, "record_privacy": TERMS})
+        self.assertNotEqual(update, self.run_task(record_privacy=TERMS)[1])
+        with self.assertRaisesRegex(SystemExit, "unit row"):
+            self.run_task(record_privacy={**TERMS, "unit": "person"})
 
     def test_divergence_is_an_error(self):
         with self.assertRaisesRegex(SystemExit, "diverged"), np.errstate(all="ignore"):

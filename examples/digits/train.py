@@ -10,8 +10,9 @@ os.environ.setdefault("OPENBLAS_NUM_THREADS", "1")
 
 sys.path.append(str(pathlib.Path(__file__).resolve().parent.parent / "lib"))
 
+import dp_sgd
 import mlp
 import trainer
 
 if __name__ == "__main__":
-    trainer.main(mlp)
+    trainer.main(mlp, dp_sgd)
