@@ -56,6 +56,10 @@ print_digits_requests() {
 		print_start "The same with secure aggregation. The coordinator sees only sums, also of the metrics:" \
 			"Secure aggregation" 1 "{$average, \"secure_aggregation\": true, $bounds}"
 	fi
+	if [ -n "${private_workload:-}" ]; then
+		print_start "Protect each image with differential privacy. Workload 2 has a model that is still untrained:" \
+			"Differential privacy" 2 "{$average, \"dp_sigma\": 2}"
+	fi
 }
 
 # show_dashboard SESSION: the token is printed because it is of no use once the temporary server is gone.

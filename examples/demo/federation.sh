@@ -6,7 +6,8 @@
 # Under DIR: server/ (cluster.sh), http/ (http.sh), examples/ (copied to where the
 # Islands' user can read them), islands/NAME/{data.npz,pgpass or token,state,log,pid}, creator/{pgpass,token},
 # viewer/token. Globals used: python, fed, http and those of presets.sh or custom-model.sh. Not needed: poll, the seconds between
-# two looks for a task over HTTPS; wrapper, a program that runs the trainer of an example; optimizer, that trainer's.
+# two looks for a task over HTTPS; wrapper, a program that runs the trainer of an example; optimizer, that trainer's;
+# private_workload, a second workload that the Islands accept; dp_sgd, the unit that their trainer can protect.
 
 database=federated
 
@@ -31,6 +32,15 @@ superuser() {
 	local dir=$1
 	shift
 	(cluster_use "$dir/server" "$database" && "$@")
+}
+
+# import_workload NAME FILE: as the creator. If the trainer has DP-SGD, dp_sigma protects each row by default.
+import_workload() {
+	local output
+	output=$(as_creator "$fed" model import "$1" "$2" --create 2>&1) || die "$output"
+	if [ -n "${dp_sgd:-}" ]; then
+		sql -c "SELECT federated_set_dp_mode(federated_find_workload('$1'), 'record')" >/dev/null
+	fi
 }
 
 # set_price DIR: the workload's sessions pay for rounds and samples, and their creator gets credits to pay with.
@@ -138,6 +148,8 @@ start_island() {
 	fi
 	run=("$as" setsid "$fed" island run --host-id "$2" --accept "$workload${3:+:$3}" "${trainer[@]}"
 		--state-dir "$home/state" --journal "$home/journal")
+	if [ -n "${dp_sgd:-}" ]; then run+=(--dp-sgd "$dp_sgd"); fi
+	if [ -n "${private_workload:-}" ]; then run+=(--accept "$private_workload:$3"); fi
 	if [ -e "$home/trust" ]; then run+=(--identity "$home/identity" --trust "$home/trust"); fi
 	(
 		export PGHOST=$1/server/socket PGDATABASE=$database PGPASSFILE=$home/pgpass PYTHONDONTWRITEBYTECODE=1

@@ -157,7 +157,7 @@ BEGIN
 		-- A request that does not mention credits must also work on a workload with a price.
 		IF NOT given ?| '{budget,max_participants}'
 			AND federated.round_cost(config, 1) < federated.round_cost(config, 2) THEN
-			config := config || jsonb_build_object('budget', federated.default_budget(config, workload.id, total_rounds));
+			config['budget'] := to_jsonb(federated.default_budget(config, workload.id, total_rounds));
 		END IF;
 	END IF;
 	PERFORM federated.check_private_price(config);

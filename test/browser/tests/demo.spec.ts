@@ -17,7 +17,8 @@ interface Session {
   current_round: number;
   finished_at: string | null;
   result_version: number;
-  outcome: { became_current: boolean; before: number; after: number };
+  privacy: { lineage_epsilon: number };
+  outcome: { became_current: boolean; before: number; after: number; judgement: { code: string } };
 }
 interface Contribution {
   host_id: string;
@@ -65,7 +66,7 @@ test('the demo keeps the promises of the service, and Ctrl-C leaves nothing', as
   const current = async () => (await get<{ version: number }[]>('workloads/1/versions?current=is.true'))[0]!.version;
   const balance = async () => (await get<{ credits: number }[]>('balances?holder=eq.demo_creator'))[0]!.credits;
   const expectGain = ({ status, outcome }: Session) => {
-    expect([status, outcome.became_current]).toEqual(['completed', true]);
+    expect([status, outcome.became_current, outcome.judgement.code]).toEqual(['completed', true, 'better']);
     expect(outcome.after).toBeGreaterThan(Math.max(0.8, outcome.before + 0.2));
   };
 
@@ -132,12 +133,28 @@ test('the demo keeps the promises of the service, and Ctrl-C leaves nothing', as
       for (const index of ISLANDS.keys()) expect(near[index]!.norm).toBeLessThan(far[index]!.norm!);
     });
 
+    const noisy = post(curl('dp_sigma'));
+
     await test.step('secure aggregation learns as much, and hides each update', async () => {
       post(curl('rollback'));
       const secure = await finished(post(curl('secure_aggregation')));
       expectGain(secure);
       expect(secure.config).toMatchObject({ secagg_mode: 'active', update_encoding: 'uint32' });
       expect((await firstRound(secure)).filter(({ norm }) => norm !== null)).toEqual([]);
+    });
+
+    await test.step('dp_sigma protects each row of an untrained model, which still learns', async () => {
+      const { status, outcome, privacy } = await finished(noisy);
+      expect([status, outcome.became_current]).toEqual(['completed', true]);
+      expect(privacy).toMatchObject({ mode: 'record', unit: 'row', noise_multiplier: 2, rounds: 10 });
+      expect(privacy.lineage_epsilon).toBeGreaterThan(0);
+      expect(privacy.lineage_epsilon).toBeLessThan(8);
+      // The session's own accuracy has noise, so the model is measured on the test images.
+      const images = `--net mlp --test ${folder()}/data/test.npz private.safetensors`;
+      const score = shell(`${printed(/export PATH=.*/)}
+        fed model export digits-private private.safetensors >&2
+        /usr/bin/python3 -B ${folder()}/examples/lib/evaluate.py ${images} | cut -f 3`);
+      expect(Number(score)).toBeGreaterThan(0.75);
     });
 
     // This session outlasts the test, so the Islands are lost in the middle of it.
@@ -154,8 +171,13 @@ test('the demo keeps the promises of the service, and Ctrl-C leaves nothing', as
       await expect(async () => {
         const task = await page.request.post(`${rpc}/next_task`, { headers: token, data: {} });
         const { round_id } = (await task.json()) as { round_id: number };
-        const update = { 'X-Federated-Round': String(round_id), 'X-Federated-Samples': '1' };
-        const headers = { ...token, ...update, 'Content-Type': 'application/octet-stream' };
+        const headers = {
+          ...token,
+          'Content-Type': 'application/octet-stream',
+          'X-Federated-Round': String(round_id),
+          'X-Federated-Samples': '1',
+          'X-Federated-Metrics': '{}',
+        };
         const response = await page.request.post(`${rpc}/submit_update`, { headers, data: 'age,died\n71,yes\n' });
         expect(await response.json()).toMatchObject({ status: 'rejected', reason: 'wrong_length' });
       }).toPass({ timeout: 120_000 });
@@ -183,7 +205,7 @@ test('the demo keeps the promises of the service, and Ctrl-C leaves nothing', as
     await exited;
   }
   expect(demo.exitCode, output).toBe(130);
-  expect(readdirSync(cwd)).toEqual(['digits-1.safetensors']);
+  expect(readdirSync(cwd)).toEqual(['digits-1.safetensors', 'private.safetensors']);
   await expect.poll(() => spawnSync('pgrep', ['-af', folder()], { encoding: 'utf8' }).stdout).toBe('');
   expect(existsSync(folder())).toBe(false);
 });
