@@ -61,7 +61,7 @@ def measure_documents(folder: Path, seed: int) -> Scores:
     recipe = recipe_of(training)
     skipped = random.permutation(labels)[:9].reshape(3, 3)
     encoder = recipe_for(tuple(labels), multi_label=True)
-    private, net, _ = train_privately(sites, ROUNDS, {}, recipe="text", epsilon=8, **training["options"])
+    private, net, *_ = train_privately(sites, ROUNDS, {}, recipe="text", epsilon=8, **training["options"])
     return {
         "federated": federated(recipe, sites),
         POOLED: tf_idf(pooled, test, labels),

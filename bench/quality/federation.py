@@ -15,11 +15,12 @@ from federated.recipes import Examples, recipe_of
 PROMISED: dict[str, Any] = {"algorithm": "fed_avg", "local_epochs": 3, "learning_rate": 0.001, "batch_size": 32}
 
 
-def examples_of(training: Mapping[str, Any], rows: pd.DataFrame, salt: str) -> Examples:
+def examples_of(training: Mapping[str, Any], rows: pd.DataFrame, salt: str, with_privacy: bool = False) -> Examples:
+    recipe = recipe_of(training, salt)
     with tempfile.TemporaryDirectory() as folder:
         path = Path(folder, "site.csv")
         rows.to_csv(path, index=False)
-        return dataset.load(recipe_of(training, salt), path, {})[1]
+        return dataset.load(recipe._with_privacy() if with_privacy else recipe, path, {})[1]
 
 
 def train(training: Mapping[str, Any], sites: Mapping[str, Examples], seed: int, rounds: int, **config: Any) -> Any:

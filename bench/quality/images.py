@@ -48,7 +48,7 @@ def measure_images(split: Split, seed: int, is_quick: bool, cache_file: Path) ->
     masked: dict[str, Any] = {"secure_aggregation": True, "secagg_metric_bounds": {"evaluation": {"loss": 10}}}
     scores["federated, secure aggregation"] = federated_scores(recipe, sites, test, seed, **masked)
     for epsilon in (3, 8):
-        _, net, _ = train_privately(split.sites, 10, recipe.embeddings, recipe="image", base=ENCODER, epsilon=epsilon, **recipe.training["options"])
+        _, net, *_ = train_privately(split.sites, 10, recipe.embeddings, recipe="image", base=ENCODER, epsilon=epsilon, **recipe.training["options"])
         metrics = recipe.report(net, test)["metrics"]
         scores[f"federated, epsilon {epsilon}"] = {"accuracy": metrics["accuracy"], "AUC": metrics["auc"]}
     return {**scores, **baselines(split, {path: recipe.embeddings[picture].numpy() for path, (picture, _) in examples.items()})}

@@ -1,10 +1,10 @@
-"""The recipes under record-level differential privacy. The workload gets epsilon and nothing else."""
+"""The recipes under record-level differential privacy, with their default settings."""
 
 import json
 import warnings
 from collections.abc import Callable, Iterator, Mapping
 from threading import Thread
-from typing import Any
+from typing import Any, NamedTuple
 
 import numpy as np
 import pandas as pd
@@ -25,46 +25,69 @@ from quality.text import ENCODER, recipe_for
 def start_island(federation: Federation, name: str, training: Mapping[str, Any], data: Examples, known: Mapping[Any, Any]) -> Thread:
     """With a recipe of its own, because a tokenizer cannot be shared between threads. `known` are embeddings."""
     recipe: Any = recipe_of(training)
-    recipe.embeddings, trainer, folder = dict(known), PrivateTrainer(recipe), federation.folder / name
-    terms = json.dumps({**training["privacy"], "ledger": f"{folder}.ledger"})
-    island = federation.island(name, state_dir=folder, record_privacy=terms)
+    folder = federation.folder / name
+    if recipe.privacy:
+        terms = {"record_privacy": json.dumps({**training["privacy"], "ledger": f"{folder}.ledger"})}
+    else:
+        recipe, terms = recipe._with_privacy(), {"dp_sgd": "row"}
+    recipe.embeddings, trainer = dict(known), PrivateTrainer(recipe)
+    island = federation.island(name, state_dir=folder, **terms)
     options = {"samples": data, "evaluate": trainer.evaluate, "until_done": True, "on_event": lambda _: None}
     thread = Thread(target=island.run, args=("quality", recipe.build(), trainer.train), kwargs=options, daemon=True)
     thread.start()
     return thread
 
 
-def train_privately(sites: Mapping[str, pd.DataFrame], rounds: int, known: Mapping[Any, Any], **workload: Any) -> tuple[Any, Any, list[Any]]:
-    """Runs the promised session on a real server. Returns the recipe, the result and the examples that were trained on."""
+class Result(NamedTuple):
+    recipe: Any
+    net: Any
+    trained: list[Any]
+    session: dict[str, Any]
+
+
+def train_privately(
+    sites: Mapping[str, pd.DataFrame],
+    rounds: int,
+    known: Mapping[Any, Any],
+    session: Mapping[str, Any] | None = None,
+    **workload: Any,
+) -> Result:
+    """Run the promised session, with the further config keys in `session`, on a real coordinator."""
     federation = Federation(list(sites))
     try:
         server = federation.creator(secure=False)
         recipe = recipe_of(server.create("quality", **workload).training or {})
-        data = {name: examples_of(recipe.training, rows, name) for name, rows in sites.items()}
+        data = {name: examples_of(recipe.training, rows, name, not recipe.privacy) for name, rows in sites.items()}
         islands = [start_island(federation, name, recipe.training, own, known) for name, own in data.items()]
         config: dict[str, Any] = {**PROMISED, "min_participants": len(sites), "min_updates": len(sites), "recruit_timeout": 600}
         with warnings.catch_warnings():
             warnings.simplefilter("ignore")
-            run = server.start("quality", rounds, **config).wait(show=False)
+            run = server.start("quality", rounds, **config, **(session or {})).wait(show=False)
         if run.status != "completed" or run.document["current_round"] != rounds:
             raise RuntimeError(f"the session is {run.status}: {run.document['reason']}")
         for island in islands:
             island.join()
-        return recipe, run.last().load(recipe.build()).eval(), [example for own in data.values() for example in own.trained]
+        trained = [example for own in data.values() for example in own.trained]
+        return Result(recipe, run.last().load(recipe.build()).eval(), trained, run.document)
     finally:
         federation.stop()
         federation.cluster.close()
 
 
 def private_table(split: Split, epsilon: float, **options: Any) -> Scores:
-    recipe, net, _ = train_privately(split.sites, 10, {}, recipe="table", epsilon=epsilon, **drafted(split, True)["options"], **options)
+    options = {**drafted(split, True)["options"], **options}
+    result = train_privately(split.sites, 10, {}, recipe="table", epsilon=epsilon, **options)
+    return {f"federated, epsilon {epsilon}": table_scores(split, result.recipe, result.net)}
+
+
+def table_scores(split: Split, recipe: Any, net: Any) -> dict[str, float]:
     predictor = Predictor(recipe.training)
     predictor.net = net
     baselines = Baselines(split, predictor)
     predicted = [row[f"p({baselines.positive})"] for row in predictor.predict(split.test.to_dict("records"))]
     # A row that the model refuses gets the prediction that needs no model.
     filled = np.nan_to_num(np.array(predicted, float), nan=baselines.truth(split.pooled).mean())
-    return {f"federated, epsilon {epsilon}": baselines.score(filled)}
+    return baselines.score(filled)
 
 
 def private_risks(split: Split, epsilon: float) -> Scores:
@@ -77,13 +100,13 @@ def private_text(split: Split, epsilon: float) -> Scores:
     plain = recipe_for(tuple(sorted(set(split.test[split.target]))))
     test = [(text, plain.labels.index(label)) for text, label in zip(split.test["text"], split.test[split.target])]
     plain.prepare(plain.build(), [*test, *((text, 0) for text in split.pooled["text"])])
-    _, net, _ = train_privately(split.sites, 10, plain.embeddings, recipe="text", base=ENCODER, epsilon=epsilon, labels=plain.given["labels"])
+    _, net, *_ = train_privately(split.sites, 10, plain.embeddings, recipe="text", base=ENCODER, epsilon=epsilon, labels=plain.given["labels"])
     return {f"federated, epsilon {epsilon}": {"accuracy": plain.report(net, test)["metrics"]["accuracy"]}}
 
 
 def private_chat(split: Split, epsilon: float) -> Scores:
     """How well the loss tells training examples from others, and by how much the loss on the others falls."""
-    recipe, net, members = train_privately(split.sites, 3, {}, recipe="chat", base=LANGUAGE_MODEL, epsilon=epsilon)
+    recipe, net, members, _ = train_privately(split.sites, 3, {}, recipe="chat", base=LANGUAGE_MODEL, epsilon=epsilon)
     test = examples_of(recipe.training, split.test, "test")
     others = [*test.trained, *test.held_out]
 
