@@ -131,6 +131,10 @@ SELECT role, mode, test.outcome(role, format('SELECT federated_set_dp_mode(%s, %
 FROM (VALUES ('regress_other'::name, 'record'), ('regress_creator', 'local'), ('regress_creator', 'record')) v (role, mode);
 SELECT test.modes('chosen'), dp_mode FROM federated_api.workloads WHERE id = :workload;
 
+-- SCAFFOLD would scale its control variates by a learning rate that no Island uses
+SELECT algorithm, test.choice(jsonb_build_object('dp_sigma', 9, 'algorithm', algorithm), '{config,dp_mode}')
+FROM unnest('{scaffold,fed_prox}'::text[]) algorithm;
+
 -- A workload's price per sample yields, and a session's own is refused
 SELECT federated_set_price(:workload, '{"per_round": 1, "per_thousand_samples": 2, "max_samples": 500}');
 SELECT test.choice('{"dp_sigma": 9, "max_participants": 2}', '{config,price}') AS price,

@@ -282,6 +282,10 @@ DECLARE
 			total_rounds * (plan -> 'steps')::bigint, (plan -> 'delta')::float8)) END;
 	rounds integer := 0;
 BEGIN
+	IF total IS NULL AND resolved ->> 'server_optimizer' = 'scaffold' THEN
+		PERFORM federated.refuse_private('server_optimizer', resolved -> 'server_optimizer',
+			'SCAFFOLD needs the learning rate, which each trainer chooses with dp_mode record; use fed_prox');
+	END IF;
 	plan := plan || jsonb_build_object('noise_multiplier', greatest(0.001, coalesce((given -> 'dp_sigma')::numeric, needed)));
 	FOR place IN REVERSE 20 .. 0 LOOP
 		CONTINUE WHEN rounds + (1 << place) > total_rounds OR federated.record_epsilon(plan, rounds + (1 << place)) > share;
