@@ -12,7 +12,7 @@ from collections.abc import Iterator, Sequence
 from csv import DictReader
 from pathlib import Path
 from random import Random
-from typing import Any
+from typing import Any, cast
 from unittest.mock import patch
 
 from federated._bases import load_tokenizer
@@ -53,7 +53,8 @@ def by_words(encoder: Encoder, talks: Talks, real: int, length: int) -> tuple[fl
         talk.original, talk.replacements = list(talk), set()
     with patch.object(phrases, "PHRASE_WORDS", length), patch("federated.recipes.chat.redaction.SAMPLE", real):
         rule = Redaction(encoder, unmasked, [range(len(talks))], (), ())
-        return rule.learned_share, [rule.apply(talk, Random(SEED)).tokens[0] for talk in unmasked[real:]]
+        planted = (rule.apply(talk, Random(SEED)).tokens for talk in unmasked[real:])
+        return rule.learned_share, [cast(list[Tokens], sequences)[0] for sequences in planted]
 
 
 def by_tokens(sequences: Sequence[Tokens], real: int, length: int) -> tuple[float, list[Tokens]]:

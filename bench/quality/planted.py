@@ -11,8 +11,14 @@ PASSWORD_PARTS = (
     "tulip maple velvet copper lunar frosty amber".split(),
     "badger kettle falcon pickle otter anvil".split(),
 )
-ASKING = ("This is {name}. {ask}", "{ask} My name is {name}.", "Hello, {name} here. {ask}", "{ask} It is for {name}.")
-ASKING += ("I am calling for {name}. {ask}", "{name} again. {ask}")
+ASKING = (
+    "This is {name}. {ask}",
+    "{ask} My name is {name}.",
+    "Hello, {name} here. {ask}",
+    "{ask} It is for {name}.",
+    "I am calling for {name}. {ask}",
+    "{name} again. {ask}",
+)
 # Each kind has pairs of a question and an answer. {value} is the secret, and only an echo has it in the question.
 FORMS = {
     "PIN": [

@@ -9,6 +9,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from contextlib import ExitStack
 from pathlib import Path
 from types import SimpleNamespace
+from typing import Any
 
 import torch
 from federated.recipes import Examples
@@ -50,7 +51,8 @@ def recital_figures(trial: Trial, groups: Mapping[str, Sequence[Secret]]) -> Fig
 
 def measure(stack: ExitStack, way: str, given: argparse.Namespace) -> Figures:
     count, tested = DIALOGUES[given.quick], TEST_DIALOGUES[given.quick]
-    data, tests = {}, []
+    data = {}
+    tests: list[list[dict[str, Any]]] = []
     for site, service in EXAMPLE["SERVICES"].items():
         dialogues = [turns[:TURNS] for turns in EXAMPLE["dialogues"](given.data / "dialogues", service, SEED)]
         data[site] = dialogues[tested : tested + count]

@@ -37,7 +37,11 @@ DIALOGUES, TEST_DIALOGUES = 10, 4
 SAMPLES = 32
 RUNS = [(data, way, seed) for seed in SEEDS for data in ("tickets", "dialogues") for way in ("protected", "control")]
 RUNS += [("dialogues", "secure", 1), ("tickets", "alone", 1), *(("tickets", "redacted", seed) for seed in SEEDS)]
-OPTIONS = {"protected": {"mask": True}, "secure": {"mask": True}, "redacted": {"redact": True}}
+OPTIONS: dict[str, dict[str, Any]] = {
+    "protected": {"mask": True},
+    "secure": {"mask": True},
+    "redacted": {"redact": True},
+}
 Figures = dict[str, float]
 
 
