@@ -52,13 +52,14 @@ async function invite(page: Page, site: string): Promise<{ message: string; comm
   return { message, code: commands.pop()!, commands: commands.filter((command) => !command.includes('pip install')) };
 }
 
-async function train(page: Page, baseline: string): Promise<void> {
+async function train(page: Page, baseline: string, learningRate = ''): Promise<void> {
   await expect(step(page)).toContainText('Start a session');
   await expect(page.getByText('2 of 2 Islands ready')).toBeVisible();
   await step(page).getByRole('button').click();
   await expect(page.getByText('2 Islands can take part now: north and south.')).toBeVisible();
   await expect(page.getByLabel('Rounds', { exact: true })).toHaveValue('10');
   await page.getByLabel('Rounds', { exact: true }).fill('2');
+  await page.getByLabel('Learning rate', { exact: true }).fill(learningRate);
   await page.getByRole('button', { name: 'Start the session' }).click();
   await expect(result(page)).toContainText(`Version 3 is better than ${baseline}`);
 }
@@ -242,7 +243,7 @@ test.describe('on a phone', () => {
       for (const command of commands) await site.run(command, code);
       site.start(run);
     }
-    await train(page, 'version 1');
+    await train(page, 'version 1', '0.125');
     await download(page, 'my-model');
     await lead.run(await copy(page, 'Export the weights'));
     expect(readFileSync(path.join(lead.home, 'my-model-3.safetensors')).length).toBeGreaterThan(19_000);

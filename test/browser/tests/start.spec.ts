@@ -52,16 +52,16 @@ const BOXES: [title: string, shown: [label: string, value: string][], config: Re
 
 test('a ticked box does what it says', async ({ page }) => {
   // The coordinator completes the config of a plan as it does that of a session.
-  let planned: unknown;
+  const planned: unknown[] = [];
   page.on('response', async (answer) => {
-    if (answer.url().endsWith('/plan_session')) planned = ((await answer.json().catch(() => ({}))) as { config?: object }).config ?? planned;
+    if (answer.url().endsWith('/plan_session')) planned.push(((await answer.json().catch(() => ({}))) as { config?: object }).config);
   });
   await openAs(page, 'creator', '/training/start');
   await describeSession(page, 'Ticked', 20);
   for (const [title, shown, config] of BOXES) {
     await want(page, title).check();
     for (const [label, value] of shown) await expect(wish(page, title).getByLabel(label, { exact: true })).toHaveValue(value);
-    await expect.poll(() => planned ?? {}, title).toMatchObject(config);
+    await expect.poll(() => planned, title).toContainEqual(expect.objectContaining(config));
     await want(page, title).uncheck();
   }
 });

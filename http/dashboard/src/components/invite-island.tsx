@@ -3,7 +3,7 @@ import type { ComponentChildren } from 'preact';
 import { useState } from 'preact/hooks';
 import { mayAdminister, type Account } from '../account';
 import { describe } from '../api';
-import { getAddress, hasInstaller, inviteIsland, inviteSite, listWorkloads } from '../calls';
+import { getAddress, getWorkload, hasInstaller, inviteIsland, inviteSite, listWorkloads } from '../calls';
 import { serverUrl } from '../commands';
 import { invitationText } from '../invitation';
 import { SELDOM, usePoll } from '../poll';
@@ -18,7 +18,10 @@ interface Invitation {
 }
 
 // The address is the public one, because this page may have been opened under another name.
-async function invite(hostId: string, workload: Workload | undefined): Promise<Invitation> {
+async function invite(hostId: string, shown: Workload | undefined): Promise<Invitation> {
+  // A new workload gets its recipe after its weights, so the page's copy may lack it.
+  const workload = shown && (await getWorkload(shown.id, new AbortController().signal));
+  if (shown && !workload) throw new Error(`Workload “${shown.name}” no longer exists`);
   const [{ url, ca }, installer] = await Promise.all([getAddress(), hasInstaller()]);
   const { code, notice } = workload?.training ? await inviteSite(workload.id, hostId) : { code: (await inviteIsland(hostId)).invite, notice: undefined };
   return { hostId, notice, message: invitationText({ url: url ?? serverUrl(), ca, hasInstaller: installer }, hostId, workload, code) };

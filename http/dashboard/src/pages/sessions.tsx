@@ -127,7 +127,8 @@ function Row({ session, marked, mark, isSortedByMetric }: { session: SessionRow 
   );
 }
 
-function ValidationRow({ session, run }: { session: SessionRow; run: ValidationRun }) {
+function ValidationRow({ session, run, isSortedByMetric }: { session: SessionRow; run: ValidationRun } & RowOptions) {
+  const judgement = !isSortedByMetric && run.judgement;
   return (
     <tr role="row">
       <td role="cell" class="cell-mark" />
@@ -139,7 +140,7 @@ function ValidationRow({ session, run }: { session: SessionRow; run: ValidationR
       </th>
       <td role="cell" class="cell-status"><Status status={runStatus(run)} /></td>
       <td role="cell" class="cell-progress"><RunParts run={run} /></td>
-      <td role="cell" class="cell-metrics">{run.judgement && <BriefVerdict judgement={run.judgement} />}</td>
+      <td role="cell" class="cell-metrics">{judgement && <BriefVerdict judgement={judgement} />}</td>
       <td role="cell" class="cell-time"><Time at={run.created_at} /></td>
       <td role="cell" class="cell-time optional" />
     </tr>
@@ -186,7 +187,7 @@ function Table({ sessions, ...options }: { sessions: Listed[] } & RowOptions) {
       <tbody role="rowgroup">
         {withoutRepeatedRuns(sessions).map((session) =>
           session.run ? (
-            <ValidationRow key={session.id} session={session} run={session.run} />
+            <ValidationRow key={session.id} session={session} run={session.run} {...options} />
           ) : (
             <Row key={session.id} session={session} {...options} />
           ),
