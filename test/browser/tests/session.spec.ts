@@ -151,7 +151,7 @@ test('sessions are found by a part of their name, sorted, and laid over each oth
   expect((await charts(page).boundingBox())!.width).toBeGreaterThan(1150);
   const csv = String((await downloaded(page, page.getByRole('button', { name: 'Export CSV' }))).bytes).trim().split('\r\n');
   expect(csv).toHaveLength(1 + 3 + 2);
-  expect(csv.at(-1)).toMatch(new RegExp(`^100 % other_one <script>,${other},\\d+,1,3,3,[\\d.]+,[\\d.]+,$`));
+  expect(csv.at(-1)).toMatch(new RegExp(`^100 % other_one <script>,${other},\\d+,1,3,3,[\\d.]+,[\\d.]+,144$`));
   await expectGoodLooks(page, 'compare');
 
   await page.goBack();
