@@ -120,6 +120,51 @@ def test_copies_and_growing_copies_count_once(chat):
     assert "Zqxj" in all_learned(chat, examples_of(chat, USUAL + [exchange(f"Who {n}?", "Zqxj") for n in range(9)]))
 
 
+def ticket(number):
+    """Return a conversation with the secret in its second and third answers."""
+    answers = ("Yes", "Zqxj", "Zqxj", "Yes", "Yes")
+    return [part for turn, answer in enumerate(answers) for part in exchange(f"Q {number} {turn}", answer)]
+
+
+PIECES = {
+    "windows": lambda n: [ticket(n)[start : start + 4] for start in range(0, 10, 2)],
+    "branches": lambda n: [ticket(n)[:4] + exchange(f"And {branch}?", "Yes") for branch in range(6)],
+    "punctuation": lambda n: [exchange(f"Q {n}{mark}", "Zqxj") for mark in ("?", "!", ".", "??", " :)", "")],
+    "row for each answer": lambda n: [
+        {"Ticket ID": n, "question": f"Q {n} {turn}", "answer": "Zqxj"} for turn in range(6)
+    ],
+}
+
+
+@pytest.mark.parametrize("layout", PIECES)
+def test_the_rows_of_one_conversation_count_once(chat, layout):
+    few, many = ([row for number in range(count) for row in PIECES[layout](number)] for count in (4, 14))
+    assert "Z" not in all_learned(chat, examples_of(chat, USUAL + few))
+    assert "Zqxj" in all_learned(chat, examples_of(chat, USUAL + many))
+
+
+def test_a_common_greeting_joins_no_conversations(chat):
+    greeting = exchange("Hi", "Hello")
+    rows = [greeting + talk for talk in USUAL] + [exchange(f"Q {n}", "No") + greeting for n in range(3)]
+    assert "Yes it left today." in all_learned(chat, examples_of(chat, rows))
+
+
+def test_a_site_chooses_the_column_of_its_conversations(chat):
+    rows = [{"session_id": 1, "case": n % 4, "question": f"Q {n}", "answer": "Zqxj"} for n in range(20)]
+    assert "same session_id count as one" in examples_of(chat, rows).note
+    assert "same case count as one" in examples_of(chat, rows, conversation="case").note
+    assert "Zqxj" in all_learned(chat, examples_of(chat, rows, conversation="none"))
+
+
+def test_respelled_documents_count_once(chat):
+    Path("files").mkdir()
+    for number in range(20):
+        text = f"It left{' ' * (number + 1)}for Zqxj." if number < 9 else f"It left for home {number}."
+        Path(f"files/{number}.txt").write_text(text)
+    learned = all_learned(chat, read(chat, Path("files")).examples)
+    assert "home" in learned and "Z" not in learned
+
+
 def test_with_groups_five_persons_are_needed(chat):
     rows = [{"messages": talk, "person": f"p{n}"} for n, talk in enumerate(USUAL)]
     rows += [{"messages": exchange(f"Who {n}?", "Zqxj"), "person": f"s{n % 4}"} for n in range(16)]
@@ -156,6 +201,18 @@ def test_a_surrogate_has_the_script_of_its_word(chat, names, letters):
     seen, learned = step(chat, talk)
     (name,) = re.findall(f"Is ({letters}{{3}}) late", seen)
     assert learned == f"Yes {name}<|end|>" and name not in str(talk)
+
+
+@pytest.mark.parametrize("form", [exchange, lambda _, text: {"text": text}], ids=["answer", "document"])
+def test_a_frequent_fact_is_not_tied_to_a_name_that_an_answer_has_first(chat, form):
+    rows = [form(f"Q {n}", f"Yes Zorla{letter} is late") for n, letter in enumerate("abcdefghijkl")]
+    seen, learned = step(chat, examples_of(chat, rows).trained[0])
+    assert "Yes late" in learned and re.search(r"Yes [A-Z][a-z]+ is late", seen) and "Zorla" not in seen
+
+
+def test_a_surrogate_keeps_no_letters_of_a_code(chat):
+    rows = [exchange(f"Is {n}qz late?", f"Yes {n}qz") for n in range(40, 52)]
+    assert all_learned(chat, examples_of(chat, rows)).count("qz") < 4
 
 
 def test_a_word_that_the_agent_said_first_is_not_invented(chat):

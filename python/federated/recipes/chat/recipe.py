@@ -43,12 +43,13 @@ from ..loop import micro_batches, within_memory
 from ..lora import resolve_targets
 from ..recipe import Examples, Recipe
 from .authors import author_names
+from .copies import origins
 from .formats import ANSWERS, CONVERSATIONS, QUESTIONS, conversations
 from .mask import IGNORED, Encoder, Tokens, Unlearnable, stretches
 from .masking import MaskedTalk, masked, masking_notes
 from .messages import Message, learned, problem, with_system
 from .passages import passages_of
-from .redaction import Redaction, conversation_ids, rule_notes
+from .redaction import Redaction, rule_notes
 from .report import notes_on, system_notes
 
 GREETING = "Conversations whose opening greeting is skipped, because the base model's chat template does not allow it"
@@ -154,6 +155,8 @@ class Chat(Recipe):
         texts = {line: row[CONTENT] for line, row in sheet.rows if row[CONTENT]}
         parts = {text: [*map(talk, passages_of(text, is_too_long))] for text in texts.values()}
         whole = self.hold_out(sheet, texts, {line: "no text" for line, _ in sheet.rows if line not in texts})
+        line_of = {text: line for line, text in texts.items()}
+        lines = [line_of[text] for text in whole.trained for _ in parts[text]]
         sides = (whole.trained, whole.groups), (whole.held_out, whole.held_out_groups)
         whole.trained, whole.held_out = (
             [self._stored(one) for text in side for one in parts[text]] for side, _ in sides
@@ -164,7 +167,7 @@ class Chat(Recipe):
         talks = [one for own in parts.values() for one in own]
         notes = [f"The documents are learned as {len(talks):,} passages."]
         notes += masking_notes(talks, self._detector, self._masks, self._redacts)
-        whole.note = "\n".join([*notes, *self._count_phrases(sheet, whole)])
+        whole.note = "\n".join([*notes, *self._count_phrases(sheet, whole, lines)])
         return whole
 
     def examples(self, sheet: Sheet) -> Examples:
@@ -186,25 +189,25 @@ class Chat(Recipe):
             key = list(talk) if tidies else talk.uncorrected
             keys[line] = (GREETING in changes and without_greeting(key)) or key
         # Neither masking nor a correction moves a conversation to the other side of the split.
-        examples, by_key = self.hold_out(sheet, keys, left_out), {id(keys[line]): found[line] for line in found}
+        examples, line_of = self.hold_out(sheet, keys, left_out), {id(keys[line]): line for line in found}
+        lines = [line_of[id(key)] for key in examples.trained]
         examples.trained, examples.held_out = (
-            [self._stored(by_key[id(key)]) for key in side] for side in (examples.trained, examples.held_out)
+            [self._stored(found[line_of[id(key)]]) for key in side] for side in (examples.trained, examples.held_out)
         )
         notes = list(notes_on(sheet, list(found.values()), self.encoder, remarks))
         notes += system_notes(read.values()) if self._system else ()
         notes += masking_notes(found.values(), self._detector, self._masks, self._redacts) if self.is_built_in else ()
-        examples.note = "\n".join([*notes, *self._count_phrases(sheet, examples)])
+        examples.note = "\n".join([*notes, *self._count_phrases(sheet, examples, lines)])
         return examples
 
-    def _count_phrases(self, sheet: Sheet, examples: Examples) -> list[str]:
+    def _count_phrases(self, sheet: Sheet, examples: Examples, lines: Sequence[int]) -> list[str]:
         """Give the examples the counts of their training rows, and return the consent screen's lines on them."""
         if not self._drops_rare_phrases:
             return ["Rare phrases are learned too, because the noise protects them."] if self._redacts else []
-        talks, sources = examples.trained, [examples.groups] if examples.groups else []
+        talks = examples.trained
+        sources, column = origins(sheet, [talk.original for talk in (*talks, *examples.held_out)], lines)
+        sources += [list(examples.groups)] if examples.groups else []
         are_documents = all(talk[0]["role"] == "text" for talk in talks)
-        # Equal passages of different documents are no copies, and a document's passages are one group.
-        if not isinstance(sheet, FileSheet):
-            sources.append(conversation_ids([talk.original for talk in talks]))
         authors = None if are_documents else author_names(sheet, (talk.original for talk in talks), self._tidies)
         # A site's own model may sign with the site's names.
         names = set[str]().union(*authors.values()) if authors and not self._is_tuning else set[str]()
@@ -213,7 +216,7 @@ class Chat(Recipe):
         for talk in (*talks, *examples.held_out):
             talk.redaction = redaction
         unit = "persons" if sheet.found.get(GROUP) else "documents" if are_documents else "conversations"
-        return [*rule_notes(redaction.learned_share, unit, authors)]
+        return [*rule_notes(redaction.learned_share, unit, authors, column)]
 
     def _fitted(self, messages: list[Any], cuts: bool) -> tuple[list[Any], list[str]]:
         """Return as much of a conversation as the base can learn, and the remarks on what it has lost."""

@@ -9,9 +9,10 @@ from random import Random
 
 from ..._data.sheet import WARNING
 from .authors import name_pattern
+from .copies import shared_lengths
 from .mask import IGNORED, Encoder, Tokens
 from .masking import MaskedTalk
-from .messages import Message
+from .messages import learned
 from .phrases import MIN_SOURCES, Sources, Speller, frequent, phrases
 from .surrogates import Lexicon, Substitution, words_of
 
@@ -19,22 +20,6 @@ from .surrogates import Lexicon, Substitution, words_of
 SAMPLE = 500
 # Below this share, the consent screen names the choices.
 LOW_SHARE = 0.5
-
-
-def conversation_ids(talks: Sequence[list[Message]]) -> list[int]:
-    """Give copies the same ID, whatever their case, spacing and system message.
-
-    Some exports have a row for each answer, with the conversation up to it. Those rows are copies too.
-    """
-    chains = []
-    for talk in talks:
-        chain = [0]
-        for part in (part for part in talk if part["role"] not in ("system", "developer")):
-            calls = [call["function"] for call in part.get("tool_calls") or ()]
-            chain.append(hash((chain[-1], part["role"], *f"{part['content']} {calls}".casefold().split())))
-        chains.append(chain[1:])
-    longest = {prefix: chain[-1] for chain in sorted(chains, key=len) for prefix in chain}
-    return [longest[chain[-1]] for chain in chains]
 
 
 @lru_cache(maxsize=1)
@@ -59,19 +44,20 @@ class Redaction:
     ) -> None:
         self.encoder, self.keep = encoder, keep
         self.speller, lexicon = readers_of(encoder)
-        spellings, words = counted_words(talks, sources)
+        shared = list(shared_lengths([talk.original for talk in talks]))
+        spellings, words = counted_words(talks, shared, sources)
         pattern = name_pattern(names, lambda word: word in spellings and word in lexicon.ordinary)
         self.substitution = Substitution(lexicon, words, pattern, keep)
         random, hashes, sample = Random(0), [], list[tuple[MaskedTalk, list[Tokens]]]()
-        for talk in talks:
+        for talk, start in zip(talks, shared, strict=True):
             sequences = self.encode(drawn := self.substitution.apply(talk, random))
-            found = (one for text in self.speller.answers(sequences) for _, one in self.phrases(text, drawn))
-            hashes.append(array("q", set(found)))
+            answers = list(self.speller.answers(sequences))[len(learned(talk[:start])) :]
+            hashes.append(array("q", {one for text in answers for _, one in self.phrases(text, drawn)}))
             if len(sample) < SAMPLE:
                 sample.append((drawn, sequences))
         self.frequent = frequent(hashes, sources)
-        learned = sum(label_count(self.without_rare(*one)) for one in sample)
-        self.learned_share = learned / sum(label_count(sequences) for _, sequences in sample)
+        kept = sum(label_count(self.without_rare(*one)) for one in sample)
+        self.learned_share = kept / sum(label_count(sequences) for _, sequences in sample)
 
     def encode(self, talk: MaskedTalk) -> list[Tokens]:
         return self.encoder.sequences(talk, self.encoder.prompt)
@@ -92,11 +78,11 @@ class Redaction:
         return drawn
 
 
-def counted_words(talks: Sequence[MaskedTalk], sources: Sources) -> tuple[set[str], set[str]]:
+def counted_words(talks: Sequence[MaskedTalk], shared: Sequence[int], sources: Sources) -> tuple[set[str], set[str]]:
     """Return all words as they are spelled, and the frequent ones in lower case."""
     spellings, hashes = set[str](), []
-    for talk in talks:
-        spellings |= (words := words_of(talk.original))
+    for talk, start in zip(talks, shared, strict=True):
+        spellings |= (words := words_of(talk.original[start:]))
         hashes.append(array("q", {hash(word.casefold()) for word in words}))
     found = frequent(hashes, sources)
     return spellings, {word for word in map(str.casefold, spellings) if hash(word) in found}
@@ -106,12 +92,14 @@ def label_count(sequences: Sequence[Tokens]) -> int:
     return sum(len(labels) - labels.count(IGNORED) for _, labels in sequences)
 
 
-def rule_notes(share: float, unit: str, names: Mapping[str, Collection[str]] | None) -> Iterator[str]:
-    """State the rule. `unit` is what it counts, and `names` is None if the data cannot have authors."""
+def rule_notes(share: float, unit: str, names: Mapping[str, Collection[str]] | None, column: str) -> Iterator[str]:
+    """State the rule. It counts `unit`, and `column` joins rows. `names` is None if the data cannot have authors."""
     yield (
         f"Rare phrases are not learned: a word of an answer gets a loss only if at least {MIN_SOURCES} {unit} have it"
         f" after the same word. That leaves {share:.0%} of your answers' tokens."
     )
+    if column:
+        yield f"Rows with the same {column} count as one conversation (--answer conversation=none turns this off)."
     if share < LOW_SHARE:
         yield (
             f"{WARNING}only {share:.0%} of your answers' tokens will be learned, because few of your phrases recur."

@@ -1,6 +1,6 @@
-"""Replaces the rare words of a prompt, and a site's own names, throughout a conversation.
+"""Replaces the rare words of a prompt, rare names, and a site's own names throughout a conversation.
 
-The model then learns to copy such a word, but neither the word itself nor what the answer says about it.
+The model then learns to copy a word of the prompt, but neither the word itself nor what the answer says about it.
 """
 
 from __future__ import annotations
@@ -103,7 +103,7 @@ class Lexicon:
         if word.isalpha() and script_of(word[0]) == "LATIN" and len(self.stems) >= MIN_STEMS:
             return "".join(random.choices(self.stems, k=1 if word in self.ordinary else 2))
         # The suffix of 21st or 9am is no secret, and tells the model what the number is.
-        if number := re.fullmatch(r"(\d+)([a-z]{0,2})", word):
+        if number := re.fullmatch(r"(\d+)(st|nd|rd|th|[ap]m|)", word):
             # A JSON number must not begin with a zero.
             return str(random.randrange(10 ** (len(number[1]) - 1), 10 ** len(number[1]))) + number[2]
         return "".join(random.choice("123456789" if one.isdigit() else letters_of(script_of(one))) for one in word)
@@ -123,20 +123,22 @@ class Substitution:
         is_capitalised = word[0] != word[0].lower() and MID_SENTENCE.search(preceding(word))
         return len(word[0]) > 1 and bool(is_capitalised or word[0].casefold() not in self.lexicon.ordinary)
 
-    def rare_words(self, talk: MaskedTalk) -> tuple[set[str], set[str]]:
-        """Return the rare words that get a surrogate, because a prompt had them first, and those that are codes."""
-        prompted, answered, replaced, codes = set[str](), set[str](), set[str](), set[str]()
+    def rare_words(self, talk: MaskedTalk) -> tuple[set[str], set[str], set[str]]:
+        """Return the rare words to replace: those that a prompt had first, and an answer's own names and codes."""
+        prompted, answered, replaced, names, codes = (set[str]() for _ in range(5))
         for part in talk:
             for text in (searchable(one, {*talk.replacements, *self.keep}) for one in texts_of([part])):
                 rare = [word for word in WORDS.finditer(text) if word[0].casefold() not in self.frequent]
                 if part["role"] in ANSWERING:
                     replaced |= prompted & {word[0].casefold() for word in rare}
                     answered |= {word[0].casefold() for word in rare} - prompted
+                    capitalised = (word for word in rare if word[0] != word[0].lower())
+                    names |= answered & {word[0].casefold() for word in capitalised if self.could_be_name(word)}
                     codes |= answered.intersection(bare_codes(text))
                 else:
                     prompted |= {word[0].casefold() for word in rare} - answered
                     replaced |= prompted & {word[0].casefold() for word in rare if self.could_be_name(word)}
-        return replaced, codes
+        return replaced, names, codes
 
     def apply(self, talk: MaskedTalk, random: Random) -> MaskedTalk:
         rewriter, result = Rewriter(self, talk, random), MaskedTalk()
@@ -151,9 +153,9 @@ class Rewriter:
 
     def __init__(self, site: Substitution, talk: MaskedTalk, random: Random) -> None:
         self.site, self.random = site, random
-        self.rare, self.codes = site.rare_words(talk)
+        self.rare, self.unlearned, self.codes = site.rare_words(talk)
         self.spared, self.replacements = {*talk.replacements, *site.keep}, {*talk.replacements, NAME, CODE}
-        # A surrogate always gets a loss, so it must not be a word that the conversation has.
+        # A surrogate can get a loss, so it must not be a word that the conversation has.
         self.taken = {word.casefold() for word in words_of(talk)}
         self.drawn: dict[str, str] = {}
 
@@ -163,7 +165,9 @@ class Rewriter:
             new = next((one for one in draws if one not in self.taken), None) or str(self.random.randrange(100, 1000))
             self.drawn[key] = new
             self.taken.add(new)
-            self.replacements.add(new)
+            # With a loss on a name that no prompt had, the model would learn to invent names.
+            if key not in self.unlearned:
+                self.replacements.add(new)
         return cased_like(word[0], self.drawn[key])
 
     def edits(self, text: str, is_answer: bool) -> Iterator[tuple[re.Match[str], str]]:
@@ -172,7 +176,7 @@ class Rewriter:
             is_prompted = not is_answer or all(word.casefold() in self.drawn for word in WORDS.findall(name[0]))
             yield name, WORDS.sub(self.surrogate, name[0]) if is_prompted else NAME
         for word in WORDS.finditer(blanked(text, (name.span() for name in names))):
-            if word[0].casefold() in self.rare:
+            if (key := word[0].casefold()) in self.rare or key in self.unlearned:
                 yield word, self.surrogate(word)
             elif word[0] in self.codes and not BEFORE_JSON_VALUE.search(preceding(word)):
                 yield word, CODE

@@ -1,0 +1,107 @@
+"""Finds the rows that stem from one conversation or document, which the rule of rare phrases counts once."""
+
+from __future__ import annotations
+
+import re
+from collections import Counter
+from collections.abc import Hashable, Iterator, Sequence
+from itertools import accumulate, pairwise
+
+from ..._data import Sheet
+from ..._data.file_sheet import FileSheet
+from ..._data.sheet import FILTER
+from ..._data.text_files import CONTENT
+from .formats import THREADS
+from .messages import Message, is_empty, learned, text_of
+from .phrases import WORD
+
+SYSTEM_ROLES = ("system", "developer")
+
+
+def text_key(text: str) -> int:
+    """Ignore case, spacing and punctuation."""
+    return hash(tuple(re.findall(rf"{WORD}|\w", text.casefold())))
+
+
+def message_keys(talk: Sequence[Message]) -> list[int]:
+    return [
+        text_key(f"{part['role']} {part['content']} {[call['function'] for call in part.get('tool_calls') or ()]}")
+        for part in talk
+        if part["role"] not in SYSTEM_ROLES
+    ]
+
+
+def histories(keys: Sequence[int]) -> list[int]:
+    """Return a key for each message together with all before it."""
+    return list(accumulate(keys, lambda before, key: hash((before, key))))
+
+
+def conversation_ids(talks: Sequence[list[Message]]) -> list[int]:
+    """Give copies the same ID, whatever their system message.
+
+    Some exports have a row for each answer, with the conversation up to it or with its last turns. Those rows get the
+    same ID too.
+    """
+    keys = [message_keys(talk) for talk in talks]
+    chains = [histories(own) for own in keys]
+    longest = {prefix: chain[-1] for chain in sorted(chains, key=len) for prefix in chain}
+    ids = [longest[chain[-1]] for chain in chains]
+    openings = {one: tuple(own[:2]) for one, own in zip(ids, keys, strict=True)}
+    later = {pair: one for one, own in zip(ids, keys, strict=True) for pair in pairwise(own[1:])}
+    counts, parents = Counter(openings.values()), {one: one for one in ids}
+
+    def root(one: int) -> int:
+        while parents[one] != one:
+            parents[one] = parents[parents[one]]
+            one = parents[one]
+        return one
+
+    for one, opening in openings.items():
+        # A greeting with which many conversations open would join them all.
+        if counts[opening] == 1 and opening in later:
+            parents[root(one)] = root(later[opening])
+    return [root(one) for one in ids]
+
+
+def shared_lengths(talks: Sequence[list[Message]]) -> Iterator[int]:
+    """Yield how many messages of each conversation lead up to an answer that an earlier one has after the same turns.
+
+    The branches of a conversation share their beginning, and copies share everything.
+    """
+    seen = set[int]()
+    for talk in talks:
+        places = (index for index, part in enumerate(talk) if part["role"] not in SYSTEM_ROLES)
+        history = dict(zip(places, histories(message_keys(talk)), strict=True))
+        yield max((index + 1 for index in learned(talk) if history[index] in seen), default=0)
+        seen.update(history[index] for index in learned(talk))
+
+
+def ticket_column(sheet: Sheet) -> str | None:
+    """Return the column whose IDs join several rows, in a file that has a whole conversation or answer in each."""
+    if "role" in sheet.found:
+        return None
+    if "conversation" in sheet.answers:
+        sheet.found["conversation"] = ""
+        return None if sheet.answers["conversation"] == "none" else sheet.answered("conversation")
+    for column in (one for name in THREADS for end in (" id", "id", " number") for one in sheet.matches(name + end)):
+        cells = [text_of(row[column]) for _, row in sheet.rows if not is_empty(row.get(column))]
+        if len(set(cells)) < len(cells):
+            return column
+    return None
+
+
+def origins(sheet: Sheet, talks: Sequence[list[Message]], lines: Sequence[int]) -> tuple[list[list[Hashable]], str]:
+    """Return the origin of each training example by its text, and also by a column of IDs, which is returned too.
+
+    `lines` are those of the training examples. The held-out ones follow them in `talks`, and may link two of them.
+    """
+    rows = {line: row for line, row in sheet.rows}
+    if isinstance(sheet, FileSheet):
+        # Equal passages of different documents are no copies.
+        keys = {line: text_key(rows[line][CONTENT]) for line in set(lines)}
+        return [[keys[line] for line in lines]], ""
+    found: list[list[Hashable]] = [[*conversation_ids(talks)[: len(lines)]]]
+    if column := ticket_column(sheet):
+        sheet.found[f"{FILTER}{column}"] = column
+        found.append([line if is_empty(cell := rows[line].get(column)) else text_of(cell) for line in lines])
+    return found, column or ""
