@@ -1,5 +1,6 @@
 """Reads PDF, Word, HTML and mail files, whole, unusual and damaged."""
 
+import base64
 import json
 import lzma
 import os
@@ -113,6 +114,99 @@ def test_unreadable_files_are_named_with_a_remedy():
     remedies = {"OCR": "scan.pdf scan.tif", "damaged": "a.pdf a.docx a.eml", "encrypted": "locked.docx locked.eml"}
     for remedy, names in (remedies | {"as .eml": "a.msg", "as PDF": "a.rtf"}).items():
         assert all(remedy in found[name] for name in names.split()), found
+
+
+def write_drawing(path, drawing):
+    """Write a PDF of one page. /I is a picture, /G a form that holds it, and the font /F shows a to e as Arabic."""
+
+    def stream(head, data):
+        return f"<<{head}/Length {len(data)}>>stream\n{data}\nendstream"
+
+    resources = "/Resources<</Font<</F 5 0 R/L 9 0 R>>/XObject<</I 6 0 R/G 7 0 R>>>>"
+    objects = [
+        "<</Type/Catalog/Pages 2 0 R>>",
+        "<</Type/Pages/Count 1/Kids[3 0 R]>>",
+        f"<</Type/Page/Parent 2 0 R/MediaBox[0 0 600 800]/Contents 4 0 R{resources}>>",
+        stream("", drawing),
+        "<</Type/Font/Subtype/Type1/BaseFont/Courier/ToUnicode 8 0 R>>",
+        stream("/Subtype/Image/Width 1/Height 1/ColorSpace/DeviceGray/BitsPerComponent 8", "z"),
+        stream("/Subtype/Form/BBox[0 0 1 1]/Resources<</XObject<</I 6 0 R>>>>", "/I Do"),
+        stream("", "1 beginbfrange <61> <65> <0641> endbfrange"),
+        "<</Type/Font/Subtype/Type1/BaseFont/Helvetica>>",
+    ]
+    body = "".join(f"{number} 0 obj\n{one}\nendobj\n" for number, one in enumerate(objects, 1))
+    Path(path).write_text(f"%PDF-1.4\n{body}trailer<</Root 1 0 R>>\n%%EOF")
+
+
+def test_a_scan_is_recognized_by_the_area_of_its_pictures():
+    def typed(text, height, size=9, mode=0):
+        return f"BT /L {size} Tf {mode} Tr 70 {height} Td ({text}) Tj ET "
+
+    page, stamp = "q 600 0 0 800 0 0 cm /I Do Q ", "Case 3:21-cv-01234-ABC Document 14-2 Filed 03/15/2022 Page 1 of 1"
+    scans = {
+        "header": page + typed(stamp, 780),
+        "box": page + typed(stamp, 780) + typed(stamp, 650),
+        "watermark": page + typed(stamp, 780) + typed("CONFIDENTIAL", 400, size=60),
+        "form": page.replace("/I", "/G") + typed(stamp, 780),
+        "strips": "".join(f"q 600 0 0 40 0 {y} cm /I Do Q " for y in range(0, 800, 40)) + typed(stamp, 780),
+        "receipt": "q 200 0 0 400 99 99 cm /I Do Q " + typed(stamp, 780),
+    }
+    texts = {
+        "logo": "q 60 0 0 60 70 700 cm /I Do Q " + typed("Rent", 400),
+        "ocr": page + typed(stamp, 780) + typed("Rent", 400, mode=3),
+        "slide": page + "".join(typed("Rent is due on the first day", y, size=28) for y in (300, 400, 500)),
+    }
+    for name, drawing in (scans | texts).items():
+        write_drawing(f"{name}.pdf", drawing)
+    found = contents()[0]
+    assert [name for name in scans if "OCR" not in found[f"{name}.pdf"]] == []
+    assert [name for name in texts if "Rent" not in found[f"{name}.pdf"]] == []
+
+
+def test_arabic_is_read_from_right_to_left_however_it_is_drawn():
+    # Chromium marks the line as reversed, and gives each joined letter its own text.
+    spans = "".join(f"/Span<</ActualText<FEFF{0x5E0 + ord(one):04X}>>>BDC ({one}) Tj EMC " for one in "cba")
+    lines = {"plain": "(ed cba) Tj", "chromium": f"/ReversedChars BMC (ed ) Tj {spans} EMC"}
+    for name, line in lines.items():
+        write_drawing(f"{name}.pdf", f"BT /F 12 Tf 99 400 Td {line} ET")
+        write_drawing(f"{name}-turned.pdf", f"BT /F 12 Tf 0 1 -1 0 99 400 Tm {line} ET")
+    assert set(contents()[0].values()) == {"\u0641\u0642\u0643 \u0644\u0645"}
+
+
+def test_japanese_is_never_read_as_escape_sequences():
+    # Windows adds the circled digit and the variant of a kanji, and writes half-width kana.
+    text, expected = b"\x1b$B-!|b\x1b(I1" + "注文 12".encode("iso2022_jp"), "①髙ｱ注文 12"
+    word = b"=?ISO-2022-JP?B?%s?=" % base64.b64encode(text)
+    for number, (subject, charset) in enumerate([(text, b""), (word, b"iso-2022-jp"), (word, b"utf-8")]):
+        mail = b"Subject: %s\nContent-Type: text/plain; charset=%s\n\n%s\n" % (subject, charset, text)
+        Path(f"{number}.eml").write_bytes(mail)
+    Path("a.txt").write_bytes(text + b" " + text)
+    Path("a.html").write_bytes(b"<meta charset=shift_jis><p>" + f"{expected} {expected}".encode("cp932"))
+    Path("korean.eml").write_bytes(b"Subject: x\n\n" + "주문".encode("iso2022_kr"))
+    found = contents()[0]
+    assert "save it as UTF-8" in found.pop("korean.eml")
+    assert list(found.values()) == [f"{expected} {expected}"] * 5
+
+
+def test_the_text_that_a_generator_embeds_in_a_word_file_is_read():
+    write_formats()
+    chunks = {
+        "text/html": Path("a.html").read_bytes(),
+        "message/rfc822": Path("b").read_bytes(),
+        "text/plain": TEXT.encode(),
+        "application/zip": Path("a.docx").read_bytes(),
+        "application/rtf": rb"{\rtf1 text}",
+    }
+    Path("made").mkdir()
+    for kind, content in chunks.items():
+        (document := docx.Document()).add_paragraph("Title")
+        part = docx.opc.part.Part(docx.opc.packuri.PackURI("/word/chunk.dat"), kind, content)
+        link = document.part.relate_to(part, docx.opc.constants.RELATIONSHIP_TYPE.A_F_CHUNK)
+        document.element.body.append(docx.oxml.OxmlElement("w:altChunk", {docx.oxml.ns.qn("r:id"): link}))
+        document.save(f"made/{Path(kind).name}.docx")
+    found = contents("made")[0]
+    assert "open it in Word" in found.pop("rtf.docx")
+    assert list(found.values()) == [f"Title {TEXT}"] * 4
 
 
 def test_mutated_documents_are_read_or_refused():

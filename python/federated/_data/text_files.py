@@ -15,6 +15,7 @@ from ..errors import FederatedError
 from .classes import LABEL_COLUMNS
 from .documents.extractor import Extractor, MissingLibrary
 from .documents.formats import CONVERT, DOCUMENT_SUFFIXES, PLAIN_SUFFIXES, SCANNED_PAGES, format_of
+from .documents.jis import jis_decoded
 from .encodings import INVALID, text_of
 from .file_sheet import FILE_COLUMNS, FileSheet
 from .folders import is_parquet_folder
@@ -150,6 +151,7 @@ def file_text(
     if is_stray:
         raise FederatedError("not a .txt or .md file; to use it, rename it or list it in a table of paths")
     text, notes = text_of(content, path, answers.get("encoding"))
+    text = jis_decoded(text)
     if 50 * len(BINARY.findall(text[:4096])) > len(text[:4096]):
         raise FederatedError(f"a binary file; {CONVERT}")
     if INVALID.search(text):

@@ -26,7 +26,7 @@ from .formats import DAMAGED
 MAX_CPU_SECONDS, MAX_MEMORY, MAX_CHARACTERS = 20.0, 2**31, 50_000_000
 TOO_COMPLEX = "too complex to read within the limits on time and memory; split it, or save it as plain text"
 # Raise this when an extractor's results change, so that stored ones are replaced.
-REVISION = 1
+REVISION = 2
 
 
 class MissingLibrary(FederatedError):

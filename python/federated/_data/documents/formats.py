@@ -11,7 +11,7 @@ from ..archives import ARCHIVE_FORMATS, OLE, TABLE_FORMATS, TYPED_FORMATS, ZIP, 
 PLAIN_SUFFIXES = (".txt", ".text", ".md")
 MARKUP_SUFFIXES = {".htm": "html", ".html": "html", ".xhtml": "html", ".eml": "mail", ".mht": "mail", ".mhtml": "mail"}
 CONVERT = "save it as PDF, DOCX or plain text"
-SCAN = "a scan or picture without text; add a text layer with OCR, for example with ocrmypdf"
+SCAN = "a scan or picture without text; add a text layer with OCR, for example with ocrmypdf --redo-ocr"
 SCANNED_PAGES = "scanned pages (run OCR to read them)"
 ENCRYPTED = "encrypted; save a copy without the protection"
 DAMAGED = "damaged or incomplete; copy it again, or open it and save it anew"

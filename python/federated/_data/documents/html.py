@@ -16,7 +16,10 @@ from ...errors import FederatedError
 from ..encodings import INVALID, text_of
 from ..markup import INLINE
 from .formats import DAMAGED
+from .jis import jis_decoded
 
+# Windows declares these character sets, but writes their supersets. Browsers expect that too.
+SUPERSETS = {"iso-8859-1": "cp1252", "latin1": "cp1252", "shift_jis": "cp932", "gb2312": "gb18030", "euc-kr": "cp949"}
 OMITTED = {
     "deleted changes": "//del",
     "comments": "//*[contains(@style, 'mso-element:comment-list')] | //comment",
@@ -31,15 +34,15 @@ def extract(content: bytes, omitted: Counter[str]) -> str:
 
 def decoded(content: bytes, charset: str | None) -> str:
     """Decode text whose declared character set may be missing or wrong."""
-    # Like browsers, take Latin-1 for its superset.
-    charset = "cp1252" if charset and charset.lower() in ("iso-8859-1", "latin1") else charset
+    charset = charset and SUPERSETS.get(charset.lower(), charset)
     for encoding in filter(None, (None if content.isascii() else "utf-8-sig", charset)):
         with suppress(LookupError, ValueError):
-            return content.decode(encoding)
+            return jis_decoded(content.decode(encoding))
     try:
-        return INVALID.sub("\ufffd", text_of(content, Path())[0])
+        text = INVALID.sub("\ufffd", text_of(content, Path())[0])
     except FederatedError:
         raise FederatedError(DAMAGED) from None
+    return jis_decoded(text)
 
 
 def visible_text(page: str, omitted: Counter[str]) -> str:

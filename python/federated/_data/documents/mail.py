@@ -6,11 +6,15 @@ import email.errors
 import email.policy
 import re
 from collections import Counter
+from email.header import decode_header
 from typing import Any
 
 from ...errors import FederatedError
 from .formats import DAMAGED, ENCRYPTED
 from .html import decoded, visible_text
+from .jis import jis_decoded
+
+JIS_WORD = re.compile(r"(?i)=\?iso-2022-jp\?[bq]\?[^?\s]+\?=")
 
 
 def extract(content: bytes, omitted: Counter[str]) -> str:
@@ -20,7 +24,9 @@ def extract(content: bytes, omitted: Counter[str]) -> str:
     body = body_of(message, omitted)
     if not body.strip() and omitted["attachments"]:
         raise FederatedError("an e-mail with only attachments; save them as files")
-    return f"{message.get('subject', '')}\n\n{body}"
+    # The library leaves a word encoded if it has one of the characters that Windows adds.
+    subject = JIS_WORD.sub(lambda word: decode_header(word[0])[0][0].decode("latin1"), message.get("subject", ""))
+    return f"{jis_decoded(subject)}\n\n{body}"
 
 
 def body_of(part: Any, omitted: Counter[str]) -> str:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from collections import Counter
 from contextlib import closing
+from itertools import accumulate
 from typing import Any
 
 import pypdfium2 as pdfium
@@ -12,10 +13,15 @@ from pypdfium2 import raw
 
 from ...errors import FederatedError
 from .formats import DAMAGED, ENCRYPTED, SCAN, SCANNED_PAGES
+from .reading_order import text_in_reading_order
 
 MAX_PAGES = 5000
-# A scanned page may have a stamp or a page number of this length as text.
-STAMP_LENGTH = 60
+# The margins take this share of a page's width and height on each side. Courts and scanners put their stamps there.
+MARGIN = 0.1
+# Within its margins, a scanned page may have a watermark or a label of this length as text.
+LABEL_LENGTH = 60
+# A picture that covers less of a page is a logo, and text that covers less is a stamp.
+LOGO_SHARE, STAMP_SHARE = 0.1, 0.025
 # PDFium replaces most hyphens at the end of a line, and the line break, by one of these two characters.
 BROKEN_WORD = re.compile(r"\b([^\W\d]+)(?:[\ufffe\x02]\s*|[-\u2010]\r?\n)(?=([^\W\d]+))")
 UNMAPPED = re.compile(r"[\x00-\x08\x0e-\x1f\ue000-\uf8ff\ufffd]")
@@ -50,11 +56,42 @@ def page_text(page: Any, omitted: Counter[str]) -> str:
             if (kind := raw.FPDFAnnot_GetSubtype(annotation)) not in (raw.FPDF_ANNOT_LINK, raw.FPDF_ANNOT_POPUP):
                 omitted[kinds.get(kind, "comments")] += 1
             raw.FPDFPage_CloseAnnot(annotation)
-        text: str = page.get_textpage().get_text_range()
-        if len(text.strip()) < STAMP_LENGTH and any(page.get_objects([raw.FPDF_PAGEOBJ_IMAGE])):
+        layer = page.get_textpage()
+        if is_scan(page, layer):
             omitted[SCANNED_PAGES] += 1
             return ""
-    return text
+        return text_in_reading_order(layer)
+
+
+def is_scan(page: Any, layer: Any) -> bool:
+    """Return whether pictures hold the page's content, and its text is at most a stamp."""
+    left, bottom, right, top = page.get_bbox()
+    width, height = right - left, top - bottom
+    across, up = MARGIN * width, MARGIN * height
+    body = layer.get_text_bounded(left + across, bottom + up, right - across, top - up).strip()
+    boxes = map(layer.get_rect, range(layer.count_rects()))
+    text_areas = accumulate((x1 - x0) * (y1 - y0) for x0, y0, x1, y1 in boxes)
+    if not layer.count_chars():
+        least_share = 0.0
+    elif len(body) < LABEL_LENGTH:
+        least_share = LOGO_SHARE
+    elif all(area < STAMP_SHARE * width * height for area in text_areas):
+        least_share = 0.5
+    else:
+        return False
+    covered = sum(map(picture_area, page.get_objects([raw.FPDF_PAGEOBJ_IMAGE])))
+    # OCR adds invisible text, however little the page has.
+    modes = map(raw.FPDFTextObj_GetTextRenderMode, page.get_objects([raw.FPDF_PAGEOBJ_TEXT]))
+    return covered > least_share * width * height and raw.FPDF_TEXTRENDERMODE_INVISIBLE not in modes
+
+
+def picture_area(item: Any) -> float:
+    """Return the area on the page. A picture is a unit square, which it and each form around it transform."""
+    area = 1.0
+    while item is not None:
+        matrix, item = item.get_matrix(), item.container
+        area *= abs(matrix.a * matrix.d - matrix.b * matrix.c)
+    return area
 
 
 def dehyphenated(text: str) -> str:

@@ -15,11 +15,13 @@ from docx.oxml import parse_xml
 from docx.package import Package
 
 from ...errors import FederatedError
+from ..archives import ZIP
+from . import html, mail
 from .formats import SCAN
 
 MAX_UNPACKED_BYTES = 200_000_000
 CHARACTERS = {"p": "\n", "br": "\n", "cr": "\n", "tab": "\t", "ptab": "\t", "noBreakHyphen": "-"}
-OMITTED = {"del": "deleted changes", "moveFrom": "deleted changes", "object": "attachments", "altChunk": "attachments"}
+OMITTED = {"del": "deleted changes", "moveFrom": "deleted changes", "object": "attachments"}
 # Properties have no text, and a fallback repeats that of its alternative.
 SKIPPED = ("pPr", "rPr", "trPr", "Fallback")
 
@@ -32,7 +34,7 @@ def extract(content: bytes, omitted: Counter[str]) -> str:
     margins = related(main, "header", "footer")
     omitted["headers and footers"] += sum(parse_xml(part.blob).find(".//{*}t") is not None for part in margins)
     parts = [main, *related(main, "footnotes", "endnotes")]
-    text = "".join(piece for part in parts for piece in pieces(parse_xml(part.blob), omitted))
+    text = "".join(piece for part in parts for piece in pieces(parse_xml(part.blob), part, omitted))
     if not text.strip() and related(main, "image"):
         raise FederatedError(SCAN)
     return text
@@ -43,7 +45,22 @@ def related(part: Any, *kinds: str) -> list[Any]:
     return [link.target_part for link in links if link.reltype.rpartition("/")[2] in kinds]
 
 
-def pieces(element: Any, omitted: Counter[str]) -> Iterator[str]:
+def imported_text(chunk: Any, part: Any, omitted: Counter[str]) -> str:
+    """Read an altChunk. Programs that generate documents embed their text this way, and Word converts it on opening."""
+    link = part.rels[next(value for name, value in chunk.items() if name.endswith("}id"))]
+    content, kind = (b"", "") if link.is_external else (link.target_part.blob, link.target_part.content_type)
+    if content.startswith(ZIP):
+        return extract(content, omitted)
+    if "html" in kind:
+        return html.extract(content, omitted)
+    if kind in ("message/rfc822", "multipart/related"):
+        return mail.extract(content, omitted)
+    if kind == "text/plain":
+        return html.decoded(content, None)
+    raise FederatedError("its text is embedded in a format that cannot be read; open it in Word and save it again")
+
+
+def pieces(element: Any, part: Any, omitted: Counter[str]) -> Iterator[str]:
     # The strict and the transitional format differ only in their namespaces.
     name = str(element.tag).rpartition("}")[2]
     hidden = element.find("{*}rPr/{*}vanish") if name == "r" else None
@@ -51,10 +68,12 @@ def pieces(element: Any, omitted: Counter[str]) -> Iterator[str]:
         omitted[OMITTED[name]] += 1
     elif hidden is not None and {"0", "false", "off"}.isdisjoint(hidden.values()):
         omitted["hidden passages"] += 1
+    elif name == "altChunk":
+        yield f"{imported_text(element, part, omitted)}\n"
     elif name == "t":
         yield element.text or ""
     elif name not in SKIPPED:
         yield "\n" * (name == "txbxContent")
         for child in element:
-            yield from pieces(child, omitted)
+            yield from pieces(child, part, omitted)
         yield CHARACTERS.get(name, "")
