@@ -373,7 +373,7 @@ def test_questions(
     assert lines[0] == "question,version 2" and lines[1].startswith('"Has she, who coughs, a fever?",')
     assert len(lines) == 3
     for out, reason in (
-        ("answers.xls", "use .xlsx, .parquet or .csv"),
+        ("answers.xls", "use .xlsx, .parquet, .jsonl or .csv"),
         ("nowhere/answers.csv", "cannot be written"),
     ):
         assert fed(["ask", workload, "--file", str(table), "--out", str(tmp_path / out), *where]) == 1

@@ -15,6 +15,7 @@ from sites import saved_site
 from table_models import ROW, TARGETS, saved_model
 
 import federated
+from federated._commands import run
 from federated._results.predictions import sheet_of_records
 from federated._results.predictor import training_of
 from federated._site.model.hook import VersionHook
@@ -119,6 +120,19 @@ def test_a_pipe_has_fixed_columns_and_needs_no_pytorch(model):
     assert list(good) == list(bad) == [*ROW, *added]
     assert (good["prediction"], good["note"], bad["prediction"]) == (expected["y"], None, None)
     assert "standard input" in ask(model, "").stderr
+
+
+def test_the_name_of_the_output_file_chooses_its_format(model, tmp_path, monkeypatch, capsys):
+    monkeypatch.chdir(tmp_path)
+    Path("new.csv").write_text(f"{','.join(ROW)}\n{','.join(map(str, ROW.values()))}\n")
+    command = ["ask", str(model), "--file", "new.csv", "--out"]
+    assert run([*command, "a.jsonl"]) == run([*command, "a.tsv"]) == run([*command, "a.json", "--format=jsonl"]) == 0
+    assert json.loads(Path("a.jsonl").read_text())["prediction"] == federated.load(model).predict([ROW])[0]["y"]
+    assert Path("a.json").read_text() == Path("a.jsonl").read_text()
+    assert Path("a.tsv").read_text("utf-8-sig").startswith("\t".join(ROW))
+    for name in ("b.json", "b.csv.gz", "b.html", "b.feather", "b.xls"):
+        assert run([*command, name]) == 1 and not Path(name).exists()
+        assert "cannot be written in that format" in capsys.readouterr().err
 
 
 def test_the_name_and_the_link_follow_versions_and_have_the_maps(site):

@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import csv
 import json
+import mimetypes
 import os
 import re
 import shutil
@@ -26,6 +27,9 @@ from .typed_answers import as_numbers, write_typed
 STREAM = Path("-")
 # A spreadsheet runs a cell that begins with one of these as a formula.
 FORMULA = re.compile(r"[\t\r]|\s*[=+@-].", re.DOTALL)
+TEXT_TYPES = ("text/csv", "text/plain", "text/tab-separated-values", "application/octet-stream")
+# The formats of tables that have no media type in Python.
+OTHER_TABLES = (".arrow", ".feather", ".dta", ".sav", ".sas7bdat", ".xpt", ".rds", ".sqlite", ".db")
 
 # The added columns by their titles, each with its cells by line.
 Columns = dict[str, dict[int, Any]]
@@ -44,10 +48,23 @@ def standard_input() -> Iterator[Path]:
             raise with_exit_code(str(error).replace(f'"{path}"', "standard input"), error.exit_code) from None
 
 
+def format_named_by(out: Path | None) -> str | None:
+    """Return "jsonl" if the file's suffix asks for it."""
+    return "jsonl" if out and out.suffix.lower() in (".jsonl", ".ndjson") else None
+
+
+def refuse_other_format(out: Path, form: str | None) -> None:
+    """Refuse a name that promises a format that is not written. With a format, the user has chosen the content."""
+    suffix = out.suffix.lower()
+    # A new table has only Python's own types, so the result is the same on all machines.
+    kind, compression = mimetypes.MimeTypes().guess_type(f"answers{suffix}")
+    is_other = compression or suffix in OTHER_TABLES or (kind is not None and kind not in TEXT_TYPES)
+    if suffix not in (".xlsx", ".parquet") and (suffix in WORKBOOKS or (is_other and not form)):
+        raise FederatedError(f'"{out}" cannot be written in that format; use .xlsx, .parquet, .jsonl or .csv')
+
+
 def refuse_unwritable(out: Path, source: Path) -> None:
     """Check the output file in advance, because the answers may take hours."""
-    if out.suffix.lower() in WORKBOOKS - {".xlsx"}:
-        raise FederatedError(f'"{out}" cannot be written in that format; use .xlsx, .parquet or .csv')
     if not os.access(out if out.exists() else out.parent, os.W_OK):
         raise FederatedError(f'"{out}" cannot be written')
     if out.exists() and source.exists() and out.samefile(source):
@@ -79,7 +96,8 @@ def write_answers(out: Path, form: str | None, sheet: Sheet, answers: Columns) -
         if form == "jsonl":
             file.writelines(json_line(dict(zip(titles, row, strict=True))) for row in rows)
             return
-        lines = csv.writer(file, delimiter=sheet.separator, lineterminator="\n" if form else "\r\n")
+        separator = "\t" if out.suffix.lower() == ".tsv" else sheet.separator
+        lines = csv.writer(file, delimiter=separator, lineterminator="\n" if form else "\r\n")
         lines.writerow(map(as_text, titles))
         lines.writerows([as_text(cell_for(sheet, cell)) for cell in row] for row in rows)
 

@@ -40,8 +40,10 @@ from .answer_files import (
     STREAM,
     Columns,
     fixed_columns,
+    format_named_by,
     prediction_columns,
     probability_columns,
+    refuse_other_format,
     refuse_unwritable,
     standard_input,
     write_answers,
@@ -71,7 +73,7 @@ def command(arguments: list[str]) -> int:
         "--out",
         type=Path,
         metavar="FILE",
-        help="with --file or a folder: .csv, .xlsx or .parquet for the answers (default: FILE-answers.csv)",
+        help="with --file or a folder: .csv, .jsonl, .xlsx or .parquet file (default: FILE-answers.csv)",
     )
     add(
         "--format",
@@ -132,10 +134,16 @@ def command(arguments: list[str]) -> int:
         cli.error(f"--tenant cannot be used with {remote[0]}, because a tuned model exists only at its site")
     if args.fallback and args.tenant is None:
         cli.error("--fallback needs --tenant")
+    args.format = args.format or format_named_by(args.out)
+    if args.file == STREAM and args.out and not args.json:
+        refuse_other_format(args.out, args.format)
     if STREAM in (args.file, args.out):
         args.out, args.format = args.out or STREAM, args.format or ("jsonl" if args.json else "csv")
     if args.format and args.compare:
-        cli.error("--compare names its columns by version, so it cannot be used with --format, --file - or --out -")
+        cli.error(
+            "--compare names its columns by version, so it cannot be used with --format, --file -, --out - or a .jsonl"
+            " file"
+        )
     choose_device(args.device)
     with ExitStack() as stack:
         if args.file == STREAM:
@@ -320,6 +328,7 @@ class Asked:
     def show_coefficients(self, name: str, predictor: Predictor) -> None:
         summary, out = predictor.summary(), self.args.out or (self.args.format and STREAM)
         if out:
+            refuse_other_format(out, self.args.format)
             records = predictor._coefficient_records()
             # Only text beyond ASCII needs the byte order mark of a file for spreadsheets.
             form = self.args.format or ("csv" if str(records).isascii() else None)
@@ -345,6 +354,7 @@ class Asked:
             args.out = Path(os.path.relpath(f"{os.path.abspath(args.file)}-answers.{args.format or 'csv'}"))
         out = args.out or args.file.with_name(f"{args.file.stem}-answers.{args.format or 'csv'}")
         if out != STREAM:
+            refuse_other_format(out, args.format)
             refuse_unwritable(out, args.file)
         while True:
             try:
