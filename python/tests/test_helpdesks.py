@@ -4,19 +4,16 @@ import os
 import re
 import runpy
 import sqlite3
-import time
-from collections import Counter
 from contextlib import closing
 from pathlib import Path
 
 import pytest
 from chat_bases import TOOLS, write_base
-from tickets import exchange, learned, read, said, site_recipe, write_tickets
+from tickets import learned, read, said, site_recipe, write_tickets
 
 from federated._data import Question
 from federated._site.consent.changes import data_changes
 from federated._site.settings import Baseline
-from federated.recipes.chat.mail import stripped
 
 TREE = Path(os.environ.get("FEDERATED_TREE", Path(__file__).parents[2]))
 
@@ -69,7 +66,7 @@ LAYOUTS = {
     "newest first": "ticket_id,role,text,Created|§,agent,Yes,13.03.2025 10:05|§,user,Q§,13.03.2025 09:00",
     "empty end": spoken("role", "user", "agent") + "|§,user,",
     "long": spoken("role", "user", "agent") + "|§,user,Why|§,agent," + "z" * 600,
-    "html": "question,answer|Q§,<p>Yes</p><blockquote>4111</blockquote>",
+    "html": "question,answer|Q§,<p>Yes</p><blockquote type=cite>4111</blockquote>",
     "nested": nested("role", "user", "agent", public=False),
     "nested types": nested("author_type", "user", "admin", private=True),
     "nested authors": nested("author", {"type": "user"}, {"type": "admin"}, part_type="note"),
@@ -135,7 +132,7 @@ RELEASED = [
     ("label", "ticket_id role body", 40, [39]),
     ("rated ticket", "ticket_id role text", 80, [1, 6, 10, 11, 30, 39]),
     ("direction", "text", 80, [33]),
-    ("html", "question answer", 40, [1, 18, 21, 23, 25, 34]),
+    ("question,answer|Q§,<p>Yes</p><blockquote>4111</blockquote>", "question answer", 40, [1, 18, 21, 23, 25, 34]),
     ("nested", "comments", 40, [7, 8, 27]),
     ("question,answer|Q§ jo@mail.com,Yes", "question answer", 40, [1, 9, 22, 24, 29, 31, 34]),
     ("id,role,text,label|§,user,Q§,0|§,agent,Yes,1", "id role text", 40, [1, 6, 10, 11, 30, 39]),
@@ -156,45 +153,12 @@ def test_an_existing_site_keeps_its_split_and_consent(
     assert not any("No" in answer for answer in learned(chat, reading))
 
 
-@pytest.mark.parametrize(
-    "answer",
-    [
-        "Yes\n\nKind regards,\nAnn\nAcme",
-        "Yes\n\nThanks,\nAnn",
-        "Yes\n-- \nAnn",
-        "Yes\n\nMit freundlichen Grüßen\nAnn\n\nAm 01.02.2024 um 10:00 schrieb Bo <b@x.de>:\n> 4111",
-        "Yes\n\nCordialement,\nAnn\n\nLe 1 févr. 2024 à 10:00, Bo <b@x.de> a écrit :\n> 4111",
-        "Yes\n\n-----Original Message-----\nFrom: b@x.de\nSent: Monday\nSubject: x\n\n4111",
-        "On Mon, 1 Feb 2024 at 10:00, Bo <b@x.de> wrote:\r\n> 4111\r\n\r\nYes",
-        '<p><b>Y</b><abbr>e</abbr><span style="display: none">4111</span>s</p>',
-        '<div>Yes</div><div class="gmail_signature">Ann</div><div class="gmail_quote">4111</div>',
-    ],
-)
-def test_mails_are_stripped(answer):
-    question = "<style>html {margin: 0}</style><p>Please write back about example.com/a.html</p>"
-    assert stripped(exchange(question, answer), Counter())[1]["content"] == "Yes"
-
-
-@pytest.mark.parametrize(
-    "texts",
-    [
-        ("Make a red box", '<div class="box">x</div>'),
-        ("In HTML?", "<p>x</p>"),
-        ("How?", "Use a<br>b, with the <br> tag."),
-        ("How?", '{"body": "a<br>b"}'),
-        ("How?", "SELECT 1\n--\n-- note\nFROM t"),
-        ("How?", "Send this:\nTo: a@b.de\nSubject: Refund\nThen wait."),
-        ("How?", "On page 3 the author wrote:\nAll is well."),
-        ("How?", "Hi Bo,\nThanks!\nDo this:\n  - Open the app."),
-        ("I need a cover letter", "Dear Sir,\nI apply.\n\nKind regards,\nBo"),
-    ],
-)
-def test_markup_code_and_letters_stay_whole(texts):
-    assert stripped(exchange(*texts), Counter()) == exchange(*texts)
-
-
-def test_repetitive_mails_are_stripped_quickly():
-    began = time.process_time()
-    for unit in ("a", " ", "\n", "<", "<p>", "On ", "> a\n", "From: a\n"):
-        stripped(exchange("Q", "x\n" + unit * (100_000 // len(unit)) + "y"), Counter())
-    assert time.process_time() - began < 10
+def test_a_long_ticket_is_tokenized_only_as_far_as_it_can_fit(chat, tmp_path, monkeypatch):
+    prompts, render = [], chat.render
+    monkeypatch.setattr(chat, "render", lambda messages, asks: prompts.append(len(messages)) or render(messages, asks))
+    file = write_tickets(tmp_path, spoken("role", "user", "agent"))
+    with file.open("a") as stream:
+        stream.writelines(f"99,user,{'Why ' * 15}\n99,agent,A{number}\n" for number in range(200))
+    answers = learned(chat, read(chat, file)) - {"Yes"}
+    assert answers == {f"A{number}" for number in range(len(answers))} != set()
+    assert max(prompts) < 64

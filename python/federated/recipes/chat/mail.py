@@ -4,49 +4,70 @@ from __future__ import annotations
 
 import re
 from collections import Counter
-from functools import cache
 from typing import Any
 
 from .messages import Message
+from .quotes import BLOCKQUOTE, CITED, MARKS, History, without_quotes
+from .signatures import filled, is_prose, without_footer, without_signature
 
 MAIL_HTML = re.compile(
-    r"(?is)\s*<(?:!doctype|(?:html|body|div|p)\b).*</\w+>|.*(?:\S<br ?/?>|</(?:p|div|blockquote)>\s*$)"
-    r"|[^<].*?(?:<a href=.http|&nbsp;)"
+    r"(?is)\s*<(?:!doctype|(?:html|body|div|p)\b|table[^<>]*(?:presentation|cellpadding)).*</\w+>"
+    r"|.*(?:\S<br ?/?>|</(?:p|div|blockquote)>\s*$)|[^<].*?(?:<a href=.http|&nbsp;)"
 )
-# A mail has none of these, but a page or a program does.
-PAGE = re.compile(
-    r"(?i)```|`<|> (?:tag|element)s?\b"
-    r"|<(?:script|form|input|button|select|svg|nav|section|header|footer|main|label|h1)\b"
+# Only a mail program writes these.
+MAIL_PROGRAM = re.compile(r"""(?i)class=["']?(?:gmail_|yahoo_quoted|mso|moz-)|<blockquote[^<>]*type=["']?cite""")
+# A page or a program has these, but a mail does not.
+PAGE = re.compile(r"(?i)<(?:script|form|input|select|svg|nav)\b")
+# Within plain text, these show that tags are the subject. A mail's template has such elements too.
+ABOUT_MARKUP = re.compile(r"(?i)```|`<|> (?:tag|element)s?\b|<(?:button|section|header|footer|main|label|h1)\b")
+MARKUP = r"(?<![./])\b(?:x?html5?|markup|css|jsx|tailwind|bootstrap|snippet)\b"
+ASKS_FOR_MARKUP = re.compile(
+    r"(?i)\b(?:(?:re)?write|convert|create|make|generate|build|give|show|fix|format|translate|answer|reply|respond"
+    rf"|output|return|use)\b[^.?!\n]{{0,80}}{MARKUP}|\b(?:in|as|using|with) {MARKUP}[^.?!\n]{{0,80}}\?"
+    rf"|{MARKUP} (?:code|snippet|for|tags?|elements?)\b|{MARKUP}:"
 )
-ASKS_FOR_MARKUP = re.compile(r"(?i)(?<![./])\b(?:x?html5?|markup|xml|css|jsx|tailwind|bootstrap|snippet)\b")
 ASKS_FOR_WRITING = re.compile(
     r"(?im)^(?:(?:please|c\w+ you|help me) )*(?:(?:(?:re)?write|draft|compose|translate|summari[sz]e|proofread)\b"
     r"(?! (?:back|to me|off))|(?:make|create|generate|build|design|give me|i need) an? (?:\w+ ){0,3}"
-    r"(?:letter|template|page|box|banner|table|paragraph|heading|button|div)\b)"
+    r"(?:letter|template|(?:web)?page|website|box|banner|table|paragraph|heading|button|div)\b)"
 )
 INVISIBLE = re.compile(r"(?i)<style[^<>]*>(?:\s*<!--)?[^<]*|<[^<>]*>")
-# The library lacks these closings.
-CLOSING = re.compile(r"(?i)(?:(?:many )?thanks|thank you|cheers|best|all the best|(?:yours )?sincerely),")
-# The elements in which mail programs put earlier messages and signatures.
-PARTS = {
-    "quoted replies": "//blockquote | //*[contains(@class, 'gmail_quote') or contains(@class, 'yahoo_quoted')]",
-    "signatures": "//*[contains(@class, 'signature') or @id = 'Signature']",
-}
-LANGUAGES = ["en", "de", "es", "fr", "it", "nl", "pl", "sv"]
-# The library's patterns take quadratic time on long lines, and on many empty ones.
-LONGEST_LINE, SEARCHED_LINES = 200, 1000
-SIGNATURE_LINES, SIGNATURE_WORDS = 10, 12
+QUOTE_END = "\ufdd2"
+MARKED_QUOTE = re.compile(f"([{MARKS}])(?:([^{MARKS}{QUOTE_END}]*){QUOTE_END})?")
 
 
-@cache
-def mail_patterns() -> Any:
-    """Return the library's patterns. Its own parser would also remove indentation and cut at "Thanks, that helps"."""
-    from mailparser_reply.parser import EmailMessage
+def is_cited(element: Any) -> bool:
+    return element.get("type") == "cite" or bool(re.search("gmail_(quote|attr)|yahoo_quoted", element.get("class", "")))
 
-    return EmailMessage("", list(LANGUAGES), keep_hyphen_lists=True)
+
+def mark_quotes(tree: Any) -> tuple[list[Any], list[Any]]:
+    """Enclose the text of each outermost quote in marks. Return the quotes, and the signatures outside of them."""
+    quotes, signatures, pending = [], [], list(tree)
+    while pending:
+        element = pending.pop()
+        # Gmail's container also holds the answers that are written between its quotes.
+        if element.tag == "blockquote" or (is_cited(element) and element.find("blockquote") is None):
+            mark = CITED if is_cited(element) or is_cited(element.getparent()) else BLOCKQUOTE
+            start, end = element.makeelement("span"), element.makeelement("span")
+            start.text, end.text = mark, QUOTE_END
+            element.addprevious(start)
+            element.append(end)
+            quotes.append(element)
+        elif "signature" in element.get("class", "") or element.get("id") == "Signature":
+            signatures.append(element)
+        else:
+            pending += element
+    return quotes, signatures
+
+
+def marked_lines(quote: re.Match[str]) -> str:
+    # A hidden quote is gone, and so is its end.
+    lines = (quote[2] or "").splitlines()
+    return "\n" + "".join(f"{quote[1]}{line}\n" for line in filled(lines))
 
 
 def without_html(text: str, removed: set[str]) -> str:
+    """Return the visible text, in which each line of a quote begins with a mark."""
     from ..._data.documents.html import parse, text_of_tree
 
     try:
@@ -54,68 +75,63 @@ def without_html(text: str, removed: set[str]) -> str:
     except ValueError:
         # The message stays whole, and the search for identifiers sees through its markup.
         return text
-    for name, path in PARTS.items():
-        for element in tree.xpath(path):
-            if element.getparent() is not None:
-                element.drop_tree()
-                removed.add(name)
+    quotes, signatures = mark_quotes(tree)
+    own_length = len(tree.text_content().strip()) - sum(len(quote.text_content()) + 1 for quote in quotes)
+    for element in signatures:
+        # People also type their message into the element of the signature.
+        length, lines = len(element.text_content().strip()), without_footer(filled(list(element.itertext())))
+        if 2 * length <= own_length or (length < own_length and not any(map(is_prose, lines))):
+            element.drop_tree()
+            removed.add("signatures")
     for link in tree.xpath("//a[starts-with(@href, 'http')]"):
         if (label := link.text_content().strip()) and label not in link.get("href"):
             link.tail = f" ({link.get('href')}){link.tail or ''}"
     text = text_of_tree(tree, omitted := Counter[str]())
     removed.update(["HTML", *omitted])
-    return text
+    return re.sub(r"\n{3,}", "\n\n", MARKED_QUOTE.sub(marked_lines, text))
 
 
-def without_quote(lines: list[str], earlier: str) -> list[str]:
-    """Remove what follows a reply's header. If the quote is marked with >, an answer below or within it stays."""
-    text = "\n".join(line.strip()[:LONGEST_LINE] for line in lines[:SEARCHED_LINES])
-    for match in mail_patterns().HEADER_REGEX.finditer(text):
-        # An itinerary also has lines that begin with From, To and Date, and an instruction may name To and Subject.
-        is_dated = re.search(r"\d{4}|\d[:/.]\d|@", match[0]) and match[0].endswith(":")
-        has_sender = re.search(r"(?i)@|subject", match[0]) and not re.match(r"(?i)\s*(?:to|subject):", match[0])
-        if is_dated or has_sender or "-----" in match[0] or text[match.end() :].lstrip().startswith(">"):
-            first = text.count("\n", 0, match.end() - len(match[0].lstrip()))
-            rest = lines[text.count("\n", 0, match.end()) + 1 :]
-            if "".join(rest).lstrip().startswith(">"):
-                return lines[:first] + [line for line in rest if not line.lstrip().startswith(">")]
-            return lines[:first]
-    return [line for line in lines if not (line.startswith(">") and line.strip("> ") in earlier)]
+def is_wrapped(text: str) -> bool:
+    """Return whether HTML encloses the whole message, as it does if a mail program or a web editor has written it."""
+    return text.lstrip().startswith("<") and text.rstrip().endswith(">") and bool(MAIL_HTML.match(text))
 
 
-def without_signature(lines: list[str]) -> list[str]:
-    """Remove a closing such as "Kind regards" or "-- ", unless sentences follow it."""
-    for index in range(max(1, len(lines) - 2 * SIGNATURE_LINES), len(lines)):
-        closing, rest = lines[index].strip(), [line.split() for line in lines[index + 1 :] if line.strip()]
-        is_short = (
-            0 < len(closing) <= LONGEST_LINE and len(closing.split()) <= 4 and not re.search(r", [a-z]|\?", closing)
-        )
-        if is_short and (CLOSING.fullmatch(closing) or mail_patterns().SIGNATURE_REGEX.search(f"x\n{closing}\n")):
-            goes_on = any(
-                len(words) > SIGNATURE_WORDS or (len(words) > 3 and words[-1][-1] in ".?") for words in rest[:1]
-            )
-            is_sql_comment = any(line.startswith("--") for line in (lines[index - 1], *lines[index + 1 : index + 2]))
-            if not (is_sql_comment if closing == "--" else goes_on):
-                return lines[:index]
-    return lines
+def stripped_text(text: str, history: History, wants_markup: bool, wants_writing: bool) -> tuple[str, set[str]]:
+    """Return a message as its writer typed it, and the kinds of parts that it has lost."""
+    removed, is_mailed = set[str](), MAIL_PROGRAM.search(text) and "```" not in text
+    is_code = PAGE.search(text) or (not is_wrapped(text) and ABOUT_MARKUP.search(text))
+    if re.match(r'\s*\[?\s*\{\s*"', text) or (not is_mailed and is_code):
+        return text, removed
+    is_html = MAIL_HTML.match(text)
+    if is_html and wants_markup and not is_mailed:
+        return text, removed
+    lines = unsigned = (without_html(text, removed) if is_html else text).splitlines()
+    if is_mailed or not wants_writing:
+        unquoted = without_quotes(lines, history)
+        unsigned = without_signature(unquoted)
+        if unquoted != lines:
+            removed.add("quoted replies")
+        if unsigned != unquoted:
+            removed.add("signatures")
+    history.add(lines)
+    return (re.sub(f"[{MARKS}{QUOTE_END}]", "", "\n".join(unsigned)).strip() if removed else text), removed
 
 
 def stripped(messages: list[Message], counts: Counter[str]) -> list[Message]:
     """Return the conversation as its writers typed it, and count the messages that have lost each kind of part."""
-    asked = " ".join(INVISIBLE.sub("", str(one["content"])) for one in messages if one["role"] in ("user", "system"))
-    if ASKS_FOR_MARKUP.search(asked) or ASKS_FOR_WRITING.search(asked):
-        return messages
-    found, earlier = [], ""
+    found, history = [], History()
+    wants_markup = wants_writing = False
     for part in messages:
-        text, removed = part["content"], set[str]()
-        is_mail = part["role"] in ("user", "assistant") and isinstance(text, str)
-        if is_mail and not PAGE.search(text) and not re.match(r'\s*\[?\s*\{\s*"', text):
-            lines = (without_html(text, removed) if MAIL_HTML.match(text) else text).splitlines()
-            unquoted = without_quote(lines, earlier) if len(lines) > 1 else lines
-            unsigned = without_signature(unquoted)
-            removed.update(["quoted replies"] * (unquoted != lines), ["signatures"] * (unsigned != unquoted))
-            earlier += "\n".join(lines)
-            text = "\n".join(unsigned).strip() if removed else text
-        counts.update(removed)
+        text = part["content"]
+        if part["role"] in ("user", "system"):
+            asked = INVISIBLE.sub("", str(text))
+            asks_for_writing = bool(ASKS_FOR_WRITING.search(asked))
+            wants_writing |= asks_for_writing
+            # If the request itself arrives as HTML, the markup that it asks for is escaped in the answer.
+            if not is_wrapped(str(text)) and (asks_for_writing or ASKS_FOR_MARKUP.search(asked)):
+                wants_markup = True
+        if part["role"] in ("user", "assistant") and isinstance(text, str):
+            text, removed = stripped_text(text, history, wants_markup, wants_writing)
+            counts.update(removed)
         found.append({**part, "content": text})
     return found

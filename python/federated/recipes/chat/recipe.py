@@ -54,6 +54,8 @@ from .report import notes_on, system_notes
 
 GREETING = "Conversations whose opening greeting is skipped, because the base model's chat template does not allow it"
 CUT = "Conversations that are too long, and keep only the answers that fit"
+# The length of a conversation is checked after this many answers, and again whenever their number has doubled.
+FIRST_ANSWERS = 16
 
 
 class Chat(Recipe):
@@ -236,6 +238,12 @@ class Chat(Recipe):
         raise Unlearnable(str(reasons[0]))
 
     def _masked_problem(self, messages: list[Any]) -> str | None:
+        # Each answer has a prompt of its own, so encoding all of a long conversation would take quadratic time.
+        ends, count = learned(messages), FIRST_ANSWERS
+        while count < len(ends):
+            if reason := self.length_problem(messages[: ends[count - 1] + 1]):
+                return re.sub(r"^\d+ tokens", r"\g<0> or more", reason)
+            count *= 2
         return self.length_problem(messages) or (self.length_problem(self._stored(messages)) if self._masks else None)
 
     def _stored(self, messages: list[Any]) -> list[Any]:
