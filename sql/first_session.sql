@@ -13,6 +13,11 @@ SELECT federated_import_model(:workload, :'model');
 SELECT detail, hint FROM federated.health() WHERE "check" = 'first session';
 SELECT federated_register_island('north', role_name => 'regress_a') > 0 AS registered;
 SELECT detail, hint FROM federated.health() WHERE "check" = 'first session';
+BEGIN;
+UPDATE federated.workloads SET name = 'it''s $(id)';
+SELECT hint FROM federated.health() WHERE "check" = 'first session' \gset
+\echo :hint
+ROLLBACK;
 SET SESSION AUTHORIZATION regress_a;
 SELECT federated_accept_workload(:workload, 100);
 RESET SESSION AUTHORIZATION;

@@ -26,7 +26,8 @@ BEGIN
 		hint := 'CREATE ROLE north LOGIN PASSWORD ''…'' IN ROLE federated_island; SELECT federated_register_island(''north'', role_name => ''north'');';
 	ELSIF willing = 0 THEN
 		detail := format('step 3 of 4: start the Islands; none has accepted "%s" yet', workload.name);
-		hint := format('In a shell on the Island: fed island run --host-id %s --accept ''%s'' --train ./train.py', island, workload.name);
+		hint := format('In a shell on the Island: fed island run --host-id %s --accept ''%s'' --train ./train.py', island,
+					   replace(workload.name, '''', $q$'"'"'$q$));
 	ELSE
 		detail := format('step 4 of 4: start the session; %s Islands have accepted "%s"', willing, workload.name);
 		hint := format('SELECT federated_start_session(''First session'', %s, 10, ''{"min_participants": %s}'');', workload.id, willing);
