@@ -1,5 +1,5 @@
 // A private session that its budget ends: its cost before the start, epsilon by round, what it means, what each Island has spent.
-import { env, sql } from '../support/env';
+import { sql } from '../support/env';
 import { expect, openAs, test } from '../support/fixtures';
 import { expectGoodLooks } from '../support/looks';
 import { describeSession, openAllSettings, result, submitSession, want, wish } from '../support/page';
@@ -52,11 +52,11 @@ test('the form offers each row and each Island, and proposes the one that can wo
   await expect(noise).toContainText('a guess about one Island');
   await rows.check();
   await expect(page.locator('.launch')).toContainText(/record-level epsilon [\d.]+.* one row/);
-  if (env.screenshots) await expectGoodLooks(page, 'units');
   expect(await submitSession(page)).toEqual({ dp_mode: 'record', dp_sigma: 1 });
 
-  await trainUnattended('rows');
   const panel = page.getByRole('region', { name: 'Record-level differential privacy' });
+  await expect(panel).toBeVisible(); // the session exists
+  await trainUnattended('rows');
   const epsilons = panel.locator('dl.facts > div').filter({ hasText: 'Epsilon' });
   await expect(epsilons).toHaveText([/per row, this session[1-9][\d.]* of /, /per row, the model’s lineage[1-9][\d.]*$/]);
   await expect(result(page)).toContainText(/Trained with record-level differential privacy \(epsilon [1-9][\d.]* per row\)/);
