@@ -11,6 +11,7 @@ import pytest
 from chat_bases import TOOLS, write_base
 from tickets import learned, read, said, site_recipe, write_tickets
 
+from federated import FederatedError
 from federated._data import Question
 from federated._site.consent.changes import data_changes
 from federated._site.settings import Baseline
@@ -49,6 +50,10 @@ LAYOUTS = {
     "part type": noted("part_type", "comment", "note"),
     "camel case": noted("partType", "comment", "note"),
     "named note": (noted("intern", "nein", "ja"), {"internal": "intern"}),
+    "other flag": noted("jsdPublic", "true", "false"),
+    "named flag": (noted("Flag 2", "true", "false"), {"internal": "Flag 2"}),
+    "named value": (noted("Art", "Mail", "Vermerk"), {"internal:Art": "Vermerk"}),
+    "note as channel": noted("Channel", "Email", "Private note"),
     "notes wanted": ("ticket_id,role,body,private|§,user,Q§,1|§,agent,Yes,1", {"internal": "none"}),
     "stars": rated("rating", 5, 1),
     "named stars": (rated("Sterne", "★★★★☆", "★☆☆☆☆"), {"label": "Sterne"}),
@@ -68,6 +73,7 @@ LAYOUTS = {
     "long": spoken("role", "user", "agent") + "|§,user,Why|§,agent," + "z" * 600,
     "html": "question,answer|Q§,<p>Yes</p><blockquote type=cite>4111</blockquote>",
     "nested": nested("role", "user", "agent", public=False),
+    "nested flag": nested("role", "user", "agent", isInternalComment=True),
     "nested types": nested("author_type", "user", "admin", private=True),
     "nested authors": nested("author", {"type": "user"}, {"type": "admin"}, part_type="note"),
     "nested IDs": (
@@ -151,6 +157,30 @@ def test_an_existing_site_keeps_its_split_and_consent(
     assert sorted({int(one) for one in re.findall(r"Q(\d+)", str(reading.examples.held_out))}) == held_out
     assert data_changes(Baseline(summary={"examples": count, "left_out": 0}, columns=columns.split()), reading) == []
     assert not any("No" in answer for answer in learned(chat, reading))
+
+
+@pytest.mark.parametrize("name", ["other flag", "named value", "nested flag"])
+def test_newly_found_notes_move_no_row_of_a_joined_site(chat, tmp_path, monkeypatch, name):
+    layout, answers = LAYOUTS[name] if isinstance(LAYOUTS[name], tuple) else (LAYOUTS[name], {})
+    monkeypatch.setattr(chat, "_layout", {})
+    file = write_tickets(tmp_path, layout, 40)
+    before, now = read(chat, file, {"internal": "none"}), read(chat, file, answers)
+    assert (learned(chat, before), learned(chat, now)) in [({"No\nYes"}, {"Yes"}), ({"No", "Yes"}, {"Yes"})]
+    assert [talk[0] for talk in now.examples.held_out] == [talk[0] for talk in before.examples.held_out]
+    assert data_changes(Baseline(summary=before.counts, columns=before.columns), now) == []
+
+
+def test_a_second_reading_of_a_sheet_uses_the_same_columns(chat, tmp_path):
+    layout = "ticket_id,role,text,rating,Kanal|§,user,Q§,,web|§,agent,No,1,web|§,agent,No,,Notiz|§,agent,Yes,5,web"
+    reading = read(chat, write_tickets(tmp_path, layout))
+    reading.examples = chat.examples(reading.sheet)
+    assert learned(chat, reading) == {"Yes"}
+
+
+def test_an_answer_that_matches_no_row_is_refused(chat, tmp_path):
+    sheet = chat.read_data(write_tickets(tmp_path, noted("Art", "Mail", "Mail")), {"internal": "Art"})
+    with pytest.raises(FederatedError, match="matches no row"):
+        chat.examples(sheet)
 
 
 def test_a_long_ticket_is_tokenized_only_as_far_as_it_can_fit(chat, tmp_path, monkeypatch):

@@ -15,6 +15,7 @@ from test_site import FED, clinic  # noqa: F401 - a fixture
 
 from federated import FederatedError
 from federated._client.invitations import create_invitation
+from federated._site.data import SiteData
 from federated._site.folder import read_json
 from federated._site.gate import Gate
 from federated._site.migrate import unguard
@@ -123,6 +124,36 @@ def test_an_existing_site_must_accept_the_scores(shop):
     assert released() == {"loss"}
     shop.fed("join", "--resume", shop.name, "--accept-changes")
     assert released() == {"loss", *SCORES}
+
+
+@pytest.mark.usefixtures("idle")
+def test_a_site_stores_its_layout_and_an_earlier_one_is_warned(shop):
+    rows = (f"T{n},{row}" for n in range(12) for row in (f"user,Q{n},a", "agent,No,b", "agent,Yes,a"))
+    shop.file.write_text("\n".join(["Vorgang,role,text,Art", *rows]))
+    shop.fed("join", *shop.invitation(), "--yes")
+    assert shop.site.settings.layout["conversation"] == "Vorgang"
+    resume = ("join", "--resume", shop.name)
+    assert "matches no row" in unwrapped(shop.fed(*resume, "--answer", "internal:Art=c", status=1))
+
+    keep_only(shop.home, *unguard(read_json(shop.home.settings)).keys() - {"layout"})
+    shop.file.write_text(f"{shop.file.read_text()}\nT0,user,Thanks,a")
+    (data := SiteData(shop.site)).read()
+    data.record()
+    status = unwrapped(shop.fed("status"))
+    assert not data.changes and "--answer conversation=Vorgang" in status and "--answer internal:Art=b" in status
+
+
+@pytest.mark.usefixtures("idle")
+def test_all_tenants_get_the_layout_of_the_largest(shop, sites):  # noqa: F811
+    rows = [f"a,T{n},{row}" for n in range(13) for row in (f"user,Q{n},a", "agent,No,b", "agent,Yes,a")]
+    rows += [f"b,T{n},{row}" for n in range(12) for row in (f"user,Q{n},a", "agent,Yes,a")]
+    shop.file.write_text("\n".join(["tenant,Vorgang,role,text,Art", *rows]))
+    code = create_invitation(sites.admin._way, sites.admin._workload(shop.name), shop.name, None, 2)["code"]
+    (code_file := shop.folder / "code").write_text(code)
+    shop.fed("join", shop.api.url, shop.file, "--code-file", code_file, "--by=tenant", "--answer=internal=Art", "--yes")
+    settings = shop.site.settings
+    assert settings.layout.items() >= {("conversation", "Vorgang"), ("internal:Art", "b")}
+    assert settings.summary["tenants"] == 2
 
 
 def finished(shop, count=1, **config):

@@ -57,6 +57,7 @@ SITES = {
     "redacts": (NEW, "redaction", {"training": CHAT, "redact": True, "redact_tuning": False}),
     "workload-redacts": (NEW, "redaction", {"training": {**CHAT, "options": {"redact": True}}}),
     "chat": (NEW, "internal notes", {"training": CHAT}),
+    "log": (NEW, "layout of a message log", {"training": CHAT, "layout": {"conversation": "Ticket Number"}}),
     "regression": (NEW, "small cells", {"training": REGRESSION}),
     "site-groups": (NEW, "small cells in persons", {"training": REGRESSION, "answers": GROUPED}),
     "workload-groups": (NEW, "small cells in persons", {"training": {**REGRESSION, "options": {"group": "patient"}}}),

@@ -22,7 +22,7 @@ from .._data.folders import as_on_disk
 from .._data.lists import label_list
 from .._data.questions import TITLES, question_column
 from .._data.reader import WORKBOOKS
-from .._data.sheet import MAP, WARNING, Row, text_of_cell
+from .._data.sheet import INTERNAL, MAP, WARNING, Row, text_of_cell
 from .._data.summary import by_cause
 from .._data.text_files import CONTENT, document_text, texts_to_classify
 from .._results.answer_scores import answer_scores, scores_line
@@ -424,7 +424,9 @@ class Asked:
         sheet, site = with_header(sheet), site_of(self.folder) if self.folder else None
         saved = site.settings.answers if site and not self.answers.keys() & set(TITLES) else {}
         own = {
-            key: one for key, one in saved.items() if one in (*sheet.columns, "none") or key.startswith((MAP, "strip"))
+            key: one
+            for key, one in saved.items()
+            if one in (*sheet.columns, "none") or key.startswith((MAP, INTERNAL, "strip"))
         }
         sheet.answers = {**own, **self.answers}
         prompts, unusable = prompts_of(sheet, tidies=not site or site.settings.tidies)

@@ -151,6 +151,9 @@ def read_sites(args: argparse.Namespace) -> partition.Sites:
     sites = partition.by_column(partition.pooled(sheets), args.by) if args.by else partition.by_file(args.data, sheets)
     if kind is Input.CONVERSATIONS:
         sites = {name: whole_conversations(args, sheet) for name, sheet in sites.items()}
+        for key, reason in next((sheet.refusals for sheet in sites.values()), {}).items():
+            if all(key in sheet.refusals for sheet in sites.values()):
+                raise FederatedError(reason)
     if args.sites:
         sites = partition.at_random(partition.pooled(list(sites.values())), args.sites, options.get("group"))
     return partition.usable_sites(sites)

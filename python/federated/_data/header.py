@@ -10,7 +10,7 @@ from typing import Any
 
 from .._text import short_list
 from .numbers import is_missing, is_number
-from .sheet import FILE_ANSWERS, MAP, PERCENT, Row, Sheet, plain_name, text_of_cell, yes_or_no
+from .sheet import FILE_ANSWERS, PREFIXES, Row, Sheet, plain_name, text_of_cell, yes_or_no
 from .summary import lines_of
 
 # The line number and the cells of each row.
@@ -28,7 +28,7 @@ def filled(cells: Sequence[Any]) -> int:
 
 def column_names(wanted: Sequence[str], answers: Mapping[str, str]) -> list[str]:
     """Return the column names that identify the header row."""
-    named = (name for key, name in answers.items() if key not in FILE_ANSWERS and not key.startswith((MAP, PERCENT)))
+    named = (name for key, name in answers.items() if key not in FILE_ANSWERS and not key.startswith(PREFIXES))
     return [*wanted, *named]
 
 
@@ -41,12 +41,28 @@ def named(grid: Grid, wanted: Sequence[str]) -> list[int]:
         matches = [position for position, cell in enumerate(cells) if plain_name(str(cell)) in names]
         # Below a row that is at least as full, a single match is more likely a value, such as the type "Question".
         is_value = len(matches) == 1 and 1 < filled(cells) <= widest
-        if len(matches) > len(best[1:]) and not is_value:
+        if len(matches) > len(best[1:]) and not is_value and not has_values(grid, index, matches, best[:1]):
             best = [index, *matches]
         widest = max(widest, filled(cells))
         if best and widest > WIDE_ROW:
             break
     return best
+
+
+def has_values(grid: Grid, index: int, matches: Sequence[int], rivals: Sequence[int]) -> bool:
+    """Return whether a row is data, although the cells at `matches` look like column names, as "agent" and "chat" do.
+
+    `rivals` has the index of the best header above it, if there is one.
+    """
+    cells = grid[index][1]
+    # Joined files repeat their header.
+    others = [row for row in grid[:FIRST_ROWS] if row[1] != cells]
+    if all(sum(own[at : at + 1] == [cells[at]] for _, own in others) > 1 for at in matches):
+        return True
+    if any(rival < index - 1 and filled(grid[rival][1]) >= filled(cells) > 2 for rival in rivals):
+        return True
+    is_below_table = any(filled(own) > max(1, filled(cells) / 2) for _, own in grid[:index])
+    return is_below_table and is_data([grid[index], *others])
 
 
 def is_data(grid: Grid) -> bool:

@@ -21,7 +21,7 @@ from .memory import BYTES_PER_CELL, require_memory
 if TYPE_CHECKING:
     from .arrow import ArrowTable
 
-# Answers that describe the whole file. Every other answer names a column, or starts with MAP or PERCENT.
+# Answers that describe the whole file. Every other answer names a column, or starts with one of the PREFIXES.
 FILE_ANSWERS = (
     "column-order",
     "date-epoch",
@@ -33,7 +33,7 @@ FILE_ANSWERS = (
     "sheet",
     "documents",
 )
-MAP, PERCENT = "map:", "percent:"
+MAP, PERCENT, INTERNAL = PREFIXES = "map:", "percent:", "internal:"
 # The answer that names the column that identifies persons or customers.
 GROUP = "group-column"
 WARNING = "Warning: "
@@ -123,6 +123,10 @@ class Sheet:
     doubts: list[Question] = field(default_factory=list)
     # The classes of each column whose order the file declares.
     orders: dict[str, list[Any]] = field(default_factory=dict)
+    # How a message log was read, in the form of answers. A site stores this when it agrees.
+    layout: dict[str, str] = field(default_factory=dict)
+    # Why an answer does not fit these rows, by its key.
+    refusals: dict[str, str] = field(default_factory=dict)
 
     def _store(self, table: ArrowTable) -> None:
         """Replace the rows by columns."""
@@ -195,12 +199,14 @@ class Sheet:
     def refuse_unused_answers(self, keys: Collection[str] | None = None) -> None:
         """Raise if an answer, or one of those with these keys, belongs to no question. It is most likely mistyped."""
         for key in (one for one in self.answers if keys is None or one in keys):
+            if key in self.refusals:
+                raise FederatedError(self.refusals[key])
             if key.startswith(MAP) and key not in self.found:
                 raise FederatedError(
                     f'--map refers to "{key.removeprefix(MAP)}", which is not a column that the workload uses'
                 )
             if key not in self.found and key not in FILE_ANSWERS:
-                valid = [*(key for key in self.found if not key.startswith((MAP, PERCENT, FILTER))), *FILE_ANSWERS]
+                valid = [*(key for key in self.found if not key.startswith((*PREFIXES, FILTER))), *FILE_ANSWERS]
                 raise FederatedError(f'--answer "{key}" does not apply to this file; valid keys: {", ".join(valid)}')
 
     def name_columns(self, names: Sequence[str]) -> None:

@@ -143,7 +143,7 @@ class Source:
         # Take tenant names only from rows that match the header. In rejected rows, cells may have shifted.
         found = names_in(sheet.rows, column)
         out = {
-            name: replace(sheet, rows=[], rejected=[], notes=[], found={}, doubts=[])
+            name: replace(sheet, rows=[], rejected=[], notes=[], found={}, doubts=[], layout={}, refusals={})
             for name in (found if names is None else as_stored(names, found))
         }
         for row in sheet.rows:

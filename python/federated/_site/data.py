@@ -41,6 +41,8 @@ if TYPE_CHECKING:
     from .guard import RecitalGuard
     from .shared_model import SharedModel
 
+MAX_WARNINGS = 10
+
 
 @dataclass
 class MemberData:
@@ -125,6 +127,7 @@ class SiteData:
         recipe.cache_file, recipe._small_cells = self.site.folder.cache, self.site.settings.small_cells
         recipe._tidies, recipe._site_masks = self.site.settings.tidies, self.site.settings.masks
         recipe._site_redacts, recipe._system = self.site.settings.redacts, self.site.settings.system
+        recipe._layout = self.site.settings.layout
         recipe._detector = Detector(self.site.settings.mask_patterns, self.site.settings.keep, recipe._redacts)
         return recipe
 
@@ -186,6 +189,12 @@ class SiteData:
         reading = self.largest.reading
         facts: Any = {"columns": reading.columns, "missing": reading.missing, "summary": summary}
         self.site.settings = replace(self.site.settings, connection=dataset.query_connection(reading.file), **facts)
+        self.store_layout()
+
+    def store_layout(self) -> None:
+        """Fix the last reading's layout for all later ones, in the unsaved settings."""
+        self.recipe._layout = dict(self.largest.reading.sheet.layout)
+        self.site.settings = replace(self.site.settings, layout=self.recipe._layout)
 
     def dry_run(self) -> DryRun:
         from .consent.dry_run import dry_run
@@ -218,6 +227,10 @@ class SiteData:
             state = State.NEEDS_CONSENT if reason else State.JOINED
             with contextlib.suppress(OSError):
                 update_status(data.member.folder, state=state, reason=reason, skipped=None, examples=examples)
+        if self.site.settings.spec.descriptor.generates_text:
+            warnings = dict.fromkeys(line for data in self.members.values() for line in data.reading.sheet.warnings)
+            with contextlib.suppress(OSError):
+                self.site.update_status(warnings=list(warnings)[:MAX_WARNINGS] or None)
         identity, text = self.announcement()
         if identity != self.last_announced:
             say(f"{self.site.name} has read {Path(self.site.settings.file).name}: {text}.")

@@ -46,6 +46,7 @@ def invited_site(url: str, invitation: Mapping[str, Any], file: str) -> Site:
         )
         # Tenants get the joint model too, from fed ask without --tenant.
         new = replace(new, split_salt=f"{workload}/{host_id}", use="tuned" if cap else "joint", merges_4bit=False)
+        new = replace(new, layout=None) if new.spec.descriptor.generates_text else new
         return Site(folder_of(full_name(host_id, workload)) if joined else folder, new)
     saved = site.settings
     if saved.url != url and not trial.is_trial(saved.url):

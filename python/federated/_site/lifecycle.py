@@ -252,6 +252,9 @@ def read(data: SiteData, request: Request) -> None:
     site, sheet = data.site, data.largest.reading.sheet
     if request.options.get("--dataset"):
         gaps.refuse_second_name(site, data.largest.reading)
+    for other in data.members.values():
+        # An answer is right if it fits the rows of any tenant.
+        sheet.refusals = {key: why for key, why in sheet.refusals.items() if key in other.reading.sheet.refusals}
     # A custom recipe need not ask the sheet for its answers. Saved answers may be about an earlier file.
     if not site.settings.spec.is_custom or any(key == GROUP or key.startswith(MAP) for key in request.answers):
         sheet.refuse_unused_answers(request.answers)

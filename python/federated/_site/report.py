@@ -193,6 +193,9 @@ class SiteReport:
 
     def member_lines(self) -> Iterator[str]:
         site, members = self.site, self.site.members
+        if self.status.warnings and self.status.state is not State.LEFT:
+            yield from self.status.warnings
+            yield f"To add an option, run fed join --resume {site.name} with it."
         yield from gaps.stale_ledger(site)
         yield from gaps.shared_budget(site) if site.status.state is not State.LEFT else ()
         if hides_labels(site.settings) and site.status.state is not State.LEFT:

@@ -87,6 +87,7 @@ SAFEGUARDS = (
     Safeguard("redaction", "0.7.0", ("redact", "redact_tuning", "training"), lambda site: site.redacts),
     # Any export of conversations may have notes the next time that it is read.
     Safeguard("internal notes", "0.6.0", ("answers", "tidies"), lambda site: site.spec.descriptor.generates_text),
+    Safeguard("layout of a message log", "0.7.0", ("layout",), lambda site: site.layout),
     # Version 0.5.0 checks neither folds nor numeric columns.
     Safeguard("small cells", "0.6.0", ("min_class_rows", "min_rows_per_term"), has_small_cells),
     Safeguard("small cells in persons", "0.7.0", ("answers", "training"), counts_persons),

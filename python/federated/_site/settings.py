@@ -111,6 +111,9 @@ class Settings(Baseline):
     adjust: bool | None = option("--adjust")
     # Sites that joined before version 0.6.0 go on reading their conversations and folders as they did.
     tidies: bool = False
+    # How a message log was read at the last consent, so that no later row regroups the others. None until a new site
+    # has agreed. Sites that joined before version 0.7.0 have an empty one, and go on grouping by the names of columns.
+    layout: Mapping[str, str] | None = field(default_factory=dict)
     # None if the site has not chosen. The workload can turn redaction or masking on too.
     redact: bool | None = option("--redact")
     redact_tuning: bool = option("--redact-tuning", True)

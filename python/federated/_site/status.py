@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from enum import Enum
 from typing import Any
@@ -39,6 +40,8 @@ class Status:
     # Why the last reading gave a member no examples, or else their number.
     skipped: str | None = None
     examples: int | None = None
+    # The warnings of the last reading of conversations.
+    warnings: Sequence[str] | None = None
 
 
 def read_status(folder: Folder) -> Status:

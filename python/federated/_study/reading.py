@@ -79,14 +79,14 @@ def read_images(path: Path, answers: Mapping[str, str]) -> Sheet:
 
 def with_whole_conversations(sheet: Sheet, group: str | None) -> Sheet:
     """Return a sheet with one row for each conversation, so that no split runs through one."""
-    from ..recipes.chat.formats import conversations, has_row_for_each_message
-    from ..recipes.chat.helpdesk import with_roles
+    from ..recipes.chat.formats import conversations
 
     if isinstance(sheet, FileSheet):
         return sheet
     person = group_column(sheet, group)
-    found, left_out = conversations(view := replace(sheet, found={}, notes=[]), person, tidies=True)
-    if has_row_for_each_message(with_roles(view, True)):
+    view = replace(sheet, found={}, notes=[], layout={}, refusals={})
+    found, left_out = conversations(view, person, tidies=True)
+    if "role" in view.layout:
         say(*view.notes)
         answers = {key: text for key, text in sheet.answers.items() if key == "strip"}
         kept = [person] if person else []
@@ -98,6 +98,7 @@ def with_whole_conversations(sheet: Sheet, group: str | None) -> Sheet:
         sheet = Sheet(
             ["messages", *kept], rows, answers, rejected=[(Row(line, {}), why) for line, why in left_out.items()]
         )
+    sheet.refusals = view.refusals
     for line, row in sheet.rows:
         row[IDENTITY] = json.dumps(found.get(line), default=str)
     return sheet

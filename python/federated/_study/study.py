@@ -61,6 +61,8 @@ class Study:
         say(f"  {name}: {counts_text(reading.examples)}", *(f"    {one}" for one in notes if one.startswith(WARNING)))
 
     def add_test(self, sheets: Sequence[Sheet]) -> None:
+        # The sites' rows have confirmed the answers, which these few rows need not match.
+        self.recipe._layout = {}
         try:
             parts = [self.read(sheet, f"test {number}").examples for number, sheet in enumerate(sheets)]
         except FederatedError as error:

@@ -86,6 +86,8 @@ class Recipe(ABC):
     _is_multi_label = False
     # Whether conversations are stripped, sorted and cut. Sites that joined before version 0.6.0 turn this off.
     _tidies = True
+    # The layout of a message log that a site has stored. With None, it is inferred from the file.
+    _layout: Mapping[str, str] | None = None
     # A site's system message.
     _system: str | None = None
     # A site's choices for redaction, and the strings that its models had begun to memorise.

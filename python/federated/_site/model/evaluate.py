@@ -42,7 +42,7 @@ def held_out_report(model: Path, settings: Settings) -> dict[str, Any]:
     try:
         predictor = load(model)
         predictor._recipe.split_salt, predictor._recipe._small_cells = settings.split_salt, (0, 0)
-        predictor._recipe._tidies = settings.tidies
+        predictor._recipe._tidies, predictor._recipe._layout = settings.tidies, settings.layout
         _, examples = dataset.load(predictor._recipe, Path(settings.file), settings.answers)
     except (FederatedError, OSError) as error:
         return {"error": str(error), "data": data}

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
+from dataclasses import replace
 from typing import Any
 
 from ..._data import Sheet
@@ -53,7 +54,7 @@ def author_names(sheet: Sheet, talks: Iterable[list[Message]], tidies: bool) -> 
         name for name in sheet.columns if name not in texts and (name == role or is_author_field(name, bool(role)))
     ]
     columns += [sheet.answered("author")] if chosen else []
-    views = with_roles(sheet, tidies).rows if role else sheet.rows
+    views = with_roles(replace(sheet, answers={**sheet.answers, "role": role}), tidies).rows if role else sheet.rows
     found: dict[str, set[str]] = {}
 
     def add(values: Mapping[str, Any], fields: Iterable[str]) -> None:

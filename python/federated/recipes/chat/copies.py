@@ -11,9 +11,9 @@ from ..._data import Sheet
 from ..._data.file_sheet import FileSheet
 from ..._data.sheet import FILTER
 from ..._data.text_files import CONTENT
-from .formats import THREADS
 from .messages import Message, is_empty, learned, text_of
 from .phrases import WORD
+from .thread_ids import THREADS
 
 SYSTEM_ROLES = ("system", "developer")
 

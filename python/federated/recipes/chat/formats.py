@@ -2,21 +2,24 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 from statistics import fmean
 from typing import Any
 
-from ..._data import Row, Sheet
+from ..._data import Question, Row, Sheet
 from ..._data.dates import first_part
 from ..._data.lists import parsed
 from ..._data.sheet import ONLY_NOTES, plain_name
 from .cleaning import Cleaner, is_blank
+from .grouping import Grouping
 from .helpdesk import ROLE_FLAGS, ask_for_roles, bad_answers, is_note, with_roles
+from .layout import NONE, Layout, helpdesk_role_column, prose_column, with_layout
 from .messages import (
     CONTENT_FIELDS,
     ROLE_FIELDS,
     ROLES,
+    WEIGHT_FIELDS,
     Message,
     content_of,
     has_messages,
@@ -27,7 +30,8 @@ from .messages import (
     text_of,
     weight_of,
 )
-from .order import POSITIONS, TIMES, by_time, in_order, is_position, sort_key
+from .notes import NoteFinder
+from .order import POSITIONS, TIMES, by_time, in_order, is_position, order_column, sort_key
 
 # From a row's cells to its messages.
 Reader = Callable[[dict[str, Any]], list[Any]]
@@ -40,39 +44,61 @@ CUSTOMER_TEXTS = [f"{who} {what}" for who in ("customer", "user") for what in ("
 AGENT_TEXTS = [f"{who} {what}" for who in ("agent", "support") for what in ("answer", "response", "reply", "message")]
 # These may also hold who spoke, instead of what was said.
 SPEAKERS = ("customer", "user", "human", "assistant", "agent", "bot")
-THREADS = ("conversation", "dialogue", "dialog", "chat", "thread", "ticket", "session", "conv", "case")
 MEDIA = ("image", "audio", "video")
+TEXTS = (*CONTENT_FIELDS, "plain body", "html body", "comment")
+# These fields of a message divide the answers without marking notes.
+MESSAGE_FIELDS = {*ROLE_FIELDS, *CONTENT_FIELDS, *WEIGHT_FIELDS, "tool_calls", "function_call", "tools"}
+MESSAGE_FIELDS |= {"reasoning", "reasoning_content", "thinking"}
 
 
 class Talk(list[Any]):
-    """Holds the messages to learn, and those that version 0.5.0 read, by which its sites split their rows."""
+    """Holds the messages to learn, and those by which a site splits its rows, so that no correction moves a row.
 
-    def __init__(self, messages: Sequence[Any], uncorrected: Sequence[Any]) -> None:
+    Sites of version 0.5.0 split by the `uncorrected` messages. Later ones split by `split_key`, which keeps the notes
+    that version 0.6.0 did not find.
+    """
+
+    def __init__(self, messages: Sequence[Any], uncorrected: Sequence[Any], split_key: Sequence[Any] = ()) -> None:
         super().__init__(messages)
-        self.uncorrected = list(uncorrected)
+        self.uncorrected, self.split_key = list(uncorrected), list(split_key or messages)
 
 
 def conversations(
-    sheet: Sheet, person: str | None = None, is_private: bool = False, tidies: bool = False
+    sheet: Sheet,
+    person: str | None = None,
+    is_private: bool = False,
+    tidies: bool = False,
+    stored: Mapping[str, str] | None = None,
 ) -> tuple[dict[int, Talk], dict[int, str]]:
     """Return each conversation by its first line, and the reasons for those that cannot be read.
 
     Under differential privacy, a conversation must not depend on the rows of another conversation or `person`.
+    `stored` is the layout of a site that has joined.
     """
-    sheet = with_roles(sheet, tidies)
+    sheet, layout = with_layout(sheet, stored if tidies else stored or {}, is_private)
+    sheet = with_speakers(sheet, tidies, layout.is_open and tidies)
     cleaner = Cleaner(sheet, tidies)
     if has_row_for_each_message(sheet):
-        found, left_out = threads(sheet, person, cleaner)
+        found, left_out = threads(sheet, layout, person, cleaner)
         if is_private and person is None and not sheet.found.get("conversation"):
             raise sheet.which_column("conversation", "the conversation IDs, which the privacy guarantee needs")
     else:
-        found, left_out = whole_rows(sheet, cleaner)
+        found, left_out = whole_rows(sheet, layout, cleaner)
     sheet.notes += cleaner.notes()
     left_out |= {line: ONLY_NOTES for line in cleaner.noted & found.keys() if not learned(found[line])}
     return {line: talk for line, talk in found.items() if line not in left_out}, left_out
 
 
-def whole_rows(sheet: Sheet, cleaner: Cleaner) -> tuple[dict[int, Talk], dict[int, str]]:
+def with_speakers(sheet: Sheet, tidies: bool, may_infer: bool) -> Sheet:
+    """Return a view with the usual roles, also if a column of an unknown name has a helpdesk's words for them."""
+    view = with_roles(sheet, tidies)
+    lacks_roles = may_infer and "role" not in sheet.answers and not has_whole_rows(view) and not role_column(view)
+    if lacks_roles and (column := helpdesk_role_column(view)):
+        return with_roles(replace(sheet, answers={**sheet.answers, "role": column}), tidies)
+    return view
+
+
+def whole_rows(sheet: Sheet, layout: Layout, cleaner: Cleaner) -> tuple[dict[int, Talk], dict[int, str]]:
     """Read one conversation or document from each row."""
     read = reader(sheet)
     talks = {line: read(row) for line, row in sheet.rows}
@@ -80,20 +106,38 @@ def whole_rows(sheet: Sheet, cleaner: Cleaner) -> tuple[dict[int, Talk], dict[in
     is_bad = (lambda _: False) if are_documents else bad_answers(sheet)
     # A private document is no note. A site of version 0.5.0 may read the messages of tickets as documents, though.
     has_notes = role_column(with_roles(sheet, True)) if are_documents else "completion" in sheet.found
-    found, left_out = {}, {}
+    found, left_out, ordered, views, known = {}, {}, {}, {}, {}
     for line, row in sheet.rows:
         messages = talks[line]
         attached = [kind for kind in MEDIA if row.get(kind) or row.get(f"{kind}s")]
         if kind := next((kind for kind in attached if f"<{kind}>" in str(messages)), None):
             left_out[line] = f"it refers to an attached {kind}, but only text is supported"
             continue
+        found[line] = Talk(messages, messages)
         if all(isinstance(part, dict) for part in messages):
             messages = in_order(messages) if cleaner.tidies else messages
+            ordered[line] = unlearned(messages) if is_bad(row) else messages
             is_internal = bool(has_notes) and is_note(sheet, row)
-            are_notes = [(is_internal and part["role"] != "user") or is_note(sheet, part) for part in messages]
-            messages = cleaner.clean(line, unlearned(messages) if is_bad(row) else messages, are_notes)
-        found[line] = Talk(messages, talks[line])
+            known[line] = [(is_internal and part["role"] != "user") or is_note(sheet, part) for part in messages]
+            views[line] = [{**row, **part} if has_notes and part["role"] != "user" else part for part in messages]
+    fields = dict.fromkeys(name for messages in ordered.values() for part in messages for name in part)
+    unused = [name for name in fields if str(name).lower() not in MESSAGE_FIELDS]
+    finder = NoteFinder(sheet, layout, list(views.values()), list(known.values()), unused)
+    for line, messages in ordered.items():
+        kept, key = cleaned(cleaner, line, messages, *finder.classify(views[line], known[line]))
+        found[line] = Talk(kept, talks[line], key)
+    sheet.notes += finder.report()
     return found, left_out
+
+
+def cleaned(
+    cleaner: Cleaner, line: int, messages: list[Message], are_notes: list[bool], were_notes: list[bool]
+) -> tuple[list[Message], list[Message]]:
+    """Return the messages to learn, and those of the split's key, whose cleaning is not counted."""
+    kept = cleaner.clean(line, messages, are_notes)
+    if are_notes == were_notes:
+        return kept, kept
+    return kept, Cleaner(cleaner.sheet, cleaner.tidies).clean(line, messages, were_notes)
 
 
 def reader(sheet: Sheet) -> Reader:
@@ -244,11 +288,16 @@ def tool_list(listed: Any) -> list[Any]:
     ]
 
 
+def has_whole_rows(sheet: Sheet) -> bool:
+    """Return whether an answer or a column shows that each row has a whole conversation."""
+    if {"messages", "prompt", "completion"} & sheet.answers.keys():
+        return True
+    return bool(sheet.named("completion", ("completion", *ANSWERS[:5])) or message_columns(sheet))
+
+
 def has_row_for_each_message(sheet: Sheet) -> bool:
-    if "role" in sheet.answers or {"messages", "prompt", "completion"} & sheet.answers.keys():
+    if "role" in sheet.answers or has_whole_rows(sheet):
         return "role" in sheet.answers
-    if sheet.named("completion", ("completion", *ANSWERS[:5])) or message_columns(sheet):
-        return False
     column = role_column(sheet)
     if column is None and "text" not in sheet.answers and sheet.named("role", ("role", "speaker")):
         # Speakers with names of their own. Their messages are no documents.
@@ -266,41 +315,93 @@ def role_column(sheet: Sheet) -> str | None:
     return None
 
 
-def threads(sheet: Sheet, person: str | None, cleaner: Cleaner) -> tuple[dict[int, Talk], dict[int, str]]:
+def threads(
+    sheet: Sheet, layout: Layout, person: str | None, cleaner: Cleaner
+) -> tuple[dict[int, Talk], dict[int, str]]:
     """Read conversations from a row for each message."""
-    inferred = None if "role" in sheet.answers else role_column(sheet)
-    role = sheet.found["role"] = inferred or sheet.need("role", "the speakers", *ROLE_FIELDS)
-    text = sheet.need("text", "the messages", *CONTENT_FIELDS, "plain body", "html body", "comment")
-    ask_for_roles(sheet, role)
+    role, text = speakers_and_texts(sheet, layout)
     weight = optional(sheet, "weight", fits=lambda cell: weight_of({"weight": cell}) is not None)
-    position = optional(sheet, "order", *POSITIONS, *TIMES * cleaner.tidies, fits=is_position)
     is_bad = bad_answers(sheet)
-    first = first_part(sheet, [position]) if position else "day"
-    rejected = {row.line for row, _ in sheet.rejected}
-    found, left_out = {}, {}
-    for rows in grouped(sheet, role, person):
-        lines = [line for line, _ in rows if line not in rejected]
-        if len(lines) < len(rows):
-            left_out.update(dict.fromkeys(lines[:1], "another row of its conversation cannot be read"))
-            continue
-        if unknown := [
-            row[position] for _, row in rows if not (is_empty(row.get(position)) or is_position(row[position]))
-        ]:
-            left_out[lines[0]] = f'{position} is "{text_of(unknown[0]):.40}", which is neither a number nor a timestamp'
-            continue
-        rows = by_time(rows, [sort_key(row.get(position), first) for _, row in rows], cleaner.tidies)
+    groups, left_out = ordered_groups(sheet, layout, person, cleaner.tidies)
+    unused = [name for name in sheet.columns if name not in ("role", "content", person, *sheet.found.values())]
+    views = [
+        [{**row, "role": role_of(row.get(role)), "content": row.get(text)} for _, row in rows]
+        for rows in groups.values()
+    ]
+    known = [[is_note(sheet, {**row, "role": row.get(role)}) for _, row in rows] for rows in groups.values()]
+    finder, found = NoteFinder(sheet, layout, views, known, unused), {}
+    for (line, rows), view, own in zip(groups.items(), views, known, strict=True):
         cells = [{"role": row.get(role), "content": row.get(text), "weight": row.get(weight)} for _, row in rows]
         messages = spoken(cells, "")
-        are_notes = [is_note(sheet, {**row, "role": row.get(role)}) for _, row in rows]
-        kept = cleaner.clean(lines[0], rated(messages, [is_bad(row) for _, row in rows]), are_notes)
-        # Helpdesks record assignments and closings as an agent's empty messages.
-        kept = [part for part in kept if not (cleaner.tidies and part["role"] == "assistant" and is_blank(part))]
-        found[lines[0]] = Talk(joined(kept), joined(messages))
+        forms = cleaned(cleaner, line, rated(messages, [is_bad(row) for _, row in rows]), *finder.classify(view, own))
+        kept, key = (joined(without_events(form) if cleaner.tidies else form) for form in forms)
+        found[line] = Talk(kept, joined(messages), key)
     backwards = sum([one["role"] for one in talk[:1] + talk[-1:]] == ["assistant", "user"] for talk in found.values())
-    if not position and 2 * backwards > len(found):
+    if not sheet.found.get("order") and 2 * backwards > len(found):
         sheet.warn("most conversations begin with an answer. If the newest come first, add --answer order=COLUMN.")
     sheet.notes.append(f"Each row is one message. The {len(sheet.rows):,} rows form {len(found):,} conversations.")
+    sheet.notes += finder.report()
     return found, left_out
+
+
+def speakers_and_texts(sheet: Sheet, layout: Layout) -> tuple[str, str]:
+    inferred = None if "role" in sheet.answers else role_column(sheet)
+    role = sheet.found["role"] = inferred or sheet.need("role", "the speakers", *ROLE_FIELDS)
+    text = sheet.find("text", *TEXTS) or (prose_column(sheet, role) if layout.is_open else None)
+    if text is None:
+        raise sheet.which_column("text", "the messages")
+    sheet.found["text"] = text
+    sheet.layout.update(role=role, text=text)
+    ask_for_roles(sheet, role)
+    return role, text
+
+
+def ordered_groups(
+    sheet: Sheet, layout: Layout, person: str | None, tidies: bool
+) -> tuple[dict[int, list[Row]], dict[int, str]]:
+    """Return each conversation's rows in order by its first line, and the reasons for those that cannot be read."""
+    position = None
+    if "order" in sheet.answers or "order" not in layout.stored:
+        position = optional(sheet, "order", *POSITIONS, *(TIMES if tidies else ()), fits=is_position)
+    grouping = Grouping(sheet, layout, person)
+    if "order" not in sheet.found and layout.may_regroup:
+        position = order_column(sheet, list(grouping.conversations(lambda _: None)))
+        sheet.found.update({"order": position} if position else {})
+    sheet.layout["order"] = position or NONE
+    first = date_order(sheet, position)
+
+    def time_of(row: Row) -> float | None:
+        return sort_key(row.values.get(position), first) if position else None
+
+    rejected = {row.line for row, _ in sheet.rejected}
+    groups, left_out = {}, {}
+    for rows in grouping.conversations(time_of):
+        lines = [line for line, _ in rows if line not in rejected]
+        cells = [row.get(position) for _, row in rows] if position else []
+        if len(lines) < len(rows):
+            left_out.update(dict.fromkeys(lines[:1], "another row of its conversation cannot be read"))
+        elif unknown := [cell for cell in cells if not (is_empty(cell) or is_position(cell))]:
+            left_out[lines[0]] = f'{position} is "{text_of(unknown[0]):.40}", which is neither a number nor a timestamp'
+        else:
+            groups[lines[0]] = by_time(rows, [time_of(row) for row in rows], tidies)
+    return groups, left_out
+
+
+def date_order(sheet: Sheet, position: str | None) -> str:
+    """Return whether dates begin with the day or the month. Only a column with the name of a time stops a site."""
+    try:
+        return first_part(sheet, [position]) if position else "day"
+    except Question as question:
+        if plain_name(str(position)) in (*POSITIONS, *TIMES):
+            raise
+        problem = f'the dates in "{position}" are read with the day first.'
+        sheet.doubt(question, f"{problem} Add --answer date-order=day or date-order=month.")
+        return "day"
+
+
+def without_events(messages: list[Message]) -> list[Message]:
+    """Helpdesks record assignments and closings as an agent's empty messages."""
+    return [part for part in messages if not (part["role"] == "assistant" and is_blank(part))]
 
 
 def rated(messages: list[Message], are_bad: Sequence[bool | None]) -> list[Message]:
@@ -308,38 +409,6 @@ def rated(messages: list[Message], are_bad: Sequence[bool | None]) -> list[Messa
     pairs = list(zip(messages, are_bad, strict=True))
     of_ticket = any(is_bad for part, is_bad in pairs if part["role"] != "assistant")
     return [unlearned([part])[0] if (of_ticket if is_bad is None else is_bad) else part for part, is_bad in pairs]
-
-
-def grouped(sheet: Sheet, role: str, person: str | None) -> Iterator[list[Row]]:
-    """The rows of each conversation, including those that the reader has rejected."""
-    rows = sorted([*sheet.rows, *(row for row, _ in sheet.rejected)], key=lambda row: row.line)
-    names = [*(f"{name}{end}" for name in THREADS for end in (" id", "id", "")), "id"]
-    repeating = [name for name in sheet.columns if len({text_of(row.get(name)) for _, row in rows}) < len(rows)]
-    candidates = sheet if "conversation" in sheet.answers else replace(sheet, columns=repeating)
-    column = candidates.find("conversation", *names)
-    if column is None:
-        sheet.notes.append(
-            "No conversation ID column was found, so each question that follows an answer starts a new conversation."
-            " To specify the column, add --answer conversation=COLUMN."
-        )
-    people: dict[str, list[Row]] = {}
-    for row in rows:
-        people.setdefault(text_of(row.values.get(person)) if person else "", []).append(row)
-    return (part for own in people.values() for part in split_conversations(own, column, role))
-
-
-def split_conversations(rows: list[Row], column: str | None, role: str) -> Iterator[list[Row]]:
-    groups: dict[Any, list[Row]] = {}
-    key: Any = None
-    for row in rows:
-        if column is not None and not is_empty(row.values.get(column)):
-            # An empty cell continues the conversation above it, as merged cells do.
-            key = text_of(row.values[column])
-        elif column is None and role_of(row.values.get(role)) in ("user", "system"):
-            is_answered = key in groups and role_of(groups[key][-1].values.get(role)) == "assistant"
-            key = row.line if is_answered else key
-        groups.setdefault(key, []).append(row)
-    return iter(groups.values())
 
 
 def joined(messages: Sequence[Message]) -> list[Message]:

@@ -10,6 +10,7 @@ from typing import Any
 from ..._data import Question, Row, Sheet
 from ..._data.lists import parsed
 from ..._data.sheet import FILTER, MAP, plain_name
+from ..._text import shell_words
 from .messages import ROLE_FIELDS, ROLES, is_empty, role_of, text_of
 
 YES, NO = {"true", "t", "yes", "y", "1", "wahr", "ja"}, {"false", "f", "no", "n", "0", "falsch", "nein"}
@@ -106,17 +107,14 @@ def ask_for_roles(sheet: Sheet, column: str) -> None:
         question = Question(f"{MAP}{column}:{speaker}", text, ["user", "assistant", "note"])
         if not roles >= {"user", "assistant"}:
             raise question
-        sheet.doubt(
-            question, f'the role "{speaker:.40}" is unknown. Add --map "{column}:{speaker:.40}=assistant" or =user.'
-        )
+        option = shell_words("--map", f"{column}:{speaker:.40}=assistant")
+        sheet.doubt(question, f'the role "{speaker:.40}" is unknown. Add {option} or =user.')
 
 
 def is_note(sheet: Sheet, values: Mapping[str, Any]) -> bool:
-    """Return whether a row or a message is internal. The answer "internal" names another column, or is "none"."""
-    if (chosen := sheet.answers.get("internal")) is not None:
-        sheet.found["internal"] = "" if chosen == "none" else sheet.answered("internal")
-    for field, cell in values.items() if chosen != "none" else ():
-        marks = NOTE_MARKS.get(field_name(field), YES | NOTES if field == sheet.found.get("internal") else ())
+    """Return whether a field with a known name marks a row or a message as internal."""
+    for field, cell in values.items() if sheet.answers.get("internal") != "none" else ():
+        marks = NOTE_MARKS.get(field_name(field))
         if marks and plain_name(text_of(cell).removesuffix(".0")) in marks:
             sheet.found[f"{FILTER}{field}"] = field
             return True
@@ -176,7 +174,8 @@ def scale_of(sheet: Sheet, column: str, is_vague: bool) -> set[str] | None:
             # Version 0.5.0 did not ask about a row for each message, and its sites must resume.
             if "role" not in sheet.found:
                 raise question
-            sheet.doubt(question, f'if 0 in "{column}" marks a bad answer, add --answer label={column}.')
+            option = shell_words("--answer", f"label={column}")
+            sheet.doubt(question, f'if 0 in "{column}" marks a bad answer, add {option}.')
         return None
     if given and (values & (own := set(map(rating_of, given.split(",")))) or good is None):
         good = own

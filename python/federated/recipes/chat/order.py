@@ -2,16 +2,16 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Sequence
 from contextlib import suppress
 from datetime import datetime
 from typing import Any
 
+from ..._data import Row, Sheet
 from ..._data.dates import seconds_of
 from ..._data.sheet import plain_name, text_of_cell
-from .messages import (
-    Message,
-)
+from .messages import Message, role_of
 
 POSITIONS = (
     "turn",
@@ -36,6 +36,8 @@ TIMES = (
     "date time",
     "datetime",
 )
+# Seconds or milliseconds since 1970, in this century.
+EPOCH = re.compile(r"1\d{9}(\d{3}|\.\d+)?")
 
 
 def in_order(messages: list[Message]) -> list[Message]:
@@ -47,6 +49,40 @@ def in_order(messages: list[Message]) -> list[Message]:
             ordered = iter(by_time(spoken_parts, keys, True))
             return [part if part["role"] == "system" else next(ordered) for part in messages]
     return messages
+
+
+def order_column(sheet: Sheet, groups: Sequence[list[Row]]) -> str | None:
+    """Return an unused column of times or turn numbers that corrects the order of the file, whatever its name."""
+    groups = [rows for rows in groups if len(rows) > 1]
+
+    def questions_first(ordered: Sequence[list[Row]]) -> int:
+        return sum(role_of(rows[0].values.get(sheet.found["role"])) == "user" for rows in ordered)
+
+    scores = {}
+    for column in (name for name in sheet.columns if name not in sheet.found.values()):
+        cells = [[text_of_cell(row.get(column)) for _, row in rows] for rows in groups]
+        has_times = all(is_timestamp(cell) or EPOCH.fullmatch(cell) for own in cells for cell in own)
+        if has_times or all(map(are_turn_numbers, cells)):
+            keys = [[sort_key(cell, "day") for cell in own] for own in cells]
+            ordered = [by_time(rows, own, True) for rows, own in zip(groups, keys, strict=True)]
+            # The time of a message agrees with the file more often than the time of its last change.
+            agreeing = sum(new in (old, old[::-1]) for old, new in zip(groups, ordered, strict=True))
+            if any(len({*own}) > 1 for own in keys):
+                scores[column] = questions_first(ordered), agreeing, ordered == groups
+    best = max(scores, key=scores.__getitem__, default=None)
+    return best if best and scores[best][0] >= questions_first(groups) and not scores[best][2] else None
+
+
+def are_turn_numbers(cells: Sequence[str]) -> bool:
+    return any({*cells} == {str(first + turn) for turn in range(len(cells))} for first in (0, 1))
+
+
+def is_timestamp(text: str) -> bool:
+    """Return whether a text is a date, with or without a time. A plain number is not."""
+    with suppress(ValueError):
+        float(text)
+        return False
+    return is_position(text)
 
 
 def by_time(items: list[Any], keys: Sequence[float | None], reverses_ties: bool) -> list[Any]:

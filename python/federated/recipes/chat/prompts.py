@@ -8,8 +8,16 @@ from typing import Any, NamedTuple
 from ..._data import Row, Sheet
 from ..._data.questions import TITLES, question_column
 from ..._data.sheet import plain_name
-from .formats import ANSWERS, QUESTIONS, SPEAKERS, conversations, has_row_for_each_message, message_columns, role_column
-from .helpdesk import with_roles
+from .formats import (
+    ANSWERS,
+    QUESTIONS,
+    SPEAKERS,
+    conversations,
+    has_row_for_each_message,
+    message_columns,
+    role_column,
+    with_speakers,
+)
 from .messages import Message, is_empty, text_of
 
 # This column stands in where a file has no expected answers.
@@ -42,8 +50,8 @@ def prompts_of(sheet: Sheet, tidies: bool) -> tuple[dict[int, Prompt], dict[int,
     """Return the prompts by line, and the reason for each line that has none."""
     view = replace(sheet, answers={**sheet.answers, "label": "none"})
     has_lists = "messages" in sheet.answers or (not sheet.answers.keys() & set(TITLES) and message_columns(sheet))
-    roles = with_roles(view, tidies)
-    has_threads = has_row_for_each_message(roles) and ("role" in sheet.answers or role_column(roles))
+    roles = with_speakers(view, tidies, tidies)
+    has_threads = has_row_for_each_message(roles) and ("role" in roles.answers or role_column(roles))
     if not has_lists and not has_threads:
         view = as_pairs(replace(view, answers={"internal": "none", **view.answers}))
     talks, reasons = conversations(view, tidies=tidies)

@@ -177,8 +177,13 @@ class Chat(Recipe):
             return self._document_examples(sheet)
         # Without a salt, this is a site of version 0.3.0 or a program of the user's own.
         tidies = self._tidies and self.is_built_in and self.split_salt is not None
+        if self.is_built_in:
+            # A sheet is read again for a session with privacy, and a column that seems taken would be passed over.
+            sheet.found.clear()
         person = self.group_column(sheet) if self.protects_persons else None
-        read, left_out = conversations(sheet, person, bool(self.privacy), tidies)
+        read, left_out = conversations(sheet, person, bool(self.privacy), tidies, self._layout)
+        if tidies and self._layout is None:
+            sheet.refuse_unused_answers(sheet.refusals)
         self.encoded.clear()
         found, keys, remarks = {}, {}, Counter[str]()
         for line, talk in read.items():
@@ -188,7 +193,7 @@ class Chat(Recipe):
                 left_out[line] = str(reason)
                 continue
             remarks.update(changes)
-            key = list(talk) if tidies else talk.uncorrected
+            key = talk.split_key if tidies else talk.uncorrected
             keys[line] = (GREETING in changes and without_greeting(key)) or key
         # Neither masking nor a correction moves a conversation to the other side of the split.
         examples, line_of = self.hold_out(sheet, keys, left_out), {id(keys[line]): line for line in found}

@@ -1,0 +1,73 @@
+"""Applies the layout that a site stored when it joined, and finds a message log's speakers and texts by their values.
+
+A layout has the keys and values of the answers that would give the same reading. The user's answers override it.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping
+from dataclasses import dataclass, replace
+
+from ..._data import Question, Sheet
+from ..._data.sheet import plain_name
+from ..._text import shell_words
+from .helpdesk import HELPDESK_ROLES
+from .messages import ROLES, role_of, text_of
+from .order import is_position
+
+COLUMN_KEYS = ("role", "text", "order", "conversation", "reply-to", "message-id")
+NONE = "none"
+SAMPLE_ROWS = 1000
+PROSE = re.compile(r"[.?!](\s|<|$)|[\u3002\uff1f\uff01\u061f]|(\s+\S+){3}")
+
+
+@dataclass(frozen=True)
+class Layout:
+    stored: Mapping[str, str]
+    # False once a site has joined. The values of later rows then cause warnings, but never stop it or regroup its rows.
+    is_open: bool
+    is_private: bool
+
+    @property
+    def may_regroup(self) -> bool:
+        """Under differential privacy, no conversation may depend on the values of the others."""
+        return self.is_open and not self.is_private
+
+
+def with_layout(sheet: Sheet, stored: Mapping[str, str] | None, is_private: bool) -> tuple[Sheet, Layout]:
+    """Return a view that has the stored columns as answers. The layout of a file with other columns is open again."""
+    columns = {key: name for key, name in (stored or {}).items() if key in COLUMN_KEYS and name != NONE}
+    has_other_format = columns and sheet.answers.keys() & {"messages", "prompt", "completion"}
+    if stored is None or has_other_format or not all(map(sheet.matches, columns.values())):
+        return sheet, Layout({}, True, is_private)
+    return replace(sheet, answers={**columns, **sheet.answers}), Layout(stored, False, is_private)
+
+
+def doubt(sheet: Sheet, question: Question, problem: str) -> None:
+    """Ask a user who is present, and otherwise warn with the options for the question's first and last choice."""
+    yes, no = (shell_words("--answer", f"{question.key}={question.choices[end]}") for end in (0, -1))
+    sheet.doubt(question, f"{problem} If so, add {yes}. If not, add {no}.")
+
+
+def helpdesk_role_column(sheet: Sheet) -> str | None:
+    """Return a column of any name that has a helpdesk's words for both sides, such as incoming and outgoing."""
+    for column in sheet.columns:
+        words = (plain_name(text_of(row.get(column))[:100]) for _, row in sheet.rows[:SAMPLE_ROWS])
+        roles = [HELPDESK_ROLES.get(word) or role_of(word) for word in words]
+        if {"user", "assistant"} <= {*roles} and 2 * sum(role in ROLES for role in roles) > len(roles):
+            return column
+    return None
+
+
+def prose_column(sheet: Sheet, role: str) -> str | None:
+    """Return the only column with sentences that differ between customers and agents, which a subject does not."""
+    rows, found = [row for _, row in sheet.rows[:SAMPLE_ROWS]], []
+    for column in sheet.columns:
+        texts = [text_of(row.get(column))[:200] for row in rows]
+        asked = {text for text, row in zip(texts, rows, strict=True) if role_of(row.get(role)) == "user"}
+        answers = [text for text, row in zip(texts, rows, strict=True) if role_of(row.get(role)) == "assistant"]
+        is_prose = 2 * sum(bool(PROSE.search(text)) and not is_position(text) for text in texts) > len(texts)
+        if is_prose and 2 * sum(text in asked for text in answers) < len(answers):
+            found.append(column)
+    return found[0] if len(found) == 1 else None

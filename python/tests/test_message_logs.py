@@ -1,0 +1,280 @@
+"""Checks that a log with a row for each message is read by its values, whatever its columns are called."""
+
+import csv
+import io
+
+import pytest
+from hypothesis import Phase, given, settings
+from hypothesis import strategies as st
+
+from federated import FederatedError
+from federated._data import Question
+from federated._data.separated import separated
+from federated.recipes.chat.formats import ANSWERS, CONVERSATIONS, QUESTIONS, conversations
+
+WANTED = (*CONVERSATIONS, "text", "role", *QUESTIONS, *ANSWERS)
+TICKETS = range(24)
+
+
+def ticket(n):
+    """Return the speaker and text of each message. Tickets differ in length, and some end with the customer."""
+    messages = [("customer", f"Where is parcel {n}?")]
+    messages += [("note", f"Suspected fraud in {n}.")] if n % 3 == 0 else []
+    messages += [("agent", f"Parcel {n} has left.")]
+    messages += [("customer", f"When will {n} arrive?"), ("agent", f"Parcel {n} arrives today.")] if n % 2 else []
+    return messages + ([("customer", f"Thanks for {n}.")] if n % 4 == 0 else [])
+
+
+EXPECTED = sorted([text for who, text in ticket(n) if who != "note"] for n in TICKETS)
+# The ticket, turn, speaker and text of each message.
+MESSAGES = [(n, turn, *message) for n in TICKETS for turn, message in enumerate(ticket(n))]
+
+
+def time_of(n, turn):
+    return f"2025-03-13 {n // 3 + 8:02}:{10 * turn + n % 3:02}:00"
+
+
+def zendesk(n, turn, who, text):
+    role = "end-user" if who == "customer" else "agent"
+    return {"ticket_id": n, "role": role, "public": who != "note", "body": text, "created_at": time_of(n, turn)}
+
+
+def intercom(n, turn, who, text):
+    kinds = {
+        "author_type": "user" if who == "customer" else "admin",
+        "part_type": "note" if who == "note" else "comment",
+    }
+    return {"conversation_id": 9000 + n, **kinds, "body": text, "created_at": 1741850000 + 3600 * n + turn}
+
+
+def chatwoot(n, turn, who, text):
+    direction = "incoming" if who == "customer" else "outgoing"
+    return {
+        "conversation_id": f"C-{n}",
+        "message_type": direction,
+        "private": int(who == "note"),
+        "content": text,
+        "turn": turn,
+    }
+
+
+def tweets(n, turn, who, text):
+    ids = {"tweet_id": 10 * n + turn + 1, "in_response_to_tweet_id": 10 * n + turn if turn else ""}
+    return {**ids, "role": who, "text": text, "created_at": time_of(n, turn)}
+
+
+ORDERS = {
+    "by ticket": lambda n, turn, *_: (n, turn),
+    "by time": lambda n, turn, *_: time_of(n, turn),
+    "by turn": lambda n, turn, *_: (turn, n),
+    "newest first": lambda n, turn, *_: (-n, -turn),
+}
+HARMLESS = {
+    "agent": lambda n, turn, who: "" if who == "customer" else ("Ann Lee", "Bo", "Cy")[(n + turn) % 3],
+    "assignee": lambda n, turn, who: 700 + n % 6,
+    "channel": lambda n, turn, who: ("chat", "email")[n % 2],
+    "via": lambda n, turn, who: "email" if who == "agent" and n % 3 == 1 else "web",
+    "status": lambda n, turn, who: "pending" if who == "agent" and turn == 1 else "open",
+    "customer": lambda n, turn, who: f"K{n // 2}",
+    "subject": lambda n, turn, who: f"A question about my {('parcel', 'order')[n % 2]}",
+    "words": lambda n, turn, who: (7 * n + 11 * turn) % 29,
+    "day": lambda n, turn, who: f"2025-03-{n // 3 + 13}",
+    "row": lambda n, turn, who: 5000 + 10 * n + turn,
+}
+NAMES = [
+    "Vorgang",
+    "Numéro",
+    "Absender",
+    "Contenu",
+    "Erstellt am",
+    "tipo",
+    "件名",
+    "番号",
+    "Поле",
+    "fields.c_17",
+    "X",
+    "حقل",
+]
+
+
+def sheet_of(rows, answers=None):
+    text = io.StringIO()
+    csv.writer(text, lineterminator="\n").writerows([rows[0], *(row.values() for row in rows)])
+    return separated(text.getvalue(), WANTED, answers or {})
+
+
+def read(rows, answers=None, stored=None, **options):
+    sheet = sheet_of(rows, answers)
+    talks, _ = conversations(sheet, tidies=True, stored=stored, **options)
+    return sorted([part["content"] for part in talk] for talk in talks.values()), sheet
+
+
+def log(layout=zendesk, order="by ticket", drop=(), **renamed):
+    rows = [layout(*message) for message in sorted(MESSAGES, key=lambda message: ORDERS[order](*message))]
+    return [{renamed.get(name, name): cell for name, cell in row.items() if name not in drop} for row in rows]
+
+
+def marked(column, customer, reply, note):
+    values = {"customer": customer, "agent": reply, "note": note}
+    return [{**row, column: values[who]} for row, (_, _, who, _) in zip(log(drop=["public"]), MESSAGES, strict=True)]
+
+
+def keys(sheet):
+    return [question.key for question in sheet.doubts]
+
+
+@settings(max_examples=60, deadline=None, derandomize=True, database=None, phases=[Phase.generate])
+@given(
+    st.sampled_from([zendesk, intercom, chatwoot, tweets]),
+    st.sampled_from(list(ORDERS)),
+    st.lists(st.sampled_from(list(HARMLESS)), unique=True, max_size=4),
+    st.randoms(use_true_random=True),
+)
+def test_renamed_reordered_and_added_columns_give_the_same_conversations(layout, order, added, random):
+    messages = sorted(MESSAGES, key=lambda message: ORDERS[order](*message))
+    rows = [layout(*one) | {name: HARMLESS[name](*one[:3]) for name in added} for one in messages]
+    columns = random.sample(list(rows[0]), len(rows[0]))
+    names = {old: random.choice([old, new]) for old, new in zip(columns, random.sample(NAMES, 9), strict=False)}
+    rows = [{new: row[old] for old, new in names.items()} for row in rows]
+    found, sheet = read(rows)
+    # Under an unknown name, a flag may mean anything.
+    flags = [f"internal:{names[flag]}" for flag in ("public", "private") if names.get(flag, flag) != flag]
+    assert keys(sheet) == flags
+    answers = {question.key: question.choices[0] for question in sheet.doubts}
+    found, sheet = read(rows, answers) if answers else (found, sheet)
+    assert found == EXPECTED and not sheet.warnings
+    assert read(rows, answers, sheet.layout)[0] == EXPECTED
+
+
+@pytest.mark.parametrize(
+    "column",
+    [
+        ("IsPublished", "true", "true", "false"),
+        ("comments.public", "", "1", "0"),
+        ("Private comment", "no", "no", "yes"),
+        ("öffentlich", "x1", "x1", "Interne Notiz"),
+        ("element", "comments", "comments", "work_notes"),
+        ("Kind of event", "Incoming mail", "Outgoing mail", "InternalNote"),
+        ("Audience", "", "Public", "Internal"),
+    ],
+)
+@pytest.mark.parametrize("options", [{}, {"stored": {}}, {"stored": {}, "is_private": True}])
+def test_clear_notes_are_left_out_at_every_site(column, options):
+    found, sheet = read(marked(*column), **options)
+    assert found == EXPECTED and not sheet.warnings and f'"{column[0]}" marks as notes: 8' in str(sheet.notes)
+
+
+@pytest.mark.parametrize(
+    "column", [("Art", "Mail", "Mail", "Vermerk"), ("Role level", "", "", "Administrators"), ("f", "1", "1", "")]
+)
+def test_doubtful_notes_are_asked_about_and_settled_either_way(column):
+    rows = marked(*column)
+    learned, sheet = read(rows)
+    (question,), (warning,) = sheet.doubts, sheet.warnings
+    assert "Suspected fraud in 0" in question.text and "Parcel 0 has left" in question.text and "fraud" not in warning
+    assert all(f"{question.key}={choice}" in warning for choice in question.choices) and "fraud" in str(learned)
+    for answers in ({question.key: question.choices[0]}, {"internal": column[0]}, {question.key: "none"}):
+        found, sheet = read(rows, answers)
+        sheet.refuse_unused_answers()
+        assert found == (learned if "none" in answers.values() else EXPECTED) and not sheet.warnings
+
+
+@pytest.mark.parametrize(
+    "column", [("side", "external", "internal", "internal"), ("team", "", "Retail", "Private Banking")]
+)
+def test_agents_who_are_internal_write_no_notes(column):
+    found, sheet = read(marked(*column))
+    assert "fraud" in str(found) and "has left" in str(found) and not sheet.warnings
+
+
+@pytest.mark.parametrize(
+    ("answers", "reason"),
+    [
+        ({"internal:Art": "Notiz"}, "matches no row; the agents' messages have mail, vermerk"),
+        ({"internal:Art": "Mail"}, "would leave out the customers' messages"),
+        ({"internal:Typ": "Vermerk"}, "names no column"),
+    ],
+)
+def test_wrong_marks_are_refused(answers, reason):
+    with pytest.raises(FederatedError, match=reason):
+        read(marked("Art", "Mail", "Mail", "Vermerk"), answers)[1].refuse_unused_answers()
+
+
+def with_subjects(order):
+    return [{**row, "Betreff": f"About {chr(97 + row['Betreff'])}"} for row in log(order=order, ticket_id="Betreff")]
+
+
+def test_only_certain_mixing_stops_a_new_site():
+    with pytest.raises(Question) as asked:
+        read(with_subjects("by time"))
+    assert (asked.value.key, asked.value.choices) == ("conversation", ["Betreff", "none"])
+    assert read(with_subjects("by time"), {"conversation": "Betreff"})[0] == EXPECTED
+    assert not read(with_subjects("by time"), {"conversation": "none"})[1].doubts
+    assert keys(read(with_subjects("by ticket"))[1]) == ["conversation"]
+
+
+@pytest.mark.parametrize("name", sorted(HARMLESS.keys() - {"customer", "assignee"}))
+def test_other_columns_are_no_conversations(name):
+    rows = log(drop=["ticket_id"])
+    found, sheet = read([{**row, name: HARMLESS[name](*one[:3])} for row, one in zip(rows, MESSAGES, strict=True)])
+    assert found == read(rows)[0] and not sheet.doubts
+
+
+@pytest.mark.parametrize(
+    ("rows", "key"),
+    [
+        (log(order="by time", ticket_id="Case Number"), "conversation"),
+        (log(tweets, "by time"), "reply-to"),
+        (log(order="newest first", drop=["ticket_id"]), "newest-first"),
+    ],
+)
+def test_a_joined_site_is_warned_and_keeps_its_conversations(rows, key):
+    plain = {"conversation": "none", "reply-to": "none", "newest-first": "no"}
+    found, sheet = read(rows, stored={})
+    assert found == read(rows, plain)[0] != read(rows)[0] and keys(sheet) == [key]
+    assert read(rows, stored=sheet.layout)[0] == found
+    assert read(rows, {key: sheet.doubts[0].choices[0]}, {})[0] == read(rows)[0]
+
+
+def test_a_later_row_regroups_no_others():
+    rows = [{**row, "id": number} for number, row in enumerate(log(drop=["ticket_id"]))]
+    found, sheet = read(rows)
+    later, _ = read([*rows, rows[0], rows[2]], stored=sheet.layout)
+    assert later == sorted([*found, EXPECTED[0][:2]])
+
+
+def test_values_group_no_rows_under_privacy():
+    with pytest.raises(Question, match="privacy guarantee"):
+        read(log(ticket_id="Vorgang"), is_private=True)
+
+
+def linked(*messages):
+    """Return a thread for each ticket, from the speaker of each message and the position of the one that it answers."""
+    return [
+        {"id": f"m{n}.{at}", "re": "" if to is None else f"m{n}.{to}", "role": who, "text": f"{at}"}
+        for n in range(6)
+        for at, (who, to) in enumerate(messages)
+    ]
+
+
+@pytest.mark.parametrize(
+    ("messages", "expected"),
+    [
+        ([("user", None), ("agent", 0), ("user", 0), ("agent", 0)], {"0 1 2 3"}),
+        ([("user", None), ("agent", 0), ("agent", 0), ("user", 1), ("agent", 3)], {"0 1\n2 3 4"}),
+        ([("user", None), ("agent", 0), ("user", 1), ("user", 1), ("agent", 3), ("agent", 2)], {"0 1 2 5", "3 4"}),
+        ([("user", None), ("agent", 0), ("user", 3), ("agent", 2)], {"0 1", "2", "3"}),
+    ],
+)
+def test_branches_of_replies_stay_apart(messages, expected):
+    assert set(map(" ".join, read(linked(*messages))[0])) == expected
+
+
+@pytest.mark.parametrize("index", [False, True])
+@pytest.mark.parametrize("title", ["", "Exported by,Ann\n"])
+def test_a_data_row_is_never_the_header(title, index):
+    header = ["", "Nr", "role", "Kanal"][not index :]
+    rows = [[str(n), str(n // 2), ("user", "agent")[n % 2], "chat"][not index :] for n in range(20)]
+    sheet = separated(title * index + "\n".join(map(",".join, [header, *rows])), WANTED, {})
+    assert sheet.columns == ["Nr", "role", "Kanal"] and len(sheet.rows) == 20
+    assert not separated("\n".join(map(",".join, rows)), WANTED, {}).has_header
