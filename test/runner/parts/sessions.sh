@@ -34,8 +34,11 @@ demo_own_trainer() {
 	/usr/bin/python3 -B "$top/examples/digits/data.py" --islands 2 --out "$dir"
 	/usr/bin/python3 -B "$top/examples/lib/make_model.py" --net mlp "$dir/base.safetensors"
 	cd "$dir" || return
-	"$top/scripts/demo" --model base.safetensors --train "$train" --islands island-a,island-b --rounds 2 | tee "$dir/log"
+	"$top/scripts/demo" --model base.safetensors --train "$train" --islands island-a,island-b --rounds 2 \
+		--config publish=last --config '{"keep_versions": "all"}' | tee "$dir/log"
 	grep -q '^ *2 .* accuracy 0\.[1-9]' "$dir/log" || die "no metrics of the last model"
+	! "$top/scripts/demo" --config publish 2>"$dir/errors" || die "a setting without a value passes"
+	grep -q 'must be KEY=VALUE' "$dir/errors" || die "a setting without a value is not explained"
 	! "$top/scripts/demo" --model base.safetensors --train 'echo no data here >&2; exit 3' 2>"$dir/errors" || die "a broken trainer passes"
 	grep -q 'no data here' "$dir/errors" || die "what the trainer said is not shown"
 }
