@@ -83,6 +83,31 @@ SELECT test.box(test.run(format('[[{%1$s: %2$s}, {%1$s: %2$s}], [%3$s, %3$s]]', 
 FROM (VALUES ('accuracy', 0.90, 0.97, 72), ('accuracy', 0.92, 0.97, 72), ('accuracy', 0.97, 0.96, 72),
 			 ('accuracy', 0.1, 1, 14), ('loss', 7.087, 7.050, 500), ('loss', 7.087, 6.34, 500)) c (metric, before, after, n);
 
+-- Any score between 0 and 1 is a share, so two rows in 200 are noise
+SELECT test.box(test.run('[[{"hits": 0.01}, {"hits": 0.01}], [{"hits": 0.02}, {"hits": 0.02}]]', '{"best_metric": "hits"}'));
+-- Masked means cannot be reweighted. No Island's loss changes here, but the weights or the Islands do
+CREATE FUNCTION test.masked(session uuid) RETURNS uuid LANGUAGE sql AS $$
+	UPDATE federated.sessions SET config = config || '{"secagg_metrics": "masked"}' WHERE id = session;
+	UPDATE federated.updates SET metrics = '{}' FROM federated.rounds r WHERE r.id = round_id AND r.session_id = session;
+	-- One sample stands for an Island that dropped out.
+	DELETE FROM federated.updates u USING federated.rounds r
+	WHERE r.id = u.round_id AND r.session_id = session AND u.num_samples = 1;
+	SELECT session;
+$$;
+SELECT j ->> 'code', j #>> '{caveat,code}'
+FROM (VALUES ('[[{"loss": 9, "samples": 900}, 1], [9, 1]]'), ('[[{"loss": 1, "samples": 900}, 9], [1, 9]]'),
+			 ('[[{"loss": 1, "num_examples": 99}, {"loss": 9, "num_examples": 99}],
+				[{"loss": 1, "num_examples": 99}, {"samples": 1}]]'),
+			 -- With equal weights, a change counts.
+			 ('[[9, 9], [1, 1]]')) c (curve),
+	 test.masked(test.run(curve::jsonb)) s, jsonb_extract_path(test.doc(s), 'outcome', 'judgement') j;
+-- A version that a central test set has measured was evaluated, also in a stored judgement
+SELECT test.run('[[null, null], [null, null]]') AS s \gset
+SELECT result_version_id AS v, federated.store_judgements('infinity') FROM federated.sessions WHERE id = :'s' \gset
+SELECT federated.read_judgement(:v) ->> 'code';
+SELECT federated_set_held_out(:v, '{"accuracy": 0.9}') \gset
+SELECT federated.read_judgement(:v) ->> 'code';
+
 -- Noise of one parameter: dp_sigma / 3 times the largest update, and more in local mode or with further masked Islands
 SET client_min_messages = error;
 SELECT test.workload('noise', 0) AS w \gset

@@ -44,7 +44,8 @@ example_config() {
 # the protocol needs Islands at the end of a round anyway, since the noise of the honest ones among
 # them is all that counts.
 secure_config() {
-	local more='"secagg_range": 4, "secagg_sample_cap": 2000, "secagg_metric_bounds": {"evaluation": {"accuracy": 1, "loss": 10}}'
+	local bounds='{"evaluation": {"accuracy": 1, "loss": 10, "num_examples": 200}}'
+	local more='"secagg_range": 4, "secagg_sample_cap": 2000, "secagg_metric_bounds": '$bounds
 	if [ "$privacy" = yes ]; then more='"min_updates": '$((2 * $1 / 3 + 1)); fi
 	printf '{"secure_aggregation": true, "secagg_mode": "active", %s}' "$more"
 }

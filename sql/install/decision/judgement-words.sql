@@ -141,6 +141,8 @@ BEGIN
 	reason := CASE
 		WHEN code = 'worse_than_base' AND verdict ->> 'against' IS DISTINCT FROM 'base'
 			THEN format('it scored below version %s on the held-out rows', verdict -> 'base')
+		WHEN code = 'worse_than_base' AND verdict @> '{"unequal_weights": true}'
+			THEN 'its masked mean scored below the base''s, although the two weight the Islands differently'
 		WHEN code = 'worse_than_base' AND verdict ->> 'code' <> 'worse'
 			THEN 'any step back, however small, keeps the current version'
 		WHEN code = 'worse_than_current' THEN 'it scored below the version that was current'
@@ -167,6 +169,9 @@ BEGIN
 	RETURN QUERY
 	SELECT jsonb_build_object('code', c.code, 'warns', c.warns, 'text', c.text) FROM (VALUES
 		('noise_drowns_updates', verdict ->> 'code' <> 'better', noise IS NOT NULL, noise),
+		('unequal_weights', false, verdict @> '{"unequal_weights": true}',
+		 'The masked means weight the Islands differently before and after. A verdict needs the same Islands, and'
+		 ' num_examples both from the trainer and in secagg_metric_bounds.'),
 		('islands_missing', false, is_partial OR best @@ '$.absent > 0', CASE WHEN is_partial
 			THEN format('The comparison rests on only %s of %s Islands.', verdict -> 'evaluators',
 						verdict -> 'participants')
@@ -179,10 +184,6 @@ BEGIN
 		('majority_baseline', false, is_own AND figure ->> 'metric' = 'accuracy'
 			AND result.evaluation -> 'accuracy' <= result.evaluation -> 'majority_accuracy',
 		 'Accuracy says little here: always predicting each site''s most common class reaches it too.'),
-		('unequal_weights', false, verdict ->> 'against' = 'base' AND session.config ->> 'secagg_metrics' = 'masked'
-			AND NOT result.evaluation ? 'num_examples'
-			AND result.total_samples <> (federated.base_evaluation(session)).total_samples,
-		 'The masked metrics weight the Islands differently before and after. To avoid that, report num_examples.'),
 		('sites_differ', false, figure ->> 'metric' = 'auc'
 			AND best @@ '$.overall.metrics.auc.value - $.overall.metrics.auc_within_sites.value > 0.05',
 		 format('The pooled AUC partly measures how well the model tells sites apart. Within sites it is %s.',

@@ -10,13 +10,13 @@ COMMENT ON FUNCTION federated.fewest_examples() IS 'Return the fewest evaluated 
 
 -- Islands send means, so the variance is unknown. A share gets that of two independent proportions, which overstates
 -- it for the same rows. For any other metric, an example's change is taken to scatter by half the larger value.
-CREATE OR REPLACE FUNCTION federated.exceeds_noise(metric text, before numeric, after numeric, examples numeric)
-RETURNS boolean
+CREATE OR REPLACE FUNCTION federated.exceeds_noise(metric text, sign integer, before numeric, after numeric,
+												   examples numeric) RETURNS boolean
 LANGUAGE plpgsql IMMUTABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
 DECLARE
-	is_share CONSTANT boolean := metric ~* 'accuracy|auc|concordance|recall|precision|f1|exact_match|^error$'
+	is_share CONSTANT boolean := (sign > 0 OR metric ~* '^error(_rate)?$')
 		AND before BETWEEN 0 AND 1 AND after BETWEEN 0 AND 1;
 	variance CONSTANT numeric := CASE WHEN is_share THEN before * (1 - before) + after * (1 - after)
 									  ELSE greatest(before * before, after * after) * 0.25 END;
@@ -24,7 +24,7 @@ BEGIN
 	RETURN coalesce(examples * (after - before) * (after - before) > 1.96 ^ 2 * variance, false);
 END
 $$;
-COMMENT ON FUNCTION federated.exceeds_noise(text, numeric, numeric, numeric) IS
+COMMENT ON FUNCTION federated.exceeds_noise(text, integer, numeric, numeric, numeric) IS
 	'Return whether the change of a metric on this many examples is more than 1.96 standard errors';
 
 CREATE OR REPLACE FUNCTION federated.own_comparison(estimates jsonb) RETURNS jsonb
@@ -42,6 +42,7 @@ BEGIN
 		-- The creator's data have picked the best round, but their number is unknown.
 		WHEN verdict @> '{"verdict": "better", "against": "held_out"}' THEN 'selected'
 		WHEN NOT verdict ? 'beyond_chance' THEN verdict ->> 'verdict'
+		WHEN verdict @> '{"unequal_weights": true}' THEN 'inconclusive'
 		WHEN coalesce((verdict ->> 'examples')::numeric, 0) < federated.fewest_examples() THEN 'inconclusive'
 		WHEN verdict ->> 'verdict' = 'about_the_same' OR verdict -> 'beyond_chance' = 'true' THEN verdict ->> 'verdict'
 		WHEN verdict IS NOT NULL THEN 'inconclusive' END;
@@ -67,7 +68,8 @@ BEGIN
 		CASE WHEN federated.judged_code(on_base) = 'worse' THEN on_base END,
 		CASE WHEN federated.is_validation(best) THEN NULL WHEN version.kind = 'import' THEN on_constant
 			 ELSE coalesce(federated.first_model_verdict(estimates), on_base) END,
-		jsonb_build_object('verdict', CASE WHEN best IS NULL THEN 'not_evaluated' ELSE 'not_compared' END));
+		jsonb_build_object('verdict', CASE WHEN best IS NULL AND coalesce(version.held_out, '{}') = '{}'
+										   THEN 'not_evaluated' ELSE 'not_compared' END));
 END
 $$;
 COMMENT ON FUNCTION federated.best_verdict(federated.model_versions, jsonb, jsonb) IS

@@ -12,6 +12,28 @@ $$;
 COMMENT ON FUNCTION federated.is_negligible(numeric, numeric) IS
 	'Return whether a change is within 0.1%, or does not show in three significant digits';
 
+-- Masked means cannot be reweighted. Without num_examples, only equal totals suggest equal weights.
+CREATE OR REPLACE FUNCTION federated.has_unequal_weights(session federated.sessions, base federated.rounds,
+														 result federated.rounds) RETURNS boolean
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+DECLARE
+	is_counted CONSTANT boolean := base.evaluation ? 'num_examples' AND result.evaluation ? 'num_examples';
+BEGIN
+	IF session.config ->> 'secagg_metrics' IS DISTINCT FROM 'masked' THEN
+		RETURN false;
+	ELSIF federated.evaluators(base) = federated.evaluators(result) THEN
+		RETURN NOT is_counted AND base.total_samples <> result.total_samples;
+	END IF;
+	-- Only large samples of a fleet average out which Islands took part.
+	RETURN NOT is_counted OR least(cardinality(federated.evaluators(base)), cardinality(federated.evaluators(result)))
+							 < federated.fewest_examples();
+END
+$$;
+COMMENT ON FUNCTION federated.has_unequal_weights(federated.sessions, federated.rounds, federated.rounds) IS
+	'Return whether the masked means of two rounds could differ even for the same model';
+
 CREATE OR REPLACE FUNCTION federated.verdict_on_base(session federated.sessions) RETURNS jsonb
 LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
@@ -39,9 +61,9 @@ BEGIN
 		'verdict', CASE WHEN federated.is_negligible(change, scale) THEN 'about_the_same'
 						WHEN sign * change > 0 THEN 'better' ELSE 'worse' END,
 		'goal', CASE sign WHEN 1 THEN 'max' ELSE 'min' END, 'median_change', comparison -> 'median_change',
-		'beyond_chance', federated.exceeds_noise(comparison ->> 'metric', scale, scale + change,
+		'beyond_chance', federated.exceeds_noise(comparison ->> 'metric', sign, scale, scale + change,
 												 (comparison -> 'examples')::numeric),
-		'examples', comparison -> 'examples')
+		'examples', comparison -> 'examples', 'unequal_weights', federated.has_unequal_weights(session, base, result))
 		|| CASE WHEN comparison -> 'is_secret' = 'true' THEN '{}'
 				ELSE jsonb_build_object('before', comparison -> 'before', 'after', comparison -> 'after') END;
 END
@@ -70,7 +92,7 @@ BEGIN
 	RETURN jsonb_build_object('against', 'constant', 'certain', skill <= 0.01 OR low > 0 IS TRUE,
 		'verdict', CASE WHEN skill <= 0.01 OR low <= 0 THEN 'no_better' ELSE 'better' END,
 		'beyond_chance', CASE WHEN overall @> '{"reliable": false}' THEN false WHEN skill <= 0.01 THEN true
-							  ELSE coalesce(low > 0, federated.exceeds_noise('loss', 1, 1 - skill, examples)) END,
+							  ELSE coalesce(low > 0, federated.exceeds_noise('loss', -1, 1, 1 - skill, examples)) END,
 		'examples', examples);
 END
 $$;
@@ -129,9 +151,9 @@ BEGIN
 		federated.verdict_without_metrics(version, federated.decision_of(session)),
 		federated.first_model_verdict(estimates),
 		'{"median_change": null}' || federated.own_comparison(estimates), '{}');
-	RETURN (verdict - '{beyond_chance,examples,evaluators,participants}'::text[]) || jsonb_build_object(
-		'judgement', judgement, 'headline', judgement -> 'headline',
-		'validated', federated.validated_estimate(estimates));
+	RETURN (verdict - '{beyond_chance,examples,evaluators,participants,unequal_weights}'::text[])
+		|| jsonb_build_object('judgement', judgement, 'headline', judgement -> 'headline',
+							  'validated', federated.validated_estimate(estimates));
 END
 $$;
 COMMENT ON FUNCTION federated.session_verdict(federated.sessions, federated.model_versions) IS

@@ -17,10 +17,11 @@ BEGIN
 			MESSAGE = 'argument "metrics" is not valid',
 			DETAIL = 'The metrics must be a JSON object with numeric values, no longer than 10,000 characters.';
 	END IF;
-	PERFORM federated.limit_idle();
+	PERFORM federated.limit_idle(), federated.lock_head(version.workload_id);
 	UPDATE federated.model_versions v SET held_out = federated_set_held_out.metrics
 	WHERE v.id = version.id AND v.held_out IS DISTINCT FROM federated_set_held_out.metrics;
 	IF FOUND THEN
+		PERFORM federated.forget_judgement(version.id);
 		PERFORM federated.log_event(NULL, 'held_out_set', jsonb_build_object(
 			'workload_id', version.workload_id, 'version_id', version.id, 'version', version.version, 'metrics', metrics));
 	END IF;
