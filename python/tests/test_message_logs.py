@@ -278,3 +278,8 @@ def test_a_data_row_is_never_the_header(title, index):
     sheet = separated(title * index + "\n".join(map(",".join, [header, *rows])), WANTED, {})
     assert sheet.columns == ["Nr", "role", "Kanal"] and len(sheet.rows) == 20
     assert not separated("\n".join(map(",".join, rows)), WANTED, {}).has_header
+
+
+def test_a_log_whose_questions_are_all_private_raises_no_doubt():
+    rows = [{**row, "public": row["role"] == "agent"} for row in marked("f", "1", "1", "0")]
+    assert not read(rows)[1].doubts

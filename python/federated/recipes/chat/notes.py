@@ -107,7 +107,7 @@ class Sides:
 
     def doubtful_values(self) -> set[str]:
         """Return the values that may mark notes, or none if the column is more likely a channel or a name."""
-        if not 2 <= len(self.agents) <= MAX_SCALE or len(self.customers) > MAX_SCALE:
+        if not 2 <= len(self.agents) <= MAX_SCALE or not 1 <= len(self.customers) <= MAX_SCALE:
             return set()
         if self.is_flag:
             return self.hidden
