@@ -121,6 +121,7 @@ my @calls = (
 	q{federated_tag_version(:workload, :number, 'best'), federated_untag(:workload, 'first')},
 	q{federated_create_workload('new'), federated_ensure_workload('newer'), federated_delete_workload(:spare, true), federated_undelete('deleted')},
 	q{federated_set_training(:workload, '{"recipe": "text"}'), federated_set_price(:workload, '{"per_round": 2}'),
+		federated_set_dp_mode(:workload, 'record'),
 		federated_delete_version(:workload, 2), federated_begin_import(:workload, :header, :data_bytes, sha256('b')), } . $slices,
 	q{federated_start_session('a', :workload, 1, :config), federated_start_session('b', federated_find_workload('of bob'), 1, :config, 'key'),
 		federated_resume_session(:paused), federated_delete_session(:ended),
