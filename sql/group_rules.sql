@@ -182,6 +182,7 @@ WITH exposed AS (
 	SELECT name FROM test.entries
 	-- These name a region at its parent coordinator, or serve the views above.
 	UNION SELECT unnest('{region_round,audit_ledger,audit_since,caller_island,participant_cap,sees_account,spent_by_participant,spent_by_workload}'::text[])
+	UNION SELECT 'deleted_record_sessions'
 )
 SELECT exposed.name AS without_rule, known.name AS not_in_the_catalogs FROM exposed FULL JOIN known USING (name)
 WHERE exposed.name IS NULL OR known.name IS NULL ORDER BY 1, 2;

@@ -116,6 +116,14 @@ CALL test.drive(:'central');
 CALL test.finish(:'central', '{1,1,1,1}');
 SELECT host_id, unit, rounds, round(epsilon::numeric, 3) AS epsilon
 FROM federated.workload_privacy WHERE workload_id = :workload AND host_id = 'island-a' ORDER BY unit;
+-- They outlive the sessions. A session that must stay is named before anybody deletes others for the workload's sake
+BEGIN;
+SELECT test.try('regress_creator', format('SELECT federated_delete_workload(%s, true)', :workload)) AS refusal;
+SELECT count(federated_delete_session(id)) AS deleted FROM federated.sessions WHERE config ? 'dp_record';
+SELECT r AS role, test.run_as('regress_' || r, $$SELECT string_agg(concat_ws(' ', host_id, rounds,
+	round(epsilon::numeric, 3)), ', ' ORDER BY host_id) FROM federated.workload_privacy WHERE unit = 'row'$$) AS spent
+FROM unnest('{admin,a}'::text[]) r;
+ROLLBACK;
 
 -- A default applies only to sessions that ask for noise, and that name no other mode
 CREATE FUNCTION test.modes(workload text) RETURNS text

@@ -96,3 +96,12 @@ SELECT test.decline('abcd', :'sid'), test.stop('abcd'), test.pass('50 min');
 SELECT test.until_null(:'sid'), test.status(:'sid');
 SELECT test.wake('abcd');
 SELECT test.until_null(:'sid'), test.tasks(:'sid');
+
+-- An Island that was killed gets its task again if min_updates needs it. Until then the session says that it is stuck
+SELECT test.begin('{"min_updates": 4}') AS sid \gset
+SELECT count(test.submit(x, :'sid', 1, '{1}')), test.silence('d', :'sid') FROM unnest('{a,b,c}'::text[]) x;
+SELECT test.until_null(:'sid');
+SELECT federated_session(:'sid') -> 'notice_details' AS notices;
+SELECT test.wake('d');
+SELECT test.until_null(:'sid'), test.tasks(:'sid');
+SELECT federated_session(:'sid') -> 'notice_details' AS notices;

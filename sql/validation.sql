@@ -67,6 +67,12 @@ SELECT test.run(1, '{"base_version": "1", "make_current": "never"}', r, r) FROM 
 SELECT federated_session(id) #>> '{outcome,headline}' AS headline FROM federated.sessions ORDER BY result_version_id;
 ROLLBACK;
 
+-- A later evaluation of only some of the held-out rows does not replace the figure
+BEGIN;
+SELECT test.run(0, '{}', :'a') \gset
+SELECT e ->> 'kind' AS kind, e #> '{overall,rows}' AS rows FROM test.estimates() e;
+ROLLBACK;
+
 -- Zero rounds cost nothing. Only an Island outside the lineage validates externally, which is the estimate to quote
 BEGIN;
 SELECT test.run(0, '{"price": {"per_round": 1}}', NULL, NULL, :'a'), test.newest();

@@ -287,9 +287,20 @@ DECLARE
 	reason text;
 	advice text;
 BEGIN
-	SELECT format('It has %s%s.', CASE count(*) WHEN 1 THEN 'a session' ELSE count(*) || ' sessions' END, '; the latest is "'
-				  || (array_agg(s.name ORDER BY s.created_at DESC, s.id) FILTER (WHERE federated.sees_session(s.id)))[1] || '"'), 'Delete its sessions first, with federated_delete_session().'
-	INTO reason, advice FROM federated.sessions s WHERE s.workload_id = workload.id HAVING count(*) > 0;
+	-- Asked first, so that nobody deletes other sessions in vain. A validation keeps its parts only while it runs.
+	SELECT 'One of its sessions must be kept permanently. ' || k.reason,
+		   'To free storage, delete the weights of its versions with federated_delete_version().'
+	INTO reason, advice FROM federated.kept_sessions k JOIN federated.sessions s ON s.id = k.session_id
+	WHERE s.workload_id = workload.id AND NOT (s.config ? 'validation' AND EXISTS (
+		SELECT FROM federated.sessions a WHERE a.workload_id = workload.id AND a.finished_at IS NULL))
+	ORDER BY k.reason COLLATE "C" LIMIT 1;
+	IF reason IS NULL THEN
+		SELECT format('It has %s%s.', CASE count(*) WHEN 1 THEN 'a session' ELSE count(*) || ' sessions' END,
+					  '; the latest is "' || (array_agg(s.name ORDER BY s.created_at DESC, s.id)
+											  FILTER (WHERE federated.sees_session(s.id)))[1] || '"'),
+			   'Delete its sessions first, with federated_delete_session().'
+		INTO reason, advice FROM federated.sessions s WHERE s.workload_id = workload.id HAVING count(*) > 0;
+	END IF;
 	IF reason IS NULL THEN
 		SELECT format('It has the tagged versions %s.', string_agg(format('%s ("%s")', v.version, t.tag), ', ' ORDER BY v.version, t.tag COLLATE "C")),
 			   'Remove the tags first with federated_untag().'

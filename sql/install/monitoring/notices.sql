@@ -69,6 +69,7 @@ BEGIN
 		WHERE NOT whole.evaluation ? m))
 	FROM federated.rounds r, federated.full_round(r) whole
 	WHERE r.id = (SELECT max(c.id) FROM federated.rounds c WHERE c.session_id = session.id AND c.state = 'closed')
+	UNION ALL SELECT federated.stalled_notice(session)
 	UNION ALL SELECT federated.left_out(session)
 	UNION ALL SELECT federated.message('overflow', federated.rounds_without_step(session))
 	UNION ALL SELECT federated.message('values_clamped', federated.clamped_values(session))

@@ -84,12 +84,15 @@ COMMENT ON VIEW federated.participant_privacy IS
 CREATE OR REPLACE VIEW federated.workload_privacy WITH (security_invoker = true) AS
 SELECT w.id AS workload_id, w.name AS workload, i.host_id, own.sessions, spent.rounds, spent.epsilon, own.delta, spent.method, spent.rdp_order,
 	   own.unit
-FROM (SELECT s.workload_id, p.island_id, coalesce(s.config #>> '{dp_record,unit}', 'participant') AS unit,
-			 count(*) AS sessions, min(d.delta) AS participant_delta,
-			 min(coalesce(d.delta, (s.config #> '{dp_record,delta}')::float8)) AS delta
-	  FROM federated.participants p JOIN federated.sessions s ON s.id = p.session_id
-	  LEFT JOIN federated.session_privacy d ON d.session_id = s.id
-	  WHERE d.session_id IS NOT NULL OR s.config ? 'dp_record' AND s.current_round > 0
+FROM (SELECT t.workload_id, t.island_id, coalesce(t.plan ->> 'unit', 'participant') AS unit,
+			 count(*) AS sessions, min(t.delta) AS participant_delta,
+			 min(coalesce(t.delta, (t.plan -> 'delta')::float8)) AS delta
+	  FROM (SELECT s.workload_id, p.island_id, s.config -> 'dp_record' AS plan, d.delta
+			FROM federated.participants p JOIN federated.sessions s ON s.id = p.session_id
+			LEFT JOIN federated.session_privacy d ON d.session_id = s.id
+			WHERE d.session_id IS NOT NULL OR s.config ? 'dp_record' AND s.current_round > 0
+			UNION ALL
+			SELECT r.workload_id, r.island_id, r.plan, NULL FROM federated.deleted_record_sessions() r) t
 	  GROUP BY 1, 2, 3) own
 JOIN federated.workloads w ON w.id = own.workload_id
 JOIN federated.islands i ON i.id = own.island_id

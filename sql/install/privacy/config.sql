@@ -37,7 +37,8 @@ BEGIN
 	IF FOUND THEN
 		RAISE EXCEPTION USING
 			ERRCODE = 'invalid_parameter_value',
-			MESSAGE = format('config key "%s" requires "dp_sigma"', alone),
+			MESSAGE = format('config key "%s" requires "dp_sigma"', alone)
+				|| CASE alone WHEN 'epsilon_budget' THEN ', or "dp_mode": "record" to protect each row' ELSE '' END,
 			DETAIL = format('The value is %s, but it has no effect without dp_sigma, which enables differential privacy.',
 							left((config -> alone)::text, 200));
 	END IF;

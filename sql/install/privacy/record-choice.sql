@@ -267,7 +267,7 @@ DECLARE
 BEGIN
 	RETURN NEXT federated.message('epsilon_share', concat(
 		format('this session spends record-level epsilon %s, with dp_sigma %s; the protected unit is %s',
-			   federated.short_number(epsilon), plan -> 'noise_multiplier', federated.unit_text(session)),
+			   federated.short_bound(epsilon), plan -> 'noise_multiplier', federated.unit_text(session)),
 		'; with the earlier sessions of its lineage, the model will have epsilon ' || federated.short_bound(total),
 		' (' || federated.privacy_warning(greatest(epsilon, total), NULL) || '; raise dp_sigma or set epsilon_budget)'));
 	IF lineage IS NULL THEN

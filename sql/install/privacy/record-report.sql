@@ -45,7 +45,7 @@ AS $$
 		CASE WHEN w.training ? 'privacy' THEN federated.message('epsilon_share', format(
 			'this session spends record-level epsilon %s per %s, with dp_sigma %s; %s of the workload''s %s will be'
 			' left',
-			federated.short_number((plan -> 'epsilon_budget')::float8), plan ->> 'unit', plan -> 'noise_multiplier',
+			federated.short_bound((plan -> 'epsilon_budget')::float8), plan ->> 'unit', plan -> 'noise_multiplier',
 			-- A session that is only planned has not reserved its share.
 			federated.short_number(round((federated.epsilon_left(w) - CASE WHEN session.id IS NULL
 				THEN (plan -> 'epsilon_budget')::float8 ELSE 0 END)::numeric, 6)::float8),

@@ -128,7 +128,7 @@ CREATE OR REPLACE FUNCTION federated.record_budget_problem(session federated.ses
 LANGUAGE sql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
-	SELECT format('the session has spent its epsilon of %s', federated.short_number((plan -> 'epsilon_budget')::float8))
+	SELECT format('the session has spent its epsilon of %s', federated.short_bound((plan -> 'epsilon_budget')::float8))
 	FROM (SELECT session.config -> 'dp_record') s (plan) WHERE federated.charged_rounds(session.id) >= (plan -> 'rounds')::bigint
 $$;
 COMMENT ON FUNCTION federated.record_budget_problem(federated.sessions) IS 'Why record-level privacy allows a session no further round; NULL if it does';

@@ -212,7 +212,25 @@ COMMENT ON FUNCTION federated.spent_by_workload(bigint, bigint, float8) IS
 	'Return what a workload''s sessions cost an Island: those with participant-level privacy at this delta, or without'
 	' one those with record-level privacy. NULL unless the caller is that Island or an administrator';
 
+-- Only the name of a group is kept, so all its members count.
+CREATE OR REPLACE FUNCTION federated.deleted_record_sessions()
+RETURNS TABLE (workload_id bigint, island_id bigint, plan jsonb)
+LANGUAGE plpgsql STABLE SECURITY DEFINER
+SET search_path = pg_catalog, pg_temp
+AS $$
+BEGIN
+	RETURN QUERY
+	SELECT c.workload_id, i.id, c.plan
+	FROM federated.record_charges c JOIN federated.kept_trainers k ON k.session_id = c.session_id
+	JOIN federated.islands i ON coalesce(i.group_name, i.host_id) = k.site AND i.max_islands IS NULL
+	WHERE i.id = (SELECT federated.caller_island()) OR (SELECT federated.caller_is('federated_admin'));
+END
+$$;
+COMMENT ON FUNCTION federated.deleted_record_sessions() IS
+	'List the deleted sessions with record-level privacy in which the caller trained; for an administrator, all';
+
 GRANT EXECUTE ON FUNCTION federated.spent_by_session(uuid), federated.spent_by_participant(uuid, bigint), federated.most_spent(uuid),
 	federated.lost_record_rounds(uuid)
 	TO federated_admin, federated_creator, federated_viewer, federated_auditor, federated_island;
-GRANT EXECUTE ON FUNCTION federated.spent_by_workload(bigint, bigint, float8) TO federated_admin, federated_island;
+GRANT EXECUTE ON FUNCTION federated.spent_by_workload(bigint, bigint, float8), federated.deleted_record_sessions()
+	TO federated_admin, federated_island;

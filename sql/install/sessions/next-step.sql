@@ -108,7 +108,8 @@ DECLARE
 BEGIN
 	SELECT c.* INTO waiting, accepted, silent_at FROM federated.task_counts(session, round) c;
 	IF round.kind = 'train' AND round.deadline > statement_timestamp() AND federated.restarted_islands(session, round) <> '{}' THEN
-		IF waiting + accepted < (session.config -> 'min_updates')::integer OR federated.too_few_left(session.id) IS NOT NULL THEN
+		IF waiting + accepted < (session.config -> 'min_updates')::integer OR federated.too_few_left(session.id) IS NOT NULL
+			OR waiting = 0 AND NOT federated.trusted_is_in(session, round) THEN
 			step := 'recall_restarted';
 			due_at := statement_timestamp();
 			RETURN;

@@ -61,12 +61,16 @@ BEGIN
 			  JOIN federated.heartbeats h ON h.island_id = t.island_id
 			  -- An Island that declines again without stopping is not asked again.
 			  WHERE t.round_id = round.id AND t.state IN ('declined', 'dropped')
-				AND h.stopped_at BETWEEN CASE t.state WHEN 'declined' THEN t.finished_at ELSE round.opened_at END AND clock_timestamp() OFFSET 0) r
+				AND (h.stopped_at BETWEEN CASE t.state WHEN 'declined' THEN t.finished_at ELSE round.opened_at END
+									  AND clock_timestamp()
+					 -- An Island that is killed or cut off does not report that it stops.
+					 OR t.state = 'dropped' AND NOT federated.is_intermittent(session.config)
+						AND federated.last_heard(t.island_id) > t.finished_at) OFFSET 0) r
 		WHERE federated.is_alive(session, r.island_id));
 END
 $$;
 COMMENT ON FUNCTION federated.restarted_islands(federated.sessions, federated.rounds) IS
-	'Islands that lost their task in a round when they stopped, and are running again';
+	'Islands that lost their task in a round when they stopped or were unresponsive, and are running again';
 
 CREATE OR REPLACE FUNCTION federated.recall_restarted(session federated.sessions, round federated.rounds) RETURNS text
 LANGUAGE plpgsql VOLATILE
@@ -79,3 +83,29 @@ BEGIN
 END
 $$;
 COMMENT ON FUNCTION federated.recall_restarted(federated.sessions, federated.rounds) IS 'Give restarted Islands their tasks again';
+
+CREATE OR REPLACE FUNCTION federated.stalled_notice(session federated.sessions) RETURNS jsonb
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+DECLARE
+	round CONSTANT federated.rounds := federated.open_round_of(session.id);
+BEGIN
+	IF session.status <> 'training' OR round.id IS NULL OR federated.is_intermittent(session.config)
+		OR federated.draws_islands(session.config) OR federated.masks_round(session, round.kind)
+		OR EXISTS (SELECT FROM federated.tasks t WHERE t.round_id = round.id AND t.state = 'assigned')
+		OR (federated.next_while_open(session, round)).step <> 'extend_round' THEN
+		RETURN NULL;
+	END IF;
+	RETURN (
+		SELECT federated.message('round_stalled', format(
+			'round %s needs more updates, but no Island is training%s. Restart the missing Islands, or cancel the'
+			' session and start one that needs fewer (min_updates is %s)', round.round_no,
+			' (' || string_agg(format('%s: %s', host_id, reason), '; ') || ')', session.config -> 'min_updates'),
+			array_agg(host_id))
+		FROM (SELECT i.host_id, t.reason FROM federated.tasks t JOIN federated.islands i ON i.id = t.island_id
+			  WHERE t.round_id = round.id AND t.state <> 'done' ORDER BY i.host_id COLLATE "C" LIMIT 3) missing);
+END
+$$;
+COMMENT ON FUNCTION federated.stalled_notice(federated.sessions) IS
+	'Say that the open round waits for updates which no Island is computing; NULL if it does not';

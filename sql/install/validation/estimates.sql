@@ -249,7 +249,11 @@ AS $$
 				 || jsonb_build_object('sites', live.estimate -> 'sites', 'overall', live.estimate -> 'overall')
 		ELSE coalesce(kept.estimate, live.estimate) END) e
 	WHERE e IS NOT NULL
-	ORDER BY e ? 'changed', array_position('{true,NULL,false}', (e #> '{overall,reliable}')::boolean),
+	ORDER BY e ? 'changed',
+			 -- A later evaluation at sites that trained reuses their held-out rows, so a smaller one adds nothing.
+			 (e ->> 'kind' = 'evaluation' AND (e #>> '{overall,rows}')::numeric
+			  < max((e #>> '{overall,rows}')::numeric) FILTER (WHERE e ->> 'kind' = 'held_out') OVER ()) IS TRUE,
+			 array_position('{true,NULL,false}', (e #> '{overall,reliable}')::boolean),
 			 -- Where the events are unknown, few rows must mean few events.
 			 e @@ '!exists($.overall.reliable) && $.overall.rows < 100 && exists($.overall.metrics.keyvalue()
 				   ? (@.key == "auc" || @.key == "concordance"))',
