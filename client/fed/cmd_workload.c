@@ -22,10 +22,12 @@ static const char delete_usage[] =
 "  --yes                 do not ask for confirmation\n"
 FED_COMMON_USAGE;
 
-/* The coordinator refuses too, but its hint names a SQL function. */
+/* Only the coordinator knows whether the sessions can be deleted, but its hint for that names a SQL function. */
 static bool
 check_no_sessions(FedTransport *t, int64_t workload, FedError *err)
 {
+	const FedNamedCall refused = {"delete_workload", 1, {FED_NUMBER("workload_id", workload)}, .once = true};
+	char	   *document = NULL;
 	json_t	   *rows;
 	char		newest[64];
 	size_t		count;
@@ -37,6 +39,9 @@ check_no_sessions(FedTransport *t, int64_t workload, FedError *err)
 	json_decref(rows);
 	if (count == 0)
 		return true;
+	if (!fed_named_call(t, &refused, &document, err) && strstr(err->hint, "federated_delete_session") == NULL)
+		return false;
+	free(document);
 	fed_error_set(err, FED_ERR_SERVER, "it has %zu session%s", count, count == 1 ? "" : "s");
 	return fed_error_hint(err, "delete %s first: fed session delete %.8s", count == 1 ? "it" : "each of them", newest);
 }

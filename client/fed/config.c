@@ -41,9 +41,16 @@ split_at_commas(const char *text)
 	return list;
 }
 
+/* These keys take a name, which may look like a number. All other text keys have fixed choices. */
+static bool
+takes_name(const char *key)
+{
+	return strcmp(key, "base_version") == 0 || strcmp(key, "best_metric") == 0 || strcmp(key, "trusted_island") == 0;
+}
+
 /* A value is JSON, @FILE with JSON, a comma-separated list or text. */
 static json_t *
-parse_value(const char *text, FedError *err)
+parse_value(const char *key, const char *text, FedError *err)
 {
 	json_t	   *value;
 
@@ -56,7 +63,19 @@ parse_value(const char *text, FedError *err)
 		return value;
 	}
 	value = json_loads(text, JSON_DECODE_ANY, NULL);
-	if (value == NULL)
+	if (takes_name(key) && !json_is_string(value))
+	{
+		json_decref(value);
+		value = json_string(text);
+	}
+	else if (strcmp(key, "islands") == 0 && !json_is_array(value))
+	{
+		json_t	   *list = json_is_string(value) ? json_pack("[O]", value) : split_at_commas(text);
+
+		json_decref(value);
+		value = list;
+	}
+	else if (value == NULL)
 		value = strchr(text, ',') != NULL ? split_at_commas(text) : json_string(text);
 	if (value == NULL)
 		fed_error_set(err, FED_ERR_LOCAL, "a value of --config is not valid UTF-8");
@@ -78,7 +97,7 @@ add_pair(FedConfigOption *option, const char *argument)
 		return;
 	}
 	snprintf(key, sizeof(key), "%.*s", (int) length, argument);
-	if ((value = parse_value(argument + length + 1, &option->err)) == NULL)
+	if ((value = parse_value(key, argument + length + 1, &option->err)) == NULL)
 		return;
 	if (option->overrides == NULL)
 		option->overrides = json_object();

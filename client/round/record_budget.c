@@ -132,6 +132,18 @@ reserve_later_rounds(const json_t *terms, const char *host_id, const FedTask *ta
 	return ok;
 }
 
+/* Returns whether the ledger has reached the limit even without the steps of this entry. */
+static bool
+is_exhausted(const json_t *limits, const FedLedger *ledger, json_t *entry, const char *const *keys)
+{
+	json_t	   *probe = json_copy(entry);
+	bool		reached = json_object_set_new(probe, "steps", json_integer(0)) == 0 &&
+		fed_ledger_epsilon(ledger, probe, keys, number(limits, "delta")) >= 0.999 * number(limits, "epsilon");
+
+	json_decref(probe);
+	return reached;
+}
+
 /* Checks both limits, and stores in the entry the totals that it leads to. what is "round" or "session". */
 static bool
 check_limits(const json_t *limits, const FedLedger *ledger, json_t *entry, const char *what, FedError *err)
@@ -143,8 +155,10 @@ check_limits(const json_t *limits, const FedLedger *ledger, json_t *entry, const
 
 	if (!(by_workload <= number(limits, "epsilon")))
 		return fed_error_public(err, FED_ERR_TRAINER, "this %s would exceed the privacy budget (epsilon %g) that the"
-								" site agreed to for this workload. A session with a smaller epsilon_budget may fit",
-								what, number(limits, "epsilon"));
+								" site agreed to for this workload. %s", what, number(limits, "epsilon"),
+								err != NULL && is_exhausted(limits, ledger, entry, keys)
+								? "It is used up, so no session fits until the site approves more"
+								: "A session with a smaller epsilon_budget may fit");
 	if (!(by_site <= number(limits, "site_epsilon")))
 		return fed_error_public(err, FED_ERR_TRAINER, "this session would exceed the site's budget for all workloads"
 								" that use this data (epsilon %g). The site can raise it with --max-epsilon",

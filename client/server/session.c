@@ -160,6 +160,20 @@ append_number(const json_t *object, const char *key, const char *word, char *out
 		snprintf(out + used, size - used, "%s %.4g", word, number);
 }
 
+/* Does the same, but rounds up as the coordinator's statement does: an epsilon must never be understated. */
+static void
+append_epsilon(const json_t *object, const char *key, const char *word, char *out, size_t size)
+{
+	size_t		used = strlen(out);
+	double		epsilon;
+	double		step;
+
+	if (!fed_json_number(object, key, &epsilon))
+		return;
+	step = epsilon > 0 ? pow(10, floor(log10(epsilon)) - 3) : 1;
+	snprintf(out + used, size - used, "%s %.4g", word, epsilon > 0 ? ceil(epsilon / step - 1e-9) * step : 0);
+}
+
 /* A dp_mode in words; one that this program does not know is its own. */
 static const char *
 who_adds(const char *mode)
@@ -190,8 +204,8 @@ describe_privacy(const json_t *privacy, char *out, size_t size)
 		return;
 	if (strcmp(mode, "record") == 0)
 		snprintf(out, size, "per %.20s: ", fed_json_text(privacy, "unit") == NULL ? "record" : fed_json_text(privacy, "unit"));
-	append_number(privacy, "epsilon", "epsilon", out, size);
-	append_number(privacy, "epsilon_budget", " of", out, size);
+	append_epsilon(privacy, "epsilon", "epsilon", out, size);
+	append_epsilon(privacy, "epsilon_budget", " of", out, size);
 	append_number(privacy, "delta", ", delta", out, size);
 	append_number(privacy, "noise_multiplier", ", noise multiplier", out, size);
 	if (json_is_number(last))

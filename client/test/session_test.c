@@ -128,7 +128,7 @@ main(void)
 	test_missing();
 	check(says("", "", ""), "a server that says nothing of privacy");
 	check(says(", \"privacy\": {\"mode\": \"none\", \"statement\": \"None.\"}", "", ""), "a session without");
-	check(says(", \"privacy\": {\"mode\": \"central\", \"epsilon\": 3.14159, \"epsilon_budget\": 8, \"delta\": 1e-5, \"noise_multiplier\": 2.1,"
+	check(says(", \"privacy\": {\"mode\": \"central\", \"epsilon\": 3.1412, \"epsilon_budget\": 8, \"delta\": 1e-5, \"noise_multiplier\": 2.1,"
 			   " \"clip_norms\": [0.1, 0.5], \"statement\": \"Said.\", \"warning\": null}",
 			   "epsilon 3.142 of 8, delta 1e-05, noise multiplier 2.1, clip norm 0.5, noise added by the coordinator", "Said."),
 		  "central noise and a budget; the last clip norm counts");

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 import re
 import shlex
 import sys
@@ -28,6 +29,11 @@ def say(*lines: str) -> None:
 
 def warn(message: str) -> None:
     print(one_line(f"fed: warning: {message}"), file=sys.stderr)
+
+
+def epsilon_text(epsilon: float) -> str:
+    """Round an epsilon up to two decimals, ignoring floating-point error."""
+    return f"{math.ceil(epsilon * 100 - 1e-9) / 100:.2f}" if math.isfinite(epsilon) else str(epsilon)
 
 
 def size_text(length: float) -> str:

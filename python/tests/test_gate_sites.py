@@ -157,7 +157,7 @@ def check_approved_epsilon(sites, approving, abstaining):
     (status,) = json.loads(sites.owner.fed("status", approving, "--json"))
     said, privacy = "\n".join(status["messages"]), run.document["privacy"]
     assert all(line in said for line in (privacy["statement"], *privacy["outside_epsilon"]))
-    assert f"have spent epsilon {privacy['epsilon']:.2f} per row" in said
+    assert privacy["epsilon"] <= float(re.search(r"have spent epsilon (\S+) per row", said)[1]) <= 2
     # Releases since 0.5.0 replay each line with this key into the budget for workloads with an epsilon.
     assert not ledger.entries() and "record_noise_multiplier" not in open_site(approving).folder.journal.read_text()
 
@@ -182,6 +182,24 @@ def test_noise_policy_sends_counts_only_by_choice(sites):
     assert "sums" in sites.received(run, chosen) and not sites.received(run, default)
     assert "labels" in sites.summary(chosen) and "labels" not in sites.summary(default)
     sites.check_screen(validator, run)
+
+
+def test_a_site_remembers_the_guarantee_and_the_epsilon_of_a_deleted_session(sites):
+    name = sites.join("gate-deleted")
+    run = sites.train(1, **RECORD | {"make_current": "always", "base_version": "1"})
+    statement = run.document["privacy"]["statement"]
+    sites.until(lambda: "uses version" in sites.log(name).read_text())
+    sites.owner.sql("SELECT federated_delete_session(%s)", run.id)
+    (status,) = json.loads(sites.owner.fed("status", name, "--json"))
+    assert [one["statement"] for one in status["session_privacy"]] == [statement]
+
+    (process := sites.processes.pop()).terminate()
+    process.wait()
+    sites.launch(name, "join", "--resume", name, "--yes", "--max-epsilon=1.5")
+    sites.until(lambda: "raise --max-epsilon" in " ".join(sites.log(name).read_text().split()))
+    run = sites.start(1, **RECORD | {"epsilon_budget": 0.5})
+    sites.until(lambda: run.status == "failed")
+    assert "It is used up" in run.document["participants"][0]["reason"]
 
 
 def test_a_site_with_epsilon_sends_only_noisy_figures(sites):

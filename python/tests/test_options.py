@@ -501,6 +501,11 @@ def test_both_programs_read_config_alike(fed: Fed, cluster: Cluster, tmp_path: P
     for settings, expected in (
         (["algorithm=fed_prox", "allow_join=false"], {"algorithm": "fed_prox", "allow_join": False}),
         (["learning_rate=@rate", "islands=a,b,c"], {"learning_rate": 0.25, "islands": ["a", "b", "c"]}),
+        (["base_version=1", "best_metric=a,b"], {"base_version": "1", "best_metric": "a,b"}),
+        (
+            ['base_version="1"', "islands=7", "min_participants=1"],
+            {"base_version": "1", "islands": ["7"], "min_participants": 1},
+        ),
         (["batch_size=3", "local_epochs=2", "a=b.json"], {"batch_size": 4, "local_epochs": 2, "seed": 2**62 + 1}),
         (['{"local_epochs": 5}', "@a=b.json", "seed=1", "seed=2"], {"batch_size": 4, "seed": 2}),
     ):

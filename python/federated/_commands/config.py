@@ -12,6 +12,9 @@ from ..errors import FederatedError
 from .connection import text_of
 from .options import Parser
 
+# These keys take a name, which may look like a number. All other text keys have fixed choices.
+NAME_KEYS = ("base_version", "best_metric", "trusted_island")
+
 
 def add_config(cli: Parser, purpose: str) -> None:
     description = f"{purpose}: KEY=VALUE, JSON or @FILE. Repeatable"
@@ -46,10 +49,21 @@ def read_config(settings: list[str]) -> dict[str, Any]:
             config |= read_object(setting)
         elif "=" in setting[1:]:
             key = add_pair("--config", setting, named)
-            config[key] = named[key]
+            config[key] = config_value(key, setting.partition("=")[2], named[key])
         else:
             raise FederatedError(f'--config must be KEY=VALUE, a JSON object or a file, but is "{setting}"')
     return config
+
+
+def config_value(key: str, text: str, parsed: Any) -> Any:
+    """Keep the text of a name, and make a list of a single Island."""
+    if text.startswith("@"):
+        return parsed
+    if key in NAME_KEYS and not isinstance(parsed, str):
+        return text
+    if key == "islands" and not isinstance(parsed, list):
+        return [parsed if isinstance(parsed, str) else text]
+    return parsed
 
 
 def without_replaced_objects(settings: list[str]) -> list[str]:

@@ -121,6 +121,8 @@ class SiteReport:
         latest = newest(sessions)
         shown = [row for row in sessions if row is latest or row["id"] == source]
         self.guarantees = list(filter(None, (session_budget.guarantee_of(coordinator, row) for row in shown)))
+        if not any(row["id"] == source for row in sessions):
+            self.guarantees += session_budget.kept_guarantees(self.site.folder, self.model)
         yield from session_budget.guarantee_lines(self.guarantees)
 
     def compare_model(

@@ -26,7 +26,7 @@ from .._signals import resending_lost
 from .._text import one_line, say
 from ..errors import FederatedError
 from . import keys, service
-from .consent import gaps
+from .consent import gaps, session_budget
 from .consent.changes import workload_change
 from .data import SiteData, is_private
 from .gate import GateRefusal
@@ -73,6 +73,9 @@ def run(data: SiteData) -> None:
             shutil.rmtree(folder, ignore_errors=True)
         remove_leftovers(site.folder.models)
         tasks = CheckedTasks(data)
+        if not site.settings.tenants:
+            spent = session_budget.spent(site.folder, site.host_id, site.settings.spec.privacy_unit)
+            say(*session_budget.exhaustion(site.settings, spent))
         say(f"{site.name} is now taking part. Press Ctrl-C to stop it; fed status shows its progress.")
         tasks.worker.serve(tasks)
 

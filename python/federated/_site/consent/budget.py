@@ -11,6 +11,7 @@ from typing import Any
 
 from ... import _program
 from ..._data.sheet import GROUP, plain_name
+from ..._text import epsilon_text
 from ...errors import FederatedError
 from ..folder import read_json, root, write_json
 from ..settings import Settings
@@ -100,7 +101,8 @@ def describe(settings: Settings, dataset: str) -> Iterator[str]:
     one = f"one {settings.spec.descriptor.record}"
     yield (
         f"Record-level differential privacy protects {one if unit == 'row' else 'all rows of one person'}: epsilon"
-        f" {found['epsilon']:g} over all sessions (delta {found['delta']:g}), of which {found['spent']:.2f} is spent."
+        f" {found['epsilon']:g} over all sessions (delta {found['delta']:g}), of which"
+        f" {epsilon_text(found['spent'])} is spent."
     )
     if found["epsilon"] > WEAK_EPSILON:
         yield (
@@ -117,10 +119,10 @@ def describe(settings: Settings, dataset: str) -> Iterator[str]:
     data = f'the dataset "{found["dataset"]}"' if found["dataset"] else "your data"
     yield (
         f"Your budget for all workloads on {data} is epsilon {found['site_epsilon']:g} per {unit}, of which"
-        f" {found['site_spent']:.2f} is spent."
+        f" {epsilon_text(found['site_spent'])} is spent."
     )
     if apart := spent({**(terms(settings, dataset) or {}), "unit": other})["site_spent"]:
-        yield f"Other workloads have spent epsilon {apart:.2f} per {other}, which is counted separately."
+        yield f"Other workloads have spent epsilon {epsilon_text(apart)} per {other}, which is counted separately."
     # Epsilons of Gaussian noise combine roughly by their squares.
     others = max(0, found["site_spent"] ** 2 - found["spent"] ** 2)
     if others + found["epsilon"] ** 2 > 1.001 * found["site_epsilon"] ** 2:

@@ -7,19 +7,23 @@ from __future__ import annotations
 
 import contextlib
 import json
+import math
 from collections.abc import Iterator, Mapping
 from typing import Any
 
 from ... import _program
 from ..._connections.coordinator import Coordinator
+from ..._text import epsilon_text
 from ...errors import FederatedError
-from ..folder import Folder
+from ..folder import Folder, read_json, write_json
 from ..gate import Gate
 from ..settings import Settings
 from ..site import Site
 from .policy import demands_noise
 
 DELTA = 1e-5
+# The guarantee of the model in use. A site can no longer read a version once its session is deleted.
+KEPT_GUARANTEE = "guarantee.json"
 
 
 def spent(folder: Folder, host_id: str, unit: str) -> float:
@@ -57,9 +61,21 @@ def describe(settings: Settings, folder: Folder, host_id: str) -> Iterator[str]:
         yield from approval(Gate(settings))
     if total := spent(folder, host_id, settings.spec.privacy_unit):
         yield (
-            f"Sessions with record-level privacy have spent epsilon {total:.2f} per {unit_name(settings)} here, all"
-            " together. This does not cover any other session."
+            f"Sessions with record-level privacy have spent epsilon {epsilon_text(total)} per {unit_name(settings)}"
+            " here, all together. This does not cover any other session."
         )
+        yield from exhaustion(settings, total)
+
+
+def exhaustion(settings: Settings, total: float) -> Iterator[str]:
+    """Yield a warning if the spent total leaves nothing of the approved epsilon."""
+    with contextlib.suppress(FederatedError):
+        # The noise is planned to end just below a budget.
+        if total >= 0.999 * (approved := Gate(settings).rules.get("record_epsilon", math.inf)):
+            yield (
+                f"Warning: this Island declines all sessions with dp_mode record, because epsilon {epsilon_text(total)}"
+                f" is spent and you have approved {approved:g} in total. To take part, raise --max-epsilon."
+            )
 
 
 def abstention(site: Site) -> Iterator[str]:
@@ -76,6 +92,19 @@ def guarantee_of(coordinator: Coordinator, session: Mapping[str, Any]) -> dict[s
     """Return the coordinator's statement on a session that has chosen record-level privacy, or None for any other."""
     privacy = coordinator.ask("session", id=session["id"])["privacy"] if session.get("dp_mode") == "record" else None
     return {"session": session["name"], **privacy} if privacy and privacy.get("scope") == "session" else None
+
+
+def keep_guarantee(coordinator: Coordinator, folder: Folder, version: Mapping[str, Any]) -> None:
+    """Store the guarantee of a version that was just installed, if its session has chosen record-level privacy."""
+    with contextlib.suppress(FederatedError, OSError):
+        for session in coordinator.rows("sessions", id=version["session_id"]) if version.get("session_id") else ():
+            if guarantee := guarantee_of(coordinator, session):
+                write_json(folder.path / KEPT_GUARANTEE, {"digest": version["digest"], "guarantee": guarantee})
+
+
+def kept_guarantees(folder: Folder, model: Mapping[str, Any] | None) -> list[dict[str, Any]]:
+    kept = read_json(folder.path / KEPT_GUARANTEE)
+    return [kept["guarantee"]] if kept and model and kept["digest"] == model.get("digest") else []
 
 
 def guarantee_lines(guarantees: list[dict[str, Any]]) -> Iterator[str]:

@@ -16,6 +16,7 @@ from ..._client.versions import training_at
 from ..._connections.coordinator import Coordinator
 from ..._text import one_line, say
 from ...errors import FederatedError
+from ..consent import session_budget
 from ..consent.changes import definition
 from ..settings import write_settings
 from ..site import Site
@@ -103,6 +104,7 @@ class Follower:
             self.postpone(number, one_line(f"version {number} could not be installed: {error}"))
             return
         self.failed = None
+        session_budget.keep_guarantee(coordinator, site.folder, version)
         site.journal.record("installed", workload=workload["name"], version=number, digest=version["digest"])
         site.update_status(outdated=None, install_problem=None)
         say(f"{site.name} uses version {number} now: {use}")
