@@ -165,26 +165,122 @@ def test_clear_notes_are_left_out_at_every_site(column, options):
 
 
 @pytest.mark.parametrize(
-    "column", [("Art", "Mail", "Mail", "Vermerk"), ("Role level", "", "", "Administrators"), ("f", "1", "1", "")]
+    "column",
+    [
+        ("Art", "Mail", "Mail", "Vermerk"),
+        ("Role level", "", "", "Administrators"),
+        ("f", "1", "1", ""),
+        ("public", "", "true", ""),
+        ("Entry", "Request", "Reply", "Work log"),
+        ("team", "", "Retail", "Private Banking"),
+    ],
 )
 def test_doubtful_notes_are_asked_about_and_settled_either_way(column):
     rows = marked(*column)
     learned, sheet = read(rows)
     (question,), (warning,) = sheet.doubts, sheet.warnings
     assert "Suspected fraud in 0" in question.text and "Parcel 0 has left" in question.text and "fraud" not in warning
+    assert "Suspected fraud in 0" in str(sheet.notes) and "Parcel 0 has left" in str(sheet.notes)
+    # Both sides are offered unless the replies have the customers' value.
+    is_sided = column[1] == column[2] != ""
+    assert len(question.choices) == (2 if is_sided else 3)
     assert all(f"{question.key}={choice}" in warning for choice in question.choices) and "fraud" in str(learned)
-    for answers in ({question.key: question.choices[0]}, {"internal": column[0]}, {question.key: "none"}):
+    named = [{"internal": column[0]}] if column[0] not in ("Entry", "team") else []
+    for answers in ({question.key: question.choices[0]}, *named, {question.key: "none"}):
         found, sheet = read(rows, answers)
         sheet.refuse_unused_answers()
         assert found == (learned if "none" in answers.values() else EXPECTED) and not sheet.warnings
 
 
+def with_column(name, cell_of, **options):
+    return [{**row, name: cell_of(*one[:3])} for row, one in zip(log(**options), MESSAGES, strict=True)]
+
+
 @pytest.mark.parametrize(
-    "column", [("side", "external", "internal", "internal"), ("team", "", "Retail", "Private Banking")]
+    ("customer", "agents"),
+    [
+        ("external", ["internal"]),
+        ("", ["Retail", "Private Banking"]),
+        ("Kunde", ["Ann", "Bo", "Cy"]),
+        (False, [False, False, True]),
+    ],
 )
-def test_agents_who_are_internal_write_no_notes(column):
-    found, sheet = read(marked(*column))
-    assert "fraud" in str(found) and "has left" in str(found) and not sheet.warnings
+def test_columns_that_divide_only_replies_raise_no_doubt(customer, agents):
+    found, sheet = read(with_column("x", lambda n, _, who: customer if who == "customer" else agents[n % len(agents)]))
+    assert found == EXPECTED and not sheet.warnings
+
+
+def test_lone_notes_are_doubted_because_no_customer_follows_them_up():
+    rows = marked("Audience", "All", "All", "Team")
+    rows = [row for row, (n, turn, *_) in zip(rows, MESSAGES, strict=True) if n % 3 or turn < 2]
+    assert keys(read(rows)[1]) == ["internal:Audience"]
+
+
+def test_a_partial_answer_leaves_a_doubt_about_the_other_values():
+    kinds = ("Tier 2, Billing", "Managers")
+    rows = with_column("To", lambda n, _, who: kinds[n % 2] if who == "note" else "All", drop=["public"])
+    partly, sheet = read(rows, {"internal:To": kinds[0]})
+    sheet.refuse_unused_answers()
+    (question,) = sheet.doubts
+    assert "fraud in 0" not in str(partly) and "fraud in 3" in str(partly)
+    for choice, expected in zip(question.choices, (EXPECTED, partly), strict=True):
+        found, sheet = read(rows, {question.key: choice})
+        assert found == expected and not sheet.warnings and not sheet.refusals
+
+
+@pytest.mark.parametrize("answers", [{"internal": "public"}, {"internal:public": "false"}, {"internal:type": "none"}])
+def test_an_answer_settles_columns_that_contradict_each_other(answers):
+    rows = with_column("type", lambda n, _, who: "note" if who != "customer" and n % 3 == 0 else "web")
+    found, sheet = read(rows)
+    assert "Parcel 0" not in str(found) and [one.choices for one in sheet.doubts] == [["note", "none"]]
+    found, sheet = read(rows, answers)
+    assert found == EXPECTED and not sheet.warnings
+
+
+def test_another_column_does_not_overrule_a_known_flag():
+    rows = with_column("bot", lambda n, _, who: who == "agent" and n == 1)
+    assert "fraud" not in str(read(rows, {"internal": "bot"})[0])
+
+
+@pytest.mark.parametrize(
+    ("rows", "answers", "warning"),
+    [
+        (log(order="by time"), {"conversation": "none"}, "add --answer conversation=ticket_id"),
+        (with_column("s", HARMLESS["subject"]), {"conversation": "s"}, "add --answer conversation=ticket_id"),
+        (log(tweets, "by time"), {"reply-to": "none"}, "add --answer reply-to=in_response_to_tweet_id"),
+        (log(), {"text": "created_at"}, "add --answer text=body"),
+        (log(), {"prompt": "body", "completion": "body"}, "--answer role=COLUMN"),
+        (marked("Visible", "", "yes", "no"), {"internal:Visible": "yes"}, "may name the replies"),
+        (log(), {"internal:public": "none"}, "are learned"),
+    ],
+)
+def test_answers_that_the_values_contradict_are_accepted_with_a_warning(rows, answers, warning):
+    _, sheet = read(rows, answers)
+    sheet.refuse_unused_answers()
+    assert warning in str(sheet.warnings) and "was found" not in str(sheet.notes)
+
+
+@pytest.mark.parametrize("order", ["by time", "newest first"])
+@pytest.mark.parametrize(("customer", "agent"), [("Kunde", "Mitarbeiter"), ("customer", "user")])
+def test_unknown_speakers_are_asked_for(order, customer, agent):
+    rows = [{**row, "Von": agent if row["Von"] == "agent" else customer} for row in log(order=order, role="Von")]
+    answers, replies = {}, {"role": "Von", "map:Von:Kunde": "user", f"map:Von:{agent}": "assistant"}
+    while f"map:Von:{agent}" not in answers:
+        with pytest.raises(Question) as asked:
+            read(rows, answers)
+        answers[asked.value.key] = replies[asked.value.key]
+        assert answers[asked.value.key] in asked.value.choices
+    assert read(rows, answers)[0] == EXPECTED
+    documents = [{"text" if name == "body" else name: cell for name, cell in row.items()} for row in rows]
+    assert "--answer role=Von" in str(read(documents)[1].warnings)
+    assert not read(documents, {"text": "text"})[1].warnings
+
+
+def test_labelled_texts_are_no_log():
+    rows = [{"Kunde": f"K{n // 3}", "Art": "ab"[n % 2], "Inhalt": f"Where is parcel {n}?"} for n in range(60)]
+    with pytest.raises(Question) as asked:
+        read(rows)
+    assert asked.value.key == "prompt"
 
 
 @pytest.mark.parametrize(

@@ -28,6 +28,7 @@ def last_answer(*texts):
         "Yes\n\nMit freundlichen Grüßen\nAnn\n\nAm 01.02.2024 um 10:00 schrieb Bo <b@x.de>:\n> 4111",
         "Yes\n\nCordialement,\nAnn\n\nLe 1 févr. 2024 à 10:00, Bo <b@x.de> a écrit :\n> 4111",
         "Yes\n\n-----Original Message-----\nFrom: b@x.de\nSent: Monday\nSubject: x\n\n4111",
+        "Yes\n\n---------- Forwarded message ---------\nFrom: Bo <b@x.de>\nDate: Monday\nSubject: x\n\n4111",
         "On Mon, 1 Feb 2024 at 10:00, Bo <b@x.de> wrote:\r\n> 4111\r\n\r\nYes",
         '<p><b>Y</b><abbr>e</abbr><span style="display: none">4111</span>s</p>',
         '<div>Yes</div><div class="gmail_signature">Ann</div><div class="gmail_quote">4111</div>',

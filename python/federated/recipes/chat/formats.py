@@ -11,10 +11,11 @@ from ..._data import Question, Row, Sheet
 from ..._data.dates import first_part
 from ..._data.lists import parsed
 from ..._data.sheet import ONLY_NOTES, plain_name
+from ..._text import shell_words
 from .cleaning import Cleaner, is_blank
 from .grouping import Grouping
-from .helpdesk import ROLE_FLAGS, ask_for_roles, bad_answers, is_note, with_roles
-from .layout import NONE, Layout, helpdesk_role_column, prose_column, with_layout
+from .helpdesk import ROLE_FLAGS, ask_for_roles, bad_answers, note_fields, with_roles
+from .layout import NONE, Layout, helpdesk_role_column, prose_columns, with_layout
 from .messages import (
     CONTENT_FIELDS,
     ROLE_FIELDS,
@@ -32,6 +33,7 @@ from .messages import (
 )
 from .notes import NoteFinder
 from .order import POSITIONS, TIMES, by_time, in_order, is_position, order_column, sort_key
+from .speakers import speaker_columns
 
 # From a row's cells to its messages.
 Reader = Callable[[dict[str, Any]], list[Any]]
@@ -117,8 +119,8 @@ def whole_rows(sheet: Sheet, layout: Layout, cleaner: Cleaner) -> tuple[dict[int
         if all(isinstance(part, dict) for part in messages):
             messages = in_order(messages) if cleaner.tidies else messages
             ordered[line] = unlearned(messages) if is_bad(row) else messages
-            is_internal = bool(has_notes) and is_note(sheet, row)
-            known[line] = [(is_internal and part["role"] != "user") or is_note(sheet, part) for part in messages]
+            of_row = note_fields(sheet, row) if has_notes else []
+            known[line] = [(of_row if part["role"] != "user" else []) + note_fields(sheet, part) for part in messages]
             views[line] = [{**row, **part} if has_notes and part["role"] != "user" else part for part in messages]
     fields = dict.fromkeys(name for messages in ordered.values() for part in messages for name in part)
     unused = [name for name in fields if str(name).lower() not in MESSAGE_FIELDS]
@@ -184,8 +186,21 @@ def main_reader(sheet: Sheet) -> Reader:
         not answered and sheet.named("completion", ("completion", *ANSWERS))
     )
     if not is_pair and (text := sheet.find("text")):
+        if not answered and (speakers := speaker_columns(sheet)):
+            role, document = (shell_words("--answer", one) for one in (f"role={speakers[0]}", f"text={text}"))
+            problem = "each row is learned as a document, but may be a message of a conversation."
+            sheet.warn(f'{problem} If "{speakers[0]}" says who wrote it, add {role}. If not, add {document}.')
         return lambda row: spoken(row.get(text), "text")
-    return pair_reader(sheet)
+    try:
+        return pair_reader(sheet)
+    except Question as question:
+        if answered or not (speakers := speaker_columns(sheet)):
+            raise
+        asked = (
+            "Each row seems to be one message. (If it has a question and its answer, add --answer prompt=COLUMN.)"
+            f" {sheet.which_column('role', 'the speakers').text}"
+        )
+        raise Question("role", asked, speakers) from question
 
 
 def message_columns(sheet: Sheet) -> list[str]:
@@ -225,6 +240,9 @@ def pair_reader(sheet: Sheet) -> Reader:
     completion = sheet.need("completion", "the answers", *ANSWERS, *AGENT_TEXTS)
     refuse_names(sheet, "prompt", "the questions")
     refuse_names(sheet, "completion", "the answers")
+    if prompt == completion:
+        problem = f'"{prompt}" has both the questions and the answers, so the model would learn to repeat its input.'
+        sheet.warn(f"{problem} If each row is one message, replace both answers with --answer role=COLUMN.")
     detail = optional(sheet, "input", "context")
 
     def read(row: dict[str, Any]) -> list[Any]:
@@ -328,7 +346,7 @@ def threads(
         [{**row, "role": role_of(row.get(role)), "content": row.get(text)} for _, row in rows]
         for rows in groups.values()
     ]
-    known = [[is_note(sheet, {**row, "role": row.get(role)}) for _, row in rows] for rows in groups.values()]
+    known = [[note_fields(sheet, {**row, "role": row.get(role)}) for _, row in rows] for rows in groups.values()]
     finder, found = NoteFinder(sheet, layout, views, known, unused), {}
     for (line, rows), view, own in zip(groups.items(), views, known, strict=True):
         cells = [{"role": row.get(role), "content": row.get(text), "weight": row.get(weight)} for _, row in rows]
@@ -347,9 +365,15 @@ def threads(
 def speakers_and_texts(sheet: Sheet, layout: Layout) -> tuple[str, str]:
     inferred = None if "role" in sheet.answers else role_column(sheet)
     role = sheet.found["role"] = inferred or sheet.need("role", "the speakers", *ROLE_FIELDS)
-    text = sheet.find("text", *TEXTS) or (prose_column(sheet, role) if layout.is_open else None)
+    text = sheet.find("text", *TEXTS)
+    prose = [] if text and plain_name(text) in TEXTS else prose_columns(sheet, role)
+    if text is None and layout.is_open and len(prose) == 1:
+        text = prose[0]
     if text is None:
         raise sheet.which_column("text", "the messages")
+    if prose and text not in prose:
+        option = shell_words("--answer", f"text={prose[0]}")
+        sheet.warn(f'"{text}" is learned, but "{prose[0]}" seems to have the messages. To use it, add {option}.')
     sheet.found["text"] = text
     sheet.layout.update(role=role, text=text)
     ask_for_roles(sheet, role)

@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from dataclasses import replace
 from functools import cached_property
 from itertools import pairwise
 
 from ..._data import Question, Row, Sheet
 from ..._data.sheet import GROUP, yes_or_no
+from ..._text import shell_words
 from ...errors import FederatedError
 from .layout import NONE, Layout, doubt
 from .links import Links, chains, find_links, parents_of
@@ -37,6 +38,7 @@ class Grouping:
             self.column = self.choose_column()
         self.is_reversed = not self.column and not self.links and self.choose_direction()
         self.record()
+        self.check_answers()
 
     @cached_property
     def cells(self) -> dict[str, list[str]]:
@@ -145,9 +147,35 @@ class Grouping:
         elif self.links:
             sheet.notes.append(f'Conversations follow the links in "{self.links.reply_to}".')
         else:
+            is_declined = NONE in (sheet.answers.get("conversation"), sheet.answers.get("reply-to"))
+            reason = "No conversation ID column is used" if is_declined else "No conversation ID column was found"
             sheet.notes.append(
-                "No conversation ID column was found, so each question that follows an answer starts a new"
+                f"{reason}, so each question that follows an answer starts a new"
                 " conversation. To specify the column, add --answer conversation=COLUMN."
+            )
+
+    def check_answers(self) -> None:
+        """Warn if an answer mixes conversations that the values clearly tell apart."""
+        answers = self.sheet.answers
+        if "conversation" in answers and not is_thread_name(self.column or ""):
+            certain = [one for one in thread_columns(self.cells, self.roles) if one.is_certain]
+            is_plausible = any(one.name == self.column for one in certain) and not is_thread_name(certain[0].name)
+            if certain and not is_plausible and (self.column or not self.links):
+                groups = [[self.rows[index] for index in rows] for rows in certain[0].groups]
+                self.warn_if_mixed("conversation", certain[0].name, groups)
+        if answers.get("reply-to") == NONE and not self.column and (links := find_links(self.cells, self.roles, None)):
+            self.warn_if_mixed("reply-to", links.reply_to, self.follow(self.rows, links, lambda _: None))
+
+    def warn_if_mixed(self, key: str, column: str, groups: Iterable[list[Row]]) -> None:
+        numbers = {line: number for number, rows in enumerate(groups) for line, _ in rows}
+        present = [
+            {numbers[line] for line, _ in rows if line in numbers} for rows in self.conversations(lambda _: None)
+        ]
+        if mixed := sum(len(own) > 1 for own in present):
+            given, better = (shell_words("--answer", f"{key}={name}") for name in (self.sheet.answers[key], column))
+            self.sheet.warn(
+                f'with {given}, {mixed:,} of {len(present):,} conversations mix messages that "{column}" tells apart.'
+                f" To separate them, add {better}."
             )
 
     def conversations(self, time_of: Callable[[Row], float | None]) -> Iterator[list[Row]]:

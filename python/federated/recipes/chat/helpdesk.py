@@ -102,6 +102,10 @@ def ask_for_roles(sheet: Sheet, column: str) -> None:
     roles = set(map(role_of, speakers))
     known = {*ROLES, *NOTES} - ({"system"} if roles == {"user", "system"} else set())
     unknown = sorted(one for one in speakers if role_of(one) not in known)
+    is_mapped = any(key.startswith(MAP) for key in sheet.answers)
+    if roles - NOTES == {"user"} and sum(role_of(one) == "user" for one in speakers) > 1 and not is_mapped:
+        # Some helpdesks call their agents users.
+        unknown = [one for one in speakers if plain_name(one) == "user" and "role" in sheet.answers]
     for speaker in unknown if len(unknown) <= MAX_SCALE else ():
         text = f'Who is "{speaker:.40}" in the column "{column}"?'
         question = Question(f"{MAP}{column}:{speaker}", text, ["user", "assistant", "note"])
@@ -111,14 +115,15 @@ def ask_for_roles(sheet: Sheet, column: str) -> None:
         sheet.doubt(question, f'the role "{speaker:.40}" is unknown. Add {option} or =user.')
 
 
-def is_note(sheet: Sheet, values: Mapping[str, Any]) -> bool:
-    """Return whether a field with a known name marks a row or a message as internal."""
+def note_fields(sheet: Sheet, values: Mapping[str, Any]) -> list[str]:
+    """Return the fields with known names that mark a row or a message as internal."""
+    found = []
     for field, cell in values.items() if sheet.answers.get("internal") != "none" else ():
         marks = NOTE_MARKS.get(field_name(field))
         if marks and plain_name(text_of(cell).removesuffix(".0")) in marks:
-            sheet.found[f"{FILTER}{field}"] = field
-            return True
-    return False
+            found.append(field)
+    sheet.found.update({f"{FILTER}{field}": field for field in found[:1]})
+    return found
 
 
 def rating_of(cell: Any) -> str:

@@ -6,7 +6,7 @@ A layout has the keys and values of the answers that would give the same reading
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 
 from ..._data import Question, Sheet
@@ -60,14 +60,17 @@ def helpdesk_role_column(sheet: Sheet) -> str | None:
     return None
 
 
-def prose_column(sheet: Sheet, role: str) -> str | None:
-    """Return the only column with sentences that differ between customers and agents, which a subject does not."""
+def has_prose(texts: Sequence[str]) -> bool:
+    return 2 * sum(bool(PROSE.search(text)) and not is_position(text) for text in texts) > len(texts)
+
+
+def prose_columns(sheet: Sheet, role: str) -> list[str]:
+    """Return the columns with sentences that differ between customers and agents, which a subject does not."""
     rows, found = [row for _, row in sheet.rows[:SAMPLE_ROWS]], []
     for column in sheet.columns:
         texts = [text_of(row.get(column))[:200] for row in rows]
         asked = {text for text, row in zip(texts, rows, strict=True) if role_of(row.get(role)) == "user"}
         answers = [text for text, row in zip(texts, rows, strict=True) if role_of(row.get(role)) == "assistant"]
-        is_prose = 2 * sum(bool(PROSE.search(text)) and not is_position(text) for text in texts) > len(texts)
-        if is_prose and 2 * sum(text in asked for text in answers) < len(answers):
+        if has_prose(texts) and 2 * sum(text in asked for text in answers) < len(answers):
             found.append(column)
-    return found[0] if len(found) == 1 else None
+    return found

@@ -13,6 +13,7 @@ MARKS = BLOCKQUOTE + CITED
 # The library's patterns take quadratic time on many empty lines.
 SEARCHED_LINES = 1000
 TIME_OR_ADDRESS = re.compile(r"\d[:.]\d\d|\w@\w")
+DIVIDER = re.compile(r"[-_=]{2}.{0,80}[-_=]{2}")
 YEAR = re.compile(r"(?<!\d)20\d\d(?!\d)")
 
 
@@ -49,14 +50,21 @@ def header_lines(lines: list[str], history: History) -> range | None:
         end = first + header.count("\n") + 1
         following = filled(lines[end : end + 5])[:1]
         if following and is_quoted(following[0]):
-            return range(first, end)
+            return range(with_divider(lines, first), end)
         # An itinerary also has lines that begin with From, To and Date, and an instruction may name To and Subject.
         is_dated = header.endswith(":") and (TIME_OR_ADDRESS.search(header) or (following and history.has(following)))
         has_sender = re.search(r"(?i)@|subject", header) and not re.match(r"(?i)(?:to|subject):", header)
         # An unmarked quote has no visible end, so it is only removed below a message that is complete without it.
         if (is_dated or has_sender or "-----" in header) and (is_quoted(lines[first]) or is_complete(lines[:first])):
-            return range(first, end)
+            return range(with_divider(lines, first), end)
     return None
+
+
+def with_divider(lines: list[str], first: int) -> int:
+    """Return where a header begins, including a line above it such as "--- Forwarded message ---"."""
+    above = next((index for index in reversed(range(first)) if lines[index].strip()), first)
+    is_divider = DIVIDER.fullmatch(lines[above].strip().lstrip(MARKS))
+    return above if is_divider and is_quoted(lines[above]) == is_quoted(lines[first]) else first
 
 
 def without_reply(lines: list[str], header: range) -> list[str]:
