@@ -72,6 +72,7 @@ ISLAND = {
     "--download-encoding f16": "test/t/047_encodings.pl",
     "--policy sample.csv": "exit 2\n.*sample.csv",
     "--record-privacy {}": "exit 2\n.*--record-privacy is invalid: .*required keys",
+    "--dp-sgd site": "exit 2\n.*--dp-sgd must be row or person",
     "--identity identity": REFUSED,
     "--trust trust": IGNORED,
     "--journal journal": "file journal",
