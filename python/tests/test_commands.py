@@ -142,8 +142,10 @@ def test_an_invitation_names_the_address(
         assert f"\ncurl -fsS https://{place}/get/install | sh\n" in said.err
 
 
-def test_a_command_in_c_starts_without_libraries(programs: Path) -> None:
+def test_a_command_in_c_starts_without_libraries(programs: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """Each of these takes longer to import than such a command takes to run."""
+    # -S hides the environment's own start-up imports, and also its packages.
+    monkeypatch.setenv("PYTHONPATH", str(Path(_program.__file__).parents[1]))
     done = run(sys.executable, "-S", "-X", "importtime", programs / "fed", "--version")
     imported = set(re.findall(r"\| +(\S+)$", done.stderr, re.MULTILINE))
     assert done.stdout.startswith("fed ") and "federated._program" in imported

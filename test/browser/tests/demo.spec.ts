@@ -35,7 +35,9 @@ test('the demo keeps the promises of the service, and Ctrl-C leaves nothing', as
   const cwd = info.outputPath('home');
   mkdirSync(cwd, { recursive: true });
   const offline = { POSTGREST: '', FEDERATED_POSTGREST_MIRROR: 'http://127.0.0.1:1', no_proxy: '*' };
-  const env = { ...process.env, ...offline, XDG_CACHE_HOME: cwd, XDG_CONFIG_HOME: cwd };
+  // PGHOST and the like name the other tests' server, which fed would prefer to the demo's login.
+  const inherited = Object.fromEntries(Object.entries(process.env).filter(([name]) => !/^PG[A-Z]/.test(name)));
+  const env = { ...inherited, ...offline, XDG_CACHE_HOME: cwd, XDG_CONFIG_HOME: cwd };
   const shell = (command: string) => execFileSync('sh', ['-ec', command], { cwd, env, encoding: 'utf8' });
   // The demo leads a process group, as on a terminal. setpriv ends it if this process is killed.
   const command = ['../../scripts/demo', '--dashboard'];

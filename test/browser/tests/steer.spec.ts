@@ -100,7 +100,7 @@ test('a running session is watched and steered', async ({ page, context, request
         await released;
         await route.fulfill({ response }).catch(() => undefined); // the page may no longer wait for it
       };
-      void page.route((url) => url.pathname.endsWith(`/sessions/${id}`) || url.searchParams.get('id') === id, hold, { times: 1 });
+      void page.route((url) => url.pathname === '/rpc/session_overview', hold, { times: 1 });
     });
     await page.getByRole('button', { name: 'Pause' }).click();
     await fetched;

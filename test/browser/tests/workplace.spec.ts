@@ -95,7 +95,9 @@ test('an Island is invited, suspended, let in again and removed', async ({ page,
   await expect(row(env.island)).toContainText('Connected');
   await expect(row(env.island)).toContainText(`${env.workload}: ready`);
   await expect(row(env.island)).toContainText('fed/');
-  await expect(row(env.island)).toContainText(/Last session: loss \S+ on its data, \S+ across all Islands; update direction:/);
+  await expect(row(env.island)).toContainText(
+    /Last session: loss \S+ on its 44 examples, \S+ across all Islands \(144 examples\); update direction:/,
+  );
 
   await page.getByText('Invite a site').click();
   await page.getByLabel('Name').fill('new clinic');
