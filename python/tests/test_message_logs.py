@@ -237,6 +237,11 @@ def test_an_answer_settles_columns_that_contradict_each_other(answers):
     assert found == EXPECTED and not sheet.warnings
 
 
+def test_a_site_of_an_earlier_release_learns_no_more_than_before():
+    rows = with_column("type", lambda n, _, who: "note" if who != "customer" and n % 3 == 0 else "web")
+    assert "Parcel 0" not in str(read(rows, {"internal": "public"}, stored={})[0])
+
+
 def test_another_column_does_not_overrule_a_known_flag():
     rows = with_column("bot", lambda n, _, who: who == "agent" and n == 1)
     assert "fraud" not in str(read(rows, {"internal": "bot"})[0])

@@ -68,6 +68,8 @@ class NoteFinder:
         self.marks |= {column: self.given_values(column) for column in self.given}
         self.check_answers()
         self.answered = {self.chosen, *self.given}
+        # Before layouts were stored, internal=COLUMN only added notes. Such a site has not agreed to learn more.
+        self.overruling = self.answered if layout.is_open or layout.stored else {*self.given}
         self.unused = [] if is_off else [name for name in unused if name not in self.answered]
         flags = (name for name in self.fields if self.given.get(name) != NONE)
         self.flags = {name: values for name in flags if (values := public_values(name))}
@@ -204,7 +206,7 @@ class NoteFinder:
         are_notes, were_notes = [], []
         for part, columns, own in zip(thread, self.markers(thread, known), known, strict=True):
             was_chosen = bool(columns and self.chosen) and value_of(part.get(str(self.chosen))) in YES | NOTES
-            if columns and part["role"] == "assistant" and self.answered & self.public_flags(part):
+            if columns and part["role"] == "assistant" and self.overruling & self.public_flags(part):
                 # The flag that the user has named overrules the columns that the user has not.
                 columns = [name for name in columns if name in self.answered]
             are_notes.append(bool(columns))
