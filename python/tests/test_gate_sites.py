@@ -40,6 +40,7 @@ class Consortium:
     def __init__(self, owner, stack):
         self.owner, self.stack, self.workload, self.processes = owner, stack, owner.name, []
         self.admin = federated.connect(url=owner.api.url, token=token(owner.cluster, "root", "admin"))
+        self.program = NO_MODEL + FED
 
     def join(self, name, *options, max_islands=None, **policy):
         code = create_invitation(self.admin._way, self.admin._workload(self.workload), name, None, max_islands)["code"]
@@ -49,7 +50,7 @@ class Consortium:
         return name
 
     def launch(self, name, *arguments, typed=""):
-        self.processes.append(process := Forked(NO_MODEL + FED, *arguments, log=self.log(name), typed=typed))
+        self.processes.append(process := Forked(self.program, *arguments, log=self.log(name), typed=typed))
         self.stack.callback(process.wait)
         self.stack.callback(process.terminate)
         self.until(lambda: re.search("(is|are) ready", process.log.read_text()))
@@ -185,6 +186,8 @@ def test_noise_policy_sends_counts_only_by_choice(sites):
 
 
 def test_a_site_remembers_the_guarantee_and_the_epsilon_of_a_deleted_session(sites):
+    # This site installs the model, which the others skip to save time.
+    sites.program = FED
     name = sites.join("gate-deleted")
     run = sites.train(1, **RECORD | {"make_current": "always", "base_version": "1"})
     statement = run.document["privacy"]["statement"]
