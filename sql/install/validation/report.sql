@@ -41,6 +41,7 @@ AS $$
 			CASE WHEN is_lost THEN '<p>Unknown: the sessions of this version were deleted with their estimates.</p>'
 				 ELSE '<p>None: no evaluation of this version is available to you.</p>' END),
 		federated.html(best ->> 'method', 'p'),
+		CASE WHEN best @@ '$.overall.metrics.skill.low <= 0' THEN federated.html(best #>> '{notes,0}', 'p') END,
 		CASE WHEN best @@ '($.kind == "held_out" || $.kind == "evaluation")'
 			 THEN CASE WHEN is_lost THEN '<p>Any earlier validation of this version was deleted with its sessions.'
 				  WHEN estimates @? '$[*] ? (@.kind != "held_out" && @.kind != "evaluation" && !exists(@.changed))'
