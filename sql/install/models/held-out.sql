@@ -17,7 +17,7 @@ BEGIN
 			MESSAGE = 'argument "metrics" is not valid',
 			DETAIL = 'The metrics must be a JSON object with numeric values, no longer than 10,000 characters.';
 	END IF;
-	PERFORM federated.limit_idle(), federated.lock_head(version.workload_id);
+	PERFORM federated.limit_idle();
 	UPDATE federated.model_versions v SET held_out = federated_set_held_out.metrics
 	WHERE v.id = version.id AND v.held_out IS DISTINCT FROM federated_set_held_out.metrics;
 	IF FOUND THEN
