@@ -607,7 +607,10 @@ def test_a_report_keeps_its_words_and_figures(trial: Trial, before: Observed, af
     for old, new in zip(before.study["reports"], after.study["reports"], strict=True):
         assert len(set(re.findall(r"\d\.\d{3}", old))) > 4, "the report has no figures"
         assert ("because the workload was created before version 0.6.0" in new) != trial.has("0.6.0")
-        assert_words_kept(old, new)
+        # This note was untrue beside other results by site, and has been corrected.
+        note = "There are no results by site: privacy protections hid them, or the sites have not agreed to them."
+        assert note not in old or "This estimate is not broken down by site." in new
+        assert_words_kept(old.replace(note, ""), new)
 
 
 @pytest.mark.since("0.5.0")
