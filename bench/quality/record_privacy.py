@@ -1,4 +1,4 @@
-"""What record-level privacy costs when a session chooses it: on the demo's digits and at the four hospitals."""
+"""Measures the cost of record-level privacy as a session's choice, on the digits and at four hospitals."""
 
 import contextlib
 import json
