@@ -534,11 +534,11 @@ my $late = $alice->post('create_workload', { name => 'too late' });
 is("$late->{status} $late->{json}{code}", '504 57014', 'a request is given up after federated.request_timeout');
 like($late->{headers}{'retry-after'}, qr/^[0-9]+$/, 'and the answer says when to come again');
 $holder->close;
+$fed->configure('federated.request_timeout' => '1min');
 is($alice->post('create_workload', { name => 'too late' })->{status}, 201, 'then it is done');
 my $passing = join ', ', map { "('$_')" } qw(08006 40001 40P01 53000 53200 53300 55P03 57014 57P01 57P03);
 is($fed->sql("SELECT count(*) FROM (VALUES $passing) error (code) WHERE federated.http_status(code) = 503"), 0,
 	'no error is 503, after which PostgREST could lose its keys');
-$fed->configure('federated.request_timeout' => '1min');
 
 # Arguments of any kind, one at a time
 

@@ -168,6 +168,7 @@ $holder->sql('BEGIN; LOCK TABLE federated.tensors');
 my $late = ask('/api/v1/federated/tensors');
 is(told($late) . " $late->{headers}{'retry-after'}", '504 57014 the list query timed out 5', 'a list that takes too long');
 $holder->close;
+$fed->configure('federated.request_timeout' => '1min');
 
 # The description
 
