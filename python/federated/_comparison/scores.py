@@ -67,7 +67,7 @@ def recipe_scores(recipe: Any, net: Any, examples: Sequence[Any]) -> Scores:
     """In the order of the examples."""
     from ..recipes.loop import within_memory
 
-    return within_memory(recipe, examples, lambda: score_micro_batches(recipe, net, examples))
+    return within_memory(recipe, net, examples, lambda: score_micro_batches(recipe, net, examples))
 
 
 def score_micro_batches(recipe: Any, net: Any, examples: Sequence[Any]) -> Scores:

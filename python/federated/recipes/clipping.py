@@ -31,7 +31,7 @@ def clipped_sum(recipe: Objective, net: Any, units: Sequence[Unit], clip_norm: f
         if len(part) > 1:
             found = by_hooks(recipe, net, part, clip_norm)
         else:
-            found = by_autograd(recipe, net, part[0], clip_norm)
+            found = by_autograd(recipe, net, parameters, part[0], clip_norm)
         for summed, parameter in zip(total, parameters, strict=True):
             if parameter in found:
                 summed += found[parameter]
@@ -61,20 +61,29 @@ def clip_factors(norms: Tensor, clip_norm: float) -> Tensor:
     return (clip_norm / norms).clamp(max=1).nan_to_num(0)
 
 
-def by_autograd(recipe: Objective, net: Any, unit: Unit, clip_norm: float) -> dict[Tensor, Tensor]:
-    backward(recipe, net, unit, sum(map(recipe.example_weight, unit)), net.zero_grad)
-    found = {parameter: parameter.grad.float() for parameter in trainable(net) if parameter.grad is not None}
+def by_autograd(
+    recipe: Objective, net: Any, parameters: Sequence[Tensor], unit: Unit, clip_norm: float
+) -> dict[Tensor, Tensor]:
+    def zero_grad() -> None:
+        for parameter in parameters:
+            parameter.grad = None
+
+    backward(recipe, net, unit, sum(map(recipe.example_weight, unit)), zero_grad)
+    found = {parameter: parameter.grad for parameter in parameters if parameter.grad is not None}
     if not found:
         return {}
-    factor = clip_factors(total_norm(list(found.values())), clip_norm).float()
-    return {parameter: factor * gradient.nan_to_num() for parameter, gradient in found.items()}
+    # An adapter has hundreds of small tensors, and each operation on one has a fixed cost.
+    flat = torch.cat([gradient.flatten() for gradient in found.values()]).float()
+    factor = clip_factors(total_norm(flat), clip_norm).float()
+    clipped = flat.nan_to_num_().mul_(factor).split([parameter.numel() for parameter in found])
+    return {parameter: part.view_as(parameter) for parameter, part in zip(found, clipped, strict=True)}
 
 
-def total_norm(gradients: Sequence[Tensor]) -> Tensor:
-    """Return the norm on the gradients' device, because each transfer to the host stalls a GPU."""
-    if gradients[0].device.type in WITHOUT_FLOAT64:
-        return torch.stack([gradient.square().sum() for gradient in gradients]).sum().sqrt() * ROUNDING_MARGIN
-    norm: Tensor = torch.stack([gradient.double().norm() for gradient in gradients]).norm()
+def total_norm(gradient: Tensor) -> Tensor:
+    """Return the norm on the gradient's device, because each transfer to the host stalls a GPU."""
+    if gradient.device.type in WITHOUT_FLOAT64:
+        return gradient.square().sum().sqrt() * ROUNDING_MARGIN
+    norm: Tensor = gradient.double().norm()
     return norm
 
 

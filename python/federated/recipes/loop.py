@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import math
 import zlib
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from itertools import accumulate, takewhile
 from typing import Any, NamedTuple, Protocol, TypeVar
 
 import numpy as np
@@ -55,6 +56,8 @@ class Objective(Protocol):
     def micro_batch_tokens(self) -> int: ...
     def example_losses(self, net: Any, examples: Sequence[Any]) -> torch.Tensor: ...
     def example_length(self, example: Any) -> int: ...
+    def _try_packing(self, net: Any) -> None: ...
+    def _packed_lengths(self, examples: Iterable[Any]) -> Iterator[int]: ...
     def example_weight(self, example: Any) -> float: ...
     def _redrawn(self, examples: Sequence[Any]) -> Sequence[Any]: ...
     def make_optimizer(self, net: Any, learning_rate: float, examples: int) -> torch.optim.Optimizer: ...
@@ -135,13 +138,20 @@ def weights_of(recipe: Objective, examples: Sequence[Any]) -> Array:
     return np.array([recipe.example_weight(example) for example in examples], float)
 
 
+def count_within(lengths: Iterable[int], limit: float) -> int:
+    """Return how many of the first lengths add up to at most the limit."""
+    return sum(1 for _ in takewhile(lambda total: total <= limit, accumulate(lengths)))
+
+
 def micro_batches(recipe: Objective, examples: Sequence[Any]) -> Iterator[Sequence[Any]]:
     """Parts with examples of similar length, which need little padding and a bounded amount of memory."""
     lengths = lengths_of(recipe, examples)
     order = np.argsort(-lengths, kind="stable")
     begin, budget = 0, recipe._memory_budget
     while begin < len(order):
-        size = max(1, int(min(recipe.micro_batch_tokens, budget.tokens)) // lengths[order[begin]])
+        limit = int(min(recipe.micro_batch_tokens, budget.tokens))
+        size = count_within(recipe._packed_lengths(examples[index] for index in order[begin:]), limit)
+        size = size or max(1, limit // lengths[order[begin]])
         if budget.answer_cost:
             costs = token_costs(recipe, take(examples, order[begin : begin + size]))
             size = max(1, int((costs.cumsum() <= budget.tokens).sum()))
@@ -149,13 +159,20 @@ def micro_batches(recipe: Objective, examples: Sequence[Any]) -> Iterator[Sequen
         begin += size
 
 
+def computed_lengths(recipe: Objective, part: Sequence[Any]) -> Array:
+    """Return the tokens that are computed for each example of a micro-batch, whether it is packed or padded."""
+    packed = list(recipe._packed_lengths(part))
+    return np.array(packed) if len(packed) == len(part) else np.full(len(part), lengths_of(recipe, part).max())
+
+
 def token_costs(recipe: Objective, part: Sequence[Any]) -> Array:
     """Return the share of the budget that each example of a micro-batch takes, with its padding and logits."""
-    return np.asarray(lengths_of(recipe, part).max() + recipe._memory_budget.answer_cost * weights_of(recipe, part))
+    return np.asarray(computed_lengths(recipe, part) + recipe._memory_budget.answer_cost * weights_of(recipe, part))
 
 
-def within_memory(recipe: Objective, examples: Sequence[Any], compute: Callable[[], T]) -> T:
+def within_memory(recipe: Objective, net: Any, examples: Sequence[Any], compute: Callable[[], T]) -> T:
     """Return `compute()`, repeating it with smaller micro-batches of these examples while it runs out of memory."""
+    recipe._try_packing(net)
     while True:
         try:
             return compute()
@@ -183,7 +200,7 @@ def backward(
             losses.append(loss.detach())
         return losses
 
-    return within_memory(recipe, examples, attempt)
+    return within_memory(recipe, net, examples, attempt)
 
 
 def weighted_losses(recipe: Objective, net: Any, examples: Sequence[Any]) -> Iterator[torch.Tensor]:
@@ -196,8 +213,10 @@ def weighted_losses(recipe: Objective, net: Any, examples: Sequence[Any]) -> Ite
 
 
 def mean_loss(recipe: Objective, net: Any, examples: Sequence[Any]) -> float:
-    total = within_memory(recipe, examples, lambda: sum(loss.item() for loss in weighted_losses(recipe, net, examples)))
-    return float(total / float(weights_of(recipe, examples).sum()))
+    def total() -> float:
+        return sum(loss.item() for loss in weighted_losses(recipe, net, examples))
+
+    return float(within_memory(recipe, net, examples, total) / float(weights_of(recipe, examples).sum()))
 
 
 def learning_rate_factor(step: int, total: int, anneals: bool) -> float:

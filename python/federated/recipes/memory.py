@@ -5,13 +5,14 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any
 
+import numpy as np
 import torch
 
 from .._bases.loading import device_name
 from .._bases.memory import free_memory, is_out_of_memory
 from .._models.model import is_a
 from ..errors import FederatedError
-from .loop import MemoryBudget, Objective, lengths_of, weights_of
+from .loop import MemoryBudget, Objective, computed_lengths, lengths_of, weights_of
 
 # Of the memory that the weights leave. The rest is for the backward pass, the optimizer and other programs.
 ACTIVATION_SHARE = 0.5
@@ -57,6 +58,8 @@ def fitted_budget(recipe: Objective, net: Any, examples: Sequence[Any], memory: 
     lengths, logits = lengths_of(recipe, examples), weights_of(recipe, examples) * logit_bytes
     if lengths.max() <= recipe._memory_budget.longest and logits.max() <= recipe._memory_budget.largest_logits:
         return recipe._memory_budget
+    # A packed example has fewer tokens than its padded rows, so each of them takes more of its memory.
+    padded_length, lengths = int(lengths.max()), np.concatenate([computed_lengths(recipe, [one]) for one in examples])
     index = int(lengths.argmax())
     longest, length = examples[index], int(lengths[index])
 
@@ -80,7 +83,8 @@ def fitted_budget(recipe: Objective, net: Any, examples: Sequence[Any], memory: 
             f" {(weights + needed / ACTIVATION_SHARE) / 1e9:.1f} GB, but the device has {memory / 1e9:.1f} GB."
             " Ask the workload's owner to set load_in_4bit, lower max_length or use a smaller base model"
         )
-    return MemoryBudget(round(available / token_bytes(needed)), logit_bytes / token_bytes(needed), length, logits.max())
+    per_token = token_bytes(needed)
+    return MemoryBudget(round(available / per_token), logit_bytes / per_token, padded_length, logits.max())
 
 
 def transformer_of(net: Any) -> Any:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import copy
 from abc import ABC, abstractmethod
 from collections import Counter
-from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from functools import cached_property
 from pathlib import Path
 from typing import Any, ClassVar, NamedTuple
@@ -264,6 +264,13 @@ class Recipe(ABC):
         """Its size in tokens, at least 1. Examples of similar length share a micro-batch."""
         return 1
 
+    def _try_packing(self, net: Any) -> None:  # noqa: B027 - most recipes do not pack
+        """Find out whether this model's examples can be packed. The sizes of micro-batches depend on it."""
+
+    def _packed_lengths(self, examples: Iterable[Any]) -> Iterator[int]:
+        """Yield the tokens that each example adds to one packed sequence. Stop at an example that must be padded."""
+        return iter(())
+
     def example_weight(self, example: Any) -> float:
         """How much its loss counts."""
         return 1.0
@@ -276,6 +283,7 @@ class Recipe(ABC):
     def prepare(self, net: Any, examples: Sequence[Any]) -> None:
         """Does before a round what need not be repeated in later ones: here, fits a transformer into the memory."""
         if transformer_of(net) is not None:
+            self._try_packing(net)
             self._memory_budget = fitted_budget(self, net, examples, self.memory, self._logit_bytes(net))
 
     def _logit_bytes(self, net: Any) -> int:

@@ -102,6 +102,7 @@ def time_round(
 ) -> tuple[Any, float, float]:
     """Train a few steps. Return the last task, the extra seconds of a first round, and the seconds of any round."""
     one_epoch = {**config, "local_epochs": 1}
+    recipe._try_packing(net)
     # The longest examples and answers need the most memory. The first step also loads what the later ones need.
     longest = next(micro_batches(recipe, data.trained))[: config["batch_size"]]
     if recipe._logit_bytes(net) and (wordiest := max(data.trained, key=recipe.example_weight)) not in longest:

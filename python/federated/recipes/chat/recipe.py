@@ -7,12 +7,13 @@ import math
 import re
 from bisect import bisect_left
 from collections import Counter
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from functools import cached_property
 from pathlib import Path
 from random import Random, SystemRandom
 from typing import Any, cast
+from weakref import WeakKeyDictionary
 
 import torch
 from peft import LoraConfig, get_peft_model
@@ -45,9 +46,12 @@ from ..recipe import Examples, Recipe
 from .authors import author_names
 from .copies import origins
 from .formats import ANSWERS, CONVERSATIONS, QUESTIONS, conversations
+from .fused import fuse_layers
 from .mask import IGNORED, Encoder, Tokens, Unlearnable, stretches
 from .masking import MaskedTalk, masked, masking_notes
 from .messages import Message, learned, problem, with_system
+from .packing import ScoredRow, UnpackableError, logits_at, packed_lengths, packed_logits
+from .packing_trial import max_packed_length
 from .passages import passages_of
 from .redaction import Redaction, rule_notes
 from .report import notes_on, system_notes
@@ -56,6 +60,8 @@ GREETING = "Conversations whose opening greeting is skipped, because the base mo
 CUT = "Conversations that are too long, and keep only the answers that fit"
 # The length of a conversation is checked after this many answers, and again whenever their number has doubled.
 FIRST_ANSWERS = 16
+# The result of each model's trial, which the recipes of all members share.
+MAX_PACKED_LENGTHS = WeakKeyDictionary[Any, float]()
 
 
 class Chat(Recipe):
@@ -64,6 +70,8 @@ class Chat(Recipe):
     columns = (*CONVERSATIONS, "prompt", "completion", "text", "role", *QUESTIONS, *ANSWERS)
     options = {"rank": 8, "longest": 512, "group": ""}
     config = {"local_epochs": 3, "learning_rate": 5e-4, "batch_size": 8}
+    # Rows up to this length are packed. _try_packing() sets it.
+    _max_packed_length: float = 0
 
     @cached_property
     def tokenizer(self) -> Any:
@@ -98,6 +106,8 @@ class Chat(Recipe):
         if targets != ALL_LINEAR:
             # PEFT shortens the list to suffixes such as down_proj, which it would apply to routed experts on loading.
             adapted.active_peft_config.target_modules = targets
+        if self.is_built_in and self.device == "cpu":
+            fuse_layers(adapted)
         return cast(torch.nn.Module, adapted.to(self.device))
 
     @cached_property
@@ -272,7 +282,7 @@ class Chat(Recipe):
     def session_metrics(self, net: Any, task: Task) -> dict[str, float]:
         if not self.is_built_in:
             return super().session_metrics(net, task)
-        return within_memory(self, task.data.held_out, lambda: self._answer_metrics(net, task.data.held_out))
+        return within_memory(self, net, task.data.held_out, lambda: self._answer_metrics(net, task.data.held_out))
 
     def _answer_metrics(self, net: Any, examples: Sequence[Any]) -> dict[str, float]:
         """Score in one pass. Greedy decoding gives exactly an answer if each of its tokens is the likeliest one."""
@@ -357,6 +367,23 @@ class Chat(Recipe):
         """The number of tokens that are learned, so that each token counts the same."""
         return sum(len(labels) - 1 - labels[1:].count(IGNORED) for _, labels in self.sequences(example))
 
+    def _try_packing(self, net: Any) -> None:
+        # A subclass may compute its loss on padded rows, and needs micro-batches that suit them.
+        if self.is_built_in and net not in MAX_PACKED_LENGTHS:
+            with self.autocast():
+                MAX_PACKED_LENGTHS[net] = max_packed_length(net, self.device)
+        self._max_packed_length = MAX_PACKED_LENGTHS[net] if self.is_built_in else 0
+
+    def _packed_lengths(self, examples: Iterable[Any]) -> Iterator[int]:
+        if not self._max_packed_length:
+            return iter(())
+        return packed_lengths((scored_rows(self.sequences(talk)) for talk in examples), self._max_packed_length)
+
+    def make_optimizer(self, net: Any, learning_rate: float, examples: int) -> torch.optim.Optimizer:
+        trained = [parameter for parameter in net.parameters() if parameter.requires_grad]
+        # On a CPU the default takes ten operations for each of an adapter's hundreds of small tensors.
+        return torch.optim.AdamW(trained, learning_rate, fused=(self.is_built_in and self.device == "cpu") or None)
+
     def _logit_bytes(self, net: Any) -> int:
         # The logits and their log-softmax, both in float32.
         return 8 * len(net.get_output_embeddings().weight)
@@ -380,6 +407,9 @@ class Chat(Recipe):
 
     def logits_and_labels(self, net: Any, examples: Sequence[Any]) -> tuple[torch.Tensor, torch.Tensor]:
         rows = [tokens for messages in examples for tokens in self.sequences(messages)]
+        if (logits := self._packed_logits(net, scored_rows(rows))) is not None:
+            labels = [label for one in rows for label in one.labels[1:] if label != IGNORED]
+            return logits, torch.tensor(labels, device=self.device)
         ids = padded([one.ids for one in rows], self.tokenizer.pad_token_id or 0).to(self.device)
         mask = padded([[1] * len(one.ids) for one in rows], 0).to(self.device)
         # The logits at one position predict the token at the next.
@@ -388,6 +418,20 @@ class Chat(Recipe):
         with self.autocast():
             logits = logits_at(net, needed, input_ids=ids, attention_mask=mask, use_cache=False)
         return logits.float(), targets[needed]
+
+    def _packed_logits(self, net: Any, rows: Sequence[ScoredRow]) -> torch.Tensor | None:
+        """Return the rows' logits from one packed sequence, or None if they must be padded instead."""
+        if not rows or max(len(row.ids) for row in rows) > self._max_packed_length:
+            return None
+        # Small blocks of attention skip more masked tokens, but a GPU prefers few large operations.
+        block_size = 64 if self.device == "cpu" else 512
+        try:
+            with self.autocast():
+                return packed_logits(net, rows, block_size, self.device).float()
+        except UnpackableError:
+            # The model treats long sequences differently from those of the trial.
+            self._max_packed_length = MAX_PACKED_LENGTHS[net] = 0
+            return None
 
 
 class ChatRevision2(Chat):
@@ -463,18 +507,12 @@ def without_greeting(messages: list[Any]) -> list[Any] | None:
     return [{**kept[0], **tools}, *kept[1:]] if tools else kept
 
 
+def scored_rows(sequences: Iterable[Tokens]) -> list[ScoredRow]:
+    """Return the sequences that have a loss. The logits at one position predict the token at the next."""
+    found = [(ids, [at for at, label in enumerate(labels[1:]) if label != IGNORED]) for ids, labels in sequences]
+    return [ScoredRow.of(ids, positions) for ids, positions in found if positions]
+
+
 def padded(rows: Sequence[Sequence[int]], value: int) -> torch.Tensor:
     width = max(map(len, rows))
     return torch.tensor([[*row, *[value] * (width - len(row))] for row in rows])
-
-
-def logits_at(net: Any, needed: torch.Tensor, **inputs: Any) -> torch.Tensor:
-    """The logits at these positions alone. Those of all positions would take a third of the time and most memory."""
-
-    def select(module: Any, arguments: tuple[Any, ...]) -> tuple[Any, ...]:
-        return (arguments[0][needed].unsqueeze(0), *arguments[1:])
-
-    with net.get_output_embeddings().register_forward_pre_hook(select):
-        logits: torch.Tensor = net(**inputs).logits
-    # A few architectures use the weights of that layer without calling it.
-    return logits[needed] if logits.shape[:2] == needed.shape else logits[0]

@@ -13,8 +13,10 @@ from typing import Any
 
 import torch
 
+from ..loop import count_within
+from .packing import ScoredRow, logits_at, packed_lengths
 from .probes import RARE, Probe, ProbeFinder
-from .recipe import Chat, logits_at, padded
+from .recipe import Chat, padded
 
 # Short sequences share a pass, which then needs no more memory than one conversation of the default max_length.
 BATCH_TOKENS = 512
@@ -34,8 +36,15 @@ def evaluating(net: Any, as_base: bool = False) -> Iterator[None]:
             parameter.requires_grad_(flag)
 
 
+def scored_row(tokens: Sequence[int], places: Sequence[int]) -> ScoredRow:
+    return ScoredRow.of(tokens, [place - 1 for place in places])
+
+
 def token_losses(recipe: Chat, net: Any, rows: Sequence[tuple[Sequence[int], Sequence[int]]]) -> list[float]:
     """Return the losses at the ascending places of each row, which is a pair of tokens and places."""
+    if (logits := recipe._packed_logits(net, [scored_row(*row) for row in rows])) is not None:
+        labels = torch.tensor([tokens[place] for tokens, places in rows for place in places], device=recipe.device)
+        return list(torch.nn.functional.cross_entropy(logits, labels, reduction="none").tolist())
     # No token attends to the padding, because that follows it.
     ids = padded([tokens[: places[-1] + 1] for tokens, places in rows], 0).to(recipe.device)
     needed = torch.zeros_like(ids[:, 1:], dtype=torch.bool)
@@ -83,9 +92,12 @@ class RecitalTest:
                 needed.setdefault(id(probe.tokens), set()).add(place)
         waiting = sorted(((key, sorted(own)) for key, own in needed.items()), key=lambda row: row[1][-1])
         found: dict[tuple[int, int], float] = {}
+        self.recipe._try_packing(net)
         with evaluating(net, as_base), self.recipe.autocast():
             while waiting:
-                size = max(1, BATCH_TOKENS // waiting[-1][1][-1])
+                rows = ([scored_row(sequences[key], own)] for key, own in reversed(waiting))
+                size = count_within(packed_lengths(rows, self.recipe._max_packed_length), BATCH_TOKENS)
+                size = size or max(1, BATCH_TOKENS // waiting[-1][1][-1])
                 batch, waiting[-size:] = waiting[-size:], []
                 losses = token_losses(self.recipe, net, [(sequences[key], own) for key, own in batch])
                 found.update(zip(((key, place) for key, own in batch for place in own), losses, strict=True))

@@ -1,0 +1,102 @@
+"""Computes LoRA and RMSNorm in fewer operations, because on a CPU those between the large products add up."""
+
+from __future__ import annotations
+
+from inspect import signature
+from typing import Any
+
+import torch
+from peft.tuners.lora import Linear
+from torch import Tensor
+
+
+class LoraFunction(torch.autograd.Function):
+    """Adds the adapter's product to that of the frozen weight in place, in both passes."""
+
+    @staticmethod
+    def forward(ctx: Any, x: Tensor, weight: Tensor, bias: Tensor | None, a: Tensor, b: Tensor, scale: float) -> Tensor:
+        rows = x.flatten(0, -2)
+        # BLAS is up to twice as fast with these thin matrices in this order and layout.
+        low_rank = (a @ rows.T).T
+        ctx.save_for_backward(rows, low_rank, weight, a, b)
+        ctx.scale = scale
+        output = torch.nn.functional.linear(x, weight, bias)
+        output.view(-1, len(weight)).addmm_(low_rank, b.T.contiguous(), alpha=scale)
+        return output
+
+    @staticmethod
+    def backward(ctx: Any, *gradients: Tensor) -> tuple[Tensor | None, ...]:
+        rows, low_rank, weight, a, b = ctx.saved_tensors
+        at_output = gradients[0].flatten(0, -2)
+        at_low_rank = (at_output @ b).mul_(ctx.scale)
+        at_input = None
+        if ctx.needs_input_grad[0]:
+            at_input = (at_output @ weight).addmm_(at_low_rank, a).unflatten(0, gradients[0].shape[:-1])
+        return at_input, None, None, at_low_rank.T @ rows, (at_output.T @ low_rank).mul_(ctx.scale), None
+
+
+class FusedLoraLinear(Linear):
+    """PEFT's layer, which takes the fused path for a single plain adapter."""
+
+    def forward(self, x: Tensor, *args: Any, **kwargs: Any) -> Tensor:
+        base, names = self.base_layer, self.active_adapters
+        is_plain = names == ["default"] and not (args or kwargs or self.disable_adapters or self.merged)
+        is_float32 = x.is_cpu and x.dtype == torch.float32 and not torch.is_autocast_enabled("cpu")
+        if not is_plain or not is_float32 or base.weight.requires_grad:
+            return super().forward(x, *args, **kwargs)
+        a, b, scale = self.lora_A["default"].weight, self.lora_B["default"].weight, self.scaling["default"]
+        output: Tensor = LoraFunction.apply(x, base.weight, base.bias, a, b, scale)
+        return output
+
+
+class RmsNormFunction(torch.autograd.Function):
+    """Normalizes with a frozen weight, in half of the passes over memory that autograd would take."""
+
+    @staticmethod
+    def forward(ctx: Any, x: Tensor, weight: Tensor, eps: float) -> Tensor:
+        scale: Tensor = torch.linalg.vector_norm(x, dim=-1, keepdim=True).square_().div_(len(weight)).add_(eps).rsqrt_()
+        ctx.save_for_backward(x, weight, scale)
+        return (x * scale).mul_(weight)
+
+    @staticmethod
+    def backward(ctx: Any, *gradients: Tensor) -> tuple[Tensor | None, ...]:
+        x, weight, scale = ctx.saved_tensors
+        weighted = gradients[0] * weight
+        along_x = torch.linalg.vecdot(weighted, x).unsqueeze(-1).mul_(scale.square())
+        return weighted.addcmul_(x, along_x, value=-1 / len(weight)).mul_(scale), None, None
+
+
+class FusedRmsNorm(torch.nn.Module):
+    def __init__(self, weight: Tensor, eps: float) -> None:
+        super().__init__()
+        self.weight, self.variance_epsilon = weight, eps
+
+    def forward(self, x: Tensor) -> Tensor:
+        if self.weight.requires_grad:
+            return torch.nn.functional.rms_norm(x, self.weight.shape, self.weight, self.variance_epsilon)
+        output: Tensor = RmsNormFunction.apply(x, self.weight, self.variance_epsilon)
+        return output
+
+
+def is_plain_lora(layer: Any) -> bool:
+    return type(layer) is Linear and type(layer.base_layer) is torch.nn.Linear and layer.weight.dtype == torch.float32
+
+
+def is_plain_rms_norm(layer: Any) -> bool:
+    """Return whether a layer computes RMSNorm in float32. Each family has its own class, so this tries the layer."""
+    if not hasattr(layer, "variance_epsilon") or len(signature(layer.forward).parameters) != 1:
+        return False
+    if list(layer.state_dict()) != ["weight"] or layer.weight.ndim != 1 or layer.weight.dtype != torch.float32:
+        return False
+    x = torch.tensor([[[1e-3], [1e3]]]) * torch.linspace(-1, 2, len(layer.weight))
+    return torch.allclose(layer(x), FusedRmsNorm(layer.weight, layer.variance_epsilon)(x), atol=0)
+
+
+def fuse_layers(net: torch.nn.Module) -> None:
+    """Replace the layers of a model on the CPU that have a fused form. Its adapters must have no dropout."""
+    layer: Any
+    for name, layer in list(net.named_modules()):
+        if is_plain_lora(layer):
+            layer.__class__ = FusedLoraLinear
+        elif is_plain_rms_norm(layer):
+            net.set_submodule(name, FusedRmsNorm(layer.weight, layer.variance_epsilon).train(layer.training))

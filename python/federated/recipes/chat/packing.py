@@ -1,0 +1,192 @@
+"""Packs the rows of a micro-batch into one sequence that has each shared prefix once, and no padding.
+
+The sequence is the rows' prefix tree in depth-first order. A token keeps its position in its row, and attends only to
+its ancestors in the tree, so it sees exactly what it would see in a row of its own.
+"""
+
+from __future__ import annotations
+
+from array import array
+from bisect import bisect
+from collections.abc import Iterable, Iterator, Sequence
+from contextlib import ExitStack, contextmanager
+from typing import Any, NamedTuple
+
+import numpy as np
+import torch
+from torch import Tensor
+from torch.nn.functional import scaled_dot_product_attention
+
+from ..memory import has_checkpointing, transformer_of
+
+
+class ScoredRow(NamedTuple):
+    """Tokens, and the ascending positions whose logits are needed. Tokens after the last position are left out."""
+
+    ids: array[int]
+    positions: Sequence[int]
+
+    @classmethod
+    def of(cls, ids: Sequence[int], positions: Sequence[int]) -> ScoredRow:
+        return cls(array("i", ids[: positions[-1] + 1]), positions)
+
+
+class Block(NamedTuple):
+    """Consecutive tokens whose attention is computed together, and the tokens that any of them attends to."""
+
+    size: int
+    keys: Tensor
+    # None stands for the causal mask.
+    mask: Tensor | None
+
+
+class UnpackableError(Exception):
+    """The model does more with its attention mask than pass it to PyTorch's attention."""
+
+
+class TreeMask(Tensor):
+    """An attention mask that makes PyTorch compute attention in blocks, so that its cost is linear in the rows.
+
+    The model hands it to each layer, also when gradient checkpointing computes a layer again. It holds no values, so
+    any other use raises UnpackableError.
+    """
+
+    blocks: list[Block]
+
+    @classmethod
+    def __torch_function__(cls, func: Any, types: Any, args: Any = (), kwargs: Any = None) -> Any:
+        if func is scaled_dot_product_attention:
+            return blockwise_attention(*args, **kwargs or {})
+        result = super().__torch_function__(func, types, args, kwargs)
+        if isinstance(result, Tensor) and not hasattr(result, "blocks"):
+            raise UnpackableError
+        return result
+
+
+def blockwise_attention(query: Tensor, key: Tensor, value: Tensor, attn_mask: TreeMask, **options: Any) -> Tensor:
+    blocks = attn_mask.blocks
+    queries = query.split([block.size for block in blocks], 2)
+    index, sizes = torch.cat([block.keys for block in blocks]), [len(block.keys) for block in blocks]
+    if len(blocks) > 1:
+        key, value = key.index_select(2, index), value.index_select(2, index)
+    outputs = [
+        scaled_dot_product_attention(*inputs, block.mask, **options | {"is_causal": block.mask is None})
+        for block, *inputs in zip(blocks, queries, key.split(sizes, 2), value.split(sizes, 2), strict=True)
+    ]
+    # The caller transposes the result, and would copy it in any other layout.
+    return torch.cat([output.transpose(1, 2) for output in outputs], 1).transpose(1, 2)
+
+
+def shared_length(first: array[int], second: array[int]) -> int:
+    length = min(len(first), len(second))
+    differences = np.flatnonzero(np.asarray(first)[:length] != np.asarray(second)[:length])
+    return int(differences[0]) if len(differences) else length
+
+
+class PackedSequence:
+    """The tokens and positions of the rows' prefix tree."""
+
+    def __init__(self, rows: Sequence[ScoredRow]) -> None:
+        self.ids: list[int] = []
+        self.positions: list[int] = []
+        # The index at which each branch begins.
+        self.branches: list[int] = []
+        # The descendants of a token follow it, and end before this index.
+        self.subtree_ends = np.zeros(sum(len(row.ids) for row in rows), np.int64)
+        needed, path, previous = {}, list[int](), array("i")
+        for number in sorted(range(len(rows)), key=lambda number: rows[number].ids):
+            ids, start = rows[number].ids, len(self.ids)
+            shared = shared_length(previous, ids)
+            if shared < len(previous):
+                self.branches.append(start)
+            self.ids += ids[shared:]
+            self.positions += range(shared, len(ids))
+            path, previous = [*path[:shared], *range(start, len(self.ids))], ids
+            self.subtree_ends[path] = len(self.ids)
+            needed[number] = [path[position] for position in rows[number].positions]
+        # The indexes whose logits are needed, in the order of the rows.
+        self.needed = [index for number in range(len(rows)) for index in needed[number]]
+
+    def mask(self, block_size: int, device: str) -> TreeMask | None:
+        """Return the attention mask, or None if the model's own causal mask is right."""
+        if not self.branches:
+            return None
+        starts, length = [0], len(self.ids)
+        for start in self.branches:
+            # Each block copies the keys of its prefix, so a long prefix calls for larger blocks.
+            if start - starts[-1] >= max(block_size, self.positions[starts[-1]] // 2):
+                starts.append(start)
+        mask = torch.ones((), dtype=torch.bool, device=device).expand(1, 1, length, length).as_subclass(TreeMask)
+        mask.blocks = [self.block(start, end, device) for start, end in zip(starts, [*starts[1:], length], strict=True)]
+        return mask
+
+    def block(self, start: int, end: int, device: str) -> Block:
+        keys, queries = np.flatnonzero(self.subtree_ends[:end] > start), np.arange(start, end)[:, None]
+        visible = (keys <= queries) & (queries < self.subtree_ends[keys])
+        is_causal = start == 0 and visible[-1].all()
+        mask = None if is_causal else torch.tensor(visible, device=device)
+        return Block(end - start, torch.tensor(keys, device=device), mask)
+
+
+def packed_logits(net: Any, rows: Sequence[ScoredRow], block_size: int, device: str) -> Tensor:
+    """Return the logits at the positions of each row in turn."""
+    packed = PackedSequence(rows)
+    ids, positions, needed = (
+        torch.tensor(values, device=device) for values in ([packed.ids], [packed.positions], packed.needed)
+    )
+    mask = packed.mask(block_size, device)
+    with last_mlp_at(net, torch.tensor(sorted(set(packed.needed)), device=device)):
+        return logits_at(net, (0, needed), input_ids=ids, position_ids=positions, attention_mask=mask, use_cache=False)
+
+
+def logits_at(net: Any, needed: Any, **inputs: Any) -> Tensor:
+    """Return the logits at this index of rows and positions. All logits would take a third of the time."""
+    is_selected = False
+
+    def select(module: Any, arguments: tuple[Any, ...]) -> tuple[Any, ...]:
+        nonlocal is_selected
+        is_selected = True
+        return (arguments[0][needed].unsqueeze(0), *arguments[1:])
+
+    with net.get_output_embeddings().register_forward_pre_hook(select):
+        logits: Tensor = net(**inputs).logits
+    # A few architectures use the weights of that layer without calling it.
+    return logits.squeeze(0) if is_selected else logits[needed]
+
+
+@contextmanager
+def last_mlp_at(net: Any, needed: Tensor) -> Iterator[None]:
+    """Compute the last layer's MLP only at these indexes, because no other token reads its result."""
+    base, length = transformer_of(net), 0
+    layers = getattr(base.get_decoder(), "layers", [None])
+
+    def gather(module: Any, arguments: tuple[Any, ...]) -> tuple[Any, ...]:
+        nonlocal length
+        length = arguments[0].shape[1]
+        return (arguments[0].index_select(1, needed), *arguments[1:])
+
+    def scatter(module: Any, arguments: Any, output: Tensor) -> Tensor:
+        return output.new_zeros(1, length, output.shape[2]).index_copy(1, needed, output)
+
+    with ExitStack() as hooks:
+        # Checkpointing would compute the layer again after the hooks are gone.
+        if hasattr(layers[-1], "mlp") and not has_checkpointing(base):
+            hooks.enter_context(layers[-1].mlp.register_forward_pre_hook(gather))
+            hooks.enter_context(layers[-1].mlp.register_forward_hook(scatter))
+        yield
+
+
+def packed_lengths(groups: Iterable[Sequence[ScoredRow]], max_length: float) -> Iterator[int]:
+    """Yield the tokens that each group of rows adds to a packed sequence. Stop at a row beyond `max_length`."""
+    seen: list[array[int]] = []
+    for rows in groups:
+        added = 0
+        for ids, _ in rows:
+            if len(ids) > max_length:
+                return
+            place = bisect(seen, ids)
+            neighbours = seen[max(0, place - 1) : place + 1]
+            added += len(ids) - max((shared_length(ids, other) for other in neighbours), default=0)
+            seen.insert(place, ids)
+        # A repeated row adds no token, but its logits take memory.
+        yield max(1, added, sum(len(row.positions) for row in rows))

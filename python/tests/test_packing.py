@@ -1,0 +1,215 @@
+"""Packed sequences and fused layers give the losses and gradients of the plain model on separate rows."""
+
+import copy
+
+import pytest
+import torch
+import transformers
+from chat_bases import TEMPLATES, chat_on, write_base
+from families import FAMILIES, write_family
+
+from federated.recipes.chat import recipe as chat
+from federated.recipes.chat.mask import IGNORED, Tokens
+from federated.recipes.chat.packing import PackedSequence, ScoredRow
+from federated.recipes.clipping import clipped_sum, trainable
+from federated.recipes.loop import backward, mean_loss, micro_batches
+from federated.recipes.memory import transformer_of
+
+# These have recurrent or convolutional layers, or compute attention themselves.
+PADDED = {"Qwen 3.5", "Qwen 3.5 MoE", "LFM2", "Granite 4 hybrid", "Nemotron-H", "Falcon-H1", "Gemma 2", "gpt-oss"}
+IN_CI = ("Qwen3-MoE", "Gemma 3 text", "LFM2")
+TRIED = [name if name in IN_CI else pytest.param(name, marks=pytest.mark.slow(part="families")) for name in FAMILIES]
+
+
+def talk(*texts, system="Be brief."):
+    turns = [{"role": ("user", "assistant")[number % 2], "content": text} for number, text in enumerate(texts)]
+    return [{"role": "system", "content": system}, *turns]
+
+
+TALKS = [
+    talk("Where is my parcel?", "Yes it left today."),
+    talk("Where is my parcel?", "No"),
+    talk("Where is my parcel?", "No"),
+    talk("Where is my parcel?", "No", "today?", "Yes", "Where?", "it left"),
+    talk("Where is it? " * 12, "it left"),
+    talk("today?", "No", system="Another one."),
+]
+
+
+def built(folder, **options):
+    """Return a recipe and its model, with an adapter that has an effect."""
+    recipe = chat_on(folder, **options)
+    torch.manual_seed(0)
+    net = recipe.build().train()
+    for parameter in trainable(net):
+        torch.nn.init.normal_(parameter, std=0.1)
+    recipe._try_packing(net)
+    return recipe, net
+
+
+def flat(tensors):
+    return torch.cat([tensor.flatten() for tensor in tensors])
+
+
+def separately(recipe, talks, **options):
+    """Return the summed loss and its gradient from PEFT's own model, with one row at a time and all its logits."""
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(chat, "fuse_layers", lambda net: None)
+        _, net = built(recipe.folder, **options)
+    loss = 0
+    for ids, labels in (tokens for one in talks for tokens in recipe.sequences(one)):
+        logits = net(input_ids=torch.tensor([ids]), use_cache=False).logits[0, :-1].float()
+        loss += torch.nn.functional.cross_entropy(logits, torch.tensor(labels[1:]), reduction="sum")
+    return loss.item(), flat(torch.autograd.grad(loss, trainable(net), materialize_grads=True))
+
+
+def assert_trains_as(expected, recipe, net, talks, tolerance=1e-4):
+    loss = sum(backward(recipe, net, talks, 1, net.zero_grad)).item()
+    gradient = flat(torch.zeros_like(one) if one.grad is None else one.grad for one in trainable(net))
+    assert loss == pytest.approx(expected[0], rel=tolerance / 10)
+    assert (gradient - expected[1]).norm() < tolerance * expected[1].norm()
+
+
+def enable_checkpointing(net):
+    base = transformer_of(net)
+    enable = getattr(base, "activation_checkpointing_enable", None) or base.gradient_checkpointing_enable
+    enable({"use_reentrant": False})
+
+
+def input_shapes(net):
+    shapes = []
+    net.get_input_embeddings().register_forward_hook(lambda _, given, output: shapes.append(tuple(given[0].shape)))
+    return shapes
+
+
+@pytest.fixture(scope="module")
+def base(tmp_path_factory):
+    return write_family("Qwen 2.5", tmp_path_factory.mktemp("base"))
+
+
+@pytest.mark.parametrize("name", TRIED)
+def test_each_family_has_the_loss_and_gradient_of_separate_rows(name, tmp_path):
+    recipe, net = built(write_family(name, tmp_path))
+    assert bool(recipe._max_packed_length) == (name not in PADDED)
+    expected = separately(recipe, TALKS)
+    assert_trains_as(expected, recipe, net, TALKS)
+    with torch.no_grad():
+        loss = mean_loss(recipe, net.eval(), TALKS) * sum(map(recipe.example_weight, TALKS))
+    assert loss == pytest.approx(expected[0], rel=1e-5)
+    if name not in PADDED:
+        enable_checkpointing(net.train())
+        assert_trains_as(expected, recipe, net, TALKS)
+        assert recipe._max_packed_length
+
+
+def test_each_shared_token_is_computed_once(tmp_path):
+    # This template trains each answer in a sequence of its own.
+    recipe, net = built(write_base(tmp_path, TEMPLATES["rewrites"][0]))
+    rows = [tokens.ids for one in TALKS for tokens in recipe.sequences(one)]
+    prefixes = {tuple(ids[:end]) for ids in rows for end in range(1, len(ids))}
+    shapes = input_shapes(net)
+    assert_trains_as(separately(recipe, TALKS), recipe, net, TALKS)
+    assert len(rows) > len(TALKS) and shapes == [(1, len(prefixes))]
+
+
+def test_a_packed_sequence_and_its_attention_are_bounded(base):
+    recipe, net = built(base)
+    talks, shapes = [talk(f"{n} is my parcel?", "No") for n in range(100)], input_shapes(net)
+    with torch.no_grad():
+        mean_loss(recipe, net, talks)
+    assert all(rows == 1 and 480 < tokens <= 512 for rows, tokens in shapes[:-1]) and len(shapes) > 2
+    repeated = next(micro_batches(recipe, talks[:1] * 1000))
+    assert sum(map(recipe.example_weight, repeated)) <= 512
+    rows = [ScoredRow.of([0] * 10 + [n] * 20, [29]) for n in range(1, 100)]
+    assert max(len(block.keys) for block in PackedSequence(rows).mask(64, "cpu").blocks) == 10 + 80
+
+
+def test_no_conversation_sees_another(base):
+    recipe, net = built(base)
+    talks, embeddings = [talk(letter * 30, letter) for letter in "jkqz"], []
+    net.get_input_embeddings().register_forward_hook(
+        lambda _, given, output: embeddings.extend([given[0][0], output.requires_grad_()])
+    )
+    losses, (ids, embedded) = recipe.example_losses(net, talks), embeddings
+    letters = [recipe.encoder.ids(letter)[0] for letter in "jkqz"]
+    for loss, own in zip(losses, letters, strict=True):
+        (gradient,) = torch.autograd.grad(loss, embedded, retain_graph=True)
+        assert set(ids[gradient[0].any(1)].tolist()) & set(letters) == {own}
+
+
+def test_each_unit_of_record_level_privacy_is_packed_alone(base):
+    recipe, net = built(base)
+    units, shapes = [TALKS[:2], TALKS[3:4], TALKS[4:]], input_shapes(net)
+    gradients = [separately(recipe, unit)[1] for unit in units]
+    expected = sum(1e-3 * gradient / gradient.norm() for gradient in gradients)
+    assert (flat(clipped_sum(recipe, net, units, 1e-3, False)) - expected).norm() < 1e-4 * expected.norm()
+    assert [rows for rows, _ in shapes] == [1] * len(units)
+
+
+def test_a_loss_mask_may_have_gaps_or_be_empty(base):
+    recipe, net = built(base)
+    masks = [[2, 5, 6], [], [9], [1, 4]]
+    rows = [[*range(10, 14), *range(20 * n, 20 * n + 6)] for n in range(1, 5)]
+    recipe.sequences = lambda n: [Tokens.of(rows[n], [rows[n][at] if at in masks[n] else IGNORED for at in range(10)])]
+    assert_trains_as(separately(recipe, range(4)), recipe, net, range(4))
+    assert backward(recipe, net, [1], 1, net.zero_grad) == [0]
+
+
+def test_rows_beyond_a_sliding_window_are_padded(tmp_path):
+    recipe, net = built(write_family("Mistral Nemo", tmp_path, sliding_window=60))
+    shapes = input_shapes(net)
+    for talks in (TALKS[:2], TALKS[3:]):
+        assert_trains_as(separately(recipe, talks), recipe, net, talks)
+    assert [rows > 1 for rows, _ in shapes] == [False, True]
+
+
+def test_a_model_that_changes_its_mask_only_for_long_rows_is_padded(base):
+    def copy_mask(module, arguments, options):
+        mask = options["attention_mask"]
+        return arguments, options | {"attention_mask": mask if mask is None else mask.clone()}
+
+    recipe, net = built(base)
+    transformer_of(net).get_decoder().layers[1].register_forward_pre_hook(copy_mask, with_kwargs=True)
+    assert_trains_as(separately(recipe, TALKS), recipe, net, TALKS)
+    assert not recipe._max_packed_length
+
+
+@pytest.mark.parametrize("fault", ["dropout", "leak", "positions"])
+def test_the_trial_finds_what_packing_would_change(fault, base):
+    recipe, net = built(base)
+    net = copy.deepcopy(net).eval()
+    decoder, state = transformer_of(net).get_decoder(), torch.get_rng_state()
+    if fault == "dropout":
+        decoder.layers[0].self_attn.attention_dropout = 0.1
+    elif fault == "leak":
+        decoder.layers[0].register_forward_hook(lambda _, given, output: output + 1e-12 * output.cumsum(1))
+    else:
+        decoder.layers[0].register_forward_hook(lambda _, given, out: out + torch.arange(out.shape[1])[:, None])
+    recipe._try_packing(net)
+    assert not recipe._max_packed_length
+    assert not any(module.training for module in net.modules()) and torch.equal(state, torch.get_rng_state())
+
+
+@pytest.mark.parametrize(("dtype", "in_4bit"), [(torch.bfloat16, False), (torch.float32, True)])
+def test_a_base_of_lower_precision_is_packed(dtype, in_4bit, base, monkeypatch):
+    if in_4bit:
+        pytest.importorskip("bitsandbytes")
+    monkeypatch.setattr("federated.recipes.recipe.precision", lambda *_: dtype)
+    recipe, net = built(base, load_in_4bit=in_4bit)
+    assert recipe._max_packed_length
+    assert_trains_as(separately(recipe, TALKS, load_in_4bit=in_4bit), recipe, net, TALKS, 1e-3 if in_4bit else 0.03)
+
+
+def test_fused_layers_train_as_those_that_they_replace(tmp_path):
+    plain = transformers.AutoModelForCausalLM.from_pretrained(write_family("Qwen 3", tmp_path))
+    for name, parameter in plain.named_parameters():
+        if "norm" in name:
+            torch.nn.init.normal_(parameter)
+    plain.save_pretrained(tmp_path)
+    recipe, net = built(tmp_path)
+    kinds = [type(module).__name__ for module in net.modules()]
+    assert (kinds.count("FusedLoraLinear"), kinds.count("FusedRmsNorm")) == (14, 9)
+    assert_trains_as(separately(recipe, TALKS), recipe, net, TALKS)
+    ids = torch.tensor([range(10, 20)])
+    with net.disable_adapter():
+        torch.testing.assert_close(net(input_ids=ids).logits, plain(input_ids=ids).logits)
