@@ -195,3 +195,14 @@ def test_a_lower_rank_needs_its_rule(desk: Callable[..., Any]) -> None:
     sent = wide.read(wide.travels())  # type: ignore[attr-defined]
     with pytest.raises(ModelError, match=r"rank \(2\) is lower .* aggregation=\"product_mean\""):
         desk(sent).do(peft.get_peft_model(llama(), peft.LoraConfig(**LORA)), train)
+
+
+def test_peft_is_asked_again_only_when_the_tensors_have_moved(monkeypatch: pytest.MonkeyPatch) -> None:
+    net, calls, own = peft.get_peft_model(llama(), peft.LoraConfig(**LORA)), [], peft.get_peft_model_state_dict
+    monkeypatch.setattr(peft, "get_peft_model_state_dict", lambda *args, **kw: calls.append(1) or own(*args, **kw))
+    model = adapt(net)
+    for value, dtype in enumerate((torch.float32, torch.float64), 1):
+        net.to(dtype)
+        model.load({name: np.full_like(array, value) for name, array in model.read(model.travels()).items()})
+        assert all((parameter == value).all() for parameter in net.parameters() if parameter.requires_grad)
+        assert len(calls) == value

@@ -5,6 +5,7 @@ from types import SimpleNamespace
 
 import pytest
 import torch
+import transformers
 from chat_bases import TOOLS, write_base
 from tickets import exchange, read, said, site_recipe, write_tickets
 
@@ -30,7 +31,7 @@ def test_the_metrics_agree_with_generation(base):
     talks = [taught, exchange("Where", "it left"), [*taught[:3], said("assistant", "No")]]
     answerer, hits, matches = Answerer(net, chat.tokenizer), [], []
     for context, answer in ((talk[:end], talk[end]["content"]) for talk in talks for end in range(1, len(talk), 2)):
-        matches.append(answerer.chat(context, 8) == answer)
+        matches.append(answerer.answer(context, 8) == answer)
         ids = chat.tokenizer.apply_chat_template(context, add_generation_prompt=True, return_dict=False)
         for token in chat.tokenizer.encode(f"{answer}<|end|>", add_special_tokens=False):
             hits.append(int(net(torch.tensor([ids], device=chat.device)).logits[0, -1].argmax()) == token)
@@ -41,6 +42,54 @@ def test_the_metrics_agree_with_generation(base):
     assert metrics["loss"] == pytest.approx(chat.loss(net, talks).item(), rel=1e-4)
 
 
+@pytest.mark.parametrize(
+    ("kind", "shape", "sizes"),
+    [
+        ("Llama", {"hidden_size": 16, "intermediate_size": 16, "num_attention_heads": 2}, [6]),
+        # Its position embeddings count the padding.
+        ("Bart", {"d_model": 16, "decoder_ffn_dim": 16, "decoder_layers": 1, "init_std": 0.5}, [2, 2, 2]),
+    ],
+)
+def test_batches_give_the_answers_of_single_questions(base, monkeypatch, kind, shape, sizes):
+    tokenizer = transformers.AutoTokenizer.from_pretrained(base)
+    torch.manual_seed(0)
+    config = getattr(transformers, f"{kind}Config")(vocab_size=len(tokenizer), num_hidden_layers=1, **shape)
+    config.initializer_range = 0.5
+    net = getattr(transformers, f"{kind}ForCausalLM")(config).eval()
+    # With so many stop tokens, the answers end at different steps. The first one, a letter, then pads them.
+    net.generation_config.update(eos_token_id=list(range(60, len(tokenizer), 5)), pad_token_id=None)
+    net.generation_config.repetition_penalty = 1.3
+    answerer = Answerer(net, tokenizer)
+    prompts = dict(enumerate(map(answerer.encode, ["a?b?c?", "x", "1?2?", "y", "3?4?", "d?e?f?"])))
+    expected = {}
+    for key, ids in prompts.items():
+        output = net.generate(torch.tensor([ids]), max_new_tokens=8, do_sample=False, eos_token_id=answerer.stops)
+        expected[key] = tokenizer.decode(output[0, len(ids) :], skip_special_tokens=True).strip()
+    assert len(set(map(len, expected.values()))) > 1
+    assert [len(batch) for batch in answerer.batches(prompts, 8)] == sizes
+    assert dict(answerer.answers(prompts, 8)) == expected
+    assert max(map(len, answerer.batches(prompts, 4096))) == 1
+
+    def without_memory(rows, limit, generate=answerer.generate):
+        if len(rows) > 1:
+            raise torch.OutOfMemoryError("CUDA out of memory")
+        return generate(rows, limit)
+
+    monkeypatch.setattr(answerer, "generate", without_memory)
+    assert dict(answerer.answers(prompts, 8)) == expected
+
+
+@pytest.mark.parametrize(
+    ("is_native", "memory", "dtype"),
+    [(False, 10**9, torch.float32), (True, 10**9, torch.bfloat16), (False, 10**3, torch.bfloat16)],
+)
+def test_a_small_model_answers_in_float32_unless_bfloat16_is_native(base, monkeypatch, is_native, memory, dtype):
+    monkeypatch.setattr("federated._bases.loading.has_native_bf16", lambda: is_native)
+    monkeypatch.setattr("federated._bases.loading.device_memory", lambda: memory)
+    net = transformers.AutoModelForCausalLM.from_pretrained(base, dtype=torch.bfloat16)
+    assert Answerer(net, None).net.dtype == dtype
+
+
 @pytest.fixture
 def asked(base, monkeypatch, capsys):
     """Return a function that runs fed ask on a model that always says Yes, and returns its prompts and scores."""
@@ -48,11 +97,11 @@ def asked(base, monkeypatch, capsys):
     def run(*arguments):
         prompts = []
 
-        def written(self, tokens, *_):
-            prompts.append(self.tokenizer.decode(tokens["input_ids"][0]))
-            return "Yes"
+        def generate(self, rows, _):
+            prompts.extend(map(self.tokenizer.decode, rows))
+            return ["Yes"] * len(rows)
 
-        monkeypatch.setattr(Answerer, "written", written)
+        monkeypatch.setattr(Answerer, "generate", generate)
         ask.command([str(base), "--json", *map(str, arguments)])
         return prompts, json.loads(capsys.readouterr().out).get("scores", {}).get(base.name)
 

@@ -1,6 +1,8 @@
 """Base models: finding their files, loading them safely, and fitting them into the device's memory."""
 
+import hashlib
 import json
+import os
 import shutil
 
 import huggingface_hub
@@ -12,9 +14,10 @@ from huggingface_hub.utils import filter_repo_objects
 from peft import LoraConfig, get_peft_model
 
 from federated import FederatedError, bases
-from federated._bases import loading
+from federated._bases import checksums, loading
 from federated._site.consent.dry_run import DryRunTask, dry_run
 from federated._site.consent.policy import refuse_forbidden
+from federated._site.model import follow
 from federated.recipes import Examples, Recipe
 from federated.recipes.memory import activation_bytes, has_checkpointing
 
@@ -175,3 +178,32 @@ def test_the_dry_run_names_the_device_and_warns_of_a_late_round(base):
     data = Examples([8] * 8, [8], {})
     assert dry_run(counting(base), data).notes == ["Training runs on the CPU, with the base model in float32."]
     assert "but round_timeout is 1e-06" in dry_run(counting(base, {"round_timeout": 1e-6}), data).notes[-1]
+
+
+def test_a_large_file_is_hashed_again_only_after_a_write(tmp_path, monkeypatch):
+    monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path))
+    monkeypatch.setattr(checksums, "LARGE_FILE", 1)
+    hashed, computed, file = [], checksums.computed, tmp_path / "weights"
+    monkeypatch.setattr(checksums, "computed", lambda path: hashed.append(path) or computed(path))
+
+    def in_new_process():
+        checksums.remembered.cache_clear()
+        return checksums.digest(file)
+
+    file.write_bytes(b"old")
+    monkeypatch.setattr(checksums, "TIMESTAMP_RESOLUTION", 3600)
+    assert in_new_process() and not (tmp_path / "federated").exists(), "a second write might keep the timestamp"
+    monkeypatch.setattr(checksums, "TIMESTAMP_RESOLUTION", -1)
+    assert in_new_process() == in_new_process() == hashlib.sha256(b"old").hexdigest() and len(hashed) == 2
+    before = file.stat()
+    while file.stat().st_ctime_ns == before.st_ctime_ns:
+        file.write_bytes(b"new")
+        os.utime(file, ns=(before.st_atime_ns, before.st_mtime_ns))
+    assert in_new_process() == hashlib.sha256(b"new").hexdigest()
+
+
+def test_a_base_that_may_not_fit_is_installed_by_another_process(base, monkeypatch):
+    weights, training = CAUSAL.from_pretrained(base).num_parameters(), {"base": {"name": str(base)}}
+    for bytes_per_weight, fits in ((20, True), (10, False)):
+        monkeypatch.setattr(follow, "available_memory", lambda free=bytes_per_weight * weights: free)
+        assert follow.has_memory_to_install(training) == fits

@@ -1,6 +1,7 @@
 """New workloads fit their layers and chat template to the base, and existing ones stay as they are."""
 
 import json
+import re
 import shutil
 from datetime import date
 
@@ -12,6 +13,8 @@ from families import published_tokenizer, write_family
 from safetensors.torch import load_file, save_file
 from test_forms import ask, create, ollama  # noqa: F401
 
+from federated._bases.layers import skeleton
+from federated._bases.sizes import size_notes
 from federated._bases.workload_template import workload_template
 from federated._results.layout import add_unloaded_tensors
 from federated._results.ollama import write_modelfile
@@ -56,6 +59,16 @@ def test_sizes_come_from_the_config_alone(tmp_path):
     size, quantization = chat_on(tmp_path, load_in_4bit=True)._creation_notes()
     assert f"An update has {48 * 8 * (2 * (2048 + 4096) + 2 * (2048 + 512)) * 4 / 1e6:.1f} MB" in size
     assert f"routed experts ({48 * 128 * 3 * 2048 * 768 * 2 / 1e9:.1f} GB)" in quantization
+
+
+def test_the_memory_estimate_counts_float32_on_a_cpu(tmp_path):
+    shape = {"hidden_size": 576, "intermediate_size": 1536, "num_attention_heads": 9, "num_key_value_heads": 3}
+    smollm = transformers.LlamaConfig(vocab_size=49152, num_hidden_layers=30, tie_word_embeddings=True, **shape)
+    smollm.save_pretrained(tmp_path)
+    (note,) = size_notes(skeleton(transformers.AutoModelForCausalLM, tmp_path), 2_442_240, 512, in_4bit=False)
+    least, _, most = map(float, re.findall(r"([\d.]+) GB", note))
+    # Sites of SmolLM2-135M have used 1.5 GB on short examples, and 2.2 GB on long ones.
+    assert 1.5 <= least < 2.2 <= most <= 2.5
 
 
 def rewrite(folder, change):

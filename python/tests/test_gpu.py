@@ -31,6 +31,7 @@ from federated._site.consent.dry_run import DryRunTask, dry_run
 from federated._site.model import compare
 from federated._site.model.follow import Follower
 from federated._site.model.install import ModelFile, install, installed
+from federated._site.model.lookup import models_to_compare
 from federated._site.model.tune import LocalTraining
 from federated._site.settings import Settings
 from federated._site.shared_model import SharedModel
@@ -227,6 +228,12 @@ def test_a_new_4_bit_site_answers_with_the_model_that_it_trained(name, workload,
             loaded.eval()(**tokens).logits, getattr(expected, "logits", expected), atol=0.01, rtol=0
         )
     assert commands.run(["ask", model["folder"], "1?", "--max-new-tokens", "2"]) == 0
+    if name == "chat":
+        site = SimpleNamespace(folder=SimpleNamespace(models=tmp_path / "models"), settings=settings)
+        role, (base, _) = next(models_to_compare(site, tmp_path / model["folder"]))
+        with torch.no_grad(), net.disable_adapter():
+            assert role == "base"
+            torch.testing.assert_close(base(**tokens).logits, net(**tokens).logits)
 
 
 def test_tenants_send_the_same_updates_after_the_base_was_freed(tmp_path, monkeypatch):
@@ -264,11 +271,6 @@ def test_a_site_never_holds_two_copies_of_its_base_model(in_4bit, clinic, worklo
         counts.append(len(bases))
         post_init(net)
 
-    def install_inline(follower, coordinator, version, training):
-        clinic.site.connection.download(coordinator, version, file := tmp_path / "model.safetensors")
-        model = ModelFile(file, name, version["version"], version["digest"])
-        install(clinic.home.models, model, None, training, clinic.site.settings)
-
     def tune_inline(*_, **__):
         (local := LocalTraining(clinic.site)).run()
         assert local.data.largest.recipe.micro_batch_tokens == recipe.micro_batch_tokens // 2
@@ -281,14 +283,13 @@ def test_a_site_never_holds_two_copies_of_its_base_model(in_4bit, clinic, worklo
             own(*given)
 
     monkeypatch.setattr(transformers.BertModel, "post_init", count)
-    monkeypatch.setattr(Follower, "install", install_inline)
     monkeypatch.setattr(Follower, "follow", follow)
     monkeypatch.setattr(compare, "subprocess", SimpleNamespace(Popen=tune_inline, PIPE=None))
     monkeypatch.setattr(compare, "ends_with_this", lambda _: None)
     with suppress(EOFError):
         commands.run(["join", *clinic.invitation(["--use", "tuned", "--device", "cpu"]), "--yes"])
     assert "Peak memory, measured: loading" in clinic.capsys.readouterr().out
-    assert [run.status for run in runs] == ["completed"] * 2 and len(counts) >= 7 and set(counts) == {1}
+    assert [run.status for run in runs] == ["completed"] * 2 and len(counts) >= 6 and set(counts) == {1}
     model = installed(clinic.home.models)
     assert "joint" in model and "metrics" in model["held_out"] and not compare.pending_comparisons(clinic.site)
     assert getattr(federated.load(model["folder"]).net, "is_loaded_in_4bit", False) == in_4bit

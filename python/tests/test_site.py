@@ -553,6 +553,8 @@ def test_a_failed_installation_is_reported_once(joined: Clinic, monkeypatch: pyt
     monkeypatch.setattr(follow, "would_lose_training", lambda *_: False)
     follower, now = follow.Follower(joined.site), [0.0]
     monkeypatch.setattr(follow, "time", type("Clock", (), {"monotonic": lambda: now[0]}))
+    # The last attempts are made by another process.
+    monkeypatch.setattr(follow, "has_memory_to_install", lambda _: now[0] < 90)
     attempts, install = [], follower.install
     monkeypatch.setattr(follower, "install", lambda *given: attempts.append(now[0]) or install(*given))  # type: ignore[func-returns-value]
     for now[0] in (0, 29, 30, 89, 90):
@@ -560,6 +562,11 @@ def test_a_failed_installation_is_reported_once(joined: Clinic, monkeypatch: pyt
     (said,) = joined.capsys.readouterr().out.splitlines()
     assert attempts == [0, 30, 90] and "version 1 could not be installed: [Errno 17] File exists" in said
     assert "Problem: version 1 could not be installed: [Errno 17] File exists" in joined.fed("status")
+    (joined.home.models / ".new").unlink()
+    monkeypatch.setattr(follower.background, "resume", lambda _: None)
+    now[0] = 210
+    follower.follow(creator.way, creator.way.rows("workloads", name=joined.name)[0])  # type: ignore[arg-type]
+    assert "uses version 1 now" in joined.capsys.readouterr().out and not joined.site.status.install_problem
 
 
 def test_a_service_backs_off(joined: Clinic, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -1,6 +1,7 @@
 """Loads base models from the Hugging Face Hub or a folder, and verifies that every site has the same files."""
 
 from .base import PLAIN, Base, base_of
+from .checksums import digest, digest_of
 from .files import (
     COMPARED,
     FILES,
@@ -8,8 +9,6 @@ from .files import (
     cached,
     describe,
     difference,
-    digest,
-    digest_of,
     digests,
     fetch,
     is_of_hub,

@@ -9,12 +9,12 @@ import re
 from collections.abc import Iterable, Mapping
 from contextlib import suppress
 from fnmatch import fnmatchcase
-from functools import cache
 from pathlib import Path
 from typing import Any
 
 from .._text import one_line
 from ..errors import FederatedError
+from .checksums import digest
 
 # The weights that transformers loads. Repositories often hold copies in other formats.
 WEIGHTS = ("model.safetensors", "model*-of-*.safetensors", "pytorch_model*-of-*.safetensors")
@@ -47,21 +47,6 @@ def digests(folder: Path) -> dict[str, str]:
     """Return the SHA-256 of each file that matches COMPARED."""
     paths = {path.name: path for pattern in COMPARED for path in folder.glob(pattern)}
     return {name: digest(paths[name]) for name in sorted(paths)}
-
-
-def digest(path: Path) -> str:
-    info = path.stat()
-    return digest_of(path, info.st_size, info.st_mtime_ns)
-
-
-@cache
-def digest_of(path: Path, size: int, mtime_ns: int) -> str:
-    """Return a file's SHA-256, cached by size and modification time because some files have many gigabytes."""
-    hasher = hashlib.sha256()
-    with open(path, "rb") as file:
-        while chunk := file.read(1 << 20):
-            hasher.update(chunk)
-    return hasher.hexdigest()
 
 
 def place(name: str, revision: str | None) -> Path:

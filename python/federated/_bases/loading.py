@@ -104,6 +104,11 @@ def precision(folder: Path, prefers_float32: bool = False) -> Any:
     return torch.bfloat16 if is_large or is_fast else torch.float32
 
 
+def answers_in_float32(weights: int) -> bool:
+    """Return whether to widen a 16-bit model of this size to generate text. A site may be training beside it."""
+    return not has_native_bf16() and 4 * weights <= device_memory() / 4
+
+
 def quiet() -> None:
     """Silence the warnings and progress bars of transformers, which users do not need."""
     from transformers import logging

@@ -15,6 +15,10 @@ BYTES_IN_4_BITS = 0.516
 BYTES_PER_TRAINED_VALUE = 24
 # One block's activations, in multiples of its input. Gradient checkpointing keeps only the input of the other blocks.
 BLOCK_ACTIVATIONS = 40
+# The part of them that each block saves for the backward pass without checkpointing.
+SAVED_ACTIVATIONS = 20
+# A CPU puts shorter examples together, up to this many tokens.
+CPU_BATCH_TOKENS = 512
 # PyTorch and transformers.
 LIBRARY_BYTES = 700_000_000
 
@@ -32,24 +36,35 @@ def unquantized_weights(net: Any) -> Counter[str]:
     return counts
 
 
-def working_bytes(net: Any, trained: int, tokens: int) -> int:
-    """Estimate the memory, besides the base's weights, of a step on one example with gradient checkpointing."""
+def working_bytes(net: Any, trained: int, tokens: int, has_checkpointing: bool) -> int:
+    """Estimate the memory, besides the base's weights, of a step on this many tokens."""
     vocabulary, width = net.get_input_embeddings().weight.shape
     blocks = getattr(net.config.get_text_config(), "num_hidden_layers", 1)
     # The logits, their log-softmax and its gradient.
     logits = 0 if net.get_output_embeddings() is None else 3 * vocabulary
-    activations = 4 * tokens * (width * (blocks + BLOCK_ACTIVATIONS) + logits)
+    saved = blocks if has_checkpointing else blocks * SAVED_ACTIVATIONS
+    activations = 4 * tokens * (width * (saved + BLOCK_ACTIVATIONS) + logits)
     return int(LIBRARY_BYTES + BYTES_PER_TRAINED_VALUE * trained + activations)
+
+
+def least_bytes(working: int, total: int, quantized: int) -> int:
+    """Add the weights. As in precision(), a CPU halves them only if float32 would take over half of its memory."""
+    in_16_bits = working + round(BYTES_IN_4_BITS * quantized) + 2 * (total - quantized)
+    return in_16_bits if 4 * total > in_16_bits / 2 else in_16_bits + 2 * (total - quantized)
 
 
 def size_notes(net: Any, trained: int, tokens: int, in_4bit: bool) -> Iterator[str]:
     """Describe the update of `trained` values, and the memory for examples of this many tokens."""
     total, kept = sum(tensor.numel() for tensor in net.parameters()), unquantized_weights(net)
-    working = working_bytes(net, trained, tokens)
-    full = size_text(working + 2 * total)
-    quantized = size_text(working + 2 * kept.total() + round(BYTES_IN_4_BITS * (total - kept.total())))
-    memory = f"{quantized} of memory" if in_4bit else f"{full} of memory ({quantized} with load_in_4bit)"
-    yield f"An update has {size_text(4 * trained)}. A site needs at least about {memory}; its dry run measures this."
+    linear, working = total - kept.total(), working_bytes(net, trained, tokens, has_checkpointing=True)
+    full, quantized = (size_text(least_bytes(working, total, count)) for count in (0, linear))
+    least = f"{quantized} of memory" if in_4bit else f"{full} of memory ({quantized} with load_in_4bit)"
+    weights = 4 * kept.total() + round(BYTES_IN_4_BITS * linear) if in_4bit else 4 * total
+    most = size_text(working_bytes(net, trained, max(tokens, CPU_BATCH_TOKENS), has_checkpointing=False) + weights)
+    yield (
+        f"An update has {size_text(4 * trained)}. A site needs at least about {least}. On a CPU with memory to spare,"
+        f" it uses up to about {most}. Its dry run measures this."
+    )
     if in_4bit or kept["routed experts"]:
         kinds = ", ".join(f"{kind} ({size_text(2 * count)})" for kind, count in kept.most_common())
         yield f"load_in_4bit leaves {kept.total() / total:.0%} of the weights unquantized: {kinds}."

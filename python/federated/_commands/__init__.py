@@ -12,6 +12,7 @@ import os
 import sys
 
 from .. import _program
+from .._collector import defer_full_collections
 from ..errors import NEEDED, FederatedError
 
 # Each command and its module. The table in client/fed/commands.c describes them for `fed --help`.
@@ -113,6 +114,7 @@ def run(arguments: list[str]) -> int:
 
 def main() -> None:
     """Run the program `fed-python`, which the fed executable looks for."""
+    defer_full_collections()
     status = run(sys.argv[1:])
     # Otherwise the interpreter searches PyTorch's objects for garbage several times before it exits.
     gc.freeze()

@@ -220,14 +220,17 @@ class Asked:
             # This frees the model before the next one is loaded.
             del opened, answerer.net
 
-    def generate(self, answerer: Answerer, question: Any) -> str:
-        system, limit = self.args.system, self.args.max_new_tokens
-        if system is not None:
+    @property
+    def max_new_tokens(self) -> int:
+        return MAX_NEW_TOKENS if self.args.max_new_tokens is None else int(self.args.max_new_tokens)
+
+    def with_system(self, question: Any) -> Any:
+        if (system := self.args.system) is not None:
             messages = [{"role": "user", "content": question}] if isinstance(question, str) else question
             question = [{"role": "system", "content": system}] * bool(system)
             question += [part for part in messages if part["role"] not in ("system", "developer")]
             question[0] = {**question[0], "tools": messages[0].get("tools")}
-        return next(answerer.answers([question], MAX_NEW_TOKENS if limit is None else limit))
+        return question
 
     def classifiers(self) -> Iterator[tuple[str, ClassifierPredictor]]:
         if descriptor_of(self.training).uses_ngrams:
@@ -296,7 +299,7 @@ class Asked:
                 )
         else:
             for name, answerer in self.answerers():
-                self.print_answer(name, self.generate(answerer, self.args.question))
+                self.print_answer(name, answerer.answer(self.with_system(self.args.question), self.max_new_tokens))
 
     def take_images(self) -> None:
         """Take the question as a path. A folder, a table and any path with --out are answered like a --file."""
@@ -439,14 +442,18 @@ class Asked:
         for name, answerer in self.answerers():
             if not answers:
                 sheet, prompts, reasons = self.read_prompts(sheet, answerer.chats)
-            own = answers[name] = {}
-            for done, (line, (question, _)) in enumerate(prompts.items(), 1):
+            encoded = {}
+            for line, (question, _) in prompts.items():
                 try:
-                    own[line] = self.generate(answerer, question)
+                    encoded[line] = answerer.encode(self.with_system(question))
                 except FederatedError as error:
                     reasons[line] = str(error)
+            own = answers[name] = {}
+            for line, answer in answerer.answers(encoded, self.max_new_tokens):
+                own[line] = answer
                 if sys.stderr.isatty():
-                    print(f"\r{name}: {done} of {len(prompts)}", end="\n" * (done == len(prompts)), file=sys.stderr)
+                    end = "\n" if len(own) == len(encoded) else ""
+                    print(f"\r{name}: {len(own)} of {len(encoded)}", end=end, file=sys.stderr)
             if pairs := [(answer, prompts[line][1]) for line, answer in own.items() if prompts[line][1]]:
                 self.scores[name] = answer_scores(pairs)
                 sheet.notes.append(scores_line(name, self.scores[name]))

@@ -14,7 +14,8 @@ import torch
 from numpy.typing import NDArray
 from safetensors import safe_open
 
-from .._bases.files import digest, weights_of
+from .._bases.checksums import digest
+from .._bases.files import weights_of
 from ..errors import ModelError
 from .model import Arrays, Model, is_a, some
 from .modules import ModuleModel, bare, is_statistic, plain_name
@@ -62,6 +63,9 @@ class AdapterModel(ModuleModel):
         self.whole: Arrays = {}
         # Whether the base model has been compared with the workload's.
         self.knows_base = False
+        # PEFT's last answer, and the state of the module for which it holds.
+        self.cached_tensors: dict[str, torch.Tensor] = {}
+        self.cached_for: object = None
         self.refuse_computed()
 
     @property
@@ -91,7 +95,19 @@ class AdapterModel(ModuleModel):
         return [] if self.base is None else sorted(map(digest, weights_of(self.base)))
 
     def adapter_tensors(self) -> dict[str, torch.Tensor]:
-        """Return the adapter's tensors that PEFT saves, under their names in PEFT's files."""
+        """Return the adapter's tensors that PEFT saves, under their names in PEFT's files.
+
+        PEFT needs tenths of a second for this, several times a round. Its tensors share their memory with the module's,
+        so they stay valid until one of those is replaced or moved.
+        """
+        pointers = {tensor.data_ptr() for tensor in (*self.module.parameters(), *self.module.buffers())}
+        if self.cached_for != (self.adapter, pointers):
+            self.cached_tensors = self.saved_by_peft()
+            is_shared = all(tensor.data_ptr() in pointers for tensor in self.cached_tensors.values())
+            self.cached_for = (self.adapter, pointers) if is_shared else None
+        return dict(self.cached_tensors)
+
+    def saved_by_peft(self) -> dict[str, torch.Tensor]:
         from peft import get_peft_model_state_dict
 
         # By default, PEFT asks the Hugging Face Hub on every call whether the vocabulary is the base model's.

@@ -2,13 +2,20 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from functools import cached_property
 from typing import Any
 
 from .._bases import device
 from .._bases.chat_template import render, stop_ids
+from .._bases.loading import answers_in_float32
+from .._bases.memory import is_out_of_memory
 from .ollama import stop_text
+
+# The limits of a batch. Its tokens include the padding and the longest possible answers.
+BATCH_ROWS, BATCH_TOKENS = 16, 4096
+# Padding may change a logit by this share of the largest one, in float32 and in 16 bits. More is not rounding.
+ROUNDING = {4: 1e-4, 2: 0.05}
 
 
 class Answerer:
@@ -21,21 +28,34 @@ class Answerer:
         self.device = device()
         self.net = net.eval().to(self.device)
         self.tokenizer = tokenizer
+        # Emulated bfloat16 is slower, and rounds so coarsely that a batch can change the likeliest token.
+        if net.can_generate() and not getattr(net, "is_quantized", False) and answers_in_float32(net.num_parameters()):
+            self.net = self.net.float()
 
     @property
     def chats(self) -> bool:
         return bool(self.net.can_generate() and self.tokenizer.chat_template)
 
-    def answers(self, questions: Sequence[Any], longest: int) -> Iterator[str]:
-        """Yield an answer of at most `longest` new tokens to each text or, if the model chats, list of messages."""
-        run = self.chat if self.chats else self.go_on if self.net.can_generate() else self.label
-        with self.torch.no_grad():
-            for question in questions:
-                yield run(question, longest)
+    def answer(self, question: Any, max_new_tokens: int) -> str:
+        """Answer a text or, if the model chats, a list of messages."""
+        return dict(self.answers({0: self.encode(question)}, max_new_tokens))[0]
 
-    def label(self, text: str, longest: int) -> str:
-        tokens = self.tokenizer(text, return_tensors="pt", truncation=True).to(self.device)
-        return str(self.net.config.id2label[int(self.net(**tokens).logits[0].argmax())])
+    def answers(self, prompts: Mapping[int, list[int]], max_new_tokens: int) -> Iterator[tuple[int, str]]:
+        """Yield each encoded prompt's key with its answer, the shortest prompts first."""
+        if not self.net.can_generate():
+            yield from ((key, self.label(ids)) for key, ids in prompts.items())
+            return
+        for batch in self.batches(prompts, max_new_tokens):
+            yield from zip(batch, self.complete([prompts[key] for key in batch], max_new_tokens), strict=True)
+
+    def encode(self, question: Any) -> list[int]:
+        if self.chats:
+            return list(self.tokenizer(self.prompt(question), add_special_tokens=False)["input_ids"])
+        return list(self.tokenizer(question, truncation=not self.net.can_generate())["input_ids"])
+
+    def label(self, ids: list[int]) -> str:
+        with self.torch.no_grad():
+            return str(self.net.config.id2label[int(self.net(**self.padded([ids])).logits[0].argmax())])
 
     def prompt(self, question: str | list[dict[str, Any]]) -> str:
         """Render a question as training does."""
@@ -49,20 +69,67 @@ class Answerer:
 
         return Encoder(self.tokenizer, keeps_reasoning=False)
 
-    def chat(self, question: Any, longest: int) -> str:
-        text = self.prompt(question)
-        stops = stop_ids(self.tokenizer, self.net.generation_config.eos_token_id)
-        answer = self.written(self.tokenizer(text, return_tensors="pt", add_special_tokens=False), longest, stops)
-        end = stop_text(self.tokenizer)
-        return answer.partition(end)[0].strip() if end else answer
+    def batches(self, prompts: Mapping[int, list[int]], max_new_tokens: int) -> Iterator[list[int]]:
+        """Group the keys of prompts of similar length."""
+        batch: list[int] = []
+        for key in sorted(prompts, key=lambda key: len(prompts[key])):
+            length = len(prompts[key])
+            is_full = len(batch) == BATCH_ROWS or (len(batch) + 1) * (length + max_new_tokens) > BATCH_TOKENS
+            if batch and (is_full or (length != len(prompts[batch[0]]) and not self.ignores_padding)):
+                yield batch
+                batch = []
+            batch.append(key)
+        if batch:
+            yield batch
 
-    def go_on(self, text: str, longest: int) -> str:
-        return self.written(self.tokenizer(text, return_tensors="pt"), longest)
+    @cached_property
+    def ignores_padding(self) -> bool:
+        """Try whether padding leaves the logits alone. Some recurrent layers and position embeddings see it."""
+        if self.net.config.is_encoder_decoder:
+            return False
+        ids = self.tokenizer("Is it here?")["input_ids"]
+        options = {"max_new_tokens": 1, "do_sample": False, "output_logits": True, "return_dict_in_generate": True}
+        alone, padded = (
+            self.net.generate(**self.padded(rows), **options).logits[0][0] for rows in ([ids], [ids, ids + ids])
+        )
+        return bool((alone - padded).abs().max() <= ROUNDING.get(self.net.dtype.itemsize, 0) * alone.abs().max())
 
-    def written(self, tokens: Any, longest: int, stops: Sequence[int] = ()) -> str:
+    def padded(self, rows: Sequence[list[int]]) -> dict[str, Any]:
+        """Pad each row on the left with its own first token, so that a repetition penalty sees no further token."""
+        width = max(map(len, rows))
+        ids = [row[:1] * (width - len(row)) + row for row in rows]
+        mask = [[0] * (width - len(row)) + [1] * len(row) for row in rows]
+        tensors = {"input_ids": ids, "attention_mask": mask}
+        return {name: self.torch.tensor(values, device=self.device) for name, values in tensors.items()}
+
+    def complete(self, rows: Sequence[list[int]], max_new_tokens: int) -> list[str]:
+        """Answer a batch, or one prompt at a time if the batch does not fit in the device's memory."""
+        try:
+            return self.generate(rows, max_new_tokens)
+        except RuntimeError as error:
+            if len(rows) == 1 or not is_out_of_memory(error):
+                raise
+        return [self.generate([row], max_new_tokens)[0] for row in rows]
+
+    def generate(self, rows: Sequence[list[int]], max_new_tokens: int) -> list[str]:
         """Generate text greedily, so that the output of two model versions can be compared."""
-        prompt_length = tokens["input_ids"].shape[1] if not self.net.config.is_encoder_decoder else 0
-        tokens.pop("token_type_ids", None)
-        stop_options = {"eos_token_id": list(stops)} if stops else {}
-        output = self.net.generate(**tokens.to(self.device), max_new_tokens=longest, do_sample=False, **stop_options)
-        return str(self.tokenizer.decode(output[0, prompt_length:], skip_special_tokens=True)).strip()
+        inputs = self.padded(rows)
+        options = {"eos_token_id": self.stops} if self.stops else {}
+        output = self.net.generate(**inputs, max_new_tokens=max_new_tokens, do_sample=False, **options)
+        # A decoder repeats the prompt. With an encoder, it begins with a start token.
+        start = 1 if self.net.config.is_encoder_decoder else inputs["input_ids"].shape[1]
+        return [self.decode(ids) for ids in output[:, start:].tolist()]
+
+    @cached_property
+    def stops(self) -> list[int]:
+        own = self.net.generation_config.eos_token_id
+        if self.chats:
+            return stop_ids(self.tokenizer, own)
+        return [own] if isinstance(own, int) else list(own or ())
+
+    def decode(self, ids: list[int]) -> str:
+        """Return an answer without the padding that follows it until the last answer of its batch ends."""
+        length = next((at for at, token in enumerate(ids, 1) if token in self.stops), len(ids))
+        text = str(self.tokenizer.decode(ids[:length], skip_special_tokens=True))
+        end = stop_text(self.tokenizer) if self.chats else None
+        return (text.partition(end)[0] if end else text).strip()

@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING, Any, cast
 
 from .._bases.loading import choose_device
 from .._bases.memory import free_memory
+from .._collector import freeze_imports
 from .._connections.coordinator import Coordinator
 from .._data import Question
 from .._data.identifiers import Detector
@@ -112,7 +113,7 @@ class SiteData:
         # The state of the file and the answers at the last reading.
         self.last_source: object = None
         self.declared_samples: int | None = None
-        self.is_released = False
+        self.is_released = self.has_tried_model = False
         # By host id. The final evaluation depends on all of a member's turns, whatever was read in between.
         self.paid: defaultdict[str, Paid] = defaultdict(dict)
 
@@ -124,6 +125,7 @@ class SiteData:
 
         choose_device(self.site.settings.device)
         recipe = recipe_of(self.site.settings.training, self.site.settings.split_salt)
+        freeze_imports()
         recipe.cache_file, recipe._small_cells = self.site.folder.cache, self.site.settings.small_cells
         recipe._tidies, recipe._site_masks = self.site.settings.tidies, self.site.settings.masks
         recipe._site_redacts, recipe._system = self.site.settings.redacts, self.site.settings.system
@@ -199,6 +201,7 @@ class SiteData:
     def dry_run(self) -> DryRun:
         from .consent.dry_run import dry_run
 
+        self.has_tried_model = True
         return dry_run(self.recipe, self.largest.reading.examples, settings=self.site.settings)
 
     def screen_header(self) -> Iterator[str]:
@@ -295,7 +298,11 @@ class SiteData:
             worker.model, worker.completed, self.is_released = adapt(self.load_net()), "", False
 
     def make_worker(self) -> Worker:
-        model: Model = adapt(self.load_net())
+        """Make the worker. If the dry run has shown that the base loads, the first turn loads it again."""
+        self.is_released = self.has_tried_model and self.holds_base
+        if self.is_released:
+            free_memory()
+        model: Model = adapt({} if self.is_released else self.load_net())
         worker = Worker(self.site.host_id, model, *self.functions(self.largest), self.largest.reading.examples)
         self.declared_samples = worker.samples
         return worker

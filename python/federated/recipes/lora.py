@@ -40,6 +40,7 @@ def resolve_targets(net: Any, candidates: Sequence[str], option: Any, all_linear
     layers = matching(allowed, requested) if requested else allowed
     if not layers:
         raise FederatedError("the base model has no linear layer that LoRA can adapt; choose another base model")
-    if adapter_shapes(net, layers) == usual:
+    # The comparison of names spares most bases a second trial, which takes a second.
+    if {name.partition(".lora_")[0] for name in usual} == set(layers) or adapter_shapes(net, layers) == usual:
         return [ALL_LINEAR]
     return patterns if matching(candidates, patterns := patterns_of(layers)) == layers else layers

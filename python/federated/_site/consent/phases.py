@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from typing import NamedTuple
 
-from ..._bases.loading import device_memory, stored_weights
+from ..._bases.loading import answers_in_float32, device_memory, stored_weights
 from ..._data.memory import size_text
 from ...recipes import Recipe
 from ..settings import Settings
@@ -33,7 +33,8 @@ def later_phases(recipe: Recipe, settings: Settings, peaks: Mapping[str, int], u
         export = Phase("an optional merged export", idle + in_float32, "cpu", "Export it on a larger machine")
         return [*phases, Phase("answering", max(peaks["loading"], peaks["evaluating"]), device), export]
     stored = sum(count * (2 if "16" in dtype else 4) for dtype, count in counts.items())
-    answering = (in_float32 if recipe._spec.descriptor.has_head else stored) + idle * (device == "cpu")
+    is_widened = recipe._spec.descriptor.has_head or answers_in_float32(sum(counts.values()))
+    answering = (in_float32 if is_widened else stored) + idle * (device == "cpu")
     return [*phases, Phase("installing", idle + in_float32, "cpu"), Phase("answering", answering, device)]
 
 

@@ -7,25 +7,32 @@ import subprocess
 import sys
 import tempfile
 import time
+import warnings
 from collections.abc import Callable, Mapping
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
+from ..._bases.files import fetch
+from ..._bases.loading import stored_weights
+from ..._bases.memory import free_memory
 from ..._client.versions import training_at
 from ..._connections.coordinator import Coordinator
+from ..._data.memory import available_memory
 from ..._text import one_line, say
 from ...errors import FederatedError
 from ..consent import session_budget
 from ..consent.changes import definition
-from ..settings import write_settings
+from ..settings import Settings, write_settings
 from ..site import Site
 from .compare import BackgroundTraining
 from .hook import VersionHook
-from .install import installed, refresh
+from .install import ModelFile, install, installed, refresh
 
 # Seconds before a failed installation is repeated. The pause doubles, because each attempt may load the base model.
 FIRST_PAUSE, LONGEST_PAUSE = 30, 6 * 3600
+# Merging holds the base as it is stored and in float32, up to 8 bytes a weight. Twice that leaves a margin.
+INSTALL_BYTES_PER_WEIGHT = 16
 NO_TRAINED_VERSION = "the coordinator no longer has it. It stays in use until a trained version is current"
 
 
@@ -62,6 +69,49 @@ def fetch_version(coordinator: Coordinator, workload: Mapping[str, Any], number:
     """Return a version's row, or an empty one if the site may not read it."""
     rows = [] if number is None else coordinator.rows("versions", workload_id=workload["id"], version=number)
     return next(iter(rows), {})
+
+
+def has_memory_to_install(training: Mapping[str, Any]) -> bool:
+    if "base" not in training:
+        return True
+    return INSTALL_BYTES_PER_WEIGHT * sum(stored_weights(fetch(training["base"])).values()) < available_memory()
+
+
+def install_here(folder: Path, file: ModelFile, settings: Settings) -> str:
+    """Install a model in this process, which has imported the libraries already."""
+    try:
+        with warnings.catch_warnings():
+            warnings.simplefilter("ignore")
+            return str(install(folder, file, None, settings.training, settings)["use"])
+    except (FederatedError, OSError):
+        raise
+    except Exception as error:
+        # The libraries fail on a damaged model with any exception, which must not stop the training.
+        raise FederatedError(f"{type(error).__name__}: {error!s:.300}") from None
+    finally:
+        if "base" in settings.training:
+            free_memory()
+
+
+def install_in_child(folder: Path, file: ModelFile, settings: Settings) -> str:
+    """Install a model in another process, which the system can kill for lack of memory without ending the site."""
+    write_settings(path := file.path.with_name("settings.json"), settings)
+    facts = {"MODEL": file.path, "WORKLOAD": file.workload, "VERSION": file.version, "DIGEST": file.digest}
+    done = subprocess.run(
+        [sys.executable, "-m", "federated._commands", "keep", folder, "--settings", path],
+        env={**os.environ, **{f"FED_{name}": str(value) for name, value in facts.items()}},
+        stdin=subprocess.DEVNULL,
+        capture_output=True,
+        text=True,
+        errors="replace",
+    )
+    if done.returncode < 0:
+        raise FederatedError(
+            f"fed install-model was killed by signal {-done.returncode}, perhaps because it ran out of memory"
+        )
+    if done.returncode != 0:
+        raise FederatedError(done.stderr.rpartition("fed: ")[2].strip()[-1000:])
+    return done.stdout.strip()
 
 
 class Follower:
@@ -122,31 +172,16 @@ class Follower:
         return "joint" in model and self.site.settings.use != "tuned"
 
     def install(self, coordinator: Coordinator, version: Mapping[str, Any], training: Mapping[str, Any]) -> str:
-        """Install a version and say how to use it. Another process does the merging, which may run out of memory."""
+        """Install a version and say how to use it."""
         site = self.site
         agreed, own = definition(site.settings.training), definition(training)
         if any(agreed[key] != own[key] for key in ("recipe", "base model", "files of the base model")):
             raise FederatedError("it was trained with a different recipe or base model from the one that you agreed to")
         with tempfile.TemporaryDirectory(prefix="download-", dir=site.folder.path) as folder:
-            file, settings = Path(folder, "model.safetensors"), Path(folder, "settings.json")
-            site.connection.download(coordinator, version, file)
-            write_settings(settings, replace(site.settings, training=training))
-            env = {f"FED_{key.upper()}": str(version[key]) for key in ("workload", "version", "digest")}
-            done = subprocess.run(
-                [sys.executable, "-m", "federated._commands", "keep", site.folder.models, "--settings", settings],
-                env={**os.environ, **env, "FED_MODEL": str(file)},
-                stdin=subprocess.DEVNULL,
-                capture_output=True,
-                text=True,
-                errors="replace",
-            )
-        if done.returncode < 0:
-            raise FederatedError(
-                f"fed install-model was killed by signal {-done.returncode}, perhaps because it ran out of memory"
-            )
-        if done.returncode != 0:
-            raise FederatedError(done.stderr.rpartition("fed: ")[2].strip()[-1000:])
-        return done.stdout.strip()
+            site.connection.download(coordinator, version, path := Path(folder, "model.safetensors"))
+            file = ModelFile(path, version["workload"], version["version"], version["digest"])
+            install_file = install_here if has_memory_to_install(training) else install_in_child
+            return install_file(site.folder.models, file, replace(site.settings, training=training))
 
     def postpone(self, number: int, problem: str) -> None:
         if number != self.failed:

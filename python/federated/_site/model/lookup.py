@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import Any
 
 from ..._bases.files import fetch
-from ..._bases.loading import choose_device, load
+from ..._bases.loading import choose_device, load, precision
 from ..._results.forms import open_folder
 from ..._results.system_message import tokenizer_of, write_system
 from ..._text import one_line, warn
@@ -125,8 +125,8 @@ def models_to_compare(site: Site, folder: Path) -> Iterator[tuple[str, tuple[Any
 
     model = installed(site.folder.models) or {}
     joint, training = Path(model.get("joint", model["folder"])), model["training"]
-    options: dict[str, Any] = {"dtype": "auto", "load_in_4bit": site.settings.keeps_adapter}
-    base = fetch(training["base"])
+    base, in_4bit = fetch(training["base"]), site.settings.keeps_adapter
+    options: dict[str, Any] = {"dtype": precision(base) if in_4bit else "auto", "load_in_4bit": in_4bit}
     yield "base", (load(language_model_class(base), base, **options), tokenizer_of(joint))
     yield "joint", open_folder(joint)
     if folder.resolve() != joint.resolve():

@@ -20,6 +20,7 @@ import torch
 from safetensors.numpy import load_file
 
 from ..._bases.memory import free_memory
+from ..._collector import defer_full_collections
 from ..._comparison.folds import compare_folds
 from ..._comparison.report import (
     MIN_GENERAL_ANSWERS,
@@ -270,6 +271,7 @@ def end_with_island() -> None:
 
 
 def main(name: str) -> None:
+    defer_full_collections()
     threading.Thread(target=end_with_island, daemon=True).start()
     try:
         LocalTraining(open_site(name)).run()
