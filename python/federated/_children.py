@@ -6,7 +6,7 @@ import os
 import subprocess
 import weakref
 from collections.abc import Sequence
-from typing import Any
+from typing import IO, Any, Protocol
 
 # A shell script that ends the program when standard input closes, and exits when the program does.
 KEEPER = """
@@ -16,10 +16,19 @@ program=$!
 { cat <&3 >/dev/null; kill $program 2>/dev/null; } &
 wait $program
 """
-_WATCHING: weakref.WeakSet[subprocess.Popen[Any]] = weakref.WeakSet()
 
 
-def ends_with_this(process: subprocess.Popen[Any]) -> None:
+class Watcher(Protocol):
+    """A process that ends when its standard input is closed."""
+
+    @property
+    def stdin(self) -> IO[bytes] | None: ...
+
+
+_WATCHING: weakref.WeakSet[Watcher] = weakref.WeakSet()
+
+
+def ends_with_this(process: Watcher) -> None:
     _WATCHING.add(process)
 
 

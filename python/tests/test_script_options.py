@@ -41,7 +41,7 @@ SCRIPTS = {
         "--phones --keep": "--phones accepts only --rounds",
         "--dashboard": "test/browser/tests/demo.spec.ts",
         **all_of("--dashboard cannot be combined", "--dashboard --kill", "--dashboard --keep"),
-        "--simulate": "--simulate needs the arguments of fed simulate",
+        "--simulate": "test/demo/first-steps",
         "--http --simulate": "--simulate must come first",
         "--psql": "test/demo/psql.py",
         **all_of("--psql cannot be combined", "--psql --chat", "--psql --rounds=3", "--psql --keep"),

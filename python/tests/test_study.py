@@ -10,6 +10,7 @@ import sys
 import tempfile
 from contextlib import suppress
 from pathlib import Path
+from xml.etree import ElementTree
 
 import numpy as np
 import pandas as pd
@@ -21,7 +22,7 @@ from test_web import TREE
 from waiting import until
 
 from federated._commands import run, simulate
-from federated._study import figures, partition
+from federated._study import figures, partition, verdict
 from federated._study.consortium import Consortium
 
 HOSPITALS = "patients.csv --by hospital --target died"
@@ -95,10 +96,10 @@ def cells(sheets, column):
 def test_no_person_is_on_both_sides(patients, division):
     sites = sites_of(f"patients.csv --target died {division}")
     kept, tests = partition.set_aside(sites, "patient_id")
-    trained, tested = cells(kept.values(), "patient_id"), cells(tests, "patient_id")
+    trained, tested = cells(kept.values(), "patient_id"), cells(tests.values(), "patient_id")
     assert set(trained).isdisjoint(tested) and sorted(map(int, trained + tested)) == list(patients.patient_id)
     assert all(abs(len(kept[name].rows) - 0.8 * len(sites[name].rows)) <= 2 for name in sites)
-    assert cells(partition.set_aside(sites, "patient_id")[1], "patient_id") == tested
+    assert cells(partition.set_aside(sites, "patient_id")[1].values(), "patient_id") == tested
 
 
 def test_random_sites_share_no_person(patients):
@@ -109,7 +110,8 @@ def test_random_sites_share_no_person(patients):
 def test_identical_texts_stay_together():
     Path("notes.csv").write_text("text,label\n" + "".join(f"note {n % 30},{'ab'[n % 2]}\n" for n in range(90)))
     kept, tests = partition.set_aside(sites_of("notes.csv --recipe text --sites 2"), None)
-    assert len(cells(tests, "text")) == 18 and set(cells(tests, "text")).isdisjoint(cells(kept.values(), "text"))
+    tested = cells(tests.values(), "text")
+    assert len(tested) == 18 and set(tested).isdisjoint(cells(kept.values(), "text"))
 
 
 def test_renamed_sites_and_unused_rows_are_reported(patients, capsys):
@@ -156,35 +158,26 @@ def test_intervals_cover_the_truth(persons, cases, visits, effect):
     assert min(np.mean(covered, axis=0)) > 0.92
 
 
-@pytest.mark.parametrize(
-    ("persons", "gain", "verdict"),
-    [
-        (60, 0, "better than 0 of the 1 sites alone."),
-        (60, 1, "clearly better than 1"),
-        (60, -1, "clearly worse than 1"),
-        (39, 1, "cannot tell whether federation would pay. The rows of one person"),
-    ],
-)
-def test_the_verdict_is_usually_right(persons, gain, verdict):
+@pytest.mark.parametrize(("persons", "gain", "expected"), [(60, 0, 0), (60, 1, 1), (60, -1, -1), (9, 1, 0)])
+def test_a_gain_counts_persons_and_is_usually_right(persons, gain, expected):
     draw, groups, right = np.random.default_rng(0), np.arange(persons).repeat(4), 0
-    ones, shifts = np.ones(len(groups)), {"north alone": gain, figures.FEDERATED: 0, figures.POOLED: 0}
+    ones = np.ones(len(groups))
     for _ in range(400):
-        models = {
-            name: figures.Tested(draw.gamma(4, 0.25, persons)[groups] + shift, ones, ones * np.nan, None)
-            for name, shift in shifts.items()
-        }
-        comparison = figures.comparison_of(models, dict.fromkeys(models, 1), groups)
-        right += verdict in " ".join(figures.conclusions(comparison))
+        alone, federated = (
+            figures.Tested(draw.gamma(4, 0.25, persons)[groups] + shift, ones, ones * np.nan, None)
+            for shift in (gain, 0)
+        )
+        right += verdict.direction(verdict.gain_over(alone, federated, groups), 1) == expected
     assert right > 0.92 * 400
 
 
 def test_the_manuals_command_scores_the_saved_model_on_unseen_persons(patients, monkeypatch, capsys):
     parts, join = {}, Consortium.join
 
-    def record_and_join(consortium, arguments):
+    def record_and_join(consortium, arguments, *more):
         files = {name: words[0] for name, words in arguments.items()} | {"draft": consortium.folder / "sample.csv"}
         parts.update({name: set(pd.read_csv(file).patient_id) for name, file in files.items()})
-        join(consortium, arguments)
+        join(consortium, arguments, *more)
 
     monkeypatch.setattr(Consortium, "join", record_and_join)
     assert fed(printed_command("docs/simulate.md").removeprefix("fed ")) == 0
@@ -192,7 +185,14 @@ def test_the_manuals_command_scores_the_saved_model_on_unseen_persons(patients, 
     assert list(models) == ["Zurich alone", "north alone", "federated", "all data pooled"]
     assert parts["draft"] == parts["north"] | parts["Zurich"]
     unseen = patients[~patients.patient_id.isin(parts["draft"])]
-    assert f"On the same {len(unseen)} test rows" in capsys.readouterr().out
+    said = capsys.readouterr().out
+    order = [
+        "The federated model is ready",
+        "north alone: loss",
+        "Does each site gain?",
+        f"same {len(unseen)} test rows",
+    ]
+    assert sorted(order, key=said.index) == order
     assert all(model["auc"]["low"] > 0.6 for model in models.values())
 
     unseen[["age"]].to_csv("new.csv", index=False)
@@ -204,7 +204,20 @@ def test_the_manuals_command_scores_the_saved_model_on_unseen_persons(patients, 
         "loss": log_loss(died, risk),
     }
     assert {name: models["federated"][name]["value"] for name in expected} == pytest.approx(expected, abs=0.002)
-    assert figures.figure_text(models["federated"]["loss"]) in Path("result/report.html").read_text()
+    comparison, report = json.loads(Path("result/comparison.json").read_text()), Path("result/report.html").read_text()
+    for site, hospital in zip(comparison["sites"], ("Zürich", "north"), strict=True):
+        is_own = (unseen.hospital == hospital).to_numpy()
+        share = (patients.drop(unseen.index).query("hospital == @hospital").died == "yes").mean()
+        expected = log_loss(died[is_own], risk[is_own]), log_loss(died[is_own], np.full(is_own.sum(), share))
+        found = [site["models"][name]["loss"]["value"] for name in ("federated", "trivial")]
+        assert site["test_rows"] == is_own.sum() and found == pytest.approx(expected, abs=0.002)
+    assert comparison["test_groups"] == pytest.approx(unseen.patient_id.nunique())
+    (quote,) = re.findall('<section class="quote">.*?</section>', report)
+    assert figures.figure_text(models["federated"]["auc"]) in quote
+    plots = [ElementTree.fromstring(svg).get("aria-label") for svg in re.findall("<svg.*?</svg>", report)]
+    assert plots == ["Gain by site, with 95% intervals", "Calibration", "ROC curve"]
+    again = "patients.csv --by hospital --target died --option columns=@result/columns.json"
+    assert simulate.parse(simulate.parser(), again.split()).options["columns"][1]["name"] == "age"
 
 
 def test_the_demo_runs_a_table_with_noise_and_secure_aggregation(patients):
@@ -256,21 +269,30 @@ def test_folders_of_images():
     assert fed("ask simulation/ north") == 0
 
 
-def test_chat_with_one_row_for_each_message(capsys):
+def test_chat_in_two_layouts(capsys):
     from chat_bases import TEMPLATES, write_base
 
     write_base(Path("base"), TEMPLATES["turns"][0])
-    rows = (f"{n},{'xy'[n % 2]},{role},Hello {n}\n" for n in range(50) for role in ("user", "assistant"))
-    Path("chat.csv").write_text("conversation_id,shop,role,content\n" + "".join(rows))
-    assert fed("simulate chat.csv --by shop --recipe chat --base base --rounds 1") == 0
+    rows = (f"{n},{role},Hello {n}\n" for n in range(0, 50, 2) for role in ("user", "assistant"))
+    Path("x.csv").write_text("conversation_id,role,content\n" + "".join(rows))
+    # Each layout has only five test rows.
+    Path("y.jsonl").write_text(
+        "".join(f'{{"prompt": "Hello {n}", "completion": "Hello {n}"}}\n' for n in range(1, 50, 2))
+    )
+    assert fed("simulate x.csv y.jsonl --recipe chat --base base --rounds 1") == 0
     models = check_result()
     assert [model["rows"] for model in models.values()] == [0, 20, 20, 40, 40]
     assert models["base model"]["loss_above_federated"]["low"] > 0
-    assert "so --rounds 2 may give a better one" in capsys.readouterr().out
-    assert abs(models["x alone"]["loss_above_federated"]["value"]) < 0.6, "both took the same steps on similar data"
-    assert fed("ask simulation/ Hello") == 0
-    assert fed("ask simulation/ Hello --compare") == 1 and "simulation/report.html" in capsys.readouterr().err
-    assert re.findall("usable counts|not broken down by site", Path("simulation/report.html").read_text()) == []
+    said, report = capsys.readouterr().out, Path("simulation/report.html").read_text()
+    assert len(re.findall("--rounds [23]", said)) == 1
+    assert said.index("before: ") < said.index("Training for the comparison")
+    assert models["x alone"]["loss"]["high"] < models["base model"]["loss"]["value"]
+    assert all(text in said and text in report for text in ("Memorisation of", "Forgetting: "))
+    sample, *_ = json.loads(Path("simulation/comparison.json").read_text())["chat"]["answers"]
+    assert fed(f"ask simulation/ '{sample['question']}' --compare --max-new-tokens 48") == 0
+    asked = capsys.readouterr().out
+    assert asked.index("base") < asked.index("federated")
+    assert fed("ask simulation/ Hello --compare 1") == 1 and "simulation/report.html" in capsys.readouterr().err
 
 
 @pytest.mark.parametrize(

@@ -1,6 +1,7 @@
 """Runs the fed simulate command of each worked example as it is printed, on the published data."""
 
 import gzip
+import json
 import subprocess
 import sys
 from pathlib import Path
@@ -30,7 +31,11 @@ def simulate(page):
 def test_four_hospitals():
     for file in published("heart").glob("*.data"):
         Path(file.name).symlink_to(file)
-    assert "On the same 185 test rows" in simulate("docs/tables.md")
+    output = simulate("docs/tables.md")
+    assert "On the same 185 test rows" in output and output.count("Remove a real value") == 1
+    # Nearly all Swiss patients are ill, so the model that is better elsewhere is worse for them.
+    swiss = json.loads(Path("simulation/comparison.json").read_text())["sites"][2]
+    assert swiss["test_rows"] == 25 and swiss["models"]["federated"]["gain"]["value"] < -0.1
     models = check_result()
     assert [models[f"{name} alone"]["rows"] for name in ROWS] == [242, 235, 98, 160]
     assert models["federated"]["auc"]["value"] > 0.83 and models["switzerland alone"]["loss_above_federated"]["low"] > 0

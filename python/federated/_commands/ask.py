@@ -27,7 +27,7 @@ from .._data.summary import by_cause
 from .._data.text_files import CONTENT, document_text, texts_to_classify
 from .._results.answer_scores import answer_scores, scores_line
 from .._results.answers import Answerer
-from .._results.forms import open_folder
+from .._results.forms import BASE_FILE, open_base_of, open_folder
 from .._results.predictions import ALLOWANCES, ClassifierPredictor, Prediction, sheet_of_records
 from .._results.predictor import RECIPE, Predictor, classifier_of, training_of
 from .._site.model.loading import load_folder, local_model, name_clash
@@ -158,9 +158,8 @@ def command(arguments: list[str]) -> int:
 def ask_model(args: argparse.Namespace, folder: Path | None) -> None:
     if folder is not None:
         site = site_of(folder) if args.compare == BASE else None
-        if given_options(
-            args, "--version", *["--compare"] * (not site or not site.settings.spec.descriptor.generates_text)
-        ):
+        has_base = site.settings.spec.descriptor.generates_text if site else (folder / BASE_FILE).exists()
+        if given_options(args, "--version") or (args.compare and not (args.compare == BASE and has_base)):
             remedy = "To get another version from the coordinator, add --url or --dsn"
             if (folder / "comparison.json").exists():
                 remedy = f"The simulation's comparison with other models is in {folder / 'report.html'}"
@@ -203,7 +202,9 @@ class Asked:
         if self.folder is not None and self.args.compare and (site := site_of(self.folder)):
             yield from models_to_compare(site, self.folder)
         elif self.folder is not None:
-            yield self.folder.resolve().name, open_folder(self.folder)
+            if self.args.compare:
+                yield BASE, open_base_of(self.folder)
+            yield "federated" if self.args.compare else self.folder.resolve().name, open_folder(self.folder)
         for version in self.versions():
             yield named(version), version.open(self.args.base)
         if self.version is not None and self.args.compare == BASE:

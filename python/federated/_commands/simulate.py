@@ -3,35 +3,46 @@
 from __future__ import annotations
 
 import argparse
+import importlib
 import itertools
 import json
 import os
 import signal
 from collections.abc import Iterator
-from contextlib import ExitStack, suppress
+from contextlib import ExitStack, nullcontext, suppress
 from functools import partial
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
+from .._bases.shared import sharing_bases
+from .._client.run import Run
 from .._client.versions import Version
 from .._data.identifiers import Detector
 from .._data.mapping import as_answers, parse_maps
-from .._data.sheet import Sheet
+from .._data.sheet import WARNING, Sheet, plain_name
 from .._data.summary import by_cause
-from .._study import partition, reading
+from .._study import checks, identifiers, partition, reading
 from .._study.consortium import Consortium
+from .._study.forks import can_fork
+from .._study.notes import Notes, first_sentence
 from .._text import say, shell_words
 from .._training import Input, descriptor_named
 from ..errors import FederatedError
 from ..recipes import recipe_class, recipe_of
-from . import ask, drafting, join, workload
+from . import ask, drafting, join, run, workload
 from .config import add_config, read_config
 from .connection import settle
 from .options import Parser, given_options
 
+if TYPE_CHECKING:
+    from .._study.study import Study
+
 WORKLOAD = "study"
+DRAFT = "columns.json"
 # A regression stops by itself when it has converged.
 ROUNDS, CHAT_ROUNDS, REGRESSION_ROUNDS = 10, 3, 25
+# From this share of the rows on, copies get a warning beside the verdict.
+MANY_COPIES = 0.02
 MASK_LISTS = ("--mask-pattern", "--keep")
 CELL_BOUNDS = ("--min-class-rows", "--min-rows-per-term")
 
@@ -53,7 +64,7 @@ def parser() -> Parser:
     add("--recipe", default="table", help="table (the default), regression, text, image, chat, or MODULE:CLASS")
     workload.add_recipe_options(cli)
     drafting.add_options(cli)
-    cli.set_defaults(name=WORKLOAD, draft=None, yes=False)
+    cli.set_defaults(name=WORKLOAD, draft=None, yes=False, notes=Notes())
     return cli
 
 
@@ -66,10 +77,11 @@ def command(arguments: list[str]) -> int:
                 stack.callback(signal.signal, number, signal.signal(number, signal.default_int_handler))
         out = claim_folder(args.out, stack)
         sites = read_sites(args)
-        simulate(args, sites, config, out, Consortium(stack, WORKLOAD))
+        is_compared = simulate(args, sites, config, out, Consortium(stack, WORKLOAD))
     if args.descriptor.is_exact:
         say("")
         ask.command([str(out.absolute()), "--coefficients"])
+    say(*([] if is_compared else map(first_sentence, args.notes.warnings)))
     say(*next_steps(args, config, out, list(sites)))
     return 0
 
@@ -146,17 +158,62 @@ def read_sites(args: argparse.Namespace) -> partition.Sites:
         causes = by_cause((row.line, reason) for row, reason in sheet.rejected)
         say(*(f"{path}: {note}" for note in [*sheet.notes, *(f"left out: {cause}" for cause in causes[:5])]))
     if "group" not in options and args.descriptor.trainer and (person := reading.repeated_person(sheets)):
-        say(f'"{person}" repeats, so it is used as --group. To prevent that, add --group "".')
-        args.group = options["group"] = person
+        use_as_group(args, person)
     sites = partition.by_column(partition.pooled(sheets), args.by) if args.by else partition.by_file(args.data, sheets)
     if kind is Input.CONVERSATIONS:
         sites = {name: whole_conversations(args, sheet) for name, sheet in sites.items()}
         for key, reason in next((sheet.refusals for sheet in sites.values()), {}).items():
             if all(key in sheet.refusals for sheet in sites.values()):
                 raise FederatedError(reason)
+    if kind is Input.ROWS:
+        check_outcomes(args, sites)
+        check_rows(args, list(sites.values()))
     if args.sites:
         sites = partition.at_random(partition.pooled(list(sites.values())), args.sites, options.get("group"))
     return partition.usable_sites(sites)
+
+
+def use_as_group(args: argparse.Namespace, column: str) -> None:
+    say(f'"{column}" repeats, so it is used as --group. To prevent that, add --group "".')
+    args.group = args.options["group"] = column
+
+
+def check_outcomes(args: argparse.Namespace, sites: partition.Sites) -> None:
+    """Merge the spellings of yes and no, and warn if the sites may record the outcome differently in other ways."""
+    target, maps = str(args.options["target"]), parse_maps(args.map)
+    known = {
+        old: new for name, own in maps.items() if plain_name(name) == plain_name(target) for old, new in own.items()
+    }
+    outcomes = checks.outcomes_of(sites, target, known)
+    if not (spellings := checks.truth_spellings(outcomes)):
+        args.notes.say(checks.outcome_warnings(outcomes, target))
+    elif args.drafts:
+        column = next((name for name in maps if plain_name(name) == plain_name(target)), target)
+        # A replacement is not replaced again.
+        replaced = {old: spellings[new] for old, new in known.items() if new in spellings}
+        args.map = [*args.map, *(f"{column}:{old}={new}" for old, new in (spellings | replaced).items())]
+        merged = ", ".join(f"{old} as {new}" for old, new in spellings.items())
+        say(f'The sites spell "{target}" differently, so this reads {merged}. To change that, add --map.')
+
+
+def check_rows(args: argparse.Namespace, sheets: list[Sheet]) -> None:
+    """Keep copied rows and the rows of one person together, or warn that they may be on both sides of the split."""
+    whole = partition.pooled(sheets)
+    by, target = (whole.matches(str(name or "")) for name in (args.by, args.options["target"]))
+    ignored = [column for name in args.ignore for column in whole.matches(name)]
+    copies = checks.mark_copies(sheets, [name for name in whole.columns if name not in (*by, *ignored)])
+    person = None if "group" in args.options else identifiers.repeated_identifier(sheets, by, [*target, ""][0])
+    if person and person.is_certain:
+        use_as_group(args, person.column)
+    elif person:
+        problem = f'"{person.column}" repeats like an identifier, so the figures may be too good'
+        args.notes.say([f"{WARNING}{problem}. If it identifies people, add --group {shell_words(person.column)}"])
+    if copies:
+        problem = f"{copies:,} of {len(whole.rows):,} rows are copies of others, which can distort the figures"
+        is_together = args.compare != "no" and not args.descriptor.is_exact and not args.options.get("group")
+        remedy = "They stay on one side of the test split, but it is better to" if is_together else "It is best to"
+        level = WARNING if copies >= MANY_COPIES * len(whole.rows) else ""
+        args.notes.say([f"{level}{problem}. {remedy} remove them from the files."])
 
 
 def whole_conversations(args: argparse.Namespace, sheet: Sheet) -> Sheet:
@@ -175,47 +232,78 @@ def create_workload(args: argparse.Namespace, sites: partition.Sites, consortium
         sample = changed(sample, like=file, columns=None, answer=[f"{key}={text}" for key, text in answers.items()])
     if args.drafts:
         options, notes = drafting.unreviewed(sample, options)
-        say(*notes)
+        args.notes.say(notes)
+        if notes and args.descriptor.is_tabular:
+            say(f"To change the draft, edit {DRAFT} in the result's folder, and run again with --option columns=@FILE.")
     return workload.create_version(consortium.server, args, options, {})
 
 
-def simulate(
-    args: argparse.Namespace, sites: partition.Sites, config: dict[str, Any], out: Path, consortium: Consortium
-) -> None:
+def start_sites(args: argparse.Namespace, sites: partition.Sites, consortium: Consortium) -> Study:
     # PyTorch takes seconds to load, and --help does without it.
-    from .._study.study import Study, held_out_metrics, save_comparison, save_model
+    from .._study.study import Study
     from ..recipes import Recipe
 
     has_losses = recipe_class(args.recipe).example_losses is not Recipe.example_losses
     compares = args.compare != "no" and has_losses and not args.descriptor.is_exact
-    sites, tests = partition.set_aside(sites, args.options.get("group")) if compares else (sites, [])
+    sites, tests = partition.set_aside(sites, args.options.get("group")) if compares else (sites, {})
     training = create_workload(args, sites, consortium).training
     recipe = recipe_of({key: value for key, value in training.items() if key != "privacy"})
     bounds = [3 if bound is None else bound for bound in (args.min_class_rows, args.min_rows_per_term)]
     recipe._small_cells = bounds[0], bounds[1]
     recipe._detector = Detector(args.mask_pattern or (), args.keep or (), recipe._redacts)
-    study = Study(WORKLOAD, recipe, consortium.folder, partial(settle, confirms=True))
+    study = Study(WORKLOAD, recipe, consortium.folder, partial(settle, confirms=True), args.notes)
     say(f"Starting {len(sites)} sites:")
     for name, sheet in sites.items():
         study.add_site(name, sheet)
     if tests:
-        study.add_test(tests)
-    consortium.join(study.join_arguments(site_options(args)))
+        study.add_tests(tests)
+    if args.epsilon or not args.descriptor.is_tabular:
+        # Otherwise each site's first optimizer would import it.
+        importlib.import_module("torch._dynamo")
+    consortium.join(study.join_arguments(site_options(args)), run)
+    return study
+
+
+def simulate(
+    args: argparse.Namespace, sites: partition.Sites, config: dict[str, Any], out: Path, consortium: Consortium
+) -> bool:
+    """Train, save the model and evaluate it. Return whether it was compared with baselines."""
+    from .._study.report import save_comparison
+    from .._study.study import held_out_metrics, save_model
+
+    # A custom recipe may train the base itself.
+    with sharing_bases() if args.descriptor.trainer and can_fork() else nullcontext():
+        study = start_sites(args, sites, consortium)
     say("Training together:")
-    consortium.follow(run := consortium.start(args.rounds, config))
+    consortium.follow(session := consortium.start(args.rounds, config))
     refuse_used(out)
-    save_model(version := run.best(), out)
-    is_noisy = bool(args.epsilon or run.document["config"].get("dp_sigma"))
-    if tests:
-        say("Training for the comparison:")
+    save_model(version := session.best(), out, with_report=not study.tests)
+    if args.drafts and args.descriptor.is_tabular:
+        (out / DRAFT).write_text(drafting.as_json(version.training["options"]["columns"]), "utf-8")
+    if study.tests:
+        say(f"The federated model is ready in {out}:")
         # With epsilon, the session's settings suit only clipped and noisy gradients.
-        local = dict(type(recipe).config) if args.epsilon else config
-        comparison = study.compare(version, args.rounds, local)
-        save_comparison(comparison, out, is_noisy)
-        if not is_noisy and version.facts["version_id"] == run.last().facts["version_id"]:
-            say(f"The model is from the last round, so --rounds {2 * args.rounds} may give a better one.")
+        comparison, plots = study.compare(version, args.rounds, dict(study.recipe.config) if args.epsilon else config)
+        save_comparison({**comparison, "notes": [*remedies(args, comparison, session, version)]}, plots, out)
     elif not args.descriptor.is_exact:
-        say("", *held_out_metrics(run, version))
+        say("", *held_out_metrics(session, version))
+    return bool(study.tests)
+
+
+def remedies(args: argparse.Namespace, comparison: dict[str, Any], session: Run, version: Version) -> Iterator[str]:
+    """Say what may give a better federated model."""
+    from .._study.report import gap_to_pooled
+
+    config, is_behind = session.document["config"], gap_to_pooled(comparison) < 0
+    if args.epsilon or config.get("dp_sigma"):
+        yield "Only the federated model was trained with noise."
+    elif is_behind:
+        yield (
+            f"Try --rounds {3 * args.rounds}. On tables whose sites lack whole classes, three times the rounds closed"
+            " about half of this gap in loss, which was more than SCAFFOLD or FedProx did."
+        )
+    elif version.facts["version_id"] == session.last().facts["version_id"]:
+        yield f"The model is from the last round, so --rounds {2 * args.rounds} may give a better one."
 
 
 def repeated(args: argparse.Namespace, *names: str) -> list[str]:

@@ -172,15 +172,15 @@ def untested_note(labels: list[str]) -> str:
     return f"These examples have no case of {named}, so they cannot show what the other sites taught about that."
 
 
-def memorisation_note(found: Mapping[str, Any]) -> str:
+def memorisation_note(found: Mapping[str, Any], owner: str = "this site") -> str:
     if found.get("recital") == "detected":
         return (
-            "Warning: the joint model has memorised rare strings, rare answers or identifiers of this site. Do not"
+            f"Warning: the joint model has memorised rare strings, rare answers or identifiers of {owner}. Do not"
             " share or publish it. Train it again from the base model, with redaction or with differential privacy."
         )
     if found["alarm"]:
         return (
-            "Warning: the joint model has memorised training examples of this site: their loss distinguishes them from"
+            f"Warning: the joint model has memorised training examples of {owner}: their loss distinguishes them from"
             f" held-out examples (AUC {found['auc']:.2f}). Do not share or publish the model."
             " Train it again with fewer rounds or local_epochs, or with differential privacy."
         )
@@ -201,7 +201,9 @@ def forgetting_note(found: Mapping[str, int]) -> str:
     if "joint" not in found:
         return "Forgetting: not tested, because the base model answers too few general questions in English."
     figures = "of {questions} general questions, the base model answers {base}, the joint {joint} and the tuned {tuned}"
-    if 2 * min(found["joint"], found["tuned"]) > found["base"]:
+    if "tuned" not in found:
+        figures = "of {questions} general questions, the base model answers {base} and the joint {joint}"
+    if 2 * min(found["joint"], found.get("tuned", found["joint"])) > found["base"]:
         return f"Forgetting: {figures.format(**found)}."
     return (
         f"Warning: forgetting is large: {figures.format(**found)}."

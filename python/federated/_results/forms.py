@@ -12,7 +12,7 @@ from typing import Any
 
 from safetensors import safe_open
 
-from .._bases import Base, load, load_tokenizer, quiet
+from .._bases import Base, fetch, load, load_tokenizer, quiet
 from .._bases.chat_template import stop_ids
 from .._bases.loading import from_files, load_image_processor
 from .._bases.workload_template import workload_template
@@ -23,6 +23,8 @@ from .ollama import write_modelfile
 from .unmerged import UNMERGED, open_unmerged
 
 ADAPTER, CONFIG = "adapter_config.json", "config.json"
+# Beside a simulation's chat model, this file describes the base that it was trained from.
+BASE_FILE = "base.json"
 # The base's files that an export includes: the tokenizer, the processors, the generation settings and the license.
 COMPANIONS = (
     "tokenizer*", "special_tokens_map.json", "added_tokens.json", "vocab.*", "merges.txt", "*.model",
@@ -129,6 +131,17 @@ def open_folder(folder: Path) -> tuple[Any, Any]:
     (kind, *_) = json.loads((folder / CONFIG).read_text())["architectures"]
     load_preprocessor = load_image_processor if kind.endswith("ImageClassification") else load_tokenizer
     return from_files(getattr(transformers, kind), folder, dtype="auto"), load_preprocessor(folder)
+
+
+def open_base_of(folder: Path) -> tuple[Any, Any]:
+    """Load the base that a folder's BASE_FILE describes, with the tokenizer and chat template of the folder's model."""
+    from .._bases.layers import language_model_class
+
+    try:
+        base = fetch(json.loads((folder / BASE_FILE).read_text()))
+    except (ValueError, KeyError, TypeError):
+        raise FederatedError(f'"{folder / BASE_FILE}" does not describe a base model; copy the folder again') from None
+    return load(language_model_class(base), base, dtype="auto"), load_tokenizer(folder)
 
 
 def load_base(adapter: Path, base: Base) -> Any:

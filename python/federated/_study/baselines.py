@@ -1,4 +1,4 @@
-"""Trains each site alone and all data pooled, and scores them and the federated model on the test examples."""
+"""Trains and scores the models of the comparison: trivial, alone, tuned and pooled."""
 
 from __future__ import annotations
 
@@ -10,16 +10,16 @@ from typing import Any
 import numpy as np
 import torch
 
-from .._client.versions import Version
-from .._comparison.scores import TEMPERATURES, recipe_scores
-from .._comparison.training import TEMPERATURE_PRIOR, recipe_trainer, weights_of
-from .._models import Model
+from .._comparison.scores import TEMPERATURES, Array, recipe_scores
+from .._comparison.training import TEMPERATURE_PRIOR, LocalTrainer, recipe_trainer, weights_of
 from .._models.adapters import module_model
+from .._models.model import Arrays
 from .._training import descriptor_of
-from ..recipes import Examples, Recipe, recipe_of
-from ..recipes.examples import ExampleArray
+from ..recipes import Examples, Recipe
+from ..recipes.examples import ExampleArray, all_held_out
 from ..recipes.memory import build
-from .figures import Tested
+from ..recipes.sums import Predictions
+from .figures import Tested, constant_model
 
 
 def concatenated(parts: Sequence[Examples]) -> Examples:
@@ -33,39 +33,67 @@ def concatenated(parts: Sequence[Examples]) -> Examples:
     return Examples(trained, held_out, {}, "", groups, held_out_groups)
 
 
-def tested(recipe: Recipe, model: Model, examples: Sequence[Any], temperature: int = 0) -> Tested:
-    scores = model.measure(lambda net: recipe_scores(recipe, net, examples))
-    has_predictions = recipe.is_built_in and type(recipe)._predictions is not Recipe._predictions
-    found = model.measure(lambda net: recipe._predictions(net, examples)) if has_predictions else None
-    return Tested(scores.losses[:, temperature], scores.weights, scores.correct, found)
-
-
-def tested_version(version: Version, examples: Sequence[Any]) -> Tested:
-    recipe = recipe_of(version.training)
-    return tested(recipe, module_model(version.load(build(recipe))), examples)
+def tempered(found: Predictions, temperature: float) -> Predictions:
+    """Return a classifier's probabilities as if its logits had been divided by the temperature."""
+    powers = found.predicted ** (1 / temperature)
+    is_multi_label = found.actual.ndim == 2
+    totals = powers + (1 - found.predicted) ** (1 / temperature) if is_multi_label else powers.sum(1, keepdims=True)
+    return found._replace(predicted=powers / totals)
 
 
 class Baselines:
-    """Trains without a coordinator and without noise, from the same initial weights each time."""
+    """Trains one copy of the model without a coordinator and without noise."""
 
     def __init__(self, recipe: Recipe, rounds: int, config: Mapping[str, Any], folder: Path) -> None:
         self.recipe, self.rounds, self.config, self.folder = recipe, rounds, config, folder
         torch.manual_seed(0)
         self.model = module_model(build(recipe))
         self.initial = weights_of(self.model, self.model.travels())
+        self.has_predictions = recipe.is_built_in and type(recipe)._predictions is not Recipe._predictions
 
-    def train_and_test(self, data: Examples, examples: Sequence[Any]) -> Tested:
-        """Keep the round and the temperature that suit the data's own held-out rows, as a session keeps its best."""
-        trainer = recipe_trainer(self.recipe, self.model, data, self.config, "baseline", self.folder)
+    def trainer(self, data: Examples) -> LocalTrainer:
+        return recipe_trainer(self.recipe, self.model, data, self.config, "baseline", self.folder)
+
+    def test(self, weights: Arrays, examples: Sequence[Any], temperature: int = 0) -> Tested:
+        self.model.load(weights)
+        scores = self.model.measure(lambda net: recipe_scores(self.recipe, net, examples))
+        found = self.model.measure(self.recipe._predictions, examples) if self.has_predictions else None
+        if found is not None and temperature:
+            found = tempered(found, TEMPERATURES[temperature])
+        return Tested(scores.losses[:, temperature], scores.weights, scores.correct, found)
+
+    def train_and_test(self, data: Examples, examples: Sequence[Any], extra_rounds: int = 0) -> Tested:
+        """Keep the round and the temperature that suit the data's own held-out rows, as a session keeps its best.
+
+        The extra rounds match those of tuning, so that more training is not taken for a gain from federation.
+        """
+        trainer = self.trainer(data)
         weights = best = self.initial
         least, temperature = np.inf, 0
         # A session never calibrates a language model, so a tuned temperature would favour the baselines.
         temperatures = 1 if descriptor_of(self.recipe.training).generates_text else len(TEMPERATURES)
-        for number in range(1, self.rounds + 1):
-            weights = trainer.one_round("baseline", weights, number, self.rounds)
+        for number in range(1, self.rounds + extra_rounds + 1):
+            weights = trainer.one_round("baseline", weights, number, max(number, self.rounds))
             losses = trainer.scores().mean_losses[:temperatures]
             losses += (np.log(TEMPERATURES[: len(losses)]) / TEMPERATURE_PRIOR) ** 2 / 2 / len(data.held_out)
             if losses.min() < least:
                 best, least, temperature = weights, losses.min(), int(losses.argmin())
-        self.model.load(best)
-        return tested(self.recipe, self.model, examples, temperature)
+            elif number >= self.rounds:
+                break
+        return self.test(best, examples, temperature)
+
+    def outcomes(self, examples: Sequence[Any]) -> Predictions | None:
+        """Return the outcomes as part of any predictions, or None if the examples have none, as conversations."""
+        if self.has_predictions:
+            found: Predictions = self.model.measure(self.recipe._predictions, examples)
+            return found
+        names, labels = self.recipe.class_names, [self.recipe.label(example) for example in examples]
+        if not set(labels) <= set(names):
+            return None
+        actual: Array = np.array([names.index(str(label)) for label in labels])
+        return Predictions(np.zeros(len(actual)), np.zeros((len(actual), len(names))), actual)
+
+    def trivial(self, data: Examples, examples: Sequence[Any]) -> Tested:
+        """Predict the data's class frequencies or mean for each example, or else use the untrained model."""
+        seen, unseen = self.outcomes(all_held_out(data).held_out), self.outcomes(examples)
+        return self.test(self.initial, examples) if seen is None or unseen is None else constant_model(seen, unseen)

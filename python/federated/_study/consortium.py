@@ -10,6 +10,7 @@ import time
 import warnings
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import ExitStack
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -24,6 +25,7 @@ from .._site.folder import Folder
 from .._site.site import Site
 from .._text import say
 from ..errors import FederatedError
+from .forks import Fork, can_fork
 
 # The sites share this machine's cores, so none is dropped for being slow.
 PATIENT = {"round_timeout": 7 * 86400, "heartbeat_timeout": 3600}
@@ -33,7 +35,9 @@ class SimulatedCoordinator(TrialCoordinator):
     """Keeps nothing: its folder is removed when this process ends, however that happens."""
 
     def configure(self) -> dict[str, str]:
-        return {**super().configure(), "federated.public_url": "", "federated_trial.simulated": "on"}
+        own = {"federated.public_url": "", "federated_trial.simulated": "on"}
+        # No table here grows large enough for a compiled query to pay.
+        return {**super().configure(), **own, "jit": "off"}
 
 
 def remove_at_exit(folder: Path, stack: ExitStack) -> int:
@@ -48,7 +52,8 @@ def remove_at_exit(folder: Path, stack: ExitStack) -> int:
 
 class Consortium:
     def __init__(self, stack: ExitStack, workload: str) -> None:
-        self.workload, self.sites = workload, dict[str, "subprocess.Popen[bytes]"]()
+        self.workload = workload
+        self.sites: dict[str, subprocess.Popen[bytes] | Fork] = {}
         self.coordinator = SimulatedCoordinator(None, "127.0.0.1", free_port(), "127.0.0.1")
         stack.callback(self.coordinator.close)
         # The coordinator's folder is removed by the server's user, who cannot remove the files of root.
@@ -60,21 +65,28 @@ class Consortium:
     def home(self, site: str) -> Path:
         return self.folder / "homes" / site
 
-    def join(self, arguments: Mapping[str, Sequence[str]]) -> None:
-        """Start each site with its file and options, and wait until all are ready and trust each other's keys."""
+    def join(self, arguments: Mapping[str, Sequence[str]], fed: Callable[[list[str]], int] | None = None) -> None:
+        """Start each site with its file and options, and wait until all are ready.
+
+        `fed` runs a command in this interpreter. With it, the sites are forks of this process where that is possible.
+        """
         threads = str(max(1, len(os.sched_getaffinity(0)) // len(arguments)))
         env = {name: value for name, value in os.environ.items() if not name.startswith(("PG", "FED_"))}
         for site, own in arguments.items():
             (home := self.home(site)).mkdir(parents=True)
             (home / "code").write_text(self.server.invite(self.workload, site))
-            command = [sys.executable, "-m", "federated._commands", "join", self.coordinator.address, *own]
+            command = ["join", self.coordinator.address, *own]
             command += ["--yes", "--compare=no", "--max-epochs=10000", f"--code-file={home}/code"]
             # With a home of its own, a site has its own privacy ledger.
             private = dict.fromkeys(("XDG_DATA_HOME", "XDG_CONFIG_HOME", "TMPDIR"), str(home))
+            variables = {"OMP_NUM_THREADS": threads, **env, **private}
+            if fed and can_fork():
+                self.sites[site] = Fork(partial(fed, command), home / "log", variables, self.cleanup_pipe)
+                continue
             with (home / "log").open("wb") as log:
-                variables = {"OMP_NUM_THREADS": threads, **env, **private}
+                program = [sys.executable, "-m", "federated._commands", *command]
                 self.sites[site] = start_kept(
-                    command, stdout=log, stderr=log, env=variables, pass_fds=[self.cleanup_pipe]
+                    program, stdout=log, stderr=log, env=variables, pass_fds=[self.cleanup_pipe]
                 )
         self.wait_until(lambda: sum(row["ready"] for row in self.server.islands(self.workload)) == len(self.sites))
 
@@ -86,9 +98,9 @@ class Consortium:
     def wait_until(self, condition: Callable[[], bool]) -> None:
         while not condition():
             for site, process in self.sites.items():
-                if process.poll() is not None:
+                if (code := process.poll()) is not None:
                     killed = "it was killed, perhaps because the sites together ran out of memory"
-                    cause = killed if process.returncode > 128 else self.last_line(site)
+                    cause = killed if code > 128 else self.last_line(site)
                     raise FederatedError(f'the site "{site}" has stopped: {cause}')
             time.sleep(0.2)
 
@@ -113,9 +125,11 @@ class Consortium:
 
         def has_ended() -> bool:
             nonlocal shown
-            if (document := run.document)["current_round"] > shown:
-                say(f"  round {(shown := document['current_round'])} of {document['total_rounds']}")
-            return document["status"] in ("completed", "failed", "cancelled")
+            # The session's document would cost the server far more than this row.
+            (row,) = self.server._way.rows("sessions", id=run.id)
+            if row["current_round"] > shown:
+                say(f"  round {(shown := row['current_round'])} of {row['total_rounds']}")
+            return row["status"] in ("completed", "failed", "cancelled")
 
         self.wait_until(has_ended)
         if run.status != "completed":
@@ -129,4 +143,4 @@ class Consortium:
             assert process.stdin is not None
             process.stdin.close()
         for process in self.sites.values():
-            end(process)
+            process.wait()

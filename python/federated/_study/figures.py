@@ -3,14 +3,15 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Iterator, Mapping
+from collections.abc import Mapping, Sequence
 from typing import Any, NamedTuple
 
 import numpy as np
 
 from .._comparison.scores import Array
-from .._comparison.statistics import MIN_GROUPS, Z_95, effective_groups, paired
+from .._comparison.statistics import Z_95, effective_groups, paired
 from .._tables import Table
+from ..recipes.metrics import UNKNOWN, YES
 from ..recipes.sums import Predictions
 
 BASE, FEDERATED, POOLED = "base model", "federated", "all data pooled"
@@ -27,6 +28,28 @@ class Tested(NamedTuple):
     # NaN unless the model is a classifier.
     correct: Array
     predictions: Predictions | None
+
+    @property
+    def has_classes(self) -> bool:
+        """Whether each example has one class, and the model's probability of each class is known."""
+        return self.predictions is not None and (self.predictions.predicted.ndim, self.predictions.actual.ndim) == (
+            2,
+            1,
+        )
+
+    def take(self, rows: Array) -> Tested:
+        found = self.predictions
+        if found is not None:
+            found = Predictions(found.losses[rows], found.predicted[rows], found.actual[rows], found.positive)
+        return Tested(self.losses[rows], self.weights[rows], self.correct[rows], found)
+
+    @classmethod
+    def joined(cls, parts: Sequence[Tested]) -> Tested:
+        losses, weights, correct = map(np.concatenate, zip(*(part[:3] for part in parts), strict=True))
+        if not (found := [part.predictions for part in parts if part.predictions is not None]):
+            return cls(losses, weights, correct, None)
+        predicted, actual = map(np.concatenate, zip(*((one.predicted, one.actual) for one in found), strict=True))
+        return cls(losses, weights, correct, Predictions(losses, predicted, actual, found[0].positive))
 
 
 def figure(value: float, low: float, high: float) -> dict[str, float | None]:
@@ -68,10 +91,28 @@ def auc_figure(scores: Array, is_positive: Array, groups: Array) -> dict[str, fl
     return figure(auc, *(auc / (auc + (1 - auc) * odds) for odds in (factor, 1 / factor)))
 
 
-def figures_of(model: Tested, federated: Tested, groups: Array) -> dict[str, Any]:
+def constant_model(seen: Predictions, unseen: Predictions) -> Tested:
+    """Score the prediction of the class frequencies or the mean of the rows `seen` on the rows `unseen`."""
+    actual, ones = unseen.actual, np.ones(len(unseen.actual))
+    if seen.scaled is not None and unseen.scaled is not None:
+        losses, correct, constant = np.square(unseen.scaled - seen.scaled.mean()), ones * np.nan, seen.actual.mean()
+        return Tested(losses, ones, correct, unseen._replace(losses=losses, predicted=ones * constant))
+    # One more row is spread over the classes, so that a class that was never seen has a finite loss.
+    if actual.ndim == 1:
+        classes = unseen.predicted.shape[1]
+        shares = (np.bincount(seen.actual, minlength=classes) + 1 / classes) / (len(seen.actual) + 1)
+        losses, correct = -np.log(shares[actual]), (actual == shares.argmax()).astype(float)
+    else:
+        shares = ((seen.actual == YES).sum(0) + 0.5) / ((seen.actual != UNKNOWN).sum(0) + 1)
+        losses = -(np.log(np.where(actual == YES, shares, 1 - shares)) * (actual != UNKNOWN)).mean(1)
+        correct = (actual == (shares > 0.5)).sum(1) / (actual != UNKNOWN).sum(1)
+    return Tested(losses, ones, correct, unseen._replace(losses=losses, predicted=np.outer(ones, shares)))
+
+
+def figures_of(model: Tested, groups: Array) -> dict[str, Any]:
     found, predictions = {}, model.predictions
     if np.isfinite(model.correct).all():
-        found["accuracy"] = accuracy_figure(model.correct, groups)
+        found["accuracy"] = accuracy_figure(model.correct, np.unique(groups, return_inverse=True)[1])
     if predictions is not None:
         predicted, actual = predictions.predicted, predictions.actual
         if predicted.ndim == 1:
@@ -79,16 +120,24 @@ def figures_of(model: Tested, federated: Tested, groups: Array) -> dict[str, Any
         elif predicted.shape[1] == 2 and actual.ndim == 1 and len(set(actual)) == 2:
             found["auc"] = auc_figure(predicted[:, 1], actual == 1, groups)
     found["loss"] = mean_figure(model.losses, model.weights, groups)
-    if model is not federated:
-        found["loss_above_federated"] = mean_figure(model.losses - federated.losses, model.weights, groups)
     return found
 
 
-def comparison_of(models: Mapping[str, Tested], sizes: Mapping[str, int], groups: Array) -> dict[str, Any]:
-    """Return the content of comparison.json."""
-    federated = models[FEDERATED]
-    rows = [{"model": name, "rows": sizes[name], **figures_of(one, federated, groups)} for name, one in models.items()]
-    return {"test_rows": len(groups), "test_groups": effective_groups(groups, np.ones(len(groups))), "models": rows}
+def comparison_of(
+    models: Mapping[str, Tested], sizes: Mapping[str, int], groups: Array, trivial: str
+) -> dict[str, Any]:
+    """Return the part of comparison.json on the rows of all sites. `trivial` names the baseline among the models."""
+    rows = {name: {"model": name, "rows": sizes[name], **figures_of(one, groups)} for name, one in models.items()}
+    for name in rows.keys() - {FEDERATED}:
+        gap = models[name].losses - models[FEDERATED].losses
+        rows[name]["loss_above_federated"] = mean_figure(gap, models[name].weights, groups)
+    return {
+        "test_rows": len(groups),
+        "test_groups": effective_groups(groups, np.ones(len(groups))),
+        "trivial": rows[trivial],
+        # Programs expect only the models that this list has always had.
+        "models": [row for name, row in rows.items() if name != trivial or name == BASE],
+    }
 
 
 def figure_text(found: Mapping[str, float | None]) -> str:
@@ -97,31 +146,14 @@ def figure_text(found: Mapping[str, float | None]) -> str:
     return f"{value} ({low} to {high})"
 
 
+def figures_text(figures: Mapping[str, Any]) -> str:
+    return ", ".join(f"{heading} {figure_text(figures[key])}" for key, heading in HEADINGS.items() if key in figures)
+
+
 def comparison_table(comparison: Mapping[str, Any]) -> Table:
+    rows = {row["model"]: row for row in (comparison["trivial"], *comparison["models"])}
     return Table(
-        {"model": row["model"], "rows": f"{row['rows']:,}"}
+        {"model": name, "rows": f"{row['rows']:,}"}
         | {heading: figure_text(row[key]) for key, heading in HEADINGS.items() if key in row}
-        for row in comparison["models"]
+        for name, row in rows.items()
     )
-
-
-def conclusions(comparison: Mapping[str, Any]) -> Iterator[str]:
-    """Say what the paired differences in loss show. They are far more precise than two intervals of the table."""
-    if comparison["test_groups"] < MIN_GROUPS:
-        yield f"With fewer than {MIN_GROUPS} independent test rows, this cannot tell whether federation would pay."
-        if comparison["test_rows"] >= MIN_GROUPS:
-            yield "The rows of one person or group are not independent, and count as one."
-        return
-    *alone, pooled = (
-        "better" if (gap["low"] or 0) > 0 else "worse" if (gap["high"] or 0) < 0 else ""
-        for row in comparison["models"]
-        if (gap := row.get("loss_above_federated")) and row["model"] != BASE
-    )
-    worse = f", and clearly worse than {alone.count('worse')}" * ("worse" in alone)
-    yield (
-        f"By its loss, the federated model is clearly better than {alone.count('better')} of the {len(alone)} sites"
-        f" alone{worse}."
-    )
-    yield f"It is {f'clearly {pooled} than' if pooled else 'not clearly different from'} the model of all data pooled."
-    yield "Losses are compared row by row, so a difference can be clear even if it is small and the intervals overlap."
-    yield "The test rows come from all sites. On a site's own rows, the gain is usually smaller."

@@ -23,7 +23,7 @@ from ..errors import FederatedError
 from .reading import IDENTITY, group_column
 
 TEST_SHARE = 0.2
-# Each site is a process with its own copy of the model.
+# Each site is a process.
 MAX_SITES = 32
 MIN_SITE_ROWS = 15
 
@@ -96,8 +96,8 @@ def shuffled_units(sites: Sites, group: str | None) -> list[list[tuple[str, Row]
     return random.Random(0).sample(list(units.values()), len(units))
 
 
-def set_aside(sites: Sites, group: str | None) -> tuple[Sites, list[Sheet]]:
-    """Return the sites without up to a fifth of their rows, and those rows with one sheet for each layout of file."""
+def set_aside(sites: Sites, group: str | None) -> tuple[Sites, Sites]:
+    """Return the sites without up to a fifth of their rows, and those rows by site."""
     room = Counter({name: math.ceil(TEST_SHARE * len(sheet.rows)) for name, sheet in sites.items()})
     chosen: set[int] = set()
     for unit in shuffled_units(sites, group):
@@ -105,12 +105,11 @@ def set_aside(sites: Sites, group: str | None) -> tuple[Sites, list[Sheet]]:
         if all(count <= room[name] for name, count in needed.items()):
             room.subtract(needed)
             chosen.update(id(row) for _, row in unit)
-    kept, tests = {}, dict[Hashable, Sheet]()
+    kept, tests = {}, {}
     for name, sheet in sites.items():
         kept[name] = replace(sheet, rows=[row for row in sheet.rows if id(row) not in chosen])
-        layout = frozenset(sheet.columns), sheet.separator, frozenset(sheet.answers.items())
-        tests.setdefault(layout, replace(sheet, rows=[])).rows += [row for row in sheet.rows if id(row) in chosen]
-    return kept, list(tests.values())
+        tests[name] = replace(sheet, rows=[row for row in sheet.rows if id(row) in chosen])
+    return kept, tests
 
 
 def pooled(sheets: Sequence[Sheet]) -> Sheet:

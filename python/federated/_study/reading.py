@@ -18,7 +18,8 @@ from .._data.text_files import CONTENT
 from .._text import say
 from .._training import Input
 
-# A row has under this key what it must stay together with if it has no person: its text, or its pixels.
+# A row has under this key what it must stay together with if it has no person: its text, its pixels, or the
+# row that it is a copy of.
 IDENTITY = "\0identity"
 # These answers describe the original file, not the parts that are written from its rows.
 FORMAT_ANSWERS = ("encoding", "header", "separator", "sheet")

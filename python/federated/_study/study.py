@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-import html
 import json
+import math
 from collections import Counter
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any
 
@@ -14,40 +14,56 @@ from .._bases.memory import free_memory
 from .._client.display import basis_words, has_noisy_metrics, judgement_of, metric_words, verdict_lines
 from .._client.run import Run
 from .._client.versions import Version
-from .._comparison.training import numbered
+from .._comparison.training import weights_of
 from .._data import Question, Sheet
-from .._data.sheet import WARNING
+from .._data.dates import first_part
+from .._data.numbers import decimal_sign
+from .._data.sheet import GROUP, WARNING
+from .._results.forms import BASE_FILE
 from .._site import dataset
 from .._site.consent.gaps import repeated_people
 from .._text import say
 from .._training import descriptor_of
 from ..errors import FederatedError
-from ..recipes import Examples, Recipe
-from ..recipes.examples import all_held_out
-from .baselines import Baselines, concatenated, tested, tested_version
-from .figures import BASE, FEDERATED, POOLED, comparison_of, comparison_table, conclusions
+from ..recipes import Examples, Recipe, recipe_of
+from ..recipes.examples import all_held_out, reading_test_set
+from .baselines import Baselines
+from .comparing import ModelComparison
+from .figures import FEDERATED
+from .notes import Notes
 from .partition import write_part
+from .plots import model_plots
+from .reading import IDENTITY
 
 
 @dataclass
 class Study:
-    """Holds the examples of the sites and of the test, as a recipe without noise reads them."""
+    """Holds the examples of the sites and of their tests, as a recipe without noise reads them."""
 
     workload: str
     recipe: Recipe
     folder: Path
     settle: Callable[[Question, dict[str, str]], None]
+    notes: Notes
     sites: dict[str, dataset.Reading] = field(default_factory=dict)
-    test: Examples | None = None
+    tests: dict[str, Examples] = field(default_factory=dict)
 
-    def read(self, sheet: Sheet, name: str) -> dataset.Reading:
+    def read(self, sheet: Sheet, name: str, site: Sheet | None = None) -> dataset.Reading:
+        """Read rows as a site would. A few test rows may leave open what the other rows of their `site` show."""
         file, known = write_part(sheet, self.folder, name)
-        answers = dict(known)
+        answers = {**(site.answers if site else {}), **known}
         while True:
             try:
                 return dataset.Reading(file, *dataset.load(self.recipe, file, answers))
             except Question as question:
-                self.settle(question, answers)
+                if site and question.key == "date-order":
+                    answers[question.key] = first_part(site, site.found.values())
+                elif site and question.key == "decimal":
+                    answers[question.key] = decimal_sign(
+                        site, dict.fromkeys(site.found.values(), (-math.inf, math.inf))
+                    )
+                else:
+                    self.settle(question, answers)
 
     def add_site(self, name: str, sheet: Sheet) -> None:
         """Read a site's rows before its process does, so that questions and errors reach the user."""
@@ -58,18 +74,36 @@ class Study:
         except FederatedError as error:
             raise FederatedError(f'at the site "{name}": {error}') from None
         notes = [*reading.sheet.notes, *reading.examples.note.splitlines(), *repeated_people(self.recipe, reading)]
-        say(f"  {name}: {counts_text(reading.examples)}", *(f"    {one}" for one in notes if one.startswith(WARNING)))
+        say(f"  {name}: {counts_text(reading.examples)}")
+        self.notes.say((note for note in notes if note.startswith(WARNING)), site=name)
 
-    def add_test(self, sheets: Sequence[Sheet]) -> None:
+    def add_tests(self, sheets: Mapping[str, Sheet]) -> None:
         # The sites' rows have confirmed the answers, which these few rows need not match.
         self.recipe._layout = {}
-        try:
-            parts = [self.read(sheet, f"test {number}").examples for number, sheet in enumerate(sheets)]
-        except FederatedError as error:
-            remedy = "They are a fifth of all rows. To do without them, add --compare no"
-            raise FederatedError(f"in the test rows: {error}. {remedy}") from None
-        say(f"  set aside for the test: {counts_text(*parts)}")
-        self.test = all_held_out(concatenated(parts))
+        for name, sheet in sheets.items():
+            try:
+                self.tests[name] = self.read_test(name, sheet)
+            except FederatedError as error:
+                say(f"  {name} has no usable test rows: {error}")
+        if not self.tests:
+            raise FederatedError("no site has usable test rows. To do without them, add --compare no")
+        say(f"  set aside for the test: {counts_text(*self.tests.values())}")
+
+    def read_test(self, name: str, sheet: Sheet) -> Examples:
+        """Return a site's test examples, all held out, with groups that mean the same at all sites."""
+        if not sheet.rows:
+            raise FederatedError("each of its groups has more than a fifth of its rows")
+        site, is_tabular = self.sites[name].sheet, descriptor_of(self.recipe.training).is_tabular
+        # A person is the same at all sites, but equal rows of a table are different people.
+        self.recipe.split_salt = "test" if GROUP in site.found or not is_tabular else f"test {name}"
+        with reading_test_set():
+            found = self.read(sheet, f"test {name}", site).examples
+        test = all_held_out(found)
+        groups = list(test.held_out_groups) or [(name, row) for row in range(len(test.held_out))]
+        if is_tabular and GROUP not in site.found and any(IDENTITY in row for _, row in sheet.rows):
+            # The table has copied rows, which are not independent.
+            groups = list(map(repr, test.held_out))
+        return replace(test, trained=test.held_out[:0], groups=[], held_out_groups=groups)
 
     def join_arguments(self, options: Sequence[str]) -> dict[str, list[str]]:
         return {
@@ -77,21 +111,27 @@ class Study:
             for name, one in self.sites.items()
         }
 
-    def compare(self, version: Version, rounds: int, config: Mapping[str, Any]) -> dict[str, Any]:
-        assert self.test is not None
-        examples = self.test.held_out
-        federated = tested_version(version, examples)
-        free_memory()
-        data = {f"{name} alone": reading.examples for name, reading in self.sites.items()}
-        data |= dict.fromkeys((FEDERATED, POOLED), concatenated(list(data.values())))
-        baselines, models = Baselines(self.recipe, rounds, config, self.folder), {}
-        if descriptor_of(self.recipe.training).generates_text:
-            models[BASE] = tested(self.recipe, baselines.model, examples)
-        for name, own in data.items():
-            say(*[f"  {name}"] * (name != FEDERATED))
-            models[name] = federated if name == FEDERATED else baselines.train_and_test(own, examples)
-        sizes = {BASE: 0} | {name: len(own) + len(own.held_out) for name, own in data.items()}
-        return comparison_of(models, sizes, numbered(self.test.held_out_groups or range(len(examples))))
+    def compare(self, version: Version, rounds: int, config: Mapping[str, Any]) -> tuple[dict[str, Any], list[str]]:
+        """Return the content of comparison.json, and the plots of the federated model."""
+        comparison = ModelComparison({name: reading.examples for name, reading in self.sites.items()}, self.tests)
+        # With epsilon the model may have other layers than the baselines have.
+        recipe = recipe_of(version.training) if "privacy" in version.training else self.recipe
+        recipe._detector = self.recipe._detector
+        baselines = Baselines(recipe, rounds, config, self.folder)
+        version.load(baselines.model.target)
+        joint = weights_of(baselines.model, baselines.initial)
+        comparison.test_federated(baselines, joint)
+        is_chat = recipe.is_built_in and descriptor_of(recipe.training).generates_text
+        chat = {"chat": comparison.examine_chat(baselines, joint)} if is_chat else {}
+        say("Training for the comparison:")
+        comparison.tune(baselines, joint)
+        if recipe is not self.recipe:
+            del baselines
+            free_memory()
+            baselines = Baselines(self.recipe, rounds, config, self.folder)
+        found = {**comparison.train_baselines(baselines), **chat, "warnings": self.notes.warnings}
+        trivial = found["trivial"]["model"]
+        return found, list(model_plots(comparison.models[FEDERATED], comparison.models[trivial], trivial))
 
 
 def counts_text(*parts: Examples) -> str:
@@ -122,19 +162,9 @@ def held_out_metrics(run: Run, version: Version) -> Iterator[str]:
             yield f"  {name}: {metric_words(metrics, is_noisy=has_noisy_metrics(document))}{basis_words(metrics)}"
 
 
-def save_model(version: Version, out: Path) -> None:
+def save_model(version: Version, out: Path, with_report: bool) -> None:
     version.save(out, format="merged" if "base" in version.training else None)
-    (out / "report.html").write_text(version._way.ask("report", version_id=version.facts["version_id"]), "utf-8")
-
-
-def save_comparison(comparison: Mapping[str, Any], out: Path, is_noisy: bool) -> None:
-    """Print the comparison, and put it at the top of the report."""
-    title = f"On the same {comparison['test_rows']:,} test rows, with 95% intervals"
-    table = comparison_table(comparison)
-    notes = [*conclusions(comparison), *["Only the federated model was trained with noise."] * is_noisy]
-    say("", f"{title}:", *(f"  {line}" for line in str(table).splitlines()), *notes)
-    (out / "comparison.json").write_text(json.dumps(comparison, indent=2) + "\n")
-    notes.append("Quote this table. The figures below rest on a tenth of the training rows, which the sites held out.")
-    section = f"<h2>Would federation pay?</h2><p>{title}:</p>{table._repr_html_()}<p>{html.escape(' '.join(notes))}</p>"
-    report = out / "report.html"
-    report.write_text(report.read_text("utf-8").replace("</h1>", f"</h1><section>{section}</section>", 1), "utf-8")
+    if with_report:
+        (out / "report.html").write_text(version._way.ask("report", version_id=version.facts["version_id"]), "utf-8")
+    if descriptor_of(version.training).generates_text:
+        (out / BASE_FILE).write_text(json.dumps(version.training["base"], indent=2) + "\n")

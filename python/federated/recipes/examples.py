@@ -8,7 +8,9 @@ import zlib
 from abc import abstractmethod
 from bisect import bisect_left, bisect_right
 from collections import Counter
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
+from contextvars import ContextVar
 from dataclasses import dataclass, replace
 from typing import Any
 
@@ -20,6 +22,7 @@ from ..errors import FederatedError
 
 # Of the 256 values of a digest's first byte.
 HELD_OUT = 26
+_IS_TEST_SET = ContextVar("is_test_set", default=False)
 
 
 @dataclass
@@ -111,16 +114,28 @@ def fold_of(data: Examples, fold: int, folds: int) -> Examples:
     return divided(whole, np.array([one % folds + 1 == fold for one in hashes]))
 
 
+@contextmanager
+def reading_test_set() -> Iterator[None]:
+    """Let any recipe read rows that are only tested on, and that are therefore not split and may be very few."""
+    token = _IS_TEST_SET.set(True)
+    try:
+        yield
+    finally:
+        _IS_TEST_SET.reset(token)
+
+
 def require_enough(count: int, left_out: Mapping[int, str]) -> None:
-    if count < 10:
+    if count < (least := 1 if _IS_TEST_SET.get() else 10):
         reasons = "; ".join(by_cause(left_out.items())[:3])
         raise FederatedError(
-            f"found only {count} examples; at least 10 are needed" + (f". Left out: {reasons}" if reasons else "")
+            f"found only {count} examples; at least {least} are needed" + (f". Left out: {reasons}" if reasons else "")
         )
 
 
 def held_out_count(hashes: Sequence[Any], threshold: Any, keeps_groups: bool, is_independent: bool) -> int:
     """Return how many of the sorted hashes are held out: those below the threshold, unless a side would be empty."""
+    if _IS_TEST_SET.get():
+        return 0
     least, most = hashes[0], hashes[-1]
     held = max(1, bisect_left(hashes, threshold))
     if is_independent and not least < threshold <= most:

@@ -6,7 +6,7 @@ import copy
 from abc import ABC, abstractmethod
 from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
-from functools import cached_property
+from functools import cached_property, partial
 from pathlib import Path
 from typing import Any, ClassVar, NamedTuple
 
@@ -14,6 +14,7 @@ import torch
 
 from .._bases import device, fetch, load, precision
 from .._bases.loading import device_memory, has_native_bf16
+from .._bases.shared import shared
 from .._data import Sheet, read
 from .._data.classes import plain_class
 from .._data.identifiers import Detector
@@ -194,7 +195,9 @@ class Recipe(ABC):
         """The base as a class of transformers, in the precision that suits the device, for adapters on top of it."""
         in_4bit = self.given.get("load_in_4bit", False)
         dtype = precision(self.folder, prefers_float32 and not in_4bit)
-        return load(kind, self.folder, dtype=dtype, load_in_4bit=in_4bit, **options)
+        own = partial(load, kind, self.folder, dtype=dtype, load_in_4bit=in_4bit, **options)
+        # Quantized weights carry a state that a shared parameter would lose.
+        return own() if in_4bit else shared((kind, self.folder, dtype, repr(options.get("config"))), own)
 
     @abstractmethod
     def build(self) -> torch.nn.Module:

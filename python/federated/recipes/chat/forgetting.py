@@ -34,21 +34,27 @@ QUESTIONS = {
 MAX_NEW_TOKENS = 24
 
 
-def general_answers(recipe: Chat, net: Any, examples: Sequence[Any], as_base: bool = False) -> int:
-    """Count the right answers, under the system message that most of the examples have."""
-    ((system, _),) = Counter(talk[0]["content"] * (talk[0]["role"] == "system") for talk in examples).most_common(1)
-    opening, tokenizer = [{"role": "system", "content": system}] * bool(system), recipe.tokenizer
-    prompts = [recipe.render([*opening, {"role": "user", "content": question}], True) for question in QUESTIONS]
-    if (length := max(map(len, prompts)) + MAX_NEW_TOKENS) > recipe.context_length:
-        return 0
-    options = {"max_new_tokens": MAX_NEW_TOKENS, "do_sample": False, "pad_token_id": tokenizer.pad_token_id or 0}
+def greedy_answers(recipe: Chat, net: Any, prompts: Sequence[list[int]], limit: int, as_base: bool) -> list[str]:
+    """Return an answer of at most `limit` tokens to each prompt, from an adapted model or from its base."""
+    tokenizer = recipe.tokenizer
+    options = {"max_new_tokens": limit, "do_sample": False, "pad_token_id": tokenizer.pad_token_id or 0}
     options["eos_token_id"] = stop_ids(tokenizer, net.generation_config.eos_token_id)
     answers = []
     with evaluating(net, as_base):
-        for part in batches(prompts, max(1, 2048 // length)):
+        for part in batches(prompts, max(1, 2048 // (max(map(len, prompts)) + limit))):
             ids = padded([one[::-1] for one in part], 0).flip(1).to(recipe.device)
             mask = padded([[1] * len(one) for one in part], 0).flip(1).to(recipe.device)
             written = net.generate(input_ids=ids, attention_mask=mask, **options)[:, ids.shape[1] :]
             answers += tokenizer.batch_decode(written, skip_special_tokens=True)
-    pairs = zip(QUESTIONS.values(), answers, strict=True)
+    return answers
+
+
+def general_answers(recipe: Chat, net: Any, examples: Sequence[Any], as_base: bool = False) -> int:
+    """Count the right answers, under the system message that most of the examples have."""
+    ((system, _),) = Counter(talk[0]["content"] * (talk[0]["role"] == "system") for talk in examples).most_common(1)
+    opening = [{"role": "system", "content": system}] if system else []
+    prompts = [recipe.render([*opening, {"role": "user", "content": question}], True) for question in QUESTIONS]
+    if max(map(len, prompts)) + MAX_NEW_TOKENS > recipe.context_length:
+        return 0
+    pairs = zip(QUESTIONS.values(), greedy_answers(recipe, net, prompts, MAX_NEW_TOKENS, as_base), strict=True)
     return sum(bool(re.search(rf"\b(?:{right})\b", answer.lower())) for right, answer in pairs)

@@ -1,0 +1,36 @@
+"""Prints each note on a simulation's data once, and keeps the warnings for the verdict."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable
+
+from .._data.sheet import WARNING
+from .._text import say
+
+
+class Notes:
+    def __init__(self) -> None:
+        self.warnings: list[str] = []
+        self.said: set[str] = set()
+
+    def say(self, notes: Iterable[str], site: str = "") -> None:
+        """Print the notes. After the first sentence comes advice, which is left out if it has been given."""
+        for note in notes:
+            # The draft and each site also suspect identifiers, each in its own words.
+            subject = re.search(r"--group \S+?(?=,? |$)", note)
+            key = subject[0] if subject else note.removeprefix(first_sentence(note)) or note
+            is_repeated = key in self.said
+            if is_repeated and (subject or key == note):
+                continue
+            self.said.add(key)
+            text = first_sentence(note) if is_repeated else note
+            say(f"    {text}" if site else text)
+            if note.startswith(WARNING):
+                self.warnings.append(note.replace(WARNING, f"{WARNING}at {site}, ", 1) if site else note)
+
+
+def first_sentence(note: str) -> str:
+    """Return a note without its advice. A full stop within quotes does not end the sentence."""
+    match = re.match(r'(?:"[^"]*"|[^"])*?\.(?= [A-Z])', note)
+    return match[0] if match else note

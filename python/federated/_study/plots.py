@@ -1,0 +1,125 @@
+"""Draws the plots of a simulation's report as SVG, in colours of Okabe and Ito's palette."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Iterator, Mapping, Sequence
+from html import escape
+from typing import Any
+
+import numpy as np
+
+from .._comparison.scores import Array
+from .figures import FEDERATED, Tested
+from .verdict import TUNED
+
+BLUE, ORANGE = "#0072b2", "#d55e00"
+MAX_POINTS = 1000
+# A point of the calibration plot has at least this many rows.
+BIN_ROWS = 20
+
+
+def svg(title: str, width: int, height: int, parts: Sequence[str]) -> str:
+    return (
+        f'<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 {width} {height}" role="img"'
+        f' aria-label="{escape(title)}" font-family="sans-serif" font-size="11" fill="#222">{"".join(parts)}</svg>'
+    )
+
+
+def label(x: float, y: float, text: str, anchor: str = "middle", attributes: str = "") -> str:
+    return f'<text x="{x:.1f}" y="{y:.1f}" text-anchor="{anchor}" {attributes}>{escape(text)}</text>'
+
+
+def ticks_of(low: float, high: float) -> list[float]:
+    """Return about five round numbers that enclose a range."""
+    rough = (high - low) / 5 or 1
+    unit = 10.0 ** math.floor(math.log10(rough))
+    step = next(unit * factor for factor in (1, 2, 5, 10) if unit * factor >= rough)
+    first = math.floor(low / step)
+    return [step * number for number in range(first, max(first + 1, math.ceil(high / step)) + 1)]
+
+
+def square_plot(title: str, axes: tuple[str, str], points: Array, is_line: bool = False, has_dots: bool = True) -> str:
+    """Draw pairs of numbers with the same scale on both axes, and the diagonal."""
+    points = points[np.isfinite(points).all(1)]
+    if not len(points):
+        return ""
+    points = points[np.unique(np.linspace(0, len(points) - 1, MAX_POINTS).astype(int))]
+    ticks = ticks_of(points.min(), points.max())
+    parts = [label(167, 15, title, attributes='font-weight="bold"'), label(167, 294, axes[0])]
+    parts.append(label(-143, 11, axes[1], attributes='transform="rotate(-90)"'))
+    for tick, at in zip(ticks, np.linspace(0, 230, len(ticks)), strict=True):
+        parts.append(f'<path d="M{52 + at:.1f} 28v230M52 {258 - at:.1f}h230" stroke="#ddd"/>')
+        parts += [label(52 + at, 274, f"{tick:g}"), label(48, 262 - at, f"{tick:g}", "end")]
+    parts.append('<path d="M52 258L282 28" stroke="#888" stroke-dasharray="2 3"/>')
+    places = (points - ticks[0]) / (ticks[-1] - ticks[0]) * [230, -230] + [52, 258]
+    if is_line:
+        line = " ".join(f"{x:.1f} {y:.1f}" for x, y in places)
+        parts.append(f'<path d="M{line}" fill="none" stroke="{BLUE}" stroke-width="1.8"/>')
+    if has_dots:
+        parts += [f'<circle cx="{x:.1f}" cy="{y:.1f}" r="2.5" fill="{BLUE}" opacity=".6"/>' for x, y in places]
+    return svg(title, 300, 300, parts)
+
+
+def roc_points(scores: Array, is_positive: Array) -> Array:
+    places = np.unique(-scores, return_inverse=True)[1]
+    rates = [np.bincount(places, side).cumsum() / side.sum() for side in (~is_positive, is_positive)]
+    return np.vstack([[0, 0], np.stack(rates, 1)])
+
+
+def calibration_points(probabilities: Array, happened: Array) -> Array:
+    bins = np.array_split(np.argsort(probabilities), min(10, max(1, len(happened) // BIN_ROWS)))
+    return np.array([[probabilities[rows].mean(), happened[rows].mean()] for rows in bins])
+
+
+def model_plots(federated: Tested, trivial: Tested, trivial_name: str) -> Iterator[str]:
+    """Yield the plots of the federated model that suit its kind of outcome."""
+    found = federated.predictions
+    if found is not None and found.predicted.ndim == 1:
+        # The recipe has moved both to another origin, so only their deviations have a meaning.
+        points = np.stack([found.predicted, found.actual], 1) - found.actual.mean()
+        yield square_plot("Deviation from the mean outcome", ("Predicted", "Actual"), points)
+        return
+    if found is not None and federated.has_classes:
+        is_binary = found.predicted.shape[1] == 2
+        positive = 1 if found.positive is None else found.positive
+        chosen = np.full(len(found.actual), positive) if is_binary else found.predicted.argmax(1)
+        scores, happened = found.predicted[np.arange(len(chosen)), chosen], found.actual == chosen
+        axes = "Predicted probability" if is_binary else "Probability of the predicted class", "Observed share"
+        yield square_plot("Calibration", axes, calibration_points(scores, happened), is_line=True)
+        if is_binary and 0 < happened.sum() < len(happened):
+            axes = "False positive rate", "True positive rate"
+            yield square_plot("ROC curve", axes, roc_points(scores, happened), is_line=True, has_dots=False)
+            return
+    points = np.stack([trivial.losses, federated.losses], 1)
+    yield square_plot("Loss of each test row", (trivial_name.capitalize(), "Federated model"), points)
+
+
+def gain_chart(comparison: Mapping[str, Any]) -> str:
+    """Draw each site's gain over training alone with its interval, for the federated and the tuned model."""
+    sites = [site for site in comparison["sites"] if site["models"]]
+    sites.append({**comparison["federation"], "site": "all sites"})
+    series = {FEDERATED: (BLUE, "federated", -4), TUNED: (ORANGE, "federated, tuned", 4)}
+    ends = [0, *(end or 0 for site in sites for name in series for end in site["models"][name]["gain"].values())]
+    ticks, bottom = ticks_of(min(ends), max(ends)), 32 + 26 * len(sites)
+
+    def place(value: float) -> float:
+        return 150 + 460 * (value - ticks[0]) / (ticks[-1] - ticks[0])
+
+    parts = [label(380, bottom + 34, "Gain: the loss alone minus the model's loss. Right of 0, federation is better.")]
+    for tick in ticks:
+        parts.append(f'<path d="M{place(tick):.1f} 28V{bottom}" stroke="{"#ddd" if tick else "#222"}"/>')
+        parts.append(label(place(tick), bottom + 14, f"{tick:g}"))
+    for row, site in enumerate(sites):
+        name = site["site"] if len(site["site"]) <= 22 else "…" + site["site"][-21:]
+        parts.append(label(140, 49 + 26 * row, name, "end"))
+    for number, (name, (colour, title, offset)) in enumerate(series.items()):
+        parts.append(label(290 + 90 * number, 16, f"● {title}", "start", f'fill="{colour}"'))
+        for row, site in enumerate(sites):
+            gain, y = site["models"][name]["gain"], 45 + 26 * row + offset
+            if None not in gain.values():
+                line = f"M{place(gain['low']):.1f} {y}H{place(gain['high']):.1f}"
+                parts.append(f'<path d="{line}" stroke="{colour}" stroke-width="1.8"/>')
+            if gain["value"] is not None:
+                parts.append(f'<circle cx="{place(gain["value"]):.1f}" cy="{y}" r="3.5" fill="{colour}"/>')
+    return svg("Gain by site, with 95% intervals", 640, bottom + 44, parts)

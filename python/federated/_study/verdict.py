@@ -1,0 +1,204 @@
+"""Decides on each site's own test rows whether it gains from federation, and whether federation pays."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Any, NamedTuple
+
+import numpy as np
+
+from .._comparison.scores import Array
+from .._comparison.statistics import (
+    CANNOT_TELL,
+    MIN_CASES,
+    MIN_GROUPS,
+    NEGLIGIBLE,
+    RELEVANT,
+    Z_95,
+    effective_groups,
+    paired,
+)
+from .._tables import Table
+from .._text import short_list
+from .figures import FEDERATED, Tested, figure, figures_of
+
+TRIVIAL, ALONE, TUNED = "trivial", "alone", "tuned"
+GAINS, LOSES = "gains", "loses"
+PAYS, PAYS_FOR_SOME, DOES_NOT_PAY = "pays", "pays for some sites", "does not pay"
+# Fewer independent test rows give no verdict.
+MIN_TEST_GROUPS = 10
+
+
+class SiteTest(NamedTuple):
+    """Holds the results of the trivial baseline and the three models on one site's own test rows."""
+
+    models: Mapping[str, Tested]
+    # The number of each row's person, which is the same at all sites.
+    groups: Array
+
+
+def chance_error(one: Tested, other: Tested, groups: Array) -> float:
+    """Return the standard error that the difference in loss would have if two classifiers were equally good.
+
+    A few rows often lack the rare class, or the rare confident error, and then vary too little. So the classes are
+    taken to be random, with probabilities halfway between those of the two models. Enough rows need no such
+    bound, and get 0.
+    """
+    if one.predictions is None or other.predictions is None or not one.has_classes:
+        return 0
+    labels = one.predictions.actual
+    cases = len(set(groups[labels != np.bincount(labels).argmax()]))
+    if cases >= MIN_CASES and len(set(groups)) >= MIN_GROUPS:
+        return 0
+    first, second = (np.log(model.predicted.clip(1e-12)) for model in (one.predictions, other.predictions))
+    halfway = np.exp((first + second) / 2)
+    halfway /= halfway.sum(1, keepdims=True)
+    differences = first - second
+    variances = (halfway * np.square(differences - (halfway * differences).sum(1, keepdims=True))).sum(1)
+    if cases < MIN_CASES:
+        # So few cases cannot show how alike one person's rows are, so the rows count as copies.
+        variances = np.square(np.bincount(groups, np.sqrt(variances)))
+    return math.sqrt(variances.sum()) / len(groups)
+
+
+def gain_over(rival: Tested, model: Tested, groups: Array) -> dict[str, float | None]:
+    """Return how much lower a model's loss is than a rival's, with a 95% interval unless the rows are too few."""
+    with np.errstate(invalid="ignore"):
+        found = paired(rival.losses - model.losses, model.weights, groups)
+    if found.groups < MIN_TEST_GROUPS:
+        return figure(found.mean, -math.inf, math.inf)
+    margin = Z_95 * chance_error(rival, model, groups)
+    return figure(found.mean, min(found.low, found.mean - margin), max(found.high, found.mean + margin))
+
+
+def scale_of(rival: Mapping[str, Any], trivial: Mapping[str, Any]) -> float:
+    """Return the loss of which a gain must be a fair share. Beside a rival that hardly errs, any gain would be."""
+    return float(max(abs(rival["loss"]["value"] or 0), abs(trivial["loss"]["value"] or 0) / 10))
+
+
+def direction(gain: Mapping[str, Any], scale: float) -> int:
+    """Return 1 for a clear gain and -1 for a clear loss, unless it is a negligible share of the loss `scale`."""
+    if None in gain.values() or abs(gain["value"]) <= NEGLIGIBLE * scale:
+        return 0
+    return 1 if gain["low"] > 0 else -1 if gain["high"] < 0 else 0
+
+
+def judged(test: SiteTest) -> dict[str, Any]:
+    """Return the figures and the verdict. A model gains only if it beats both training alone and the baseline."""
+    models: dict[str, Any] = {name: figures_of(one, test.groups) for name, one in test.models.items()}
+    scale = scale_of(models[ALONE], models[TRIVIAL])
+    for name in (FEDERATED, TUNED):
+        gain, skill = (gain_over(test.models[rival], test.models[name], test.groups) for rival in (ALONE, TRIVIAL))
+        side, has_skill = direction(gain, scale), direction(skill, scale) > 0
+        verdict = LOSES if side < 0 else GAINS if side > 0 and has_skill else CANNOT_TELL
+        models[name] |= {"gain": gain, "gain_over_trivial": skill, "verdict": verdict}
+    return {
+        "verdict": GAINS if models[TUNED]["verdict"] == GAINS else models[FEDERATED]["verdict"],
+        "test_rows": len(test.groups),
+        "test_groups": effective_groups(test.groups, np.ones(len(test.groups))),
+        "models": models,
+    }
+
+
+def verdicts_of(tests: Mapping[str, SiteTest | None], are_alike: bool = False) -> dict[str, Any]:
+    """Return the parts "sites" and "federation" of comparison.json. A site without test rows has None."""
+    untested = {"verdict": CANNOT_TELL, "test_rows": 0, "test_groups": 0, "models": {}}
+    sites = [{"site": name, **(judged(test) if test else untested)} for name, test in tests.items()]
+    parts = [test for test in tests.values() if test]
+    models = {name: Tested.joined([part.models[name] for part in parts]) for name in parts[0].models}
+    whole = judged(SiteTest(models, np.concatenate([part.groups for part in parts])))
+    whole["sites_are_alike"] = are_alike
+    return {"sites": sites, "federation": {**whole, "verdict": overall_verdict(whole, sites)}}
+
+
+def is_ruled_out(whole: Mapping[str, Any], key: str) -> bool:
+    """Return whether neither the federated nor the tuned model can have a relevant gain of this kind."""
+    bounds = (whole["models"][name][key]["high"] for name in (FEDERATED, TUNED))
+    limit = RELEVANT * scale_of(whole["models"][ALONE], whole["models"][TRIVIAL])
+    return all(high is not None and high <= limit for high in bounds)
+
+
+def gains_as_alike(whole: Mapping[str, Any]) -> bool:
+    """Return whether the sites are alike, and their test rows show a gain, even if they do not prove it.
+
+    Small sites have too few test rows to prove even a large gain. But where all rows follow one relation, a model that
+    has learned from more of them is expected to be better.
+    """
+    federated, scale = whole["models"][FEDERATED], scale_of(whole["models"][ALONE], whole["models"][TRIVIAL])
+    shows_gain = (federated["gain"]["value"] or 0) > NEGLIGIBLE * scale
+    return whole["sites_are_alike"] and shows_gain and direction(federated["gain_over_trivial"], scale) > 0
+
+
+def overall_verdict(whole: Mapping[str, Any], sites: Sequence[Mapping[str, Any]]) -> str:
+    if whole["verdict"] == GAINS or (gains_as_alike(whole) and not named(sites, LOSES)):
+        return PAYS
+    if named(sites, GAINS):
+        return PAYS_FOR_SOME
+    if whole["verdict"] == LOSES or is_ruled_out(whole, "gain") or is_ruled_out(whole, "gain_over_trivial"):
+        return DOES_NOT_PAY
+    return CANNOT_TELL
+
+
+def named(sites: Sequence[Mapping[str, Any]], verdict: str) -> str:
+    return short_list([site["site"] for site in sites if site["verdict"] == verdict])
+
+
+def loss_text(model: Mapping[str, Any]) -> str:
+    loss = model["loss"]["value"]
+    return "diverged" if loss is None else f"{loss:#.3g}"
+
+
+def site_table(comparison: Mapping[str, Any]) -> Table:
+    """Return the verdict and the losses of each site. The last row has the sites' rows together."""
+    headings = {TRIVIAL: comparison["trivial"]["model"], ALONE: ALONE, FEDERATED: FEDERATED, TUNED: "federated, tuned"}
+    table = Table()
+    for site in [*comparison["sites"], {**comparison["federation"], "site": "all sites", "verdict": ""}]:
+        row = {"site": site["site"], "verdict": site["verdict"], "test rows": f"{site['test_rows']:,}"}
+        for name, model in site["models"].items():
+            mark = f" ({model['verdict']})" if model.get("verdict") in (GAINS, LOSES) else ""
+            row[headings[name]] = loss_text(model) + mark
+        table.append(row)
+    return table
+
+
+def headline(comparison: Mapping[str, Any]) -> str:
+    """Say in one sentence whether federation pays."""
+    whole, sites = comparison["federation"], comparison["sites"]
+    models, losers = whole["models"], named(sites, LOSES)
+    if whole["verdict"] == PAYS:
+        verdicts = [models[name]["verdict"] for name in (FEDERATED, TUNED)]
+        name = TUNED if verdicts[0] != GAINS and verdicts[1] == GAINS and not gains_as_alike(whole) else FEDERATED
+        how = "" if name == FEDERATED else " if each site tunes the model"
+        scope = f" overall{how}, but not for {losers}" if losers else how
+        change = f"from {loss_text(models[ALONE])} alone to {loss_text(models[name])}"
+        basis = "" if models[name]["verdict"] == GAINS else ", as expected of sites whose data are so alike"
+        return f"Federation pays{scope}: on the sites' own rows, the loss falls {change}{basis}."
+    if whole["verdict"] == PAYS_FOR_SOME:
+        return f"Federation pays for {named(sites, GAINS)}, but shows no clear gain for the sites together."
+    if whole["verdict"] == CANNOT_TELL:
+        rows = f"{whole['test_rows']:,} test rows"
+        if whole["test_groups"] < 0.8 * whole["test_rows"]:
+            rows += f", which count as {whole['test_groups']:,.0f} independent ones,"
+        return f"This cannot tell whether federation pays: {rows} show no clear gain, and cannot rule one out."
+    if models[FEDERATED]["verdict"] == LOSES:
+        return "Federation does not pay here: the sites do better alone, and tuning shows no clear gain either."
+    if is_ruled_out(whole, "gain_over_trivial"):
+        return f"Federation does not pay here: the model is hardly better than the {comparison['trivial']['model']}."
+    return "Federation does not pay here: the sites do about as well alone."
+
+
+def advice_to_losers(comparison: Mapping[str, Any]) -> Iterator[str]:
+    """Say how the sites for which the federated model is worse than their own should use it."""
+    tuning: list[str] = []
+    declining: list[str] = []
+    for site in comparison["sites"]:
+        if (models := site["models"]) and models[FEDERATED]["verdict"] == LOSES:
+            # An interval can be too wide to show that the tuned model is no remedy.
+            tuned, untuned = (models[name]["gain"]["value"] for name in (TUNED, FEDERATED))
+            helps = models[TUNED]["verdict"] != LOSES and tuned is not None and tuned > untuned / 2
+            (tuning if helps else declining).append(site["site"])
+    if tuning:
+        yield f"At {short_list(tuning)}, use the federated model only after tuning it there: fed join --use tuned"
+    if declining:
+        yield f"At {short_list(declining)}, tuning does not make up for the loss, so keep training alone."

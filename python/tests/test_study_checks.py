@@ -1,0 +1,107 @@
+"""Tests how fed simulate finds, by their values, the faults of a table that would make its figures meaningless."""
+
+import numpy as np
+import pandas as pd
+import pytest
+from test_study import cells
+
+from federated._commands import simulate
+from federated._study import partition
+from federated._study.notes import Notes
+
+
+@pytest.fixture
+def check(tmp_path, capsys):
+    def read(rows, *options):
+        rows.to_csv(tmp_path / "rows.csv", index=False)
+        args = simulate.parse(simulate.parser(), [f"{tmp_path}/rows.csv", "--by=site", "--target=y", *options])
+        args.sheets, args.said = simulate.read_sites(args), capsys.readouterr().out
+        return args
+
+    return read
+
+
+def people(count=300):
+    """Return one row for each person, with ordinary columns that repeat and depend on each other."""
+    draw = np.random.default_rng(0)
+    rows = pd.DataFrame({"site": draw.choice(["north", "south"], count), "sex": draw.choice(["f", "m"], count)})
+    rows["x1"], rows["x2"] = draw.integers(20, 90, count), draw.normal(220, 50, count).astype(int)
+    rows["x3"], rows["x4"], rows["x5"] = 2020 - rows.x1, rows.x1 // 10, draw.integers(20, 120, count) * 500
+    rows["seen"] = pd.Timestamp("2020-01-01") + pd.to_timedelta(draw.integers(0, 100, count), "D")
+    return rows.assign(y=np.where(rows.x1 > 55, "yes", "no"))
+
+
+def test_an_ordinary_table_gets_no_note(check):
+    assert check(people()).said == "" and check(people(1500)[["site", "sex", "x1", "y"]]).said == ""
+
+
+@pytest.mark.parametrize("spelling", [("0", "1"), ("N", "Y"), ("FALSE", "1.0")])
+def test_spellings_of_yes_and_no_are_merged(check, spelling):
+    rows = people()
+    rows.loc[rows.site == "north", "y"] = rows.y.map(dict(zip(("no", "yes"), spelling, strict=True)))
+    args = check(rows)
+    sample, answers = partition.write_part(partition.pooled([*args.sheets.values()]), args.data[0].parent, "sample")
+    columns = simulate.drafting.draft_columns(simulate.changed(args, like=sample), args.options).options["columns"]
+    assert columns[-1]["values"] == ["no", "yes"] and 'spell "y" differently' in args.said
+
+
+@pytest.mark.parametrize(
+    ("north", "south"), [(("alive", "dead"), ("no", "yes")), ((1, 2), (0, 1)), (("ok", "died"), ("ok", "deceased"))]
+)
+def test_other_spellings_get_a_warning_until_they_are_mapped(check, north, south):
+    rows = people()
+    rows["y"] = [{"north": north, "south": south}[site][y == "yes"] for site, y in zip(rows.site, rows.y, strict=True)]
+    (warning,) = check(rows).notes.warnings
+    assert "--map y:" in warning
+    assert check(rows, *(f"--map=y:{old}={south[1]}" for old in north if old not in south)).notes.warnings == []
+
+
+def test_a_site_that_lacks_a_class_gets_no_warning_but_another_unit_does(check):
+    rows = people()
+    assert check(rows.assign(y=rows.y.where(rows.site == "north", "no"))).said == ""
+    (warning,) = check(rows.assign(y=rows.x2 * np.where(rows.site == "north", 1, 2.2))).notes.warnings
+    assert "different units" in warning
+
+
+@pytest.mark.parametrize("options", [(), ("--recipe=regression", "--time=x2")])
+def test_copies_are_found_despite_their_row_numbers(check, options):
+    rows = people()
+    rows = pd.concat([rows, *[rows[:30]] * 4]).assign(row=range(420))
+    args = check(rows, *options)
+    (warning,) = args.notes.warnings
+    assert "120 of 420 rows are copies" in warning and "group" not in args.options
+    sides = [cells(side.values(), "row") for side in partition.set_aside(args.sheets, None)]
+    trained, tested = ({int(row) if int(row) < 300 else int(row) % 30 for row in side} for side in sides)
+    assert trained.isdisjoint(tested)
+
+
+IDENTIFIERS = {
+    "scattered": lambda rows, draw: draw.choice(10**8, len(rows), replace=False),
+    "serial": lambda rows, draw: 1000 + np.arange(len(rows)),
+    "serial at each site": lambda rows, draw: rows.groupby("site").cumcount(),
+    "code": lambda rows, draw: [f"01-7{number:03}" for number in range(len(rows))],
+}
+
+
+@pytest.mark.parametrize("kind", IDENTIFIERS)
+def test_an_identifier_is_found_under_any_name(check, kind):
+    rows, draw = people(200), np.random.default_rng(1)
+    rows["q"] = IDENTIFIERS[kind](rows, draw)
+    visits = rows.loc[rows.index.repeat(draw.integers(1, 4, len(rows)))].sample(frac=1, random_state=0)
+    visits["z"] = draw.normal(size=len(visits)).round(1)
+    visits["w"] = draw.integers(0, 50, len(visits))
+    assert check(visits).options["group"] == "q"
+    assert check(visits, "--group=").options["group"] == ""
+    # Without any trait that stays with a person, the numbers alone raise only a suspicion.
+    (warning,) = check(visits.assign(y=draw.integers(0, 2, len(visits)))[["site", "q", "z", "w", "y"]]).notes.warnings
+    assert warning.endswith("--group q")
+
+
+def test_advice_is_given_once(capsys):
+    notes = Notes()
+    notes.say(['Warning: "a. B" repeats. Add --group q', "Warning: q has 9 values. Add --group q, or else."])
+    for site, column in (("north", "x"), ("south", "z"), ("east", "z")):
+        notes.say([f"Warning: {column} is odd. Add --map."], site)
+    said = capsys.readouterr().out
+    assert said.count("--group") == said.count("--map") == 1 and said.count("z is odd") == 2
+    assert notes.warnings[1].startswith("Warning: at north, x is odd") and len(notes.warnings) == 4

@@ -1,0 +1,44 @@
+"""Measures which settings help sites that lack whole classes, which fed simulate's advice rests on."""
+
+from contextlib import ExitStack
+
+import numpy as np
+import pytest
+from sklearn import datasets
+from test_study import workspace  # noqa: F401 - a fixture
+
+from federated._commands import simulate
+from federated._study.baselines import Baselines, concatenated
+from federated._study.consortium import Consortium
+
+SESSIONS = {
+    "default": (10, {}),
+    "30 rounds": (30, {}),
+    "FedProx": (10, {"algorithm": "fed_prox"}),
+    "SCAFFOLD": (10, {"server_optimizer": "scaffold"}),
+}
+# The sites that have each class.
+TABLES = {"iris": ["ab", "b", "c"], "wine": ["a", "ab", "c"], "digits": [*"aaabbbcccc"]}
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("name", TABLES)
+def test_the_remedy_for_missing_classes(name):
+    rows = getattr(datasets, f"load_{name}")(as_frame=True).frame[:600]
+    rows["site"] = [TABLES[name][label][row % len(TABLES[name][label])] for row, label in enumerate(rows.target)]
+    rows.to_csv("rows.csv", index=False)
+    args, losses = simulate.parse(simulate.parser(), ["rows.csv", "--by=site", "--target=target"]), {}
+    with ExitStack() as stack:
+        consortium = Consortium(stack, simulate.WORKLOAD)
+        study = simulate.start_sites(args, simulate.read_sites(args), consortium)
+        baselines, test = Baselines(study.recipe, 10, {}, study.folder), concatenated([*study.tests.values()]).held_out
+        found = {"pooled": baselines.train_and_test(concatenated([one.examples for one in study.sites.values()]), test)}
+        for title, (rounds, config) in SESSIONS.items():
+            run = consortium.start(rounds, config)
+            consortium.wait_until(lambda run=run: bool(consortium.server._way.rows("sessions", id=run.id)[0]["finished_at"]))
+            run.best().load(baselines.model.target)
+            found[title] = baselines.test({}, test)
+    for title, one in found.items():
+        losses[title] = np.mean(one.losses)
+        print(f"{name}, {title}: loss {losses[title]:.3f}, accuracy {np.mean(one.correct):.3f}")
+    assert losses["30 rounds"] < losses["default"]

@@ -1,0 +1,207 @@
+"""Tests the verdict of fed simulate on seeded tables whose truth is known, without a server.
+
+CI fits logistic and linear regressions in numpy, which is quick enough for 200 tables of each kind. The slow test
+trains the recipe's own network, with the command's code for splitting, tuning and training alone.
+"""
+
+import os
+from collections import Counter
+
+import numpy as np
+import pytest
+from scipy.special import expit
+from sklearn.metrics import log_loss
+
+from federated._data import Row, Sheet
+from federated._study import figures, partition, verdict
+from federated._study.homogeneity import are_alike
+from federated._study.verdict import ALONE, GAINS, LOSES, PAYS, TRIVIAL, TUNED, SiteTest
+from federated.recipes.sums import Predictions
+
+FEDERATED = figures.FEDERATED
+# The recipe takes about 8 CPU seconds for each table.
+TABLES, RECIPE_TABLES = 200, int(os.environ.get("FEDERATED_TEST_TABLES", 40))
+
+
+def site(draw, rows, slopes, intercept=0, is_numeric=False):
+    inputs = draw.normal(size=(rows, len(slopes)))
+    score = inputs @ slopes + intercept
+    return inputs, score + draw.normal(size=rows) if is_numeric else (draw.random(rows) < expit(score)).astype(int)
+
+
+def noise(draw):
+    return [site(draw, rows, np.zeros(8), intercept) for rows, intercept in ((100, -2), (300, 0), (200, 1.5))]
+
+
+def reversed_first(draw):
+    slopes = draw.normal(size=6) * draw.uniform(0.2, 1)
+    return [site(draw, 150, sign * slopes) for sign in (-1, 1, 1)]
+
+
+def shared_signal(draw):
+    """Five sites have 100 rows each. A true score with a standard deviation of 3 gives an AUC of 0.92."""
+    slopes = draw.normal(size=10)
+    return [site(draw, 100, 3 * slopes / np.linalg.norm(slopes)) for _ in range(5)]
+
+
+def different_slopes(draw):
+    slopes = draw.normal(size=10)
+    return [site(draw, 100, slopes + 0.6 * draw.normal(size=10), 0.6 * draw.normal()) for _ in range(5)]
+
+
+def rare_noise(draw):
+    return [site(draw, 150, np.zeros(8), intercept) for intercept in (-3.5, -2.5)]
+
+
+def tiny_noise(draw):
+    return [site(draw, rows, np.zeros(8), intercept) for rows, intercept in ((15, 0), (50, -1), (60, 1))]
+
+
+def numeric_noise(draw):
+    return [site(draw, rows, np.zeros(8), intercept, is_numeric=True) for rows, intercept in ((60, 0), (200, 0.5))]
+
+
+def fit(inputs, outcomes, start=0, penalty=1.0):
+    """Return the weights of a ridge regression, with the intercept last. The penalty pulls them towards `start`."""
+    design = np.c_[inputs, np.ones(len(inputs))]
+    weights, penalties = np.zeros(design.shape[1]) + start, np.r_[np.full(inputs.shape[1], penalty), 0.1]
+    for _ in range(6):
+        fitted = expit(design @ weights) if outcomes.dtype == int else design @ weights
+        curvature = np.maximum(fitted * (1 - fitted), 0.02) if outcomes.dtype == int else np.ones(len(fitted))
+        gradient = design.T @ (fitted - outcomes) + penalties * (weights - start)
+        weights = weights - np.linalg.solve(design.T * curvature @ design + np.diag(penalties), gradient)
+    return weights
+
+
+def scored(scores, outcomes):
+    ones = np.ones(len(outcomes))
+    if outcomes.dtype != int:
+        losses = (scores - outcomes) ** 2
+        return figures.Tested(losses, ones, ones * np.nan, Predictions(losses, scores, outcomes, scaled=outcomes))
+    shares = expit(np.c_[-scores, scores])
+    losses = -np.log(shares[np.arange(len(outcomes)), outcomes])
+    return figures.Tested(losses, ones, (scores > 0) == outcomes, Predictions(losses, shares, outcomes))
+
+
+def by_regression(sites, _folder=None):
+    trained = [(inputs[len(inputs) // 5 :], outcomes[len(inputs) // 5 :]) for inputs, outcomes in sites]
+    pooled = [*map(np.concatenate, zip(*trained, strict=True))]
+    joint, tests = fit(*pooled), {}
+    for number, (own, (inputs, outcomes)) in enumerate(zip(trained, sites, strict=True)):
+        inputs, outcomes = inputs[: len(inputs) // 5], outcomes[: len(inputs) // 5]
+        weights = {ALONE: fit(*own), FEDERATED: joint, TUNED: fit(*own, joint, 20)}
+        models = {name: scored(inputs @ one[:-1] + one[-1], outcomes) for name, one in weights.items()}
+        seen = scored(np.zeros(len(own[1])), own[1]).predictions
+        models[TRIVIAL] = figures.constant_model(seen, models[ALONE].predictions)
+        tests[f"site-{number}"] = SiteTest(models, 100 * number + np.arange(len(outcomes)))
+    fitted = scored(pooled[0] @ joint[:-1] + joint[-1], pooled[1]).predictions
+    return verdict.verdicts_of(tests, are_alike(pooled[0], fitted, [len(outcomes) for _, outcomes in trained]))
+
+
+def by_recipe(sites, folder):
+    """Run the command's comparison, with FedAvg in this process in place of a session."""
+    from federated._study.baselines import Baselines
+    from federated._study.comparing import ModelComparison
+    from federated._study.notes import Notes
+    from federated._study.study import Study
+    from federated.recipes import new_training, recipe_of
+    from federated.recipes.table.draft import Wishes, draft
+
+    names = [*(f"x{number}" for number in range(sites[0][0].shape[1])), "y"]
+    sheets = {}
+    for number, (inputs, outcomes) in enumerate(sites):
+        cells = ([*(f"{value:.4f}" for value in row), str(y)] for row, y in zip(inputs, outcomes, strict=True))
+        rows = [Row(line, dict(zip(names, row, strict=True))) for line, row in enumerate(cells)]
+        sheets[f"site-{number}"] = Sheet(names, rows)
+    kept, tests = partition.set_aside(sheets, None)
+    sample, answers = partition.write_part(partition.pooled([*kept.values()]), folder, "sample")
+    recipe = recipe_of(new_training("table", **draft(sample, Wishes("y"), answers).options))
+    study = Study("study", recipe, folder, None, Notes())
+    for name, sheet in kept.items():
+        study.add_site(name, sheet)
+    study.add_tests(tests)
+    data, baselines = {name: one.examples for name, one in study.sites.items()}, Baselines(recipe, 10, {}, folder)
+    trainers, sizes = [*map(baselines.trainer, data.values())], [*map(len, data.values())]
+    joint, rounds = baselines.initial, []
+    for number in range(1, 11):
+        updates = [trainer.one_round("joint", joint, number, 10) for trainer in trainers]
+        joint = {name: np.average([one[name] for one in updates], 0, sizes).astype(np.float32) for name in joint}
+        rounds.append((np.average([one.scores(joint).mean_losses[0] for one in trainers], 0, sizes), number, joint))
+    comparison = ModelComparison(data, study.tests)
+    comparison.test_federated(baselines, min(rounds)[2])
+    comparison.tune(baselines, min(rounds)[2])
+    return comparison.train_baselines(baselines)
+
+
+@pytest.fixture(params=[by_regression, pytest.param(by_recipe, marks=pytest.mark.slow)])
+def simulations(request, tmp_path):
+    def simulate(kind, share=1):
+        return [request.param(kind(np.random.default_rng(seed)), tmp_path) for seed in range(int(share * count))]
+
+    count = TABLES if request.param is by_regression else RECIPE_TABLES
+    return simulate
+
+
+def shares(verdicts):
+    counts = Counter(verdicts)
+    print(counts)
+    return Counter({name: count / counts.total() for name, count in counts.items()})
+
+
+def test_no_site_gains_from_noise(simulations):
+    results = simulations(noise)
+    assert shares(site["verdict"] for one in results for site in one["sites"])[GAINS] <= 0.05
+    assert shares(one["federation"]["verdict"] for one in results)[PAYS] <= 0.05
+
+
+def test_a_site_with_the_opposite_relation_does_not_gain(simulations):
+    found = shares(one["sites"][0]["models"][FEDERATED]["verdict"] for one in simulations(reversed_first))
+    assert found[GAINS] <= 0.05 and found[LOSES] > 0.3
+
+
+def test_federation_pays_for_small_sites_with_a_shared_signal(simulations):
+    assert shares(one["federation"]["verdict"] for one in simulations(shared_signal))[PAYS] >= 0.8
+
+
+def test_federation_does_not_pay_for_sites_that_differ_enough_to_lose(simulations):
+    assert shares(one["federation"]["verdict"] for one in simulations(different_slopes, 0.25))[PAYS] <= 0.05
+
+
+@pytest.mark.parametrize("kind", [rare_noise, tiny_noise, numeric_noise])
+def test_no_site_gains_from_noise_in_other_tables(simulations, kind):
+    results = simulations(kind, 0.25)
+    assert shares(site["verdict"] for one in results for site in one["sites"])[GAINS] <= 0.05
+
+
+def test_the_trivial_baseline_predicts_the_frequencies_of_the_training_rows():
+    seen, unseen = (scored(np.zeros(len(one)), np.array(one)).predictions for one in ([0] * 8 + [1], [0, 0, 1]))
+    found = figures.constant_model(seen, unseen)
+    assert found.losses.mean() == pytest.approx(log_loss([0, 0, 1], [0.15] * 3)) and [*found.correct] == [1, 1, 0]
+
+
+def constant_site(outcomes, **risks):
+    logits = {name: np.full(len(outcomes), np.log(risk / (1 - risk))) for name, risk in risks.items()}
+    models = {name: scored(one, np.array(outcomes)) for name, one in logits.items()}
+    return SiteTest(models, np.arange(len(outcomes)))
+
+
+def test_rows_without_the_rare_class_do_not_reward_a_lower_risk():
+    test = constant_site([0] * 20, trivial=0.08, alone=0.08, federated=0.02, tuned=0.15)
+    found = verdict.judged(test)["models"]
+    assert found[FEDERATED]["verdict"] == found[TUNED]["verdict"] == "cannot tell"
+
+
+def test_the_words_name_the_sites_and_their_remedy():
+    outcomes = [0] * 90 + [1] * 10
+    tests = {
+        "north": constant_site(outcomes, trivial=0.1, alone=0.1, federated=0.6, tuned=0.11),
+        "south": constant_site(outcomes, trivial=0.1, alone=0.1, federated=0.6, tuned=0.5),
+        "east": constant_site(outcomes, trivial=0.1, alone=0.4, federated=0.1, tuned=0.1),
+        "west": None,
+    }
+    found = {**verdict.verdicts_of(tests), "trivial": {"model": "trivial baseline"}}
+    assert [site["verdict"] for site in found["sites"]] == [LOSES, LOSES, "cannot tell", "cannot tell"]
+    assert verdict.headline(found).startswith("Federation does not pay")
+    tuning, declining = verdict.advice_to_losers(found)
+    assert "At north," in tuning and "--use tuned" in tuning and "At south," in declining
+    assert [row["site"] for row in verdict.site_table(found)] == [*tests, "all sites"]
