@@ -88,6 +88,7 @@ class Island(Aliased):
         """Take part in the sessions of a workload until interrupted.
 
         If the first task fails, its exception is raised. If a later one fails, the Island declines it and continues.
+        Under torchrun, every process calls this method with its Trainer, and together they are one Island.
 
         Args:
             workload: The name of the workload.
@@ -101,6 +102,8 @@ class Island(Aliased):
             on_event: Called with a dict for each event that `fed` reports. By default events are printed.
         """
         model = adapt(net)
+        # With its own train(), a program also coordinates its own processes.
+        is_distributed = train is None and model.processes > 1
         train = train or model.train
         if train is None:
             raise FederatedError("run() needs a training function: pass train=")
@@ -110,7 +113,13 @@ class Island(Aliased):
         worker = Worker(self.host_id, model, train, evaluate or model.evaluate, samples)
         arguments = self._arguments(workload, worker.samples) + (["--exit-when-done"] if until_done else [])
         worker.fetch = partial(self._fetch, workload)
-        worker.serve(Conversation(arguments, self._env, on_event or show_event))
+        start_fed = partial(Conversation, arguments, self._env, on_event or show_event)
+        if is_distributed:
+            from .distributed import DistributedWorker
+
+            DistributedWorker(worker).serve(start_fed)
+        else:
+            worker.serve(start_fed())
 
 
 def flags(options: Mapping[str, Any]) -> list[str]:

@@ -78,6 +78,8 @@ class Model(ABC):
     used: int | None = None
     # The number of samples in one step, if the model ignores the session's batch_size.
     batch_size: int | None = None
+    # The number of processes that train the model together.
+    processes = 1
     # The rank of an adapter, if it is lower than the workload's.
     rank: int | None = None
 

@@ -41,6 +41,7 @@ class TrainerModel(Model):
         self.target = trainer
         self.model = module_model(trainer.model)
         self.samples = samples_of(trainer)
+        self.processes = trainer.args.world_size
         self.has_own_optimizer = trainer.optimizer is not None
         self.own_rate = trainer.args.learning_rate
         self.train = self.train_epochs
