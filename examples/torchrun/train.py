@@ -32,7 +32,6 @@ config = SFTConfig(
     learning_rate=2e-4,
     use_cpu=not torch.cuda.is_available(),
     bf16=False,
-    gradient_checkpointing=False,
     # The coordinator keeps the model after each round.
     save_strategy="no",
     report_to=[],

@@ -18,6 +18,12 @@ pytest.importorskip("trl")
 from chat_bases import TEMPLATES, WORDS, write_base
 
 SCRIPT = Path(os.environ.get("FEDERATED_TREE", Path(__file__).parents[2]), "examples/torchrun/train.py")
+TORCHRUN = [
+    *("env", "TORCH_DISABLE_SHARE_RDZV_TCP_STORE=1", sys.executable, "-m", "torch.distributed.run"),
+    *("--standalone", "--local-addr", "127.0.0.1", "--nproc-per-node", "2", "--max-restarts", "1"),
+    # The ranks do not need these variables, which would keep them from using the fork server.
+    *("--no-python", "env", "-u", "TORCH_DISABLE_SHARE_RDZV_TCP_STORE", "-u", "TORCH_NCCL_ASYNC_ERROR_HANDLING"),
+]
 # Runs the example, but holds each step while the file "hold" exists. Adam would magnify rounding errors.
 HELD = f"""
 import os, pathlib, runpy, time
@@ -65,7 +71,7 @@ class Site:
 
     @contextmanager
     def running(self, *launcher):
-        command = [sys.executable, *launcher, "held.py", "--base", self.base, "--host-id", self.name]
+        command = [*launcher, sys.executable, "held.py", "--base", self.base, "--host-id", self.name]
         with (self.folder / "log").open("w") as log:
             self.process = subprocess.Popen(command, cwd=self.folder, env=self.env, stdout=log, stderr=log)
         try:
@@ -97,7 +103,7 @@ class Site:
         return load_file(self.folder / "result/adapter_model.safetensors")
 
     def sent(self):
-        lines = "".join(path.read_text() for path in self.folder.rglob("journal*") if path.is_file()).splitlines()
+        lines = (self.folder / "journal").read_text().splitlines()
         return [event for event in map(json.loads, lines) if event["event"] == "sending"]
 
 
@@ -108,10 +114,9 @@ def test_two_processes_train_as_one_through_a_cancellation_and_a_kill(cluster, s
     with one.running():
         expected = one.result(one.start(server))
 
-    torchrun = ["-m", "torch.distributed.run", "--standalone", "--local-addr", "127.0.0.1"]
-    with two.running(*torchrun, "--nproc-per-node", "2", "--max-restarts", "1"):
+    with two.running(*TORCHRUN):
         refused = two.start(server, local_epochs=3)
-        two.until(lambda: "max_local_epochs" in (two.folder / "log").read_text())
+        two.until(lambda: "the policy limits local_epochs to 2" in (two.folder / "log").read_text())
         if refused.status not in ("failed", "cancelled"):
             refused.cancel()
 
@@ -130,7 +135,8 @@ def test_two_processes_train_as_one_through_a_cancellation_and_a_kill(cluster, s
         two.release()
         trained = two.result(run)
 
-    assert [event["num_samples"] for event in two.sent()] == [16, 16]
+    # Two updates and the final evaluation.
+    assert [event["num_samples"] for event in two.sent()] == [16, 16, 16]
     assert max(abs(value).max() for name, value in expected.items() if "lora_B" in name) > 1e-2
     for name, value in expected.items():
         np.testing.assert_allclose(trained[name], value, atol=1e-5, err_msg=name)
