@@ -24,6 +24,7 @@ from waiting import until
 from federated._commands import run, simulate
 from federated._study import figures, partition, verdict
 from federated._study.consortium import Consortium
+from federated._study.forks import Fork
 
 HOSPITALS = "patients.csv --by hospital --target died"
 
@@ -212,6 +213,7 @@ def test_the_manuals_command_scores_the_saved_model_on_unseen_persons(patients, 
         found = [site["models"][name]["loss"]["value"] for name in ("federated", "trivial")]
         assert site["test_rows"] == is_own.sum() and found == pytest.approx(expected, abs=0.002)
     assert comparison["test_groups"] == pytest.approx(unseen.patient_id.nunique())
+    assert comparison["federation"]["is_plain_average"]
     (quote,) = re.findall('<section class="quote">.*?</section>', report)
     assert figures.figure_text(models["federated"]["auc"]) in quote
     plots = [ElementTree.fromstring(svg).get("aria-label") for svg in re.findall("<svg.*?</svg>", report)]
@@ -229,6 +231,7 @@ def test_the_demo_runs_a_table_with_noise_and_secure_aggregation(patients):
     done = subprocess.run([TREE / program, *arguments], env=env, capture_output=True, text=True)
     assert done.returncode == 0 and "UserWarning" not in done.stderr, done.stderr
     assert len(check_result("result")) == 5 and '"secure_aggregation": true' in Path("result/README.md").read_text()
+    assert not json.loads(Path("result/comparison.json").read_text())["federation"]["is_plain_average"]
     for text in ("spends record-level epsilon 3", "was trained with noise", "--like PUBLIC_SAMPLE", "fed keys"):
         assert text in done.stdout
 
@@ -256,6 +259,29 @@ def test_texts_without_a_comparison_train_on_all_rows(capsys):
     assert check_result() == {} and said.count(": 30 examples") == 2
     assert "Version 2 is not clearly better than " in said and re.search(r"AUC is \S+ .* on \d held-out rows", said)
     assert fed("ask simulation/ cough") == 0
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="sites are forks only on Linux")
+def test_a_fork_does_not_wait_for_the_threads_of_its_parent(monkeypatch):
+    import tokenizers
+    import torch
+
+    def work():
+        tokenizer.encode_batch(["a"] * 64)
+        return int(torch.ones(10**6).exp().min() < 2)
+
+    tokenizer = tokenizers.Tokenizer(tokenizers.models.WordLevel({"a": 0}, "a"))
+    monkeypatch.setenv("TOKENIZERS_PARALLELISM", "true")
+    threads = torch.get_num_threads()
+    torch.set_num_threads(2)
+    try:
+        work()
+        fork = Fork(work, Path("log"), {**os.environ, "OMP_NUM_THREADS": "2"}, 2)
+    finally:
+        torch.set_num_threads(threads)
+    with fork.stdin:
+        until(lambda: fork.poll() is not None)
+    assert fork.returncode == 0, Path("log").read_text()
 
 
 def test_folders_of_images():

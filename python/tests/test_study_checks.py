@@ -1,5 +1,7 @@
 """Tests how fed simulate finds, by their values, the faults of a table that would make its figures meaningless."""
 
+from collections import Counter
+
 import numpy as np
 import pandas as pd
 import pytest
@@ -8,6 +10,7 @@ from test_study import cells
 from federated._commands import simulate
 from federated._study import partition
 from federated._study.notes import Notes
+from federated._study.reading import IDENTITY
 
 
 @pytest.fixture
@@ -40,7 +43,7 @@ def test_spellings_of_yes_and_no_are_merged(check, spelling):
     rows = people()
     rows.loc[rows.site == "north", "y"] = rows.y.map(dict(zip(("no", "yes"), spelling, strict=True)))
     args = check(rows)
-    sample, answers = partition.write_part(partition.pooled([*args.sheets.values()]), args.data[0].parent, "sample")
+    sample, _ = partition.write_part(partition.pooled([*args.sheets.values()]), args.data[0].parent, "sample")
     columns = simulate.drafting.draft_columns(simulate.changed(args, like=sample), args.options).options["columns"]
     assert columns[-1]["values"] == ["no", "yes"] and 'spell "y" differently' in args.said
 
@@ -75,6 +78,47 @@ def test_copies_are_found_despite_their_row_numbers(check, options):
     assert trained.isdisjoint(tested)
 
 
+def read_files(folder, files, *options):
+    for name, rows in files.items():
+        rows.to_csv(folder / name, index=False)
+    args = simulate.parse(simulate.parser(), [*(str(folder / name) for name in files), "--target=y", *options])
+    simulate.read_sites(args)
+    return args
+
+
+@pytest.mark.parametrize("options", [(), ("--by=site",)])
+def test_copies_are_found_if_each_file_numbers_its_rows(tmp_path, options):
+    parts = {"a.csv": people()[:150], "b.csv": people()[150:]}
+    files = {name: pd.concat([rows, rows[:30]]).assign(row=range(180)) for name, rows in parts.items()}
+    # With --by, a site has each number twice, which may also get the warning about an identifier.
+    assert "60 of 360 rows are copies" in read_files(tmp_path, files, *options).notes.warnings[-1]
+
+
+def test_measurements_that_are_unique_in_each_file_reveal_copies_between_files(tmp_path):
+    rows = pd.DataFrame(np.random.default_rng(0).normal(size=(200, 4)), columns=[*"uvwy"])
+    warnings = read_files(tmp_path, {"a.csv": rows[:120], "b.csv": rows[80:]}).notes.warnings
+    assert any("40 of 240 rows are copies" in warning for warning in warnings)
+
+
+@pytest.mark.parametrize("revision", [2, 3])
+def test_equal_test_rows_are_independent_unless_they_are_marked_as_copies(check, tmp_path, revision):
+    from federated._study.study import Study
+    from federated.recipes import new_training, recipe_of
+
+    args = check(people(100).assign(x1=lambda rows: rows.x1 // 50)[["site", "x1", "y"]])
+    for sheet in args.sheets.values():
+        for _, row in sheet.rows[:3]:
+            row.update({"x1": "1", "y": "yes", IDENTITY: "copy 0"})
+    columns = [{"name": "x1", "range": [0, 1]}, {"name": "y", "values": ["no", "yes"]}]
+    training = {**new_training("table", columns=columns, target="y"), "recipe_revision": revision}
+    study = Study("study", recipe_of(training), tmp_path, None, Notes())
+    for name, sheet in args.sheets.items():
+        study.add_site(name, sheet)
+    study.add_tests(args.sheets)
+    sizes = Counter(group for test in study.tests.values() for group in test.held_out_groups)
+    assert sorted(sizes.values()) == [1] * 94 + [6]
+
+
 IDENTIFIERS = {
     "scattered": lambda rows, draw: draw.choice(10**8, len(rows), replace=False),
     "serial": lambda rows, draw: 1000 + np.arange(len(rows)),
@@ -92,6 +136,10 @@ def test_an_identifier_is_found_under_any_name(check, kind):
     visits["w"] = draw.integers(0, 50, len(visits))
     assert check(visits).options["group"] == "q"
     assert check(visits, "--group=").options["group"] == ""
+    # A name that suggests something else leaves the choice to the user.
+    for name in ("case_number", "study_code"):
+        args = check(visits.rename(columns={"q": name})[["site", name, "sex", "z", "w", "y"]].assign(y=visits.w % 2))
+        assert "group" not in args.options and args.notes.warnings[0].endswith(f"--group {name}")
     # Without any trait that stays with a person, the numbers alone raise only a suspicion.
     (warning,) = check(visits.assign(y=draw.integers(0, 2, len(visits)))[["site", "q", "z", "w", "y"]]).notes.warnings
     assert warning.endswith("--group q")

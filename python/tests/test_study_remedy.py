@@ -35,7 +35,9 @@ def test_the_remedy_for_missing_classes(name):
         found = {"pooled": baselines.train_and_test(concatenated([one.examples for one in study.sites.values()]), test)}
         for title, (rounds, config) in SESSIONS.items():
             run = consortium.start(rounds, config)
-            consortium.wait_until(lambda run=run: bool(consortium.server._way.rows("sessions", id=run.id)[0]["finished_at"]))
+            consortium.wait_until(
+                lambda run=run: bool(consortium.server._way.rows("sessions", id=run.id)[0]["finished_at"])
+            )
             run.best().load(baselines.model.target)
             found[title] = baselines.test({}, test)
     for title, one in found.items():

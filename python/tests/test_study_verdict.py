@@ -83,7 +83,7 @@ def scored(scores, outcomes):
     return figures.Tested(losses, ones, (scores > 0) == outcomes, Predictions(losses, shares, outcomes))
 
 
-def by_regression(sites, _folder=None):
+def by_regression(sites, _folder=None, is_plain_average=True):
     trained = [(inputs[len(inputs) // 5 :], outcomes[len(inputs) // 5 :]) for inputs, outcomes in sites]
     pooled = [*map(np.concatenate, zip(*trained, strict=True))]
     joint, tests = fit(*pooled), {}
@@ -95,7 +95,9 @@ def by_regression(sites, _folder=None):
         models[TRIVIAL] = figures.constant_model(seen, models[ALONE].predictions)
         tests[f"site-{number}"] = SiteTest(models, 100 * number + np.arange(len(outcomes)))
     fitted = scored(pooled[0] @ joint[:-1] + joint[-1], pooled[1]).predictions
-    return verdict.verdicts_of(tests, are_alike(pooled[0], fitted, [len(outcomes) for _, outcomes in trained]))
+    return verdict.verdicts_of(
+        tests, are_alike(pooled[0], fitted, [len(outcomes) for _, outcomes in trained]), is_plain_average
+    )
 
 
 def by_recipe(sites, folder):
@@ -127,7 +129,7 @@ def by_recipe(sites, folder):
         updates = [trainer.one_round("joint", joint, number, 10) for trainer in trainers]
         joint = {name: np.average([one[name] for one in updates], 0, sizes).astype(np.float32) for name in joint}
         rounds.append((np.average([one.scores(joint).mean_losses[0] for one in trainers], 0, sizes), number, joint))
-    comparison = ModelComparison(data, study.tests)
+    comparison = ModelComparison(data, study.tests, is_plain_average=True)
     comparison.test_federated(baselines, min(rounds)[2])
     comparison.tune(baselines, min(rounds)[2])
     return comparison.train_baselines(baselines)
@@ -161,6 +163,24 @@ def test_a_site_with_the_opposite_relation_does_not_gain(simulations):
 
 def test_federation_pays_for_small_sites_with_a_shared_signal(simulations):
     assert shares(one["federation"]["verdict"] for one in simulations(shared_signal))[PAYS] >= 0.8
+
+
+def test_alike_sites_need_a_proven_gain_unless_the_session_is_a_plain_average():
+    tables = [shared_signal(np.random.default_rng(seed)) for seed in range(10)]
+    plain, noisy = ([by_regression(one, None, flag)["federation"] for one in tables] for flag in (True, False))
+    is_proven = [any(one["models"][name]["verdict"] == GAINS for name in (FEDERATED, TUNED)) for one in noisy]
+    assert [one["verdict"] == PAYS for one in noisy] == is_proven
+    assert sum(one["verdict"] == PAYS for one in plain) > sum(is_proven)
+
+
+def test_noise_and_discarded_updates_are_no_plain_average():
+    from federated._study.study import is_plain_average
+
+    usual = {"aggregation": "mean", "weighting": "samples", "min_participants": 3, "server_optimizer": "scaffold"}
+    assert is_plain_average({}, usual, 3) and not is_plain_average({"privacy": {"epsilon": 3}}, usual, 3)
+    changes = {"dp_sigma": 1, "epsilon_budget": 3, "aggregation": "krum", "weighting": "uniform"}
+    changes |= {"update_encoding": "top_k", "participation_fraction": 0.5, "min_participants": 2}
+    assert [key for key, value in changes.items() if is_plain_average({}, {**usual, key: value}, 3)] == []
 
 
 def test_federation_does_not_pay_for_sites_that_differ_enough_to_lose(simulations):

@@ -167,7 +167,7 @@ def read_sites(args: argparse.Namespace) -> partition.Sites:
                 raise FederatedError(reason)
     if kind is Input.ROWS:
         check_outcomes(args, sites)
-        check_rows(args, list(sites.values()))
+        check_rows(args, list(sites.values()), sheets)
     if args.sites:
         sites = partition.at_random(partition.pooled(list(sites.values())), args.sites, options.get("group"))
     return partition.usable_sites(sites)
@@ -196,12 +196,12 @@ def check_outcomes(args: argparse.Namespace, sites: partition.Sites) -> None:
         say(f'The sites spell "{target}" differently, so this reads {merged}. To change that, add --map.')
 
 
-def check_rows(args: argparse.Namespace, sheets: list[Sheet]) -> None:
+def check_rows(args: argparse.Namespace, sheets: list[Sheet], files: list[Sheet]) -> None:
     """Keep copied rows and the rows of one person together, or warn that they may be on both sides of the split."""
     whole = partition.pooled(sheets)
     by, target = (whole.matches(str(name or "")) for name in (args.by, args.options["target"]))
     ignored = [column for name in args.ignore for column in whole.matches(name)]
-    copies = checks.mark_copies(sheets, [name for name in whole.columns if name not in (*by, *ignored)])
+    copies = checks.mark_copies(sheets, [name for name in whole.columns if name not in (*by, *ignored)], files)
     person = None if "group" in args.options else identifiers.repeated_identifier(sheets, by, [*target, ""][0])
     if person and person.is_certain:
         use_as_group(args, person.column)
@@ -283,7 +283,8 @@ def simulate(
     if study.tests:
         say(f"The federated model is ready in {out}:")
         # With epsilon, the session's settings suit only clipped and noisy gradients.
-        comparison, plots = study.compare(version, args.rounds, dict(study.recipe.config) if args.epsilon else config)
+        baseline_config = dict(study.recipe.config) if args.epsilon else config
+        comparison, plots = study.compare(version, args.rounds, baseline_config, session.document["config"])
         save_comparison({**comparison, "notes": [*remedies(args, comparison, session, version)]}, plots, out)
     elif not args.descriptor.is_exact:
         say("", *held_out_metrics(session, version))

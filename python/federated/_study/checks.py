@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+import re
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from itertools import combinations
@@ -25,6 +26,7 @@ MIN_EXPECTED_ROWS = 8
 COINCIDENCE = 0.01
 # A row that chance would produce more often than this is a common pattern, however often it occurs.
 COMMON_ROW = 0.1
+FRACTION = re.compile(r"[+-]?\d*[.,]\d*[1-9]\d*")
 
 # The rows of each outcome, by site.
 Outcomes = Mapping[str, Counter[str]]
@@ -110,13 +112,25 @@ def codes_of(texts: Sequence[object]) -> Array:
     return np.array([numbers.setdefault(text, len(numbers)) for text in texts])
 
 
-def mark_copies(sheets: Sequence[Sheet], names: Sequence[str]) -> int:
+def numbers_rows(files: Sequence[Sheet], column: str) -> bool:
+    """Return whether a column is unique within every file that has it, as a row number is.
+
+    Measurements with decimals can be so too, but they are the evidence of a row that was copied to another file.
+    """
+    by_file = [texts_of(file, column) for file in files if file.matches(column)]
+    is_unique = all(len(set(texts)) == len(texts) for texts in by_file)
+    return is_unique and not any(FRACTION.fullmatch(text) for texts in by_file for text in texts)
+
+
+def mark_copies(sheets: Sequence[Sheet], names: Sequence[str], files: Sequence[Sheet]) -> int:
     """Give copies of a row one identity, and return how many rows repeat an earlier one.
 
     Equal rows are usually different people. They are copies only if they are too detailed for a coincidence.
+    `files` has the same rows as the user divided them.
     """
+    # A copy may have got its own row number, which counts the rows of one file or of all.
+    names = [name for name in names if not numbers_rows(files, name)]
     columns = [codes_of([text for sheet in sheets for text in texts_of(sheet, name)]) for name in names]
-    # A copy may have got its own row number.
     columns = [codes for codes in columns if codes.max(initial=0) + 1 < len(codes)]
     if not columns:
         return 0

@@ -30,6 +30,8 @@ class ModelComparison:
 
     sites: Mapping[str, Examples]
     tests: Mapping[str, Examples]
+    # Whether the federated model has learned from all rows alike, and without noise.
+    is_plain_average: bool
 
     def __post_init__(self) -> None:
         self.test = concatenated(list(self.tests.values()))
@@ -110,5 +112,5 @@ class ModelComparison:
         sizes.setdefault(trivial_name, 0)
         return {
             **comparison_of(self.models, sizes, self.groups, trivial_name),
-            **verdicts_of({name: self.site_test(name) for name in self.sites}, self.are_alike),
+            **verdicts_of({name: self.site_test(name) for name in self.sites}, self.are_alike, self.is_plain_average),
         }

@@ -83,7 +83,8 @@ def detach(log: Path, env: Mapping[str, str]) -> None:
     sys.stdin = os.fdopen(0, closefd=False)
     sys.stdout = sys.stderr = os.fdopen(1, "w", buffering=1, errors="replace", closefd=False)
     os.environ.clear()
-    os.environ.update(env)
+    # The parent may have started the threads of the library tokenizers. A fork has none, and would wait for them.
+    os.environ.update(env, TOKENIZERS_PARALLELISM="false")
     tempfile.tempdir = None
     torch.set_num_threads(int(env["OMP_NUM_THREADS"].partition(",")[0] or 1))
     torch.seed()

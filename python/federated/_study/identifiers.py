@@ -28,7 +28,7 @@ DECIMAL = re.compile(r"[+-]?\d+([.,]\d+)?")
 class Identifier(NamedTuple):
     """Names a column that seems to identify people. Of several, the one that sorts last is the likeliest."""
 
-    # Whether its values look like identifiers and other columns confirm that.
+    # Whether its values look like identifiers, other columns confirm that, and its name suggests nothing else.
     is_certain: bool
     values: int
     column: str
@@ -106,10 +106,12 @@ def identifier_of(
     if len(np.unique(persons)) < MIN_VALUES:
         return None
     traits = count_traits(persons, [column for other, column in table.items() if other != name])
-    is_shaped = looks_like_identifier(known if is_local else [(0, text) for _, text in known])
-    is_shaped = is_shaped and not hints_of(name) & {"code", "category", "quantity", "count"}
+    # Numbers that all sites take from one series have gaps at each site.
+    is_shaped = looks_like_identifier([(0, text) for _, text in known]) or (is_local and looks_like_identifier(known))
     if (is_shaped and (traits or is_local)) or traits >= 2:
-        return Identifier(is_shaped and traits > 0, len(set(known)), name)
+        # A name can cast enough doubt to leave the choice to the user, but never silences the warning.
+        is_named_otherwise = hints_of(name) & {"code", "category", "quantity", "count"}
+        return Identifier(is_shaped and traits > 0 and not is_named_otherwise, len(set(known)), name)
     return None
 
 

@@ -15,7 +15,7 @@ from .._client.display import basis_words, has_noisy_metrics, judgement_of, metr
 from .._client.run import Run
 from .._client.versions import Version
 from .._comparison.training import weights_of
-from .._data import Question, Sheet
+from .._data import Question, Row, Sheet
 from .._data.dates import first_part
 from .._data.numbers import decimal_sign
 from .._data.sheet import GROUP, WARNING
@@ -27,6 +27,7 @@ from .._training import descriptor_of
 from ..errors import FederatedError
 from ..recipes import Examples, Recipe, recipe_of
 from ..recipes.examples import all_held_out, reading_test_set
+from ..recipes.loop import EXACT_MEAN
 from .baselines import Baselines
 from .comparing import ModelComparison
 from .figures import FEDERATED
@@ -34,6 +35,8 @@ from .notes import Notes
 from .partition import write_part
 from .plots import model_plots
 from .reading import IDENTITY
+
+ROW_GROUP = "group of the test row"
 
 
 @dataclass
@@ -94,15 +97,14 @@ class Study:
         if not sheet.rows:
             raise FederatedError("each of its groups has more than a fifth of its rows")
         site, is_tabular = self.sites[name].sheet, descriptor_of(self.recipe.training).is_tabular
-        # A person is the same at all sites, but equal rows of a table are different people.
-        self.recipe.split_salt = "test" if GROUP in site.found or not is_tabular else f"test {name}"
+        if is_tabular and GROUP not in site.found:
+            sheet = with_row_groups(sheet, list(self.sites).index(name))
+        # With one salt, a group has the same hash at all sites.
+        self.recipe.split_salt = "test"
         with reading_test_set():
             found = self.read(sheet, f"test {name}", site).examples
         test = all_held_out(found)
         groups = list(test.held_out_groups) or [(name, row) for row in range(len(test.held_out))]
-        if is_tabular and GROUP not in site.found and any(IDENTITY in row for _, row in sheet.rows):
-            # The table has copied rows, which are not independent.
-            groups = list(map(repr, test.held_out))
         return replace(test, trained=test.held_out[:0], groups=[], held_out_groups=groups)
 
     def join_arguments(self, options: Sequence[str]) -> dict[str, list[str]]:
@@ -111,9 +113,12 @@ class Study:
             for name, one in self.sites.items()
         }
 
-    def compare(self, version: Version, rounds: int, config: Mapping[str, Any]) -> tuple[dict[str, Any], list[str]]:
-        """Return the content of comparison.json, and the plots of the federated model."""
-        comparison = ModelComparison({name: reading.examples for name, reading in self.sites.items()}, self.tests)
+    def compare(
+        self, version: Version, rounds: int, config: Mapping[str, Any], session_config: Mapping[str, Any]
+    ) -> tuple[dict[str, Any], list[str]]:
+        """Return the content of comparison.json and the federated model's plots. `config` is for the baselines."""
+        sites = {name: reading.examples for name, reading in self.sites.items()}
+        comparison = ModelComparison(sites, self.tests, is_plain_average(version.training, session_config, len(sites)))
         # With epsilon the model may have other layers than the baselines have.
         recipe = recipe_of(version.training) if "privacy" in version.training else self.recipe
         recipe._detector = self.recipe._detector
@@ -132,6 +137,24 @@ class Study:
         found = {**comparison.train_baselines(baselines), **chat, "warnings": self.notes.warnings}
         trivial = found["trivial"]["model"]
         return found, list(model_plots(comparison.models[FEDERATED], comparison.models[trivial], trivial))
+
+
+def is_plain_average(training: Mapping[str, Any], config: Mapping[str, Any], sites: int) -> bool:
+    """Return whether each round of a session averages the exact updates of all sites, weighted by their rows."""
+    plain = {**EXACT_MEAN, "epsilon_budget": (), "weighting": ("samples",), "participation_fraction": (1,)}
+    # The optimizer only decides how the average is applied.
+    del plain["server_optimizer"]
+    is_exact = all(config.get(key) in (None, *values) for key, values in plain.items())
+    return is_exact and "privacy" not in training and config.get("min_participants", sites) >= sites
+
+
+def with_row_groups(sheet: Sheet, site: int) -> Sheet:
+    """Add a group column to a table without one. Equal rows are different people, unless they are marked as copies."""
+    rows = [
+        Row(line, {**row, ROW_GROUP: row.get(IDENTITY) or f"site {site} row {place}"})
+        for place, (line, row) in enumerate(sheet.rows)
+    ]
+    return replace(sheet, columns=[*sheet.columns, ROW_GROUP], rows=rows, answers={**sheet.answers, GROUP: ROW_GROUP})
 
 
 def counts_text(*parts: Examples) -> str:

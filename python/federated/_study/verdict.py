@@ -101,14 +101,16 @@ def judged(test: SiteTest) -> dict[str, Any]:
     }
 
 
-def verdicts_of(tests: Mapping[str, SiteTest | None], are_alike: bool = False) -> dict[str, Any]:
+def verdicts_of(
+    tests: Mapping[str, SiteTest | None], are_alike: bool = False, is_plain_average: bool = False
+) -> dict[str, Any]:
     """Return the parts "sites" and "federation" of comparison.json. A site without test rows has None."""
     untested = {"verdict": CANNOT_TELL, "test_rows": 0, "test_groups": 0, "models": {}}
     sites = [{"site": name, **(judged(test) if test else untested)} for name, test in tests.items()]
     parts = [test for test in tests.values() if test]
     models = {name: Tested.joined([part.models[name] for part in parts]) for name in parts[0].models}
     whole = judged(SiteTest(models, np.concatenate([part.groups for part in parts])))
-    whole["sites_are_alike"] = are_alike
+    whole |= {"sites_are_alike": are_alike, "is_plain_average": is_plain_average}
     return {"sites": sites, "federation": {**whole, "verdict": overall_verdict(whole, sites)}}
 
 
@@ -123,11 +125,14 @@ def gains_as_alike(whole: Mapping[str, Any]) -> bool:
     """Return whether the sites are alike, and their test rows show a gain, even if they do not prove it.
 
     Small sites have too few test rows to prove even a large gain. But where all rows follow one relation, a model that
-    has learned from more of them is expected to be better.
+    has learned from more of them is expected to be better. That does not hold for a session that adds noise, or
+    that discards or distorts updates.
     """
+    if not (whole["sites_are_alike"] and whole["is_plain_average"]):
+        return False
     federated, scale = whole["models"][FEDERATED], scale_of(whole["models"][ALONE], whole["models"][TRIVIAL])
     shows_gain = (federated["gain"]["value"] or 0) > NEGLIGIBLE * scale
-    return whole["sites_are_alike"] and shows_gain and direction(federated["gain_over_trivial"], scale) > 0
+    return shows_gain and direction(federated["gain_over_trivial"], scale) > 0
 
 
 def overall_verdict(whole: Mapping[str, Any], sites: Sequence[Mapping[str, Any]]) -> str:
