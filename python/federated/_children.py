@@ -22,7 +22,7 @@ class Watcher(Protocol):
     """A process that ends when its standard input is closed."""
 
     @property
-    def stdin(self) -> IO[bytes] | None: ...
+    def stdin(self) -> IO[Any] | None: ...
 
 
 _WATCHING: weakref.WeakSet[Watcher] = weakref.WeakSet()

@@ -31,7 +31,7 @@ class Tested(NamedTuple):
 
     @property
     def has_classes(self) -> bool:
-        """Whether each example has one class, and the model's probability of each class is known."""
+        """Return whether each example has one class, and the model's probability of each class is known."""
         return self.predictions is not None and (self.predictions.predicted.ndim, self.predictions.actual.ndim) == (
             2,
             1,
