@@ -79,6 +79,14 @@ def test_batches_give_the_answers_of_single_questions(base, monkeypatch, kind, s
     assert dict(answerer.answers(prompts, 8)) == expected
 
 
+def test_a_prompt_near_the_last_position_is_answered_alone(base):
+    config = transformers.GPT2Config(vocab_size=16, n_positions=16, n_embd=8, n_layer=1, n_head=1)
+    answerer = Answerer(transformers.GPT2LMHeadModel(config), None)
+    answerer.ignores_padding = True
+    prompts = {length: [1] * length for length in (2, 8, 9, 14)}
+    assert list(answerer.batches(prompts, 8)) == [[2, 8], [9], [14]]
+
+
 @pytest.mark.parametrize(
     ("is_native", "memory", "dtype"),
     [(False, 10**9, torch.float32), (True, 10**9, torch.bfloat16), (False, 10**3, torch.bfloat16)],

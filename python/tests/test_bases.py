@@ -4,6 +4,7 @@ import hashlib
 import json
 import os
 import shutil
+from types import SimpleNamespace
 
 import huggingface_hub
 import pytest
@@ -15,6 +16,7 @@ from peft import LoraConfig, get_peft_model
 
 from federated import FederatedError, bases
 from federated._bases import checksums, loading
+from federated._results.forms import merge
 from federated._site.consent.dry_run import DryRunTask, dry_run
 from federated._site.consent.policy import refuse_forbidden
 from federated._site.model import follow
@@ -202,8 +204,43 @@ def test_a_large_file_is_hashed_again_only_after_a_write(tmp_path, monkeypatch):
     assert in_new_process() == hashlib.sha256(b"new").hexdigest()
 
 
+def test_a_recorded_digest_is_not_trusted_on_a_read_only_mount(tmp_path, monkeypatch):
+    monkeypatch.setattr(checksums, "LARGE_FILE", 1)
+    monkeypatch.setattr(checksums, "TIMESTAMP_RESOLUTION", -1)
+    monkeypatch.setattr(checksums, "remembered", lambda *_: "of another image")
+    (file := tmp_path / "weights").write_bytes(b"new")
+    assert checksums.digest(file) == "of another image"
+    monkeypatch.setattr(os, "statvfs", lambda _: SimpleNamespace(f_flag=os.ST_RDONLY))
+    assert checksums.digest(file) == hashlib.sha256(b"new").hexdigest()
+
+
 def test_a_base_that_may_not_fit_is_installed_by_another_process(base, monkeypatch):
     weights, training = CAUSAL.from_pretrained(base).num_parameters(), {"base": {"name": str(base)}}
     for bytes_per_weight, fits in ((20, True), (10, False)):
         monkeypatch.setattr(follow, "available_memory", lambda free=bytes_per_weight * weights: free)
-        assert follow.has_memory_to_install(training) == fits
+        assert follow.has_memory_to_install(SimpleNamespace(training=training, file="")) == fits
+
+
+def test_a_site_installs_in_its_own_process_only_if_it_can_count_on_the_memory(tmp_path, monkeypatch):
+    def installer(name, free=10**6):
+        monkeypatch.setattr(follow, "available_memory", lambda: free)
+        return follow.install_within_memory(tmp_path, None, SimpleNamespace(training={}, file=str(tmp_path / name)))
+
+    monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path / "state"))
+    monkeypatch.setattr(follow, "install_here", lambda *_: "here")
+    monkeypatch.setattr(follow, "install_in_child", lambda *_: "child")
+    (tmp_path / "folder").mkdir()
+    for name, size in {"small.csv": 100, "query.sql": 100, "folder/large.csv": 10**5}.items():
+        (tmp_path / name).write_bytes(bytes(size))
+    assert installer("small.csv") == "here"
+    assert {installer(name) for name in ("query.sql", "folder", "folder/large.csv", "missing.csv")} == {"child"}
+    assert installer("small.csv", float("inf")) == "child"
+    monkeypatch.setattr(follow, "install_here", lambda *_: f"here, meanwhile {installer('small.csv')}")
+    assert installer("small.csv") == "here, meanwhile child"
+
+
+def test_an_adapter_is_merged_on_the_cpu_even_if_there_is_a_gpu(base, tmp_path, monkeypatch):
+    config = LoraConfig(r=2, target_modules=["q_proj"], task_type="CAUSAL_LM")
+    get_peft_model(CAUSAL.from_pretrained(base), config).save_pretrained(tmp_path / "adapter")
+    monkeypatch.setattr("peft.peft_model.infer_device", lambda: pytest.fail("PEFT chose the device"))
+    assert merge(tmp_path / "adapter", SimpleNamespace(folder=base)).device.type == "cpu"

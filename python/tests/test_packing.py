@@ -10,7 +10,8 @@ from families import FAMILIES, write_family
 
 from federated.recipes.chat import recipe as chat
 from federated.recipes.chat.mask import IGNORED, Tokens
-from federated.recipes.chat.packing import PackedSequence, ScoredRow
+from federated.recipes.chat.packing import PackedSequence, ScoredRow, UnpackableError
+from federated.recipes.chat.recital import token_losses
 from federated.recipes.clipping import clipped_sum, trainable
 from federated.recipes.loop import backward, mean_loss, micro_batches
 from federated.recipes.memory import transformer_of
@@ -172,6 +173,34 @@ def test_a_model_that_changes_its_mask_only_for_long_rows_is_padded(base):
     transformer_of(net).get_decoder().layers[1].register_forward_pre_hook(copy_mask, with_kwargs=True)
     assert_trains_as(separately(recipe, TALKS), recipe, net, TALKS)
     assert not recipe._max_packed_length
+
+
+def test_a_micro_batch_that_cannot_be_packed_is_padded_within_the_budget(base, monkeypatch):
+    def refuse(*_):
+        raise UnpackableError
+
+    recipe, net = built(base)
+    talks = [talk(f"{n}?", "No" * (1 + n % 3), system="Be brief. " * 12) for n in range(12)]
+    assert len(list(micro_batches(recipe, talks))) == 1
+    monkeypatch.setattr(chat, "packed_logits", refuse)
+    shapes = input_shapes(net)
+    assert_trains_as(separately(recipe, talks), recipe, net, talks)
+    # The backward pass computes each part again, so that only one part's activations exist at a time.
+    assert sum(rows for rows, _ in shapes) == 2 * len(talks)
+    sequences = [recipe.sequences(one)[0].ids for one in talks]
+    assert len(token_losses(recipe, net, [(ids, [len(ids) - 1]) for ids in sequences])) == len(talks)
+    assert max(rows * tokens for rows, tokens in shapes) <= 512
+
+
+def test_a_long_tree_is_padded_only_if_it_has_branches(tmp_path, monkeypatch):
+    # This template trains each answer in a sequence of its own.
+    recipe, net = built(write_base(tmp_path, TEMPLATES["rewrites"][0]))
+    monkeypatch.setattr("federated.recipes.chat.packing.MAX_BRANCHED_LENGTH", 2)
+    shapes = input_shapes(net)
+    assert list(recipe._packed_lengths(TALKS[1:3])) and not list(recipe._packed_lengths(TALKS[3:4]))
+    for talks in (TALKS[1:3], TALKS[3:4]):
+        assert_trains_as(separately(recipe, talks), recipe, net, talks)
+    assert [rows for rows, _ in shapes] == [1, 3]
 
 
 @pytest.mark.parametrize("fault", ["dropout", "leak", "positions"])

@@ -10,6 +10,8 @@ from contextlib import suppress
 from functools import cache
 from pathlib import Path
 
+from .state import state_folder
+
 # A smaller file is hashed in a moment.
 LARGE_FILE = 1 << 24
 # On some file systems, two changes within so many seconds get the same timestamp.
@@ -20,7 +22,9 @@ def digest(path: Path) -> str:
     """Return a file's SHA-256. A record holds until the next write, which changes the file's ctime."""
     info = path.stat()
     stamp = f"{info.st_dev} {info.st_ino} {info.st_size} {info.st_mtime_ns} {info.st_ctime_ns}"
-    if info.st_size < LARGE_FILE or time.time() - info.st_ctime < TIMESTAMP_RESOLUTION:
+    # A read-only image can fix its inodes and timestamps, so another image may have the same stamp.
+    is_read_only = os.statvfs(path).f_flag & os.ST_RDONLY
+    if is_read_only or info.st_size < LARGE_FILE or time.time() - info.st_ctime < TIMESTAMP_RESOLUTION:
         return digest_of(path, info.st_size, info.st_mtime_ns)
     return remembered(path.resolve(), stamp)
 
@@ -42,8 +46,7 @@ def computed(path: Path) -> str:
 @cache
 def remembered(path: Path, stamp: str) -> str:
     """Return the digest on record for this state of the file, or else compute and record it."""
-    state = Path(os.environ.get("XDG_STATE_HOME") or Path.home() / ".local/state")
-    record = state / "federated/digests" / hashlib.sha256(os.fsencode(path)).hexdigest()
+    record = state_folder() / "digests" / hashlib.sha256(os.fsencode(path)).hexdigest()
     with suppress(OSError, ValueError):
         # A record that was written only in part does not match.
         if match := re.fullmatch(rf"{stamp} ([0-9a-f]{{64}})", record.read_text()):

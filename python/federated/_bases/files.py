@@ -15,6 +15,7 @@ from typing import Any
 from .._text import one_line
 from ..errors import FederatedError
 from .checksums import digest
+from .state import state_folder
 
 # The weights that transformers loads. Repositories often hold copies in other formats.
 WEIGHTS = ("model.safetensors", "model*-of-*.safetensors", "pytorch_model*-of-*.safetensors")
@@ -104,8 +105,7 @@ def describe(name: str, revision: str | None = None) -> dict[str, Any]:
 
 def link_to(files: Mapping[str, str]) -> Path:
     """Return the path of the local link to these files' folder. The workload omits the folder, as all sites read it."""
-    state = Path(os.environ.get("XDG_STATE_HOME") or Path.home() / ".local/state")
-    return state / "federated/bases" / hashlib.sha256(json.dumps(files, sort_keys=True).encode()).hexdigest()
+    return state_folder() / "bases" / hashlib.sha256(json.dumps(files, sort_keys=True).encode()).hexdigest()
 
 
 def remember(files: Mapping[str, str], folder: Path) -> None:

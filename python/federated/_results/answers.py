@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Iterator, Mapping, Sequence
 from functools import cached_property
 from typing import Any
@@ -72,10 +73,13 @@ class Answerer:
     def batches(self, prompts: Mapping[int, list[int]], max_new_tokens: int) -> Iterator[list[int]]:
         """Group the keys of prompts of similar length."""
         batch: list[int] = []
+        positions = getattr(self.net.config.get_text_config(), "max_position_embeddings", None) or math.inf
         for key in sorted(prompts, key=lambda key: len(prompts[key])):
             length = len(prompts[key])
             is_full = len(batch) == BATCH_ROWS or (len(batch) + 1) * (length + max_new_tokens) > BATCH_TOKENS
-            if batch and (is_full or (length != len(prompts[batch[0]]) and not self.ignores_padding)):
+            # A finished row advances until the whole batch ends, and learned position embeddings have a limit.
+            may_overrun = length + max_new_tokens > positions
+            if batch and (is_full or may_overrun or (length != len(prompts[batch[0]]) and not self.ignores_padding)):
                 yield batch
                 batch = []
             batch.append(key)

@@ -182,7 +182,7 @@ def merge(adapter: Path, base: Base) -> Any:
     net = load_base(adapter, base)
     # A model in bfloat16 keeps some tensors in float32, such as a router's bias and the rotary frequencies.
     usual, dtypes = net.dtype, {name: one.dtype for name, one in (*net.named_parameters(), *net.named_buffers())}
-    net = peft.PeftModel.from_pretrained(net.float(), adapter)
+    net = peft.PeftModel.from_pretrained(net.float(), adapter, torch_device="cpu")
     if not hasattr(net, "merge_and_unload"):
         kind = net.peft_config["default"].peft_type
         raise FederatedError(

@@ -2,13 +2,16 @@
 
 from __future__ import annotations
 
+import fcntl
+import math
 import os
 import subprocess
 import sys
 import tempfile
 import time
 import warnings
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import ExitStack, contextmanager
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
@@ -16,13 +19,16 @@ from typing import Any
 from ..._bases.files import fetch
 from ..._bases.loading import stored_weights
 from ..._bases.memory import free_memory
+from ..._bases.state import state_folder
 from ..._client.versions import training_at
 from ..._connections.coordinator import Coordinator
+from ..._data.folders import files_in
 from ..._data.memory import available_memory
 from ..._text import one_line, say
 from ...errors import FederatedError
 from ..consent import session_budget
 from ..consent.changes import definition
+from ..dataset import is_query
 from ..settings import Settings, write_settings
 from ..site import Site
 from .compare import BackgroundTraining
@@ -33,6 +39,8 @@ from .install import ModelFile, install, installed, refresh
 FIRST_PAUSE, LONGEST_PAUSE = 30, 6 * 3600
 # Merging holds the base as it is stored and in float32, up to 8 bytes a weight. Twice that leaves a margin.
 INSTALL_BYTES_PER_WEIGHT = 16
+# An installation reads the site's data again. A file may be compressed, and its cells may become Python objects.
+INSTALL_BYTES_PER_DATA_BYTE = 200
 NO_TRAINED_VERSION = "the coordinator no longer has it. It stays in use until a trained version is current"
 
 
@@ -71,10 +79,42 @@ def fetch_version(coordinator: Coordinator, workload: Mapping[str, Any], number:
     return next(iter(rows), {})
 
 
-def has_memory_to_install(training: Mapping[str, Any]) -> bool:
-    if "base" not in training:
-        return True
-    return INSTALL_BYTES_PER_WEIGHT * sum(stored_weights(fetch(training["base"])).values()) < available_memory()
+def data_size(file: str) -> float:
+    """Return the bytes of a site's file or folder, or infinity if they are unknown."""
+    if is_query(path := Path(file)):
+        return math.inf
+    try:
+        return sum(one.stat().st_size for one in (files_in(path) if path.is_dir() else [path]))
+    except (FederatedError, OSError):
+        return math.inf
+
+
+def has_memory_to_install(settings: Settings) -> bool:
+    needed = INSTALL_BYTES_PER_DATA_BYTE * data_size(settings.file) if settings.file else 0
+    if "base" in settings.training:
+        needed += INSTALL_BYTES_PER_WEIGHT * sum(stored_weights(fetch(settings.training["base"])).values())
+    # Infinity means that the system does not report its memory.
+    return needed < available_memory() < math.inf
+
+
+@contextmanager
+def installation_lock() -> Iterator[bool]:
+    """Yield whether this site got the lock that keeps a user's sites from counting on the same free memory."""
+    with ExitStack() as stack:
+        try:
+            state_folder().mkdir(parents=True, exist_ok=True)
+            file = stack.enter_context((state_folder() / "install.lock").open("w"))
+            fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
+            has_lock = True
+        except OSError:
+            has_lock = False
+        yield has_lock
+
+
+def install_within_memory(folder: Path, file: ModelFile, settings: Settings) -> str:
+    with installation_lock() as has_lock:
+        install_file = install_here if has_lock and has_memory_to_install(settings) else install_in_child
+        return install_file(folder, file, settings)
 
 
 def install_here(folder: Path, file: ModelFile, settings: Settings) -> str:
@@ -180,8 +220,7 @@ class Follower:
         with tempfile.TemporaryDirectory(prefix="download-", dir=site.folder.path) as folder:
             site.connection.download(coordinator, version, path := Path(folder, "model.safetensors"))
             file = ModelFile(path, version["workload"], version["version"], version["digest"])
-            install_file = install_here if has_memory_to_install(training) else install_in_child
-            return install_file(site.folder.models, file, replace(site.settings, training=training))
+            return install_within_memory(site.folder.models, file, replace(site.settings, training=training))
 
     def postpone(self, number: int, problem: str) -> None:
         if number != self.failed:

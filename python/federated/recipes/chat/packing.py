@@ -19,6 +19,10 @@ from torch.nn.functional import scaled_dot_product_attention
 
 from ..memory import has_checkpointing, transformer_of
 
+# Beyond this, a model may use a token's index in place of its position, as Llama 4's attention temperature does. The
+# two differ in a tree with branches, and the trial is too short to show it.
+MAX_BRANCHED_LENGTH = 4096
+
 
 class ScoredRow(NamedTuple):
     """Tokens, and the ascending positions whose logits are needed. Tokens after the last position are left out."""
@@ -177,8 +181,12 @@ def last_mlp_at(net: Any, needed: Tensor) -> Iterator[None]:
 
 
 def packed_lengths(groups: Iterable[Sequence[ScoredRow]], max_length: float) -> Iterator[int]:
-    """Yield the tokens that each group of rows adds to a packed sequence. Stop at a row beyond `max_length`."""
+    """Yield the tokens that each group of rows adds to a packed sequence.
+
+    Stop at a row beyond `max_length`, or once the tree has branches and is too long.
+    """
     seen: list[array[int]] = []
+    total = longest = 0
     for rows in groups:
         added = 0
         for ids, _ in rows:
@@ -188,5 +196,9 @@ def packed_lengths(groups: Iterable[Sequence[ScoredRow]], max_length: float) -> 
             neighbours = seen[max(0, place - 1) : place + 1]
             added += len(ids) - max((shared_length(ids, other) for other in neighbours), default=0)
             seen.insert(place, ids)
+            longest = max(longest, len(ids))
+        total += added
+        if total > max(longest, MAX_BRANCHED_LENGTH):
+            return
         # A repeated row adds no token, but its logits take memory.
         yield max(1, added, sum(len(row.positions) for row in rows))

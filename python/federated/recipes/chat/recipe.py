@@ -17,6 +17,7 @@ from weakref import WeakKeyDictionary
 
 import torch
 from peft import LoraConfig, get_peft_model
+from torch.utils.checkpoint import checkpoint
 
 from ..._bases import PLAIN, load_tokenizer
 from ..._bases.end_token import substitute_end
@@ -40,7 +41,7 @@ from ..._models.task import Task
 from ..._text import one_line
 from ..._version import is_older
 from ...errors import FederatedError
-from ..loop import micro_batches, within_memory
+from ..loop import batches, micro_batches, within_memory
 from ..lora import resolve_targets
 from ..recipe import Examples, Recipe
 from .authors import author_names
@@ -407,21 +408,37 @@ class Chat(Recipe):
 
     def logits_and_labels(self, net: Any, examples: Sequence[Any]) -> tuple[torch.Tensor, torch.Tensor]:
         rows = [tokens for messages in examples for tokens in self.sequences(messages)]
-        if (logits := self._packed_logits(net, scored_rows(rows))) is not None:
-            labels = [label for one in rows for label in one.labels[1:] if label != IGNORED]
-            return logits, torch.tensor(labels, device=self.device)
+        labels = [label for one in rows for label in one.labels[1:] if label != IGNORED]
+        if (logits := self._packed_logits(net, scored_rows(rows))) is None:
+            logits = self._padded_logits(net, examples)
+        return logits, torch.tensor(labels, dtype=torch.long, device=self.device)
+
+    def _padded_logits(self, net: Any, examples: Sequence[Any]) -> torch.Tensor:
+        """Return the logits of padded rows. A micro-batch that was sized for packing is computed in parts."""
+
+        def forward(ids: torch.Tensor, mask: torch.Tensor, needed: torch.Tensor) -> torch.Tensor:
+            with self.autocast():
+                return logits_at(net, needed, input_ids=ids, attention_mask=mask, use_cache=False).float()
+
+        size = len(next(micro_batches(self, examples)) if self.is_built_in else examples)
+        if size == len(examples):
+            return forward(*self._padded_inputs(examples))
+        # Without checkpointing, the activations of all parts would stay until the backward pass.
+        parts = map(self._padded_inputs, batches(examples, size))
+        return torch.cat([checkpoint(forward, *inputs, use_reentrant=False) for inputs in parts])
+
+    def _padded_inputs(self, examples: Sequence[Any]) -> tuple[torch.Tensor, torch.Tensor, torch.Tensor]:
+        """Return the tokens, their attention mask, and a mask of the positions whose logits are needed."""
+        rows = [tokens for messages in examples for tokens in self.sequences(messages)]
         ids = padded([one.ids for one in rows], self.tokenizer.pad_token_id or 0).to(self.device)
         mask = padded([[1] * len(one.ids) for one in rows], 0).to(self.device)
         # The logits at one position predict the token at the next.
         targets = padded([[*one.labels[1:], IGNORED] for one in rows], IGNORED).to(self.device)
-        needed = targets != IGNORED
-        with self.autocast():
-            logits = logits_at(net, needed, input_ids=ids, attention_mask=mask, use_cache=False)
-        return logits.float(), targets[needed]
+        return ids, mask, targets != IGNORED
 
     def _packed_logits(self, net: Any, rows: Sequence[ScoredRow]) -> torch.Tensor | None:
         """Return the rows' logits from one packed sequence, or None if they must be padded instead."""
-        if not rows or max(len(row.ids) for row in rows) > self._max_packed_length:
+        if not rows or not any(packed_lengths([rows], self._max_packed_length)):
             return None
         # Small blocks of attention skip more masked tokens, but a GPU prefers few large operations.
         block_size = 64 if self.device == "cpu" else 512

@@ -13,7 +13,7 @@ from typing import Any
 
 import torch
 
-from ..loop import count_within
+from ..loop import batches, count_within
 from .packing import ScoredRow, logits_at, packed_lengths
 from .probes import RARE, Probe, ProbeFinder
 from .recipe import Chat, padded
@@ -45,6 +45,9 @@ def token_losses(recipe: Chat, net: Any, rows: Sequence[tuple[Sequence[int], Seq
     if (logits := recipe._packed_logits(net, [scored_row(*row) for row in rows])) is not None:
         labels = torch.tensor([tokens[place] for tokens, places in rows for place in places], device=recipe.device)
         return list(torch.nn.functional.cross_entropy(logits, labels, reduction="none").tolist())
+    # The rows may have been counted as a packed sequence.
+    if len(rows) > (size := max(1, BATCH_TOKENS // max(places[-1] for _, places in rows))):
+        return [loss for part in batches(rows, size) for loss in token_losses(recipe, net, part)]
     # No token attends to the padding, because that follows it.
     ids = padded([tokens[: places[-1] + 1] for tokens, places in rows], 0).to(recipe.device)
     needed = torch.zeros_like(ids[:, 1:], dtype=torch.bool)
