@@ -89,7 +89,7 @@ def is_plain_rms_norm(layer: Any) -> bool:
     if list(layer.state_dict()) != ["weight"] or layer.weight.ndim != 1 or layer.weight.dtype != torch.float32:
         return False
     x = torch.tensor([[[1e-3], [1e3]]]) * torch.linspace(-1, 2, len(layer.weight))
-    return torch.allclose(layer(x), FusedRmsNorm(layer.weight, layer.variance_epsilon)(x), atol=0)
+    return bool(torch.allclose(layer(x), FusedRmsNorm(layer.weight, layer.variance_epsilon)(x), atol=0))
 
 
 def fuse_layers(net: torch.nn.Module) -> None:

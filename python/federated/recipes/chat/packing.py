@@ -74,8 +74,8 @@ def blockwise_attention(query: Tensor, key: Tensor, value: Tensor, attn_mask: Tr
     if len(blocks) > 1:
         key, value = key.index_select(2, index), value.index_select(2, index)
     outputs = [
-        scaled_dot_product_attention(*inputs, block.mask, **options | {"is_causal": block.mask is None})
-        for block, *inputs in zip(blocks, queries, key.split(sizes, 2), value.split(sizes, 2), strict=True)
+        scaled_dot_product_attention(q, k, v, block.mask, **options | {"is_causal": block.mask is None})
+        for block, q, k, v in zip(blocks, queries, key.split(sizes, 2), value.split(sizes, 2), strict=True)
     ]
     # The caller transposes the result, and would copy it in any other layout.
     return torch.cat([output.transpose(1, 2) for output in outputs], 1).transpose(1, 2)
@@ -120,7 +120,8 @@ class PackedSequence:
             # Each block copies the keys of its prefix, so a long prefix calls for larger blocks.
             if start - starts[-1] >= max(block_size, self.positions[starts[-1]] // 2):
                 starts.append(start)
-        mask = torch.ones((), dtype=torch.bool, device=device).expand(1, 1, length, length).as_subclass(TreeMask)
+        placeholder = torch.ones((), dtype=torch.bool, device=device).expand(1, 1, length, length)
+        mask: TreeMask = placeholder.as_subclass(TreeMask)
         mask.blocks = [self.block(start, end, device) for start, end in zip(starts, [*starts[1:], length], strict=True)]
         return mask
 
