@@ -84,7 +84,7 @@ ORDER BY h.due_at DESC NULLS LAST LIMIT 1 \gset
 SELECT test.device(:'last', 'check_in(''fleet'') ->> ''return_in''')::numeric > 300;
 SELECT max(due_at) = :'due_at' FROM federated.heartbeats;
 SET LOCAL federated.poll_rate = 0;
-SELECT federated.next_poll_slot() <= clock_timestamp();
+SELECT federated.next_poll_slot(:workload, true) <= clock_timestamp();
 ROLLBACK;
 
 -- Sleeping devices are not late. A decliner's replacement is due soon, but not so soon that it could miss the draw

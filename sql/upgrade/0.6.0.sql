@@ -18,3 +18,5 @@ CREATE TABLE federated.judgements (
 );
 CREATE INDEX ON federated.model_versions (id) WHERE published_at IS NOT NULL;
 DROP FUNCTION IF EXISTS federated.estimates_of;
+DROP FUNCTION IF EXISTS federated.next_poll_slot();
+DROP FUNCTION IF EXISTS federated.pace(bigint, text);

@@ -21,6 +21,7 @@
 #define FED_MAX_DATABASES	128
 #define FED_ERROR_LENGTH	256
 #define FED_MAX_AGGREGATORS	64	/* of a database, besides its worker */
+#define FED_MAX_POLL_QUEUES	1024
 
 typedef enum FedWorkerState
 {
@@ -38,6 +39,21 @@ typedef struct FedUpdateCounter
 	uint64		count;
 	uint64		wake_at;
 } FedUpdateCounter;
+
+/* See pacing.c. */
+typedef struct FedPollQueue
+{
+	Oid			database;
+	int64		workload;
+	double		length;			/* in seconds */
+} FedPollQueue;
+
+typedef struct FedPacing
+{
+	TimestampTz drained_at;
+	int			n_queues;
+	FedPollQueue queues[FED_MAX_POLL_QUEUES];
+} FedPacing;
 
 typedef struct FedSlot
 {
@@ -77,7 +93,7 @@ typedef struct FedShared
 	bool		out_of_processes;	/* the latest worker could not be registered */
 	bool		slots_exhausted;	/* somebody found no free slot; not yet logged */
 	TimestampTz postgrest_at;	/* when a PostgREST last began to listen; 0: none yet */
-	TimestampTz last_poll_slot; /* the latest time at which a device was told to return */
+	FedPacing	pacing;
 	FedSlot		slots[FED_MAX_DATABASES];
 } FedShared;
 

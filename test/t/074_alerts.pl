@@ -71,6 +71,8 @@ my @faults = (
 	[ '', "UPDATE federated.rounds SET deadline = now() - interval '10 minutes'", 'FederatedStepsLate' ],
 	[ 'islands', "UPDATE federated.heartbeats SET last_seen = now() - interval '2 days'", 'FederatedIslandSilent' ],
 	[ 'outage', "UPDATE federated.sessions SET outage_time = '1 s', config = config || '{\"heartbeat_timeout\": 1e-6}'" ],
+	[ 'pacing', "CREATE OR REPLACE FUNCTION federated.next_poll_slot(workload_id bigint, take boolean) RETURNS timestamptz
+		LANGUAGE sql RETURN clock_timestamp() + interval '1 hour'" ],
 	[ 'storage', 'SET LOCAL federated.max_storage = 1; UPDATE federated.vectors SET bytes = 1048576' ],
 	[ 'uploads', "INSERT INTO federated.rejections (reason) VALUES ('storage_full')" ],
 	[ 'disk', "CREATE OR REPLACE FUNCTION federated.disk_space(path text, OUT free bigint, OUT size bigint) LANGUAGE sql AS 'SELECT 4::bigint, 100::bigint'", 'FederatedDiskFull' ],

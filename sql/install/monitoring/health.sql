@@ -126,6 +126,7 @@ BEGIN
 	RETURN QUERY SELECT * FROM federated.check_stopped();
 	RETURN QUERY SELECT * FROM federated.check_islands();
 	RETURN QUERY SELECT * FROM federated.check_outage();
+	RETURN QUERY SELECT * FROM federated.check_pacing();
 	RETURN QUERY SELECT * FROM federated.check_room();
 	RETURN QUERY SELECT * FROM federated.check_standby();
 	RETURN QUERY SELECT * FROM federated.check_indexes();

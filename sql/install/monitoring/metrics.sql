@@ -145,6 +145,7 @@ BEGIN
 						  UNION ALL SELECT d.name, 'counter', NULL, d.labels, d.value FROM federated.deleted_totals d
 						  UNION ALL SELECT * FROM federated.measure_privacy()
 						  UNION ALL SELECT * FROM federated.measure_webhooks()
+						  UNION ALL SELECT * FROM federated.measure_pacing()
 						  UNION ALL SELECT * FROM federated.measure_server()) s
 					GROUP BY s.name, s.labels) m
 			  GROUP BY m.name) family);
