@@ -18,6 +18,7 @@
 #include "common/hasher.h"
 #include "common/output.h"
 #include "model/modelfile.h"
+#include "server/download.h"
 
 /* What to do with each slice of a section. */
 typedef bool (*SliceUse) (void *arg, uint64_t first_byte, const uint8_t *data, size_t len, FedError *err);
@@ -44,26 +45,35 @@ widen(FedBytes *bytes, FedEncoding encoding, size_t n, float *values)
 	*bytes = (FedBytes) {(const uint8_t *) values, n * sizeof(float)};
 }
 
-/* len: of the slice as it is used; following: as in fed_model_slice. */
+/* Checks the length of a received slice and decodes it. len is that of the decoded slice. */
 static bool
-take_slice(const Fetch *fetch, uint64_t slice, uint64_t following, size_t len, float *scratch, FedHasher *hasher, SliceUse use,
-		   void *arg, FedError *err)
+decode_slice(FedEncoding encoding, uint64_t slice, size_t len, float *scratch, FedBytes *bytes, FedError *err)
 {
-	FedBytes	bytes = {0};
-	bool		narrow = fetch->encoding != FED_ENCODING_F32;
 	size_t		expected = len;
-	bool		ok = fed_model_slice(fetch->t, fetch->manifest->version_id, fetch->section, slice, following, fetch->encoding,
-									  &bytes, err);
 
-	if (narrow)
-		(void) fed_encoded_length(fetch->encoding, len / 4, &expected);
-	if (ok && bytes.len != expected)
-		ok = fed_error_set(err, FED_ERR_PROTOCOL, "slice %llu of the model has %zu bytes, expected %zu",
-						   (unsigned long long) slice, bytes.len, expected);
-	if (ok && narrow)
-		widen(&bytes, fetch->encoding, len / 4, scratch);
-	ok = ok && use(arg, slice * FED_SLICE_BYTES, bytes.data, bytes.len, err) && fed_hasher_add(hasher, bytes.data, bytes.len, err);
-	fed_bytes_free(&bytes);
+	if (encoding != FED_ENCODING_F32)
+		(void) fed_encoded_length(encoding, len / 4, &expected);
+	if (bytes->len != expected)
+		return fed_error_set(err, FED_ERR_PROTOCOL, "slice %llu of the model has %zu bytes, expected %zu",
+							 (unsigned long long) slice, bytes->len, expected);
+	if (encoding != FED_ENCODING_F32)
+		widen(bytes, encoding, len / 4, scratch);
+	return true;
+}
+
+/* Computes the vector digest from hashes in the order of arrival. order has the slice that each belongs to. */
+static bool
+digest_in_order(const uint8_t *hashes, const uint64_t *order, uint64_t slices, uint8_t *digest, FedError *err)
+{
+	uint8_t    *sorted = malloc((size_t) slices * FED_SHA256_BYTES + 1);
+	bool		ok;
+
+	if (sorted == NULL)
+		return fed_error_memory(err);
+	for (uint64_t i = 0; i < slices; i++)
+		memcpy(sorted + order[i] * FED_SHA256_BYTES, hashes + i * FED_SHA256_BYTES, FED_SHA256_BYTES);
+	ok = fed_vector_digest(sorted, slices, digest, err);
+	free(sorted);
 	return ok;
 }
 
@@ -84,18 +94,28 @@ take_slices(const Fetch *fetch, SliceUse use, void *arg, uint8_t digest[FED_SHA2
 	uint64_t	slices = fed_slice_count(total);
 	float	   *scratch = malloc(FED_SLICE_BYTES);
 	uint8_t    *hashes = malloc((size_t) slices * FED_SHA256_BYTES + 1);
+	uint64_t   *order = calloc((size_t) slices + 1, sizeof(*order));
 	FedHasher  *hasher = fed_hasher_new(total, hashes);
-	bool		ok = (scratch != NULL && hashes != NULL && hasher != NULL) || fed_error_memory(err);
+	bool		ok = (scratch != NULL && hashes != NULL && order != NULL && hasher != NULL) || fed_error_memory(err);
+	const FedSlicePosition section = {fetch->manifest->version_id, fetch->section, fetch->encoding};
+	FedDownload download = fed_download_begin(fetch->t, &section, slices, NULL);
+	uint64_t	done = fetch->before;
 
-	for (uint64_t slice = 0; ok && slice < slices; slice++)
+	for (uint64_t i = 0; ok && i < slices; i++)
 	{
-		size_t		len = fed_slice_length(total, slice);
+		FedBytes	bytes = {0};
 
-		ok = take_slice(fetch, slice, slices - slice - 1, len, scratch, hasher, use, arg, err) &&
-			fed_step(fetch->step, fetch->before + slice * FED_SLICE_BYTES + len, fetch->total, err);
+		ok = fed_download_next(&download, &order[i], &bytes, err) &&
+			decode_slice(fetch->encoding, order[i], fed_slice_length(total, order[i]), scratch, &bytes, err) &&
+			use(arg, order[i] * FED_SLICE_BYTES, bytes.data, bytes.len, err) &&
+			fed_hasher_add(hasher, bytes.data, bytes.len, err);
+		done += bytes.len;
+		fed_bytes_free(&bytes);
+		ok = ok && fed_step(fetch->step, done, fetch->total, err);
 	}
-	ok = ok && fed_vector_digest(hashes, slices, digest, err);
+	ok = ok && digest_in_order(hashes, order, slices, digest, err);
 	fed_hasher_free(hasher);
+	free(order);
 	free(hashes);
 	free(scratch);
 	return ok;

@@ -65,6 +65,16 @@ typedef struct FedSlicePosition
 
 extern bool fed_same_position(const FedSlicePosition *a, const FedSlicePosition *b);
 
+/* Consecutive slices to download. */
+typedef struct FedSliceRange
+{
+	FedSlicePosition next;
+	uint64_t	end;			/* the slice after the last one */
+} FedSliceRange;
+
+/* Ranges of a large download that are in flight at once. */
+#define FED_DOWNLOAD_RANGES 3
+
 /* A slice to upload. */
 typedef struct FedOutgoing
 {
@@ -141,6 +151,12 @@ typedef struct FedTransportOps
 								 FedBytes *out, FedError *err);
 	bool		(*model_slice) (FedTransport *t, const FedSlicePosition *at,
 								uint64_t following, FedBytes *out, FedError *err);
+
+	/*
+	 * Requests FED_DOWNLOAD_RANGES ranges at once, for download.c, and returns whether it did. model_slice then takes
+	 * the next slice of any of them. Failures show only there. NULL: cannot.
+	 */
+	bool		(*open_ranges) (FedTransport *t, const FedSliceRange *ranges);
 
 	/*
 	 * put_slice in two steps, for sender.c; NULL: cannot. Answers are taken in the

@@ -155,10 +155,27 @@ $large_header .= ' ' x (-length($large_header) % 8);
 write_file("$dir/large", pack('Q<', length $large_header) . $large_header . $large);
 downloads();
 is(connections_of(qw(model import large), "$dir/large", '--create'), 'HTTP/2.0 slices', 'an upload needs no second connection');
-is(connections_of(qw(model export large), "$dir/large-exported"), 'HTTP/1.1 slices, HTTP/2.0', 'a long download has one of its own');
+is(connections_of(qw(model export large), "$dir/large-exported"), 'HTTP/1.1 slices, ' x 3 . 'HTTP/2.0',
+	'a long download has three of its own');
 ok(slurp_file("$dir/large-exported") eq slurp_file("$dir/large"), 'and arrives whole');
 is(connections_of(qw(model export), 'cut HTTPS', "$dir/exported"), 'HTTP/2.0 slices', 'a short one uses the connection that is there');
 unlink map { "$dir/$_" } qw(large-exported exported);
+
+unlink glob "$cache/*";
+my $pages = 'federated.version_' . version_of('large');
+$holder = FederatedTest::Connection->new($node);
+$holder->sql("BEGIN; LOCK TABLE $pages");
+downloads();
+my ($target, @remote) = @{ $way{HTTPS} };
+my $export = IPC::Run::start(
+	[ qw(/usr/bin/python3 test/http/faulty_link.py cut), $target, qw(fed model export large), "$dir/exported", @remote ],
+	'>&', \my $export_log);
+ok($node->poll_query_until('postgres', "SELECT count(*) = 3 FROM pg_locks WHERE NOT granted AND relation = '$pages'::regclass"),
+	'a long download has three parts in flight');
+$holder->close;
+ok($export->finish && slurp_file("$dir/exported") eq slurp_file("$dir/large"), 'and survives the loss of a connection');
+is(downloads(), '4 data 206', 'by resuming only that range');
+unlink "$dir/exported";
 
 # Real Islands, whose heartbeats interrupt every transfer
 
@@ -264,14 +281,15 @@ sub is_repaired
 	like(export_log($name), $kind eq 'no bytes' ? qr/^exported/ : qr/^exported.*nginx cache is damaged/s, "$case: the download is right");
 	downloads();
 	unlike(export_log($name), qr/^(?!exported)|damaged/, "$case: the next one finds no damage");
-	is(downloads(), $name eq 'frozen' ? '1 data 200, 1 slice 200' : '1 data 200', "$case: and is one request");
+	my %requests = (frozen => '1 data 200, 1 slice 200', large => '3 data 206');
+	is(downloads(), $requests{$name} // '1 data 200', "$case: and uses the cache");
 	return;
 }
 
 is_repaired('main', $_, 2) for sort keys %damage;
 is_repaired('main', 'a wrong range', 0);
 is_repaired('small', 'a lost body', 0);
-is_repaired('frozen', 'flipped bytes', 2);
+is_repaired($_, 'flipped bytes', 2) for qw(frozen large);
 is_repaired($_, 'a lost end', -1) for qw(main frozen large);
 
 downloads();
@@ -342,7 +360,7 @@ restart_nginx(sub { s{location ~ \^/rpc/model_data\S+}{location = /rpc/model_dat
 damage('a lost end', (cached_parts('large'))[1]);
 truncate "$dir/connections.log", 0;
 like(export_log('large'), qr/^exported.*nginx cache is damaged.*administrator should delete/s, 'with the configuration of 0.4.0, fed says who must remove the damage');
-is(downloads(), '1 data 200, 1 data 206, 1 refresh 404, 37 slice 200', 'and downloads the model only once more');
+like(downloads(), qr/^\d data 206, 1 refresh 404, 37 slice 200$/, 'and downloads the model only once more');
 like(slurp_file("$dir/connections.log"), qr{HTTP/1.1 /rpc/model_data\S+ close}, 'without waiting for the missing bytes');
 
 restart_nginx(sub { s/max_size=4g/max_size=5m/ });

@@ -1,6 +1,6 @@
 /*
  * download.c
- *		Downloads the slices of a model, as one stream from nginx's cache or singly.
+ *		Downloads the slices of a model, as streams from nginx's cache or singly.
  *
  * nginx does not verify its cache files. Damage shows here as a wrong hash, as a
  * stream that ends twice within one slice, or as a failed request. The caller
@@ -19,6 +19,9 @@
 
 /* A download of more slices than this gains more from HTTP/1.1 than it loses by opening a connection. */
 #define BULK_SLICES 32
+
+/* The end of a range that is the download's only one. */
+#define OPEN_END UINT64_MAX
 
 /* Seconds for which models are fetched slice by slice after neither kind of stream has worked. */
 #define STREAM_PAUSE 300.0
@@ -62,25 +65,43 @@ streamed_bytes(const FedSlicePosition *at)
 	return bytes + hash_bytes(at);
 }
 
+/* Returns NULL if the whole section is wanted. */
+static const char *
+range_header(const FedHttpRange *r, char *out, size_t size)
+{
+	uint64_t	bytes = streamed_bytes(&r->position);
+
+	if (r->end != OPEN_END)
+		snprintf(out, size, "Range: bytes=%" PRIu64 "-%" PRIu64, r->position.slice * bytes, r->end * bytes - 1);
+	else if (r->position.slice > 0)
+		snprintf(out, size, "Range: bytes=%" PRIu64 "-", r->position.slice * bytes);
+	else
+		return NULL;
+	return out;
+}
+
 /*
  * From a truncated file nginx sends fewer bytes than it has announced. Over HTTP/1.1
  * that is only noticed if the connection ends with the response.
  */
 static bool
-open_stream(FedHttpDownload *d, uint64_t following, FedError *err)
+open_stream(FedHttpDownload *d, FedHttpRange *r, uint64_t following, FedError *err)
 {
-	const FedSlicePosition *at = &d->position;
+	const FedSlicePosition *at = &r->position;
 	char		path[160];
 	char		range[64];
-	FedHttpRequest request = {.path = path, .headers = {"Connection: close", at->slice > 0 ? range : NULL}, .accept = FED_HTTP_BYTES,
-	.max_bytes = FED_API_MAX_DOCUMENT, .bulk = following >= BULK_SLICES};
+	FedHttpRequest request = {.path = path, .headers = {"Connection: close", range_header(r, range, sizeof(range))},
+		.accept = FED_HTTP_BYTES, .max_bytes = FED_API_MAX_DOCUMENT,
+	.bulk = r->end != OPEN_END || following >= BULK_SLICES};
 
 	snprintf(path, sizeof(path), "/rpc/model_data%s?version_id=%" PRId64 "&section=%s&encoding=%s%s",
-			 d->source == FED_SOURCE_REFRESH ? "/refresh" : "", at->version_id, fed_section_name(at->section),
+			 r->source == FED_SOURCE_REFRESH ? "/refresh" : "", at->version_id, fed_section_name(at->section),
 			 fed_encoding_name(at->encoding), hash_bytes(at) > 0 ? "&hashes=true" : "");
-	snprintf(range, sizeof(range), "Range: bytes=%" PRIu64 "-", at->slice * streamed_bytes(at));
-	d->stream = fed_api_open_stream(d->transport, &request, err);
-	return d->stream != NULL;
+	r->skips = at->slice > 0;
+	r->stream = fed_api_open_stream(d->transport, &request, err);
+	if (r->stream != NULL && request.bulk)
+		fed_http_stream_limit(r->stream, streamed_bytes(at));
+	return r->stream != NULL;
 }
 
 /* Removes the hash from the end of a slice; false if it does not match. */
@@ -101,38 +122,39 @@ typedef enum Outcome
 	INTERRUPTED,				/* by the network, or by a damaged file */
 	DAMAGED,
 	REFUSED,					/* by an older server or nginx configuration, a full cache disk, or a damaged file */
+	RANGE_IGNORED,				/* by a proxy */
 	UNAUTHORIZED,
 	FAILED						/* another source would fail too; only this outcome has a meaningful error */
 } Outcome;
 
 static Outcome
-classify_failure(const FedHttpDownload *d, const FedHttpAnswer *answer, const FedError *err)
+classify_failure(const FedHttpRange *r, const FedHttpAnswer *answer, const FedError *err)
 {
 	if (answer->status == 200 || answer->status == 206)
 		return answer->aborted ? INTERRUPTED : err->kind == FED_ERR_FOREIGN ? REFUSED : FAILED;
 	if (answer->status == 401)
 		return UNAUTHORIZED;
 	if (answer->status == 429)
-		return d->source == FED_SOURCE_REFRESH ? REFUSED : FAILED;
+		return r->source == FED_SOURCE_REFRESH ? REFUSED : FAILED;
 	return answer->aborted || (answer->status != 0 && (answer->status < 502 || answer->status > 504)) ? REFUSED : FAILED;
 }
 
 /* Reads the next slice into the stream's own buffer, and opens the stream if necessary. */
 static Outcome
-stream_slice(FedHttpDownload *d, uint64_t following, FedBytes *out, FedError *err)
+stream_slice(FedHttpDownload *d, FedHttpRange *r, uint64_t following, FedBytes *out, FedError *err)
 {
-	bool		resumes = d->stream == NULL && d->position.slice > 0;
 	FedHttpAnswer answer;
 	FedBytes	slice;
 
-	if (d->stream == NULL && !open_stream(d, following, err))
+	if (r->stream == NULL && !open_stream(d, r, following, err))
 		return FAILED;
-	if (!fed_http_stream_read(d->stream, streamed_bytes(&d->position), &answer, err) || !fed_api_is_good(&answer, false, err))
-		return classify_failure(d, &answer, err);
-	if (resumes && answer.status != 206)	/* a proxy may ignore the range */
-		return REFUSED;
+	if (!fed_http_stream_read(r->stream, streamed_bytes(&r->position), &answer, err) ||
+		!fed_api_is_good(&answer, false, err))
+		return classify_failure(r, &answer, err);
+	if (r->skips && answer.status != 206)
+		return RANGE_IGNORED;
 	slice = (FedBytes) {(const uint8_t *) answer.body, answer.len};
-	if (hash_bytes(&d->position) > 0 && !strip_hash(&slice))
+	if (hash_bytes(&r->position) > 0 && !strip_hash(&slice))
 		return DAMAGED;
 	*out = slice;
 	return RECEIVED;
@@ -143,17 +165,17 @@ note_damage(FedHttpDownload *d)
 {
 	if (!d->damaged)
 		fed_log_warning("the coordinator's nginx cache is damaged; downloading the model version with id %" PRId64 " from the database",
-						d->position.version_id);
+						d->ranges[0].position.version_id);
 	d->damaged = true;
 }
 
 static void
-fall_back(FedHttpDownload *d, FedHttpSource failed)
+fall_back(FedHttpDownload *d, FedHttpRange *r, FedHttpSource failed)
 {
-	fed_http_stream_close(&d->stream);
-	d->interrupted = false;
-	d->source = failed + 1;
-	if (d->source != FED_SOURCE_SLICES)
+	fed_http_stream_close(&r->stream);
+	r->interrupted = false;
+	r->source = failed + 1;
+	if (r->source != FED_SOURCE_SLICES || fed_now() < d->stream_again)
 		return;
 	d->stream_again = fed_now() + STREAM_PAUSE;
 	if (d->damaged)
@@ -163,14 +185,15 @@ fall_back(FedHttpDownload *d, FedHttpSource failed)
 }
 
 static bool
-receive_slice(FedHttpDownload *d, uint64_t following, FedBytes *out, FedError *err)
+receive_slice(FedHttpDownload *d, FedHttpRange *r, uint64_t following, FedBytes *out, FedError *err)
 {
-	const FedHttpDownload before = *d;
+	const FedHttpSource source = r->source;
+	const double stream_again = d->stream_again;
 	bool		refused = false;
 
-	while (d->source != FED_SOURCE_SLICES)
+	while (r->source != FED_SOURCE_SLICES)
 	{
-		Outcome		outcome = stream_slice(d, following, out, err);
+		Outcome		outcome = stream_slice(d, r, following, out, err);
 
 		if (outcome == RECEIVED)
 		{
@@ -179,59 +202,119 @@ receive_slice(FedHttpDownload *d, uint64_t following, FedBytes *out, FedError *e
 				note_damage(d);
 			return true;
 		}
-		fed_http_stream_close(&d->stream);
+		fed_http_stream_close(&r->stream);
 		if (outcome == FAILED)
 			return false;
 		if (outcome == UNAUTHORIZED)
 			break;				/* a request for a slice reads the token file again */
-		if (outcome == INTERRUPTED && !d->interrupted)
+		if (outcome == RANGE_IGNORED)
 		{
-			d->interrupted = true;
+			d->ignores_range = true;
+			r->source = FED_SOURCE_SLICES;
+			break;
+		}
+		if (outcome == INTERRUPTED && !r->interrupted)
+		{
+			r->interrupted = true;
 			continue;
 		}
 		if (outcome == REFUSED)
 			refused = true;
 		else
 			note_damage(d);
-		fall_back(d, d->source);
+		fall_back(d, r, r->source);
 	}
-	if (get_slice(d->transport, &d->position, out, err))
+	if (get_slice(d->transport, &r->position, out, err))
 		return true;
 	/* A refusal was not the cache's fault then, so the next attempt may use it. */
 	if (!d->damaged)
 	{
-		d->source = before.source;
-		d->stream_again = before.stream_again;
+		r->source = source;
+		d->stream_again = stream_again;
 	}
 	return false;
+}
+
+void
+fed_http_close_ranges(FedHttpDownload *d)
+{
+	for (int i = 0; i < FED_DOWNLOAD_RANGES; i++)
+		fed_http_stream_close(&d->ranges[i].stream);
+}
+
+static void
+forget_download(FedHttpDownload *d)
+{
+	fed_http_close_ranges(d);
+	*d = (FedHttpDownload) {d->transport, .suspect = FED_SOURCE_SLICES, .ignores_range = d->ignores_range,
+	.stream_again = d->stream_again};
+}
+
+/* Returns the range that continues at this position, or NULL. */
+static FedHttpRange *
+find_range(FedHttpDownload *d, const FedSlicePosition *at)
+{
+	for (FedHttpRange *r = d->ranges; r < d->ranges + FED_DOWNLOAD_RANGES; r++)
+	{
+		if (at->slice < r->end && fed_same_position(&r->position, at))
+			return r;
+	}
+	return NULL;
+}
+
+bool
+fed_http_open_ranges(FedHttpDownload *d, const FedSliceRange *ranges)
+{
+	/* The repetition after fed_http_bypass_cache is one stream, because a token has few refreshes. */
+	bool		repeats = d->damaged && find_range(d, &ranges[0].next) != NULL;
+
+	if (ranges[FED_DOWNLOAD_RANGES - 1].end <= BULK_SLICES || repeats || d->ignores_range ||
+		fed_now() < d->stream_again)
+		return false;
+	forget_download(d);
+	for (int i = 0; i < FED_DOWNLOAD_RANGES; i++)
+	{
+		d->ranges[i] = (FedHttpRange) {.position = ranges[i].next, .end = ranges[i].end, .source = FED_SOURCE_CACHE};
+		if (ranges[i].next.slice < ranges[i].end)
+			(void) open_stream(d, &d->ranges[i], 0, NULL);	/* the first read tries again */
+	}
+	return true;
 }
 
 bool
 fed_http_model_slice(FedHttpDownload *d, const FedSlicePosition *at, uint64_t following, FedBytes *out, FedError *err)
 {
-	if (!fed_same_position(&d->position, at))
+	FedHttpRange *r = find_range(d, at);
+
+	if (r == NULL)
 	{
-		fed_http_stream_close(&d->stream);
-		*d = (FedHttpDownload) {d->transport, .position = *at, .suspect = FED_SOURCE_SLICES, .stream_again = d->stream_again,
+		forget_download(d);
+		r = d->ranges;
+		*r = (FedHttpRange) {.position = *at, .end = OPEN_END,
 		.source = following > 0 && fed_now() >= d->stream_again ? FED_SOURCE_CACHE : FED_SOURCE_SLICES};
 	}
-	if (!receive_slice(d, following, out, err))
+	if (!receive_slice(d, r, following, out, err))
 		return false;
-	if (d->source < d->suspect)
-		d->suspect = d->source;
-	d->interrupted = false;
-	d->position.slice++;
+	if (r->source < d->suspect)
+		d->suspect = r->source;
+	r->interrupted = false;
+	r->position.slice++;
 	return true;
 }
 
 bool
 fed_http_bypass_cache(FedHttpDownload *d)
 {
-	if (d->suspect == FED_SOURCE_SLICES)
+	FedHttpRange whole = {.position = d->ranges[0].position, .end = OPEN_END};
+	FedHttpSource suspect = d->suspect;
+
+	if (suspect == FED_SOURCE_SLICES)
 		return false;
 	note_damage(d);
-	fall_back(d, d->suspect);
-	d->suspect = FED_SOURCE_SLICES;
-	d->position.slice = 0;
+	forget_download(d);
+	whole.position.slice = 0;
+	d->ranges[0] = whole;
+	d->damaged = true;
+	fall_back(d, d->ranges, suspect);
 	return true;
 }

@@ -16,12 +16,15 @@ typedef struct FedHttpStream FedHttpStream;
 /* Only the request's body must stay valid until the stream is closed. NULL, and err filled, on failure. */
 extern FedHttpStream *fed_http_stream_open(FedHttp *http, const FedHttpRequest *request, FedError *err);
 
+/* Stops receiving while so many bytes are unread, which must be at least those of a read. For HTTP/1.1 only. */
+extern void fed_http_stream_limit(FedHttpStream *stream, size_t bytes);
+
 /* Waits until the request's body has been written, or the request has ended. */
 extern bool fed_http_stream_flush(FedHttpStream *stream, FedError *err);
 
 /*
  * Waits for the next bytes of the response; there are fewer only at its end.
- * out->body belongs to the stream and is valid until the next read. Errors are
+ * out->body belongs to the stream and is valid until any stream is waited for. Errors are
  * those of fed_http_call; out->status is then 0 if no response had begun.
  */
 extern bool fed_http_stream_read(FedHttpStream *stream, size_t bytes, FedHttpAnswer *out, FedError *err);

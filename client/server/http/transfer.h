@@ -13,6 +13,7 @@ struct FedHttp
 {
 	CURL	   *curl;			/* of calls; NULL: not used yet */
 	CURLM	   *multi;			/* of streams; NULL: not used yet */
+	struct FedHttpStream *streams;	/* the list of open ones */
 	CURLSH	   *connections;	/* of both; NULL: not used yet */
 	char	   *url;			/* without "/" at its end */
 	char	   *ca_file;

@@ -60,7 +60,7 @@ http_drop_slices(FedTransport *base)
 {
 	FedHttpTransport *t = (FedHttpTransport *) base;
 
-	fed_http_stream_close(&t->download.stream);
+	fed_http_close_ranges(&t->download);
 	for (int i = 0; i < FED_SLICES_IN_FLIGHT; i++)
 		fed_http_stream_close(&t->uploads[i].stream);
 }
@@ -143,7 +143,7 @@ http_send_slice(FedTransport *base, const FedOutgoing *slice, FedError *err)
 {
 	FedHttpTransport *t = (FedHttpTransport *) base;
 
-	fed_http_stream_close(&t->download.stream);
+	fed_http_close_ranges(&t->download);
 	return fed_http_send_slice(base, t->uploads, slice, err);
 }
 
@@ -157,6 +157,12 @@ static bool
 http_model_slice(FedTransport *base, const FedSlicePosition *at, uint64_t following, FedBytes *out, FedError *err)
 {
 	return fed_http_model_slice(&((FedHttpTransport *) base)->download, at, following, out, err);
+}
+
+static bool
+http_open_ranges(FedTransport *base, const FedSliceRange *ranges)
+{
+	return http_is_connected(base) && fed_http_open_ranges(&((FedHttpTransport *) base)->download, ranges);
 }
 
 static bool
@@ -180,6 +186,7 @@ static const FedTransportOps http_ops = {
 	.drop_slices = http_drop_slices,
 	.model_header = fed_http_model_header,
 	.model_slice = http_model_slice,
+	.open_ranges = http_open_ranges,
 	.find_workloads = fed_http_find_workloads,
 	.list_sessions = fed_http_list_sessions,
 	.list_rows = fed_http_list_rows,
@@ -194,7 +201,7 @@ fed_transport_http(const FedHttpServer *server, const char *token_file, double p
 	if (t == NULL)
 		return NULL;
 	t->api.base.ops = &http_ops;
-	t->download = (FedHttpDownload) {&t->api.base, .position.version_id = -1, .suspect = FED_SOURCE_SLICES};
+	t->download = (FedHttpDownload) {&t->api.base, .suspect = FED_SOURCE_SLICES};
 	t->poll = poll;
 	t->pause = poll;
 	t->api.http = fed_http_open(server);
