@@ -31,7 +31,7 @@ SELECT test.start('trust', :workload, 1,
 	'{"aggregation": "fltrust", "trusted_island": "island-d", "min_participants": 2, "max_participants": 2}') AS sid \gset
 CALL test.drive(:'sid');
 SELECT test.status(:'sid'), test.participants(:'sid');
-SELECT (federated.next_while_recruiting(s)).reason FROM federated.sessions s WHERE s.id = :'sid';
+SELECT (federated.end_of_recruiting(s)).reason FROM federated.sessions s WHERE s.id = :'sid';
 SELECT test.accept(:workload, 'd');
 CALL test.drive(:'sid');
 SELECT test.status(:'sid'), test.participants(:'sid');
@@ -61,7 +61,7 @@ SELECT test.run_as('regress_' || x, 'SELECT federated_heartbeat(''{}'')') IS NOT
 
 -- Whatever else raises an error while a session's next step is worked out: others have theirs, and it is recorded with the session
 SELECT test.start('broken', :workload, 1) AS sid, test.start('whole', :workload, 1) AS other \gset
-UPDATE federated.sessions SET config = config || '{"min_participants": "x"}' WHERE id = :'sid';
+UPDATE federated.sessions SET config = config || '{"max_participants": "x"}' WHERE id = :'sid';
 SELECT session_id = :'sid' AS broken, step, reason FROM federated.due WHERE session_id IN (:'sid', :'other') ORDER BY 1;
 SELECT test.try('regress_admin', format('SELECT federated.advance(%L)', :'sid'));
 SELECT test.run_as('regress_creator', format('SELECT federated_cancel_session(%L)', s)) FROM unnest(ARRAY[:'sid', :'other']) s;

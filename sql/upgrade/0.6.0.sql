@@ -20,3 +20,6 @@ CREATE INDEX ON federated.model_versions (id) WHERE published_at IS NOT NULL;
 DROP FUNCTION IF EXISTS federated.estimates_of;
 DROP FUNCTION IF EXISTS federated.next_poll_slot();
 DROP FUNCTION IF EXISTS federated.pace(bigint, text);
+DROP FUNCTION IF EXISTS federated.next_while_recruiting;
+DROP FUNCTION IF EXISTS federated.can_invite;
+DROP FUNCTION IF EXISTS federated.credit_session;

@@ -37,23 +37,18 @@ $$;
 COMMENT ON FUNCTION federated.task_counts(federated.sessions, federated.rounds) IS
 	'Islands that a round waits for, updates that it has, and when one of those Islands may count as silent (NULL: there is none)';
 
-CREATE OR REPLACE FUNCTION federated.next_while_recruiting(session federated.sessions, held boolean DEFAULT false,
-														   OUT step text, OUT due_at timestamptz, OUT reason text)
+CREATE OR REPLACE FUNCTION federated.end_of_recruiting(session federated.sessions, OUT step text,
+													   OUT due_at timestamptz, OUT reason text)
 LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
 DECLARE
 	wanted CONSTANT integer := (session.config -> 'min_participants')::integer;
-	ready bigint;
+	ready CONSTANT integer := cardinality(federated.ready_participants(session));
 BEGIN
-	due_at := statement_timestamp();
-	IF federated.can_invite(session, NOT held) THEN
-		step := 'invite_islands';
-		RETURN;
-	END IF;
-	ready := cardinality(federated.ready_participants(session));
 	IF ready >= wanted AND federated.trusted_is_ready(session) THEN
 		step := 'start_training';
+		due_at := statement_timestamp();
 	ELSE
 		step := 'fail_recruiting';
 		due_at := session.recruit_deadline;
@@ -63,8 +58,8 @@ BEGIN
 	END IF;
 END
 $$;
-COMMENT ON FUNCTION federated.next_while_recruiting(federated.sessions, boolean) IS
-	'Next step of a session that looks for participants; held: without Islands that are not judged yet, since their calls hold them';
+COMMENT ON FUNCTION federated.end_of_recruiting(federated.sessions) IS
+	'Return how and when recruiting ends if no further Island is invited';
 
 CREATE OR REPLACE FUNCTION federated.trusted_is_in(session federated.sessions, round federated.rounds) RETURNS boolean
 LANGUAGE plpgsql STABLE
@@ -83,12 +78,16 @@ CREATE OR REPLACE FUNCTION federated.grace_ends(session federated.sessions, roun
 LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
+DECLARE
+	earliest timestamptz := session.silence_from;
 BEGIN
 	IF NOT session.config ? 'grace' OR round.kind = 'evaluate' THEN
 		RETURN NULL;
+	ELSIF NOT federated.is_buffered(session.config) THEN
+		earliest := greatest(earliest, federated.awaited_return(session, round));
 	END IF;
-	-- Nobody could send while the session was paused or the server down.
-	RETURN (SELECT greatest(t.finished_at, session.silence_from) + make_interval(secs => (session.config -> 'grace')::float8)
+	-- Nobody could send while the session was paused or the server down, nor a paced device before its return.
+	RETURN (SELECT greatest(t.finished_at, earliest) + make_interval(secs => (session.config -> 'grace')::float8)
 			FROM federated.tasks t WHERE t.round_id = round.id AND t.state = 'done'
 			ORDER BY t.finished_at OFFSET greatest((session.config -> 'min_updates')::integer - 1, 0) LIMIT 1);
 END
@@ -155,10 +154,15 @@ BEGIN
 		due_at := CASE WHEN NOT EXISTS (SELECT FROM federated.sessions s
 										WHERE s.id = session.queued_after AND s.finished_at IS NULL) THEN due_at END;
 	ELSIF session.status = 'recruiting' THEN
-		SELECT n.* INTO step, due_at, reason FROM federated.next_while_recruiting(session) n;
+		step := 'invite_islands';
+		IF NOT federated.can_invite(session) THEN
+			SELECT n.* INTO step, due_at, reason FROM federated.end_of_recruiting(session) n;
+		END IF;
 	ELSIF round.id IS NULL THEN
 		step := 'open_round';
 		due_at := CASE WHEN federated.has_base(session) THEN due_at END;
+	ELSIF federated.moved_deadline(session, round) IS NOT NULL THEN
+		step := 'move_deadline';
 	ELSIF federated.masks_round(session, round.kind) THEN
 		SELECT n.* INTO step, due_at, reason FROM federated.next_of_attempt(session, round) n;
 	ELSIF round.unlogged AND NOT federated.page_table_marked(round.relation) THEN

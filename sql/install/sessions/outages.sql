@@ -56,39 +56,52 @@ END
 $$;
 COMMENT ON FUNCTION federated.server_trouble() IS 'Why Islands cannot work with the server just now, as far as it knows; NULL: it knows of nothing';
 
+-- A paced fleet is silent on purpose until its next device is due. As any device may have died, it takes four missed
+-- returns, or all that were given, to suggest an outage.
 CREATE OR REPLACE FUNCTION federated.fleet_last_heard(session federated.sessions) RETURNS timestamptz
 LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
+SET enable_seqscan = off SET plan_cache_mode = force_generic_plan SET jit = off
 AS $$
 DECLARE
 	recent CONSTANT timestamptz := greatest(statement_timestamp() - federated.heartbeat_timeout(session) / 2,
 											session.silence_from);
 	now CONSTANT timestamptz := clock_timestamp();
+	heard timestamptz := (SELECT at FROM unnest(federated.task_holders(session.id)) id, federated.last_heard(id) at
+						  WHERE at BETWEEN recent AND now LIMIT 1);
+	fleet bigint[];
 BEGIN
-	-- Any recent heartbeat rules an outage out. Only without one does the latest matter.
-	RETURN coalesce(
-		(SELECT at FROM unnest(federated.task_holders(session.id)) id, federated.last_heard(id) at
-		 WHERE at BETWEEN recent AND now LIMIT 1),
-		(SELECT h.last_seen
-		 FROM (SELECT b.island_id, b.last_seen FROM federated.heartbeats b
-			   UNION ALL SELECT b.island_id, b.last_seen FROM federated.spare_heartbeats b ORDER BY 2 DESC OFFSET 0) h
-		 WHERE h.last_seen <= now AND EXISTS (
-			SELECT FROM federated.consents c
-			WHERE c.island_id = h.island_id AND c.workload_id = session.workload_id OFFSET 0) LIMIT 1), '-infinity');
+	IF heard IS NOT NULL THEN
+		RETURN heard;
+	END IF;
+	fleet := ARRAY(SELECT c.island_id FROM federated.consents c WHERE c.workload_id = session.workload_id);
+	heard := greatest('-infinity',
+		(SELECT max(h.last_seen) FROM federated.heartbeats h WHERE h.island_id = ANY (fleet) AND h.last_seen <= now),
+		(SELECT max(s.last_seen) FROM federated.spare_heartbeats s WHERE s.last_seen <= now
+		   AND federated.consenting_islands(session.workload_id, ARRAY[s.island_id]) <> '{}'));
+	IF heard >= recent THEN
+		RETURN heard;
+	END IF;
+	RETURN coalesce((SELECT max(r.due_at) FROM (
+		SELECT h.due_at FROM federated.heartbeats h WHERE h.island_id = ANY (fleet) AND h.due_at > heard
+		ORDER BY h.due_at LIMIT 4) r), heard);
 END
 $$;
 COMMENT ON FUNCTION federated.fleet_last_heard(federated.sessions) IS
-	'Return a recent heartbeat of an Island that accepts a session''s workload, or else the latest';
+	'Return a recent heartbeat of an Island that accepts a session''s workload, or else since when one is overdue';
 
 -- Each session is judged by its own Islands. Those of other sessions may be switched off, or may use another route to the server.
 -- Only in small sessions are three of four Islands unresponsive by chance, and there a single heartbeat is enough.
 CREATE OR REPLACE FUNCTION federated.last_reached() RETURNS TABLE (session_id uuid, at timestamptz)
 LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
+SET enable_seqscan = off SET plan_cache_mode = force_generic_plan SET jit = off
 AS $$
+DECLARE
+	now CONSTANT timestamptz := clock_timestamp();
 BEGIN
 	RETURN QUERY
-	WITH expected AS (
+	WITH members AS (
 		-- One query for all Islands: there may be thousands, and this runs every second.
 		SELECT p.session_id, heard.at
 		FROM (SELECT s.id FROM federated.sessions s
@@ -100,8 +113,12 @@ BEGIN
 		LEFT JOIN LATERAL (SELECT * FROM federated.heartbeats a WHERE a.island_id = p.island_id OFFSET 0) h ON true
 		CROSS JOIN LATERAL (SELECT greatest(h.last_seen, h.due_at, '-infinity',
 			(SELECT max(o.last_seen) FROM federated.spare_heartbeats o WHERE o.island_id = p.island_id))) heard (at)
-		-- A time in the future is an announced absence.
-		WHERE h.gone IS NOT TRUE AND heard.at <= clock_timestamp()
+		-- A heartbeat in the future is an announced absence.
+		WHERE h.gone IS NOT TRUE AND (heard.at <= now OR heard.at = h.due_at)
+	), expected AS (
+		-- Paced devices that are not due yet count as one that was heard. More would hide an outage until they are due.
+		SELECT m.session_id, m.at FROM members m WHERE m.at <= now
+		UNION ALL SELECT m.session_id, min(m.at) FROM members m WHERE m.at > now GROUP BY m.session_id
 	), training AS (
 		SELECT e.session_id, (array_agg(e.at ORDER BY e.at DESC))[(count(*) - 1) / 4 + 1] AS at FROM expected e GROUP BY e.session_id
 		UNION ALL
@@ -115,8 +132,13 @@ BEGIN
 	SELECT t.session_id, t.at FROM training t
 	UNION ALL
 	-- A recruiting session has no Islands of its own yet, so a heartbeat of any Island rules an outage out.
-	SELECT s.id, (SELECT max(h.last_seen) FROM federated.heartbeats h WHERE h.last_seen <= clock_timestamp())
-	FROM federated.sessions s WHERE s.status = 'recruiting' AND EXISTS (SELECT FROM training);
+	-- All heartbeats are read only if no session that trains has a recent one.
+	SELECT s.id, coalesce(
+		(SELECT max(t.at) FROM training t WHERE t.at >= statement_timestamp() - federated.heartbeat_timeout(s) / 2
+		   AND (s.outage_time = '0' OR t.at >= s.silence_from)),
+		(SELECT max(h.last_seen) FROM federated.heartbeats h WHERE h.last_seen <= now))
+	FROM federated.sessions s
+	WHERE s.status = 'recruiting' AND s.queued_after IS NULL AND EXISTS (SELECT FROM training);
 END
 $$;
 COMMENT ON FUNCTION federated.last_reached() IS
@@ -134,7 +156,7 @@ BEGIN
 	PERFORM federated.credit_session(s.id, least(r.at, well_at), NULL, coalesce(trouble, 'almost none of the session''s'
 		' Islands could reach the coordinator'))
 	FROM federated.sessions s LEFT JOIN federated.last_reached() r ON r.session_id = s.id
-	WHERE s.status IN ('recruiting', 'training')
+	WHERE s.status IN ('recruiting', 'training') AND s.queued_after IS NULL
 	  -- This runs every second, and usually there is nothing to do.
 	  AND least(r.at, well_at) < greatest(s.silence_from, statement_timestamp() - federated.heartbeat_timeout(s) / 2);
 	RETURN trouble IS NULL;
@@ -144,23 +166,19 @@ COMMENT ON FUNCTION federated.credit_outage() IS
 	'Move the deadlines of a session while hardly any of its Islands can reach the server, and those of all sessions while it has no disk space or connections; false in the latter case';
 
 -- Islands reach the coordinator then, but cannot send to it what belongs on nodes. Other sessions go on.
-CREATE OR REPLACE FUNCTION federated.credit_nodes() RETURNS void
+CREATE OR REPLACE FUNCTION federated.credit_probe(away text) RETURNS void
 LANGUAGE plpgsql VOLATILE
 SET search_path = pg_catalog, pg_temp
 AS $$
 DECLARE
 	run CONSTANT federated.worker_runs := (SELECT w FROM federated.worker_runs w);
 	was_away CONSTANT boolean := coalesce(run.nodes_well_at < run.nodes_asked_at, false);
-	away text;
 BEGIN
-	-- A node that does not even refuse takes time to ask, in which the worker does nothing else.
-	IF to_regclass('pg_catalog.pg_dist_node') IS NULL OR run.nodes_asked_at > clock_timestamp() - interval '5 seconds'
-		OR NOT EXISTS (SELECT FROM federated.sessions s WHERE s.status = 'training' AND federated.trains_on_nodes(s)) THEN
-		RETURN;
-	END IF;
-	away := (SELECT string_agg(n.address, ', ') FROM federated.nodes() n WHERE NOT n.answers);
+	-- The probe that finds all nodes well credits the rest of the outage. It must not report a new one, as it would
+	-- if a round has opened since the last probe.
 	IF away IS NOT NULL OR was_away THEN
-		PERFORM federated.credit_session(s.id, run.nodes_well_at, '0', format('Citus nodes are unreachable%s', ': ' || away))
+		PERFORM federated.credit_session(s.id, run.nodes_well_at, '0',
+										 format('Citus nodes are unreachable%s', ': ' || away), is_over => away IS NULL)
 		FROM federated.sessions s WHERE s.status IN ('recruiting', 'training') AND federated.trains_on_nodes(s);
 	END IF;
 	IF away IS NULL AND was_away THEN
@@ -172,8 +190,25 @@ BEGIN
 	SET nodes_asked_at = statement_timestamp(), nodes_well_at = CASE WHEN away IS NULL THEN statement_timestamp() ELSE w.nodes_well_at END;
 END
 $$;
-COMMENT ON FUNCTION federated.credit_nodes() IS
-	'Move deadlines of sessions whose models lie on nodes of Citus while one of these cannot be reached, and try their steps again at once when it is back';
+COMMENT ON FUNCTION federated.credit_probe(text) IS
+	'Move the deadlines of sessions whose models are on Citus nodes while these nodes are unreachable (NULL: none is),'
+	' and retry their steps when all are back';
+
+CREATE OR REPLACE FUNCTION federated.credit_nodes() RETURNS void
+LANGUAGE plpgsql VOLATILE
+SET search_path = pg_catalog, pg_temp
+AS $$
+BEGIN
+	-- A node that does not even refuse takes time to ask, in which the worker does nothing else.
+	IF to_regclass('pg_catalog.pg_dist_node') IS NULL
+		OR (SELECT w.nodes_asked_at FROM federated.worker_runs w) > clock_timestamp() - interval '5 seconds'
+		OR NOT EXISTS (SELECT FROM federated.sessions s WHERE s.status = 'training' AND federated.trains_on_nodes(s)) THEN
+		RETURN;
+	END IF;
+	PERFORM federated.credit_probe((SELECT string_agg(n.address, ', ') FROM federated.nodes() n WHERE NOT n.answers));
+END
+$$;
+COMMENT ON FUNCTION federated.credit_nodes() IS 'Probe the Citus nodes every five seconds while a session needs them';
 
 CREATE OR REPLACE FUNCTION federated.check_outage() RETURNS TABLE ("check" text, ok boolean, detail text, hint text)
 LANGUAGE plpgsql STABLE

@@ -116,20 +116,19 @@ $$;
 COMMENT ON FUNCTION federated.invitable_islands(federated.sessions, bigint[], integer) IS
 	'List, in order, up to this many newcomers that a session would invite now';
 
-CREATE OR REPLACE FUNCTION federated.can_invite(session federated.sessions, awaits_judging boolean DEFAULT true)
-RETURNS boolean
+CREATE OR REPLACE FUNCTION federated.can_invite(session federated.sessions) RETURNS boolean
 LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
 DECLARE
 	newcomers CONSTANT bigint[] := federated.newcomers(session);
 BEGIN
-	RETURN newcomers <> '{}' AND (federated.invitable_islands(session, newcomers, 1) <> '{}' OR awaits_judging
-		AND cardinality(federated.judged_islands(session.workload_id, newcomers, false)) < cardinality(newcomers));
+	RETURN newcomers <> '{}' AND (federated.invitable_islands(session, newcomers, 1) <> '{}'
+		OR cardinality(federated.judged_islands(session.workload_id, newcomers, false)) < cardinality(newcomers));
 END
 $$;
-COMMENT ON FUNCTION federated.can_invite(federated.sessions, boolean) IS
-	'Test whether invite_islands() has an Island to invite, or with awaits_judging also to judge';
+COMMENT ON FUNCTION federated.can_invite(federated.sessions) IS
+	'Test whether invite_islands() has an Island to invite or to judge';
 
 CREATE OR REPLACE FUNCTION federated.add_participants(session federated.sessions, ids bigint[]) RETURNS boolean
 LANGUAGE plpgsql VOLATILE
@@ -175,36 +174,65 @@ $$;
 COMMENT ON FUNCTION federated.uninvite_absent(federated.sessions) IS
 	'Forget those who were invited to a session that still recruits, and with whom it cannot start';
 
+CREATE OR REPLACE FUNCTION federated.invite_newcomers(session federated.sessions, newcomers bigint[], OUT step text,
+													  OUT has_more boolean)
+LANGUAGE plpgsql VOLATILE
+SET search_path = pg_catalog, pg_temp
+AS $$
+DECLARE
+	-- Other sessions wait for this step, so a large fleet takes several.
+	batch CONSTANT integer := 10000;
+	invited bigint[] := '{}';
+BEGIN
+	IF newcomers <> '{}' THEN
+		step := CASE WHEN federated.judge_islands(session.workload_id, newcomers) > 0 THEN 'islands_judged' END;
+		invited := federated.invitable_islands(session, newcomers, batch);
+		IF federated.add_participants(session, invited) THEN
+			step := 'islands_invited';
+		END IF;
+	END IF;
+	has_more := cardinality(invited) = batch;
+END
+$$;
+COMMENT ON FUNCTION federated.invite_newcomers(federated.sessions, bigint[]) IS
+	'Invite a batch of the eligible newcomers that there is room for';
+
+-- In a large fleet somebody arrives between any two steps. So a session that has enough Islands, or no time left,
+-- invites the last newcomers and ends its recruiting in one step. It still starts with all Islands that are online.
 CREATE OR REPLACE FUNCTION federated.invite_islands(session federated.sessions) RETURNS text
 LANGUAGE plpgsql VOLATILE
 SET search_path = pg_catalog, pg_temp
 AS $$
 DECLARE
+	had_enough boolean;
 	newcomers bigint[];
-	step text;
+	invited record;
 	next record;
 BEGIN
-	PERFORM federated.uninvite_absent(session) WHERE session.status = 'recruiting';
+	IF session.status <> 'recruiting' THEN
+		RETURN (federated.invite_newcomers(session, federated.newcomers(session))).step;
+	END IF;
+	PERFORM federated.uninvite_absent(session);
+	had_enough := (federated.end_of_recruiting(session)).step = 'start_training';
 	newcomers := federated.newcomers(session);
-	IF newcomers <> '{}' THEN
-		step := CASE WHEN federated.judge_islands(session.workload_id, newcomers) > 0 THEN 'islands_judged' END;
-		-- Other sessions wait for this step, so a large fleet takes several.
-		IF federated.add_participants(session, federated.invitable_islands(session, newcomers, 10000)) THEN
-			step := 'islands_invited';
+	invited := federated.invite_newcomers(session, newcomers);
+	IF invited.has_more THEN
+		RETURN invited.step;
+	ELSIF invited.step IS NOT NULL AND coalesce(session.recruit_deadline, 'infinity') > statement_timestamp() THEN
+		-- Judging may have run out of time. It skips Islands that an open call holds, so these are not awaited.
+		IF NOT had_enough OR federated.judge_islands(session.workload_id, newcomers) > 0 THEN
+			RETURN invited.step;
 		END IF;
 	END IF;
-	IF step IS NOT NULL OR session.status <> 'recruiting' THEN
-		RETURN step;
-	END IF;
-	-- An Island's open call holds what is to be judged. The others do not wait for it.
-	SELECT * INTO next FROM federated.next_while_recruiting(session, true);
-	IF next.due_at <= statement_timestamp() AND next.step = 'start_training' THEN
+	next := federated.end_of_recruiting(session);
+	IF next.step = 'start_training' THEN
 		RETURN federated.start_training(session);
-	ELSIF next.due_at <= statement_timestamp() AND next.step = 'fail_recruiting' THEN
+	ELSIF next.due_at <= statement_timestamp() THEN
 		RETURN federated.fail_session(session, federated.message('recruit_timeout', next.reason));
 	END IF;
 	UPDATE federated.sessions s SET retry_after = statement_timestamp() + interval '1 second' WHERE s.id = session.id;
-	RETURN NULL;
+	RETURN invited.step;
 END
 $$;
-COMMENT ON FUNCTION federated.invite_islands(federated.sessions) IS 'Take in every eligible Island that there is room for';
+COMMENT ON FUNCTION federated.invite_islands(federated.sessions) IS
+	'Invite every eligible Island that there is room for, and end the recruiting when it is due';
