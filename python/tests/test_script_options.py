@@ -26,6 +26,8 @@ SCRIPTS = {
     },
     "packaging/get/install": {
         "--without-torch": "test/get/install",
+        "--cpu": "test/get/libraries",
+        "--cpu --without-torch": "--cpu cannot be combined with --without-torch",
         "--ca-file": "test/get/install",
         "--ca-file=missing": "needs a file that can be read, got 'missing'",
         "--pin": "test/get/install",

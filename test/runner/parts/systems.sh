@@ -32,6 +32,7 @@ part_get() {
 	"$top/test/get/manual" "$url"
 	# Otherwise pip compiles every module of the libraries, of which few are imported.
 	PIP_COMPILE=no "$top/test/get/install" "$url"
+	PIP_COMPILE=no PATH=$kept/bin:$PATH "$top/test/get/libraries" "$url" "$dir/get"
 }
 
 # What scripts/get builds, on systems with nothing but curl.
@@ -55,6 +56,8 @@ part_bare() {
 		done
 		rm -rf "$root"
 	done
+	keep_environment
+	PATH=$kept/bin:$PATH "$top/test/get/libraries" "$url" "$dir/get" all || status=$?
 	return "$status"
 }
 
