@@ -23,3 +23,5 @@ DROP FUNCTION IF EXISTS federated.pace(bigint, text);
 DROP FUNCTION IF EXISTS federated.next_while_recruiting;
 DROP FUNCTION IF EXISTS federated.can_invite;
 DROP FUNCTION IF EXISTS federated.credit_session;
+CREATE INDEX ON federated.devices (workload_id);
+CREATE INDEX ON federated.islands (id) WHERE group_name IS NULL;

@@ -101,8 +101,11 @@ COMMENT ON FUNCTION federated.keep_trainers(federated.sessions) IS
 CREATE OR REPLACE FUNCTION federated.joined_islands(workload_id bigint) RETURNS SETOF bigint
 LANGUAGE sql STABLE
 SET search_path = pg_catalog, pg_temp
+SET enable_seqscan = off SET jit = off
 AS $$
-	SELECT i.id FROM federated.consents c JOIN federated.effective_islands i ON i.id = c.island_id
+	SELECT i.id FROM federated.consents c,
+		LATERAL (SELECT e.id, e.suspended_at, e.retired_at, e.max_islands FROM federated.effective_islands e
+				 WHERE e.id = c.island_id OFFSET 0) i
 	WHERE c.workload_id = joined_islands.workload_id AND i.suspended_at IS NULL AND i.retired_at IS NULL
 	  AND i.max_islands IS NULL
 $$;
@@ -113,30 +116,39 @@ CREATE OR REPLACE FUNCTION federated.excluded_trainers(session federated.session
 													   is_full boolean) RETURNS TABLE (site text, excluded bigint)
 LANGUAGE sql STABLE
 SET search_path = pg_catalog, pg_temp
+SET enable_seqscan = off SET jit = off
 AS $$
 	WITH lineage AS MATERIALIZED (
 		SELECT sessions, federated.has_unknown_trainers(sessions) AS is_unknown
 		FROM federated.training_sessions(version.id) sessions
+	), kept AS MATERIALIZED (
+		SELECT t.site, coalesce(t.members, 1) AS trained FROM lineage, federated.sites_in(lineage.sessions) t
+	), concerned AS MATERIALIZED (
+		SELECT c.id, bool_or(c.joined) AS joined, bool_or(c.trained) AS trained
+		FROM (SELECT id, true, false FROM federated.joined_islands(session.workload_id) id
+			  UNION ALL SELECT t.id, false, true FROM lineage, federated.trainers_in(lineage.sessions) t
+			  -- Deleted sessions have kept only the number of a site's trainers, so any of its Islands stand in for them.
+			  UNION ALL SELECT m.id, false, false FROM kept k, LATERAL (
+				  SELECT a.id FROM federated.islands a
+				  WHERE (a.host_id = k.site OR a.group_name = k.site) AND a.max_islands IS NULL
+					AND NOT session.config -> 'islands' ? k.site AND NOT session.config -> 'islands' ? a.host_id
+				  LIMIT k.trained) m) c (id, joined, trained)
+		GROUP BY c.id
 	), islands AS MATERIALIZED (
-		SELECT coalesce(i.group_name, i.host_id) AS site, has.joined,
+		SELECT coalesce(i.group_name, i.host_id) AS site, c.joined,
 			   NOT federated.is_wanted(session.config, i.host_id) AS is_unlisted,
 			   NOT is_full OR i.id IN (SELECT p.island_id FROM federated.participants p
 									   WHERE p.session_id = session.id) AS has_place,
-			   i.id IN (SELECT t.id FROM lineage, federated.trainers_in(lineage.sessions) t)
-				   OR l.is_unknown AND has.joined AND i.registered_at <= version.created_at
+			   c.trained OR l.is_unknown AND c.joined AND i.registered_at <= version.created_at
 					  AND NOT federated.site_terms(session.workload_id, i.id) @> '{"validate_only": true}' AS trained
-		FROM lineage l, federated.islands i,
-			 LATERAL (SELECT i.id IN (SELECT federated.joined_islands(session.workload_id))) has (joined)
-		WHERE i.max_islands IS NULL
+		FROM lineage l, concerned c, LATERAL (SELECT * FROM federated.islands a WHERE a.id = c.id OFFSET 0) i
 	)
 	SELECT i.site, greatest(
 		-- A limit may give a group's places to other members, so only their number counts then.
 		count(*) FILTER (WHERE i.trained AND i.is_unlisted),
 		least(count(*), greatest(max(k.trained), count(*) FILTER (WHERE i.trained)))
 			- count(*) FILTER (WHERE i.has_place AND NOT i.is_unlisted))
-	FROM islands i
-	LEFT JOIN (SELECT t.site, coalesce(t.members, 1) AS trained FROM lineage, federated.sites_in(lineage.sessions) t) k
-		USING (site)
+	FROM islands i LEFT JOIN kept k USING (site)
 	-- An Island that has left matters only where a list drops its training along with the base.
 	WHERE i.joined OR i.is_unlisted AND version.id <> session.base_version_id
 	GROUP BY i.site

@@ -78,6 +78,7 @@ CREATE TABLE federated.devices (
 	max_samples	bigint NOT NULL CHECK (max_samples > 0),
 	logged_at	timestamptz
 );
+CREATE INDEX ON federated.devices (workload_id);
 COMMENT ON TABLE federated.devices IS 'Members of groups that are phones or browsers';
 COMMENT ON COLUMN federated.devices.workload_id IS 'The only workload that the device trains. No foreign key: the limit outlasts the workload';
 COMMENT ON COLUMN federated.devices.max_samples IS 'Sample cap that the group gave with the device''s latest token';

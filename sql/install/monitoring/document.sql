@@ -51,9 +51,11 @@ BEGIN
 		FROM (SELECT a.*, i.host_id, i.group_name, (newest -> a.island_id::text)::bigint AS newest_id,
 					 (SELECT d.max_samples FROM federated.devices d WHERE d.island_id = a.island_id),
 					 (SELECT h.last_seen FROM federated.heartbeats h WHERE h.island_id = a.island_id)
-			  FROM federated.participants a,
+			  FROM unnest(among) listed,
+				   LATERAL (SELECT * FROM federated.participants o
+							WHERE o.session_id = session.id AND o.island_id = listed OFFSET 0) a,
 				   LATERAL (SELECT e.host_id, e.group_name FROM federated.islands e WHERE e.id = a.island_id OFFSET 0) i
-			  WHERE a.session_id = session.id AND a.island_id = ANY (among) ORDER BY i.host_id COLLATE "C") p);
+			  ORDER BY i.host_id COLLATE "C") p);
 END
 $$;
 COMMENT ON FUNCTION federated.participant_cards(federated.sessions, bigint[]) IS
@@ -87,15 +89,20 @@ AS $$
 DECLARE
 	own CONSTANT bigint[] := ARRAY(SELECT c.island_id FROM federated.consents c
 								   WHERE c.workload_id = concerned_islands.workload_id);
-	-- Devices belong to one workload. Taking a fleet out at once spares the sites of another workload its cost.
-	others CONSTANT bigint[] := federated.ids_except(ARRAY(SELECT i.id FROM federated.islands i), own || ARRAY(
-		SELECT d.island_id FROM federated.devices d WHERE d.workload_id <> concerned_islands.workload_id));
+	-- Devices belong to one workload. Skipping the groups of devices spares the sites of another workload their cost.
+	others CONSTANT bigint[] := federated.ids_except(ARRAY(
+		SELECT unnest(g.id || CASE WHEN g.max_islands IS NOT NULL AND NOT federated.is_device(
+									   (SELECT m.id FROM federated.islands m WHERE m.group_name = g.host_id LIMIT 1))
+								   THEN ARRAY(SELECT m.id FROM federated.islands m WHERE m.group_name = g.host_id) END)
+		FROM federated.islands g WHERE g.group_name IS NULL
+		UNION ALL SELECT d.island_id FROM federated.devices d WHERE d.workload_id = concerned_islands.workload_id), own);
 BEGIN
 	RETURN own || ARRAY(
 		SELECT i.id FROM federated.islands i WHERE i.id = ANY (others) AND (
 			SELECT bool_and(tie.id <> concerned_islands.workload_id) IS NOT TRUE
 			FROM (SELECT c.workload_id FROM federated.consents c WHERE c.island_id = i.id
 				  UNION ALL SELECT i.invited_to
+				  UNION ALL SELECT d.workload_id FROM federated.devices d WHERE d.island_id = i.id
 				  UNION ALL SELECT t.workload_id FROM federated.tokens t WHERE t.host_id = coalesce(i.group_name, i.host_id)
 					 AND t.revoked_at IS NULL AND t.expires_at > now()) tie (id)));
 END

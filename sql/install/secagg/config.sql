@@ -163,7 +163,8 @@ SET search_path = pg_catalog, pg_temp
 AS $$
 	SELECT count(*), array_agg(i.host_id ORDER BY i.host_id COLLATE "C") FILTER (WHERE d.island_id IS NULL), avg(c.num_samples)
 	FROM federated.consents c
-	JOIN federated.effective_islands i ON i.id = c.island_id AND i.suspended_at IS NULL
+	CROSS JOIN LATERAL (SELECT e.id, e.host_id FROM federated.effective_islands e
+						WHERE e.id = c.island_id AND e.suspended_at IS NULL OFFSET 0) i
 	LEFT JOIN federated.island_identities d ON d.island_id = i.id
 	WHERE c.workload_id = secagg_unnamed.workload_id
 $$;

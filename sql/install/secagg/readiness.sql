@@ -55,7 +55,9 @@ BEGIN
 	IF NOT federated.uses_secagg(session.config) OR session.config ->> 'secagg_mode' = 'semi_honest' THEN
 		RETURN '{}';
 	END IF;
-	among := CASE WHEN session.started_at IS NULL THEN ARRAY(SELECT i.id FROM federated.islands i WHERE federated.is_wanted(session.config, i.host_id))
+	among := CASE WHEN session.started_at IS NULL THEN ARRAY(
+					SELECT j FROM federated.joined_islands(session.workload_id) j
+					WHERE federated.is_wanted(session.config, (SELECT i.host_id FROM federated.islands i WHERE i.id = j)))
 				  ELSE ARRAY(SELECT p.island_id FROM federated.participants p WHERE p.session_id = session.id AND p.left_at IS NULL) END;
 	RETURN ARRAY(SELECT k.host_id FROM federated.key_readiness(session.workload_id, among) k WHERE NOT k.keys_verified ORDER BY k.host_id COLLATE "C");
 END

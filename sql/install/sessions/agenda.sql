@@ -66,8 +66,11 @@ DECLARE
 	next_due timestamptz;
 BEGIN
 	FOR session_id, due_at IN
+		WITH active AS (
+			SELECT s.id, s.retry_after, s.queued_after FROM federated.sessions s WHERE s.status IN ('recruiting', 'training'))
 		SELECT s.id, CASE WHEN s.retry_after > statement_timestamp() THEN s.retry_after END
-		FROM federated.sessions s WHERE s.status IN ('recruiting', 'training')
+		-- A validation can queue hundreds of parts. Each has nothing to do while the one before it is active.
+		FROM active s WHERE s.queued_after IS NULL OR s.queued_after NOT IN (SELECT a.id FROM active a)
 	LOOP
 		due_at := coalesce(due_at, federated.stored_due_time(session_id));
 		-- A separate statement, whose snapshot has every commit that stored_due_time() has counted.

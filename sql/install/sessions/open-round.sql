@@ -72,6 +72,7 @@ COMMENT ON FUNCTION federated.absence_reason(federated.sessions, bigint) IS 'Why
 CREATE OR REPLACE FUNCTION federated.assign_task(round federated.rounds, island_id bigint) RETURNS void
 LANGUAGE plpgsql VOLATILE
 SET search_path = pg_catalog, pg_temp
+SET enable_seqscan = off SET jit = off
 AS $$
 DECLARE
 	was text;
@@ -103,11 +104,14 @@ AS $$
 DECLARE
 	returned bigint[] := ARRAY(SELECT p.island_id FROM federated.participants p
 							   WHERE p.session_id = session.id AND p.left_at IS NULL AND p.status = 'dropped');
+	returned_id bigint;
 BEGIN
 	returned := federated.ids_except(returned, federated.ids_except(returned, present));
 	IF returned <> '{}' THEN
-		UPDATE federated.participants p SET status = 'invited', reason = NULL
-		WHERE p.session_id = session.id AND p.island_id = ANY (returned) AND p.status = 'dropped';
+		FOREACH returned_id IN ARRAY returned LOOP
+			UPDATE federated.participants p SET status = 'invited', reason = NULL
+			WHERE p.session_id = session.id AND p.island_id = returned_id AND p.status = 'dropped';
+		END LOOP;
 		PERFORM federated.log_events(session.id, 'participant_returned', ARRAY(
 			SELECT jsonb_build_object('host_id', i.host_id) FROM federated.islands i WHERE i.id = ANY (returned)
 			ORDER BY i.host_id COLLATE "C"));
@@ -234,8 +238,8 @@ SET search_path = pg_catalog, pg_temp
 AS $$
 DECLARE
 	chosen CONSTANT text[] := ARRAY(
-		SELECT i.host_id FROM federated.tasks t JOIN federated.islands i ON i.id = t.island_id
-		WHERE t.round_id = round.id ORDER BY i.host_id COLLATE "C");
+		SELECT (SELECT i.host_id COLLATE "C" FROM federated.islands i WHERE i.id = t.island_id)
+		FROM federated.tasks t WHERE t.round_id = round.id ORDER BY 1);
 	secret CONSTANT boolean := federated.draws_islands(session.config);
 BEGIN
 	PERFORM federated.log_event(session.id, 'round_opened',

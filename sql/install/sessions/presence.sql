@@ -1,15 +1,16 @@
 -- Presence: which Islands are online, as sets.
 --
 -- Each query reads one table, and passes an array of ids to the next. Joins would depend on statistics, which are wrong
--- just when it matters: for a session that has just invited its fleet, or a fleet that has just gone to sleep. For the
--- same reason these functions forbid the sequential scans that a plan from the time of small tables would keep.
+-- just when it matters: for a session that has just invited its fleet, or a fleet that has just gone to sleep.
+-- docs/dev/queries.md explains the planner settings.
 
 CREATE OR REPLACE FUNCTION federated.fleet_size() RETURNS integer
-LANGUAGE plpgsql IMMUTABLE
+LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
 BEGIN
-	RETURN 1000;
+	-- A heartbeat takes about 150 bytes of the table, and looking it up costs as much as scanning four.
+	RETURN greatest(1000, pg_relation_size('federated.heartbeats') / 150 / 4);
 END
 $$;
 COMMENT ON FUNCTION federated.fleet_size() IS
@@ -37,6 +38,27 @@ $$;
 COMMENT ON FUNCTION federated.online_fleet(timestamptz, timestamptz, timestamptz) IS
 	'List all Islands that are online by their heartbeat';
 
+CREATE OR REPLACE FUNCTION federated.unsuspended_islands(among bigint[]) RETURNS bigint[]
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+SET enable_seqscan = off SET enable_bitmapscan = off SET plan_cache_mode = force_generic_plan SET jit = off
+AS $$
+DECLARE
+	suspended bigint[] := ARRAY(
+		SELECT m.id FROM federated.islands i,
+			LATERAL (SELECT i.id UNION ALL SELECT a.id FROM federated.islands a WHERE a.group_name = i.host_id OFFSET 0) m
+		WHERE i.suspended_at IS NOT NULL LIMIT cardinality(among));
+BEGIN
+	-- Usually few are suspended. If a whole fleet is, it is cheaper to look up the given Islands.
+	IF cardinality(suspended) = cardinality(among) THEN
+		suspended := ARRAY(SELECT id FROM unnest(among) id WHERE federated.why_out(id) = 'suspended');
+	END IF;
+	RETURN federated.ids_except(among, suspended);
+END
+$$;
+COMMENT ON FUNCTION federated.unsuspended_islands(bigint[]) IS
+	'List those of some Islands that are not suspended, by themselves or with their group';
+
 CREATE OR REPLACE FUNCTION federated.online_islands(among bigint[], timeout interval, due_within interval)
 RETURNS bigint[]
 LANGUAGE plpgsql STABLE
@@ -50,18 +72,17 @@ DECLARE
 	due_by CONSTANT timestamptz := coalesce(statement_timestamp() + due_within, 'infinity');
 	online bigint[];
 	spare bigint[];
-	suspended bigint[];
+	any_suspended boolean;
 BEGIN
 	SELECT CASE WHEN among IS NULL THEN federated.online_fleet(since, due_from, due_by) ELSE ARRAY(
 				SELECT h.island_id FROM federated.heartbeats h WHERE h.island_id = ANY (among)
 				   AND federated.is_online(h.last_seen, h.due_at, since, due_from, due_by) AND NOT h.gone) END,
 		   ARRAY(SELECT s.island_id FROM federated.spare_heartbeats s
 				 WHERE s.last_seen >= since AND (s.island_id = ANY (among)) IS NOT FALSE),
-		   ARRAY(SELECT unnest(i.id || ARRAY(SELECT m.id FROM federated.islands m WHERE m.group_name = i.host_id))
-				 FROM federated.islands i WHERE i.suspended_at IS NOT NULL)
-	INTO online, spare, suspended;
-	IF spare <> '{}' OR suspended <> '{}' THEN
-		RETURN federated.ids_except(online || spare, suspended);
+		   EXISTS (SELECT FROM federated.islands i WHERE i.suspended_at IS NOT NULL)
+	INTO online, spare, any_suspended;
+	IF spare <> '{}' OR any_suspended THEN
+		RETURN federated.unsuspended_islands(online || spare);
 	END IF;
 	RETURN online;
 END
@@ -79,15 +100,15 @@ AS $$
 DECLARE
 	timeout CONSTANT interval := federated.heartbeat_timeout(session);
 	intermittent CONSTANT boolean := federated.is_intermittent(session.config);
+	fleet_size CONSTANT integer := CASE WHEN intermittent THEN federated.fleet_size() END;
 	members bigint[] := ARRAY(SELECT p.island_id FROM federated.participants p
-							  WHERE p.session_id = session.id AND p.left_at IS NULL
-							  LIMIT CASE WHEN intermittent THEN federated.fleet_size() END);
+							  WHERE p.session_id = session.id AND p.left_at IS NULL LIMIT fleet_size);
 	present bigint[];
 BEGIN
-	IF intermittent AND cardinality(members) = federated.fleet_size() THEN
+	IF cardinality(members) = fleet_size THEN
 		present := federated.online_islands(NULL, timeout, due_within);
-		present := ARRAY(SELECT p.island_id FROM federated.participants p
-						 WHERE p.session_id = session.id AND p.island_id = ANY (present) AND p.left_at IS NULL);
+		present := ARRAY(SELECT id FROM unnest(present) id WHERE (
+			SELECT p.left_at IS NULL FROM federated.participants p WHERE p.session_id = session.id AND p.island_id = id));
 	ELSE
 		present := federated.online_islands(members, timeout, due_within);
 	END IF;
@@ -110,8 +131,13 @@ SET search_path = pg_catalog, pg_temp
 SET enable_seqscan = off SET plan_cache_mode = force_generic_plan SET jit = off
 AS $$
 BEGIN
-	RETURN ARRAY(SELECT t.island_id FROM federated.tasks t WHERE t.state = 'assigned'
-				 AND (SELECT r.session_id FROM federated.rounds r WHERE r.id = t.round_id) = task_holders.session_id);
+	-- A round that opens takes over or ends the tasks of the one before it.
+	RETURN ARRAY(
+		SELECT t.island_id
+		FROM (SELECT a.id FROM federated.rounds a WHERE a.session_id = task_holders.session_id
+				 AND a.round_no = (SELECT s.current_round FROM federated.sessions s WHERE s.id = task_holders.session_id)) r,
+			LATERAL (SELECT a.island_id, a.state FROM federated.tasks a WHERE a.round_id = r.id OFFSET 0) t
+		WHERE t.state = 'assigned');
 END
 $$;
 COMMENT ON FUNCTION federated.task_holders(uuid) IS
@@ -148,15 +174,15 @@ SET search_path = pg_catalog, pg_temp
 SET enable_seqscan = off SET plan_cache_mode = force_generic_plan SET jit = off
 AS $$
 DECLARE
+	fleet_size CONSTANT integer := federated.fleet_size();
 	ids bigint[] := ARRAY(SELECT c.island_id FROM federated.consents c
-						  WHERE c.workload_id = session.workload_id LIMIT federated.fleet_size());
-	invited bigint[];
+						  WHERE c.workload_id = session.workload_id LIMIT fleet_size);
 BEGIN
-	ids := federated.online_islands(CASE WHEN cardinality(ids) < federated.fleet_size() THEN ids END,
+	ids := federated.online_islands(CASE WHEN cardinality(ids) < fleet_size THEN ids END,
 									federated.island_timeout(), federated.drawing_window(session));
-	invited := ARRAY(SELECT p.island_id FROM federated.participants p
-					 WHERE p.session_id = session.id AND p.island_id = ANY (ids));
-	RETURN federated.consenting_islands(session.workload_id, federated.ids_except(ids, invited));
+	ids := ARRAY(SELECT id FROM unnest(ids) id WHERE NOT EXISTS (
+		SELECT FROM federated.participants p WHERE p.session_id = session.id AND p.island_id = id OFFSET 0) ORDER BY id);
+	RETURN federated.consenting_islands(session.workload_id, ids);
 END
 $$;
 COMMENT ON FUNCTION federated.newcomers(federated.sessions) IS

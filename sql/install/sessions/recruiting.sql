@@ -65,8 +65,9 @@ SET enable_seqscan = off SET plan_cache_mode = force_generic_plan SET jit = off
 AS $$
 DECLARE
 	listed CONSTANT jsonb := session.config -> 'islands';
-	alike bigint[] := ARRAY(SELECT d.island_id FROM federated.devices d
-							WHERE d.island_id = ANY (among) AND d.workload_id = session.workload_id);
+	alike bigint[] := ARRAY(SELECT d.island_id
+							FROM (SELECT * FROM federated.devices a WHERE a.island_id = ANY (among) OFFSET 0) d
+							WHERE d.workload_id = session.workload_id);
 BEGIN
 	-- Devices of one group get the same answer, unless they are listed by name or claim to be a version of fed.
 	alike := ARRAY(SELECT h.island_id FROM federated.heartbeats h
@@ -163,8 +164,11 @@ DECLARE
 	absent CONSTANT bigint[] := federated.ids_except(
 		ARRAY(SELECT p.island_id FROM federated.participants p WHERE p.session_id = session.id AND p.left_at IS NULL),
 		federated.ready_participants(session));
+	absent_id bigint;
 BEGIN
-	DELETE FROM federated.participants p WHERE p.session_id = session.id AND p.island_id = ANY (absent);
+	FOREACH absent_id IN ARRAY absent LOOP
+		DELETE FROM federated.participants p WHERE p.session_id = session.id AND p.island_id = absent_id;
+	END LOOP;
 	PERFORM federated.log_events(session.id, 'participant_uninvited', ARRAY(
 		SELECT jsonb_build_object('host_id', i.host_id, 'reason', CASE WHEN federated.is_alive(session, i.id)
 			THEN 'no longer accepts the workload' ELSE federated.absence_reason(session, i.id) END)

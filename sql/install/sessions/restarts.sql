@@ -16,7 +16,8 @@ DECLARE
 BEGIN
 	-- Drop-outs after the last training round cannot fail the session, and intermittent Islands are replaced at once.
 	IF NOT coalesce(round.kind = 'train', federated.trains_next(session)) OR federated.is_intermittent(session.config)
-		OR NOT EXISTS (SELECT FROM federated.participants p JOIN federated.heartbeats h ON h.island_id = p.island_id WHERE p.session_id = session.id AND h.gone)
+		OR NOT EXISTS (SELECT FROM federated.participants p WHERE p.session_id = session.id
+					   AND (SELECT h.gone FROM federated.heartbeats h WHERE h.island_id = p.island_id))
 		   AND NOT EXISTS (SELECT FROM federated.tasks t WHERE t.round_id = round.id AND t.state = 'declined') THEN
 		RETURN NULL;
 	END IF;

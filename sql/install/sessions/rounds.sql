@@ -123,6 +123,7 @@ CREATE OR REPLACE FUNCTION federated.drop_participant(session_id uuid, round_id 
 													  task_state text, reason text) RETURNS boolean
 LANGUAGE plpgsql VOLATILE
 SET search_path = pg_catalog, pg_temp
+SET enable_seqscan = off SET jit = off
 AS $$
 DECLARE
 	took_task boolean;
@@ -147,6 +148,7 @@ COMMENT ON FUNCTION federated.drop_participant(uuid, bigint, bigint, text, text)
 CREATE OR REPLACE FUNCTION federated.mark_dropped(session_id uuid, island_id bigint, reason text) RETURNS void
 LANGUAGE plpgsql VOLATILE
 SET search_path = pg_catalog, pg_temp
+SET enable_seqscan = off SET jit = off
 AS $$
 BEGIN
 	UPDATE federated.participants p SET status = 'dropped', reason = mark_dropped.reason
@@ -204,9 +206,9 @@ BEGIN
 		SELECT federated.dropout_reason(count(*) FILTER (WHERE p.status = 'dropped'), count(*),
 			-- The names would tell who was sampled in secret.
 			CASE WHEN NOT federated.draws_islands(config)
-				 THEN jsonb_object_agg(i.host_id, p.reason) FILTER (WHERE p.status = 'dropped') END)
+				 THEN jsonb_object_agg((SELECT i.host_id FROM federated.islands i WHERE i.id = p.island_id), p.reason)
+					  FILTER (WHERE p.status = 'dropped') END)
 		FROM federated.counted_participants(too_few_left.session_id) p
-		JOIN federated.islands i ON i.id = p.island_id
 		HAVING count(*) FILTER (WHERE p.status = 'dropped') * 2 > count(*));
 END
 $$;

@@ -134,9 +134,11 @@ BEGIN
 			 CAST(s #>> '{metrics,concordance,value}' AS float8) c
 		HAVING sum(n) = (overall ->> 'rows')::float8), overall);
 	RETURN jsonb_build_object('kind', kind, 'at', at, 'pooled', overall ? 'cases', 'overall', overall, 'sites', sites,
-		'absent', (SELECT count(DISTINCT p.island_id) FROM federated.rounds r JOIN federated.participants p ON p.session_id = r.session_id
+		'absent', (SELECT count(DISTINCT p.island_id) FROM federated.rounds r,
+					   LATERAL (SELECT a.island_id FROM federated.participants a WHERE a.session_id = r.session_id OFFSET 0) p
 				   WHERE r.id = ANY (rounds) AND r.session_id NOT IN (SELECT federated.secret_sessions(true))
-					 AND NOT EXISTS (SELECT FROM federated.tasks t WHERE t.round_id = r.id AND t.island_id = p.island_id AND t.state = 'done')));
+					 AND NOT EXISTS (SELECT FROM federated.tasks t
+									 WHERE t.round_id = r.id AND t.island_id = p.island_id AND t.state = 'done' OFFSET 0)));
 END
 $$;
 COMMENT ON FUNCTION federated.estimate(text, bigint[], boolean) IS

@@ -92,9 +92,10 @@ AS $$
 		FROM federated.trainers_in(ARRAY(SELECT s.id FROM unnest(sessions) s)) i
 	), members AS (
 		-- A group stands for the members that trained, or for all if none did.
+		SELECT t.id FROM trainers t
+		UNION
 		SELECT i.id FROM federated.islands i
-		WHERE i.id IN (SELECT t.id FROM trainers t)
-		   OR i.id IN (TABLE joined) AND NOT EXISTS (SELECT FROM trainers t WHERE t.group_name = i.group_name)
+		WHERE i.id = ANY (ARRAY(TABLE joined)) AND NOT EXISTS (SELECT FROM trainers t WHERE t.group_name = i.group_name)
 	)
 	SELECT original,
 		   ARRAY(SELECT name

@@ -207,7 +207,8 @@ DECLARE
 		part.base_version_id));
 	departed CONSTANT text[] := ARRAY(
 		SELECT i.host_id FROM federated.islands i
-		WHERE part.config -> 'islands' ? i.host_id AND i.id NOT IN (SELECT federated.joined_islands(part.workload_id))
+		WHERE i.host_id = ANY (ARRAY(SELECT jsonb_array_elements_text(part.config -> 'islands')))
+		  AND i.id NOT IN (SELECT federated.joined_islands(part.workload_id))
 		ORDER BY i.host_id COLLATE "C");
 	problem CONSTANT jsonb := CASE
 		WHEN earlier.id IS NULL OR NOT federated.is_whole_part(earlier) OR base.status <> 'ready'

@@ -68,11 +68,13 @@ DECLARE
 			  SELECT coalesce(i.group_name, i.host_id), format(
 				  'would exceed its limit of evaluations: this needs %s, and it has %s left this year (fed join'
 				  ' --resume ISLAND --max-evaluations N)', count(*), terms -> 'evaluations_left')
-			  FROM unnest(parts) p JOIN federated.islands i ON p.config -> 'islands' ? i.host_id,
+			  FROM unnest(parts) p,
+				   LATERAL (SELECT * FROM federated.islands a
+							WHERE a.host_id = ANY (ARRAY(SELECT jsonb_array_elements_text(p.config -> 'islands'))) OFFSET 0) i,
 				   federated.site_terms(p.workload_id, i.id) terms
 			  WHERE federated.validates(p) AND p.config ? 'validation'
 				AND jsonb_typeof(terms -> 'evaluations_left') = 'number'
-			  GROUP BY i.id, terms HAVING to_jsonb(count(*)) > terms -> 'evaluations_left') a
+			  GROUP BY i.host_id, i.group_name, terms HAVING to_jsonb(count(*)) > terms -> 'evaluations_left') a
 		ORDER BY a.host_id COLLATE "C" LIMIT 10);
 BEGIN
 	PERFORM federated.refuse_validation('not all sites can take part: ' || array_to_string(problems, '; '))
