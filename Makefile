@@ -18,7 +18,7 @@ MAIN_LINK  = $(shell $(PKG_CONFIG) --libs jansson libcrypto)
 
 # The extension script: first all tables, then all functions, then views, triggers and policies. Within each of
 # the three, subjects come in this order, which is that of their foreign keys.
-SUBJECTS   = base events vectors models accounts islands sessions decision regions credits privacy secagg \
+SUBJECTS   = base events vectors models bases accounts islands sessions decision regions credits privacy secagg \
              validation regression webhooks monitoring http
 sql_of     = $(foreach s,$(SUBJECTS),$(sort $(wildcard sql/install/$s/$1)))
 SQL_TABLES = $(call sql_of,tables.sql)

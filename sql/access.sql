@@ -86,6 +86,10 @@ CREATE FUNCTION test.subscribe(creator text, session uuid) RETURNS text LANGUAGE
 	SELECT test.run_as(creator, format('SELECT secret FROM federated_subscribe(''https://receiver.example/'', ''{*}'', %L)', session))
 $$;
 SELECT test.play(s) FROM test.scenes s ORDER BY place;
+SELECT federated_set_training(workload, jsonb_build_object('recipe', 'chat', 'base', jsonb_build_object(
+		   'name', 'empty', 'files', jsonb_build_object('f', encode(sha256(''), 'hex'))))),
+	   federated_begin_base(workload, '{"f": 0}') ->> 'status', federated_commit_base(workload) ->> 'status'
+FROM test.scenes;
 CREATE OR REPLACE FUNCTION federated.lies_on_nodes(relation name) RETURNS boolean LANGUAGE sql STABLE AS $$
 	SELECT relation IN (SELECT federated.update_relation(s.update_id) FROM test.scenes s)
 $$;
@@ -159,6 +163,7 @@ CREATE FUNCTION test.argument(name text, type text, scene test.scenes, function 
 		WHEN function ~ 'put_slice_here' AND name = 'slice' THEN '0'
 		WHEN name IN ('workload_id', 'base_workload_id') THEN scene.workload::text
 		WHEN name IN ('version_id', 'other_version_id') THEN scene.version::text
+		WHEN name = 'file_id' THEN (SELECT f.id FROM federated.base_files f WHERE f.workload_id = scene.workload)::text
 		WHEN name = 'round_id' THEN test.round(scene.open)::text
 		WHEN name = 'update_id' THEN scene.update_id::text
 		WHEN name = 'workload' OR function ~ 'find_workload' THEN 'of ' || scene.creator
@@ -200,7 +205,7 @@ $$;
 CREATE FUNCTION test.headers(scene test.scenes) RETURNS jsonb LANGUAGE sql AS $$
 	SELECT jsonb_object_agg('x-federated-' || header, test.argument(name, 'text', scene, ''))
 		|| '{"x-federated-metrics": "{}", "x-federated-slice": "0", "x-federated-samples": "1", "x-federated-section": "vector"}'
-	FROM (VALUES ('update', 'update_id'), ('round', 'round_id'), ('version', 'version_id'), ('workload', 'workload_id'), ('digest', 'digest')) h (header, name)
+	FROM (VALUES ('update', 'update_id'), ('round', 'round_id'), ('version', 'version_id'), ('workload', 'workload_id'), ('file', 'file_id'), ('digest', 'digest')) h (header, name)
 $$;
 CREATE FUNCTION test.call_of(f test.functions, scene test.scenes) RETURNS text LANGUAGE sql AS $$
 	SELECT format('SELECT %s(%s)::text FROM set_config(''request.headers'', %L, true)', f.function::oid::regproc,

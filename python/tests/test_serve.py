@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import hashlib
 import json
 import os
 import random
@@ -216,6 +217,35 @@ def test_a_site_reads_only_its_workloads(trial: TrialCoordinator) -> None:
     assert readable() == [2]
     redeem(1)
     assert readable() == readable("reader.1") == [1, 2]
+
+
+def test_invited_logins_read_only_their_base(trial):
+    files = {"w": hashlib.sha256(b"abc").hexdigest()}
+    training = json.dumps({"recipe": "chat", "base": {"name": "tiny", "files": files}})
+    workload = sql(trial, "SELECT federated_create_workload('pretrained')")
+    sql(trial, "SELECT federated_set_training(%s, %s)", workload, training)
+    file = sql(trial, "SELECT federated_begin_base(%s, %s)", workload, '{"w": 3}')["files"][0]["id"]
+    sql(trial, "SELECT federated_put_base_slice(%s, 0, sha256('abc'), 'abc')", file)
+    sql(trial, "SELECT federated_commit_base(%s)", workload)
+
+    def read(login):
+        queries = ["federated_base('pretrained') ->> 'status'", f"federated_base_slice({file}, 0)"]
+        try:
+            return [login.connection.execute(f"SELECT federated_trial.{one} AS v").fetchone()["v"] for one in queries]
+        except psycopg.Error as error:
+            return error.sqlstate
+
+    code = sql(trial, "SELECT federated_trial.invite(%s, 'downloader')", workload)
+    invited = connect_as_invited(url_of(trial), code)
+    assert read(invited) == ["stored", b"abc"]
+    assert read(connect_as_invited(url_of(trial), invite(trial, "outsider"))) == "42501"
+    role = invited.invitation(code)["role"]
+    invited.redeem(code, "p" * 64, {})
+    site = TrialDatabase(url_of(trial), role, "p" * 64)
+    assert (read(invited), read(site)) == ("42501", ["stored", b"abc"])
+    sql(trial, "SELECT federated_suspend_island('downloader', 'a test')")
+    assert read(site) == "42501"
+    sql(trial, "SELECT federated_delete_workload(%s)", workload)
 
 
 def test_a_new_code_replaces_a_lost_key_once(trial: TrialCoordinator) -> None:

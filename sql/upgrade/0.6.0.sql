@@ -25,3 +25,20 @@ DROP FUNCTION IF EXISTS federated.can_invite;
 DROP FUNCTION IF EXISTS federated.credit_session;
 CREATE INDEX ON federated.devices (workload_id);
 CREATE INDEX ON federated.islands (id) WHERE group_name IS NULL;
+CREATE TABLE federated.base_copies (
+	vector_id	bigint PRIMARY KEY REFERENCES federated.vectors,
+	owner_role	text NOT NULL,
+	sha256		bytea NOT NULL,
+	hashed_slices integer NOT NULL DEFAULT 0,
+	hash_state	bytea NOT NULL DEFAULT decode(repeat('00', 32), 'hex'),
+	verified	boolean NOT NULL DEFAULT false,
+	UNIQUE (owner_role, sha256)
+);
+CREATE TABLE federated.base_files (
+	id			bigint GENERATED ALWAYS AS IDENTITY PRIMARY KEY,
+	workload_id	bigint NOT NULL,
+	vector_id	bigint NOT NULL REFERENCES federated.base_copies,
+	pending_since timestamptz,
+	UNIQUE (workload_id, vector_id)
+);
+CREATE INDEX ON federated.base_files (vector_id);

@@ -104,6 +104,12 @@ SELECT federated_delete_workload(federated_find_workload('deleted'), true);
 SELECT federated_import_model(:workload, :model), federated_import_model(:workload, :model), federated_tag_version(:workload, 1, 'first');
 SELECT federated_set_training(:workload, '{"recipe": "table"}'), federated_invite_site(:workload, 'north');
 END
+$value{pretrained} = $alice->sql(q{SELECT federated_create_workload('pretrained')});
+$value{training} = q{jsonb_build_object('recipe', 'chat', 'base',
+	jsonb_build_object('name', 'tiny', 'files', jsonb_build_object('f', encode(sha256('a'), 'hex'))))};
+$alice->sql(expand('SELECT federated_set_training(:pretrained, :training)'));
+$value{file} = $alice->sql(expand(q{SELECT federated_begin_base(:pretrained, '{"f": 1}') #>> '{files,0,id}'}));
+$alice->sql(expand(q{SELECT federated_put_base_slice(:file, 0, sha256('a'), 'a'), federated_commit_base(:pretrained)}));
 $value{base} = $alice->sql(expand('SELECT federated_find_version(:workload, 1)'));
 $value{import} = $alice->sql(expand(q{SELECT federated_begin_import(:workload, :header, :data_bytes, sha256('a')) ->> 'version_id'}));
 $value{webhook} = $alice->sql(expand(q{SELECT id FROM federated_subscribe('https://127.0.0.1/', '{*}', workload_id => :workload)}));
@@ -127,6 +133,9 @@ my @calls = (
 		federated_resume_session(:paused), federated_delete_session(:ended),
 		federated_region_round(jsonb_build_object('session_id', gen_random_uuid(), 'total_rounds', 1, 'workload', 'of bob', 'kind', 'train', 'round', 1),
 			'region', sha256(''), '{"min_participants": 1}')},
+	q{federated_base('pretrained'), federated_base_slice(:file, 0), federated_put_base_slice(:file, 0, sha256('a'), 'a'),
+		federated_set_training(:workload, :training), federated_begin_base(:workload, '{"f": 1}'),
+		federated_commit_base(:workload), federated_delete_base(:workload)},
 	q{federated_pause_session(:session), federated_cancel_session(:session)},
 	q{federated_invite_site(:workload, 'north'), federated_create_invitation(:workload, 'south'), federated_revoke_invitation(:workload, 'north')},
 	q{federated_subscribe('https://127.0.0.1/', '{*}', :session), federated_rotate_webhook_secret(:webhook),

@@ -35,6 +35,13 @@ my $products = "SELECT string_agg(format('%s %s %s %s', direction, version, tags
 my $lineage = $fed->sql($products);
 is($lineage, 'ancestor 1 {} f, ancestor 2 {} f, self 3 {kept} t imported trained rolled_back rolled_back', 'it has a lineage, a tag and a history');
 
+# A base model with a table of its own.
+my $weights = q{convert_to(repeat('base', 50000), 'UTF8')};
+$fed->sql("SELECT federated_set_training(id, jsonb_build_object('recipe', 'chat', 'base',
+		jsonb_build_object('name', 'tiny', 'files', jsonb_build_object('w', encode(sha256($weights), 'hex'))))),
+	federated_put_base_slice((federated_begin_base(id, '{\"w\": 200000}') #>> '{files,0,id}')::bigint, 0, sha256($weights), $weights),
+	federated_commit_base(id) FROM federated_create_workload('pretrained') id");
+
 # A running one: an update accepted, another half there.
 
 my $running = $fed->start_session($fed->new_workload, 2, price => { per_round => 1.5 }, max_participants => 4);
@@ -89,6 +96,8 @@ sub check_copy
 	my $copy = FederatedTest->attach($node, $dbname, known => 3, parameters => $fed->{parameters});
 
 	is($copy->result($finished), $model, "$name: the finished model is the same");
+	is($copy->sql("SELECT federated_base_slice((federated_base('pretrained') #>> '{files,0,id}')::bigint, 0) = $weights"),
+		't', "$name: and so is the base model");
 	check_events($name, $copy);
 	is($copy->sql($products), $lineage, "$name: and so are its lineage, tag and history");
 	$copy->sql("SELECT federated_rollback(workload_id, 1), federated_rollback(workload_id, 3) FROM federated.sessions WHERE id = '$finished'");

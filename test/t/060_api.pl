@@ -112,6 +112,13 @@ my %function = (
 	begin_import => [ 404, { workload_id => 0, header => '{}', data_bytes => 0 }, qw(admin creator) ],
 	put_model_slice => [ 404, [ Version => 0, Section => 'vector', Slice => 0, Digest => $digest ], qw(admin creator) ],
 	commit_import => [ 404, { version_id => 0 }, qw(admin creator) ],
+	base => [ 404, { workload => 'none' }, @everybody, 'invited' ],
+	base_data => [ 404, { file_id => 0 }, qw(admin creator island invited) ],
+	base_slice => [ 404, { file_id => 0, slice => 0 }, qw(admin creator island invited) ],
+	begin_base => [ 404, { workload_id => 0, sizes => {} }, qw(admin creator) ],
+	put_base_slice => [ 404, [ File => 0, Slice => 0, Digest => $digest ], qw(admin creator) ],
+	commit_base => [ 404, { workload_id => 0 }, qw(admin creator) ],
+	delete_base => [ 404, { workload_id => 0 }, qw(admin creator) ],
 	import_model => [ 404, [ Workload => 0 ], qw(admin creator) ],
 	export_model => [ 404, { workload_id => 0 }, qw(admin creator) ],
 	lineage => [ 404, { version_id => 0 }, @without_island ],
@@ -216,7 +223,7 @@ my %function = (
 	worker_status => [ 200, {}, qw(admin viewer) ],
 	metrics => [ 200, {}, qw(admin viewer) ]
 );
-my @in_get = qw(session find_version model model_data model_header model_slice export_model eligible_islands site_data lineage diff model_card statement find_tag audit_ledger
+my @in_get = qw(base base_data base_slice session find_version model model_data model_header model_slice export_model eligible_islands site_data lineage diff model_card statement find_tag audit_ledger
 	validations plan_validation island_readiness island_overview workload_overview session_overview
 	validation report ledger_anchor verify_events event_anchors health worker_status metrics island_states invited_sites public_address openapi);
 

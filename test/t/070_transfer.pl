@@ -223,6 +223,52 @@ $fed->sql(q{SELECT federated_delete_version(id, 1) FROM federated.workloads WHER
 like((run_command([ qw(fed model export), 'held the database protocol', "$dir/exported", '--version', 1 ]))[1], qr/its weights were deleted/,
 	'the export of a deleted import says why it fails');
 
+# A base model takes the same way, and an unused invitation gives access
+
+sub rpc { return $site->curl($_[0], "/api/v1/federated/rpc/$_[1]", '-d', $_[2] // '{}') }
+my $weights = substr($vector, 0, 2_500_000);
+my $based = $fed->sql(q{SELECT federated_find_workload('main')});
+$fed->sql(sprintf q{SELECT federated_set_training(%d, '{"recipe": "chat", "base": {"name": "tiny", "files": {"w": "%s"}}}')},
+	$based, sha256_hex($weights));
+sub upload_base
+{
+	my ($content) = @_;
+	my $id = rpc($alice, 'begin_base', qq({"workload_id": $based, "sizes": {"w": 2500000}}))->{json}{files}[0]{id};
+	for my $slice (0 .. 2)
+	{
+		write_file("$dir/slice", my $part = substr($content, $slice * 1_048_320, 1_048_320));
+		$site->curl($alice, "/api/v1/federated/base-files/$id/slices/$slice", '-T', "$dir/slice",
+			'-H', 'X-Federated-Digest: ' . sha256_hex($part));
+	}
+	return rpc($alice, 'commit_base', qq({"workload_id": $based}));
+}
+my $rejected = upload_base(scalar reverse $weights);
+is("$rejected->{status} $rejected->{json}{code}", '400 wrong_digest', 'a base with other content is refused');
+my $file_id = upload_base($weights)->{json}{files}[0]{id};
+my $base = "/api/v1/federated/base-files/$file_id/data";
+sub invite { return rpc(undef, 'invitation', '{"code": "' . $fed->sql("SELECT federated_invite_site($_[0], '$_[1]')") . '"}')->{json}{invite} }
+my ($north, $south) = map { invite($based, $_) } qw(north south);
+is($site->curl($north, '/rpc/base?workload=main')->{json}{status}, 'stored', 'the right one is stored');
+ok($site->curl($north, $base)->{content} eq $weights, 'an invited site downloads it before it enrolls');
+ok($site->curl($north, $base =~ s/data$/slices\/2/r)->{content} eq substr($weights, 2_096_640), 'also by slices');
+ok($site->curl($north, "/rpc/base_data/refresh?file_id=$file_id&hashes=true")->{content}
+	eq join('', map { $_ . sha256($_) } unpack('(a1048320)*', $weights)), 'and with hashes');
+$holder = FederatedTest::Connection->new($node);
+$holder->sql('BEGIN; LOCK TABLE federated.' . $fed->sql(q{SELECT relation FROM federated.vectors WHERE relation ~ '^base_'}));
+ok($site->curl($south, $base, '-r', '2000001-')->{content} eq substr($weights, 2_000_001), 'the next site resumes from the cache');
+$holder->close;
+my $enrolled = $site->curl($north, '/rpc/enroll', '-d', '{}', '-H', 'X-Federated-Request-Key: once')->{json}{token};
+$fed->sql("SELECT federated_revoke_invitation($based, 'south')");
+my $other = $fed->sql(q{SELECT federated_create_workload('other')});
+$fed->sql(qq{SELECT federated_set_training($other, '{"recipe": "chat"}')});
+my $elsewhere = invite($other, 'east');
+is_deeply([ map { refusal($_, $base) } $enrolled, $north, $south, $elsewhere, token('bob', 'creator') ],
+	[ '200 ', '403 42501', '401 28000', '403 42501', '403 42501' ],
+	'the cache serves an enrolled site, but no used, revoked or foreign invitation and no other creator');
+rpc($alice, 'delete_base', qq({"workload_id": $based}));
+is(refusal($enrolled, $base), '404 P0002', 'nor anybody after the base is deleted');
+$fed->sql("SELECT federated_set_training($based, NULL)");
+
 # A damaged part is downloaded from the database, and replaced
 
 # Frozen tensors and narrow encodings have no digest, so their streams carry hashes.
@@ -356,7 +402,7 @@ chmod 0500, $cache;
 falls_back('a cache that cannot be written costs no download', 1);
 chmod 0700, $cache;
 
-restart_nginx(sub { s{location ~ \^/rpc/model_data\S+}{location = /rpc/model_data} && s/^\t\tkeepalive_timeout 0;.*//m });
+restart_nginx(sub { s{\Q(/refresh)?\E}{} && s/^\t\tkeepalive_timeout 0;.*//m });
 damage('a lost end', (cached_parts('large'))[1]);
 truncate "$dir/connections.log", 0;
 like(export_log('large'), qr/^exported.*nginx cache is damaged.*administrator should delete/s, 'with the configuration of 0.4.0, fed says who must remove the damage');

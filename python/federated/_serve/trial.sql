@@ -203,6 +203,42 @@ $$;
 DROP POLICY IF EXISTS require_admission ON federated.workloads;
 CREATE POLICY require_admission ON federated.workloads AS RESTRICTIVE FOR SELECT TO federated_remote USING (federated_trial.can_read(id));
 
+-- Over HTTPS, federated.may_read_base() recognises an invitation by the caller's token.
+CREATE OR REPLACE FUNCTION federated_trial.require_base_reader(workload federated.workloads) RETURNS void
+LANGUAGE sql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+	SELECT federated.require_base_reader(workload)
+	WHERE NOT EXISTS (SELECT FROM federated.invitations i WHERE federated_trial.invited_role(i.place) = session_user
+					  AND federated.is_open_invitation(i.jti, workload.id))
+	  AND NOT EXISTS (SELECT FROM federated_trial.admissions a WHERE a.role_name = session_user
+					  AND a.workload_id = workload.id AND federated.reading_island() IS NOT NULL)
+$$;
+
+CREATE OR REPLACE FUNCTION federated_trial.federated_base(workload text, version integer DEFAULT NULL) RETURNS json
+LANGUAGE plpgsql STABLE SECURITY DEFINER
+SET search_path = pg_catalog, pg_temp
+AS $$
+DECLARE
+	named CONSTANT federated.workloads := federated.get_workload(public.federated_find_workload(workload));
+BEGIN
+	PERFORM federated_trial.require_base_reader(named);
+	RETURN federated.base_document(named, version);
+END
+$$;
+
+CREATE OR REPLACE FUNCTION federated_trial.federated_base_slice(file_id bigint, slice integer) RETURNS bytea
+LANGUAGE plpgsql STABLE SECURITY DEFINER
+SET search_path = pg_catalog, pg_temp
+AS $$
+DECLARE
+	file CONSTANT federated.base_files := federated.get_base_file(file_id);
+BEGIN
+	PERFORM federated_trial.require_base_reader(federated.get_workload(file.workload_id));
+	RETURN federated.read_base_slice(file, slice);
+END
+$$;
+
 -- Ends remote transactions that outlast their timeouts, and drops the roles of spent invitations and removed Islands.
 CREATE OR REPLACE FUNCTION federated_trial.tidy(longest interval DEFAULT '5 minutes') RETURNS void
 LANGUAGE plpgsql
@@ -234,4 +270,5 @@ GRANT EXECUTE ON FUNCTION federated_trial.invite(bigint, text, interval, text),
 	federated_trial.create_invitation(bigint, text, integer, interval, text) TO federated_admin;
 GRANT EXECUTE ON FUNCTION federated_trial.invitation(text), federated_trial.redeem(text, text, jsonb), federated_trial.can_read(bigint)
 	TO federated_remote;
-GRANT EXECUTE ON FUNCTION federated_trial.end_replaced_logins() TO federated_remote;
+GRANT EXECUTE ON FUNCTION federated_trial.end_replaced_logins(), federated_trial.federated_base(text, integer),
+	federated_trial.federated_base_slice(bigint, integer) TO federated_remote;

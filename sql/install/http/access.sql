@@ -68,6 +68,13 @@ SELECT w.id, w.name, w.requirements, w.trainable, w.owner_role AS owner,
 FROM federated.workloads w;
 COMMENT ON VIEW federated_api.workloads IS 'Workloads: the models that can be trained';
 
+CREATE OR REPLACE VIEW federated_api.bases WITH (security_invoker = true) AS
+SELECT b.workload_id, b.workload, b.name, b.license, b.status, b.files, b.bytes, b.base_origin
+FROM federated.bases b;
+COMMENT ON VIEW federated_api.bases IS 'The base model of each workload, and whether the coordinator has its files';
+GRANT SELECT ON federated_api.bases
+	TO federated_admin, federated_creator, federated_viewer, federated_auditor, federated_island;
+
 CREATE OR REPLACE VIEW federated_api.tensors WITH (security_invoker = true) AS
 SELECT t.workload_id, t.name, t.dtype, t.shape, t.elements, t.trainable
 FROM federated.tensors t;
@@ -139,7 +146,7 @@ COMMENT ON VIEW federated_api.cargos IS 'Published versions with their provenanc
 
 CREATE OR REPLACE VIEW federated_api.version_tree WITH (security_invoker = true) AS
 SELECT l.version_id, l.workload_id, l.workload, l.version, l.status, l.depth, l.import_version, l.parent_version, l.parent_id,
-	   l.session_id, l.round, l.current, l.tags, l.digest, l.created_at, l.published_at
+	   l.session_id, l.round, l.current, l.tags, l.digest, l.created_at, l.published_at, l.base_origin
 FROM federated.lineage l;
 COMMENT ON VIEW federated_api.version_tree IS 'Every version with its parent and the import that it descends from. depth'
 	' is the number of rounds since the import';

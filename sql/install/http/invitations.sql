@@ -334,6 +334,20 @@ $$;
 COMMENT ON FUNCTION federated.require_invited(federated.islands, federated.workloads) IS
 	'Refuse (42501) a caller whose token comes from an invitation code, unless its Island was invited to this workload';
 
+CREATE OR REPLACE FUNCTION federated.is_open_invitation(jti uuid, workload_id bigint) RETURNS boolean
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+BEGIN
+	RETURN EXISTS (
+		SELECT FROM federated.tokens t JOIN federated.islands i ON i.host_id = t.host_id AND i.suspended_at IS NULL
+		WHERE t.jti = $1 AND t.workload_id = $2 AND t.role = 'federated_invited'
+		  AND t.revoked_at IS NULL AND t.expires_at > now());
+END
+$$;
+COMMENT ON FUNCTION federated.is_open_invitation(uuid, bigint) IS
+	'Test whether a token is an invitation to this workload that can still be redeemed';
+
 CREATE OR REPLACE FUNCTION federated.open_invitation(code text) RETURNS json
 LANGUAGE plpgsql STABLE SECURITY DEFINER
 SET search_path = pg_catalog, pg_temp

@@ -75,6 +75,8 @@ AS $$
 		('get', '/versions/{version_id}/header', 'model_header'), ('get', '/versions/{version_id}/lineage', 'lineage'),
 		('get', '/versions/{version_id}/card', 'model_card'), ('get', '/versions/{version_id}/{section}/slices/{slice}', 'model_slice'),
 		('get', '/versions/{version_id}/{section}/data', 'model_data'),
+		('get', '/base-files/{file_id}/data', 'base_data'), ('get', '/base-files/{file_id}/slices/{slice}', 'base_slice'),
+		('put', '/base-files/{file_id}/slices/{slice}', 'put_base_slice'),
 		('put', '/versions/{version_id}/{section}/slices/{slice}', 'put_model_slice'), ('put', '/updates/{update_id}/slices/{slice}', 'put_slice')
 	UNION ALL
 	SELECT 'get', format('/sessions/{session_id}/%s', view), view

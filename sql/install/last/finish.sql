@@ -12,12 +12,12 @@ BEGIN
 							optimizer_states,upper_rounds,deleted_totals,accounts,ledger,sample_ceilings,webhooks,webhook_deliveries,
 							island_identities,secagg_tasks,island_details,session_details,round_details,version_details,
 							session_privacy,privacy_charges,privacy_participants,record_charges,update_sums,round_sums,
-							session_outcomes,kept_trainers,kept_estimates}'::text[]
+							session_outcomes,kept_trainers,kept_estimates,base_copies,base_files}'::text[]
 	LOOP
 		PERFORM pg_extension_config_dump(format('federated.%I', name), '');
 	END LOOP;
 	FOREACH name IN ARRAY '{events,event_queue,vectors,workloads,model_versions,head_moves,trash,islands,rounds,updates,rejections,accounts,ledger,
-							webhooks,privacy_charges}'::text[]
+							webhooks,privacy_charges,base_files}'::text[]
 	LOOP
 		PERFORM pg_extension_config_dump(pg_get_serial_sequence(format('federated.%I', name), 'id'), '');
 	END LOOP;

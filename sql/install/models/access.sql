@@ -36,7 +36,8 @@ SELECT v.id AS version_id, v.workload_id, w.name AS workload, v.version, v.statu
 	   v.round_no AS round,
 	   h.version_id IS NOT NULL AS current,
 	   federated.tag_list(v.id) AS tags,
-	   encode(v.digest, 'hex') AS digest, v.created_at, v.published_at
+	   encode(v.digest, 'hex') AS digest, v.created_at, v.published_at,
+	   federated.training_of(w, v.version) #> '{base,origin}' AS base_origin
 FROM federated.version_depths() t
 JOIN federated.model_versions v ON v.id = t.id
 LEFT JOIN federated.model_versions r ON r.id = t.root_id

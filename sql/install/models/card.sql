@@ -112,7 +112,10 @@ CREATE OR REPLACE FUNCTION federated.card_lineage(facts jsonb) RETURNS text
 LANGUAGE sql STABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
-	SELECT E'## Lineage\n\n' || string_agg(format('%s. Version %s: %s', place, made ->> 'version', CASE
+	SELECT E'## Lineage\n\n' || coalesce('The base model is the merged export of version '
+			|| (facts #>> '{base,origin,version}') || ' of ' || federated.markdown(facts #>> '{base,origin,workload}')
+			|| ', whose digest is `' || (facts #>> '{base,origin,digest}') || E'`.\n\n', '')
+		|| string_agg(format('%s. Version %s: %s', place, made ->> 'version', CASE
 			WHEN made ? 'imported_at' THEN format('imported %s', federated.card_time(made ->> 'imported_at'))
 			WHEN made ? 'upper_session' THEN format('received from the parent coordinator, in whose session %s this'
 													' region took part; rounds: %s, regional participants: %s',

@@ -18,6 +18,21 @@ $$;
 COMMENT ON FUNCTION federated.version_depths() IS 'The import that each version descends from, of those that the caller may know, and how many rounds ago';
 GRANT EXECUTE ON FUNCTION federated.version_depths() TO federated_admin, federated_creator, federated_viewer, federated_auditor;
 
+-- The export may come from another coordinator, where the same name and number mean another model.
+CREATE OR REPLACE FUNCTION federated.base_origin_id(version_id bigint) RETURNS bigint
+LANGUAGE sql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+	SELECT o.id
+	FROM federated.model_versions v JOIN federated.workloads w ON w.id = v.workload_id
+	CROSS JOIN LATERAL (SELECT federated.training_of(w, v.version) #> '{base,origin}') t (origin)
+	JOIN federated.workloads ow ON ow.name = t.origin ->> 'workload'
+	JOIN federated.model_versions o ON o.workload_id = ow.id AND to_jsonb(o.version) = t.origin -> 'version'
+	WHERE v.id = version_id AND encode(o.digest, 'hex') = t.origin ->> 'digest'
+$$;
+COMMENT ON FUNCTION federated.base_origin_id(bigint) IS
+	'Return the version whose merged export is the base model of this version; NULL if this coordinator has none';
+
 CREATE OR REPLACE FUNCTION @extschema@.federated_lineage(version_id bigint)
 RETURNS TABLE (direction text, depth integer, id bigint, version integer, parent_version integer, status text,
 			   published boolean, current boolean, tags text[], session_id uuid, round integer)
@@ -37,11 +52,14 @@ BEGIN
 		UNION ALL
 		SELECT v.id, d.depth + 1 FROM descendants d JOIN federated.model_versions v ON v.parent_id = d.id
 	), family AS (
-		SELECT a.id, a.depth FROM ancestors a
+		SELECT federated.base_origin_id(federated_lineage.version_id) AS id, min(a.depth) - 1 AS depth, 'base' AS direction
+		FROM ancestors a
 		UNION ALL
-		SELECT d.id, d.depth FROM descendants d WHERE d.depth > 0
+		SELECT a.id, a.depth, CASE a.depth WHEN 0 THEN 'self' ELSE 'ancestor' END FROM ancestors a
+		UNION ALL
+		SELECT d.id, d.depth, 'descendant' FROM descendants d WHERE d.depth > 0
 	)
-	SELECT CASE sign(f.depth) WHEN -1 THEN 'ancestor' WHEN 0 THEN 'self' ELSE 'descendant' END, f.depth,
+	SELECT f.direction, f.depth,
 		   v.id, v.version, p.version, v.status, v.published_at IS NOT NULL, h.version_id IS NOT NULL,
 		   federated.tag_list(v.id), coalesce(v.session_id, federated.private_session_of(v.id)), v.round_no
 	FROM family f
@@ -53,6 +71,7 @@ BEGIN
 END
 $$;
 COMMENT ON FUNCTION @extschema@.federated_lineage(bigint) IS
-	'List a version, its ancestors (depth below 0) and its descendants (depth above 0), round by round';
+	'List a version, its ancestors (depth below 0) and its descendants (depth above 0), round by round. If its'
+	' base model is the merged export of another version, that one comes first, with the direction "base"';
 GRANT EXECUTE ON FUNCTION @extschema@.federated_lineage(bigint)
 	TO federated_admin, federated_creator, federated_viewer, federated_auditor;

@@ -1,22 +1,31 @@
 -- How a workload is trained by those who bring data and no program: a recipe of the Python package.
 --
--- The server runs no recipe and has no base model. It keeps what every Island must agree on.
+-- The server runs no recipe. It keeps what every Island must agree on.
 
 CREATE OR REPLACE FUNCTION federated.base_problem(base jsonb) RETURNS text
 LANGUAGE sql IMMUTABLE
 SET search_path = pg_catalog, pg_temp
 AS $$
 	SELECT CASE
-		WHEN jsonb_typeof(base) <> 'object' OR base - '{name,revision,files,license,license_name,license_link,language}'::text[] <> '{}' THEN
-			'"base" must be an object with only the keys name, revision, files, license, license_name, license_link and language.'
+		WHEN jsonb_typeof(base) <> 'object'
+			OR base - '{name,revision,files,other_files,license,license_name,license_link,language,origin}'::text[] <> '{}' THEN
+			'"base" must be an object with only the keys name, revision, files, other_files, license, license_name,'
+			' license_link, language and origin.'
 		WHEN coalesce(jsonb_typeof(base -> 'name'), '') <> 'string' OR base ->> 'name' = '' THEN '"base" must have a "name".'
-		WHEN jsonb_path_exists(base, 'strict $.keyvalue() ? (@.key != "files" && @.key != "language").value ? (@.type() != "string")') THEN
+		WHEN jsonb_path_exists(base - '{files,other_files,language,origin}'::text[], 'strict $.* ? (@.type() != "string")') THEN
 			'"revision", "license", "license_name" and "license_link" of "base" must be strings.'
 		WHEN jsonb_typeof(base -> 'language') <> 'array' OR jsonb_path_exists(base, '$.language[*] ? (@.type() != "string")') THEN
 			'"language" of "base" must be a list of strings.'
-		WHEN jsonb_typeof(base -> 'files') <> 'object'
-			OR jsonb_path_exists(base, 'strict $.files.* ? (!(@.type() == "string" && @ like_regex "^[0-9a-f]{64}$"))', silent => true) THEN
-			'"files" of "base" must be an object that maps each file name to its SHA-256 digest in hexadecimal.'
+		WHEN base ? 'origin' AND NOT jsonb_path_exists(base, 'strict $.origin ? (@.workload.type() == "string"
+				&& @.version >= 1 && @.version == @.version.floor() && @.digest like_regex "^[0-9a-f]{64}$"
+				&& !exists(@.keyvalue() ? (!(@.key like_regex "^(workload|version|digest)$"))))') THEN
+			'"origin" of "base" must be an object with the workload, version and digest of a model version.'
+		ELSE (SELECT format('"%s" of "base" must be an object that maps each file name to its SHA-256 digest in'
+							' hexadecimal.', min(key))
+			  FROM unnest('{files,other_files}'::text[]) key
+			  WHERE jsonb_typeof(base -> key) <> 'object' OR jsonb_path_exists(
+				  base -> key, 'strict $.* ? (!(@.type() == "string" && @ like_regex "^[0-9a-f]{64}$"))', silent => true)
+			  HAVING count(*) > 0)
 	END
 $$;
 COMMENT ON FUNCTION federated.base_problem(jsonb) IS 'What is wrong with the base model of a training; NULL: nothing';
@@ -88,6 +97,8 @@ AS $$
 										   jsonb_build_object('version', version)), workload.training)
 $$;
 COMMENT ON FUNCTION federated.training_of(federated.workloads, integer) IS 'The definition by which a version of a workload is read';
+GRANT EXECUTE ON FUNCTION federated.training_of(federated.workloads, integer)
+	TO federated_admin, federated_creator, federated_viewer, federated_auditor;
 
 CREATE OR REPLACE FUNCTION federated.keep_earlier_training(workload_id bigint, training jsonb) RETURNS void
 LANGUAGE sql VOLATILE
@@ -125,6 +136,7 @@ BEGIN
 	UPDATE federated.workloads w SET training = federated_set_training.training
 	WHERE w.id = workload.id AND w.training IS DISTINCT FROM federated_set_training.training;
 	IF FOUND THEN
+		PERFORM federated.release_base_files(workload.id);
 		PERFORM federated.log_event(NULL, 'training_set', jsonb_build_object('workload', workload.name, 'training', training));
 		PERFORM federated.wake_worker(); -- a lower requires_fed can let a waiting session start
 	END IF;

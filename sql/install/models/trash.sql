@@ -80,6 +80,7 @@ BEGIN
 	END IF;
 	PERFORM federated.retire_vectors(entry.vectors);
 	DELETE FROM federated.trash t WHERE t.id = entry.id;
+	PERFORM federated.release_base_files(entry.workload_id) WHERE entry.version IS NULL;
 	RETURN true;
 END
 $$;
@@ -228,7 +229,10 @@ BEGIN
 			MESSAGE = format('%sworkload "%s" is not in the trash', 'version ' || version || ' of ', workload),
 			HINT = 'SELECT workload, version, deleted_at FROM federated.trash;';
 	END IF;
-	PERFORM federated.require_storage((SELECT sum(federated.page_storage(v.bytes))::bigint FROM federated.vectors v WHERE v.id = ANY (entry.vectors)));
+	PERFORM federated.require_storage(sum(federated.page_storage(v.bytes))::bigint) FROM federated.vectors v
+	WHERE v.id = ANY (entry.vectors || ARRAY(
+		SELECT f.vector_id FROM federated.base_files f WHERE f.workload_id = entry.workload_id AND entry.version IS NULL
+		INTERSECT SELECT federated.trashed_base_vectors()));
 	IF version IS NULL THEN
 		PERFORM federated.bring_back_workload(entry), federated.tell_lost(entry.content);
 	ELSE

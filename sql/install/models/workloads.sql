@@ -355,6 +355,7 @@ BEGIN
 	DELETE FROM federated.head_moves m WHERE m.workload_id = deleted.id;
 	gone := jsonb_build_object('workload_id', deleted.id, 'name', deleted.name, 'versions', federated.delete_versions(deleted.id));
 	DELETE FROM federated.workloads w WHERE w.id = deleted.id;
+	PERFORM federated.release_base_files(deleted.id);
 	PERFORM federated.release_name(deleted.id, i.host_id) FROM federated.islands i WHERE i.invited_to = deleted.id ORDER BY i.id;
 	PERFORM federated.log_event(NULL, 'workload_deleted', gone || jsonb_build_object('digests', digests));
 	PERFORM federated.wake_worker();

@@ -28,6 +28,7 @@ BEGIN
 		WHEN 'purge events of session' THEN PERFORM federated.purge_session(target::uuid);
 		WHEN 'delete import' THEN
 			PERFORM federated.delete_import(v) FROM (SELECT * FROM federated.model_versions v WHERE v.id = target::bigint FOR UPDATE SKIP LOCKED) v;
+		WHEN 'delete base upload' THEN PERFORM federated.delete_stale_base(target::bigint);
 		WHEN 'delete trash entry' THEN PERFORM federated.delete_trash_entry(target::bigint);
 		WHEN 'hide table' THEN PERFORM federated.hide_retired_table(target);
 		WHEN 'drop table' THEN PERFORM federated.drop_retired_table(target);
@@ -108,7 +109,9 @@ DECLARE
 BEGIN
 	RETURN federated.delete_each('delete session', ARRAY(SELECT federated.deletable_sessions(federated.retention('session'))::text), enough)
 		+ federated.delete_each('purge events of session', ARRAY(SELECT federated.purgeable_sessions(federated.retention('event'))::text), enough)
-		+ federated.delete_each('delete import', ARRAY(SELECT federated.stale_imports(federated.retention('import'))::text), enough);
+		+ federated.delete_each('delete import', ARRAY(SELECT federated.stale_imports(federated.retention('import'))::text), enough)
+		+ federated.delete_each('delete base upload',
+								ARRAY(SELECT DISTINCT f.workload_id::text FROM federated.stale_base_files() f), enough);
 END
 $$;
 COMMENT ON FUNCTION federated.apply_retention() IS

@@ -60,41 +60,22 @@ SELECT federated.define_endpoint('model_slice',
 	'Download one slice of the weights: 262,080 little-endian values (fewer in the last slice) in encoding f32, f16 or bf16', $$
 	RETURN @extschema@.federated_model_slice(version_id, slice, section, encoding);$$);
 
--- See downloads.sql. Only nginx sends the headers X-Federated-Cache and X-Federated-Range.
+-- See downloads.sql.
 SELECT federated.define_endpoint('model_data',
 	'version_id bigint, section text DEFAULT ''vector'', encoding text DEFAULT ''f32'', hashes boolean DEFAULT false',
 	'federated_api."application/octet-stream"', 'STABLE', '{admin,creator,island}',
 	'Download all slices of a section in one response, from nginx''s cache. With hashes, each slice is followed by its SHA-256. Supports the Range header', $$
 	DECLARE
-		most CONSTANT bigint := 4 * 1048576; -- at once
 		download CONSTANT record := federated.describe_download(version_id, section, encoding, hashes);
-		cache CONSTANT text := federated.request_header('X-Federated-Cache', '');
-		range CONSTANT text[] := regexp_match(federated.request_header('X-Federated-Range', ''), '^bytes=([0-9]{1,18})-([0-9]{1,18})$');
-		first CONSTANT bigint := coalesce(range[1]::bigint, 0);
-		last CONSTANT bigint := least(range[2]::bigint, download.bytes - 1);
+		query CONSTANT text := format('version_id=%s&section=%s&encoding=%s&hashes=%s', version_id, section, encoding,
+									  (hashes IS TRUE)::text);
+		first bigint;
+		last bigint;
 	BEGIN
-		IF cache = 'redirect' THEN
-			PERFORM federated.respond(200, json_build_array(json_build_object('X-Accel-Redirect',
-				format('/cache/%s?version_id=%s&section=%s&encoding=%s&hashes=%s', download.tag, version_id, section, encoding,
-					   (hashes IS TRUE)::text))));
+		SELECT r.first, r.last INTO first, last
+		FROM federated.download_range(download.tag, download.bytes, query, 'model version ' || version_id) r;
+		IF first > last THEN
 			RETURN '';
-		ELSIF cache NOT IN ('', '/cache/' || download.tag) THEN
-			RAISE EXCEPTION USING
-				ERRCODE = 'object_not_in_prerequisite_state',
-				MESSAGE = format('the coordinator was restarted or restored during the download of model version %s', version_id);
-		ELSIF first > last THEN
-			PERFORM federated.respond(416, json_build_array(json_build_object('Content-Range', format('bytes */%s', download.bytes))));
-			RETURN '';
-		ELSIF last - first >= most THEN
-			RAISE EXCEPTION USING
-				ERRCODE = 'program_limit_exceeded',
-				MESSAGE = 'the section is too large for a single response',
-				DETAIL = format('Its size is %s bytes. Without nginx''s cache, a response is limited to %s bytes.', download.bytes, most),
-				HINT = 'Install the nginx-site.conf of this release, or download slices.';
-		ELSIF range IS NOT NULL THEN
-			PERFORM federated.respond(206, json_build_array(
-				json_build_object('Content-Range', format('bytes %s-%s/%s', first, last, download.bytes)),
-				json_build_object('ETag', format('"%s"', download.tag))));
 		END IF;
 		-- nginx's usual part. The query below would copy it four more times.
 		IF hashes IS NOT TRUE AND first % download.slice_bytes = 0 AND last - first + 1 = 2 * download.slice_bytes THEN
