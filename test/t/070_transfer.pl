@@ -406,10 +406,13 @@ restart_nginx(sub { s{\Q(/refresh)?\E}{} && s/^\t\tkeepalive_timeout 0;.*//m });
 damage('a lost end', (cached_parts('large'))[1]);
 truncate "$dir/connections.log", 0;
 like(export_log('large'), qr/^exported.*nginx cache is damaged.*administrator should delete/s, 'with the configuration of 0.4.0, fed says who must remove the damage');
-like(downloads(), qr/^\d data 206, 1 refresh 404, 37 slice 200$/, 'and downloads the model only once more');
+is(downloads(), '4 data 206, 1 refresh 404, 37 slice 200', 'and downloads the model only once more');
 like(slurp_file("$dir/connections.log"), qr{HTTP/1.1 /rpc/model_data\S+ close}, 'without waiting for the missing bytes');
 
-restart_nginx(sub { s/max_size=4g/max_size=5m/ });
+restart_nginx(sub { s/max_size=4g/max_size=5m/ && s/^(?=\t\toutput_buffers)/\t\tmax_ranges 0;\n/m });
+unlink glob "$cache/*";
+like(export_log('large'), qr/^exported/, 'a proxy may ignore ranges');
+like(downloads(), qr/^\d data 200, 25 slice 200$/, 'and only the later ranges then come slice by slice');
 ok(export_works('cut HTTPS'), 'a model may be larger than the cache');
 my $size = sub { my $sum = 0; $sum += -s || 0 for glob "$cache/*"; return $sum };
 for (my $left = 10 * $PostgreSQL::Test::Utils::timeout_default; $left > 0 && $size->() > 5 << 20; $left--) { usleep(100_000) }
