@@ -18,6 +18,7 @@ const FedCommand fed_commands[] = {
 	{NULL, "leave", NULL, "withdraw consent to train"},
 
 	{"Workloads and models", "workload create", NULL, "create a workload that sites train with a recipe"},
+	{NULL, "workload upload-base", NULL, "store a workload's base model on the coordinator, for its sites"},
 	{NULL, "simulate", NULL, "try federation on your own data, with simulated sites"},
 	{NULL, "workload invite", NULL, "print an invitation code for a site", fed_cmd_workload_invite},
 	{NULL, "workload revoke", fed_cmd_workload_revoke, "revoke a site's unused invitation code"},
@@ -50,6 +51,8 @@ const FedCommand fed_commands[] = {
 	{NULL, "island budget", fed_cmd_island_budget, "show the record-level epsilon that a ledger has spent"},
 	{NULL, "island policy", fed_cmd_island_policy, "check a policy file"},
 	{NULL, "island gate", fed_cmd_island_gate, "show what a policy lets an Island send"},
+	{NULL, "base download", fed_cmd_base_download, "download a workload's base model into a folder"},
+	{NULL, "base upload", fed_cmd_base_upload, "upload the files that a workload records as its base model"},
 	{NULL, "install-model", NULL, "install each session's result (for use with --on-version)"},
 
 	{"Setup", "serve", NULL, "run a coordinator from a folder, without root"},
@@ -109,7 +112,7 @@ fed_print_commands(FILE *out, const char *object)
 			continue;
 		if (object == NULL && c->group != NULL)
 			fprintf(out, "\n%s:\n", c->group);
-		fprintf(out, "  %-17s%s%s\n", c->name, c->summary, missing ? " *" : "");
+		fprintf(out, "  %-15s  %s%s\n", c->name, c->summary, missing ? " *" : "");
 		marked |= missing;
 	}
 	fputs(marked ? "\n* Requires " FED_NEEDS_PACKAGE ".\n" : "\n", out);
@@ -131,7 +134,7 @@ static const char completion_script[] =
 "fi\n"
 "_fed() {\n"
 "\tlocal program=${COMP_WORDS[0]} word=${COMP_WORDS[COMP_CWORD]} names verbs choices=''\n"
-"\tnames=$(\"$program\" --help 2>/dev/null | sed -nE 's/^  ([a-z-]+( [a-z]+)?)  .*/\\1/p')\n"
+"\tnames=$(\"$program\" --help 2>/dev/null | sed -nE 's/^  ([a-z-]+( [a-z-]+)?)  .*/\\1/p')\n"
 "\tverbs=$(printf '%s\\n' \"$names\" | awk -v object=\"${COMP_WORDS[1]}\" '$1 == object && NF == 2 { print $2 }')\n"
 "\tif [ \"$COMP_CWORD\" = 1 ]; then\n"
 "\t\tchoices=$(printf '%s\\n' \"$names\" | cut -d ' ' -f 1 | sort -u)\n"

@@ -28,6 +28,8 @@ extern void fed_print_commands(FILE *out, const char *object);
 /* The program that has the Python package's commands. */
 extern const char *fed_python_program(void);
 
+extern int	fed_cmd_base_download(int argc, char **argv);
+extern int	fed_cmd_base_upload(int argc, char **argv);
 extern int	fed_cmd_completion(int argc, char **argv);
 extern int	fed_cmd_connection(int argc, char **argv);
 extern int	fed_cmd_island_enroll(int argc, char **argv);

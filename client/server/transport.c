@@ -35,7 +35,7 @@ fed_bytes_free(FedBytes *bytes)
 const char *
 fed_section_name(FedSection section)
 {
-	static const char *const names[] = {"vector", "frozen", "control"};
+	static const char *const names[] = {"vector", "frozen", "control", "base"};
 
 	return names[section];
 }

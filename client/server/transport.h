@@ -49,7 +49,8 @@ typedef enum FedSection
 {
 	FED_SECTION_VECTOR,
 	FED_SECTION_FROZEN,
-	FED_SECTION_CONTROL
+	FED_SECTION_CONTROL,
+	FED_SECTION_BASE			/* a file of a base model, whose id takes the place of a version's */
 } FedSection;
 
 extern const char *fed_section_name(FedSection section);

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import os
 import re
+from collections.abc import Callable
 
 from .errors import FederatedError, with_exit_code
 
@@ -50,10 +51,39 @@ def without_password(dsn: str) -> tuple[str, dict[str, str]]:
     return make_conninfo("", **parts), {} if password is None else {"PGPASSWORD": str(password)}
 
 
-def run(*arguments: str, env: dict[str, str] | None = None, given: str = "") -> str:
-    """Its standard output; FederatedError if it fails."""
+def follow(arguments: tuple[str, ...], env: dict[str, str] | None, on_line: Callable[[str], None]) -> None:
+    """Run fed with --json, and pass on each line as it is printed."""
+    import subprocess
+    import tempfile
+
+    command = [path(), *arguments, "--json"]
+    with (
+        tempfile.TemporaryFile("w+", errors="replace") as log,
+        subprocess.Popen(command, env=env, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=log) as process,
+    ):
+        try:
+            for line in process.stdout or ():
+                on_line(line.decode())
+        except BaseException:
+            process.terminate()
+            raise
+        if (status := process.wait()) != 0:
+            log.seek(0)
+            message = (
+                reason(log.read()) if status > 0 else f"fed {' '.join(arguments[:2])} was ended by signal {-status}"
+            )
+            raise with_exit_code(message, status if status in (2, 3, 4) else 1)
+
+
+def run(
+    *arguments: str, env: dict[str, str] | None = None, given: str = "", on_line: Callable[[str], None] | None = None
+) -> str:
+    """Return fed's standard output, or pass its lines of JSON to `on_line`. Raise FederatedError if it fails."""
     import subprocess
 
+    if on_line:
+        follow(arguments, env, on_line)
+        return ""
     done = subprocess.run([path(), *arguments], env=env, input=given, capture_output=True, text=True)
     if done.returncode != 0:
         raise with_exit_code(explain(done.stderr), done.returncode if done.returncode in (2, 3, 4) else 1)

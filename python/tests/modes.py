@@ -11,6 +11,7 @@ KEY = "d75a980182b10ab7d54bfed3c964073a0ee172f3daa62325af021a68f707511a"
 IGNORED = "warning: OPTION has no effect"
 REFUSED = r"exit [12]\n(?s:.*)^fed: .*OPTION"
 JSON = r"exit \d\n[\[{]"
+BASES = "python/tests/test_base_transfer.py"
 STUDY = "python/tests/test_study.py"
 TENANTS = "python/tests/test_tenants.py"
 TERMINAL = "python/tests/test_terminal.py"
@@ -308,7 +309,7 @@ MODES = [
             "--group site": '"group": "site"',
             "--epsilon 3": '"epsilon": 3',
             "--config batch_size=7": '"batch_size": 7',
-            **all_of(IGNORED, "--base base", "--revision main"),
+            **all_of(IGNORED, "--base base", "--revision main", "--upload-base"),
             "--like sample.csv": REFUSED,
             "--json": JSON,
             **NEEDS_SAMPLE,
@@ -321,6 +322,7 @@ MODES = [
         "fresh --recipe chat --base base",
         {
             "--revision main": IGNORED,
+            "--upload-base": BASES,
             "--recipe-revision 3": "has no revision 3",
             "--option rank=3": '"rank": 3',
             "--config batch_size=7": '"batch_size": 7',
@@ -337,7 +339,12 @@ MODES = [
     Mode(
         "workload create",
         "fresh --recipe table --like sample.csv --target ill",
-        {**DRAFTING, "--draft draft.json": "file draft.json", "--yes": "python/tests/test_options.py"},
+        {
+            **DRAFTING,
+            "--draft draft.json": "file draft.json",
+            "--yes": "python/tests/test_options.py",
+            "--upload-base": IGNORED,
+        },
         WORKLOAD,
         NO_WORKLOAD,
     ),
@@ -349,6 +356,7 @@ MODES = [
             **all_of("fed workload create .* OPTION", "--dsn x=y", "--url u", "--token-file t", "--ca-file c"),
             "--insecure": "fed workload create .* OPTION",
             "--yes": REFUSED,
+            "--upload-base": IGNORED,
         },
     ),
     Mode(
@@ -358,6 +366,9 @@ MODES = [
         "SELECT ca FROM federated.invitations",
         "DELETE FROM federated.invitations",
     ),
+    Mode("workload upload-base", "chat", {"--yes": BASES, "--json": JSON}),
+    Mode("base upload", "chat base", {"--json": JSON}),
+    Mode("base download", "topic copy", {"--version 0": REFUSED, "--json": JSON}, exit_code=1),
     Mode("workload revoke", "risk site", {"--json": JSON}, prepare=INVITE),
     Mode("workload list", "", {"--json": JSON}),
     Mode("workload delete", "fresh", {"--yes": "exit 0", "--yes --json": JSON}, WORKLOAD, NEW_WORKLOAD, exit_code=2),

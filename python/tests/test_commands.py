@@ -91,7 +91,7 @@ def test_completion(programs: Path, line: str, offered: str) -> None:
 
 
 def test_the_man_page_has_every_command(programs: Path) -> None:
-    names = re.findall(r"^  (\w[\w-]*(?: \w+)?)  ", run(_program.path(), "--help").stdout, re.MULTILINE)
+    names = re.findall(r"^  (\w[\w-]*(?: [\w-]+)?)  ", run(_program.path(), "--help").stdout, re.MULTILINE)
     page = run(_program.path(), "manpage", path=programs)
     assert page.returncode == 0 and re.findall(r'^\.SS "fed (.*?):', page.stdout, re.MULTILINE) == names
     assert page.stdout.count("\n.nf\n\\&usage: fed ") == len(names) and r"\&  \-\-authority FILE" in page.stdout
@@ -157,6 +157,6 @@ def test_without_the_package() -> None:
     assert refused.returncode == 2 and "pip install" in refused.stderr
     listed = run(_program.path(), "--help").stdout
     assert "pip install" in listed
-    assert {*re.findall(r"^  (\w[\w-]*(?: \w+)?)  .* \*$", listed, re.MULTILINE), "export", "keep"} == {*COMMANDS} - {
-        "workload invite"
-    }
+    assert {*re.findall(r"^  (\w[\w-]*(?: [\w-]+)?)  .* \*$", listed, re.MULTILINE), "export", "keep"} == {
+        *COMMANDS
+    } - {"workload invite"}

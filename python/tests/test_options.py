@@ -40,7 +40,7 @@ CONNECTION = {"--dsn", "--url", "--token-file", "--ca-file", "--insecure"}
 @cache
 def command_names() -> list[str]:
     listed = subprocess.run([_program.path(), "--help"], capture_output=True, text=True, check=True).stdout
-    return re.findall(r"^  (\w[\w-]*(?: \w+)?)  ", listed, re.MULTILINE)
+    return re.findall(r"^  (\w[\w-]*(?: [\w-]+)?)  ", listed, re.MULTILINE)
 
 
 # Commands that connect: each is run once with each connection setting. The last is the Python half of a command.
@@ -346,7 +346,7 @@ SETTINGS = [
     ("--url TLS", {"FED_TOKEN_FILE": "token", "SSL_CERT_FILE": "ca.pem"}, None, ""),
 ]
 # These wait for a coordinator that is unreachable, so they get only the rows where the answer is at once.
-PATIENT = {"island run", "island step", "model import", "model export", "session watch"}
+PATIENT = {"island run", "island step", "model import", "model export", "session watch", "base upload", "base download"}
 
 
 @pytest.mark.parametrize("mode", CONNECTING, ids=lambda mode: " ".join(mode.words)[:40])

@@ -29,7 +29,7 @@ LAYERS = (
     "errors _children _collector _metrics _moved _signals _tables _text _version",
     "_program _training _values",
     "_bases _connections _data",
-    "_models",
+    "_base_transfer _models",
     "_island recipes",
     "_comparison _results",
     "_client",

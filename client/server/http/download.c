@@ -40,8 +40,11 @@ get_slice(FedTransport *base, const FedSlicePosition *at, FedBytes *out, FedErro
 {
 	char		path[160];
 
-	snprintf(path, sizeof(path), "/rpc/model_slice?version_id=%" PRId64 "&slice=%" PRIu64 "&section=%s&encoding=%s",
-			 at->version_id, at->slice, fed_section_name(at->section), fed_encoding_name(at->encoding));
+	if (at->section == FED_SECTION_BASE)
+		snprintf(path, sizeof(path), "/rpc/base_slice?file_id=%" PRId64 "&slice=%" PRIu64, at->version_id, at->slice);
+	else
+		snprintf(path, sizeof(path), "/rpc/model_slice?version_id=%" PRId64 "&slice=%" PRIu64 "&section=%s&encoding=%s",
+				 at->version_id, at->slice, fed_section_name(at->section), fed_encoding_name(at->encoding));
 	return fed_api_get_bytes(base, path, MAX_SLICE, out, err);
 }
 
@@ -80,6 +83,19 @@ range_header(const FedHttpRange *r, char *out, size_t size)
 	return out;
 }
 
+static void
+stream_path(const FedSlicePosition *at, FedHttpSource source, char *out, size_t size)
+{
+	const char *refresh = source == FED_SOURCE_REFRESH ? "/refresh" : "";
+
+	if (at->section == FED_SECTION_BASE)
+		snprintf(out, size, "/rpc/base_data%s?file_id=%" PRId64 "&hashes=true", refresh, at->version_id);
+	else
+		snprintf(out, size, "/rpc/model_data%s?version_id=%" PRId64 "&section=%s&encoding=%s%s", refresh, at->version_id,
+				 fed_section_name(at->section), fed_encoding_name(at->encoding),
+				 hash_bytes(at) > 0 ? "&hashes=true" : "");
+}
+
 /*
  * From a truncated file nginx sends fewer bytes than it has announced. Over HTTP/1.1
  * that is only noticed if the connection ends with the response.
@@ -94,9 +110,7 @@ open_stream(FedHttpDownload *d, FedHttpRange *r, uint64_t following, FedError *e
 		.accept = FED_HTTP_BYTES, .max_bytes = FED_API_MAX_DOCUMENT,
 	.bulk = r->end != OPEN_END || following >= BULK_SLICES};
 
-	snprintf(path, sizeof(path), "/rpc/model_data%s?version_id=%" PRId64 "&section=%s&encoding=%s%s",
-			 r->source == FED_SOURCE_REFRESH ? "/refresh" : "", at->version_id, fed_section_name(at->section),
-			 fed_encoding_name(at->encoding), hash_bytes(at) > 0 ? "&hashes=true" : "");
+	stream_path(at, r->source, path, sizeof(path));
 	r->skips = at->slice > 0;
 	r->stream = fed_api_open_stream(d->transport, &request, err);
 	if (r->stream != NULL && request.bulk)

@@ -21,12 +21,16 @@ typedef struct SliceRequest
 static FedHttpRequest *
 slice_request(const FedOutgoing *slice, SliceRequest *r)
 {
-	snprintf(r->owner, sizeof(r->owner), "X-Federated-%s: %" PRId64, slice->of_model ? "Version" : "Update", slice->id);
+	bool		of_base = slice->section == FED_SECTION_BASE;
+	const char *owner = of_base ? "File" : slice->of_model ? "Version" : "Update";
+	const char *path = of_base ? "/rpc/put_base_slice" : slice->of_model ? "/rpc/put_model_slice" : "/rpc/put_slice";
+
+	snprintf(r->owner, sizeof(r->owner), "X-Federated-%s: %" PRId64, owner, slice->id);
 	snprintf(r->slice, sizeof(r->slice), "X-Federated-Slice: %" PRIu64, slice->slice);
 	snprintf(r->section, sizeof(r->section), "X-Federated-Section: %s", fed_section_name(slice->section));
 	strcpy(r->digest, "X-Federated-Digest: ");
 	fed_hex_encode(slice->hash, FED_SHA256_BYTES, r->digest + strlen(r->digest));
-	r->http = (FedHttpRequest) {.path = slice->of_model ? "/rpc/put_model_slice" : "/rpc/put_slice",
+	r->http = (FedHttpRequest) {.path = path,
 		.headers = {r->owner, r->slice, r->digest, slice->of_model ? r->section : NULL}, .type = FED_HTTP_BYTES,
 	.body = slice->data, .len = slice->len, .accept = FED_HTTP_JSON, .max_bytes = FED_API_MAX_DOCUMENT};
 	return &r->http;

@@ -136,13 +136,24 @@ take_text(PGresult *res, char **out, FedError *err)
 	return ok;
 }
 
+/* The logins that fed serve creates for its sites read a base through functions of its own. */
+static const char *
+base_schema(const FedPq *t)
+{
+	const char *user = t->link.conn == NULL ? "" : PQuser(t->link.conn);
+
+	return strncmp(user, "invited:", 8) == 0 || strncmp(user, "site:", 5) == 0 ? "federated_trial." : t->schema;
+}
+
 static bool
 pq_named_call(FedTransport *base, const FedNamedCall *call, char **document, FedError *err)
 {
 	FedPq	   *t = (FedPq *) base;
+	const char *schema = strcmp(call->function, "base") == 0 ? base_schema(t) : t->schema;
 
 	*document = NULL;
-	return fed_pq_pipeline_suspend(&t->pipeline, link(t), err) && take_text(fed_pq_function(link(t), t->schema, call, err), document, err);
+	return fed_pq_pipeline_suspend(&t->pipeline, link(t), err) &&
+		take_text(fed_pq_function(link(t), schema, call, err), document, err);
 }
 
 static void
@@ -352,6 +363,9 @@ pq_send_slice(FedTransport *base, const FedOutgoing *slice, FedError *err)
 		return false;
 	t->uploading = true;
 	t->uploaded[t->pipeline.sent % FED_PQ_PIPELINE_DEPTH] = slice->slice;
+	if (slice->section == FED_SECTION_BASE)
+		return send_ahead(t, "SELECT @federated_put_base_slice($1::bigint, $2::integer, $3::bytea, $4::bytea)",
+						  false, 4, params, err);
 	if (slice->of_model)
 		return send_ahead(t, "SELECT @federated_put_model_slice($1::bigint, $5::text, $2::integer, $3::bytea, $4::bytea)", false, 5, params, err);
 	return send_ahead(t, "SELECT @federated_put_slice($1::bigint, $2::integer, $3::bytea, $4::bytea)", false, 4, params, err);
@@ -399,6 +413,22 @@ pq_model_header(FedTransport *base, int64_t version_id, FedBytes *out, FedError 
 	return take_bytes(call(base, "SELECT @federated_model_header($1::bigint)", true, 1, params, err), out);
 }
 
+static bool
+request_slice(FedPq *t, const FedSlicePosition *at, uint64_t slice, FedError *err)
+{
+	Number		id;
+	Number		slice_no;
+	FedPqParam	params[] = {FED_PQ_TEXT(number(&id, at->version_id)), FED_PQ_TEXT(number(&slice_no, (int64_t) slice)),
+	FED_PQ_TEXT(fed_section_name(at->section)), FED_PQ_TEXT(fed_encoding_name(at->encoding))};
+	char		sql[256];
+
+	if (at->section != FED_SECTION_BASE)
+		return send_ahead(t, "SELECT @federated_model_slice($1::bigint, $2::integer, $3::text, $4::text)",
+						  true, 4, params, err);
+	snprintf(sql, sizeof(sql), "SELECT %sfederated_base_slice($1::bigint, $2::integer)", base_schema(t));
+	return fed_pq_pipeline_send(&t->pipeline, link(t), sql, true, 2, params, err);
+}
+
 /* Keeps as many slices requested as the pace allows, of the wanted ones that begin at t->position. */
 static bool
 read_ahead(FedPq *t, uint64_t wanted, FedError *err)
@@ -408,12 +438,7 @@ read_ahead(FedPq *t, uint64_t wanted, FedError *err)
 
 	while (in_flight(t) < wanted && in_flight(t) < (uint64_t) depth)
 	{
-		Number		id;
-		Number		slice_no;
-		FedPqParam	params[] = {FED_PQ_TEXT(number(&id, at->version_id)), FED_PQ_TEXT(number(&slice_no, (int64_t) (at->slice + in_flight(t)))),
-		FED_PQ_TEXT(fed_section_name(at->section)), FED_PQ_TEXT(fed_encoding_name(at->encoding))};
-
-		if (!send_ahead(t, "SELECT @federated_model_slice($1::bigint, $2::integer, $3::text, $4::text)", true, 4, params, err))
+		if (!request_slice(t, at, at->slice + in_flight(t), err))
 			return false;
 	}
 	return true;

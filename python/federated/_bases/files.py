@@ -40,6 +40,11 @@ def matches(name: str, patterns: Iterable[str]) -> bool:
     return any(fnmatchcase(name, pattern) for pattern in patterns)
 
 
+def is_of_base(name: str) -> bool:
+    """Return whether a file would be downloaded from the Hub. No such file is code, or lies outside the folder."""
+    return name == POOLING or ("/" not in name and not name.startswith(".") and matches(name, FILES["allow_patterns"]))
+
+
 def weights_of(folder: Path) -> list[Path]:
     return sorted({path for pattern in WEIGHTS for path in folder.glob(pattern)})
 
@@ -78,7 +83,8 @@ def download(name: str, revision: str | None) -> Path:
         origin = "" if revision or "/" in name else " If it is the creator's own model, ask for a copy."
         raise FederatedError(
             f'the base model "{name}" could not be downloaded:'
-            f" {cause}.{origin} To use a local copy, set FEDERATED_BASE to its folder"
+            f" {cause}.{origin} To use a local copy, set FEDERATED_BASE to its folder. A site needs none once the"
+            " workload's owner has run fed workload upload-base"
         ) from None
 
 
@@ -106,6 +112,12 @@ def describe(name: str, revision: str | None = None) -> dict[str, Any]:
 def link_to(files: Mapping[str, str]) -> Path:
     """Return the path of the local link to these files' folder. The workload omits the folder, as all sites read it."""
     return state_folder() / "bases" / hashlib.sha256(json.dumps(files, sort_keys=True).encode()).hexdigest()
+
+
+def download_folder(files: Mapping[str, str]) -> Path:
+    """Return the folder for the copy from a coordinator, which all of this user's Islands share."""
+    link = link_to(files)
+    return link.parent / "downloaded" / link.name
 
 
 def remember(files: Mapping[str, str], folder: Path) -> None:
@@ -139,8 +151,7 @@ def terms(folder: Path) -> dict[str, Any]:
 
 def fetch(base: Mapping[str, Any]) -> Path:
     """Return the folder of a workload's base. Refuse different files, which would degrade the global model."""
-    folder = cached(base)
-    if folder is not None and difference(base, folder) is None:
+    if (folder := on_disk(base)) is not None:
         return folder
     folder = place(base["name"], base.get("revision"))
     problem = difference(base, folder)
@@ -150,6 +161,16 @@ def fetch(base: Mapping[str, Any]) -> Path:
             one_line(f"the base model in {folder} does not match the workload's base model {expected}: {problem}")
         )
     return folder
+
+
+def on_disk(base: Mapping[str, Any]) -> Path | None:
+    """Return a folder of this machine that has the base's files, unless FEDERATED_BASE overrides it."""
+    if os.environ.get("FEDERATED_BASE"):
+        return None
+    for folder in (cached(base), Path(base["name"]), download_folder(base.get("files", {}))):
+        if folder is not None and folder.is_dir() and difference(base, folder) is None:
+            return folder
+    return None
 
 
 def cached(base: Mapping[str, Any]) -> Path | None:

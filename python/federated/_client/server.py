@@ -16,13 +16,17 @@ from typing import Any, SupportsIndex
 import psycopg
 from safetensors import safe_open
 
+from .._base_transfer.upload import Upload, require_upload
+from .._bases.files import weights_of
 from .._connections.coordinator import Coordinator, Database
 from .._connections.web import Web, token_of
 from .._models import Model, adapt
 from .._moved import Aliased
 from .._results.origins import origin_of
 from .._tables import Table
+from .._text import say
 from .._values import plain, whole
+from .._version import is_older
 from ..errors import FederatedError
 from .display import Judgement
 from .invitations import create_invitation
@@ -180,6 +184,7 @@ class Server(Aliased):
         epsilon: float | None = None,
         privacy: Mapping[str, Any] | None = None,
         recipe_revision: int | None = None,
+        upload_base: bool = False,
         **options: Any,
     ) -> Version:
         """Create a workload that uses a built-in recipe, and return its first version.
@@ -198,6 +203,7 @@ class Server(Aliased):
             privacy: With `epsilon`, other values for `delta`, `sampling_rate`, `steps`, `learning_rate` or `clip_norm`.
             recipe_revision: An older revision of the recipe, for sites with an older `fed`. Defaults to the newest one
                 that the coordinator supports.
+            upload_base: Also store the base model on the coordinator, as `upload_base()` does.
             **options: Options of the recipe, such as `max_length=512`.
         """
         from ..recipes import add_evaluation, describe, recipe_of, with_privacy
@@ -206,6 +212,8 @@ class Server(Aliased):
 
         chosen = f"revision {recipe_revision} of " if recipe_revision else ""
         release = self._way.require(required_coordinator(recipe, recipe_revision), f'{chosen}the recipe "{recipe}"')
+        if upload_base:
+            require_upload(self._way, base is not None)
         known = self._way.rows("workloads", name=workload)
         if known and any(row["parent_id"] for row in self._way.rows("versions", workload_id=known[0]["id"])):
             # An untrained version would take the place of the current one.
@@ -214,6 +222,8 @@ class Server(Aliased):
         training, reason = training_for(recipe, plain(options), base is not None, recipe_revision, existing, release)
         if base is not None:
             training["base"] = describe(base, revision)
+            if not is_older(release, "0.7.0") and (origin := exported_version(base)):
+                training["base"]["origin"] = origin
         if epsilon is not None or privacy is not None:
             if reason:
                 raise FederatedError(f"{reason}, which does not support record-level privacy")
@@ -246,7 +256,28 @@ class Server(Aliased):
             self._way.require("0.5.0", 'the option "calibrate"')
         version = self.publish(workload, net)
         self._way.call("set_training", workload_id=self._workload(workload), training=training)
+        if upload_base:
+            self.upload_base(workload)
         return version
+
+    def upload_base(self, workload: str, *, may_redistribute: bool = False) -> None:
+        """Store a workload's base model on the coordinator, so that its sites need no other source.
+
+        It first prints the size, the license and who can download the model. Call it again to resume an upload.
+
+        Args:
+            workload: The name of the workload.
+            may_redistribute: Confirm that you may pass a gated model on to the sites.
+        """
+        upload = Upload(self._way, self._workload(workload))
+        if upload.is_stored:
+            return
+        say(*upload.screen())
+        if upload.is_gated and not may_redistribute:
+            raise FederatedError(
+                f'the base model is gated. If you may pass it on, call upload_base("{workload}", may_redistribute=True)'
+            )
+        upload.run()
 
     def invite(self, workload: str, island: str, *, ca: str | None = None) -> str:
         """Invite a site to a workload, and return the invitation code for `fed join`.
@@ -418,6 +449,14 @@ class Server(Aliased):
                 line = rows.setdefault(row["round"], {"round": row["round"]})
                 line.update({f"{label} {key}": row[key] for key in run._measured if key in row})
         return Table([rows[number] for number in sorted(rows)])
+
+
+def exported_version(base: str) -> dict[str, Any] | None:
+    """Return the model version of which a base is the export, for the lineage."""
+    origin = origin_of(weights[0]) if (weights := weights_of(Path(base))) else {}
+    if not origin.get("workload") or not origin["version"].isdecimal():
+        return None
+    return {**origin, "version": int(origin["version"])}
 
 
 def expression(trained: list[str], path: Path) -> str:

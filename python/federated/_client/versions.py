@@ -6,10 +6,11 @@ import math
 import shutil
 import tempfile
 from collections.abc import Mapping
-from contextlib import suppress
+from contextlib import nullcontext, suppress
 from pathlib import Path
 from typing import Any, SupportsIndex, TypeVar
 
+from .._base_transfer.download import download_base, is_missing
 from .._bases import Base, base_of, terms
 from .._connections.coordinator import Coordinator
 from .._models import adapt
@@ -159,7 +160,10 @@ class Version(Aliased):
             raise FederatedError(
                 f'workload "{self.workload}" is not a transformers or PEFT model; save it without an export format'
             )
-        found = base_of(given, self.training, source / "adapter_config.json")
+        training = self.training
+        if given is None and is_missing(base := training.get("base") or {}):
+            download_base(lambda: nullcontext(self._way), self.workload, base, self.number)
+        found = base_of(given, training, source / "adapter_config.json")
         if found is None:
             raise FederatedError(
                 f'workload "{self.workload}" does not specify its base model; pass base= in Python, or --base to fed'

@@ -91,6 +91,8 @@ def export_folder(args: argparse.Namespace, is_remote: bool) -> tuple[str, str]:
         include_site_answers(args, local_sites(args))
     else:
         model, member = tuning.model, tuning.member
+        if args.base is None:
+            tuning.site.obtain_base()
         export_tuned(member.folder.tuned_weights, model, Path(args.folder), args.form, args.base)
         include_site_answers(args, [tuning.site])
         training, name = model["training"], f"version {model['version']} of {args.workload}, tuned at {member.host_id},"

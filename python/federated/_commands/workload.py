@@ -8,15 +8,18 @@ from contextlib import redirect_stdout, suppress
 from pathlib import Path
 from typing import Any
 
+from .._base_transfer.upload import require_upload
 from .._client.server import Server
 from .._client.versions import Version
 from .._text import say, shell_words
 from .._training import descriptor_named
+from .._version import is_older
 from ..errors import FederatedError
 from . import drafting
 from .config import add_config, pairs, read_config
 from .connection import add_server, print_json, server_of
 from .options import Parser, warn_ignored
+from .upload_base import upload
 
 
 def parser() -> Parser:
@@ -25,9 +28,12 @@ def parser() -> Parser:
     add("name", metavar="NAME")
     add("--recipe", required=True, help="chat, text, image, table, regression, or MODULE:CLASS")
     add_recipe_options(cli)
+    add("--upload-base", action="store_true", help="store the base model on the coordinator, for the sites")
     add_config(cli, "default config of its sessions")
     # Version 0.4.0 took this prefix for --epsilon.
     add("--e", dest="epsilon", type=epsilon, help=argparse.SUPPRESS)
+    # Version 0.6.0 took this prefix for --url.
+    add("--u", dest="url", help=argparse.SUPPRESS)
     add = drafting.add_options(cli).add_argument
     add("--draft", type=Path, metavar="FILE", help="write the draft to a file instead of creating the workload")
     add("--yes", action="store_true", help="accept the draft without being asked")
@@ -72,6 +78,9 @@ def command(arguments: list[str]) -> int:
         args.base = None
     elif args.base is None or Path(args.base).is_dir():
         warn_ignored(args, "unless --base names a model on the Hugging Face Hub", "--revision")
+    if args.base is None:
+        warn_ignored(args, "without a base model", "--upload-base")
+        args.upload_base = False
     # With --json, standard output must contain only the result.
     with redirect_stdout(sys.stderr if args.json else sys.stdout):
         result = drafting.write_draft(args, recipe_args) if args.draft else create(args, recipe_args)
@@ -106,6 +115,8 @@ def create(args: argparse.Namespace, recipe_args: dict[str, Any]) -> dict[str, A
     config = read_config(args.config)
     # Connect first, so that a connection error does not discard the user's edits to a draft.
     server = server_of(args)
+    if args.upload_base:
+        require_upload(server._way)
     if args.like:
         draft = drafting.with_labels if descriptor_named(args.recipe).is_classifier else drafting.with_columns
         if (accepted := draft(args, recipe_args)) is None:
@@ -121,6 +132,12 @@ def create(args: argparse.Namespace, recipe_args: dict[str, Any]) -> dict[str, A
         f'Workload "{args.name}" (ID {number}) now has version {version.number}.'
         f" To invite a site: fed workload invite {shell_words(args.name)} SITE"
     )
+    if args.upload_base:
+        upload(server, args.name, is_confirmed=False)
+    elif args.base is not None and not is_older(server._way.extension_version(), "0.7.0"):
+        print(
+            f"To let sites get the base model from the coordinator: fed workload upload-base {shell_words(args.name)}"
+        )
     return {"workload_id": number, "workload": args.name, "version": version.number}
 
 

@@ -6,7 +6,7 @@ import os
 import time
 import warnings
 from abc import ABC, abstractmethod
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from typing import Any
 
@@ -94,8 +94,8 @@ class Coordinator(ABC):
         return found
 
     @abstractmethod
-    def fed(self, *arguments: str) -> str:
-        """What the command fed prints."""
+    def fed(self, *arguments: str, on_line: Callable[[str], None] | None = None) -> str:
+        """Run fed with this connection, as `_program.run()` does."""
 
 
 class Database(Coordinator):
@@ -181,10 +181,10 @@ class Database(Coordinator):
     def extension_version(self) -> str:
         return str(self.query("SELECT extversion FROM pg_extension WHERE extname = 'federated'")[0]["extversion"])
 
-    def fed(self, *arguments: str) -> str:
+    def fed(self, *arguments: str, on_line: Callable[[str], None] | None = None) -> str:
         dsn, secret = _program.without_password(self.dsn)
         # Also an empty one, or fed would use the saved login.
-        return _program.run(*arguments, "--dsn", dsn, *self.options, env={**self.env, **secret})
+        return _program.run(*arguments, "--dsn", dsn, *self.options, env={**self.env, **secret}, on_line=on_line)
 
 
 def named(arguments: Mapping[str, object]) -> str:

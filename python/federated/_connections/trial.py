@@ -23,7 +23,7 @@ from psycopg.conninfo import make_conninfo
 from .._text import one_line
 from .._version import VERSION
 from ..errors import NO_CONNECTION, FederatedError, with_exit_code
-from .coordinator import Database
+from .coordinator import Database, named
 
 SCHEME = "postgresql://"
 SSL_REQUEST = struct.pack("!II", 8, 80877103)
@@ -120,6 +120,13 @@ class TrialDatabase(Database):
         conditions = "".join(f" AND {column} = %s" for column in equal)
         query = f"SELECT * FROM (SELECT to_json(v) AS row FROM federated_api.{view} v WHERE true{conditions}) found"
         return [found["row"] for found in self.query(query, *equal.values())]
+
+    def ask(self, function: str, **arguments: object) -> Any:
+        if function != "base":
+            return super().ask(function, **arguments)
+        # The extension knows neither an invitation's login nor the workloads to which a site's login was invited.
+        query = f"SELECT * FROM federated_trial.federated_base({named(arguments)})"
+        return self.query(query, *arguments.values())[0]["federated_base"]
 
     def invitation(self, code: str) -> dict[str, Any]:
         return dict(self.query("SELECT * FROM federated_trial.invitation(%s)", code)[0]["invitation"])

@@ -12,7 +12,7 @@ import time
 import urllib.error
 import urllib.parse
 import urllib.request
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from pathlib import Path
 from typing import Any
 
@@ -101,12 +101,12 @@ class Web(Coordinator):
     def extension_version(self) -> str:
         return str(self.request("rpc/openapi")["info"]["version"])
 
-    def fed(self, *arguments: str) -> str:
+    def fed(self, *arguments: str, on_line: Callable[[str], None] | None = None) -> str:
         # Of mode 0600, and gone afterwards.
         with tempfile.NamedTemporaryFile("w") as file:
             file.write(self.token)
             file.flush()
-            return _program.run(*arguments, *self.options, "--token-file", file.name, env=self.env)
+            return _program.run(*arguments, *self.options, "--token-file", file.name, env=self.env, on_line=on_line)
 
     def rows(self, view: str, **equal: object) -> list[dict[str, Any]]:
         filters = {name: f"eq.{str(value).lower() if value is True else value}" for name, value in equal.items()}

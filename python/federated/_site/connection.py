@@ -11,7 +11,8 @@ import os
 import re
 import secrets
 import ssl
-from collections.abc import Mapping
+import tempfile
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -22,7 +23,7 @@ from .._connections.coordinator import Coordinator
 from .._connections.web import Web
 from ..errors import NO_CONNECTION, FederatedError
 from .folder import Folder, read_json, write_file, write_json
-from .invitation import connect_as_invited, connect_unverified, tls_context
+from .invitation import connect_as_invited, connect_unverified, fetch_invitation, tls_context
 
 if TYPE_CHECKING:
     from .._island.island import Island
@@ -91,6 +92,23 @@ class Connection:
     def download(self, coordinator: Coordinator, version: Mapping[str, Any], file: Path) -> None:
         self.save_ca_bundle()
         coordinator.fed("model", "export", str(version["workload_id"]), str(file), "--version", str(version["version"]))
+
+    @contextlib.contextmanager
+    def for_transfer(self, ca: str | None, code: str | None = None) -> Iterator[Coordinator]:
+        """Connect with the site's credential, or with an invitation, which stays valid. The folder is not written."""
+        if trial.is_trial(self.url):
+            yield self.open() if code is None else connect_as_invited(self.url, code)
+            return
+        cas = self.trusted_cas(ca)
+        with tempfile.NamedTemporaryFile("w", suffix=".pem") as bundle:
+            print(cas or "", file=bundle, flush=True)
+            # Given a token, Web would list the workloads, which an invitation may not do.
+            coordinator = Web(self.url, "", bundle.name if cas else None, context=tls_context(cas))
+            if code is None:
+                coordinator.token = self.folder.token.read_text().strip()
+            else:
+                coordinator.token = fetch_invitation(self.url, code, cas)["invite"]
+            yield coordinator
 
     def island(self, host_id: str, **options: Any) -> Island:
         """Return an Island that uses this connection. `options` are those of fed island run."""

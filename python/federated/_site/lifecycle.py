@@ -70,6 +70,7 @@ def join(url: str, code: str, request: Request) -> None:
         say(f"{site.host_id} has joined another workload from here too, so commands name this one {site.name}.")
     data = data_of(site)
     try:
+        site.obtain_base(ca, code)
         read(data, request)
         if request.confirm and not request.yes and not request.dry_run and ask_about_data(data, request):
             read(data := data_of(site), request)
@@ -189,6 +190,7 @@ def review(data: SiteData, saved: Settings, workload: Mapping[str, Any] | None, 
         site.settings = with_default_share(site.settings)
     # Reading may download a base model, so it waits until the owner has been told of a change.
     if not changes:
+        site.obtain_base(request.ca)
         read(data, request)
         changes = list(data.changes)
     changes += corrected_screen(site, request, is_asked=bool(changes))
@@ -203,6 +205,7 @@ def review(data: SiteData, saved: Settings, workload: Mapping[str, Any] | None, 
     if workload:
         say(screen.offer({**workload, "workload": saved.workload, "host_id": site.host_id}))
     if not data.members:
+        site.obtain_base(request.ca)
         read(data, request)
         say(*(f"{site.name} needs new consent: {change}." for change in data.changes))
         changes += data.changes

@@ -34,7 +34,7 @@ WantedBy=default.target
 """
 # The variables that a service inherits, including those for the site's database and for a custom recipe.
 KEPT = re.compile(
-    r"PG\w+|HF_\w+|FEDERATED_\w+|(PYTHON|LD_LIBRARY_)?PATH|XDG_(DATA|CACHE|CONFIG)_HOME|SSL_CERT_\w+"
+    r"PG\w+|HF_\w+|FEDERATED_\w+|(PYTHON|LD_LIBRARY_)?PATH|XDG_(DATA|CACHE|CONFIG|STATE)_HOME|SSL_CERT_\w+"
     r"|CURL_CA_BUNDLE|REQUESTS_CA_BUNDLE"
     r"|CUDA_VISIBLE_DEVICES|OMP_NUM_THREADS|OLLAMA_HOST|(?i:(https|all|no)_proxy)"
 )

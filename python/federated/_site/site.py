@@ -4,11 +4,15 @@ from __future__ import annotations
 
 import contextlib
 import re
+from functools import partial
 from typing import Any
 
+from .._base_transfer.download import download_base, is_missing
 from .._connections.coordinator import Coordinator
+from .._text import warn
 from ..errors import FederatedError
 from .connection import Connection
+from .consent import policy
 from .folder import Folder, full_name, joined_folders, root
 from .journal import Journal
 from .members import Members
@@ -63,6 +67,16 @@ class Site:
         with contextlib.suppress(OSError):
             self.update_status()
             self.save()
+
+    def obtain_base(self, ca: str | None = None, code: str | None = None) -> None:
+        """Download the base model from the coordinator if this machine lacks it. `code` is that of an invitation."""
+        base = self.settings.spec.base
+        if not is_missing(base):
+            return
+        # Only the Hub vouches for a name. The coordinator could hold any files under it.
+        if self.settings.policy and "bases" in policy.read(self.settings.policy):
+            return warn("your policy allows base models by name, so the base is not taken from the coordinator")
+        download_base(partial(self.connection.for_transfer, ca, code), self.settings.workload, base)
 
     def is_in_session(self, coordinator: Coordinator) -> bool:
         return any(row["workload"] == self.settings.workload for row in coordinator.rows("sessions", status="training"))

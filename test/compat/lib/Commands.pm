@@ -12,7 +12,7 @@ sub all
 {
 	local $ENV{FEDERATED_PYTHON} = '/nonexistent';    # fed then uses its own "workload invite"
 	my ($help) = run_command([qw(fed --help)]);
-	my %commands = map { ($_ => options(split / /)) } $help =~ /^  ([a-z-]+(?: [a-z]+)?)  /mg;
+	my %commands = map { ($_ => options(split / /)) } $help =~ /^  ([a-z-]+(?: [a-z-]+)?)  /mg;
 
 	return \%commands;
 }

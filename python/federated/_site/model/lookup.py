@@ -1,4 +1,4 @@
-"""Finds the model that a site or a tenant uses, for `fed ask` and exports. The coordinator is not asked."""
+"""Finds the model that a site or a tenant uses, for `fed ask` and exports. Only a missing base is downloaded."""
 
 from __future__ import annotations
 
@@ -46,6 +46,8 @@ def model_in_use(workload: str) -> Path | None:
             choose_device(site.settings.device, is_default=True)
             if len(sites) > 1:
                 print(f"fed: using the model of {site.name}, version {model['version']}", file=sys.stderr)
+            if site.settings.keeps_adapter:
+                site.obtain_base()
             weak = weakness(current_report(model, site.settings) or {}, model.get("previous", {}))
             for problem in filter(None, (staleness(site), weak)):
                 warn(problem)
@@ -108,6 +110,7 @@ def tenant_model(workload: str, tenant: str, fallback: bool = False) -> Iterator
 def written_out(tuning: Comparison) -> Iterator[Path]:
     """Provide a temporary folder with a tuned model of which the site keeps only the weights."""
     choose_device(tuning.site.settings.device, is_default=True)
+    tuning.site.obtain_base()
     models = tuning.site.folder.models
     with tempfile.TemporaryDirectory(prefix=TENANT_PREFIX, dir=models) as temporary, Folder(Path(temporary)).lock():
         folder = Path(temporary, f"{Path(tuning.model['folder']).name}-tuned")
@@ -125,6 +128,7 @@ def models_to_compare(site: Site, folder: Path) -> Iterator[tuple[str, tuple[Any
 
     model = installed(site.folder.models) or {}
     joint, training = Path(model.get("joint", model["folder"])), model["training"]
+    site.obtain_base()
     base, in_4bit = fetch(training["base"]), site.settings.keeps_adapter
     options: dict[str, Any] = {"dtype": precision(base) if in_4bit else "auto", "load_in_4bit": in_4bit}
     yield "base", (load(language_model_class(base), base, **options), tokenizer_of(joint))

@@ -1,0 +1,236 @@
+/*
+ * base_download.c
+ *		Downloads the files of a base model into a folder.
+ *
+ * An unfinished file is the hidden file .SHA256.part, to which slices are appended.
+ * Its length says where to resume.
+ */
+#include "model/base.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/file.h>
+#include <sys/statvfs.h>
+#include <unistd.h>
+
+#include "common/file.h"
+#include "common/stop.h"
+
+#define LOCK_POLL_SECONDS 0.2
+#define PART_NAME_LEN (FED_SHA256_HEX + sizeof("..part"))
+
+typedef struct Download
+{
+	FedTransport *t;
+	const char *dir;
+	int			dir_fd;
+	const FedStep *step;
+	uint64_t	before;			/* bytes of the earlier files */
+	uint64_t	total;
+	FedSha256  *hasher;
+	uint8_t    *buffer;			/* of one slice */
+} Download;
+
+static void
+part_name(const FedBaseFile *file, char out[PART_NAME_LEN])
+{
+	char		hex[FED_SHA256_HEX + 1];
+
+	fed_hex_encode(file->sha256, FED_SHA256_BYTES, hex);
+	snprintf(out, PART_NAME_LEN, ".%s.part", hex);
+}
+
+/* Returns 0 for a file that does not exist. */
+static uint64_t
+size_of(const Download *d, const char *name)
+{
+	struct stat info;
+
+	return fstatat(d->dir_fd, name, &info, 0) == 0 ? (uint64_t) info.st_size : 0;
+}
+
+static bool
+check_free_space(const Download *d, const FedBaseManifest *manifest, FedError *err)
+{
+	struct statvfs disk;
+	uint64_t	needed = 0;
+	double		available;
+
+	for (const FedBaseFile *file = manifest->files; file < manifest->files + manifest->n_files; file++)
+	{
+		char		part[PART_NAME_LEN];
+		uint64_t	have;
+
+		part_name(file, part);
+		have = size_of(d, file->name) == file->bytes ? file->bytes : size_of(d, part);
+		needed += have < file->bytes ? file->bytes - have : 0;
+	}
+	if (fstatvfs(d->dir_fd, &disk) != 0)
+		return fed_error_errno(err, "could not determine the free space in \"%s\"", d->dir);
+	available = (double) disk.f_bavail * (double) disk.f_frsize;
+	/* Some network file systems report no size at all. */
+	if (disk.f_blocks == 0 || (double) needed <= available)
+		return true;
+	fed_error_set(err, FED_ERR_LOCAL, "it needs %.1f MB more in \"%s\", but only %.1f MB are free",
+				  (double) needed / 1e6, d->dir, available / 1e6);
+	return fed_error_hint(err, "free some space; for fed join, you can set XDG_STATE_HOME to another disk");
+}
+
+/* Adds the first bytes of a file to the hash. */
+static bool
+hash_start(const Download *d, int fd, const char *name, uint64_t bytes, FedError *err)
+{
+	for (uint64_t slice = 0; slice < fed_slice_count(bytes); slice++)
+	{
+		size_t		len = fed_slice_length(bytes, slice);
+
+		if (fed_stop_requested())
+			return fed_error_stopped(err);
+		if (pread(fd, d->buffer, len, (off_t) (slice * FED_SLICE_BYTES)) != (ssize_t) len)
+			return fed_error_errno(err, "could not read \"%s\" in \"%s\"", name, d->dir);
+		if (!fed_sha256_update(d->hasher, d->buffer, len))
+			return fed_digest_error(err);
+	}
+	return true;
+}
+
+/* Resets the hash. */
+static bool
+hash_matches(const Download *d, const FedBaseFile *file)
+{
+	uint8_t		digest[FED_SHA256_BYTES];
+
+	return fed_sha256_final(d->hasher, digest) && memcmp(digest, file->sha256, sizeof(digest)) == 0;
+}
+
+static bool
+is_downloaded(const Download *d, const FedBaseFile *file)
+{
+	int			fd = size_of(d, file->name) == file->bytes ? openat(d->dir_fd, file->name, O_RDONLY | O_CLOEXEC) : -1;
+	bool		was_read;
+
+	if (fd < 0)
+		return false;
+	was_read = hash_start(d, fd, file->name, file->bytes, NULL);
+	close(fd);
+	return hash_matches(d, file) && was_read;
+}
+
+static bool
+append_slices(const Download *d, const FedBaseFile *file, int fd, uint64_t first, FedError *err)
+{
+	uint64_t	count = fed_slice_count(file->bytes);
+	bool		ok = true;
+
+	for (uint64_t slice = first; ok && slice < count; slice++)
+	{
+		uint64_t	offset = slice * FED_SLICE_BYTES;
+		uint64_t	following = count - slice - 1;
+		size_t		len = fed_slice_length(file->bytes, slice);
+		FedBytes	bytes = {0};
+
+		ok = fed_model_slice(d->t, file->id, FED_SECTION_BASE, slice, following, FED_ENCODING_F32, &bytes, err) &&
+			(bytes.len == len || fed_error_set(err, FED_ERR_PROTOCOL, "a slice of \"%s\" has %zu bytes, expected %zu",
+											   file->name, bytes.len, len)) &&
+			fed_write_at(fd, bytes.data, len, offset, file->name, err) &&
+			(fed_sha256_update(d->hasher, bytes.data, len) || fed_digest_error(err)) &&
+			fed_step(d->step, d->before + offset + len, d->total, err);
+		fed_write_back(fd, offset, len);
+		fed_bytes_free(&bytes);
+	}
+	return ok;
+}
+
+/* Completes a partial file that has so many bytes. */
+static bool
+fill_part(const Download *d, const FedBaseFile *file, int fd, uint64_t have, FedError *err)
+{
+	uint64_t	first = (have < file->bytes ? have : file->bytes) / FED_SLICE_BYTES;
+	bool		ok = (ftruncate(fd, (off_t) (first * FED_SLICE_BYTES)) == 0 ||
+					  fed_error_errno(err, "could not truncate \"%s\" in \"%s\"", file->name, d->dir)) &&
+		hash_start(d, fd, file->name, first * FED_SLICE_BYTES, err) && append_slices(d, file, fd, first, err);
+
+	if (hash_matches(d, file) && ok)
+		return true;
+	if (!ok && err->kind != FED_ERR_PROTOCOL)
+		return false;
+	/* A power failure may have damaged the earlier part, and nginx's cache the later one. */
+	if (first > 0 || fed_transport_bypass_cache(d->t))
+		return fill_part(d, file, fd, 0, err);
+	return ok &&
+		fed_error_set(err, FED_ERR_PROTOCOL, "\"%s\" does not have the SHA-256 that the workload records", file->name);
+}
+
+static bool
+move_into_place(const Download *d, const char *part, const char *name, FedError *err)
+{
+	char	   *path = fed_path_join(d->dir, name);
+	char	   *parent = path == NULL ? NULL : fed_path_parent(path);
+	bool		ok = (parent != NULL || fed_error_memory(err)) && fed_make_directory(parent, err) &&
+		(renameat(d->dir_fd, part, d->dir_fd, name) == 0 || fed_error_errno(err, "could not create \"%s\"", path)) &&
+		fed_sync_parent(path, err);
+
+	free(parent);
+	free(path);
+	return ok;
+}
+
+static bool
+download_file(const Download *d, const FedBaseFile *file, FedError *err)
+{
+	char		part[PART_NAME_LEN];
+	int			fd;
+	bool		ok;
+
+	if (is_downloaded(d, file))
+		return fed_step(d->step, d->before + file->bytes, d->total, err);
+	part_name(file, part);
+	fd = openat(d->dir_fd, part, O_RDWR | O_CREAT | O_NOFOLLOW | O_CLOEXEC, 0666);
+	if (fd < 0)
+		return fed_error_errno(err, "could not create a file in \"%s\"", d->dir);
+	ok = fill_part(d, file, fd, size_of(d, part), err) && fed_sync(fd, file->name, err) &&
+		move_into_place(d, part, file->name, err);
+	close(fd);
+	if (!ok && err->kind == FED_ERR_PROTOCOL)
+		unlinkat(d->dir_fd, part, 0);
+	return ok;
+}
+
+/* Waits for any other download into the folder. On a file system without locks, the digests still protect the files. */
+static bool
+open_folder(Download *d, FedError *err)
+{
+	if (!fed_make_directory(d->dir, err))
+		return false;
+	d->dir_fd = open(d->dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+	if (d->dir_fd < 0)
+		return fed_error_errno(err, "could not open \"%s\"", d->dir);
+	while (flock(d->dir_fd, LOCK_EX | LOCK_NB) != 0 && errno == EWOULDBLOCK)
+	{
+		if (!fed_sleep(LOCK_POLL_SECONDS))
+			return fed_error_stopped(err);
+	}
+	return true;
+}
+
+bool
+fed_download_base(FedTransport *t, const FedBaseManifest *manifest, const char *dir, const FedStep *step, FedError *err)
+{
+	Download	d = {t, dir, -1, step, 0, manifest->bytes, fed_sha256_new(), malloc(FED_SLICE_BYTES)};
+	bool		ok = ((d.hasher != NULL && d.buffer != NULL) || fed_error_memory(err)) && open_folder(&d, err) &&
+		check_free_space(&d, manifest, err);
+
+	for (size_t i = 0; ok && i < manifest->n_files; i++)
+	{
+		ok = download_file(&d, &manifest->files[i], err);
+		d.before += manifest->files[i].bytes;
+	}
+	if (d.dir_fd >= 0)
+		close(d.dir_fd);
+	fed_sha256_free(d.hasher);
+	free(d.buffer);
+	return ok;
+}

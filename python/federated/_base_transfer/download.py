@@ -1,0 +1,112 @@
+"""Downloads a workload's base model from the coordinator, into the folder in which `_bases.fetch()` finds it."""
+
+from __future__ import annotations
+
+import fcntl
+import os
+import shutil
+import sys
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import AbstractContextManager, contextmanager, suppress
+from pathlib import Path
+from typing import Any
+
+from .._bases.files import difference, download_folder, is_of_base, on_disk
+from .._connections.coordinator import Coordinator
+from .._text import one_line, size_text, warn
+from ..errors import NO_CONNECTION, FederatedError
+from .progress import Progress
+
+
+def is_missing(base: Mapping[str, Any]) -> bool:
+    """Return whether this machine lacks a base that a coordinator could have."""
+    return bool(base.get("files")) and not os.environ.get("FEDERATED_BASE") and on_disk(base) is None
+
+
+def download_base(
+    connect: Callable[[], AbstractContextManager[Coordinator]],
+    workload: str,
+    base: Mapping[str, Any],
+    version: int | None = None,
+) -> None:
+    """Download the base if the coordinator has it. Otherwise `fetch()` will turn to the Hub."""
+    try:
+        with connect() as coordinator:
+            if (manifest := stored_manifest(coordinator, workload, version)) is None:
+                return
+            check_manifest(manifest, base)
+            with locked(download_folder(base["files"])):
+                # Another Island may have downloaded it meanwhile.
+                if is_missing(base):
+                    size = size_text(manifest["bytes"])
+                    note(f'Downloading the base model "{base["name"]}" ({size}) from the coordinator.')
+                    transfer(coordinator, workload, version, base)
+    except FederatedError as error:
+        if error.exit_code != NO_CONNECTION or "revision" not in base:
+            raise
+        warn(f"trying the Hugging Face Hub for the base model, because the coordinator is unreachable: {error}")
+
+
+def stored_manifest(coordinator: Coordinator, workload: str, version: int | None) -> dict[str, Any] | None:
+    try:
+        manifest = coordinator.ask("base", workload=workload, **({"version": version} if version else {}))
+    except FederatedError as error:
+        if error.exit_code == NO_CONNECTION:
+            raise
+        # Coordinators before 0.7.0 lack the function, and later ones refuse it to callers who may not read the base.
+        return None
+    return dict(manifest) if manifest["status"] == "stored" else None
+
+
+def check_manifest(manifest: Mapping[str, Any], base: Mapping[str, Any]) -> None:
+    """Refuse other files than the workload's, before any is downloaded."""
+    offered = {file["name"]: file["sha256"] for file in manifest["files"]}
+    problems = [f"{name} differs or is missing" for name in base["files"] if offered.get(name) != base["files"][name]]
+    problems += [
+        f"it has the unexpected file {name}" for name in offered.keys() - base["files"] if not is_of_base(name)
+    ]
+    if problems:
+        raise mismatch(base, problems[0])
+
+
+def mismatch(base: Mapping[str, Any], problem: str) -> FederatedError:
+    return FederatedError(
+        one_line(
+            f'the base model on the coordinator does not match the workload\'s base model "{base["name"]}": {problem}.'
+            " Tell the workload's owner, or set FEDERATED_BASE to a folder with the right files"
+        )
+    )
+
+
+@contextmanager
+def locked(folder: Path) -> Iterator[None]:
+    folder.parent.mkdir(parents=True, exist_ok=True)
+    # A file system without locks raises another OSError. The digests still protect the files there.
+    with folder.with_suffix(".lock").open("w") as lock:
+        with suppress(OSError):
+            try:
+                fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
+            except BlockingIOError:
+                note("Waiting for another process of this machine that is downloading the base model.")
+                fcntl.flock(lock, fcntl.LOCK_EX)
+        yield
+
+
+def transfer(coordinator: Coordinator, workload: str, version: int | None, base: Mapping[str, Any]) -> None:
+    folder = download_folder(base["files"])
+    partial = folder.with_suffix(".partial")
+    if folder.exists():
+        # It is damaged, or the base would not be missing. fed keeps the files that are intact.
+        shutil.rmtree(partial, ignore_errors=True)
+        folder.rename(partial)
+    options = [f"--version={version}"] if version else []
+    coordinator.fed("base", "download", workload, str(partial), *options, on_line=Progress())
+    if problem := difference(base, partial):
+        shutil.rmtree(partial)
+        raise mismatch(base, problem)
+    partial.rename(folder)
+
+
+def note(text: str) -> None:
+    """Print to standard error, because the standard output of fed ask is its answer."""
+    print(one_line(text), file=sys.stderr, flush=True)
