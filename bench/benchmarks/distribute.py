@@ -29,6 +29,8 @@ from lib.timing import in_turns
 
 BITS_PER_SECOND, ROUND_TRIP = 200e6, 0.1
 AT_ONCE = 8
+# For so many downloads at once on loopback, the aims with a full and with an empty cache.
+LOOPBACK_AIMS = {1: (0.6, 0.4), AT_ONCE: (0.8, 0.6)}
 # Doubles the weights. An Island would not download an unchanged model again.
 TRAINER = """cp "$FED_MODEL" "$FED_UPDATE" && echo '{"num_samples": 100, "update": "delta"}' >"$FED_RESULT" """
 
@@ -71,7 +73,8 @@ def open_round(fed: Federation, workload: int, islands: int) -> Iterator[tuple[i
     fed.discard(session)
 
 
-def on_loopback(report: Report, site: Site, workload: int, size: int, repeats: int) -> None:
+def on_loopback(report: Report, site: Site, workload: int, size: int, repeats: int,
+                counts: tuple[int, ...] = (1, AT_ONCE)) -> None:
     """Into files in memory, if there is room, so that the disk is not measured."""
     memory = "/dev/shm" if shutil.disk_usage("/dev/shm").free > 2 * AT_ONCE * size else site.fed.work
     with open_round(site.fed, workload, AT_ONCE) as (_, version), tempfile.TemporaryDirectory(dir=memory) as name:
@@ -86,7 +89,8 @@ def on_loopback(report: Report, site: Site, workload: int, size: int, repeats: i
 
         model = (site.files / "model").read_bytes()
         report.figure("SHA-256 of the model by libcrypto, on one core", in_turns({"": lambda: hashlib.sha256(model)}, repeats)[""], size / 1e9)
-        for n, warm_aim, cold_aim in ((1, 0.6, 0.4), (AT_ONCE, 0.8, 0.6)):
+        for n in counts:
+            warm_aim, cold_aim = LOOPBACK_AIMS[n]
             ours = [[*over_https(site, site.port, i), "download", version, folder / str(i)] for i in range(1, n + 1)]
             static = [curl(site, site.port, "model", "--output", folder / str(i)) for i in range(n)]
             taken = in_turns({

@@ -3,7 +3,7 @@
 from lib import machine
 from lib.cluster import Cluster
 from lib.federation import Federation, random_file
-from lib.memory import Watch
+from lib.memory import Watch, children, is_ours
 from lib.report import table
 
 UPDATES = 2
@@ -15,10 +15,10 @@ def peak(cluster, work, values):
     session = fed.start(fed.workload(values), UPDATES)
     round_id = fed.wait_for_round(session, 1)
     path = random_file(work / "update.f32", values)
-    postmaster = int((cluster.directory / "data" / "postmaster.pid").read_text().split()[0])
+    postmaster = cluster.postmaster()
     for island in range(1, UPDATES):
         fed.upload(island, round_id, path)
-    with Watch(postmaster) as watch:
+    with Watch(lambda: filter(is_ours, children(postmaster))) as watch:
         fed.upload(UPDATES, round_id, path)
         fed.wait_until_closed(session, 1)
     path.unlink()

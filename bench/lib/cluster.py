@@ -45,6 +45,9 @@ class Cluster:
         if (version != "0") != self.checksums:
             call("unprivileged", f"{bindir}/pg_checksums", "--enable" if self.checksums else "--disable", "--no-sync", "-D", data)
 
+    def postmaster(self):
+        return int((self.directory / "data" / "postmaster.pid").read_text().split()[0])
+
     def environment(self, role="postgres"):
         """libpq's, for a program."""
         inherited = {name: value for name, value in os.environ.items() if not name.startswith("PG")}

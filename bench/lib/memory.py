@@ -35,10 +35,10 @@ def is_ours(pid):
 
 
 class Watch:
-    """Within a with statement: the peak of each of a server's federated processes, by process id."""
+    """Within a with statement: the peak of each process that the function `processes` lists, by process id."""
 
-    def __init__(self, postmaster, interval=0.001):
-        self.postmaster, self.interval = postmaster, interval
+    def __init__(self, processes, interval=0.001):
+        self.processes, self.interval = processes, interval
         self.peaks = {}
 
     def __enter__(self):
@@ -53,6 +53,6 @@ class Watch:
 
     def watch(self):
         while not self.over.is_set():
-            for pid in filter(is_ours, children(self.postmaster)):
+            for pid in self.processes():
                 self.peaks[pid] = max(self.peaks.get(pid, 0), anonymous_bytes(pid))
             time.sleep(self.interval)

@@ -50,10 +50,13 @@ class Site:
         return subprocess.run([self.program, "--version"], capture_output=True, text=True, check=True).stdout.strip()
 
     def token_file(self, island: int) -> pathlib.Path:
-        path = self.directory / f"token-{island}"
+        return self.token_of(f"island-{island}", "island")
+
+    def token_of(self, subject: str, role: str) -> pathlib.Path:
+        path = self.directory / f"token-{subject}"
         if not path.exists():
             path.touch(0o600)
-            path.write_text(self.fed.value("SELECT federated_issue_token(%s, 'island')", f"island-{island}"))
+            path.write_text(self.fed.value("SELECT federated_issue_token(%s, %s)", subject, role))
         return path
 
     def empty_cache(self) -> None:
