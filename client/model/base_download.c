@@ -2,8 +2,8 @@
  * base_download.c
  *		Downloads the files of a base model into a folder.
  *
- * An unfinished file is the hidden file .SHA256.part, to which slices are appended.
- * Its length says where to resume.
+ * An unfinished file is the hidden file .SHA256.part. Slices arrive out of order, so its
+ * contents are followed by one byte for each slice, which is 1 once that slice is written.
  */
 #include "model/base.h"
 
@@ -18,8 +18,11 @@
 
 #include "common/file.h"
 #include "common/stop.h"
+#include "server/download.h"
 
 #define LOCK_POLL_SECONDS 0.2
+/* Slices that are hashed for each one that arrives, so that the hash catches up with the last range. */
+#define HASHED_PER_SLICE 4
 #define PART_NAME_LEN (FED_SHA256_HEX + sizeof("..part"))
 
 typedef struct Download
@@ -52,6 +55,15 @@ size_of(const Download *d, const char *name)
 	return fstatat(d->dir_fd, name, &info, 0) == 0 ? (uint64_t) info.st_size : 0;
 }
 
+/* Returns the disk space that a partial file takes. Its missing slices are holes. */
+static uint64_t
+space_of(const Download *d, const char *name)
+{
+	struct stat info;
+
+	return fstatat(d->dir_fd, name, &info, 0) == 0 ? (uint64_t) info.st_blocks * 512 : 0;
+}
+
 static bool
 check_free_space(const Download *d, const FedBaseManifest *manifest, FedError *err)
 {
@@ -65,7 +77,7 @@ check_free_space(const Download *d, const FedBaseManifest *manifest, FedError *e
 		uint64_t	have;
 
 		part_name(file, part);
-		have = size_of(d, file->name) == file->bytes ? file->bytes : size_of(d, part);
+		have = size_of(d, file->name) == file->bytes ? file->bytes : space_of(d, part);
 		needed += have < file->bytes ? file->bytes - have : 0;
 	}
 	if (fstatvfs(d->dir_fd, &disk) != 0)
@@ -79,18 +91,18 @@ check_free_space(const Download *d, const FedBaseManifest *manifest, FedError *e
 	return fed_error_hint(err, "free some space; for fed join, you can set XDG_STATE_HOME to another disk");
 }
 
-/* Adds the first bytes of a file to the hash. */
+/* Adds the slices from first to before end to the hash. */
 static bool
-hash_start(const Download *d, int fd, const char *name, uint64_t bytes, FedError *err)
+hash_slices(const Download *d, int fd, const FedBaseFile *file, uint64_t first, uint64_t end, FedError *err)
 {
-	for (uint64_t slice = 0; slice < fed_slice_count(bytes); slice++)
+	for (uint64_t slice = first; slice < end; slice++)
 	{
-		size_t		len = fed_slice_length(bytes, slice);
+		size_t		len = fed_slice_length(file->bytes, slice);
 
 		if (fed_stop_requested())
 			return fed_error_stopped(err);
 		if (pread(fd, d->buffer, len, (off_t) (slice * FED_SLICE_BYTES)) != (ssize_t) len)
-			return fed_error_errno(err, "could not read \"%s\" in \"%s\"", name, d->dir);
+			return fed_error_errno(err, "could not read \"%s\" in \"%s\"", file->name, d->dir);
 		if (!fed_sha256_update(d->hasher, d->buffer, len))
 			return fed_digest_error(err);
 	}
@@ -114,52 +126,94 @@ is_downloaded(const Download *d, const FedBaseFile *file)
 
 	if (fd < 0)
 		return false;
-	was_read = hash_start(d, fd, file->name, file->bytes, NULL);
+	was_read = hash_slices(d, fd, file, 0, fed_slice_count(file->bytes), NULL);
 	close(fd);
 	return hash_matches(d, file) && was_read;
 }
 
 static bool
-append_slices(const Download *d, const FedBaseFile *file, int fd, uint64_t first, FedError *err)
+set_length(const Download *d, const FedBaseFile *file, int fd, uint64_t bytes, FedError *err)
 {
-	uint64_t	count = fed_slice_count(file->bytes);
-	bool		ok = true;
-
-	for (uint64_t slice = first; ok && slice < count; slice++)
-	{
-		uint64_t	offset = slice * FED_SLICE_BYTES;
-		uint64_t	following = count - slice - 1;
-		size_t		len = fed_slice_length(file->bytes, slice);
-		FedBytes	bytes = {0};
-
-		ok = fed_model_slice(d->t, file->id, FED_SECTION_BASE, slice, following, FED_ENCODING_F32, &bytes, err) &&
-			(bytes.len == len || fed_error_set(err, FED_ERR_PROTOCOL, "a slice of \"%s\" has %zu bytes, expected %zu",
-											   file->name, bytes.len, len)) &&
-			fed_write_at(fd, bytes.data, len, offset, file->name, err) &&
-			(fed_sha256_update(d->hasher, bytes.data, len) || fed_digest_error(err)) &&
-			fed_step(d->step, d->before + offset + len, d->total, err);
-		fed_write_back(fd, offset, len);
-		fed_bytes_free(&bytes);
-	}
-	return ok;
+	return ftruncate(fd, (off_t) bytes) == 0 ||
+		fed_error_errno(err, "could not resize \"%s\" in \"%s\"", file->name, d->dir);
 }
 
-/* Completes a partial file that has so many bytes. */
+/* Reads which slices a partial file has, and gives a new one its size. */
 static bool
-fill_part(const Download *d, const FedBaseFile *file, int fd, uint64_t have, FedError *err)
+read_present(const Download *d, const FedBaseFile *file, int fd, FedSliceSet *present, FedError *err)
 {
-	uint64_t	first = (have < file->bytes ? have : file->bytes) / FED_SLICE_BYTES;
-	bool		ok = (ftruncate(fd, (off_t) (first * FED_SLICE_BYTES)) == 0 ||
-					  fed_error_errno(err, "could not truncate \"%s\" in \"%s\"", file->name, d->dir)) &&
-		hash_start(d, fd, file->name, first * FED_SLICE_BYTES, err) && append_slices(d, file, fd, first, err);
+	uint64_t	count = fed_slice_count(file->bytes);
 
+	if (!fed_slice_set_init(present, count, err) || !set_length(d, file, fd, file->bytes + count, err))
+		return false;
+	for (uint64_t slice = 0; slice < count; slice++)
+	{
+		uint8_t		mark;
+
+		if (pread(fd, &mark, 1, (off_t) (file->bytes + slice)) == 1 && mark != 0)
+			fed_slice_set_add(present, slice);
+	}
+	return true;
+}
+
+static bool
+store_slice(const FedBaseFile *file, int fd, uint64_t slice, const FedBytes *bytes, FedError *err)
+{
+	size_t		len = fed_slice_length(file->bytes, slice);
+
+	if (bytes->len != len)
+		return fed_error_set(err, FED_ERR_PROTOCOL, "a slice of \"%s\" has %zu bytes, expected %zu", file->name,
+							 bytes->len, len);
+	if (!fed_write_at(fd, bytes->data, len, slice * FED_SLICE_BYTES, file->name, err))
+		return false;
+	fed_write_back(fd, slice * FED_SLICE_BYTES, len);
+	return fed_write_at(fd, "\1", 1, file->bytes + slice, file->name, err);
+}
+
+/* Downloads the missing slices and meanwhile hashes the file, as far as it has no gap. */
+static bool
+receive_slices(const Download *d, const FedBaseFile *file, int fd, FedSliceSet *present, bool *resumed, FedError *err)
+{
+	const FedSlicePosition section = {file->id, FED_SECTION_BASE, FED_ENCODING_F32};
+	FedDownload download = fed_download_begin(d->t, &section, present->n, present);
+	uint64_t	hashed = 0;
+	bool		ok = true;
+
+	*resumed = download.left < present->n;
+	while (ok && download.left > 0)
+	{
+		FedBytes	bytes = {0};
+		uint64_t	slice;
+		uint64_t	done;
+
+		ok = fed_download_next(&download, &slice, &bytes, err) && store_slice(file, fd, slice, &bytes, err);
+		fed_bytes_free(&bytes);
+		if (ok)
+			fed_slice_set_add(present, slice);
+		for (int i = 0; ok && i < HASHED_PER_SLICE && fed_slice_set_has(present, hashed); i++, hashed++)
+			ok = hash_slices(d, fd, file, hashed, hashed + 1, err);
+		done = download.left == 0 ? file->bytes : (present->n - download.left) * FED_SLICE_BYTES;
+		ok = ok && fed_step(d->step, d->before + done, d->total, err);
+	}
+	return ok && hash_slices(d, fd, file, hashed, present->n, err);
+}
+
+/* Completes a partial file, and starts again if its SHA-256 is wrong and another attempt may help. */
+static bool
+fill_part(const Download *d, const FedBaseFile *file, int fd, FedError *err)
+{
+	FedSliceSet present = {0};
+	bool		resumed = false;
+	bool		ok = read_present(d, file, fd, &present, err) && receive_slices(d, file, fd, &present, &resumed, err);
+
+	fed_slice_set_free(&present);
 	if (hash_matches(d, file) && ok)
 		return true;
 	if (!ok && err->kind != FED_ERR_PROTOCOL)
 		return false;
-	/* A power failure may have damaged the earlier part, and nginx's cache the later one. */
-	if (first > 0 || fed_transport_bypass_cache(d->t))
-		return fill_part(d, file, fd, 0, err);
+	/* A power failure may have damaged the earlier slices, and nginx's cache the later ones. */
+	if (resumed || fed_transport_bypass_cache(d->t))
+		return set_length(d, file, fd, 0, err) && fill_part(d, file, fd, err);
 	return ok &&
 		fed_error_set(err, FED_ERR_PROTOCOL, "\"%s\" does not have the SHA-256 that the workload records", file->name);
 }
@@ -191,8 +245,9 @@ download_file(const Download *d, const FedBaseFile *file, FedError *err)
 	fd = openat(d->dir_fd, part, O_RDWR | O_CREAT | O_NOFOLLOW | O_CLOEXEC, 0666);
 	if (fd < 0)
 		return fed_error_errno(err, "could not create a file in \"%s\"", d->dir);
-	ok = fill_part(d, file, fd, size_of(d, part), err) && fed_sync(fd, file->name, err) &&
-		move_into_place(d, part, file->name, err);
+	/* The first sync may take long, so the file keeps its marks until then. */
+	ok = fill_part(d, file, fd, err) && fed_sync(fd, file->name, err) && set_length(d, file, fd, file->bytes, err) &&
+		fed_sync(fd, file->name, err) && move_into_place(d, part, file->name, err);
 	close(fd);
 	if (!ok && err->kind == FED_ERR_PROTOCOL)
 		unlinkat(d->dir_fd, part, 0);

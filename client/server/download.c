@@ -9,7 +9,10 @@ static FedDownload
 divide(FedTransport *t, const FedSlicePosition *section, uint64_t slices, const FedSliceSet *present, int n)
 {
 	FedDownload d = {t};
-	uint64_t	length = slices / n / 2 * 2;	/* even, because a cached part has two slices */
+
+	/* A base file is hashed in order. Its last range is twice as long, so that the hash can catch up meanwhile. */
+	uint64_t	shares = section->section == FED_SECTION_BASE ? n + 1 : n;
+	uint64_t	length = slices / shares / 2 * 2;	/* even, because a cached part has two slices */
 
 	for (int i = 0; i < n; i++)
 	{

@@ -205,7 +205,8 @@ def test_the_free_disk_is_checked_first(creator, trial, tmp_path):  # noqa: F811
 
 @pytest.mark.parametrize(("protocol", "victim"), [("https", "fed"), ("https", "link"), ("database", "coordinator")])
 def test_transfers_resume_after_a_kill(protocol, victim, creator, trial, tmp_path, request):  # noqa: F811
-    size = 24 * MB
+    # Over HTTPS, a file of more than 32 slices arrives as three ranges.
+    size = (36 if victim == "fed" else 24) * MB
     name, _ = new_workload(creator, tmp_path, size)
     if protocol == "https":
         request.getfixturevalue("https")

@@ -49,13 +49,15 @@ get_slice(FedTransport *base, const FedSlicePosition *at, FedBytes *out, FedErro
 }
 
 /*
- * The cache may be damaged, and only the float32 weights have a digest that would
- * show it. Any other stream has the SHA-256 of each slice after it.
+ * The cache may be damaged, and only float32 weights and the files of a base have
+ * a digest that would show it. Any other stream has the SHA-256 of each slice after it.
  */
 static size_t
 hash_bytes(const FedSlicePosition *at)
 {
-	return at->section == FED_SECTION_VECTOR && at->encoding == FED_ENCODING_F32 ? 0 : FED_SHA256_BYTES;
+	bool		is_exact_vector = at->section == FED_SECTION_VECTOR && at->encoding == FED_ENCODING_F32;
+
+	return is_exact_vector || at->section == FED_SECTION_BASE ? 0 : FED_SHA256_BYTES;
 }
 
 /* Of a whole slice in a stream. */
@@ -89,7 +91,7 @@ stream_path(const FedSlicePosition *at, FedHttpSource source, char *out, size_t 
 	const char *refresh = source == FED_SOURCE_REFRESH ? "/refresh" : "";
 
 	if (at->section == FED_SECTION_BASE)
-		snprintf(out, size, "/rpc/base_data%s?file_id=%" PRId64 "&hashes=true", refresh, at->version_id);
+		snprintf(out, size, "/rpc/base_data%s?file_id=%" PRId64, refresh, at->version_id);
 	else
 		snprintf(out, size, "/rpc/model_data%s?version_id=%" PRId64 "&section=%s&encoding=%s%s", refresh, at->version_id,
 				 fed_section_name(at->section), fed_encoding_name(at->encoding),
