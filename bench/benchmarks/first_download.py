@@ -1,8 +1,7 @@
 """The first download of a base model and of a version, with nginx's cache empty, beside curl through the same nginx.
 Also the peak memory of fed and of a backend while a small and a large base are transferred.
 
-The time of `fed base download` includes its start, the SHA-256 of each slice and of the file, and fsync. curl does
-none of the last three.
+The time of `fed base download` includes its start, the file's SHA-256 and fsync. curl neither verifies nor syncs.
 """
 
 import hashlib
