@@ -27,6 +27,7 @@ from waiting import PATIENCE, until
 import federated
 from federated import FederatedError, _program
 from federated import _commands as commands
+from federated._client.display import Screen
 from federated._commands import join
 from federated._data import read
 from federated._simulation.cluster import Cluster
@@ -39,6 +40,7 @@ from federated._site.invitation import normalize_address
 from federated._site.keys import enroll_key
 from federated._site.service import install, remove
 from federated._site.site import folder_of, open_site
+from federated._tables import Table
 from federated.recipes import Examples, recipe_of
 
 torch = pytest.importorskip("torch")
@@ -267,6 +269,27 @@ def test_sites_verify_their_keys_by_the_same_eight_words(clinics: Study) -> None
     assert "Do not trust" in clinics.run("keys", "clinic-a", "--words", " ".join(reversed(words)), status=1)
     assert "The other sites' keys are now trusted" in clinics.run("keys", "clinic-a", "--words", fingerprint)
     assert len(json.loads((clinics.home / "federated/clinic-a/trust").read_text())) == 2
+
+
+@pytest.mark.parametrize("is_https", [True, False])
+def test_a_start_says_how_long_the_session_should_take(
+    clinics: Study, cluster: Cluster, is_https: bool, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    (token_file := tmp_path / "token").touch(0o600)
+    token_file.write_text(token(cluster, "carol", "creator"))
+    where = ["--url", clinics.url, "--token-file", str(token_file)] if is_https else ["--dsn", cluster.dsn()]
+    start = [_program.path(), "session", "start", "--workload=risk", "--rounds=7", '--config={"min_participants": 9}']
+    done = subprocess.run([*start, *where], capture_output=True, text=True, check=True)
+    run = clinics.admin.run(done.stdout.strip())
+    document, seconds = run.document, run.expected_seconds
+    run.cancel()
+    assert seconds == 7 * max(1, *(site["seconds_a_round"] for site in clinics.creator.sites("risk")))
+    sentence = document["expected_duration"]["text"]
+    Screen().update(document, Table([]), [])
+    assert f"INFO:  {sentence}\n" in done.stderr and f"{sentence}\n" in capsys.readouterr().err
+    assert run.expected_seconds is None
+    # Other tests read the sites' last session.
+    clinics.admin.way.call("delete_session", id=run.id)
 
 
 def test_a_session_trains_with_the_recipes_defaults(session: federated.Run) -> None:

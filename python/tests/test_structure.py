@@ -167,8 +167,8 @@ def test_the_package_offers_only_its_public_names() -> None:
 
 def test_a_run_offers_only_what_users_call() -> None:
     run = federated.Run(SimpleNamespace(_way=None), "id")
-    offered = "best cancel comparison contributions document follow history id last name notices pause resume rounds"
-    assert public(run) == [*offered.split(), "server", "status", "wait"]
+    offered = "best cancel comparison contributions document expected_seconds follow history id last name notices pause"
+    assert public(run) == [*offered.split(), "resume", "rounds", "server", "status", "wait"]
 
 
 def test_released_members_remain_as_aliases() -> None:

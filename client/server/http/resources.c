@@ -134,21 +134,27 @@ fed_http_list_rows(FedTransport *base, const FedListing *listing, json_t **rows,
 	return ok;
 }
 
-/* PostgREST drops the warnings of a call. The session document repeats those that need action. */
 static void
-pass_on_notices(const FedTransport *t, const json_t *notices)
+pass_on(const FedTransport *t, const char *severity, const char *text)
 {
-	for (size_t i = 0; t->heard != NULL && i < json_array_size(notices); i++)
-	{
-		const char *notice = json_string_value(json_array_get(notices, i));
-		char		line[2000];
+	char		line[2000];
 
-		if (notice == NULL)
-			continue;
-		snprintf(line, sizeof(line) - 1, "NOTICE:  %s", notice);
-		fed_text_clean(line);
-		t->heard(strcat(line, "\n"));
-	}
+	if (t->heard == NULL || text == NULL)
+		return;
+	snprintf(line, sizeof(line) - 1, "%s:  %s", severity, text);
+	fed_text_clean(line);
+	t->heard(strcat(line, "\n"));
+}
+
+/* PostgREST drops the messages of a call. The session document repeats those that need action, and the duration. */
+static void
+pass_on_messages(const FedTransport *t, const json_t *session)
+{
+	const json_t *notices = json_object_get(session, "notices");
+
+	for (size_t i = 0; i < json_array_size(notices); i++)
+		pass_on(t, "NOTICE", json_string_value(json_array_get(notices, i)));
+	pass_on(t, "INFO", fed_json_text(json_object_get(session, "expected_duration"), "text"));
 }
 
 /* The endpoint is named create_session, and returns a document instead of the id. */
@@ -167,7 +173,7 @@ fed_http_start_session(FedTransport *base, const FedNamedCall *start, char **id,
 		fed_error_set(err, FED_ERR_PROTOCOL, "the coordinator's response does not contain the session's id");
 	else if ((*id = strdup(fed_json_text(session, "id"))) == NULL)
 		fed_error_memory(err);
-	pass_on_notices(base, json_object_get(session, "notices"));
+	pass_on_messages(base, session);
 	json_decref(session);
 	return *id != NULL;
 }

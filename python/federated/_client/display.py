@@ -125,7 +125,7 @@ class Screen:
 
     def __init__(self, is_on: bool = True) -> None:
         self.is_on = is_on
-        self.is_noisy = False
+        self.is_noisy = self.has_shown_duration = False
         self.shown = -1
         self.handle: Any = None
         self.last = ""
@@ -145,6 +145,9 @@ class Screen:
                 print(f"notice: {one_line(notice)}", file=sys.stderr, flush=True)
         if not self.is_on:
             return
+        if not self.has_shown_duration and (expected := document.get("expected_duration")):
+            self.has_shown_duration = True
+            print(one_line(expected["text"]), file=sys.stderr, flush=True)
         if in_notebook():
             self.draw(document, rows)
         elif summary(document) != self.last and document["status"] not in ("training",):

@@ -133,6 +133,11 @@ class Run(Aliased):
         return frame_if_possible(Table(sorted(rows, key=lambda row: (row["round"], row["host_id"]))))
 
     @property
+    def expected_seconds(self) -> int | None:
+        """How long the whole session should take. None once it has ended, or if no site has reported its round time."""
+        return (self.document.get("expected_duration") or {}).get("seconds")
+
+    @property
     def notices(self) -> list[str]:
         """Problems that need your attention, such as Islands that dropped out, and why."""
         return self._notices_of(self.document)

@@ -193,6 +193,7 @@ BEGIN
 	PERFORM federated.announce_unverified(session);
 	PERFORM federated.announce_excluded_devices(session);
 	PERFORM federated.announce_missing_islands(session);
+	PERFORM federated.announce_duration(session);
 	IF NOT federated.worker_enabled() THEN
 		RAISE NOTICE USING
 			MESSAGE = 'no background worker will run this session',

@@ -1,0 +1,94 @@
+-- How long a session should take, from the round times that its sites measured when they joined.
+
+CREATE OR REPLACE FUNCTION federated.amount_of(value jsonb) RETURNS numeric
+LANGUAGE sql IMMUTABLE
+RETURN CASE WHEN jsonb_typeof(value) = 'number' AND value BETWEEN '0' AND '1e12' THEN value::numeric END;
+COMMENT ON FUNCTION federated.amount_of(jsonb) IS 'Return a count or a time from unchecked JSON, or NULL if it is none';
+
+CREATE OR REPLACE FUNCTION federated.round_epochs(config jsonb, examples numeric) RETURNS numeric
+LANGUAGE sql IMMUTABLE
+RETURN coalesce(
+	federated.amount_of(config #> '{dp_record,steps}') * federated.amount_of(config #> '{dp_record,sampling_rate}'),
+	federated.amount_of(config -> 'local_steps')
+		* least(1, coalesce(federated.amount_of(config -> 'batch_size'), 32) / greatest(1, examples)),
+	federated.amount_of(config -> 'local_epochs'), 1);
+COMMENT ON FUNCTION federated.round_epochs(jsonb, numeric) IS
+	'Return the epochs that a site with this many training examples trains in a round';
+
+CREATE OR REPLACE FUNCTION federated.duration_words(seconds numeric) RETURNS text
+LANGUAGE sql IMMUTABLE
+RETURN CASE WHEN seconds < 1.5 THEN 'a second'
+			WHEN seconds < 100 THEN round(seconds)::text || ' seconds'
+			WHEN seconds < 100 * 60 THEN round(seconds / 60)::text || ' minutes'
+			WHEN seconds < 48 * 3600 THEN trim_scale(round(seconds / 3600, 1))::text || ' hours'
+			ELSE round(seconds / 86400)::text || ' days' END;
+COMMENT ON FUNCTION federated.duration_words(numeric) IS 'Return a duration in the unit that suits it';
+
+-- A site has timed a round with the workload's config. A group reports one time for all its members, who take turns.
+CREATE OR REPLACE FUNCTION federated.slowest_round(session federated.sessions, workload federated.workloads)
+RETURNS numeric
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+SET enable_seqscan = off SET plan_cache_mode = force_generic_plan SET jit = off
+AS $$
+DECLARE
+	among CONSTANT bigint[] := CASE WHEN session.started_at IS NULL THEN federated.eligible_for(session) ELSE ARRAY(
+		SELECT p.island_id FROM federated.participants p WHERE p.session_id = session.id AND p.left_at IS NULL) END;
+	timed CONSTANT jsonb := CASE WHEN workload.training ? 'privacy' THEN session.config
+								 ELSE workload.training -> 'config' END;
+BEGIN
+	RETURN (SELECT max(federated.amount_of(summary -> 'seconds_a_round') * federated.round_epochs(session.config, used)
+					   / nullif(federated.round_epochs(timed, used), 0))
+			FROM federated.islands site, jsonb_extract_path(site.capabilities, 'data', workload.name) summary,
+				 LATERAL (SELECT federated.amount_of(summary -> 'examples')
+								 - coalesce(federated.amount_of(summary -> 'left_out'), 0)) examples (used)
+			WHERE site.host_id = ANY (ARRAY(SELECT DISTINCT coalesce(i.group_name, i.host_id)
+											FROM federated.islands i WHERE i.id = ANY (among))));
+END
+$$;
+COMMENT ON FUNCTION federated.slowest_round(federated.sessions, federated.workloads) IS
+	'Return the seconds that the slowest site should need for a round of a session, or NULL if none has reported any';
+
+CREATE OR REPLACE FUNCTION federated.expected_duration(session federated.sessions) RETURNS json
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+DECLARE
+	workload federated.workloads;
+	seconds numeric;
+BEGIN
+	IF session.finished_at IS NOT NULL OR session.total_rounds = 0 OR federated.is_intermittent(session.config)
+	   OR federated.caller_island() IS NOT NULL THEN
+		RETURN NULL;
+	END IF;
+	SELECT * INTO workload FROM federated.workloads w WHERE w.id = session.workload_id AND w.training IS NOT NULL;
+	seconds := CASE WHEN FOUND THEN federated.slowest_round(session, workload) END;
+	IF seconds IS NULL THEN
+		RETURN NULL;
+	END IF;
+	-- Sites report whole seconds, and no round is instant.
+	seconds := greatest(1, seconds);
+	RETURN json_build_object('seconds', round(seconds * session.total_rounds), 'text', format(
+		'the session should take about %s, because its slowest site needs about %s for a round',
+		federated.duration_words(seconds * session.total_rounds), federated.duration_words(seconds)));
+END
+$$;
+COMMENT ON FUNCTION federated.expected_duration(federated.sessions) IS
+	'Return the seconds that all rounds of an active session should take, and a sentence. Return NULL if that is'
+	' unknown, and to Islands';
+
+-- Released Python packages turn a NOTICE into a warning. The server sends an INFO whatever client_min_messages is.
+CREATE OR REPLACE FUNCTION federated.announce_duration(session federated.sessions) RETURNS void
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+DECLARE
+	sentence CONSTANT text := federated.expected_duration(session) ->> 'text';
+BEGIN
+	IF sentence IS NOT NULL AND current_setting('client_min_messages') NOT IN ('warning', 'error') THEN
+		RAISE INFO USING MESSAGE = sentence;
+	END IF;
+END
+$$;
+COMMENT ON FUNCTION federated.announce_duration(federated.sessions) IS
+	'Tell the caller how long a new session should take';
