@@ -42,3 +42,5 @@ CREATE TABLE federated.base_files (
 	UNIQUE (workload_id, vector_id)
 );
 CREATE INDEX ON federated.base_files (vector_id);
+ALTER TABLE federated.updates SET (fillfactor = 45);
+ALTER TABLE federated.participants SET (fillfactor = 80);

@@ -97,17 +97,3 @@ COMMENT ON FUNCTION @extschema@.federated_approve_samples(text, bigint, bigint) 
 	'Cap the sample count that is weighted and paid per update of an Island, or of each member of a group, in one workload.'
 	' A NULL workload_id sets the default for all other workloads. A NULL max_samples removes the cap';
 GRANT EXECUTE ON FUNCTION @extschema@.federated_approve_samples(text, bigint, bigint) TO federated_admin;
-
-CREATE OR REPLACE FUNCTION federated.count_samples(session federated.sessions, round federated.rounds) RETURNS void
-LANGUAGE plpgsql VOLATILE
-SET search_path = pg_catalog, pg_temp
-AS $$
-BEGIN
-	UPDATE federated.updates u
-	SET counted_samples = federated.counted_samples(u.island_id, session.workload_id, u.num_samples), account_id = i.account_id
-	FROM federated.effective_islands i
-	WHERE i.id = u.island_id AND u.round_id = round.id AND u.state = 'accepted';
-END
-$$;
-COMMENT ON FUNCTION federated.count_samples(federated.sessions, federated.rounds) IS
-	'Fix, with the set, how many samples of each update count and who is paid for it';

@@ -8,28 +8,28 @@ LANGUAGE plpgsql VOLATILE
 SET search_path = pg_catalog, pg_temp
 AS $$
 DECLARE
-	own CONSTANT federated.islands := federated.require_group();
+	own CONSTANT federated.islands := federated.hold_group();
 	member federated.islands := (SELECT i FROM federated.islands i WHERE i.host_id = add_device.host_id);
 	known bigint;
 BEGIN
-	PERFORM federated.require_read_committed(), federated.limit_idle();
-	-- Either lock makes a suspension of the group wait, and then revoke this token. Renewals share it.
-	IF member.group_name = own.host_id AND member.retired_at IS NULL THEN
-		PERFORM FROM federated.islands i WHERE i.id = own.id FOR SHARE;
-		PERFORM FROM federated.islands i WHERE i.id = member.id FOR SHARE;
-		PERFORM federated.require_member(host_id);
-	ELSE
-		PERFORM FROM federated.islands i WHERE i.id = own.id FOR NO KEY UPDATE;
-		-- Two tabs may ask at once.
-		member := (SELECT i FROM federated.islands i WHERE i.host_id = add_device.host_id);
-		PERFORM @extschema@.federated_add_member(host_id);
+	PERFORM federated.require_read_committed();
+	-- A renewal takes only shared locks, and every change locks the group's row first. So batches cannot deadlock.
+	IF member.group_name = own.host_id AND member.retired_at IS NULL AND EXISTS (
+		SELECT FROM federated.devices d
+		WHERE d.island_id = member.id AND (d.workload_id, d.max_samples) = (workload.id, add_device.max_samples)) THEN
+		PERFORM federated.hold_member(member);
+		RETURN;
 	END IF;
+	PERFORM FROM federated.islands i WHERE i.id = own.id FOR NO KEY UPDATE;
+	-- Two tabs may ask at once.
+	member := (SELECT i FROM federated.islands i WHERE i.host_id = add_device.host_id);
+	PERFORM @extschema@.federated_add_member(host_id);
 	IF member.id IS NULL THEN
 		INSERT INTO federated.devices VALUES ((federated.get_island(host_id)).id, workload.id, max_samples);
 		RETURN;
 	END IF;
-	PERFORM federated.refuse_suspended(federated.get_island(host_id));
-	SELECT d.workload_id INTO known FROM federated.devices d WHERE d.island_id = member.id FOR NO KEY UPDATE;
+	PERFORM federated.hold_member(member);
+	SELECT d.workload_id INTO known FROM federated.devices d WHERE d.island_id = member.id;
 	-- The token would otherwise reach the tasks and models of the member's other workloads.
 	IF known IS NULL OR known <> workload.id AND EXISTS (SELECT FROM federated.workloads w WHERE w.id = known) THEN
 		RAISE EXCEPTION USING

@@ -96,6 +96,8 @@ AS $$
 DECLARE
 	held bigint;
 BEGIN
+	-- At the row lock alone, a stream of new tokens would overtake a rotation that waits.
+	PERFORM pg_advisory_xact_lock_shared(hashtextextended('federated tokens', 0));
 	SELECT s.id INTO held FROM federated.token_secrets s ORDER BY s.id DESC LIMIT 1 FOR KEY SHARE;
 	RETURN held;
 END
@@ -190,6 +192,7 @@ BEGIN
 			MESSAGE = format('token %s does not exist', jti);
 	END IF;
 	-- A renewal that is under way is in the family afterwards, or finds itself revoked.
+	PERFORM pg_advisory_xact_lock(hashtextextended('federated tokens of ' || revoked.family, 0));
 	PERFORM FROM federated.tokens t WHERE t.family = revoked.family ORDER BY t.jti FOR UPDATE;
 	UPDATE federated.tokens t SET revoked_at = now() WHERE t.family = revoked.family AND t.revoked_at IS NULL;
 	IF FOUND THEN
@@ -215,7 +218,7 @@ BEGIN
 	PERFORM federated.require_argument('keep_old', keep_old);
 	PERFORM federated.require_read_committed();
 	PERFORM federated.limit_idle();
-	PERFORM FROM federated.token_secrets s ORDER BY s.id FOR UPDATE;
+	PERFORM pg_advisory_xact_lock(hashtextextended('federated tokens', 0));
 	new_id := federated.add_token_secret();
 	-- A key is needed for as long as something it signed still counts.
 	DELETE FROM federated.token_secrets s
@@ -282,6 +285,9 @@ DECLARE
 	own federated.tokens;
 BEGIN
 	PERFORM federated.require_island();
+	-- Renewals with a stolen token must not overtake its revocation.
+	PERFORM pg_advisory_xact_lock_shared(hashtextextended('federated tokens of ' || t.family, 0))
+	FROM federated.tokens t WHERE t.jti = federated.caller_jti();
 	SELECT * INTO own FROM federated.tokens t WHERE t.jti = federated.caller_jti() AND t.revoked_at IS NULL FOR SHARE;
 	IF NOT FOUND THEN
 		RAISE EXCEPTION USING

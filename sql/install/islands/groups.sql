@@ -90,6 +90,40 @@ END
 $$;
 COMMENT ON FUNCTION federated.require_member(text) IS 'The id of an active member of the calling group, or an error (42501)';
 
+-- At a row lock, a stream of renewals would overtake a suspension that waits. At an advisory lock they queue behind it.
+CREATE OR REPLACE FUNCTION federated.group_gate(group_name text) RETURNS bigint
+LANGUAGE sql IMMUTABLE
+RETURN hashtextextended('federated.groups ' || group_name, 0);
+COMMENT ON FUNCTION federated.group_gate(text) IS
+	'Return the advisory lock at which a group''s changes of members and tokens queue with suspensions';
+
+CREATE OR REPLACE FUNCTION federated.hold_group() RETURNS federated.islands
+LANGUAGE plpgsql VOLATILE
+SET search_path = pg_catalog, pg_temp
+AS $$
+DECLARE
+	own CONSTANT federated.islands := federated.require_group();
+BEGIN
+	PERFORM federated.limit_idle();
+	PERFORM pg_advisory_xact_lock_shared(federated.group_gate(own.host_id));
+	RETURN federated.require_group();
+END
+$$;
+COMMENT ON FUNCTION federated.hold_group() IS
+	'Return the calling group, and delay suspensions of it and of its members until the transaction ends';
+
+CREATE OR REPLACE FUNCTION federated.hold_member(member federated.islands) RETURNS void
+LANGUAGE plpgsql VOLATILE
+SET search_path = pg_catalog, pg_temp
+AS $$
+BEGIN
+	SELECT * INTO member FROM federated.islands i WHERE i.id = member.id FOR SHARE;
+	PERFORM federated.require_member(member.host_id), federated.refuse_suspended(member);
+END
+$$;
+COMMENT ON FUNCTION federated.hold_member(federated.islands) IS
+	'Delay the retirement of a member until the transaction ends. Refuses (42501) one that is retired or suspended';
+
 -- Anybody can set the setting, so caller_island() checks the membership in every call.
 CREATE OR REPLACE FUNCTION @extschema@.federated_act_as(host_id text) RETURNS void
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
@@ -177,12 +211,11 @@ LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pg_catalog, pg_temp
 AS $$
 DECLARE
-	own federated.islands := federated.require_group();
+	own federated.islands := federated.hold_group();
 	member federated.islands;
 BEGIN
 	PERFORM federated.require_argument('host_id', host_id);
 	PERFORM federated.require_read_committed();
-	PERFORM federated.limit_idle();
 	-- Concurrent calls count the members one after the other.
 	SELECT * INTO STRICT own FROM federated.islands i WHERE i.id = own.id FOR NO KEY UPDATE;
 	SELECT * INTO member FROM federated.islands i WHERE i.host_id = federated_add_member.host_id AND i.group_name = own.host_id;
@@ -215,7 +248,7 @@ LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pg_catalog, pg_temp
 AS $$
 DECLARE
-	own CONSTANT federated.islands := federated.require_group();
+	own CONSTANT federated.islands := federated.hold_group();
 	acting CONSTANT text := coalesce(current_setting('federated_group.member', true), '');
 	member federated.islands;
 BEGIN

@@ -41,42 +41,71 @@ $$;
 COMMENT ON FUNCTION federated.calling_program() IS
 	'Return the name and version of the caller''s program, made safe to print';
 
-CREATE OR REPLACE FUNCTION federated.note_heartbeat(island_id bigint) RETURNS void
+-- Many clients open a transaction with their first call and leave it open while they train. Heartbeats exclude each
+-- other by an advisory lock, because a row lock would cost a WAL record in every poll. Other writers, such as a group
+-- with thousands of members, lock only the row, and so leave their transaction ID in its xmax.
+CREATE OR REPLACE FUNCTION federated.try_lock_heartbeat(island_id bigint, row_xmax xid) RETURNS boolean
+LANGUAGE plpgsql VOLATILE
+SET search_path = pg_catalog, pg_temp
+AS $$
+BEGIN
+	IF row_xmax <> '0' AND age(row_xmax) <= age(pg_snapshot_xmin(pg_current_snapshot())::xid) THEN
+		PERFORM FROM federated.heartbeats h
+		WHERE h.island_id = try_lock_heartbeat.island_id FOR NO KEY UPDATE SKIP LOCKED;
+		IF NOT FOUND THEN
+			RETURN false;
+		END IF;
+	END IF;
+	RETURN pg_try_advisory_xact_lock(hashtextextended('federated.heartbeats', island_id));
+END
+$$;
+COMMENT ON FUNCTION federated.try_lock_heartbeat(bigint, xid) IS
+	'Reserve an Island''s row in heartbeats without waiting; false if another transaction has it';
+
+CREATE OR REPLACE FUNCTION federated.note_heartbeat(island_id bigint, due timestamptz DEFAULT NULL) RETURNS boolean
 LANGUAGE plpgsql VOLATILE
 SET search_path = pg_catalog, pg_temp
 AS $$
 DECLARE
 	before record;
+	heard timestamptz;
 	program text;
+	has_row boolean;
 BEGIN
-	SELECT h.last_seen, h.due_at, h.client INTO before
+	SELECT h.last_seen, h.due_at, h.client, h.xmax INTO before
 	FROM federated.heartbeats h WHERE h.island_id = note_heartbeat.island_id;
-	IF before.last_seen BETWEEN clock_timestamp() - interval '1 second' AND clock_timestamp() THEN
-		RETURN;
+	heard := clock_timestamp();
+	IF due IS NULL AND before.last_seen BETWEEN heard - interval '1 second' AND heard THEN
+		RETURN false;
 	END IF;
 	program := left(federated.claimed_program(), 100);
 	IF program IS DISTINCT FROM before.client THEN
 		program := federated.calling_program();
 	END IF;
-	-- Many clients open a transaction with their first call and leave it open while they train.
-	IF NOT pg_try_advisory_xact_lock(hashtextextended('federated.heartbeats', island_id)) THEN
+	has_row := federated.try_lock_heartbeat(island_id, before.xmax);
+	IF NOT has_row THEN
 		before.last_seen := federated.last_heard(island_id);
-		INSERT INTO federated.spare_heartbeats VALUES (island_id, pg_backend_pid(), clock_timestamp())
+		INSERT INTO federated.spare_heartbeats VALUES (island_id, pg_backend_pid(), heard)
 		ON CONFLICT ON CONSTRAINT spare_heartbeats_pkey DO UPDATE SET last_seen = excluded.last_seen;
 	ELSIF FOUND THEN
-		UPDATE federated.heartbeats h SET last_seen = clock_timestamp(), client = program, gone = false
+		UPDATE federated.heartbeats h SET last_seen = heard, client = program, gone = false,
+			due_at = CASE WHEN due IS NULL THEN h.due_at ELSE greatest(due, heard) END
 		WHERE h.island_id = note_heartbeat.island_id;
 	ELSE
-		INSERT INTO federated.heartbeats VALUES (island_id, clock_timestamp(), program) ON CONFLICT DO NOTHING;
+		INSERT INTO federated.heartbeats (island_id, last_seen, client, due_at)
+		VALUES (island_id, heard, program, due) ON CONFLICT DO NOTHING;
 	END IF;
 	-- A session may be waiting for an Island that is new, back after a silence, or updated.
-	IF greatest(before.last_seen, before.due_at, '-infinity') < clock_timestamp() - federated.island_timeout()
+	IF greatest(before.last_seen, before.due_at, '-infinity') < heard - federated.island_timeout()
 		OR before.client <> program THEN
 		PERFORM federated.wake_worker();
 	END IF;
+	RETURN has_row;
 END
 $$;
-COMMENT ON FUNCTION federated.note_heartbeat(bigint) IS 'Note that an Island was heard from, at most once a second';
+COMMENT ON FUNCTION federated.note_heartbeat(bigint, timestamptz) IS
+	'Note that an Island was heard from, at most once a second unless it gets a new time to return. Returns whether its'
+	' row in heartbeats was written';
 
 CREATE OR REPLACE FUNCTION federated.forget_spare_heartbeats(before timestamptz, after timestamptz) RETURNS void
 LANGUAGE sql VOLATILE

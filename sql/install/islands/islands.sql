@@ -102,7 +102,7 @@ END
 $$;
 COMMENT ON FUNCTION federated.refuse_suspended(federated.islands) IS 'Refuse (42501) an Island that an administrator has suspended';
 
-CREATE OR REPLACE FUNCTION federated.require_island() RETURNS federated.islands
+CREATE OR REPLACE FUNCTION federated.identify_island() RETURNS federated.islands
 LANGUAGE plpgsql VOLATILE
 SET search_path = pg_catalog, pg_temp
 AS $$
@@ -138,6 +138,19 @@ BEGIN
 			ERRCODE = 'insufficient_privilege',
 			MESSAGE = format('Island "%s" was retired by group "%s"', me.host_id, me.group_name);
 	END IF;
+	RETURN me;
+END
+$$;
+COMMENT ON FUNCTION federated.identify_island() IS
+	'Return the calling Island without noting a heartbeat. Refuses (42501) other callers, suspended and retired ones';
+
+CREATE OR REPLACE FUNCTION federated.require_island() RETURNS federated.islands
+LANGUAGE plpgsql VOLATILE
+SET search_path = pg_catalog, pg_temp
+AS $$
+DECLARE
+	me CONSTANT federated.islands := federated.identify_island();
+BEGIN
 	PERFORM federated.note_heartbeat(me.id);
 	RETURN me;
 END
@@ -252,6 +265,10 @@ BEGIN
 	PERFORM federated.require_argument('reason', reason);
 	reason := federated.one_line(reason);
 	island := federated.get_island(host_id);
+	IF island.max_islands IS NOT NULL OR island.group_name IS NOT NULL THEN
+		PERFORM federated.limit_idle();
+		PERFORM pg_advisory_xact_lock(federated.group_gate(coalesce(island.group_name, island.host_id)));
+	END IF;
 	UPDATE federated.islands i SET suspended_at = now(), suspend_reason = reason
 	WHERE i.id = island.id AND i.suspended_at IS NULL;
 	IF FOUND THEN

@@ -87,8 +87,7 @@ BEGIN
 	WHERE a.id = attempt.id AND a.state = 'mask' RETURNING * INTO STRICT attempt;
 	PERFORM federated.drop_members(session, round, ARRAY(
 		SELECT t.island_id FROM federated.tasks t WHERE t.round_id = round.id AND t.state = 'assigned'), 'missed the deadline');
-	PERFORM federated.at_freeze(session, round);
-	PERFORM federated.plan_weights(round);
+	PERFORM federated.freeze_updates(session, round);
 	PERFORM federated.log_event(session.id, 'round_frozen',
 		jsonb_build_object('round', round.round_no, 'kind', round.kind, 'updates', cardinality(federated.summed_set(attempt.id))));
 	PERFORM federated.log_stage(attempt, jsonb_build_object('shared', cardinality(federated.shared_set(attempt.id)),

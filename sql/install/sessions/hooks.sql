@@ -143,17 +143,6 @@ $$;
 COMMENT ON FUNCTION federated.before_masked_sum(federated.sessions, federated.rounds) IS
 	'The members of a masked sum are about to be fixed. Returns the step taken instead, or NULL';
 
-CREATE OR REPLACE FUNCTION federated.at_freeze(session federated.sessions, round federated.rounds) RETURNS void
-LANGUAGE plpgsql VOLATILE
-SET search_path = pg_catalog, pg_temp
-AS $$
-BEGIN
-	PERFORM federated.count_samples(session, round);
-END
-$$;
-COMMENT ON FUNCTION federated.at_freeze(federated.sessions, federated.rounds) IS
-	'The set of updates is fixed: so are the samples that count and the accounts that are paid';
-
 CREATE OR REPLACE FUNCTION federated.before_aggregation(session federated.sessions, round federated.rounds) RETURNS text
 LANGUAGE plpgsql VOLATILE
 SET search_path = pg_catalog, pg_temp

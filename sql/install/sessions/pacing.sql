@@ -102,25 +102,23 @@ AS $$
 DECLARE
 	given CONSTANT timestamptz := (SELECT h.due_at FROM federated.heartbeats h WHERE h.island_id = pace.island_id);
 	due CONSTANT timestamptz := CASE WHEN NOT has_task THEN federated.return_time(island_id, workload, given) END;
-BEGIN
-	IF due = given OR due IS NULL AND (given > clock_timestamp()) IS NOT TRUE THEN
-		RETURN due;
-	ELSIF NOT pg_try_advisory_xact_lock(hashtextextended('federated.heartbeats', island_id)) THEN
-		RETURN NULL;
-	END IF;
 	-- A device that is not sent away is back, so its earlier time no longer holds.
-	UPDATE federated.heartbeats h SET due_at = coalesce(due, h.last_seen) WHERE h.island_id = pace.island_id;
-	RETURN due;
+	changed CONSTANT timestamptz := CASE WHEN due IS NULL AND given > clock_timestamp() THEN clock_timestamp()
+										 ELSE nullif(due, given) END;
+BEGIN
+	-- A time that is not stored would not protect the device from being dropped.
+	RETURN CASE WHEN federated.note_heartbeat(island_id, changed) OR changed IS NULL THEN due END;
 END
 $$;
-COMMENT ON FUNCTION federated.pace(bigint, text, boolean) IS 'Store and return a device''s time to return, if it gets one';
+COMMENT ON FUNCTION federated.pace(bigint, text, boolean) IS
+	'Store a device''s heartbeat and its time to return in one write, and return that time if it gets one';
 
 CREATE OR REPLACE FUNCTION @extschema@.federated_check_in(workload text) RETURNS json
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pg_catalog, pg_temp
 AS $$
 DECLARE
-	me CONSTANT federated.islands := federated.require_island();
+	me CONSTANT federated.islands := federated.identify_island();
 	task json;
 BEGIN
 	PERFORM federated.require_argument('workload', workload);

@@ -28,27 +28,42 @@ $$;
 COMMENT ON FUNCTION federated.share_of_samples(jsonb, bigint) IS
 	'What an update of so many samples counts beside others, as weighting says';
 
-CREATE OR REPLACE FUNCTION federated.plan_weights(round federated.rounds) RETURNS void
+-- It is one statement, because each further one would write every row again.
+CREATE OR REPLACE FUNCTION federated.freeze_updates(session federated.sessions, round federated.rounds) RETURNS void
 LANGUAGE plpgsql VOLATILE
 SET search_path = pg_catalog, pg_temp
+SET enable_seqscan = off SET jit = off
 AS $$
 BEGIN
-	UPDATE federated.updates u SET position = plan.position, weight = plan.weight
-	FROM (SELECT a.id, row_number() OVER (ORDER BY i.host_id COLLATE "C") AS position,
-				 CASE WHEN federated.adds_noise(s.config) THEN federated.bounded_weight(s.config, a.counted_samples)
-					  WHEN a.secagg_attempt IS NOT NULL THEN 1
-					  ELSE federated.share_of_samples(s.config, a.counted_samples)
-						   / sum(federated.share_of_samples(s.config, a.counted_samples)) OVER () END
-				 -- FedBuff's: an update counts less the older its model is
-				 / sqrt(1 + federated.staleness(round.id, a.island_id)::float8) AS weight
-		  FROM federated.updates a JOIN federated.islands i ON i.id = a.island_id
-		  JOIN federated.sessions s ON s.id = round.session_id
-		  WHERE a.round_id = round.id AND a.state = 'accepted') plan
-	WHERE u.id = plan.id;
+	WITH accepted AS MATERIALIZED (
+		SELECT a.id, a.island_id, a.secagg_attempt IS NOT NULL AS masked, i.host_id, i.account_id,
+			   federated.counted_samples(a.island_id, session.workload_id, a.num_samples) AS samples
+		FROM federated.updates a
+		CROSS JOIN LATERAL (SELECT e.host_id, e.account_id FROM federated.effective_islands e
+							WHERE e.id = a.island_id OFFSET 0) i
+		WHERE a.round_id = round.id AND a.state = 'accepted'
+	), plan AS (
+		SELECT a.*, round.kind = 'train' OR a.masked AS is_aggregated,
+			   row_number() OVER (ORDER BY a.host_id COLLATE "C") AS position,
+			   CASE WHEN federated.adds_noise(session.config) THEN federated.bounded_weight(session.config, a.samples)
+					WHEN a.masked THEN 1
+					ELSE federated.share_of_samples(session.config, a.samples)
+						 / sum(federated.share_of_samples(session.config, a.samples)) OVER () END
+			   -- With FedBuff, an update counts less the older its model is.
+			   / sqrt(1 + federated.staleness(round.id, a.island_id)::float8) AS weight
+		FROM accepted a
+	)
+	UPDATE federated.updates u
+	SET counted_samples = plan.samples, account_id = plan.account_id,
+		position = CASE WHEN plan.is_aggregated THEN plan.position END,
+		weight = CASE WHEN plan.is_aggregated THEN plan.weight END
+	FROM plan WHERE u.id = plan.id;
 END
 $$;
-COMMENT ON FUNCTION federated.plan_weights(federated.rounds) IS
-	'Every accepted update, in bytewise order of host_id, weighted by its share of the samples that count (FedAvg, McMahan et al. 2017, algorithm 1) or, where noise is added, by no more than 1 (DP-FedAvg, McMahan et al. 2018); masked ones carry their weights in them';
+COMMENT ON FUNCTION federated.freeze_updates(federated.sessions, federated.rounds) IS
+	'Fix the counted samples, paid account, position (bytewise by host_id) and weight of each accepted update. The weight'
+	' is its share of the samples (FedAvg, McMahan et al. 2017, algorithm 1), or at most 1 if noise is added (DP-FedAvg,'
+	' McMahan et al. 2018). Masked updates contain their weights';
 
 CREATE OR REPLACE FUNCTION federated.waits_for_weights(round federated.rounds) RETURNS text
 LANGUAGE plpgsql STABLE

@@ -192,7 +192,7 @@ CREATE TABLE federated.participants (
 	remembered_round integer,
 	is_external		boolean,
 	PRIMARY KEY (session_id, island_id)
-);
+) WITH (fillfactor = 80);
 CREATE INDEX ON federated.participants (island_id);
 COMMENT ON TABLE federated.participants IS
 	'Islands in sessions. status: invited, training, gradient_sent, dropped, completed';
@@ -294,6 +294,7 @@ COMMENT ON COLUMN federated.tasks.reserves_epsilon IS
 COMMENT ON COLUMN federated.tasks.given_round_id IS 'Earlier round in which the task was issued, and whose model it uses;'
 	' NULL: this round';
 
+-- One statement writes all rows of a round. With room for a second version of each, it need not touch the indexes.
 CREATE TABLE federated.updates (
 	id			bigint GENERATED ALWAYS AS IDENTITY PRIMARY KEY,
 	round_id	bigint NOT NULL REFERENCES federated.rounds,
@@ -316,7 +317,7 @@ CREATE TABLE federated.updates (
 	secagg_attempt integer,
 	-- Masked ones carry their weights in them, and an evaluation, which has no norm, needs none.
 	CHECK (state <> 'accepted' OR num_samples IS NOT NULL OR secagg_attempt IS NOT NULL OR norm IS NULL)
-);
+) WITH (fillfactor = 45);
 -- Exactly once: one update of an Island in a round is alive.
 CREATE UNIQUE INDEX updates_one_alive ON federated.updates (round_id, island_id) WHERE state IN ('uploading', 'accepted');
 CREATE INDEX ON federated.updates (island_id);
