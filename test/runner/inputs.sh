@@ -31,6 +31,7 @@ input_groups() {
 		secagg     test/secagg/*
 		algorithms test/algorithms/*
 		decision   test/decision/*
+		fleet      test/fleet/*
 		chaos      test/chaos/*
 	TABLE
 }
@@ -49,6 +50,7 @@ part_inputs() {
 		isolation              | specs regress
 		algorithms             | algorithms secagg
 		decision               | decision secagg docs/reference/decision.md
+		fleet                  | fleet secagg
 		secagg                 | secagg
 		standin                | http
 		drift membership       | examples

@@ -28,6 +28,7 @@ parts_table() {
 		sites      | ci    | installed http torch   | test/upgrade/test_*.py       | folders and saved models of each release, with this server and package; each release's Python names
 		chaos      | ci    | installed http         |                              | 3 runs of sessions while processes die, disks fill and the network fails
 		decision   | ci    | installed              | test/decision/test_*.py      | the current version after sequences of sessions, rollbacks and imports, against a model of the manual
+		fleet      | ci    | installed              | test/fleet/test_*.py         | two fleets that come and go and three sites, on a simulated clock: recruiting, pacing, deadlines, locks and cost
 		algorithms | quick | installed              | test/algorithms/test_*.py    | each rule and server step against plain float64 code
 		compat     | ci    | installed http         | test/compat/*.pl             | what each released version promised; its fed and Python package with this server, and the other way round
 		http       | ci    | installed http         |                              | scripts/demo --http --kill, and the same model as without

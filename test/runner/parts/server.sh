@@ -52,6 +52,8 @@ part_algorithms() { run_unittest algorithms test/algorithms test_algorithms; }
 
 part_decision() { run_unittest decision test/decision test_decision; }
 
+part_fleet() { run_unittest fleet test/fleet test_fleet; }
+
 part_standin() { with_server standin /usr/bin/python3 -B "$top/test/http/test_standin.py"; }
 
 # The attack of the hospital example on a few sessions of a real server.
