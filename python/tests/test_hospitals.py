@@ -100,7 +100,7 @@ def check_journal(lines, screen):
     assert not any(any((line["metrics"] or {}).values()) for line in (*updates, evaluation))
     released = {name for line in lines if line["event"] == "released" for name in line["contents"]}
     assert released == {"weights", "steps", "calibration", "noisy_accuracy", "noisy_evaluated"}
-    local = {"data", "agreed", "keys", "accepted", "released"}
+    local = {"data", "agreed", "keys", "accepted", "released", "installed"}
     assert {line["event"] for line in lines} <= {"sending", "secure_aggregation", *local}
 
 
