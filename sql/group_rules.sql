@@ -171,7 +171,7 @@ WITH exposed AS (
 	SELECT regexp_replace(p.proname, '^federated_', '') AS name FROM pg_proc p
 	WHERE (p.pronamespace IN ('federated'::regnamespace, 'federated_api'::regnamespace) OR p.proname LIKE 'federated\_%')
 	  AND (has_function_privilege('federated_island', p.oid, 'EXECUTE') OR has_function_privilege('federated_admin', p.oid, 'EXECUTE'))
-	  AND (array_to_string(p.proargnames, ' ') ~ 'host_id|island|holder|subject|member' OR p.prosrc ~ 'require_(island|group|member)[(]')
+	  AND (array_to_string(p.proargnames, ' ') ~ 'host_id|island|holder|subject|member' OR p.prosrc ~ '(require|identify|hold)_(island|group|member)[(]')
 	UNION
 	SELECT c.relname FROM pg_class c JOIN pg_attribute a ON a.attrelid = c.oid
 	WHERE c.relnamespace IN ('federated'::regnamespace, 'federated_api'::regnamespace) AND c.relkind IN ('r', 'v') AND a.attname ~ 'host_id|holder'
