@@ -28,7 +28,7 @@ COMMENT ON FUNCTION federated.describe_download(bigint, text, text, boolean) IS
 GRANT EXECUTE ON FUNCTION federated.describe_download(bigint, text, text, boolean) TO federated_admin, federated_creator, federated_island;
 
 -- Only nginx sends the headers X-Federated-Cache and X-Federated-Range.
-CREATE OR REPLACE FUNCTION federated.download_range(tag text, bytes bigint, query text, subject text,
+CREATE OR REPLACE FUNCTION federated.download_range(tag text, bytes bigint, query text, label text,
 													OUT first bigint, OUT last bigint)
 LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
@@ -50,7 +50,7 @@ BEGIN
 	ELSIF cache NOT IN ('', '/cache/' || tag) THEN
 		RAISE EXCEPTION USING
 			ERRCODE = 'object_not_in_prerequisite_state',
-			MESSAGE = format('the coordinator was restarted or restored during the download of %s', subject);
+			MESSAGE = format('the coordinator was restarted or restored during the download of %s', label);
 	ELSIF first > last THEN
 		PERFORM federated.respond(416, json_build_array(json_build_object('Content-Range', 'bytes */' || bytes)));
 	ELSIF last - first >= most THEN
