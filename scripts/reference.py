@@ -473,7 +473,7 @@ def main() -> int:
     check = sys.argv[1:] == ["--check"]
     reference = Reference()
     differences = 0
-    for page in [*sorted(PAGES.glob("*.md")), TOP / "docs" / "faq.md"]:
+    for page in sorted(PAGES.glob("*.md")):
         old = page.read_text()
         new = reference.fill(old)
         if new != old and check:

@@ -54,7 +54,7 @@ def noise_overrides_share(case):
 
 
 def promised(case):
-    """Return the fields that may leave by docs/validation.md, docs/islands.md and docs/reference/record-privacy.md."""
+    """Return the fields that may leave by docs/validation.md and docs/reference/{policy,record-privacy}.md."""
     share, fields = () if noise_overrides_share(case) else case.share, set(case.fields)
     declines = [
         case.consent == "validate only" and case.task != "validation",
@@ -173,7 +173,8 @@ def test_decisions_differ_from_0_5_0_only_as_the_manual_says(decisions):
             unexplained.append((case, rest))
     assert not unexplained[:5]
     assert seen == set(corrections(case))
-    manual = "".join((TREE / "docs" / page).read_text() for page in ("islands.md", "validation.md", "tenants.md"))
+    pages = ("reference/policy.md", "validation.md", "tenants.md")
+    manual = "".join((TREE / "docs" / page).read_text() for page in pages)
     assert [words for words in seen if words not in manual] == []
 
 
