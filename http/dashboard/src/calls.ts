@@ -5,6 +5,7 @@ import { SITE } from './route';
 import type {
   Address,
   Balance,
+  BaseFiles,
   ChainVerdict,
   Check,
   ConfigKey,
@@ -278,6 +279,10 @@ export async function listStages(): Promise<Stages> {
   const [aggregation, server_optimizer] = await Promise.all([listPresets('aggregation_rules'), listPresets('server_optimizers')]);
   return { aggregation, server_optimizer };
 }
+
+// Returns undefined to a creator or Island that may not read the base.
+export const getBaseFiles = async (workloadId: number, signal: AbortSignal): Promise<BaseFiles | undefined> =>
+  (await get<BaseFiles[]>(`${API}/bases`, { query: { workload_id: `eq.${workloadId}` }, signal }))[0];
 
 export const listEligible = (workloadId: number, signal: AbortSignal): Promise<EligibleIsland[]> =>
   get('/rpc/workload_overview', { query: { workload_id: workloadId }, signal });

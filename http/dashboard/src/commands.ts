@@ -47,6 +47,12 @@ export interface WorkloadKind {
   command: (name: string, values: string[]) => string; // with quoted arguments
 }
 
+const createWithBase = (name: string, recipe: string, base = ''): string =>
+  `fed workload create ${name} --recipe ${recipe} --base ${base} --upload-base`;
+
+export const uploadBaseCommand = (name: string, url: string): string =>
+  `fed workload upload-base ${quoted(name)} --url ${url}`;
+
 export const WORKLOAD_KINDS: WorkloadKind[] = [
   {
     id: 'table',
@@ -65,23 +71,23 @@ export const WORKLOAD_KINDS: WorkloadKind[] = [
   {
     id: 'text',
     title: 'Labelled texts',
-    text: 'Classifies texts with a pretrained encoder. For long documents, remove --base and its value from the command.',
+    text: 'Classifies texts with a pretrained encoder. For long documents, remove --base, its value and --upload-base from the command.',
     fields: [['Labels', 'billing,delivery,returns'], ['Base model', 'sentence-transformers/all-MiniLM-L6-v2']],
-    command: (name, [labels, base]) => `fed workload create ${name} --recipe text --base ${base} --option labels=${labels}`,
+    command: (name, [labels, base]) => `${createWithBase(name, 'text', base)} --option labels=${labels}`,
   },
   {
     id: 'image',
     title: 'Images',
     text: 'Classifies images with a pretrained encoder. Each site has a folder of images for each label.',
     fields: [['Labels', 'benign,malignant'], ['Base model', 'facebook/dinov2-small']],
-    command: (name, [labels, base]) => `fed workload create ${name} --recipe image --base ${base} --option labels=${labels}`,
+    command: (name, [labels, base]) => `${createWithBase(name, 'image', base)} --option labels=${labels}`,
   },
   {
     id: 'chat',
     title: 'Conversations',
     text: 'Fine-tunes a language model with LoRA. Sites redact identifiers and rare phrases, which is no guarantee.',
     fields: [['Base model', 'HuggingFaceTB/SmolLM2-135M-Instruct']],
-    command: (name, [base]) => `fed workload create ${name} --recipe chat --base ${base} --option redact=true`,
+    command: (name, [base]) => `${createWithBase(name, 'chat', base)} --option redact=true`,
   },
   {
     id: 'own',

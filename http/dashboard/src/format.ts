@@ -12,6 +12,11 @@ export const formatExact = numbers({ maximumFractionDigits: 15 });
 export const formatCredits = numbers({ maximumFractionDigits: 6 });
 export const formatShare = numbers({ style: 'percent', maximumFractionDigits: 1 });
 
+const withOneDecimal = numbers({ minimumFractionDigits: 1, maximumFractionDigits: 1 });
+
+export const formatBytes = (bytes: number): string =>
+  bytes < 1e9 ? `${withOneDecimal(bytes / 1e6)} MB` : `${withOneDecimal(bytes / 1e9)} GB`;
+
 const withDecimals = Array.from({ length: 13 }, (_, digits) => numbers({ minimumFractionDigits: digits, maximumFractionDigits: digits, useGrouping: false, signDisplay: 'negative' }));
 
 // Formats a model's accuracy, loss or other score like the coordinator's figure_text(), whose tables are on the same pages.

@@ -317,9 +317,22 @@ export interface IslandMetrics {
   metrics: { evaluation?: Metrics; training?: Metrics };
 }
 
+// The version whose merged export is a base model. It may be on another coordinator.
+export interface BaseOrigin {
+  workload: string;
+  version: number;
+  digest: string;
+}
+
+export interface BaseFiles {
+  status: 'none' | 'absent' | 'uploading' | 'stored';
+  bytes: number | null;
+  license: string | null;
+}
+
 export interface Training {
   recipe: string;
-  base?: { name?: string };
+  base?: { name?: string; revision?: string; origin?: BaseOrigin };
   options?: Record<string, unknown>;
   config?: Config;
   privacy?: RecordTerms;
@@ -363,7 +376,7 @@ export interface Provenance {
   trainable_tensors: number;
   frozen_tensors: number;
   recipe: string | null;
-  base: { name: string; revision?: string; license?: string; license_name?: string } | null;
+  base: { name: string; revision?: string; license?: string; license_name?: string; origin?: BaseOrigin } | null;
   software: Record<string, string> | null;
   lineage: { version: number; base_version?: number; session_id?: string; rounds?: number; participants?: number }[];
   training: { rounds: number; participants: number; samples: number | null; sites?: string[]; session?: { id: string; name: string } | null } | null;

@@ -14,6 +14,12 @@ test('a shell reads a quoted word as it was', () => {
   assert.equal(createCommand(WORKLOAD_KINDS[0]!, 'my ward', ['a.csv', 'came back'], URL), `fed workload create 'my ward' --recipe table --like a.csv --target 'came back' --url ${URL}`);
 });
 
+test('a workload with a base model is created with its upload', () => {
+  const withOption = (option: string) => WORKLOAD_KINDS.filter((kind) => kind.command('w', ['a', 'b']).includes(option));
+  assert.deepEqual(withOption('--upload-base').map(({ id }) => id), ['text', 'image', 'chat']);
+  assert.deepEqual(withOption('--upload-base'), withOption(' --base '));
+});
+
 test('the login has the CA and the installation only where there are such', () => {
   assert.equal(setupCommand({ ...open, hasInstaller: false }), `fed login ${URL}`);
   assert.deepEqual(setupCommand(ownCa).split('\n'), [

@@ -192,6 +192,34 @@ test('the owner of a workload invites a site and sees it, unless that is switche
   }
 });
 
+test('the page of a workload says whether the coordinator has its base model', async ({ page, request }) => {
+  const id = await workloadId(request);
+  const base = page.getByRole('region', { name: 'Base model', exact: true });
+  const content = "convert_to(repeat('a', 500000), 'UTF8')";
+  const origin = { workload: 'earlier', version: 7, digest: 'ab'.repeat(32) };
+  const files = { weights: sql(`SELECT encode(sha256(${content}), 'hex')`) };
+  const training = { recipe: 'chat', base: { name: 'private', license: 'mit', origin, files } };
+  sql(`SELECT federated_set_training(${id}, '${JSON.stringify(training)}')`);
+  try {
+    await openAs(page, 'creator', `/training/workloads/${id}`);
+    await expect(base.getByRole('definition')).toHaveText(['private', 'No', 'mit']);
+    await expect(base).toContainText(`fed workload upload-base ${env.workload} --url https://`);
+    await expect(page.getByRole('region', { name: 'Model versions' })).toContainText('version 7 of earlier');
+    await expectGoodLooks(page, 'base-model');
+
+    const file = sql(`SELECT federated_begin_base(${id}, '{"weights": 500000}') #>> '{files,0,id}'`);
+    sql(`SELECT federated_put_base_slice(${file}, 0, sha256(${content}), ${content}), federated_commit_base(${id})`);
+    await page.reload();
+    await expect(base.getByRole('definition')).toHaveText(['private', 'Yes', '0.5 MB', 'mit']);
+    await expect(base).not.toContainText('upload-base');
+    await page.getByRole('link', { name: /^(Use this model|Model card)$/ }).click();
+    await expect(page.getByRole('region', { name: 'Model card' })).toContainText('version 7 of earlier');
+  } finally {
+    sql(`SELECT federated_delete_base(${id})`);
+    sql(`SELECT federated_set_training(${id}, NULL)`);
+  }
+});
+
 test('the way back leads to the same place of a long list', async ({ page }) => {
   const row = { status: 'completed', current_round: 1, total_rounds: 1, workload: 'x', owner: 'x', reason: null, started_at: null, finished_at: null, rounds_done: 1, evaluation: null };
   const all = Array.from({ length: 120 }, (_, n) => ({ ...row, name: `Session ${n}`, created_at: '2026-01-01T00:00:00Z', id: `00000000-0000-4000-8000-${String(n).padStart(12, '0')}` }));

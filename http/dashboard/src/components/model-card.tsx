@@ -11,6 +11,7 @@ import { Link, versionPath } from '../route';
 import { fileName, save } from '../save';
 import type { Metrics, Provenance, Version, Workload } from '../types';
 import { Alert } from './alert';
+import { BaseOriginNote } from './base-model';
 import { Fact } from './fact';
 import { Icon } from './icon';
 import { MetricWords } from './metric-words';
@@ -151,6 +152,7 @@ export function ModelCard(props: Props) {
         </section>
         <section>
           <h3>Lineage</h3>
+          <BaseOriginNote origin={props.facts.base?.origin} />
           <Lineage {...props} />
         </section>
         <section>

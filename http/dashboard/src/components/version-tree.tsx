@@ -2,14 +2,15 @@
 import { useState } from 'preact/hooks';
 import { account, mayDownload, maySteer } from '../account';
 import { announce } from '../announce';
-import { listPublished, listTagged, rollBack, sessionNames, workloadOwner } from '../calls';
+import { getWorkload, listPublished, listTagged, rollBack, sessionNames } from '../calls';
 import { lineageOf, originOf, type LineageNode } from '../lineage';
 import { retryNow, SELDOM, useKept, usePoll, useRefreshed } from '../poll';
 import { Link, versionPath } from '../route';
 import { useStore } from '../store';
-import type { Session, Version } from '../types';
+import type { BaseOrigin, Session, Version } from '../types';
 import { ActionDialog } from './action-dialog';
 import { Alert } from './alert';
+import { BaseOriginNote } from './base-model';
 import { Download } from './download';
 import { Marks } from './marks';
 import { More } from './more';
@@ -24,18 +25,20 @@ interface Family {
   versions: Version[];
   owner: string; // of the workload: who started a session of it may be another
   names: Record<string, string>; // of the sessions that made them
+  origin: BaseOrigin | undefined;
 }
 
 async function loadFamily(workloadId: number, limit: number, isJudged: boolean, signal: AbortSignal): Promise<Family> {
-  const [published, tagged, owner] = await Promise.all([
+  const [published, tagged, workload] = await Promise.all([
     listPublished(workloadId, limit, isJudged, signal),
     listTagged(workloadId, signal),
-    workloadOwner(workloadId, signal),
+    getWorkload(workloadId, signal),
   ]);
   const oldest = published.at(-1)?.version ?? 0;
   const shown = published.length < limit ? tagged : tagged.filter((version) => version.version > oldest);
   const versions = [...published, ...shown];
-  return { versions, owner: owner ?? '', names: await sessionNames(versions.map(({ session_id }) => session_id), signal) };
+  const names = await sessionNames(versions.map(({ session_id }) => session_id), signal);
+  return { versions, owner: workload?.owner ?? '', names, origin: workload?.training?.base?.origin };
 }
 
 interface Shown {
@@ -154,6 +157,7 @@ export function VersionTree({ workload, session, title, mark = '' }: Props) {
 
   return (
     <Panel id="lineage" title={title} note={`The history of ${workload.name}. A Cargo is a published version`}>
+      <BaseOriginNote origin={data.origin} />
       {lineageOf(data.versions).map((line) => (
         <Line
           key={line[0]!.version.version}

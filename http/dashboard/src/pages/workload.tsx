@@ -2,6 +2,7 @@
 import { mayCreate, mayDownload, type Account } from '../account';
 import { getCurrent, getWorkload } from '../calls';
 import { Alert } from '../components/alert';
+import { BaseModel } from '../components/base-model';
 import { PageTitle } from '../components/page-title';
 import { Panel } from '../components/panel';
 import { StartButton } from '../components/start-button';
@@ -107,6 +108,12 @@ function Access({ workload }: { workload: Workload }) {
           <dt>Take part in training</dt>
           <dd>Islands that have accepted this workload. They receive the model versions of the sessions that they take part in.</dd>
         </div>
+        {workload.training?.base && (
+          <div>
+            <dt>Download the base model</dt>
+            <dd>Once it is uploaded: anyone who can download or receive a model version, and invited sites.</dd>
+          </div>
+        )}
       </dl>
     </Panel>
   );
@@ -141,6 +148,7 @@ export function WorkloadPage({ id, who }: { id: number; who: Account }) {
       {model && (
         <div class="main-column">
           <Facts model={model} />
+          {model.workload.training?.base && <BaseModel workload={model.workload} who={who} />}
           <Validations workloadId={id} />
           <WorkloadIslands workload={model.workload} who={who} />
           <VersionTree title="Model versions" workload={model.workload} mark={String(model.version?.version)} />
