@@ -18,7 +18,7 @@ def path() -> str:
     """The program; the environment's FEDERATED_FED names another one."""
     program = os.environ.get("FEDERATED_FED") or OWN
     if not os.access(program, os.X_OK):
-        raise FederatedError(f"the fed executable was not found at {program}; reinstall this package with pip")
+        raise FederatedError(f"the fed executable was not found at {program}; install this package's wheel again")
     return program
 
 

@@ -21,6 +21,11 @@ def shell_words(*words: object) -> str:
     return shlex.join(map(str, words))
 
 
+def pip_command(*libraries: str) -> str:
+    """Return the command that installs libraries for this Python. Never name this package: PyPI's is another one."""
+    return shell_words(sys.executable, "-m", "pip", "install", *libraries)
+
+
 def say(*lines: str) -> None:
     """Print lines that may quote untrusted text."""
     for line in lines:

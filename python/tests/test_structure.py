@@ -95,6 +95,12 @@ def test_only_documented_packages_are_public() -> None:
     }
 
 
+def test_no_message_advises_installing_this_package_from_pypi() -> None:
+    advice = re.compile(r"(pipx? install|pip_command\()( -\S+)*[ \\'\"]*fed(erated)?(?![\w-])")
+    assert advice.search("pip install -U 'federated[qlora]'") and advice.search('pip_command("federated")')
+    assert [str(path) for path in ROOT.rglob("*.py") if advice.search(path.read_text())] == []
+
+
 def test_no_two_classes_share_a_name() -> None:
     nodes = (node for path in files().values() for node in ast.walk(ast.parse(path.read_text())))
     names = Counter(node.name for node in nodes if isinstance(node, ast.ClassDef))

@@ -15,7 +15,7 @@ from typing import Any
 
 from safetensors import SafetensorError, safe_open
 
-from .._text import one_line
+from .._text import one_line, pip_command
 from ..errors import FederatedError
 from .files import PREPROCESSING, weights_of
 
@@ -232,7 +232,9 @@ def four_bits(dtype: Any, unquantized: list[str] | None) -> Any:
     from transformers import BitsAndBytesConfig
 
     if find_spec("bitsandbytes") is None:
-        raise FederatedError("the option load_in_4bit needs the package bitsandbytes: pip install 'federated[qlora]'")
+        raise FederatedError(
+            f"the option load_in_4bit needs the package bitsandbytes. Run: {pip_command('bitsandbytes')}"
+        )
     return BitsAndBytesConfig(
         load_in_4bit=True,
         bnb_4bit_quant_type="nf4",

@@ -17,6 +17,7 @@ import numpy as np
 from numpy.typing import NDArray
 from PIL import Image, ImageOps
 
+from .._text import pip_command
 from . import dicom
 from .image_checks import inspect_pixels
 from .intensity import Facts, Scale, raster_brightness
@@ -85,7 +86,7 @@ def decode(path: Path, scale: Scale | None = None) -> Decoded:
     except Image.DecompressionBombError:
         raise Unusable(TOO_LARGE) from None
     except dicom.NoDecoder:
-        raise Unusable('its DICOM compression needs another decoder; try pip install "pylibjpeg[all]"') from None
+        raise Unusable(f"its DICOM compression needs another decoder; try {pip_command('pylibjpeg[all]')}") from None
     except Exception:
         # Decoders raise nearly every type of exception on damaged input.
         raise Unusable(f"a damaged or unsupported {kind} file{UNSUPPORTED_TIFF * (kind == 'TIFF')}") from None

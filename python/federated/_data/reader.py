@@ -4,13 +4,12 @@ from __future__ import annotations
 
 import json
 import re
-import sys
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from importlib.util import find_spec
 from pathlib import Path
 from typing import Any
 
-from .._text import shell_words
+from .._text import pip_command
 from ..errors import FederatedError
 from .archives import OLE, PARQUET, TYPED_FORMATS, ZIP, detected_format, unpacked
 from .database import query
@@ -95,8 +94,7 @@ def require_libraries(kind: str, path: Path) -> None:
     """Raise if a format's libraries are missing, as at a site that was installed before version 0.5.0."""
     libraries = ["pyarrow"] if kind == PARQUET else ["pyarrow", "pyreadstat"]
     if missing := [library for library in libraries if not find_spec(library)]:
-        command = shell_words(sys.executable, "-m", "pip", "install", *missing)
-        raise FederatedError(f'"{path}" is {kind}. To read it, run: {command}')
+        raise FederatedError(f'"{path}" is {kind}. To read it, run: {pip_command(*missing)}')
 
 
 def sql_of(path: Path, answers: Mapping[str, str]) -> str:

@@ -18,7 +18,7 @@ from multiprocessing.connection import Connection
 from pathlib import Path
 from typing import Any, ClassVar
 
-from ..._text import shell_words
+from ..._text import pip_command
 from ...errors import FederatedError
 from ..cache import Cache
 from .formats import DAMAGED
@@ -60,7 +60,7 @@ class Extractor:
         key = f"{REVISION} {kind} {hashlib.sha256(content).hexdigest()}"
         reply = self.results.get(key) or self.stored.get(key) or self.recent.get(key) or self.ask(kind, content)
         if "missing" in (result := json.loads(reply)):
-            command = shell_words(sys.executable, "-m", "pip", "install", "html-text", "pypdfium2", "python-docx")
+            command = pip_command("html-text", "pypdfium2", "python-docx")
             raise MissingLibrary(f'reading documents needs the module "{result["missing"]}". Run: {command}')
         self.results[key] = reply
         if "error" in result:
