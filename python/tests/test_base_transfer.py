@@ -17,6 +17,8 @@ from types import SimpleNamespace
 
 import huggingface_hub
 import pytest
+import test_image
+import test_text
 from chat_bases import TEMPLATES, write_base
 from conftest import package_programs
 from relay import Relay
@@ -30,6 +32,7 @@ from federated import _commands as commands
 from federated._base_transfer.download import check_manifest, download_base
 from federated._base_transfer.upload import Upload
 from federated._bases import files
+from federated._client.server import exported_version
 from federated._serve import tokens
 from federated._site import enrollment
 from federated._site.consent.screen import base_line
@@ -112,9 +115,10 @@ def test_a_site_gets_the_base_before_and_after_it_joins(
 
     site.settings = replace(site.settings, summary={"examples": 7})
     enrollment.redeem(site, enrollment.find_invitation(url, code, ca), code, ca)
-    (copy / "model.safetensors").write_text("damaged")
-    site.obtain_base()
-    assert contents(files.fetch(base)) == uploaded(tmp_path / name)
+    for damage in ((copy / "1_Pooling/config.json").unlink, lambda: (copy / "model.safetensors").write_text("damaged")):
+        damage()
+        site.obtain_base()
+        assert contents(files.fetch(base)) == uploaded(tmp_path / name)
 
 
 def test_islands_that_start_together_download_one_copy(creator, tmp_path, move_to_site, capsys):
@@ -145,6 +149,7 @@ def test_the_hub_comes_last(creator, trial, tmp_path, move_to_site, monkeypatch,
         return nullcontext(federated.connect(f"host=127.0.0.1 port={closed_port}")._way)
 
     old = SimpleNamespace(ask=lambda _, **arguments: creator._way.ask("function_of_a_later_release", **arguments))
+    old.extension_version = lambda: "0.6.0"
     for connect in (lambda: nullcontext(creator._way), lambda: nullcontext(old), unreachable):
         download_base(connect, name, of_hub)
         assert files.fetch(of_hub) == tmp_path / name
@@ -161,9 +166,15 @@ def test_the_hub_comes_last(creator, trial, tmp_path, move_to_site, monkeypatch,
     site.settings = replace(site.settings, policy=None)
     site.obtain_base(ca, code)
     assert files.fetch(of_hub) == files.download_folder(base["files"])
+    (tmp_path / name / "model.safetensors").write_text("the model that really has this name")
+    site.settings = replace(site.settings, policy=str(policy))
+    with pytest.raises(FederatedError, match="does not match"):
+        site.obtain_base(ca, code)
 
 
-@pytest.mark.parametrize("name", ["model.safetensors", "../config.json", "/a.json", "a/b.json", ".a.json", "own.py"])
+@pytest.mark.parametrize(
+    "name", ["model.safetensors", "../config.json", "/a.json", "a/b.json", ".a.json", "own.py", "chat_template.jinja"]
+)
 def test_a_site_takes_only_the_workloads_files(name):
     base = {"name": "small", "files": {"model.safetensors": "a" * 64}}
     offered = [{"name": file, "sha256": "a" * 64} for file in ("model.safetensors", "LICENSE")]
@@ -266,9 +277,41 @@ def test_an_export_is_the_base_of_the_next_workload(creator, trial, tmp_path, mo
     origin = {"workload": "first", "version": 1, "digest": first.facts["digest"]}
     assert creator.version("second").provenance["base"]["origin"] == origin
 
+    before = creator._way.ask("base", workload="second")
+    assert commands.run([*create, str(tmp_path / "merged"), "second"]) == 0
+    assert creator._way.ask("base", workload="second") == before, "creating it again keeps all files"
+
     move_to_site()
     export = creator.version("second").save(tmp_path / "export", "merged")
     assert files.weights_of(export) and len(list((tmp_path / "site").rglob("model.safetensors"))) == 1
+
+
+@pytest.mark.parametrize(("version", "digest"), [("3", "tuned"), ("0", "a" * 64)])
+def test_only_a_model_version_is_the_origin_of_a_base(version, digest, tmp_path, monkeypatch):
+    (tmp_path / "model.safetensors").touch()
+    origin = {"workload": "first", "version": version, "digest": digest}
+    monkeypatch.setattr("federated._client.server.origin_of", lambda _: origin)
+    assert exported_version(str(tmp_path)) is None
+
+
+@pytest.mark.parametrize("recipe", ["text", "image"])
+def test_classifiers_take_their_base_from_the_coordinator(
+    recipe, creator, https, tmp_path, move_to_site, monkeypatch, capsys
+):
+    # The dry run writes a contact sheet of the images.
+    monkeypatch.chdir(tmp_path)
+    if recipe == "text":
+        base, labels, data = test_text.write_base(tmp_path / "tiny", "bert"), test_text.LABELS, tmp_path / "notes.csv"
+        data.write_text("text,label\n" + "".join(f"{text},{label}\n" for text, label in test_text.notes(0, 30, labels)))
+    else:
+        base, labels = test_image.write_base(tmp_path / "tiny", "dinov2"), test_image.LABELS
+        data = test_image.write_images(tmp_path / "scans", 10)
+    creator.create(recipe, recipe, base=str(base), upload_base=True, labels=list(labels))
+    shutil.rmtree(base)
+    move_to_site()
+    (code := tmp_path / "code").write_text(creator.invite(recipe, f"of-{recipe}"))
+    assert commands.run(["join", https, str(data), "--code-file", str(code), "--dry-run"]) == 0
+    assert "from the coordinator, as the workload's owner uploaded it" in " ".join(capsys.readouterr().out.split())
 
 
 def require_namespaces():

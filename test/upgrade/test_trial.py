@@ -666,6 +666,8 @@ def recreated(trial: Trial, resumed: object) -> None:
     try:
         trial.join(NEW, workloads, prefix="new-")
         trial.run_sessions("recreated", workloads, TENANTS, prefix="new-")
+        trial.run(NEW, ("chat", ["workload", "upload-base", "new-chat", "--json"]))
+        trial.run_sessions("uploaded", ["chat"], (), prefix="new-")
         if "cost" in workloads:
             trial.validate(trial.old_user("new-"), "new-cost", 2)
             trial.validate(NEW, "new-cost", 3)
@@ -678,6 +680,12 @@ def test_an_unchanged_command_admits_released_sites(trial: Trial, recreated: Non
     for workload in ADMITTED[trial.release.name]:
         kinds = [first["kind"] for first, *_ in trial.updates(f"new-{workload}", "recreated").values()]
         assert kinds == ["train"] * (len(TENANTS) if workload == "tenants" else 1), workload
+
+
+@pytest.mark.since("0.5.0")
+def test_a_released_site_goes_on_after_the_base_is_uploaded(trial: Trial, recreated: None) -> None:
+    assert trial.sql("SELECT status FROM federated.bases WHERE workload = 'new-chat'") == "stored"
+    assert [first["kind"] for first, *_ in trial.updates("new-chat", "uploaded").values()] == ["train"]
 
 
 @pytest.mark.since("0.5.0")

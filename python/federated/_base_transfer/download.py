@@ -11,16 +11,27 @@ from contextlib import AbstractContextManager, contextmanager, suppress
 from pathlib import Path
 from typing import Any
 
-from .._bases.files import difference, download_folder, is_of_base, on_disk
+from .._bases.files import difference, download_folder, is_other_file, on_disk
 from .._connections.coordinator import Coordinator
 from .._text import one_line, size_text, warn
+from .._version import is_older
 from ..errors import NO_CONNECTION, FederatedError
 from .progress import Progress
 
 
+def needs_coordinator(base: Mapping[str, Any]) -> bool:
+    """Return whether this machine has the base only from a coordinator, or not at all."""
+    if not base.get("files") or os.environ.get("FEDERATED_BASE"):
+        return False
+    return on_disk(base) in (None, download_folder(base["files"]))
+
+
 def is_missing(base: Mapping[str, Any]) -> bool:
-    """Return whether this machine lacks a base that a coordinator could have."""
-    return bool(base.get("files")) and not os.environ.get("FEDERATED_BASE") and on_disk(base) is None
+    """Return whether this machine lacks a base that a coordinator could have, or a part of its download."""
+    if not needs_coordinator(base):
+        return False
+    folder = on_disk(base)
+    return folder is None or not all((folder / name).exists() for name in base.get("other_files", ()))
 
 
 def download_base(
@@ -53,7 +64,10 @@ def stored_manifest(coordinator: Coordinator, workload: str, version: int | None
     except FederatedError as error:
         if error.exit_code == NO_CONNECTION:
             raise
-        # Coordinators before 0.7.0 lack the function, and later ones refuse it to callers who may not read the base.
+        # Coordinators before 0.7.0 lack the function, which is no news.
+        with suppress(FederatedError):
+            if not is_older(coordinator.extension_version(), "0.7.0"):
+                warn(f"could not get the base model from the coordinator: {error}")
         return None
     return dict(manifest) if manifest["status"] == "stored" else None
 
@@ -63,7 +77,7 @@ def check_manifest(manifest: Mapping[str, Any], base: Mapping[str, Any]) -> None
     offered = {file["name"]: file["sha256"] for file in manifest["files"]}
     problems = [f"{name} differs or is missing" for name in base["files"] if offered.get(name) != base["files"][name]]
     problems += [
-        f"it has the unexpected file {name}" for name in offered.keys() - base["files"] if not is_of_base(name)
+        f"it has the unexpected file {name}" for name in offered.keys() - base["files"] if not is_other_file(name)
     ]
     if problems:
         raise mismatch(base, problems[0])
@@ -96,7 +110,7 @@ def transfer(coordinator: Coordinator, workload: str, version: int | None, base:
     folder = download_folder(base["files"])
     partial = folder.with_suffix(".partial")
     if folder.exists():
-        # It is damaged, or the base would not be missing. fed keeps the files that are intact.
+        # It is damaged or incomplete, or the base would not be missing. fed keeps the files that are intact.
         shutil.rmtree(partial, ignore_errors=True)
         folder.rename(partial)
     options = [f"--version={version}"] if version else []

@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from functools import cached_property
 from pathlib import Path
 from typing import Any
 
-from .._bases.files import COMPARED, HEADER, POOLING, digest, fetch, is_of_base, is_of_hub, matches, terms
+from .._bases.files import HEADER, POOLING, digest, fetch, is_of_hub, is_other_file, matches, terms
 from .._connections.coordinator import Coordinator
 from .._text import short_list, size_text
 from ..errors import FederatedError
@@ -16,7 +16,7 @@ from .progress import Progress
 
 # The files of a user's own folder that are uploaded. Other JSON and text files there could be training data.
 OWN_FILES = (
-    *COMPARED, POOLING, "model.safetensors.index.json", "generation_config.json", "special_tokens_map.json",
+    POOLING, "model.safetensors.index.json", "generation_config.json", "special_tokens_map.json",
     "added_tokens.json", "chat_template.json", "tekken.json", "*processor_config.json", "README.md", "LICENSE*",
     "NOTICE*",
 )  # fmt: skip
@@ -29,6 +29,14 @@ def require_upload(coordinator: Coordinator, has_base: bool = True) -> None:
     coordinator.require("0.7.0", "uploading a base model")
 
 
+def with_uploaded_files(base: dict[str, Any], workload: Mapping[str, Any]) -> dict[str, Any]:
+    """Keep the record of an upload when a workload is created again, or the coordinator would delete those files."""
+    earlier = (workload.get("training") or {}).get("base") or {}
+    if earlier.get("files") == base["files"] and "other_files" in earlier:
+        return {**base, "other_files": earlier["other_files"]}
+    return base
+
+
 class Upload:
     def __init__(self, coordinator: Coordinator, workload_id: int) -> None:
         self.coordinator = coordinator
@@ -39,7 +47,9 @@ class Upload:
             raise FederatedError(
                 "the workload records no digests of its base model; create it with fed workload create"
             )
-        self.is_stored = coordinator.ask("base", workload=self.workload["name"])["status"] == "stored"
+        status = coordinator.ask("base", workload=self.workload["name"])["status"]
+        # A program that has replaced the training may have dropped the other files.
+        self.is_stored = status == "stored" and "other_files" in self.base
 
     @cached_property
     def folder(self) -> Path:
@@ -47,15 +57,15 @@ class Upload:
 
     @cached_property
     def other_files(self) -> dict[str, str]:
-        """The digests of the files that sites need but do not compare, such as the index of the weights."""
+        """Return the digests of the files that sites need but do not compare, such as the index of the weights."""
         paths = [path for path in (*self.folder.iterdir(), self.folder / POOLING) if path.is_file()]
         names = {str(path.relative_to(self.folder)) for path in paths} - self.base["files"].keys()
-        wanted = [name for name in names if is_of_base(name) and (is_of_hub(self.folder) or matches(name, OWN_FILES))]
+        wanted = [name for name in filter(is_other_file, names) if is_of_hub(self.folder) or matches(name, OWN_FILES)]
         return {name: digest(self.folder / name) for name in sorted(wanted)}
 
     @cached_property
     def is_gated(self) -> bool:
-        """Whether the publisher restricts who may download the model."""
+        """Return whether the publisher restricts who may download the model."""
         card = self.folder / "README.md"
         header = HEADER.match(card.read_text("utf-8-sig", errors="replace")) if card.exists() else None
         if header and re.search("^extra_gated_", header[1], re.MULTILINE):
@@ -71,17 +81,24 @@ class Upload:
         yield f"  Size: {size_text(size)}. The coordinator's database and its backups grow by that much."
         yield f"  License: {stated.get('license_name') or stated.get('license') or 'not stated'}{link}"
         yield (
-            "  Who can download it: the coordinator's administrators, everyone who may read this workload's models,"
-            " and every site that you invite, even before it joins."
+            "  Who can download it: the coordinator's administrators, every site that you invite, even before it joins,"
+            " and any creator or Island that trains this workload. Every creator may start a session of it."
         )
         if self.is_gated:
             yield "  The model is gated or private. Sites would get it without accepting its publisher's conditions."
 
     def run(self) -> None:
-        if self.other_files != self.base.get("other_files", {}):
-            training = {**self.workload["training"], "base": {**self.base, "other_files": self.other_files}}
-            self.coordinator.call("set_training", workload_id=self.workload["id"], training=training)
+        if self.other_files != self.base.get("other_files"):
+            self.record_other_files()
         self.coordinator.fed("base", "upload", self.workload["name"], str(self.folder.absolute()), on_line=Progress())
+
+    def record_other_files(self) -> None:
+        # The training may have changed while the files were hashed or the user was asked.
+        (workload,) = self.coordinator.rows("workloads", id=self.workload["id"])
+        if (workload["training"] or {}).get("base") != self.base:
+            raise FederatedError("the workload's base model has changed meanwhile; run the command again")
+        training = {**workload["training"], "base": {**self.base, "other_files": self.other_files}}
+        self.coordinator.call("set_training", workload_id=workload["id"], training=training)
 
 
 def is_gated_on_hub(name: str) -> bool:

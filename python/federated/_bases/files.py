@@ -40,8 +40,10 @@ def matches(name: str, patterns: Iterable[str]) -> bool:
     return any(fnmatchcase(name, pattern) for pattern in patterns)
 
 
-def is_of_base(name: str) -> bool:
-    """Return whether a file would be downloaded from the Hub. No such file is code, or lies outside the folder."""
+def is_other_file(name: str) -> bool:
+    """Return whether a base may have this file besides those of COMPARED. None is code, or lies outside the folder."""
+    if matches(name, COMPARED):
+        return False
     return name == POOLING or ("/" not in name and not name.startswith(".") and matches(name, FILES["allow_patterns"]))
 
 
@@ -151,8 +153,11 @@ def terms(folder: Path) -> dict[str, Any]:
 
 def fetch(base: Mapping[str, Any]) -> Path:
     """Return the folder of a workload's base. Refuse different files, which would degrade the global model."""
-    if (folder := on_disk(base)) is not None:
-        return folder
+    return on_disk(base) or fetch_by_name(base)
+
+
+def fetch_by_name(base: Mapping[str, Any]) -> Path:
+    """Return the folder that the base's name stands for, on the Hub or on this machine, if it has the right files."""
     folder = place(base["name"], base.get("revision"))
     problem = difference(base, folder)
     if problem is not None:

@@ -16,7 +16,7 @@ from typing import Any, SupportsIndex
 import psycopg
 from safetensors import safe_open
 
-from .._base_transfer.upload import Upload, require_upload
+from .._base_transfer.upload import Upload, require_upload, with_uploaded_files
 from .._bases.files import weights_of
 from .._connections.coordinator import Coordinator, Database
 from .._connections.web import Web, token_of
@@ -221,7 +221,7 @@ class Server(Aliased):
         existing = known[0] if known else {}
         training, reason = training_for(recipe, plain(options), base is not None, recipe_revision, existing, release)
         if base is not None:
-            training["base"] = describe(base, revision)
+            training["base"] = with_uploaded_files(describe(base, revision), existing)
             if not is_older(release, "0.7.0") and (origin := exported_version(base)):
                 training["base"]["origin"] = origin
         if epsilon is not None or privacy is not None:
@@ -454,7 +454,10 @@ class Server(Aliased):
 def exported_version(base: str) -> dict[str, Any] | None:
     """Return the model version of which a base is the export, for the lineage."""
     origin = origin_of(weights[0]) if (weights := weights_of(Path(base))) else {}
-    if not origin.get("workload") or not origin["version"].isdecimal():
+    # A site's tuned model is no version, and has no digest.
+    if not origin.get("workload") or not re.fullmatch("[0-9a-f]{64}", origin["digest"]):
+        return None
+    if not re.fullmatch("[1-9][0-9]*", origin["version"]):
         return None
     return {**origin, "version": int(origin["version"])}
 

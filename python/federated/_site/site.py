@@ -7,7 +7,8 @@ import re
 from functools import partial
 from typing import Any
 
-from .._base_transfer.download import download_base, is_missing
+from .._base_transfer.download import download_base, is_missing, needs_coordinator
+from .._bases.files import fetch_by_name
 from .._connections.coordinator import Coordinator
 from .._text import warn
 from ..errors import FederatedError
@@ -71,12 +72,12 @@ class Site:
     def obtain_base(self, ca: str | None = None, code: str | None = None) -> None:
         """Download the base model from the coordinator if this machine lacks it. `code` is that of an invitation."""
         base = self.settings.spec.base
-        if not is_missing(base):
-            return
-        # Only the Hub vouches for a name. The coordinator could hold any files under it.
-        if self.settings.policy and "bases" in policy.read(self.settings.policy):
-            return warn("your policy allows base models by name, so the base is not taken from the coordinator")
-        download_base(partial(self.connection.for_transfer, ca, code), self.settings.workload, base)
+        # Only the Hub vouches for a name. A coordinator's copy could be any model, also one that is already here.
+        if self.settings.policy and needs_coordinator(base) and "bases" in policy.read(self.settings.policy):
+            warn("your policy allows base models by name, so the coordinator's copy of the base is not enough")
+            fetch_by_name(base)
+        elif is_missing(base):
+            download_base(partial(self.connection.for_transfer, ca, code), self.settings.workload, base)
 
     def is_in_session(self, coordinator: Coordinator) -> bool:
         return any(row["workload"] == self.settings.workload for row in coordinator.rows("sessions", status="training"))

@@ -68,7 +68,8 @@ $$;
 COMMENT ON FUNCTION federated.base_document(federated.workloads, integer) IS
 	'Describe the base model of a workload, or the one that a version was trained on, as JSON';
 
--- An Island can accept a workload on its own, so its consent gives no access.
+-- An Island can accept a workload on its own, so its consent gives no access. One that has left a session must not
+-- get a base that was recorded later.
 CREATE OR REPLACE FUNCTION federated.may_read_base(workload federated.workloads) RETURNS boolean
 LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
@@ -90,7 +91,7 @@ BEGIN
 				   WHERE i.id = me AND t.workload_id = workload.id AND t.role = 'federated_island' AND NOT t.for_device
 					 AND t.revoked_at IS NULL AND t.expires_at > now())
 		OR EXISTS (SELECT FROM federated.participants p JOIN federated.sessions s ON s.id = p.session_id
-				   WHERE p.island_id = me AND s.workload_id = workload.id);
+				   WHERE p.island_id = me AND p.left_at IS NULL AND s.workload_id = workload.id);
 END
 $$;
 COMMENT ON FUNCTION federated.may_read_base(federated.workloads) IS
