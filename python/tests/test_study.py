@@ -243,7 +243,9 @@ def test_a_regression_on_mixed_files_equals_the_pooled_fit(patients, capsys):
     Path("simulation").write_text("earlier")
     assert fed("simulate north.xlsx south.csv --recipe regression --target dose") == 0
     assert check_result("simulation-2") == {} and Path("simulation").read_text() == "earlier"
-    adjusted, found = re.findall(r"^age +(\S+) +(\S+)", capsys.readouterr().out, re.MULTILINE)
+    said = capsys.readouterr().out
+    assert "no verdict by site" in said and "--recipe table" in said and "is not a number" not in said
+    adjusted, found = re.findall(r"^age +(\S+) +(\S+)", said, re.MULTILINE)
     within = rows - rows.groupby(np.arange(len(rows)) < 200).transform("mean")
     assert float(adjusted[0]) == pytest.approx(stats.linregress(within.age, within.dose).slope, rel=0.001)
     fit = stats.linregress(rows.age, rows.dose)

@@ -8,6 +8,7 @@ import pytest
 from test_study import cells
 
 from federated._commands import simulate
+from federated._data.dates import reading
 from federated._study import partition
 from federated._study.notes import Notes
 from federated._study.reading import IDENTITY
@@ -84,6 +85,18 @@ def read_files(folder, files, *options):
     args = simulate.parse(simulate.parser(), [*(str(folder / name) for name in files), "--target=y", *options])
     simulate.read_sites(args)
     return args
+
+
+@pytest.mark.parametrize("options", [(), ("--by=site",), ("--sites=2",)])
+def test_files_in_different_notations_are_pooled_with_their_values(tmp_path, options):
+    rows = people(80).assign(dose=np.arange(80) / 8 + 1000, room=["1,2"] * 10 + ["a"] * 70)
+    rows[:40].to_csv(tmp_path / "de.csv", index=False, sep=";", decimal=",", date_format="%d.%m.%Y")
+    rows[40:].to_csv(tmp_path / "us.csv", index=False, date_format="%m/%d/%Y")
+    args = simulate.parse(simulate.parser(), [f"{tmp_path}/de.csv", f"{tmp_path}/us.csv", "--target=y", *options])
+    found = pd.DataFrame([row for sheet in simulate.read_sites(args).values() for _, row in sheet.rows])
+    found = found.astype({"dose": float}).sort_values("dose")
+    assert [*found.dose] == [*rows.dose] and [*found.room] == [*rows.room]
+    assert [reading(text, "day") for text in found.seen] == [*rows.seen.dt.date]
 
 
 @pytest.mark.parametrize("options", [(), ("--by=site",)])

@@ -21,7 +21,7 @@ from .._data.identifiers import Detector
 from .._data.mapping import as_answers, parse_maps
 from .._data.sheet import WARNING, Sheet, plain_name
 from .._data.summary import by_cause
-from .._study import checks, identifiers, partition, reading
+from .._study import checks, identifiers, notation, partition, reading
 from .._study.consortium import Consortium
 from .._study.forks import can_fork
 from .._study.notes import Notes, first_sentence
@@ -81,6 +81,7 @@ def command(arguments: list[str]) -> int:
     if args.descriptor.is_exact:
         say("")
         ask.command([str(out.absolute()), "--coefficients"])
+        say("", *no_verdict_lines(args))
     say(*([] if is_compared else map(first_sentence, args.notes.warnings)))
     say(*next_steps(args, config, out, list(sites)))
     return 0
@@ -157,6 +158,8 @@ def read_sites(args: argparse.Namespace) -> partition.Sites:
     for path, sheet in zip(args.data, sheets, strict=True):
         causes = by_cause((row.line, reason) for row, reason in sheet.rejected)
         say(*(f"{path}: {note}" for note in [*sheet.notes, *(f"left out: {cause}" for cause in causes[:5])]))
+    if kind is Input.ROWS and len(sheets) > 1:
+        notation.unify_notation(sheets)
     if "group" not in options and args.descriptor.trainer and (person := reading.repeated_person(sheets)):
         use_as_group(args, person)
     sites = partition.by_column(partition.pooled(sheets), args.by) if args.by else partition.by_file(args.data, sheets)
@@ -178,6 +181,12 @@ def use_as_group(args: argparse.Namespace, column: str) -> None:
     args.group = args.options["group"] = column
 
 
+def by_value(replacements: dict[str, str]) -> Iterator[tuple[str, list[str]]]:
+    """Yield each new value with the old ones that it replaces."""
+    for value in sorted(set(replacements.values())):
+        yield value, [old for old, new in replacements.items() if new == value]
+
+
 def check_outcomes(args: argparse.Namespace, sites: partition.Sites) -> None:
     """Merge the spellings of yes and no, and warn if the sites may record the outcome differently in other ways."""
     target, maps = str(args.options["target"]), parse_maps(args.map)
@@ -191,8 +200,8 @@ def check_outcomes(args: argparse.Namespace, sites: partition.Sites) -> None:
         column = next((name for name in maps if plain_name(name) == plain_name(target)), target)
         # A replacement is not replaced again.
         replaced = {old: spellings[new] for old, new in known.items() if new in spellings}
-        args.map = [*args.map, *(f"{column}:{old}={new}" for old, new in (spellings | replaced).items())]
-        merged = ", ".join(f"{old} as {new}" for old, new in spellings.items())
+        args.map = [*args.map, *(f"{column}:{','.join(old)}={new}" for new, old in by_value(spellings | replaced))]
+        merged = ", and ".join(f"{'/'.join(old)} as {new}" for new, old in by_value(spellings))
         say(f'The sites spell "{target}" differently, so this reads {merged}. To change that, add --map.')
 
 
@@ -307,6 +316,16 @@ def remedies(args: argparse.Namespace, comparison: dict[str, Any], session: Run,
         yield f"The model is from the last round, so --rounds {2 * args.rounds} may give a better one."
 
 
+def no_verdict_lines(args: argparse.Namespace) -> Iterator[str]:
+    """Say why a regression has no comparison by site, and how to get one where that is possible."""
+    yield "There is no verdict by site: a regression is fitted to all rows, so none is left to test predictions on."
+    yield "It equals the same fit to the pooled data, so a site's gain lies in the precision of these estimates."
+    if args.time:
+        yield "Only --recipe table compares predictions by site, and it cannot use censored times."
+    elif not args.exposure:
+        yield "To compare predictions by site, run again with --recipe table."
+
+
 def repeated(args: argparse.Namespace, *names: str) -> list[str]:
     """Return those of the options that the user has given, as arguments for another command."""
     values = {name: getattr(args, name[2:].replace("-", "_")) for name in given_options(args, *names)}
@@ -315,7 +334,7 @@ def repeated(args: argparse.Namespace, *names: str) -> list[str]:
 
 
 def site_options(args: argparse.Namespace) -> list[str]:
-    return repeated(args, *CELL_BOUNDS, *MASK_LISTS, *["--recipe"] * (not args.descriptor.trainer))
+    return repeated(args, *CELL_BOUNDS, *MASK_LISTS, *([] if args.descriptor.trainer else ["--recipe"]))
 
 
 def next_steps(args: argparse.Namespace, config: dict[str, Any], out: Path, sites: list[str]) -> Iterator[str]:
@@ -326,7 +345,7 @@ def next_steps(args: argparse.Namespace, config: dict[str, Any], out: Path, site
         create += ["--like", str(args.like or ("PUBLIC_SAMPLE" if args.epsilon else args.data[0]))]
         create += repeated(args, "--columns", "--map", "--missing", "--ignore", "--answer")
         create += ["--ignore", args.by] if args.by and args.descriptor.is_tabular and not args.like else []
-    joining = site_options(args) + repeated(args, *["--answer"] * args.descriptor.generates_text)
+    joining = site_options(args) + (repeated(args, "--answer") if args.descriptor.generates_text else [])
     questions = {Input.ROWS: "--file NEW.csv", Input.IMAGES: "FOLDER"}
     settings = shell_words(json.dumps({"min_participants": len(sites), **config}))
     yield ""

@@ -35,6 +35,8 @@ METHOD = (
     "A fifth of each site's rows were set aside before any training, and chose nothing. A model gains if its loss is"
     " clearly below both that of training alone and that of the {trivial}, and loses if it is clearly above that of"
     " training alone. The 95% intervals cover the choice of test rows, not the variation between trainings.",
+    "The loss is the error that training minimises. For classes and answers it is the log loss, which punishes"
+    " confident mistakes. For a number it is the squared error on the model's own scale, not in the column's unit.",
     "The sites ran on one machine (simulated: no privacy guarantee). README.md describes the model and its training,"
     " and comparison.json has all figures.",
 )

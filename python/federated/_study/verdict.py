@@ -28,6 +28,7 @@ GAINS, LOSES = "gains", "loses"
 PAYS, PAYS_FOR_SOME, DOES_NOT_PAY = "pays", "pays for some sites", "does not pay"
 # Fewer independent test rows give no verdict.
 MIN_TEST_GROUPS = 10
+UNPROVEN = "; the test rows are too few to prove that, but the sites' data are alike, so a gain is expected"
 
 
 class SiteTest(NamedTuple):
@@ -177,7 +178,7 @@ def headline(comparison: Mapping[str, Any]) -> str:
         how = "" if name == FEDERATED else " if each site tunes the model"
         scope = f" overall{how}, but not for {losers}" if losers else how
         change = f"from {loss_text(models[ALONE])} alone to {loss_text(models[name])}"
-        basis = "" if models[name]["verdict"] == GAINS else ", as expected of sites whose data are so alike"
+        basis = "" if models[name]["verdict"] == GAINS else UNPROVEN
         return f"Federation pays{scope}: on the sites' own rows, the loss falls {change}{basis}."
     if whole["verdict"] == PAYS_FOR_SOME:
         return f"Federation pays for {named(sites, GAINS)}, but shows no clear gain for the sites together."
