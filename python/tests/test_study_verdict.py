@@ -1,10 +1,9 @@
 """Tests the verdict of fed simulate on seeded tables whose truth is known, without a server.
 
-CI fits logistic and linear regressions in numpy, which is quick enough for 200 tables of each kind. The slow test
-trains the recipe's own network, with the command's code for splitting, tuning and training alone.
+The models are logistic and linear regressions in numpy, which are quick enough for 200 tables of each kind.
+`bench/run verdict` measures the same rates with the recipe's own network.
 """
 
-import os
 from collections import Counter
 
 import numpy as np
@@ -12,15 +11,13 @@ import pytest
 from scipy.special import expit
 from sklearn.metrics import log_loss
 
-from federated._data import Row, Sheet
-from federated._study import figures, partition, verdict
+from federated._study import figures, verdict
 from federated._study.homogeneity import are_alike
 from federated._study.verdict import ALONE, GAINS, LOSES, PAYS, TRIVIAL, TUNED, SiteTest
 from federated.recipes.sums import Predictions
 
 FEDERATED = figures.FEDERATED
-# The recipe takes about 8 CPU seconds for each table.
-TABLES, RECIPE_TABLES = 200, int(os.environ.get("FEDERATED_TEST_TABLES", 40))
+TABLES = 200
 
 
 def site(draw, rows, slopes, intercept=0, is_numeric=False):
@@ -83,7 +80,7 @@ def scored(scores, outcomes):
     return figures.Tested(losses, ones, (scores > 0) == outcomes, Predictions(losses, shares, outcomes))
 
 
-def by_regression(sites, _folder=None, is_plain_average=True):
+def by_regression(sites, is_plain_average=True):
     trained = [(inputs[len(inputs) // 5 :], outcomes[len(inputs) // 5 :]) for inputs, outcomes in sites]
     pooled = [*map(np.concatenate, zip(*trained, strict=True))]
     joint, tests = fit(*pooled), {}
@@ -100,48 +97,8 @@ def by_regression(sites, _folder=None, is_plain_average=True):
     )
 
 
-def by_recipe(sites, folder):
-    """Run the command's comparison, with FedAvg in this process in place of a session."""
-    from federated._study.baselines import Baselines
-    from federated._study.comparing import ModelComparison
-    from federated._study.notes import Notes
-    from federated._study.study import Study
-    from federated.recipes import new_training, recipe_of
-    from federated.recipes.table.draft import Wishes, draft
-
-    names = [*(f"x{number}" for number in range(sites[0][0].shape[1])), "y"]
-    sheets = {}
-    for number, (inputs, outcomes) in enumerate(sites):
-        cells = ([*(f"{value:.4f}" for value in row), str(y)] for row, y in zip(inputs, outcomes, strict=True))
-        rows = [Row(line, dict(zip(names, row, strict=True))) for line, row in enumerate(cells)]
-        sheets[f"site-{number}"] = Sheet(names, rows)
-    kept, tests = partition.set_aside(sheets, None)
-    sample, answers = partition.write_part(partition.pooled([*kept.values()]), folder, "sample")
-    recipe = recipe_of(new_training("table", **draft(sample, Wishes("y"), answers).options))
-    study = Study("study", recipe, folder, None, Notes())
-    for name, sheet in kept.items():
-        study.add_site(name, sheet)
-    study.add_tests(tests)
-    data, baselines = {name: one.examples for name, one in study.sites.items()}, Baselines(recipe, 10, {}, folder)
-    trainers, sizes = [*map(baselines.trainer, data.values())], [*map(len, data.values())]
-    joint, rounds = baselines.initial, []
-    for number in range(1, 11):
-        updates = [trainer.one_round("joint", joint, number, 10) for trainer in trainers]
-        joint = {name: np.average([one[name] for one in updates], 0, sizes).astype(np.float32) for name in joint}
-        rounds.append((np.average([one.scores(joint).mean_losses[0] for one in trainers], 0, sizes), number, joint))
-    comparison = ModelComparison(data, study.tests, is_plain_average=True)
-    comparison.test_federated(baselines, min(rounds)[2])
-    comparison.tune(baselines, min(rounds)[2])
-    return comparison.train_baselines(baselines)
-
-
-@pytest.fixture(params=[by_regression, pytest.param(by_recipe, marks=pytest.mark.slow)])
-def simulations(request, tmp_path):
-    def simulate(kind, share=1):
-        return [request.param(kind(np.random.default_rng(seed)), tmp_path) for seed in range(int(share * count))]
-
-    count = TABLES if request.param is by_regression else RECIPE_TABLES
-    return simulate
+def simulations(kind, share=1):
+    return [by_regression(kind(np.random.default_rng(seed))) for seed in range(int(share * TABLES))]
 
 
 def shares(verdicts):
@@ -150,24 +107,24 @@ def shares(verdicts):
     return Counter({name: count / counts.total() for name, count in counts.items()})
 
 
-def test_no_site_gains_from_noise(simulations):
+def test_no_site_gains_from_noise():
     results = simulations(noise)
     assert shares(site["verdict"] for one in results for site in one["sites"])[GAINS] <= 0.05
     assert shares(one["federation"]["verdict"] for one in results)[PAYS] <= 0.05
 
 
-def test_a_site_with_the_opposite_relation_does_not_gain(simulations):
+def test_a_site_with_the_opposite_relation_does_not_gain():
     found = shares(one["sites"][0]["models"][FEDERATED]["verdict"] for one in simulations(reversed_first))
     assert found[GAINS] <= 0.05 and found[LOSES] > 0.3
 
 
-def test_federation_pays_for_small_sites_with_a_shared_signal(simulations):
+def test_federation_pays_for_small_sites_with_a_shared_signal():
     assert shares(one["federation"]["verdict"] for one in simulations(shared_signal))[PAYS] >= 0.8
 
 
 def test_alike_sites_need_a_proven_gain_unless_the_session_is_a_plain_average():
     tables = [shared_signal(np.random.default_rng(seed)) for seed in range(10)]
-    plain, noisy = ([by_regression(one, None, flag)["federation"] for one in tables] for flag in (True, False))
+    plain, noisy = ([by_regression(one, flag)["federation"] for one in tables] for flag in (True, False))
     is_proven = [any(one["models"][name]["verdict"] == GAINS for name in (FEDERATED, TUNED)) for one in noisy]
     assert [one["verdict"] == PAYS for one in noisy] == is_proven
     assert sum(one["verdict"] == PAYS for one in plain) > sum(is_proven)
@@ -183,12 +140,12 @@ def test_noise_and_discarded_updates_are_no_plain_average():
     assert [key for key, value in changes.items() if is_plain_average({}, {**usual, key: value}, 3)] == []
 
 
-def test_federation_does_not_pay_for_sites_that_differ_enough_to_lose(simulations):
+def test_federation_does_not_pay_for_sites_that_differ_enough_to_lose():
     assert shares(one["federation"]["verdict"] for one in simulations(different_slopes, 0.25))[PAYS] <= 0.05
 
 
 @pytest.mark.parametrize("kind", [rare_noise, tiny_noise, numeric_noise])
-def test_no_site_gains_from_noise_in_other_tables(simulations, kind):
+def test_no_site_gains_from_noise_in_other_tables(kind):
     results = simulations(kind, 0.25)
     assert shares(site["verdict"] for one in results for site in one["sites"])[GAINS] <= 0.05
 

@@ -92,25 +92,31 @@ class ModelComparison:
         models = {key: self.own[name][key] for key in (TRIVIAL, ALONE, FEDERATED, TUNED)}
         return SiteTest(models, self.groups[self.rows[name]])
 
-    def train_baselines(self, baselines: Baselines) -> dict[str, Any]:
-        """Train each site alone and all data pooled, and return the content of comparison.json."""
+    def train_alone(self, baselines: Baselines) -> str:
+        """Score the trivial baseline and each site alone, and return the name of that baseline."""
         examples, federated = self.test.held_out, self.models.pop(FEDERATED)
-        pooled, sizes = concatenated(list(self.sites.values())), {}
         is_constant = baselines.outcomes(examples[:1]) is not None
         generates_text = descriptor_of(baselines.recipe.training).generates_text
         trivial_name = TRIVIAL_BASELINE if is_constant else BASE if generates_text else "untrained model"
-        self.models[trivial_name] = trivial = baselines.trivial(pooled, examples)
+        self.models[trivial_name] = trivial = baselines.trivial(concatenated(list(self.sites.values())), examples)
         for name, data in self.sites.items():
             alone = baselines.train_and_test(data, examples, self.tuning_rounds.get(name, 0))
-            self.models[f"{name} alone"], sizes[f"{name} alone"] = alone, len(data) + len(data.held_out)
+            self.models[f"{name} alone"] = alone
             if (rows := self.rows.get(name)) is not None:
                 own = baselines.trivial(data, self.tests[name].held_out) if is_constant else trivial.take(rows)
                 self.own[name] |= {TRIVIAL: own, ALONE: alone.take(rows), FEDERATED: federated.take(rows)}
                 say(f"  {name} alone: {self.loss_text(name, ALONE)}")
-        self.models |= {FEDERATED: federated, POOLED: baselines.train_and_test(pooled, examples)}
+        self.models[FEDERATED] = federated
+        return trivial_name
+
+    def verdicts(self) -> dict[str, Any]:
+        return verdicts_of({name: self.site_test(name) for name in self.sites}, self.are_alike, self.is_plain_average)
+
+    def train_baselines(self, baselines: Baselines) -> dict[str, Any]:
+        """Train each site alone and all data pooled, and return the content of comparison.json."""
+        trivial_name = self.train_alone(baselines)
+        self.models[POOLED] = baselines.train_and_test(concatenated(list(self.sites.values())), self.test.held_out)
+        sizes = {f"{name} alone": len(data) + len(data.held_out) for name, data in self.sites.items()}
         sizes |= dict.fromkeys((FEDERATED, POOLED, TRIVIAL_BASELINE), sum(sizes.values()))
         sizes.setdefault(trivial_name, 0)
-        return {
-            **comparison_of(self.models, sizes, self.groups, trivial_name),
-            **verdicts_of({name: self.site_test(name) for name in self.sites}, self.are_alike, self.is_plain_average),
-        }
+        return {**comparison_of(self.models, sizes, self.groups, trivial_name), **self.verdicts()}
