@@ -1,4 +1,4 @@
-# A trial on one machine: coordinator, HTTP front with dashboard, and three Islands. See "Containers" in docs/install.md.
+# A trial on one machine: coordinator, HTTP front with dashboard, and three Islands. See "Containers" in docs/reference/installation.md.
 #
 # The containers share the server's socket, where the postgres image trusts everybody. Islands on other machines come
 # over HTTPS, with a token each.

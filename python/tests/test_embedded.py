@@ -41,10 +41,10 @@ def home() -> Iterator[Path]:
 
 
 def from_conda(home: Path) -> tuple[str, Path]:
-    """What docs/install.md tells."""
+    """What docs/reference/installation.md tells."""
     if shutil.which("micromamba") is None:
         pytest.skip("there is no micromamba")
-    told = [str(TREE / "test/docs/commands"), str(TREE / "docs/install.md"), "c-compiler"]
+    told = [str(TREE / "test/docs/commands"), str(TREE / "docs/reference/installation.md"), "c-compiler"]
     commands = subprocess.run(told, capture_output=True, text=True, check=True).stdout
     return commands, home / "federated/bin/pg_config"
 

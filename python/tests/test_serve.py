@@ -476,9 +476,9 @@ def test_another_login_stays(trial: TrialCoordinator, tmp_path: Path, monkeypatc
     assert "variables take precedence" in serve.log_in(trial) and trial.user in file.read_text()
 
 
-def manual(text: str) -> str:
+def manual(text: str, page: str = "several-sites.md") -> str:
     """The manual's block of commands that has this text."""
-    told = [TREE / "test/docs/commands", TREE / "docs/trial.md", text]
+    told = [TREE / "test/docs/commands", TREE / "docs" / page, text]
     return subprocess.run(told, capture_output=True, text=True, check=True).stdout.strip()
 
 
@@ -486,7 +486,7 @@ def patients(path: Path, seed: int) -> None:
     draw = random.Random(seed)
     rows = [(draw.randrange(20, 90), round(draw.uniform(1, 9), 1)) for _ in range(80)]
     path.parent.mkdir(exist_ok=True)
-    path.write_text("age,dose,num\n" + "".join(f"{age},{dose},{int(age > 10 * dose)}\n" for age, dose in rows))
+    path.write_text("age,dose,died\n" + "".join(f"{age},{dose},{int(age > 10 * dose)}\n" for age, dose in rows))
 
 
 class Terminals(ExitStack):
@@ -544,22 +544,25 @@ def test_the_manual(common_path: Path, capsys: pytest.CaptureFixture[str], monke
         server = terminals.start(start, ".", "Ctrl-C")
         assert "completed" in terminals.run(manual("--watch") + """ --config '{"publish": "last"}'""")
         until(lambda: "version 11, the current one" in fed("status", "north"))
-        assert 'The last session, "heart", completed' in fed("status", "north")
+        assert 'The last session, "mortality", completed' in fed("status", "north")
         until(lambda: "whether joining paid" in fed("status", "north"))
+        Path("new.csv").write_text("age,dose\n80,2.5\n")
+        fed(*manual("fed ask", "use.md").split()[1:])
+        assert "died (mortality-11)" in Path("new-answers.csv").read_text()
         assert ": 2. " in (keys := fed("keys", "north"))
         assert "now trusted" in fed("keys", "north", "--words", keys.splitlines()[1])
         with monkeypatch.context() as patch:
             # A site does not have the creator's login.
             patch.setenv("XDG_CONFIG_HOME", str(common_path / "north"))
             patch.setenv("PGHOST", str(common_path / "north"))
-            assert "version 11 of heart was exported" in fed("export", "heart", "joint", "--as", "merged")
+            assert "version 11 of mortality was exported" in fed("export", "mortality", "joint", "--as", "merged")
         north.terminate(), north.wait()
         assert "notified" not in fed("leave", "north")
-        assert re.search("north\tno\thas not accepted", terminals.run("fed island list --workload heart"))
+        assert re.search("north\tno\thas not accepted", terminals.run("fed island list --workload mortality"))
         terminals.start("fed join --resume north", "north", "is now taking part")
-        until(lambda: "north\tyes" in terminals.run("fed island list --workload heart"))
-        versions = terminals.run("fed model list heart")
-    Terminals().run(manual("--dump"))
+        until(lambda: "north\tyes" in terminals.run("fed island list --workload mortality"))
+        versions = terminals.run("fed model list mortality")
+    Terminals().run(manual("--dump", "coordinator.md"))
     assert Path("trial.sql").stat().st_mode & 0o777 == 0o600
     monkeypatch.setattr("federated._site.runner.run", lambda data: None)
     moves_to_a_lasting_coordinator(fed, versions)
@@ -571,9 +574,9 @@ def moves_to_a_lasting_coordinator(fed: Callable[..., str], versions: str) -> No
         terminals.callback(lasting.close)
         with lasting.connect("postgres") as admin:
             admin.execute("DROP DATABASE federated WITH (FORCE)")
-        restore = manual("createdb").replace("alice", user_name(os.geteuid()))
+        restore = manual("createdb", "coordinator.md").replace("alice", user_name(os.geteuid()))
         token = terminals.run(restore, PGHOST=str(lasting.socket), PGUSER="postgres").split()[-1]
-        assert terminals.run(f"fed model list heart --dsn '{lasting.dsn()}'") == versions
+        assert terminals.run(f"fed model list mortality --dsn '{lasting.dsn()}'") == versions
         assert sql(lasting, "SELECT to_regnamespace('federated_trial')") is None
         sql(lasting, "ALTER ROLE federated_authenticator LOGIN")
         port = free_port()
@@ -581,7 +584,7 @@ def moves_to_a_lasting_coordinator(fed: Callable[..., str], versions: str) -> No
         own += f" PGRST_ADMIN_SERVER_PORT={port + 1}"
         terminals.start(f"env {own} {POSTGREST} {TREE}/http/postgrest.conf", ".", "istening on")
         url, key = f"http://127.0.0.1:{port}", folder_of("north").public_key.read_text()
-        Path("code").write_text(federated.connect(url=url, token=token).invite("heart", "north"))
+        Path("code").write_text(federated.connect(url=url, token=token).invite("mortality", "north"))
         assert "will move from the trial" in fed("join", url, "north/patients.csv", "--yes", "--code-file", "code")
         assert "This Island is using version 11, the current one" in fed("status", "north")
         assert folder_of("north").public_key.read_text() == key and not folder_of("north").login.exists()

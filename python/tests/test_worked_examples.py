@@ -1,4 +1,4 @@
-"""Runs docs/finance.md in the shell that docs/trial.md sets up, and the data script of docs/documents.md."""
+"""Runs docs/finance.md in the shell that docs/examples.md sets up, and the data script of docs/documents.md."""
 
 import gzip
 import json
@@ -55,7 +55,7 @@ def test_lenders_score_in_sql_as_well_as_a_pooled_model() -> None:
     from sklearn.metrics import roc_auc_score
 
     Path("data.csv").write_bytes(gzip.decompress(TAIWAN.read_bytes()))
-    connect = manual("export PGHOST").splitlines()[1]
+    connect = manual("export PGHOST", "examples.md").splitlines()[1]
     page = blocks("docs/finance.md").replace("--rounds 10", "--rounds 2")
     export = "psql lender --csv -c 'SELECT * FROM customers NATURAL JOIN scores' >scores.csv"
     with closing(TrialCoordinator(Path("trial"), "127.0.0.1", free_port(), "127.0.0.1")) as trial:

@@ -1,4 +1,4 @@
-"""Follows docs/trial.md as three users without root, each in a network namespace: trial.py WHEEL DATA.
+"""Follows docs/several-sites.md as three users without root, each in a network namespace: trial.py WHEEL DATA.
 
 Run it as root under `unshare --mount --net --pid --fork --mount-proc`, with a Python that has the recipes' libraries.
 The users borrow those, and install only the wheel. Users, namespaces and processes end with this program.
@@ -19,7 +19,7 @@ from pathlib import Path
 TOP = Path(__file__).resolve().parents[2]
 USERS = {"lead": 61001, "north": 61002, "south": 61003}
 FILES = {"lead": ("cleveland", "sample"), "north": ("cleveland", "patients"), "south": ("hungarian", "patients")}
-HEADER = "age,sex,cp,trestbps,chol,fbs,restecg,thalach,exang,oldpeak,slope,ca,thal,num"
+HEADER = "age,sex,cp,trestbps,chol,fbs,restecg,thalach,exang,oldpeak,slope,ca,thal,died"
 LIBRARIES = Path(site.getsitepackages()[0])
 
 
@@ -27,8 +27,8 @@ def sh(command: str) -> None:
     subprocess.run(["sh", "-ec", command], check=True)
 
 
-def manual(text: str) -> str:
-    told = [TOP / "test/docs/commands", TOP / "docs/trial.md", text]
+def manual(text: str, page: str = "several-sites.md") -> str:
+    told = [TOP / "test/docs/commands", TOP / "docs" / page, text]
     return subprocess.run(told, capture_output=True, text=True, check=True).stdout.strip()
 
 
@@ -103,7 +103,8 @@ def cpu_seconds() -> float:
 
 def main() -> None:
     faulthandler.dump_traceback_later(1200, exit=True)  # no wait below has a time limit of its own
-    serve, create, join, start, dump = map(manual, ("--listen", "workload create", "fed join", "--watch", "--dump"))
+    serve, create, join, start = map(manual, ("--listen", "workload create", "fed join", "--watch"))
+    dump = manual("--dump", "coordinator.md")
     prepare(Path(sys.argv[1]), Path(sys.argv[2]))
     for name in USERS:
         install = f"""

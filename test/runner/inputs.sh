@@ -59,7 +59,7 @@ part_inputs() {
 		http                   | examples README.md http dashboard
 		chaos slow-chaos       | chaos secagg algorithms examples http
 		tap slow-tap citus     | tap regress secagg algorithms examples http docs
-		versions               | regress specs docs/install.md
+		versions               | regress specs docs/reference/installation.md
 		upgrade compat         | releases regress secagg examples http python
 		sites                  | releases examples http python pytest
 		quality slow-quality   | bench examples python

@@ -59,7 +59,7 @@ parts_table() {
 		bare       | slow  | slow http              |                              | the same on bare Debian systems (FEDERATED_PACKAGE_SUITES), by a user with neither Python nor a compiler
 		trial      | slow  | torch                  |                              | fed serve and two sites with the wheel, as users without root in three network namespaces
 		arm        | slow  | slow                   |                              | the C unit tests on an emulated 64-bit ARM processor
-		containers | slow  | containers             |                              | the images and compose.yaml: as docs/install.md uses them, with Podman and without a registry
+		containers | slow  | containers             |                              | the images and compose.yaml: as docs/reference/installation.md uses them, with Podman and without a registry
 		postgres   | slow  | installed              |                              | pg_regress, isolation specs and TAP tests on the PostgreSQL versions of conda-forge, and pg_upgrade from the oldest to the newest
 	TABLE
 }

@@ -1,5 +1,5 @@
 # shellcheck shell=bash disable=SC2030,SC2031,SC2034,SC2154 # globals shared with the other files here, and set anew in subshells
-# The extension on PostgreSQL versions that this machine need not have: conda-forge's, installed as docs/install.md tells
+# The extension on PostgreSQL versions that this machine need not have: conda-forge's, installed as docs/reference/installation.md tells
 # users who are not root.
 
 conda_versions=${FEDERATED_POSTGRES_VERSIONS:-16 17 18}
@@ -9,7 +9,7 @@ conda_versions=${FEDERATED_POSTGRES_VERSIONS:-16 17 18}
 install_version() (
 	copy_tree "$1/tree"
 	cd "$1/tree" || exit
-	test/docs/commands docs/install.md c-compiler | sed "s/postgresql=[0-9]*/postgresql=$2/" |
+	test/docs/commands docs/reference/installation.md c-compiler | sed "s/postgresql=[0-9]*/postgresql=$2/" |
 		HOME=$1 MAMBA_ALWAYS_YES=true MAKEFLAGS=-j2 FED_CFLAGS=$strict_flags bash -e
 )
 
