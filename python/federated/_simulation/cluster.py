@@ -29,6 +29,8 @@ SETTINGS = {
     "shared_preload_libraries": "federated",
     "max_worker_processes": "24",
     "max_connections": "300",
+    # Compiling a query of the coordinator takes longer than running it.
+    "jit": "off",
 }
 # For data that are thrown away.
 QUICK = {"fsync": "off", "synchronous_commit": "off", "full_page_writes": "off"}

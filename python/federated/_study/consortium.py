@@ -36,8 +36,7 @@ class SimulatedCoordinator(TrialCoordinator):
 
     def configure(self) -> dict[str, str]:
         own = {"federated.public_url": "", "federated_trial.simulated": "on"}
-        # No table here grows large enough for a compiled query to pay.
-        return {**super().configure(), **own, "jit": "off"}
+        return {**super().configure(), **own}
 
 
 def remove_at_exit(folder: Path, stack: ExitStack) -> int:

@@ -44,6 +44,7 @@ COMMENT ON FUNCTION federated.delete_base_files(bigint[]) IS
 CREATE OR REPLACE FUNCTION federated.release_base_files(workload_id bigint) RETURNS void
 LANGUAGE sql VOLATILE
 SET search_path = pg_catalog, pg_temp
+SET jit = off
 AS $$
 	WITH bases AS (
 		SELECT t.training

@@ -49,6 +49,7 @@ COMMENT ON FUNCTION federated.estimate_lines(jsonb) IS 'List the sites of an est
 CREATE OR REPLACE FUNCTION federated.estimate_table(estimate jsonb) RETURNS jsonb
 LANGUAGE sql STABLE
 SET search_path = pg_catalog, pg_temp
+SET jit = off
 AS $$
 	WITH metrics AS MATERIALIZED (SELECT * FROM federated.shown_metrics(estimate))
 	SELECT jsonb_build_array('{site,rows}' || ARRAY(SELECT m.label FROM metrics m ORDER BY m.place))
