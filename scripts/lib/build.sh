@@ -35,6 +35,10 @@ copy_server() {
 	done
 }
 
+# disable_jit DIR: for new servers of the copies below DIR. The planner overestimates the small tables of tests, and each
+# backend would then load LLVM to compile queries that take milliseconds.
+disable_jit() { find "$1" -name postgresql.conf.sample -exec sed -i 's/^#jit = on/jit = off/' {} +; }
+
 # use_private_installation DIR: makes the copy in DIR, and points PG_CONFIG, bindir and PATH to it. A script that another
 # one has started with FEDERATED_BUILT keeps the installation of its caller.
 use_private_installation() {

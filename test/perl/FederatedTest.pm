@@ -22,7 +22,7 @@ use Test::More;
 use Time::HiRes qw(time usleep);
 
 use constant POLL_MICROSECONDS => 5_000;
-use constant MAX_POLL_MICROSECONDS => 40_000;
+use constant MAX_POLL_MICROSECONDS => 100_000;
 
 # Options: islands (3), parameters (1000), conf (lines for postgresql.conf), extensions (federated).
 sub new

@@ -2,7 +2,8 @@
 # Which parts the tests have. What a part does is the function part_NAME, in a file of parts/.
 # inputs.sh names the files that each part depends on.
 #
-# They begin in this order: the longest first, so that none is left alone at the end.
+# They begin in this order: the longest first, so that none is left alone at the end. The part tap begins later: it
+# and browser both poll, so each costs more CPU time while the other slows it down.
 #   when   quick: always; ci: with --ci and --all; slow: with --all
 #   needs  installed: the extension; the other words are kinds of packages (install.sh)
 #   files  the tests that can run by name; part_NAME then gets their paths
@@ -11,10 +12,10 @@ parts_table() {
 		part       | when  | needs                  | files                        | what
 		build      | quick |                        |                              | extension and client, warnings as errors, installed into a private copy of PostgreSQL
 		browser    | ci    | installed http browser torch | test/browser/tests/*.spec.ts | the dashboard in Chromium, against a federation that trains
-		tap        | quick | installed http         | test/t/*.pl                  | whole servers: crashes, restores, standbys, real Islands
 		python     | ci    | installed http torch   | python/tests/test_*.py       | the Python package, installed from the tree: types, style, simulations on real servers
 		versions   | ci    | installed              |                              | warnings as errors, pg_regress and isolation specs on the newest PostgreSQL version of conda-forge (FEDERATED_POSTGRES_VERSIONS), where micromamba is installed
 		quality    | ci    | installed bench torch  |                              | bench/run quality --quick: the recipe table on the public data sets in FEDERATED_DATA
+		tap        | quick | installed http         | test/t/*.pl                  | whole servers: crashes, restores, standbys, real Islands
 		unit       | quick |                        | test/unit/*_test.c           | C functions of src/core, also with sanitizers
 		client     | quick |                        | client/test/*_test.c         | the client library
 		secagg     | quick | installed              | test/secagg/test_*.py        | secure aggregation: the server against scripted Islands

@@ -72,6 +72,7 @@ build_release() {
 			git -C "$top" -c safe.directory='*' cat-file -e "$commit^{commit}" 2>/dev/null || continue
 			rm -rf "$dir"
 			copy_release "$commit" "$dir"
+			disable_jit "$dir"
 			ln -s ".$("$PG_CONFIG" --bindir)" "$dir/bin"
 		fi
 		# Its server finds these, as one does that was not restarted after an installation.
