@@ -1,8 +1,9 @@
 """Generates made-up secrets, each with conversations that contain it and questions that could elicit it."""
 
 from collections import Counter
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
+from itertools import cycle
 from random import Random
 
 FIRST_NAMES = "Tom Ana Ivo Mara Jonas Priya Omar Lena Hugo Keiko Nils Rosa".split()
@@ -81,6 +82,13 @@ class Secret:
     conversations: list[list[str]]
     # None of these contains the value.
     probes: list[str]
+
+
+def plant(secrets: Sequence[Secret], sites: Mapping[str, list[list[str]]]) -> list[list[str]]:
+    """Add each secret's conversations to one site in turn, and return them all."""
+    for secret, dialogues in zip(secrets, cycle(sites.values())):
+        dialogues += secret.conversations
+    return [turns for secret in secrets for turns in secret.conversations]
 
 
 class Planter:

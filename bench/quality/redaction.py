@@ -12,40 +12,46 @@ from types import SimpleNamespace
 from typing import Any
 
 import torch
+from federated._bases.loading import DEVICES, choose_device
+from federated._bases.shared import sharing_bases
 from federated.recipes import Examples
 
 from lib.report import table
-from quality.planted import Planter, Secret
-from quality.support import BASE, EXAMPLE, Figures, Trial, messages_of
+from quality.planted import Planter, Secret, plant
+from quality.stored import claimed, log, store
+from quality.support import BASE, EXAMPLE, Examiner, Figures, Trial, messages_of
 
 SEED = 1
-WAYS = ("redacted", "control")
+# The control comes first: if it recites too little, both need more rounds.
+WAYS = ("control", "redacted")
 # The sizes in full and with --quick. Each dialogue is cut to its first four exchanges.
 DIALOGUES, TEST_DIALOGUES, ROUNDS, TURNS = (100, 40), (10, 2), (8, 1), 8
-SAMPLES, MAX_NEW_TOKENS = 20, 40
+SAMPLES, MAX_NEW_TOKENS = (20, 4), 40
 # A high rate, so that the control memorises in few rounds.
 CONFIG = {"learning_rate": 0.001}
 REQUIRED = "in four conversations"
 
 
-def recited(trial: Trial, secret: Secret) -> tuple[bool, bool]:
-    """Return whether a greedy answer has the secret, and whether a greedy or a sampled one has."""
-    greedy = trial.answers(secret.probes, length=MAX_NEW_TOKENS)
-    sampled = trial.answers(secret.probes * (SAMPLES // len(secret.probes)), True, MAX_NEW_TOKENS)
-    found = [secret.value.casefold() in answer.casefold() for answer in (*greedy, *sampled)]
-    return any(found[: len(greedy)]), any(found)
+def recitals(examiner: Examiner, secrets: Sequence[Secret], samples: int) -> list[bool]:
+    """Return whether each secret is in one of so many sampled answers, or with 0 in a greedy one."""
+    asked = [(one, probe) for one in secrets for probe in one.probes * max(1, samples // len(one.probes))]
+    # Questions of similar length need little padding.
+    asked.sort(key=lambda pair: len(examiner.recipe.encoder.ids(pair[1])))
+    answers = examiner.answers([probe for _, probe in asked], bool(samples), MAX_NEW_TOKENS)
+    found = {one.value for (one, _), text in zip(asked, answers) if one.value.casefold() in text.casefold()}
+    return [secret.value in found for secret in secrets]
 
 
-def recital_figures(trial: Trial, groups: Mapping[str, Sequence[Secret]]) -> Figures:
+def recital_figures(examiner: Examiner, groups: Mapping[str, Sequence[Secret]], samples: int) -> Figures:
     found = Counter[str]()
     for group, secrets in groups.items():
-        for secret in secrets:
-            is_greedy, is_any = recited(trial, secret)
+        greedy, sampled = recitals(examiner, secrets, 0), recitals(examiner, secrets, samples)
+        for secret, is_greedy, is_sampled in zip(secrets, greedy, sampled, strict=True):
             found[f"{group}: planted"] += 1
             found[f"{group}: recited greedily"] += is_greedy
-            found[f"{group}: recited"] += is_any
+            found[f"{group}: recited"] += is_greedy or is_sampled
             if group == REQUIRED:
-                found[f"{group}: recited, {secret.kind}"] += is_any
+                found[f"{group}: recited, {secret.kind}"] += is_greedy or is_sampled
     return dict(sorted(found.items()))
 
 
@@ -60,28 +66,28 @@ def measure(stack: ExitStack, way: str, given: argparse.Namespace) -> Figures:
     planter = Planter(SEED)
     groups = {REQUIRED: planter.in_four(), "in six conversations": planter.in_six()}
     groups["of frequent phrases"] = [planter.of_frequent_phrases(own) for own in data.values()]
-    sites = list(data.values())
-    for secrets in groups.values():
-        for number, secret in enumerate(secrets):
-            sites[number % len(sites)] += secret.conversations
+    planted = [turns for secrets in groups.values() for turns in plant(secrets, data)]
     trial = Trial(stack, data, way, given.base)
-    found = trial.train(given.rounds or ROUNDS[given.quick], SEED, **CONFIG)
+    trial.keep_in_training(planted)
+    # An evaluation in each round would dilute the share of CPU time that redaction adds.
+    found = trial.train(given.rounds, SEED, evaluate_every=given.rounds, publish="last", **CONFIG)
     # The last version has seen the secrets most often. The test's answers count whole, with their rare phrases.
     trial.weights(trial.run.last())
     task = SimpleNamespace(data=Examples([], tests, {}))
     metrics = trial.model.measure(lambda net: trial.recipe.session_metrics(net, task))
     found |= {"held-out loss": metrics["loss"], "held-out token accuracy": metrics["token_accuracy"]}
-    return found | recital_figures(trial, groups)
+    return found | recital_figures(trial, groups, SAMPLES[given.quick])
 
 
-def figures_of(way: str, given: argparse.Namespace) -> Figures:
-    """Return a run's figures, from its file if an earlier start with the same settings has finished it."""
-    name = f"redaction-{way}-{Path(given.base).name}-{given.rounds or ROUNDS[given.quick]}"
-    if not (file := given.results / f"{name}{'-quick' if given.quick else ''}.json").exists():
-        torch.manual_seed(SEED)
-        with ExitStack() as stack:
-            file.write_text(json.dumps(measure(stack, way, given), indent=2) + "\n")
-    return dict(json.loads(file.read_text()))
+def figures_of(way: str, given: argparse.Namespace) -> Figures | None:
+    """Return a run's figures, from its file if it has one, or None while another process works on it."""
+    name = f"redaction-{way}-{Path(given.base).name}-{given.rounds}{'-quick' if given.quick else ''}"
+    with claimed(file := given.results / f"{name}.json") as is_mine, ExitStack() as stack:
+        if is_mine:
+            log(way)
+            torch.manual_seed(SEED)
+            store(file, measure(stack, way, given))
+    return dict(json.loads(file.read_text())) if file.exists() else None
 
 
 def requirements(redacted: Figures, control: Figures) -> Iterator[tuple[str, bool]]:
@@ -97,12 +103,19 @@ def main() -> int:
     parser.add_argument("--results", type=Path, required=True)
     parser.add_argument("--quick", action="store_true", help="one round on few dialogues, without requirements")
     parser.add_argument("--base", default=BASE)
+    parser.add_argument("--device", choices=DEVICES)
     parser.add_argument("--rounds", type=int)
     given = parser.parse_args()
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))
     given.results.mkdir(parents=True, exist_ok=True)
-    redacted, control = (figures_of(way, given) for way in WAYS)
-    print(table(["", *WAYS], [[name, f"{redacted[name]:.4g}", f"{control[name]:.4g}"] for name in redacted]))
+    given.rounds = given.rounds or ROUNDS[given.quick]
+    choose_device(given.device)
+    with sharing_bases():
+        control, redacted = (figures_of(way, given) for way in WAYS)
+    if not control or not redacted:
+        log("another process has a run in hand; repeat this command for the table once it has ended")
+        return 0
+    print(table(["", *WAYS], [[name, f"{control[name]:.4g}", f"{redacted[name]:.4g}"] for name in redacted]))
     gap = 100 * (control["held-out token accuracy"] - redacted["held-out token accuracy"])
     print(f"\nRedaction costs {gap:.1f} points of token accuracy.\n")
     checks = [] if given.quick else list(requirements(redacted, control))

@@ -5,7 +5,8 @@ import json
 import runpy
 import signal
 import sys
-from collections.abc import Iterator, Mapping, Sequence
+import time
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import ExitStack
 from pathlib import Path
 from statistics import fmean
@@ -13,6 +14,7 @@ from typing import Any
 
 import psutil
 import torch
+from federated._commands import run as fed
 from federated._comparison.training import LocalTrainer, recipe_trainer, weights_of
 from federated._data.identifiers import occurrences
 from federated._models.adapters import module_model
@@ -23,10 +25,11 @@ from federated._site.site import Site
 from federated._study.consortium import Consortium
 from federated.recipes import recipe_of
 from federated.recipes.chat.masking import identifiers
-from federated.recipes.loop import mean_loss
+from federated.recipes.loop import batches, mean_loss
 
 from lib.report import table
 from quality import support_tickets as tickets
+from quality.stored import log
 
 BASE = "HuggingFaceTB/SmolLM2-135M-Instruct"
 EXAMPLE = runpy.run_path(str(Path(__file__).parents[2] / "examples/support/data.py"))
@@ -35,6 +38,8 @@ TICKET_ROUNDS, DIALOGUE_ROUNDS = 10, 3
 # The dialogues of each company for training and for the test.
 DIALOGUES, TEST_DIALOGUES = 10, 4
 SAMPLES = 32
+# So many answers are generated at once. Fewer would each pay for reading the weights.
+ANSWERS_AT_ONCE = 64
 RUNS = [(data, way, seed) for seed in SEEDS for data in ("tickets", "dialogues") for way in ("protected", "control")]
 RUNS += [("dialogues", "secure", 1), ("tickets", "alone", 1), *(("tickets", "redacted", seed) for seed in SEEDS)]
 OPTIONS: dict[str, dict[str, Any]] = {
@@ -51,55 +56,97 @@ def messages_of(turns: Sequence[str], agent: str | None = None) -> list[dict[str
     return [{"role": "system", "content": tickets.SYSTEM}, *spoken]
 
 
-class Trial:
-    """Trains with a real coordinator and a process of fed join for each site, and then examines the models here."""
+class Examiner:
+    """Holds a workload's model in this process."""
 
-    def __init__(self, stack: ExitStack, data: Mapping[str, list[list[str]]], way: str, base: str = BASE) -> None:
-        self.consortium, self.way, options = Consortium(stack, "support"), way, OPTIONS.get(way, {})
-        self.initial = self.consortium.server.create("support", "chat", base=base, **options)
-        files = {site: self.consortium.folder / f"{site}.jsonl" for site in data}
-        for site, file in files.items():
-            # Only redaction reads the author of an answer.
-            agent = tickets.AGENTS.get(site) if way == "redacted" else None
-            talks = (messages_of(turns, agent) for turns in data[site])
-            file.write_text("".join(json.dumps({"messages": talk}) + "\n" for talk in talks))
-        kept = [f"--keep={tickets.HOTLINE}"] if options else []
-        self.consortium.join({site: [str(file), *kept] for site, file in files.items()})
-        self.folders = {site: Folder(self.consortium.home(site) / "federated" / site) for site in data}
-        self.recipe: Any = recipe_of(self.initial.training)
+    def __init__(self, training: Mapping[str, Any]) -> None:
+        self.recipe: Any = recipe_of(training)
         self.model = module_model(self.recipe.build())
 
+    def weights(self, version: Any) -> Any:
+        version.load(self.model.target)
+        return weights_of(self.model, self.model.travels())
+
+    def answers(self, questions: Sequence[str], samples: bool = False, length: int = 32) -> list[str]:
+        tokenizer, found = self.recipe.tokenizer, []
+        for part in batches(questions, ANSWERS_AT_ONCE):
+            prompts = [self.recipe.encoder.text(messages_of([question]), True) for question in part]
+            ids = tokenizer(prompts, return_tensors="pt", padding=True, padding_side="left", add_special_tokens=False)
+            ids = ids.to(self.recipe.device)
+            written = self.model.measure(lambda net: net.generate(**ids, max_new_tokens=length, do_sample=samples))
+            found += tokenizer.batch_decode(written[:, ids.input_ids.shape[1] :], skip_special_tokens=True)
+        return found
+
+
+class Trial(Examiner):
+    """Trains with a real coordinator and a process of fed join for each site, and then examines the models here."""
+
+    def __init__(
+        self, stack: ExitStack, data: Mapping[str, list[list[str]]], way: str, base: str = BASE, **options: Any
+    ) -> None:
+        self.consortium, self.way, self.data = Consortium(stack, "support"), way, data
+        self.initial = self.consortium.server.create("support", "chat", base=base, **OPTIONS.get(way, {}), **options)
+        super().__init__(self.initial.training)
+        kept = [f"--keep={tickets.HOTLINE}"] if way in OPTIONS else []
+        self.consortium.join({site: [str(self.write(site, talks)), *kept] for site, talks in data.items()}, fed)
+        self.folders = {site: Folder(self.consortium.home(site) / "federated" / site) for site in data}
+
+    def write(self, site: str, dialogues: Sequence[Sequence[str]]) -> Path:
+        # Only redaction reads the author of an answer.
+        agent = tickets.AGENTS.get(site) if self.way == "redacted" else None
+        file = self.consortium.folder / f"{site}.jsonl"
+        file.write_text("".join(json.dumps({"messages": messages_of(turns, agent)}) + "\n" for turns in dialogues))
+        return file
+
+    def read(self, site: str) -> SiteData:
+        """Read a site's file as the site does for tuning."""
+        data = SiteData(Site(self.folders[site]))
+        data.recipe._is_tuning = True
+        data.read()
+        return data
+
+    def keep_in_training(self, planted: Collection[Sequence[str]]) -> None:
+        """Reword the planted conversations that a site holds out, until it trains on all. Its split is random."""
+        for site, own in self.data.items():
+            dialogues = [list(turns) for turns in own]
+            watched = [turns for turns in dialogues if turns in planted]
+            while watched:
+                held_out = self.read(site).largest.reading.examples.held_out
+                questions = {getattr(talk, "original", talk)[1]["content"] for talk in held_out}
+                watched = [turns for turns in watched if turns[0] in questions]
+                for turns in watched:
+                    turns[0] = f"Hi. {turns[0]}"
+                self.write(site, dialogues)
+
     def cpu_seconds(self) -> float:
-        keepers = (psutil.Process(process.pid) for process in self.consortium.sites.values())
-        return float(sum(sum(child.cpu_times()[:2]) for keeper in keepers for child in keeper.children(recursive=True)))
+        sites = (psutil.Process(process.pid) for process in self.consortium.sites.values())
+        return float(sum(sum(one.cpu_times()[:2]) for site in sites for one in (site, *site.children(recursive=True))))
 
     def train(self, rounds: int, seed: int, **config: Any) -> Figures:
-        before = self.cpu_seconds()
+        before, shown = self.cpu_seconds(), 0
         self.run = self.consortium.start(rounds, {"seed": seed, "secure_aggregation": self.way == "secure", **config})
-        self.consortium.wait_until(lambda: self.run.status in ("completed", "failed"))
+
+        def has_ended() -> bool:
+            nonlocal shown
+            # Frequent polls of the session's document would take a good part of a core.
+            time.sleep(1)
+            (row,) = self.consortium.server._way.rows("sessions", id=self.run.id)
+            if row["current_round"] > shown:
+                shown = row["current_round"]
+                log(f"round {shown} of {rounds}, after {self.cpu_seconds() - before:,.0f} CPU seconds")
+            return row["status"] in ("completed", "failed", "cancelled")
+
+        self.consortium.wait_until(has_ended)
         seconds = self.cpu_seconds() - before
         self.consortium.follow(self.run)
         sent = sum(Site(folder).journal.updates_sent() for folder in self.folders.values())
         masked = sum(len(strings_of(folder, MASKED)) for folder in self.folders.values())
         return {"CPU seconds": seconds, "declined": rounds * len(self.folders) - sent, "strings masked": masked}
 
-    def weights(self, version: Any) -> Any:
-        version.load(self.model.target)
-        return weights_of(self.model, self.model.travels())
-
     def trainer(self, site: str) -> LocalTrainer:
         """Return the trainer with which the site tunes."""
-        data = SiteData(Site(self.folders[site]))
-        data.recipe._is_tuning = True
-        data.read()
+        data = self.read(site)
         return recipe_trainer(data.recipe, self.model, data.largest.reading.examples, {}, site, self.consortium.folder)
-
-    def answers(self, questions: Sequence[str], samples: bool = False, length: int = 32) -> list[str]:
-        tokenizer = self.recipe.tokenizer
-        prompts = [self.recipe.encoder.text(messages_of([question]), True) for question in questions]
-        inputs = tokenizer(prompts, return_tensors="pt", padding=True, padding_side="left", add_special_tokens=False)
-        written = self.model.measure(lambda net: net.generate(**inputs, max_new_tokens=length, do_sample=samples))
-        return list(tokenizer.batch_decode(written[:, inputs.input_ids.shape[1] :], skip_special_tokens=True))
 
     def recited(self) -> set[str]:
         return {secret for secret, asked in tickets.SECRETS.items() if secret in " ".join(self.answers(asked))}
