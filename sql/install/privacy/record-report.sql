@@ -62,10 +62,15 @@ AS $$
 		 WHERE (coalesce(w.training -> 'config', '{}') || session.given) ? k HAVING count(*) > 0),
 		federated.message('calibration_dropped', federated.calibration_notice(session)),
 		federated.message('rows_needed', format(
-			'with balanced classes, the noise costs little if each site has about %s %ss. With a rare outcome, a site'
-			' needs half that many cases of it',
+			CASE w.training ->> 'recipe'
+				WHEN 'chat' THEN 'the noise should cost little if each site has about %s %ss. This estimate comes from'
+					' classifiers; with far fewer, expect a chat model to learn little'
+				ELSE 'with balanced classes, the noise costs little if each site has about %s %ss. With a rare outcome,'
+					' a site needs half that many cases of it' END,
 			to_char(federated.units_needed(plan, islands, coalesce(federated.linear_parameters(w), v.parameters)),
-					'FM999,999,999,999,999'), plan ->> 'unit'))],
+					'FM999,999,999,999,999'),
+			CASE WHEN w.training ->> 'recipe' = 'chat' AND plan ->> 'unit' = 'row' THEN 'conversation'
+				 ELSE plan ->> 'unit' END))],
 		NULL))
 	FROM (SELECT session.config -> 'dp_record', greatest((session.config -> 'min_participants')::bigint,
 				 least((session.config -> 'max_participants')::bigint, (federated.secagg_unnamed(session.workload_id)).islands))) s (plan, islands),
