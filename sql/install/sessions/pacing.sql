@@ -105,9 +105,10 @@ DECLARE
 	-- A device that is not sent away is back, so its earlier time no longer holds.
 	changed CONSTANT timestamptz := CASE WHEN due IS NULL AND given > clock_timestamp() THEN clock_timestamp()
 										 ELSE nullif(due, given) END;
+	is_stored CONSTANT boolean := federated.note_heartbeat(island_id, changed);
 BEGIN
 	-- A time that is not stored would not protect the device from being dropped.
-	RETURN CASE WHEN federated.note_heartbeat(island_id, changed) OR changed IS NULL THEN due END;
+	RETURN CASE WHEN is_stored OR changed IS NULL THEN due END;
 END
 $$;
 COMMENT ON FUNCTION federated.pace(bigint, text, boolean) IS

@@ -91,6 +91,27 @@ COMMENT ON FUNCTION federated.online_islands(bigint[], interval, interval) IS
 	'List those of some Islands (NULL: of all) that are not suspended and were heard within the timeout. A paced'
 	' device counts until its time has passed, or with due_within only if it returns that soon';
 
+CREATE OR REPLACE FUNCTION federated.outsiders(session_id uuid, among bigint[], with_leavers boolean) RETURNS bigint[]
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+SET enable_seqscan = off SET plan_cache_mode = force_generic_plan SET jit = off
+AS $$
+BEGIN
+	-- For most of a fleet, reading all participants is cheaper than looking each one up.
+	IF cardinality(among) >= federated.fleet_size() THEN
+		RETURN federated.ids_except(among, ARRAY(
+			SELECT p.island_id FROM federated.participants p
+			WHERE p.session_id = outsiders.session_id AND (p.left_at IS NULL OR NOT with_leavers)));
+	END IF;
+	RETURN ARRAY(SELECT id FROM unnest(among) id WHERE NOT EXISTS (
+		SELECT FROM federated.participants p
+		WHERE p.session_id = outsiders.session_id AND p.island_id = id AND (p.left_at IS NULL OR NOT with_leavers)
+		OFFSET 0) ORDER BY id);
+END
+$$;
+COMMENT ON FUNCTION federated.outsiders(uuid, bigint[], boolean) IS
+	'List those of some Islands that a session has not invited, and optionally those that have left it';
+
 CREATE OR REPLACE FUNCTION federated.present_islands(session federated.sessions, due_within interval DEFAULT NULL)
 RETURNS bigint[]
 LANGUAGE plpgsql STABLE
@@ -107,8 +128,7 @@ DECLARE
 BEGIN
 	IF cardinality(members) = fleet_size THEN
 		present := federated.online_islands(NULL, timeout, due_within);
-		present := ARRAY(SELECT id FROM unnest(present) id WHERE (
-			SELECT p.left_at IS NULL FROM federated.participants p WHERE p.session_id = session.id AND p.island_id = id));
+		present := federated.ids_except(present, federated.outsiders(session.id, present, true));
 	ELSE
 		present := federated.online_islands(members, timeout, due_within);
 	END IF;
@@ -180,9 +200,7 @@ DECLARE
 BEGIN
 	ids := federated.online_islands(CASE WHEN cardinality(ids) < fleet_size THEN ids END,
 									federated.island_timeout(), federated.drawing_window(session));
-	ids := ARRAY(SELECT id FROM unnest(ids) id WHERE NOT EXISTS (
-		SELECT FROM federated.participants p WHERE p.session_id = session.id AND p.island_id = id OFFSET 0) ORDER BY id);
-	RETURN federated.consenting_islands(session.workload_id, ids);
+	RETURN federated.consenting_islands(session.workload_id, federated.outsiders(session.id, ids, false));
 END
 $$;
 COMMENT ON FUNCTION federated.newcomers(federated.sessions) IS
