@@ -19,8 +19,9 @@ from cluster import Cluster
 
 SETTINGS = {"autovacuum": "off", "track_functions": "pl", "client_min_messages": "error", "federated.poll_rate": 1}
 POLL_RATE = SETTINGS["federated.poll_rate"]
-# These tables grow with a fleet. Catalogs are left out, because their use depends on what a process has cached.
-TABLES = ["islands", "heartbeats", "consents", "devices", "participants", "tasks", "updates"]
+# Work is counted in the tables that have a row for each sleeping device. The others are small enough to be scanned.
+TABLES = ["islands", "heartbeats", "consents", "devices", "participants"]
+SMALL_TABLES = ["sessions", "rounds", "tasks", "updates"]
 MEASURE = """
     CREATE FUNCTION measure(query text, relations oid[], OUT result text, OUT work bigint[]) LANGUAGE plpgsql AS $$
     DECLARE
@@ -37,6 +38,15 @@ MEASURE = """
     END $$"""
 RELATIONS = """SELECT array_agg(DISTINCT r)::text FROM pg_index, unnest(ARRAY[indrelid, indexrelid]) r
                WHERE indrelid = ANY (%s::regclass[])"""
+
+COPIES = """
+    WITH accounts AS (INSERT INTO federated.accounts (kind, holder)
+                      SELECT 'island', %s || '.copy' || generate_series(1, %s::integer) RETURNING id, holder),
+    islands AS (INSERT INTO federated.islands (host_id, account_id, group_name)
+                SELECT holder, id, split_part(holder, '.', 1) FROM accounts RETURNING id),
+    consents AS (INSERT INTO federated.consents SELECT id, %s FROM islands RETURNING island_id, workload_id),
+    devices AS (INSERT INTO federated.devices SELECT island_id, workload_id, 100 FROM consents)
+    INSERT INTO federated.heartbeats SELECT id, now() FROM islands"""
 
 
 class Work(NamedTuple):
@@ -119,8 +129,12 @@ class Database(Connection):
         result, work = self.run("SELECT * FROM measure(%s, %s)", query, self.relations)[0]
         return result, Work(*work)
 
+    def add_copies(self, group, workload, count):
+        """Add devices that are online, without the cost of enrolling each."""
+        self.run(COPIES, group, count, workload)
+
     def vacuum(self):
-        self.run("VACUUM ANALYZE " + ", ".join(f"federated.{table}" for table in [*TABLES, "sessions", "rounds"]))
+        self.run("VACUUM ANALYZE " + ", ".join(f"federated.{table}" for table in TABLES + SMALL_TABLES))
 
     def drop(self):
         for connection in self.connections:

@@ -21,10 +21,11 @@ class Transactions:
         device = self.device()
         suspended = self.random.choice([device, self.fleet.name])
         assert not self.waits(self.first, f"BEGIN; {self.token(device)}")
-        assert self.waits(self.admin, f"BEGIN; SELECT federated_suspend_island('{suspended}', 'stolen')")
+        is_blocked = self.waits(self.admin, f"BEGIN; SELECT federated_suspend_island('{suspended}', 'stolen')")
+        assert is_blocked, "a suspension does not wait for a renewal in progress"
         assert self.waits(self.second, f"BEGIN; {self.token(device)}"), "a renewal overtakes a suspension"
         self.first.run("ROLLBACK")
-        assert not self.admin.is_blocked(self.observer)
+        assert not self.admin.is_blocked(self.observer), "a suspension waits for a later call"
         self.admin.run("ROLLBACK")
         assert not self.second.is_blocked(self.observer)
         self.second.run("ROLLBACK")
@@ -41,15 +42,15 @@ class Transactions:
                 self.waits(connection, batches[connection].pop(0))
 
     def heartbeat(self):
-        """The second call skips its own heartbeat, because the first was less than a second ago."""
+        """Send a heartbeat beside open calls, which skip their own because the last one is under a second old."""
         device = self.fleet.islands[self.device()]
         for function in f"check_in('{self.fleet.name}')", "away(5)", f"heartbeat_members(ARRAY['{device.name}'])":
             as_device = f"BEGIN; SET LOCAL federated_group.member = '{device.name}'"
             self.fleet.call(device, "heartbeat")
             assert not self.waits(self.first, f"{as_device}; SELECT federated_{function}")
             self.fleet.clock.advance(1.1)
-            assert not self.waits(self.second, f"{as_device}; SELECT federated_heartbeat()"), (
-                f"a heartbeat waits for {function}")
+            is_blocked = self.waits(self.second, f"{as_device}; SELECT federated_heartbeat()")
+            assert not is_blocked, f"a heartbeat waits for {function}"
             self.first.run("ROLLBACK")
             self.second.run("ROLLBACK")
         device.heard = self.fleet.clock.now

@@ -1,9 +1,9 @@
-"""Follows a session, and checks each of its steps against the manual's rules for recruiting, deadlines and drop-outs."""
+"""Follows a session, and checks each of its steps against the rules for recruiting, deadlines and drop-outs."""
 
-TICK, ROUND_TIMEOUT, HEARTBEAT_TIMEOUT, RECRUIT_TIMEOUT, LONGEST_SESSION = 2, 24, 30, 12, 900
+TICK, ROUND_TIMEOUT, STAGE_TIMEOUT, HEARTBEAT_TIMEOUT, RECRUIT_TIMEOUT, LONGEST_SESSION = 2, 24, 12, 30, 12, 900
 COMMON = {"round_timeout": ROUND_TIMEOUT, "heartbeat_timeout": HEARTBEAT_TIMEOUT, "recruit_timeout": RECRUIT_TIMEOUT}
 STATE = """
-    SELECT s.status, s.reason, r.round_no, r.kind, r.compares,
+    SELECT s.status, s.reason, r.kind, r.compares,
            ARRAY(SELECT (SELECT host_id FROM federated.islands WHERE id = island_id)
                  FROM federated.participants WHERE session_id = s.id),
            (SELECT json_object_agg((SELECT host_id FROM federated.islands WHERE id = island_id), state)
@@ -18,8 +18,10 @@ STATE = """
 
 class Session:
     def __init__(self, workload, kind, rounds, config):
-        self.workload, self.kind, self.config = workload, kind, config
-        self.clock, self.seen = workload.clock, workload.world.seen
+        self.workload, self.config = workload, config
+        # The least time that an Island has after its return.
+        self.timeout = config.get("grace") or config.get("secagg_advertise_timeout") or ROUND_TIMEOUT
+        self.clock, self.seen = workload.clock, workload.seen
         self.began, self.recruiting_steps, self.has_victim = self.clock.now, 0, False
         config = {**COMMON, **config, "seed": workload.random.randrange(1000)}
         self.id = workload.database.call("start_session", kind, workload.id, rounds, config)
@@ -30,8 +32,8 @@ class Session:
 
     def read(self):
         row = self.workload.database.run(STATE, self.id)[0]
-        self.status, self.reason, self.round, self.round_kind, self.compares, participants, tasks, outages, dropped = row
-        self.participants, self.tasks, self.dropped = set(participants), tasks or {}, dropped
+        self.status, self.reason, self.round_kind, self.compares, participants, tasks, outages, self.dropped = row
+        self.participants, self.tasks = set(participants), tasks or {}
         assert not outages, f"there was no outage, but {outages}"
 
     def has_ended(self):
@@ -62,10 +64,14 @@ class Session:
     def check_step(self, step):
         """Check a step that was just taken. Until read() is called, the attributes describe the state before it."""
         self.seen[step] += 1
-        if step == "round_extended" or step != "deadline_moved" and self.round_kind == "evaluate":
-            self.check_deadline(step)
+        if step == "deadline_moved" and self.config.get("secure_aggregation"):
+            self.seen["stage's deadline moved"] += 1
+        elif step.endswith("_extended"):
+            self.check_extension()
+        waiting = self.idle_evaluators()
         was_recruiting, participants, dropped = self.status == "recruiting", self.participants, len(self.dropped)
         self.read()
+        assert not waiting or self.round_kind == "evaluate", f"the evaluation ended without waiting for {waiting}"
         if was_recruiting:
             self.recruiting_steps += 1
             assert not self.can_start or self.recruiting_steps < 2 or self.status == "training", "it does not start"
@@ -76,18 +82,20 @@ class Session:
         if not self.has_ended():
             self.check_dropouts()
 
-    def check_deadline(self, step):
-        if step == "round_extended":
-            for island in self.holders():
-                assert self.clock.now >= island.due + ROUND_TIMEOUT, f"a deadline passed while {island.name} was away"
-        elif step not in ("islands_called", "islands_invited", "participant_dropped", "participants_dropped"):
-            idle = [one.name for one in self.workload.living() if one.name in self.participants - self.tasks.keys()]
-            assert not (self.lacking() and idle), f"the evaluation ended ({step}) without waiting for {idle}"
+    def check_extension(self):
+        for island in self.holders():
+            assert self.clock.now >= island.due + self.timeout, f"a deadline passed while {island.name} was away"
+
+    def idle_evaluators(self):
+        """List the living participants that could fill an evaluation which lacks Islands."""
+        if self.round_kind != "evaluate" or not self.lacking():
+            return []
+        return [one.name for one in self.workload.living() if one.name in self.participants - self.tasks.keys()]
 
     def check_dropouts(self):
         for island in map(self.workload.islands.get, self.dropped):
             assert not island.is_alive, f"{island.name} was dropped, but is alive and due at {island.due:.1f}"
-            assert self.clock.now >= island.due + ROUND_TIMEOUT, f"{island.name} was dropped before it was missed"
+            assert self.clock.now >= island.due + self.timeout, f"{island.name} was dropped before it was missed"
 
     def check_turn(self):
         """Check what must have happened by now."""

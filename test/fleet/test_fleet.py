@@ -11,6 +11,12 @@ from world import World
 
 FIRST_SEED = int(os.environ.get("FEDERATED_TEST_SEED", "1"))
 SEEDS = range(FIRST_SEED, FIRST_SEED + int(os.environ.get("FEDERATED_TEST_SEEDS", "1")))
+# A rule is tested only if its situation arises.
+SITUATIONS = {
+    *("newcomer", "poll within the share", "punctual return", "early return", "late return"),
+    *("deadline_moved", "stage's deadline moved", "dead device dropped", "queued parts"),
+    *("analyze", "churn", "renewals", "suspension", "batches", "heartbeat"),
+}
 
 
 class FleetTest(unittest.TestCase):
@@ -19,15 +25,24 @@ class FleetTest(unittest.TestCase):
         cluster, cls.clock = restart_with_clock()
         cls.addClassCleanup(cluster.stop, "immediate")
 
+    def play(self, scenario, seed):
+        """Return the situations that arose."""
+        world = World(self.clock, seed)
+        try:
+            scenario(world)
+        except AssertionError as error:
+            world.note(f"seed {seed} fails")
+            error.add_note("\n".join(world.history[-25:]))
+            raise
+        finally:
+            world.close()
+        return {name for name, count in world.seen.items() if count}
+
     def test_fleets_that_come_and_go(self):
+        missing = set(SITUATIONS)
         for seed in SEEDS:
-            with self.subTest(seed=seed):
-                world = World(self.clock, seed)
-                try:
-                    world.play()
-                except AssertionError as error:
-                    error.add_note("\n".join([*world.history, f"{self.clock.now:.1f} the failure"]))
-                    raise
-                finally:
-                    print(self.clock.now, world.seen, sorted(world.most_work.items()))
-                    world.close()
+            missing -= self.play(World.play, seed)
+        self.assertFalse(missing, "these situations never arose")
+
+    def test_paced_silence_is_no_outage(self):
+        self.assertIn("dead device dropped", self.play(World.play_paced_silence, FIRST_SEED))
