@@ -1,5 +1,5 @@
 // The devices of benchmarks/phones.py: node fleet.mjs URL TOKEN_FILE WORKLOAD DEVICES POLL_SECONDS.
-// Prints "ready" when all have joined. Prints the times of all later requests as JSON when standard input closes.
+// Prints "ready" when all have joined. Prints later requests' times and failures as JSON when standard input closes.
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -10,7 +10,8 @@ const headers = { Authorization: `Bearer ${readFileSync(tokenFile, 'utf8').trim(
 const pollSeconds = Number(poll);
 /** @type {Record<string, number[]>} */
 let milliseconds = {};
-let failures = 0;
+/** @type {{ at: number, text: string }[]} */
+let failures = [];
 
 // Without a limit, one slow moment makes this process open a TLS connection for every device, and spend its core on
 // handshakes that real devices would compute themselves. A request's time includes its wait here.
@@ -34,6 +35,9 @@ const timedFetch = async (input, init) => {
 
 Object.assign(globalThis, { fetch: timedFetch });
 
+/** @param {Error | undefined} error */
+const describe = (error) => [error?.message, error?.cause].filter(Boolean).join(': ');
+
 const tokens = [];
 for (let n = 0; n < Number(devices); n++) {
   const body = JSON.stringify({ host_id: `fleet.${n}`, workload, max_samples: 100, ttl: '1 day' });
@@ -52,11 +56,11 @@ await Promise.all(tokens.map(async (token, n) => {
     evaluate: () => ({ numSamples: 10, metrics: { loss: 1 } }),
     onEvent(event) {
       if (event.type === 'waiting') joined(null);
-      if ('error' in event) failures++;
+      if ('error' in event) failures.push({ at: Date.now() / 1000, text: describe(event.error) });
     },
   }).run());
 }));
-[milliseconds, failures] = [{}, 0];
+[milliseconds, failures] = [{}, []];
 console.log('ready');
 await once(process.stdin.resume(), 'end');
 process.stdout.write(JSON.stringify({ milliseconds, failures }), () => process.exit());

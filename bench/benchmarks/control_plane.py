@@ -1,34 +1,27 @@
-"""Server CPU time of the coordinator's bookkeeping, in indexed SELECTs of the same run.
+"""Server CPU time of the coordinator's bookkeeping, in indexed SELECTs of the same run, beside release 0.6.0.
 
 All devices are online and unpaced, which is the costliest case. Most are copies of one; bench/run fleet enrolls them.
 """
 
+import os
 import statistics
+import sys
 import time
 from collections import defaultdict
 from collections.abc import Iterator
 from contextlib import contextmanager
+from pathlib import Path
 from typing import Any
 
 from lib.cluster import Cluster
 from lib.devices import App, Claims, cpu_seconds
 from lib.federation import PATIENCE, Federation
 from lib.main import Bench
+from lib.release import RELEASE, install_release, using
 from lib.report import Report, table
 
-VARIANTS: dict[str, dict[str, Any]] = {
-    "plain": {},
-    "credits": {"price": {"per_round": 1}, "budget": 10000},
-    "central privacy": {"dp_sigma": 1, "dp_clip_norm": 1, "dp_divisor": 10},
-}
-LIMITS = {
-    "idle poll": 15,
-    "update": 300,
-    "start, per device": 6,
-    "next round, per device": 0.75,
-    "document, per device": 0.75,
-    "sites' round beside the sleeping fleet, over alone": 8,
-}
+SLOWDOWN, SELECT = "sites' round beside the sleeping fleet, over alone", "a SELECT, in microseconds"
+SETTINGS = {"shared_buffers": "512MB", "autovacuum": "off", "max_parallel_workers_per_gather": 0}
 ENROLLED, COHORT = 100, 10
 COPIES = """
     WITH accounts AS (INSERT INTO federated.accounts (kind, holder)
@@ -73,6 +66,10 @@ class Survey:
 
     def work(self, claims: Claims) -> None:
         self.gateway.perform(claims, self.gateway.call(claims, "next_task"))
+
+    def go_offline(self) -> None:
+        self.fed.admin.execute("""UPDATE federated.heartbeats SET last_seen = now() - interval '2 days'
+                                  WHERE island_id IN (SELECT island_id FROM federated.devices)""")
 
     def drawn(self, session: str, number: int) -> list[Claims]:
         return [self.app.enroll(name) for name in self.fed.value(DRAWN, self.fed.wait_for_round(session, number))]
@@ -119,28 +116,39 @@ class Survey:
         for number in (1, 2, 3):
             self.fleet_round(session, number, enrolled)
         decliner = self.drawn(session, 4)[0]
-        self.fed.admin.execute("""UPDATE federated.heartbeats SET last_seen = now() - interval '2 days'
-                                  WHERE island_id IN (SELECT island_id FROM federated.devices)""")
+        self.go_offline()
         self.gateway.call(decliner, "decline_task", self.fed.wait_for_round(session, 4), "battery")
         self.sites_rounds("beside", sites, 10)
         usual = {name: statistics.median(values) for name, values in self.seconds.items()}
         select, slowdown = usual.pop("select"), usual.pop("beside") / usual.pop("alone")
         figures = {name: seconds / select for name, seconds in usual.items()}
-        return figures | {list(LIMITS)[-1]: slowdown, "a SELECT, in microseconds": select * 1e6}
+        return figures | {SLOWDOWN: slowdown, SELECT: select * 1e6}
+
+
+@contextmanager
+def surveying(folder: Path, devices: int) -> Iterator[Survey]:
+    with Cluster(folder, federated__island_timeout=PATIENCE, **SETTINGS) as cluster:
+        yield Survey(Federation(cluster, cluster.directory, 3), devices)
+
+
+def measure(bench: Bench, devices: int, config: dict[str, Any]) -> dict[str, float]:
+    with surveying(bench.work / "control-plane", devices) as survey:
+        return survey.costs(config)
 
 
 def run(bench: Bench, report: Report) -> None:
-    small, large = bench.size((10_000, 100_000), (200, 2000))
-    columns = {}
-    for devices, variant in (*((small, name) for name in VARIANTS), (large, "plain")):
-        settings = {"shared_buffers": "512MB", "autovacuum": "off", "max_parallel_workers_per_gather": 0}
-        with Cluster(bench.work / f"fleet{len(columns)}", federated__island_timeout=PATIENCE, **settings) as cluster:
-            survey = Survey(Federation(cluster, cluster.directory, 3), devices)
-            columns[f"{devices:,}, {variant}"] = survey.costs(VARIANTS[variant])
-    plain, *_, grown = columns.values()
-    rows = [[name, *(f"{column[name]:.3g}" for column in columns.values())] for name in plain]
-    report.note("costs by devices and session\n\n" + table(["", *columns], rows))
-    for name, limit in LIMITS.items():
-        report.ratio(f"{name}: {limit:g} over the highest", limit / max(one[name] for one in columns.values()), 1)
-    growth = max(grown[name] / plain[name] for name in (*LIMITS, "enrollment"))
-    report.ratio("costs in the small fleet over those in the large one, at worst", 1 / growth, 0.5)
+    devices, repeats = bench.size((10_000, 5), (200, 1))
+    installations = {RELEASE: install_release(bench.work / RELEASE), "now": os.environ["PG_CONFIG"]}
+    runs = defaultdict(list)
+    for _ in range(repeats):
+        for version, pg_config in installations.items():
+            with using(pg_config):
+                runs[version].append(measure(bench, devices, {}))
+            print(f"control-plane: {version}: {runs[version][-1]}", file=sys.stderr)
+    rows = []
+    for name in runs["now"][0]:
+        before, now = (statistics.median(one[name] for one in runs[version]) for version in installations)
+        rows.append([name, f"{before:.3g}", f"{now:.3g}", f"{now / before:.2f}"])
+        if name != SELECT:
+            report.ratio(f"{name}: {RELEASE} over now", before / now, 1 / 1.5)
+    report.note(f"medians with {devices:,} devices\n\n" + table(["", *installations, "ratio"], rows))

@@ -1,10 +1,13 @@
-"""100,000 paced devices train 20 rounds of 100, while three sites train another workload and the dashboard is open.
+"""100,000 paced devices train 20 rounds of 100 while a tenth of them is replaced, beside three sites and a dashboard.
 
-Every device enrolls through its group. Then it stays online, and returns when it is told to.
-Timeouts are the defaults.
+Every device enrolls through its group. Then it returns when it is told to, until it dies without notice.
+FEDERATED_FLEETS names another size. There is one round for every 5,000 devices.
 """
 
 import heapq
+import math
+import os
+import random
 import statistics
 import sys
 import threading
@@ -19,27 +22,65 @@ from lib.main import Bench
 from lib.report import Report
 from lib.timing import seconds_of
 
-POLL_SECONDS = 20
+POLL_SECONDS, HEARTBEAT_TIMEOUT, DEVICES_PER_ROUND = 20, 30, 5000
+# The worker may be busy with another step when a timeout passes.
+TOLERANCE_SECONDS = 2
+DROPPED = """
+    SELECT i.host_id, extract(epoch FROM t.finished_at - greatest(h.last_seen, h.due_at, t.assigned_at))::float8
+    FROM federated.tasks t JOIN federated.islands i ON i.id = t.island_id JOIN federated.heartbeats h USING (island_id)
+    WHERE t.state = 'dropped'"""
 
 
 class Fleet:
     """Makes the calls of all devices in the order of their times."""
 
     def __init__(self, app: App) -> None:
-        self.app = app
+        self.app, self.random = app, random.Random(1)
         self.devices: list[Claims] = []
         self.queue: list[tuple[float, int]] = []
         self.delays: list[float] = []
+        self.dead: set[str] = set()
+        self.rounds_with_death: set[int] = set()
+        self.dropped: dict[str, float] = {}  # the seconds for which a round waited after the device's time
 
     def serve_due(self) -> None:
         now = time.monotonic()
         while self.queue[0][0] <= now:
-            due, number = self.queue[0]
-            answer = self.app.gateway.call(self.devices[number], "check_in", self.app.name)
-            self.delays.append(time.monotonic() - due)
-            if answer["task"]:
-                self.app.gateway.perform(self.devices[number], answer["task"])
-            heapq.heapreplace(self.queue, (time.monotonic() + (answer["return_in"] or POLL_SECONDS), number))
+            due, number = heapq.heappop(self.queue)
+            if self.devices[number]["sub"] not in self.dead:
+                self.poll(number, due)
+
+    def poll(self, number: int, due: float) -> None:
+        device = self.devices[number]
+        answer = self.app.gateway.call(device, "check_in", self.app.name)
+        self.delays.append(time.monotonic() - due)
+        task = answer["task"]
+        if task and task["round_id"] not in self.rounds_with_death:
+            # In each round, the first device to fetch its task dies with it.
+            self.rounds_with_death.add(task["round_id"])
+            self.replace(device)
+        elif task:
+            self.app.gateway.perform(device, task)
+        heapq.heappush(self.queue, (time.monotonic() + (answer["return_in"] or POLL_SECONDS), number))
+
+    def replace(self, device: Claims) -> None:
+        if device["sub"] not in self.dead:
+            self.dead.add(device["sub"])
+            heapq.heappush(self.queue, (time.monotonic(), len(self.devices)))
+            self.devices.append(self.app.enroll(f"app.{len(self.devices)}"))
+
+    def serve_session(self, session: str, rounds: int) -> None:
+        """Serve until the session ends, and replace a tenth of the devices evenly over its shortest duration."""
+        fed, began, tenth = self.app.fed, time.monotonic(), len(self.devices) // 10
+        while fed.value("SELECT finished_at IS NULL FROM federated.sessions WHERE id = %s", session):
+            self.serve_due()
+            progress = min((time.monotonic() - began) / (rounds * POLL_SECONDS), 1)
+            # Deaths come in small batches, so that the living are not kept waiting.
+            for _ in range(min(int(tenth * progress) - len(self.dead), 10)):
+                self.replace(self.random.choice(self.devices))
+            # A dropped task is assigned again if its device returns, so the end would be too late to look.
+            self.dropped = dict(fed.admin.execute(DROPPED)) | self.dropped
+            time.sleep(0.05)
 
     def enroll(self, count: int) -> list[float]:
         """Return the seconds that each enrollment took."""
@@ -92,11 +133,9 @@ def train(app: App, fleet: Fleet, rounds: int, cohort: int, report: Report) -> s
     with ThreadPoolExecutor() as pool:
         try:
             sites = pool.submit(train_sites, app, done)
-            session = app.start(rounds, cohort)
+            session = app.start(rounds, cohort, heartbeat_timeout=HEARTBEAT_TIMEOUT)
             dashboard = pool.submit(watch, app, session, done)
-            while fed.value("SELECT finished_at IS NULL FROM federated.sessions WHERE id = %s", session):
-                fleet.serve_due()
-                time.sleep(0.05)
+            fleet.serve_session(session, rounds)
         finally:
             done.set()
     report.figure("a round of the three sites", sites.result())
@@ -108,7 +147,8 @@ def train(app: App, fleet: Fleet, rounds: int, cohort: int, report: Report) -> s
 
 
 def run(bench: Bench, report: Report) -> None:
-    devices, rounds, cohort, rate = bench.size((100_000, 20, 100, 200), (2000, 1, 10, 20))
+    devices = int(os.environ.get("FEDERATED_FLEETS", bench.size(100_000, 300)))
+    rounds, (cohort, rate) = math.ceil(devices / DEVICES_PER_ROUND), bench.size((100, 200), (10, 10))
     with Cluster(bench.work / "fleet", shared_buffers="512MB", federated__poll_rate=rate) as cluster:
         fed = Federation(cluster, cluster.directory, 3)
         fleet = Fleet(app := App(fed))
@@ -119,13 +159,16 @@ def run(bench: Bench, report: Report) -> None:
         fleet.delays, began = [], time.monotonic()
         session = train(app, fleet, rounds, cohort, report)
         seconds, document = time.monotonic() - began, fed.value("SELECT federated_session(%s)", session)
-        dropped = fed.value("SELECT count(*) FROM federated.tasks WHERE state = 'dropped'")
     report.figure("from a device's time to its answer", fleet.delays)
     updates = [one["updates"] for one in document["rounds"] if one["kind"] == "train"]
     report.note(
         f"{len(document['participants']):,} participants, {len(updates)} rounds of {statistics.mean(updates):g} in"
-        f" {seconds:.0f} s, {len(fleet.delays) / seconds:.0f} polls a second, {dropped} tasks dropped"
+        f" {seconds:.0f} s, {len(fleet.delays) / seconds:.0f} polls a second, {len(fleet.dead):,} devices replaced"
     )
-    if document["status"] != "completed" or dropped:
-        raise RuntimeError(f"the session is {document['status']}, and {dropped} tasks were dropped")
-    report.ratio("share of the fleet that joined", len(document["participants"]) / devices, 1)
+    living = sorted(fleet.dropped.keys() - fleet.dead)
+    if document["status"] != "completed" or living:
+        raise RuntimeError(f"the session is {document['status']}, and these living devices were dropped: {living}")
+    report.figure("from a dead device's time until its task is dropped", list(fleet.dropped.values()))
+    allowed, longest = HEARTBEAT_TIMEOUT + TOLERANCE_SECONDS, max(fleet.dropped.values())
+    report.ratio(f"{allowed} s over the longest wait for a dead device", allowed / longest, 1)
+    report.ratio("devices replaced, over a tenth of the fleet", len(fleet.dead) / (devices // 10), 1)

@@ -1,14 +1,17 @@
-"""Devices that one coordinator holds: Node clients poll every 20 s, and 100 of them train 5,000 parameters in each of 20 rounds.
+"""Devices that one coordinator holds: Node clients poll every 20 s, and 100 of them train in each of three rounds.
 
-The fleet doubles from 1,000 until a device is dropped or a request fails. FEDERATED_FLEETS names other sizes.
+The fleet doubles from 1,000 until something fails, which is then named. FEDERATED_FLEETS names other sizes.
 """
 
 import json
 import os
+import select
 import shutil
 import subprocess
+import sys
 import time
 from pathlib import Path
+from typing import Any
 
 import numpy
 
@@ -20,6 +23,8 @@ from lib.site import Site
 
 TOP = Path(__file__).resolve().parents[2]
 DROPPED = "SELECT count(*) FROM federated.tasks WHERE state NOT IN ('assigned', 'done')"
+FIRST_DROP = """SELECT extract(epoch FROM finished_at)::float8, format('a device''s task was %s: %s', state, reason)
+                FROM federated.tasks WHERE state NOT IN ('assigned', 'done') ORDER BY finished_at LIMIT 1"""
 PHASES = """SELECT count(*), avg(extract(epoch FROM frozen_at - opened_at)), avg(extract(epoch FROM closed_at - frozen_at)),
                    extract(epoch FROM max(closed_at) - min(opened_at)) / count(*)
             FROM federated.rounds WHERE kind = 'train' AND state = 'closed'"""
@@ -58,7 +63,7 @@ def processes(fed: Federation, site: Site, clients: int) -> dict[str, list[int]]
 
 def train(bench: Bench, fed: Federation, devices: int, watched: dict[str, list[int]]) -> str:
     """Run the session until it ends, drops a device or has taken two minutes per round, and describe its cost."""
-    rounds, cohort = bench.size(20, 2), bench.size(100, 5)
+    rounds, cohort = bench.size(3, 2), bench.size(100, 5)
     config = {"intermittent": True, "min_participants": devices, "min_updates": cohort, "participation_fraction": 1e-6}
     before = {name: cpu_seconds(pids) for name, pids in watched.items()}
     began, loads = time.monotonic(), [os.getloadavg()[0]]
@@ -72,8 +77,17 @@ def train(bench: Bench, fed: Federation, devices: int, watched: dict[str, list[i
             f"{aggregating:.2f} s aggregating. CPU seconds: {cpu}. Load average {numpy.mean(loads):.1f}, at most {max(loads):.1f}")
 
 
-def holds(bench: Bench, report: Report, script: Path, fed: Federation, site: Site, devices: int) -> bool:
-    """Measure one fleet, and return whether its session completed without a dropped device or a failed request."""
+def first_failure(fed: Federation, failed_requests: list[dict[str, Any]]) -> str | None:
+    failures = [(one["at"], f"a request failed: {one['text']}") for one in failed_requests]
+    failures += fed.admin.execute(FIRST_DROP).fetchall()
+    if failures:
+        return min(failures)[1]
+    status = fed.value("SELECT status FROM federated.sessions")
+    return None if status == "completed" else f"the session did not complete in time, and is {status}"
+
+
+def measure(bench: Bench, report: Report, script: Path, fed: Federation, site: Site, devices: int) -> str | None:
+    """Measure one fleet, and return what failed first, or None."""
     workload = fed.value("SELECT name FROM federated.workloads WHERE id = %s", fed.workload(5000))
     fed.value("SELECT federated_register_group('fleet', %s)", devices)
     token = site.directory / "group-token"
@@ -83,27 +97,35 @@ def holds(bench: Bench, report: Report, script: Path, fed: Federation, site: Sit
     environment = {**os.environ, "NODE_EXTRA_CA_CERTS": str(site.ca_file)}
     with subprocess.Popen(command, env=environment, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as fleet:
         try:
+            patience = 120 + devices // 25
+            if not select.select([fleet.stdout], [], [], patience)[0]:
+                return f"the devices did not all join within {patience} s"
             if not fleet.stdout or fleet.stdout.readline() != "ready\n":
-                raise RuntimeError("the devices could not join")
+                return "the clients ended while they joined, with the error above"
             cost = train(bench, fed, devices, processes(fed, site, fleet.pid))
             dropped = fed.value(DROPPED)
             seen = json.loads(fleet.communicate()[0])
         finally:
             fleet.kill()
     rows = [[call, len(times), *numpy.percentile(times, [50, 99, 100]).round().astype(int)] for call, times in seen["milliseconds"].items()]
-    report.note(f"{devices} devices with {site.version()}: {dropped} dropped, {seen['failures']} failed requests. {cost}.\n\n"
+    failures = f"{dropped} dropped, {len(seen['failures'])} failed requests"
+    report.note(f"{devices} devices with {site.version()}: {failures}. {cost}.\n\n"
                 + table(["request", "count", "median ms", "99th percentile", "most"], rows))
-    return not dropped and not seen["failures"] and fed.value("SELECT status FROM federated.sessions") == "completed"
+    return first_failure(fed, seen["failures"])
 
 
 def run(bench: Bench, report: Report) -> None:
     script = install_client(bench.work / "fleet")
     held = 0
-    for devices in map(int, os.environ.get("FEDERATED_FLEETS", bench.size("1000 2000 4000 8000 16000", "20")).split()):
+    sizes = os.environ.get("FEDERATED_FLEETS", bench.size("1000 2000 4000 8000 16000 32000 64000", "20"))
+    for devices in map(int, sizes.split()):
         with Cluster(bench.work / f"phones-{devices}") as cluster:
             fed = Federation(cluster, bench.work, 0)
             with Site(fed) as site:
-                if not holds(bench, report, script, fed, site, devices):
-                    break
+                failure = measure(bench, report, script, fed, site, devices)
+        print(f"phones: {devices} devices: {failure or 'held'}", file=sys.stderr, flush=True)
+        if failure:
+            report.note(f"With {devices} devices, this failed first: {failure}")
+            break
         held = devices
     report.ratio("devices held", held, bench.size(1000, 20))

@@ -71,7 +71,7 @@ class Federation:
             self.admin.execute("SELECT federated_heartbeat(), federated_accept_workload(%s, 100)", [workload])
             self.admin.execute("RESET SESSION AUTHORIZATION")
 
-    def start(self, workload, islands, rounds=1, **config):
+    def start(self, workload, islands, /, rounds=1, **config):
         """A session with exactly the first so many Islands."""
         self.accept(workload, islands)
         config = {"min_participants": islands, "max_participants": islands, "round_timeout": PATIENCE,

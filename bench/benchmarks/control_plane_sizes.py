@@ -1,0 +1,35 @@
+"""The figures of control-plane with credits, with central privacy, and with 100,000 devices."""
+
+from typing import Any
+
+from benchmarks.control_plane import SLOWDOWN, measure
+from lib.main import Bench
+from lib.report import Report, table
+
+VARIANTS: dict[str, dict[str, Any]] = {
+    "plain": {},
+    "credits": {"price": {"per_round": 1}, "budget": 10000},
+    "central privacy": {"dp_sigma": 1, "dp_clip_norm": 1, "dp_divisor": 10},
+}
+LIMITS = {
+    "idle poll": 15,
+    "update": 300,
+    "start, per device": 6,
+    "next round, per device": 0.75,
+    "document, per device": 0.75,
+    SLOWDOWN: 8,
+}
+
+
+def run(bench: Bench, report: Report) -> None:
+    small, large = bench.size((10_000, 100_000), (200, 2000))
+    columns = {}
+    for devices, variant in (*((small, name) for name in VARIANTS), (large, "plain")):
+        columns[f"{devices:,}, {variant}"] = measure(bench, devices, VARIANTS[variant])
+    plain, *_, grown = columns.values()
+    rows = [[name, *(f"{column[name]:.3g}" for column in columns.values())] for name in plain]
+    report.note("costs by devices and session\n\n" + table(["", *columns], rows))
+    for name, limit in LIMITS.items():
+        report.ratio(f"{name}: {limit:g} over the highest", limit / max(one[name] for one in columns.values()), 1)
+    growth = max(grown[name] / plain[name] for name in (*LIMITS, "enrollment"))
+    report.ratio("costs in the small fleet over those in the large one, at worst", 1 / growth, 0.5)
