@@ -38,8 +38,9 @@ def test_both_know_all_commands(programs: Path) -> None:
         assert run(program, "--version", path=path).stdout.startswith("fed ")
     fed = partial(run, _program.path(), path=programs)
     assert fed("-h").stdout == fed("help").stdout == fed().stderr == listed.stdout and fed().returncode == 2
-    assert re.findall(r"^  workload (\w+)", fed("workload", "-h").stdout, re.MULTILINE) == [
+    assert re.findall(r"^  workload (\S+)", fed("workload", "-h").stdout, re.MULTILINE) == [
         "create",
+        "upload-base",
         "invite",
         "revoke",
         "list",

@@ -275,6 +275,7 @@ my %view = (
 	contributions => \@everybody,
 	workloads => \@everybody,
 	tensors => \@everybody,
+	bases => \@everybody,
 	versions => \@everybody,
 	balances => \@everybody,
 	statements => \@everybody,
