@@ -8,7 +8,8 @@ from functools import cached_property
 from pathlib import Path
 from typing import Any
 
-from .._bases.files import HEADER, POOLING, digest, fetch, is_of_hub, is_other_file, matches, terms
+from .._bases.checksums import digest
+from .._bases.files import HEADER, POOLING, fetch, is_of_hub, is_other_file, matches, terms
 from .._connections.coordinator import Coordinator
 from .._text import short_list, size_text
 from ..errors import FederatedError
