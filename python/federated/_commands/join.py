@@ -61,7 +61,7 @@ def make_parser() -> Parser:
     add("--compare", choices=("yes", "no"), metavar="yes|no", help="also train alone, to show whether joining paid")
     add("--use", choices=("joint", "tuned"), metavar="joint|tuned", help="use the joint model, or tune it on your data")
     add("--on-version", metavar="COMMAND", help="shell command to run after each installation and rollback")
-    add("--device", choices=DEVICES, metavar="DEVICE", help="auto (the default), cpu, cuda or mps")
+    add("--device", choices=DEVICES, metavar="DEVICE", help="auto (the default), cpu, cuda or mps; GPUs are untested")
     add("--share", metavar="LIST", type=shares, help=f"all (the default), none, or some of {','.join(SHARES)}")
     add("--validate-only", action="store_true", default=None, help="only evaluate finished models, and never train")
     add(
