@@ -431,7 +431,7 @@ def test_login(
     # The package's functions find the database as psql does.
     with monkeypatch.context() as patch:
         calls: list[tuple[str, ...]] = []
-        patch.setattr(_program, "run", lambda *words, env: calls.append(words))
+        patch.setattr(_program, "run", lambda *words, **options: calls.append(words))
         patch.setattr("federated._connections.coordinator.Database.open", lambda self: None)
         federated.Island("north").fetch("toy", tmp_path / "toy.safetensors")
         federated.connect().fed("session", "list")
