@@ -256,6 +256,19 @@ def test_transfers_resume_after_a_kill(protocol, victim, creator, trial, tmp_pat
         interrupt("upload", name, tmp_path / name)
         interrupt("download", name, tmp_path / "copy")
     assert files.digests(tmp_path / "copy") == files.digests(tmp_path / name)
+    if victim == "coordinator" and trial.url:
+        until(lambda: has_live_pool(trial))
+
+
+def has_live_pool(trial):  # noqa: F811
+    """Say whether PostgREST has replaced all 20 connections of its pool, which the next tests share."""
+    try:
+        server = federated.connect(url=trial.url, token=tokens.lasting_token(trial), ca_file=trial.tls / "ca.pem")
+        for _ in range(20):
+            server.runs()
+    except FederatedError:
+        return False
+    return True
 
 
 def crash(trial):  # noqa: F811

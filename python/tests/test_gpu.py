@@ -229,7 +229,8 @@ def test_a_new_4_bit_site_answers_with_the_model_that_it_trained(name, workload,
         )
     assert commands.run(["ask", model["folder"], "1?", "--max-new-tokens", "2"]) == 0
     if name == "chat":
-        site = SimpleNamespace(folder=SimpleNamespace(models=tmp_path / "models"), settings=settings)
+        folder = SimpleNamespace(models=tmp_path / "models")
+        site = SimpleNamespace(folder=folder, settings=settings, obtain_base=lambda: None)
         role, (base, _) = next(models_to_compare(site, tmp_path / model["folder"]))
         with torch.no_grad(), net.disable_adapter():
             assert role == "base"

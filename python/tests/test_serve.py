@@ -259,7 +259,8 @@ def test_a_new_code_replaces_a_lost_key_once(trial: TrialCoordinator) -> None:
 def test_an_invitation_installs_the_wheel(trial: TrialCoordinator, capsys: pytest.CaptureFixture[str]) -> None:
     assert commands.run(["workload", "invite", "risk", "newcomer", "--dsn", trial.user_dsn()]) == 0
     message = capsys.readouterr().err
-    assert f"\n{manual('.whl').strip()}\n" in message and f"\nfed join {trial.address} data.csv\n" in message
+    install = manual(".whl", "reference/installation.md")
+    assert f"\n{install}\n" in message and f"\nfed join {trial.address} data.csv\n" in message
     assert not has_installer(trial.url), "nor has its web server an installer"
 
 
