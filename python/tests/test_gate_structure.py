@@ -35,6 +35,7 @@ CALLERS = {
     "fed_named_call": {
         "masks/answers.c:ask",
         "masks/messages.c:send_call",
+        "model/base_manifest.c:fed_base_call",
         "round/rounds.c:tell",
         "trainer/region.c:ask",
     },
@@ -44,7 +45,7 @@ CALLERS = {
     "fed_submit_evaluation": {"island/update.c:send"},
     "fed_upload_update": {"island/update.c:send"},
     "fed_commit_update": {"round/upload.c:send_once"},
-    "fed_send_slices": {"model/upload.c:put_section", "round/upload.c:send_once"},
+    "fed_send_slices": {"model/base_upload.c:upload_file", "model/upload.c:put_section", "round/upload.c:send_once"},
     "fed_put_on_nodes": {"round/upload.c:send_once"},
     "fed_put_slice": {"masks/messages.c:fed_send_slice"},
     "fed_put_outgoing": set(),
@@ -55,6 +56,10 @@ CALLERS = {
     "fed_send_evaluation": {"masks/member_upload.c:send_update"},
     "fed_upload_vector": {"trainer/region.c:send_model"},
     "fed_upload_model": set(),
+    # Only the creator's commands upload a base.
+    "fed_base_call": {"model/base_upload.c:begin", "model/base_upload.c:fed_commit_base"},
+    "fed_commit_base": set(),
+    "fed_upload_base": set(),
 }
 # Each of these functions asks the gate, or gets its result from one that does.
 GUARDS = {

@@ -24,7 +24,7 @@ DROP FUNCTION IF EXISTS federated.next_while_recruiting;
 DROP FUNCTION IF EXISTS federated.can_invite;
 DROP FUNCTION IF EXISTS federated.credit_session;
 CREATE INDEX ON federated.devices (workload_id);
-CREATE INDEX ON federated.islands (id) WHERE group_name IS NULL;
+CREATE INDEX islands_without_group_idx ON federated.islands (id) WHERE group_name IS NULL;
 CREATE TABLE federated.base_copies (
 	vector_id	bigint PRIMARY KEY REFERENCES federated.vectors,
 	owner_role	text NOT NULL,

@@ -16,7 +16,7 @@ CREATE TABLE federated.islands (
 	retired_at		timestamptz
 );
 CREATE INDEX ON federated.islands (group_name) WHERE group_name IS NOT NULL;
-CREATE INDEX ON federated.islands (id) WHERE group_name IS NULL;
+CREATE INDEX islands_without_group_idx ON federated.islands (id) WHERE group_name IS NULL;
 COMMENT ON TABLE federated.islands IS 'Islands: the clients that hold data and train';
 COMMENT ON COLUMN federated.islands.role_name IS 'Login name of the Island''s database role (see federated.logins); NULL if it connects only over HTTP';
 COMMENT ON COLUMN federated.islands.account_id IS 'Account that receives the Island''s earnings: its own, or its'

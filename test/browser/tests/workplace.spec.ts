@@ -199,7 +199,10 @@ test('the page of a workload says whether the coordinator has its base model', a
   const origin = { workload: 'earlier', version: 7, digest: 'ab'.repeat(32) };
   const files = { weights: sql(`SELECT encode(sha256(${content}), 'hex')`) };
   const training = { recipe: 'chat', base: { name: 'private', license: 'mit', origin, files } };
+  // A version keeps the recipe that it was trained with, which other tests of this workload may have set.
+  const forgetEarlierRecipes = `UPDATE federated.workloads SET earlier_trainings = DEFAULT WHERE id = ${id}`;
   sql(`SELECT federated_set_training(${id}, '${JSON.stringify(training)}')`);
+  sql(forgetEarlierRecipes);
   try {
     await openAs(page, 'creator', `/training/workloads/${id}`);
     await expect(base.getByRole('definition')).toHaveText(['private', 'No', 'mit']);
@@ -217,6 +220,7 @@ test('the page of a workload says whether the coordinator has its base model', a
   } finally {
     sql(`SELECT federated_delete_base(${id})`);
     sql(`SELECT federated_set_training(${id}, NULL)`);
+    sql(forgetEarlierRecipes);
   }
 });
 
