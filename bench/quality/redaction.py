@@ -25,10 +25,10 @@ SEED = 1
 # The control comes first: if it recites too little, both need more rounds.
 WAYS = ("control", "redacted")
 # The sizes in full and with --quick. Each dialogue is cut to its first four exchanges.
-DIALOGUES, TEST_DIALOGUES, ROUNDS, TURNS = (100, 40), (10, 2), (8, 1), 8
+DIALOGUES, TEST_DIALOGUES, ROUNDS, TURNS = (100, 40), (10, 2), (9, 1), 8
 SAMPLES, MAX_NEW_TOKENS = (20, 4), 40
 # A high rate, so that the control memorises in few rounds.
-CONFIG = {"learning_rate": 0.001}
+CONFIG = {"learning_rate": 0.002}
 REQUIRED = "in four conversations"
 
 
