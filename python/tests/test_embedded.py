@@ -41,7 +41,7 @@ def home() -> Iterator[Path]:
 
 
 def from_conda(home: Path) -> tuple[str, Path]:
-    """What docs/reference/installation.md tells."""
+    """Run the commands for conda in docs/reference/installation.md."""
     if shutil.which("micromamba") is None:
         pytest.skip("there is no micromamba")
     told = [str(TREE / "test/docs/commands"), str(TREE / "docs/reference/installation.md"), "c-compiler"]
