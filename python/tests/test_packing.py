@@ -229,6 +229,18 @@ def test_a_base_of_lower_precision_is_packed(dtype, in_4bit, base, monkeypatch):
     assert_trains_as(separately(recipe, TALKS, load_in_4bit=in_4bit), recipe, net, TALKS, 1e-3 if in_4bit else 0.03)
 
 
+@pytest.mark.parametrize("talks", [TALKS, TALKS[:1]], ids=["tree", "one row"])
+def test_fused_layers_in_bfloat16_round_about_as_much_as_those_that_they_replace(talks, base, monkeypatch):
+    _, exact = separately(chat_on(base), talks)
+    monkeypatch.setattr("federated.recipes.recipe.precision", lambda *_: torch.bfloat16)
+    recipe, net = built(base)
+    assert {"FusedLoraLinear", "FusedRmsNorm"} <= {type(module).__name__ for module in net.modules()}
+    backward(recipe, net, talks, 1, net.zero_grad)
+    fused, (_, plain) = flat(one.grad for one in trainable(net)), separately(recipe, talks)
+    assert fused.dtype == torch.float32
+    assert (fused - exact).norm() < 2 * (plain - exact).norm() < 0.1 * exact.norm()
+
+
 def test_fused_layers_train_as_those_that_they_replace(tmp_path):
     plain = transformers.AutoModelForCausalLM.from_pretrained(write_family("Qwen 3", tmp_path))
     for name, parameter in plain.named_parameters():

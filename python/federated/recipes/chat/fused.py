@@ -9,19 +9,24 @@ import torch
 from peft.tuners.lora import Linear
 from torch import Tensor
 
+DTYPES = (torch.float32, torch.bfloat16)
+
 
 class LoraFunction(torch.autograd.Function):
-    """Adds the adapter's product to that of the frozen weight in place, in both passes."""
+    """Adds the adapter's product to that of the frozen weight in place, in both passes.
+
+    As under autocast on a GPU, the adapter is kept in float32 and multiplied in the precision of the base.
+    """
 
     @staticmethod
     def forward(ctx: Any, x: Tensor, weight: Tensor, bias: Tensor | None, a: Tensor, b: Tensor, scale: float) -> Tensor:
-        rows = x.flatten(0, -2)
-        # BLAS is up to twice as fast with these thin matrices in this order and layout.
-        low_rank = (a @ rows.T).T
-        ctx.save_for_backward(rows, low_rank, weight, a, b)
+        rows, a, b = x.flatten(0, -2), a.to(x.dtype), b.to(x.dtype)
+        # BLAS is up to twice as fast with these thin matrices in this order and layout. bfloat16 does not use BLAS.
+        low_rank, up = ((a @ rows.T).T, b.T.contiguous()) if x.dtype == torch.float32 else (rows @ a.T, b.T)
+        ctx.save_for_backward(rows, low_rank.mul_(scale), weight, a, b)
         ctx.scale = scale
         output = torch.nn.functional.linear(x, weight, bias)
-        output.view(-1, len(weight)).addmm_(low_rank, b.T.contiguous(), alpha=scale)
+        output.view(-1, weight.shape[0]).addmm_(low_rank, up)
         return output
 
     @staticmethod
@@ -31,8 +36,9 @@ class LoraFunction(torch.autograd.Function):
         at_low_rank = (at_output @ b).mul_(ctx.scale)
         at_input = None
         if ctx.needs_input_grad[0]:
-            at_input = (at_output @ weight).addmm_(at_low_rank, a).unflatten(0, gradients[0].shape[:-1])
-        return at_input, None, None, at_low_rank.T @ rows, (at_output.T @ low_rank).mul_(ctx.scale), None
+            at_input = (at_output @ weight).addmm_(at_low_rank, a).view(*gradients[0].shape[:-1], -1)
+        at_a = at_low_rank.T @ rows if ctx.needs_input_grad[3] else None
+        return at_input, None, None, at_a, at_output.T @ low_rank, None
 
 
 class FusedLoraLinear(Linear):
@@ -41,8 +47,8 @@ class FusedLoraLinear(Linear):
     def forward(self, x: Tensor, *args: Any, **kwargs: Any) -> Tensor:
         base, names = self.base_layer, self.active_adapters
         is_plain = names == ["default"] and not (args or kwargs or self.disable_adapters or self.merged)
-        is_float32 = x.is_cpu and x.dtype == torch.float32 and not torch.is_autocast_enabled("cpu")
-        if not is_plain or not is_float32 or base.weight.requires_grad:
+        needs_no_cast = x.is_cpu and x.dtype == base.weight.dtype and not torch.is_autocast_enabled("cpu")
+        if not is_plain or not needs_no_cast or base.weight.requires_grad:
             return super().forward(x, *args, **kwargs)
         a, b, scale = self.lora_A["default"].weight, self.lora_B["default"].weight, self.scaling["default"]
         output: Tensor = LoraFunction.apply(x, base.weight, base.bias, a, b, scale)
@@ -54,14 +60,16 @@ class RmsNormFunction(torch.autograd.Function):
 
     @staticmethod
     def forward(ctx: Any, x: Tensor, weight: Tensor, eps: float) -> Tensor:
-        scale: Tensor = torch.linalg.vector_norm(x, dim=-1, keepdim=True).square_().div_(len(weight)).add_(eps).rsqrt_()
+        wide = x.float()
+        norm: Tensor = torch.linalg.vector_norm(wide, dim=-1, keepdim=True)
+        scale = norm.square_().div_(len(weight)).add_(eps).rsqrt_()
         ctx.save_for_backward(x, weight, scale)
-        return (x * scale).mul_(weight)
+        return (wide * scale).to(x.dtype).mul_(weight)
 
     @staticmethod
     def backward(ctx: Any, *gradients: Tensor) -> tuple[Tensor | None, ...]:
         x, weight, scale = ctx.saved_tensors
-        weighted = gradients[0] * weight
+        x, weighted = x.float(), (gradients[0] * weight).float()
         along_x = torch.linalg.vecdot(weighted, x).unsqueeze(-1).mul_(scale.square())
         return weighted.addcmul_(x, along_x, value=-1 / len(weight)).mul_(scale), None, None
 
@@ -79,16 +87,16 @@ class FusedRmsNorm(torch.nn.Module):
 
 
 def is_plain_lora(layer: Any) -> bool:
-    return type(layer) is Linear and type(layer.base_layer) is torch.nn.Linear and layer.weight.dtype == torch.float32
+    return type(layer) is Linear and type(layer.base_layer) is torch.nn.Linear and layer.weight.dtype in DTYPES
 
 
 def is_plain_rms_norm(layer: Any) -> bool:
     """Return whether a layer computes RMSNorm in float32. Each family has its own class, so this tries the layer."""
     if not hasattr(layer, "variance_epsilon") or len(signature(layer.forward).parameters) != 1:
         return False
-    if list(layer.state_dict()) != ["weight"] or layer.weight.ndim != 1 or layer.weight.dtype != torch.float32:
+    if list(layer.state_dict()) != ["weight"] or layer.weight.ndim != 1 or layer.weight.dtype not in DTYPES:
         return False
-    x = torch.tensor([[[1e-3], [1e3]]]) * torch.linspace(-1, 2, len(layer.weight))
+    x = (torch.tensor([[[1e-3], [1e3]]]) * torch.linspace(-1, 2, len(layer.weight))).to(layer.weight.dtype)
     return bool(torch.allclose(layer(x), FusedRmsNorm(layer.weight, layer.variance_epsilon)(x), atol=0))
 
 

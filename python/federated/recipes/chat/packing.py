@@ -22,6 +22,8 @@ from ..memory import has_checkpointing, transformer_of
 # Beyond this, a model may use a token's index in place of its position, as Llama 4's attention temperature does. The
 # two differ in a tree with branches, and the trial is too short to show it.
 MAX_BRANCHED_LENGTH = 4096
+# On blocks of up to this many tokens, the CPU's attention is up to three times as fast in float32 as in bfloat16.
+SHORT_BLOCK = 256
 
 
 class ScoredRow(NamedTuple):
@@ -68,7 +70,9 @@ class TreeMask(Tensor):
 
 
 def blockwise_attention(query: Tensor, key: Tensor, value: Tensor, attn_mask: TreeMask, **options: Any) -> Tensor:
-    blocks = attn_mask.blocks
+    blocks, dtype = attn_mask.blocks, query.dtype
+    if query.is_cpu and max(block.size for block in blocks) <= SHORT_BLOCK:
+        query, key, value = query.float(), key.float(), value.float()
     queries = query.split([block.size for block in blocks], 2)
     index, sizes = torch.cat([block.keys for block in blocks]), [len(block.keys) for block in blocks]
     if len(blocks) > 1:
@@ -78,7 +82,7 @@ def blockwise_attention(query: Tensor, key: Tensor, value: Tensor, attn_mask: Tr
         for block, q, k, v in zip(blocks, queries, key.split(sizes, 2), value.split(sizes, 2), strict=True)
     ]
     # The caller transposes the result, and would copy it in any other layout.
-    return torch.cat([output.transpose(1, 2) for output in outputs], 1).transpose(1, 2)
+    return torch.cat([output.transpose(1, 2) for output in outputs], 1).to(dtype).transpose(1, 2)
 
 
 def shared_length(first: array[int], second: array[int]) -> int:
@@ -112,8 +116,8 @@ class PackedSequence:
         self.needed = [index for number in range(len(rows)) for index in needed[number]]
 
     def mask(self, block_size: int, device: str) -> TreeMask | None:
-        """Return the attention mask, or None if the model's own causal mask is right."""
-        if not self.branches:
+        """Return the attention mask, or None if the model's own causal mask is right and as fast."""
+        if not self.branches and len(self.ids) > SHORT_BLOCK:
             return None
         starts, length = [0], len(self.ids)
         for start in self.branches:
