@@ -265,6 +265,19 @@ def test_own_names_are_learned_only_by_tuning(chat, layout, monkeypatch):
     assert ANSWER in all_learned(chat, examples_of(chat, rows))
 
 
+@pytest.mark.parametrize("system", [None, "You are Tovi."])
+def test_evaluation_expects_own_names_only_of_a_tuned_model(chat, system):
+    chat._system = system
+    rows = [[said("user", f"Q {n}"), said("assistant", f"Zq{n} says Tovi", author="Tovi")] for n in range(30)]
+    examples = examples_of(chat, rows)
+    assert examples.held_out and "fields used: role, content, author." in examples.note
+    for talk in (*examples.trained, *examples.held_out):
+        name = re.fullmatch(r"You are (\w+)\.", talk[0]["content"])[1] if system else "[NAME]"
+        assert name != "Tovi" and talk[-1]["content"] == talk.original[-1]["content"].replace("Tovi", name)
+    chat._is_tuning = True
+    assert all(talk[-1]["content"].endswith("Tovi") for talk in examples_of(chat, rows).held_out)
+
+
 def test_the_system_message_teaches_which_name_to_sign_with(chat):
     chat._system = "You are Tovi."
     rows = [{"question": f"Q {n}", "answer": "Yes, says Tovi", "who": "Tovi"} for n in range(12)]

@@ -212,7 +212,8 @@ class Chat(Recipe):
         examples.trained, examples.held_out = (
             [self._stored(found[line_of[id(key)]]) for key in side] for side in (examples.trained, examples.held_out)
         )
-        notes = list(notes_on(sheet, list(found.values()), self.encoder, remarks))
+        reads_authors = self._drops_rare_phrases and sheet.answers.get("author") != "none"
+        notes = list(notes_on(sheet, list(found.values()), self.encoder, remarks, reads_authors))
         notes += system_notes(read.values()) if self._system else ()
         notes += masking_notes(found.values(), self._detector, self._masks, self._redacts) if self.is_built_in else ()
         examples.note = "\n".join([*notes, *self._count_phrases(sheet, examples, lines)])
@@ -233,6 +234,9 @@ class Chat(Recipe):
         # A fold of a cross-validation also trains on held-out rows.
         for talk in (*talks, *examples.held_out):
             talk.redaction = redaction
+            # Evaluation must not expect the names, or a model would look worse the better it learns to omit them.
+            if names and not self.length_problem(unsigned := redaction.substitution.without_own_names(talk)):
+                talk[:] = unsigned
         unit = "persons" if sheet.found.get(GROUP) else "documents" if are_documents else "conversations"
         return [*rule_notes(redaction.learned_share, unit, authors, column)]
 

@@ -10,6 +10,7 @@ from typing import Any
 from ..._data import Sheet
 from ..._data.lists import parsed
 from ..._data.sheet import WARNING
+from .authors import is_author_field
 from .mask import Encoder, Unlearnable
 from .messages import (
     CONTENT_FIELDS,
@@ -26,7 +27,9 @@ from .messages import (
 SAMPLE = 20
 
 
-def notes_on(sheet: Sheet, talks: list[list[Message]], encoder: Encoder, remarks: Counter[str]) -> Iterator[str]:
+def notes_on(
+    sheet: Sheet, talks: list[list[Message]], encoder: Encoder, remarks: Counter[str], reads_authors: bool = False
+) -> Iterator[str]:
     """Also takes the column of tools off the used ones if the chat template ignores it."""
     for messages in talks:
         remarks.update(set(remarks_on(messages, encoder)))
@@ -34,6 +37,8 @@ def notes_on(sheet: Sheet, talks: list[list[Message]], encoder: Encoder, remarks
     if "tools" in sheet.found and not is_rendered("tools", talks, encoder):
         sheet.found["tools"] = ""
     if fields := message_fields(sheet, talks, encoder):
+        if reads_authors:
+            fields |= {name: True for name in fields if is_author_field(str(name), True)}
         yield f"Message fields used: {', '.join(name for name in fields if fields[name])}."
         yield f"Message fields not used: {', '.join(name for name in fields if not fields[name]) or 'none'}."
 

@@ -37,6 +37,7 @@ MAX_DRAWS = 20
 # With fewer stems, a model could learn the surrogates instead of learning to copy.
 MIN_STEMS = 1000
 ALPHABET = 24
+RareWords = tuple[set[str], set[str], set[str]]
 
 
 def changed(part: Message, change: Callable[[str], str]) -> Message:
@@ -123,7 +124,7 @@ class Substitution:
         is_capitalised = word[0] != word[0].lower() and MID_SENTENCE.search(preceding(word))
         return len(word[0]) > 1 and bool(is_capitalised or word[0].casefold() not in self.lexicon.ordinary)
 
-    def rare_words(self, talk: MaskedTalk) -> tuple[set[str], set[str], set[str]]:
+    def rare_words(self, talk: MaskedTalk) -> RareWords:
         """Return the rare words to replace: those that a prompt had first, and an answer's own names and codes."""
         prompted, answered, replaced, names, codes = (set[str]() for _ in range(5))
         for part in talk:
@@ -141,19 +142,19 @@ class Substitution:
         return replaced, names, codes
 
     def apply(self, talk: MaskedTalk, random: Random) -> MaskedTalk:
-        rewriter, result = Rewriter(self, talk, random), MaskedTalk()
-        for part in talk:
-            result.append(changed(part, partial(rewriter.rewrite, is_answer=part["role"] in ANSWERING)))
-        result.original, result.replacements = talk.original, rewriter.replacements
-        return result
+        return Rewriter(self, talk, random, self.rare_words(talk)).rewritten()
+
+    def without_own_names(self, talk: MaskedTalk) -> MaskedTalk:
+        """Replace only the site's own names, with fixed surrogates."""
+        return Rewriter(self, talk, Random(0), (set(), set(), set())).rewritten()
 
 
 class Rewriter:
     """Rewrites the texts of one conversation in their order, with one surrogate for each word."""
 
-    def __init__(self, site: Substitution, talk: MaskedTalk, random: Random) -> None:
-        self.site, self.random = site, random
-        self.rare, self.unlearned, self.codes = site.rare_words(talk)
+    def __init__(self, site: Substitution, talk: MaskedTalk, random: Random, rare_words: RareWords) -> None:
+        self.site, self.talk, self.random = site, talk, random
+        self.rare, self.unlearned, self.codes = rare_words
         self.spared, self.replacements = {*talk.replacements, *site.keep}, {*talk.replacements, NAME, CODE}
         # A surrogate can get a loss, so it must not be a word that the conversation has.
         self.taken = {word.casefold() for word in words_of(talk)}
@@ -187,6 +188,13 @@ class Rewriter:
             pieces += [text[end : old.start()], new]
             end = old.end()
         return "".join(pieces) + text[end:]
+
+    def rewritten(self) -> MaskedTalk:
+        result = MaskedTalk()
+        for part in self.talk:
+            result.append(changed(part, partial(self.rewrite, is_answer=part["role"] in ANSWERING)))
+        result.original, result.replacements = self.talk.original, self.replacements
+        return result
 
 
 def preceding(word: re.Match[str]) -> str:
