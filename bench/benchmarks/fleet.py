@@ -36,6 +36,8 @@ class Fleet:
 
     def __init__(self, app: App) -> None:
         self.app, self.random = app, random.Random(1)
+        # The dead keep their places in the first group, which is full.
+        self.newcomers = app.add_group("new")
         self.devices: list[Claims] = []
         self.queue: list[tuple[float, int]] = []
         self.delays: list[float] = []
@@ -67,7 +69,7 @@ class Fleet:
         if device["sub"] not in self.dead:
             self.dead.add(device["sub"])
             heapq.heappush(self.queue, (time.monotonic(), len(self.devices)))
-            self.devices.append(self.app.enroll(f"app.{len(self.devices)}"))
+            self.devices.append(self.app.enroll(f"new.{len(self.devices)}", self.newcomers))
 
     def serve_session(self, session: str, rounds: int) -> None:
         """Serve until the session ends, and replace a tenth of the devices evenly over its shortest duration."""

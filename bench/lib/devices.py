@@ -90,18 +90,22 @@ class App:
 
     def __init__(self, fed: Federation) -> None:
         fed.admin.execute("ALTER ROLE federated_authenticator LOGIN")
-        fed.admin.execute("SELECT federated_register_group('app', 100000)")
         self.fed, self.gateway = fed, Gateway(fed)
         self.workload, self.sites_workload = fed.workload(PARAMETERS), fed.workload(PARAMETERS)
         self.name = fed.value("SELECT name FROM federated.workloads WHERE id = %s", self.workload)
-        self.group, self.admin = self.token("app"), self.token("postgres", "admin")
+        self.group, self.admin = self.add_group("app"), self.token("postgres", "admin")
         self.sites = [self.token(f"island-{number}") for number in (1, 2, 3)]
 
     def token(self, subject: str, role: str = "island") -> Claims:
         return claims_of(self.fed.value("SELECT federated_issue_token(%s, %s)", subject, role))
 
-    def enroll(self, host_id: str) -> Claims:
-        device = claims_of(self.gateway.call(self.group, "device_token", host_id, self.name, 100, "1 day")["token"])
+    def add_group(self, name: str) -> Claims:
+        self.fed.admin.execute("SELECT federated_register_group(%s, 100000)", [name])
+        return self.token(name)
+
+    def enroll(self, host_id: str, group: Claims | None = None) -> Claims:
+        group = group or self.group
+        device = claims_of(self.gateway.call(group, "device_token", host_id, self.name, 100, "1 day")["token"])
         self.gateway.call(device, "accept_workload", self.workload)
         return device
 

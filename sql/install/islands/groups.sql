@@ -200,7 +200,10 @@ BEGIN
 			ERRCODE = 'object_not_in_prerequisite_state',
 			MESSAGE = format('group "%s" has reached its cap of %s Islands', own.host_id, own.max_islands),
 			DETAIL = 'Suspended members count, and retired ones count until their sessions have ended.',
-			HINT = 'An administrator can raise the cap with federated_register_group(host_id, max_islands).';
+			HINT = CASE WHEN own.max_islands < 100000
+				THEN 'An administrator can raise the cap with federated_register_group(host_id, max_islands).'
+				ELSE 'This is the highest cap. Retire members with federated_retire_member(), or use another group.'
+				END;
 	END IF;
 END
 $$;
