@@ -229,6 +229,24 @@ def test_a_base_of_lower_precision_is_packed(dtype, in_4bit, base, monkeypatch):
     assert_trains_as(separately(recipe, TALKS, load_in_4bit=in_4bit), recipe, net, TALKS, 1e-3 if in_4bit else 0.03)
 
 
+def test_a_cpu_in_bfloat16_multiplies_few_different_shapes(base, monkeypatch):
+    monkeypatch.setattr("federated.recipes.recipe.precision", lambda *_: torch.bfloat16)
+    (recipe, net), lengths = built(base), set()
+    for layer in (net.get_output_embeddings(), *(one.mlp.up_proj for one in transformer_of(net).get_decoder().layers)):
+        layer.register_forward_hook(lambda _, given, output: lengths.add(output.shape[1]))
+    for count in range(1, 20):
+        recipe.example_losses(net, [talk("j" * count, "k" * count)])
+    assert {length % 16 for length in lengths} == {0}
+
+
+@pytest.mark.parametrize("talks", [TALKS, TALKS[:1], TALKS[1:2] * 30, [talk("j" * 300, "No")]])
+def test_filler_tokens_change_neither_loss_nor_gradient(talks, base, monkeypatch):
+    monkeypatch.setattr("federated.recipes.chat.packing.length_multiple", lambda *_: 16)
+    recipe, net = built(base)
+    assert_trains_as(separately(recipe, talks), recipe, net, talks)
+    assert recipe._max_packed_length
+
+
 @pytest.mark.parametrize("talks", [TALKS, TALKS[:1]], ids=["tree", "one row"])
 def test_fused_layers_in_bfloat16_round_about_as_much_as_those_that_they_replace(talks, base, monkeypatch):
     _, exact = separately(chat_on(base), talks)

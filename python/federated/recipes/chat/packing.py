@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from array import array
 from bisect import bisect
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Collection, Iterable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager
 from typing import Any, NamedTuple
 
@@ -24,6 +24,9 @@ from ..memory import has_checkpointing, transformer_of
 MAX_BRANCHED_LENGTH = 4096
 # On blocks of up to this many tokens, the CPU's attention is up to three times as fast in float32 as in bfloat16.
 SHORT_BLOCK = 256
+# In bfloat16, a CPU compiles kernels for each new number of tokens, and keeps about 13 MB of them. Rounding that number
+# up to a multiple of this leaves few to compile.
+LENGTH_MULTIPLE = 16
 
 
 class ScoredRow(NamedTuple):
@@ -115,6 +118,20 @@ class PackedSequence:
         # The indexes whose logits are needed, in the order of the rows.
         self.needed = [index for number in range(len(rows)) for index in needed[number]]
 
+    def fill(self, multiple: int) -> None:
+        """Round the length up with a branch that no row attends to."""
+        start = len(self.ids)
+        if count := -start % multiple:
+            self.branches.append(start)
+            self.ids += self.ids[:1] * count
+            self.positions += [0] * count
+            self.subtree_ends = np.append(self.subtree_ends[:start], [len(self.ids)] * count)
+
+    def with_spares(self, indexes: Collection[int], multiple: int) -> list[int]:
+        """Round the number of indexes up, with others as far as the sequence has them."""
+        spares = sorted(set(range(len(self.ids))).difference(indexes))
+        return [*indexes, *spares[: -len(indexes) % multiple]]
+
     def mask(self, block_size: int, device: str) -> TreeMask | None:
         """Return the attention mask, or None if the model's own causal mask is right and as fast."""
         if not self.branches and len(self.ids) > SHORT_BLOCK:
@@ -139,13 +156,19 @@ class PackedSequence:
 
 def packed_logits(net: Any, rows: Sequence[ScoredRow], block_size: int, device: str) -> Tensor:
     """Return the logits at the positions of each row in turn."""
-    packed = PackedSequence(rows)
-    ids, positions, needed = (
-        torch.tensor(values, device=device) for values in ([packed.ids], [packed.positions], packed.needed)
-    )
+    packed, multiple = PackedSequence(rows), length_multiple(net, device)
+    packed.fill(multiple)
+    scored, read = (packed.with_spares(indexes, multiple) for indexes in (packed.needed, sorted(set(packed.needed))))
+    ids, positions, at = (torch.tensor(values, device=device) for values in ([packed.ids], [packed.positions], scored))
     mask = packed.mask(block_size, device)
-    with last_mlp_at(net, torch.tensor(sorted(set(packed.needed)), device=device)):
-        return logits_at(net, (0, needed), input_ids=ids, position_ids=positions, attention_mask=mask, use_cache=False)
+    with last_mlp_at(net, torch.tensor(read, device=device)):
+        logits = logits_at(net, (0, at), input_ids=ids, position_ids=positions, attention_mask=mask, use_cache=False)
+    # The backward pass of a slice copies the logits.
+    return logits if scored == packed.needed else logits[: len(packed.needed)]
+
+
+def length_multiple(net: Any, device: str) -> int:
+    return LENGTH_MULTIPLE if device == "cpu" and net.get_input_embeddings().weight.dtype == torch.bfloat16 else 1
 
 
 def logits_at(net: Any, needed: Any, **inputs: Any) -> Tensor:
