@@ -295,6 +295,7 @@ def test_the_screen_states_the_share_and_a_small_site_its_choices(chat):
     assert re.search(r"⟦Yes⟧ \w{9}⟦<\|end\|>⟧", chat.show(examples.trained[0]))
     note = examples_of(chat, USUAL).note
     assert "leaves 100%" in note and "--redact-tuning" not in note and "no guarantee" in note
+    assert "replaced by made-up ones" in note
 
 
 @pytest.mark.parametrize(

@@ -98,6 +98,7 @@ def rule_notes(share: float, unit: str, names: Mapping[str, Collection[str]] | N
         f"Rare phrases are not learned: a word of an answer gets a loss only if at least {MIN_SOURCES} {unit} have it"
         f" after the same word. That leaves {share:.0%} of your answers' tokens."
     )
+    yield "Rare names and unusual words are replaced by made-up ones, which you may see in the example."
     if column:
         yield f"Rows with the same {column} count as one conversation (--answer conversation=none turns this off)."
     if share < LOW_SHARE:
