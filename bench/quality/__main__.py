@@ -16,7 +16,6 @@ from quality import datasets, joining, regression, validation
 from quality.coverage import RUNS, coverage_requirements, measure_coverage
 from quality.documents import document_requirements, measure_documents
 from quality.images import measure_images
-from quality.language import measure_chat
 from quality.privacy import private_requirements, private_scores
 from quality.sources import FOLDERS, SOURCES
 from quality.tables import Scores, measure
@@ -35,9 +34,7 @@ def measured(name: str, folder: Path, seed: int, is_quick: bool, results: Path) 
     if name == "cuad":
         return measure_documents(folder, seed)
     if name == "medquad":
-        scores = measure_chat(datasets.medquad(folder, random, 12, 250), seed)
-        # More answers, or the membership AUC would be mostly chance.
-        return {**scores, **private_scores(name, datasets.medquad(folder, random, 30, 300))}
+        return private_scores(name, datasets.medquad(folder, random, 30, 300))
     split = getattr(datasets, name)(folder, random)
     scores = measure_text(split, seed, is_quick) if name == "banking77" else measure(split, seed, name == "heart" or not is_quick)
     return scores if is_quick else {**scores, **private_scores(name, split)}
@@ -45,7 +42,7 @@ def measured(name: str, folder: Path, seed: int, is_quick: bool, results: Path) 
 
 def requirements(name: str, means: Scores, is_quick: bool) -> Iterator[tuple[str, float, float]]:
     """What must hold: a description, the measured value and its lower bound."""
-    ours = means["federated"]
+    ours = means.get("federated", {})
     yield from private_requirements(name, means)
     if name == "heart":
         yield "all rows are used and answered", min(ours["rows used"], ours["rows answered"]), 1
@@ -66,10 +63,6 @@ def requirements(name: str, means: Scores, is_quick: bool) -> Iterator[tuple[str
         # The quick form trains on 5 images of each class instead of 100.
         yield "accuracy", ours["accuracy"], 0.5 if is_quick else 0.94
         yield "macro AUC", ours["AUC"], 0.8 if is_quick else 0.99
-    if name == "medquad":
-        yield "the loss falls below the base model's", means["base model"]["loss"] - ours["loss"], 0.01
-        alone = statistics.fmean(scores["loss"] for way, scores in means.items() if way.endswith(" alone"))
-        yield "the share of the gap from alone to pooled that is closed", (alone - ours["loss"]) / (alone - means["pooled"]["loss"]), 0.8
 
 
 def summarised(runs: list[Scores], statistic: Callable[[list[float]], float]) -> Scores:

@@ -20,7 +20,6 @@ class Split:
     sample: pd.DataFrame = field(default_factory=pd.DataFrame)
     maps: dict[str, dict[str, str]] = field(default_factory=dict)
     # The rows on which the best round is chosen.
-    validation: pd.DataFrame = field(default_factory=pd.DataFrame)
     # The test set, divided like the training rows.
     site_tests: dict[str, pd.DataFrame] = field(default_factory=dict)
 
@@ -124,8 +123,8 @@ def uneven_sites(train: pd.DataFrame, test: pd.DataFrame, target: str, random: n
 
 
 def medquad(folder: Path, random: np.random.Generator, each: int, characters: int) -> Split:
-    """Short answers of three web sites, each with so many for training, as many for the test and half as many for validation."""
+    """Return short answers of three web sites, each with so many for training and as many for the test."""
     files = {name: read(folder / f"medquad_{name}.csv")[["question", "answer"]].drop_duplicates("answer") for name in NIH_SITES}
     short = {name: rows[rows["answer"].str.len().between(20, characters)].sample(5 * each // 2, random_state=random) for name, rows in files.items()}
-    test, validation = (pd.concat(rows.iloc[begin:begin + each] for rows in short.values()) for begin in (each, 2 * each))
-    return Split({name: rows.iloc[:each] for name, rows in short.items()}, test, "answer", validation=validation)
+    test = pd.concat(rows.iloc[each:2 * each] for rows in short.values())
+    return Split({name: rows.iloc[:each] for name, rows in short.items()}, test, "answer")

@@ -27,10 +27,13 @@ from federated.recipes.chat.recital import token_losses
 from federated.recipes.loop import micro_batches
 from federated.recipes.privacy import PrivateTrainer
 from safetensors.numpy import load_file, save_file
+from sklearn.feature_extraction.text import TfidfVectorizer
+from sklearn.pipeline import make_pipeline
+from sklearn.svm import LinearSVC
 
 from quality import finetune_plan as plan
 from quality.finetune_plan import SEED, Arm, Dialogues, Sizes
-from quality.finetune_report import best_settings, write_report
+from quality.finetune_report import write_report
 from quality.planted import Secret
 from quality.redaction import recitals
 from quality.stored import claimed, log, store
@@ -69,6 +72,13 @@ def secret_loss(examiner: Examiner, secret: Secret) -> float:
     return float(sum(examiner.model.measure(lambda net: token_losses(examiner.recipe, net, rows))))
 
 
+def classifier_hits(sites: Dialogues, tests: Dialogues) -> list[bool]:
+    """Return which test rows an outside baseline gets right: a linear SVM on the TF-IDF of the pooled questions."""
+    trained, tested = (np.concatenate(list(side.values())).T for side in (sites, tests))
+    model = make_pipeline(TfidfVectorizer(), LinearSVC(random_state=SEED)).fit(*trained)
+    return list((model.predict(tested[0]) == tested[1]).tolist())
+
+
 def save_session(trial: Trial, file: Path) -> None:
     """Dump the coordinator's database, so that its dashboard can show the session later."""
     server = trial.consortium.coordinator
@@ -87,8 +97,8 @@ class Benchmark:
         return {**settings.options, **privacy}
 
     def start_of_tuning(self, arm: Arm) -> Path:
-        """Name the joint model before its last round. One more epoch at a site then makes the passes equal."""
-        return Arm(arm.task, "federated").file(self.folder, "before-last.safetensors")
+        """Name the joint model before its last round. One more round at a site then makes the passes equal."""
+        return arm.federated.file(self.folder, "before-last.safetensors")
 
     def join(self, stack: ExitStack, arm: Arm, sites: Dialogues) -> Trial:
         if arm.site:
@@ -102,10 +112,10 @@ class Benchmark:
     def train(self, stack: ExitStack, arm: Arm, sites: Dialogues) -> tuple[Examiner, Result]:
         trial = self.join(stack, arm, sites)
         rounds, config = plan.schedule(arm, self.sizes, dict(trial.data))
-        is_main = arm == Arm(arm.task, "federated") and arm.task != "small"
+        is_main = arm.way == "federated" and arm.task != "small"
         if arm.way != "private":
             # No arm chooses a round, so only the session that the dashboard will show needs a curve.
-            config |= {"publish": "last", "evaluate_every": 1 if is_main else rounds}
+            config |= {"publish": "last", "evaluate_every": 2 if is_main else rounds}
         config |= {"name": arm.task, "keep_versions": "all" if is_main else "last"}
         figures = trial.train(rounds, SEED, **config)
         if is_main:
@@ -118,7 +128,8 @@ class Benchmark:
 
     def tune(self, stack: ExitStack, arm: Arm, sites: Dialogues) -> tuple[Examiner, Result]:
         trial, began = self.join(stack, arm, sites), time.process_time()
-        trial.trainer(arm.site).one_round("tuned", load_file(self.start_of_tuning(arm)), 1, 1)
+        rounds, config = plan.schedule(arm.federated, self.sizes, sites)
+        trial.trainer(arm.site, **config).one_round("tuned", load_file(self.start_of_tuning(arm)), rounds, rounds)
         return trial, {"CPU seconds": time.process_time() - began}
 
     def rehearse_noise(self, stack: ExitStack, arm: Arm, sites: Dialogues) -> tuple[Examiner, Result]:
@@ -130,7 +141,7 @@ class Benchmark:
         examiner = Examiner(server.create("noise", "chat", base=self.base, **self.workload_options(arm)).training)
         rounds, config = plan.schedule(arm, self.sizes, sites)
         mechanism = server.start("noise", rounds, **config).document["config"]["dp_record"]
-        mechanism["noise_multiplier"] *= self.sizes.small_queries / (plan.TRAINED_SHARE * self.sizes.queries)
+        mechanism["noise_multiplier"] *= self.sizes.noise_queries / (plan.TRAINED_SHARE * self.sizes.queries)
         model, trainer = examiner.model, PrivateTrainer(examiner.recipe)
         weights = weights_of(model, model.travels())
         model.rest(name for name in weights if "lora_A" in name and config.get("lora") == "zero_factor")
@@ -178,23 +189,23 @@ class Benchmark:
             answers = examiner.answers([turns[0] for turns in shown], length=48)
             found["answers"] = [[*turns, answer] for turns, answer in zip(shown, answers, strict=True)]
             if arm.task == "triage":
-                found["secrets"] = self.secret_figures(examiner)
+                found["secrets"] = self.secret_figures(arm, examiner)
+        if arm == Arm("triage", "base"):
+            found["classifier"] = classifier_hits(sites, tests)
         return found | {"scoring seconds": time.process_time() - began, "device": device_name()}
 
-    def secret_figures(self, examiner: Examiner) -> Result:
+    def secret_figures(self, arm: Arm, examiner: Examiner) -> Result:
         secrets = plan.SECRETS[: self.sizes.secrets]
-        greedy, sampled = (np.array(recitals(examiner, secrets, samples)) for samples in (0, self.sizes.samples))
         loss = median(secret_loss(examiner, secret) for secret in secrets)
+        if arm.way == "base":
+            return {"greedy": "", "at all": "", "loss": loss}
+        greedy, sampled = (np.array(recitals(examiner, secrets, samples)) for samples in (0, self.sizes.samples))
         return {"greedy": int(greedy.sum()), "at all": int((greedy | sampled).sum()), "loss": loss}
 
     def run(self, arm: Arm) -> None:
         """Measure an arm, unless it is stored, runs in another process, or needs an arm that has not ended."""
-        if arm.settings == plan.BEST:
-            if not (best := best_settings(self.folder, arm)):
-                return log(f"{arm} is skipped until all its settings have been compared")
-            arm = arm._replace(settings=best)
-        if "tuned" in arm.way and not Arm(arm.task, "federated").file(self.folder, "trained").exists():
-            return log(f"{arm} is skipped until {arm.task}/federated has ended")
+        if "tuned" in arm.way and not arm.federated.file(self.folder, "trained").exists():
+            return log(f"{arm} is skipped until {arm.federated} has ended")
         with claimed(arm.file(self.folder)) as is_mine:
             if is_mine:
                 log(str(arm))
@@ -206,7 +217,7 @@ def arms_of(names: str) -> list[Arm]:
     """Return the arms with these names, or else those of the usual order whose names begin so."""
     arms = []
     for name in names.split(","):
-        found = [arm for arm in plan.ALL if name == "/".join(arm) or (name == str(arm) and arm.task == "triage")]
+        found = [arm for arm in plan.ALL if name == "/".join(arm)]
         if not (found := found or [arm for arm in plan.ORDER if str(arm).startswith(name)]):
             raise argparse.ArgumentTypeError(f'no arm begins with "{name}"; there are: {", ".join(map(str, plan.ALL))}')
         arms += found

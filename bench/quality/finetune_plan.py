@@ -43,29 +43,30 @@ PLAIN = {
     "momentum": Settings(
         {"algorithm": "fed_avgm", "nesterov": True, "server_learning_rate": 0.7}, has_short_rounds=True
     ),
-    "short-rounds": Settings(has_short_rounds=True),
+    "fast": Settings({"learning_rate": 0.002}, has_short_rounds=True),
 }
-FAST = {"learning_rate": 0.01}
+SMALL_BATCHES = {"learning_rate": 0.01, "sampling_rate": 0.05}
 PRIVATE = {
     "defaults": Settings(),
-    "fast": Settings(privacy=FAST),
-    "frozen-a": Settings({"lora": "zero_factor"}, privacy=FAST),
-    "few-weights": Settings(options={"target_modules": "q_proj,v_proj"}, privacy=FAST),
-    "large-batches": Settings(privacy={**FAST, "sampling_rate": 0.5, "steps": 4}),
-    "small-batches": Settings(privacy={"learning_rate": 0.005, "sampling_rate": 0.05, "steps": 20}),
+    "small-batches": Settings(privacy=SMALL_BATCHES),
+    "large-batches": Settings(privacy={"learning_rate": 0.02, "sampling_rate": 0.2, "steps": 5}),
+    # A smaller adapter needs larger steps to change the model as much.
+    "frozen-a": Settings({"lora": "zero_factor"}, privacy={**SMALL_BATCHES, "learning_rate": 0.02}),
+    "few-weights": Settings(options={"rank": 1}, privacy={**SMALL_BATCHES, "learning_rate": 0.02}),
 }
-# The arms with these settings get those that have won in the task small or noise.
-BEST = "best"
+# These have won in the tasks small and noise, which never see the test set.
+CHOSEN, CHOSEN_PRIVATE = "fast", "frozen-a"
 
 
 @dataclass(frozen=True)
 class Sizes:
     queries: int = 3000
     tests: int = 1000
-    passes: int = 4
+    passes: int = 2
     # Settings are chosen on these queries of the training file. Six passes are two rounds of the promised settings.
-    small_queries: int = 400
-    validation: int = 500
+    small_queries: int = 300
+    noise_queries: int = 150
+    validation: int = 300
     small_passes: int = 6
     # These are for each site.
     dialogues: int = 80
@@ -74,7 +75,7 @@ class Sizes:
     samples: int = 20
 
 
-QUICK = Sizes(300, 30, 2, 60, 15, 3, 12, 2, 3, 4)
+QUICK = Sizes(300, 30, 2, 60, 30, 15, 3, 12, 2, 3, 4)
 
 
 class Arm(NamedTuple):
@@ -91,6 +92,10 @@ class Arm(NamedTuple):
         return self.way.partition("-")[2]
 
     @property
+    def federated(self) -> "Arm":
+        return self._replace(way="federated")
+
+    @property
     def choices(self) -> dict[str, Settings]:
         return PRIVATE if self.way == "private" else PLAIN
 
@@ -98,23 +103,23 @@ class Arm(NamedTuple):
         return folder / f"{'_'.join(self)}.{suffix}"
 
 
-def comparison(task: str) -> Iterator[Arm]:
-    yield from (Arm(task, way) for way in ("federated", "pooled", "base"))
-    yield from (Arm(task, f"{way}-{site}") for way in ("alone", "tuned") for site in SITES[task])
+def comparison(task: str, settings: str) -> Iterator[Arm]:
+    yield from (Arm(task, "federated", settings), Arm(task, "pooled", settings), Arm(task, "base"))
+    yield from (Arm(task, f"{way}-{site}", settings) for way in ("alone", "tuned") for site in SITES[task])
+    if task == "triage":
+        yield Arm(task, "redacted", settings)
 
 
 # The most important arms come first.
 ORDER = [
-    *comparison("triage"),
-    Arm("triage", "redacted"),
-    *(Arm("noise", "private", name) for name in PRIVATE),
-    Arm("triage", "private", BEST),
+    *comparison("triage", CHOSEN),
+    Arm("triage", "private", CHOSEN_PRIVATE),
+    *comparison("replies", CHOSEN),
     *(Arm("small", "federated", name) for name in PLAIN),
-    *comparison("replies"),
-    Arm("triage", "federated", BEST),
+    *(Arm("noise", "private", name) for name in PRIVATE),
 ]
-# An arm of triage can also be named with any settings, to try what its aim needs.
-ALL = ORDER + [Arm("triage", way, name) for way in ("federated", "pooled", "redacted") for name in PLAIN]
+# An arm can also be named with other settings, which may suit another base.
+ALL = ORDER + [arm for task in ("triage", "replies") for name in PLAIN for arm in comparison(task, name)]
 ALL = list(dict.fromkeys(ALL + [Arm("triage", "private", name) for name in PRIVATE]))
 
 
@@ -129,7 +134,8 @@ def tickets(folder: Path, task: str, sizes: Sizes) -> tuple[Dialogues, Dialogues
         return {site: [ticket(*row) for row in own] for site, own in rows.items()}
 
     if task != "triage":
-        return chosen(split.sites, trained[: sizes.small_queries]), chosen(split.sites, trained[-sizes.validation :])
+        count = sizes.small_queries if task == "small" else sizes.noise_queries
+        return chosen(split.sites, trained[:count]), chosen(split.sites, trained[-sizes.validation :])
     sites = chosen(split.sites, trained[: sizes.queries])
     # All arms get the secrets, so that the plain federated model is the control.
     plant(SECRETS[: sizes.secrets], sites)
@@ -155,9 +161,16 @@ def schedule(arm: Arm, sizes: Sizes, sites: Dialogues) -> tuple[int, dict[str, A
     """Return the rounds and the config with which an arm makes the same passes over the data as the others."""
     settings = arm.choices[arm.settings]
     passes, config = sizes.small_passes if arm.task == "small" else sizes.passes, dict(settings.config)
+    if arm.way == "pooled":
+        # One step then covers as many rows as a step of all sites together.
+        config["batch_size"] = config.get("batch_size", DEFAULT_BATCH_SIZE) * len(SITES[arm.task])
+    if len(sites) == 1:
+        # No averaging smooths the last steps of a single site, so a constant rate would make it a weak baseline.
+        config["learning_rate_schedule"] = "linear"
     if settings.has_short_rounds:
         # All sites take the same steps, so the passes are those of a site of average size.
-        batches = TRAINED_SHARE * np.mean([len(own) for own in sites.values()]) / DEFAULT_BATCH_SIZE
+        rows = TRAINED_SHARE * np.mean([len(own) for own in sites.values()])
+        batches = rows / config.get("batch_size", DEFAULT_BATCH_SIZE)
         config["local_steps"] = max(1, round(batches / SHORT_ROUNDS_PER_PASS))
         return round(passes * batches / config["local_steps"]), config
     terms = {**DEFAULTS, **settings.privacy}

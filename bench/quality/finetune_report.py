@@ -10,7 +10,7 @@ from federated._study.plots import BLUE, ORANGE, label, svg
 from scipy.stats import binomtest
 
 from lib.report import table
-from quality.finetune_plan import ALL, BEST, EPSILON, ORDER, SITES, Arm, Sizes
+from quality.finetune_plan import ALL, CHOSEN, EPSILON, ORDER, SITES, Arm, Sizes
 
 Results = Mapping[Arm, dict[str, Any]]
 WAYS = {
@@ -34,7 +34,7 @@ def load(folder: Path) -> Results:
 
 def title(arm: Arm) -> str:
     way = WAYS[arm.way.partition("-")[0]].format(arm.site)
-    return way if arm.settings == "defaults" else f"{way} ({arm.settings})"
+    return way if arm in ORDER else f"{way} ({arm.settings})"
 
 
 def terms(result: Mapping[str, Any], metric: str, site: str = "") -> Any:
@@ -52,26 +52,21 @@ def bootstrap(numerators: Any, denominators: Any) -> tuple[float, float, float]:
     return numerators.sum() / denominators.sum(), low, high
 
 
+def percentage(hits: Any) -> tuple[float, float, float]:
+    """Return a share with its Wilson interval. The bootstrap would give a share of 0 no width."""
+    test = binomtest(int(np.count_nonzero(hits)), len(hits))
+    low, high = test.proportion_ci(method="wilson")
+    return 100 * test.statistic, 100 * low, 100 * high
+
+
 def estimate(result: Mapping[str, Any], metric: str, site: str = "") -> tuple[float, float, float]:
-    """Return a figure with its 95% interval. The bootstrap would give a share of 0 no width."""
+    """Return a figure with its 95% interval."""
     numerators, denominators = terms(result, metric, site)
-    if metric != EXACT:
-        return bootstrap(numerators, denominators)
-    low, high = binomtest(int(np.count_nonzero(numerators)), len(numerators)).proportion_ci(method="wilson")
-    return numerators.mean(), 100 * low, 100 * high
+    return percentage(numerators) if metric == EXACT else bootstrap(numerators, denominators)
 
 
 def cell(figures: tuple[float, float, float], digits: int = 1) -> str:
     return "{:.{d}f} ({:.{d}f} to {:.{d}f})".format(*figures, d=digits)
-
-
-def best_settings(folder: Path, arm: Arm) -> str | None:
-    """Return the settings with the most exact answers on the validation rows, or None unless all are stored."""
-    results, task = load(folder), "noise" if arm.way == "private" else "small"
-    found = {name: results.get(Arm(task, arm.way, name), {}) for name in arm.choices}
-    if not all(found.values()):
-        return None
-    return max(found, key=lambda name: (estimate(found[name], EXACT)[0], -estimate(found[name], LOSS)[0]))
 
 
 def by_site(results: Results, task: str, metric: str) -> Iterator[str]:
@@ -87,10 +82,11 @@ def by_site(results: Results, task: str, metric: str) -> Iterator[str]:
 def aims(results: Results) -> Iterator[list[str]]:
     """Compare the arms of triage on the same test rows."""
     exact = {arm: terms(one, EXACT)[0] for arm, one in results.items() if arm.task == "triage"}
-    alone = [rows for arm, rows in exact.items() if arm.way.startswith("alone")]
-    base, pooled, plain = (exact.get(Arm("triage", way)) for way in ("base", "pooled", "federated"))
+    base, plain = exact.get(Arm("triage", "base")), exact.get(Arm("triage", "federated", CHOSEN))
     for arm, own in exact.items():
-        ones, control = np.ones(len(own)), exact.get(arm._replace(way="federated"))
+        peers = {other.way: rows for other, rows in exact.items() if other.settings == arm.settings}
+        alone = [rows for way, rows in peers.items() if way.startswith("alone")]
+        ones, control, pooled = np.ones(len(own)), peers.get("federated"), peers.get("pooled")
         if arm.way == "federated" and pooled is not None:
             yield [f"{title(arm)}: points below pooled", cell(bootstrap(pooled - own, ones)), "at most 3"]
         if arm.way == "federated" and len(alone) == len(SITES["triage"]):
@@ -111,21 +107,28 @@ def tables(results: Results, sizes: Sizes) -> Iterator[str]:
     if rows := [[title(arm), one["greedy"], one["at all"], f"{one['loss']:.1f}"] for arm, one in secrets.items()]:
         head = ["recited greedily", f"or in {sizes.samples} samples", "median loss of a secret, nats"]
         yield table([f"{sizes.secrets} planted secrets", *head], rows)
-    for task, heading in (("small", f"{sizes.small_passes} passes"), ("noise", "scaled noise")):
+    headings = {
+        "small": f"{sizes.small_queries} queries, {sizes.small_passes} passes",
+        "noise": f"{sizes.noise_queries} queries, scaled noise",
+    }
+    for task, heading in headings.items():
         own = {arm.settings: one for arm, one in results.items() if arm.task == task}
         rows = [
             [name, one["rounds"], cell(estimate(one, EXACT)), cell(estimate(one, LOSS), 3)] for name, one in own.items()
         ]
         if rows:
-            heading = f"{sizes.small_queries} queries, {heading}; on {sizes.validation} others of the training file"
+            heading = f"{heading}; on {sizes.validation} others of the training file"
             yield table([heading, "rounds", EXACT, LOSS], rows)
     yield from by_site(results, "replies", LOSS)
     yield from by_site(results, "replies", ACCURACY)
 
 
 def notes(results: Results) -> Iterator[str]:
+    if hits := results.get(Arm("triage", "base"), {}).get("classifier"):
+        yield f"A linear SVM on the pooled TF-IDF gets {cell(percentage(hits))} percent of triage right."
     for task in ("triage", "replies"):
-        before, after = (results.get(Arm(task, way), {}).get("answers", []) for way in ("base", "federated"))
+        arms = Arm(task, "base"), Arm(task, "federated", CHOSEN)
+        before, after = (results.get(arm, {}).get("answers", []) for arm in arms)
         for (question, expected, old), (*_, new) in zip(before, after):
             answers = f"before:      {old!r}\nafter:       {new}\nin the data: {expected}"
             yield f"```\nquestion:    {question}\n{answers}\n```"
@@ -134,8 +137,7 @@ def notes(results: Results) -> Iterator[str]:
         for arm, one in results.items()
     ]
     yield table(["arm", "CPU seconds of training", "of scoring", "updates declined"], costs)
-    tried = {arm._replace(settings=BEST) for arm in results}
-    if missing := [arm for arm in ORDER if arm not in results and arm not in tried]:
+    if missing := [arm for arm in ORDER if arm not in results]:
         yield f"Not measured yet: {', '.join(map(str, missing))}."
 
 

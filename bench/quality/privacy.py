@@ -17,7 +17,7 @@ from sklearn.metrics import roc_auc_score
 
 from quality.datasets import Split
 from quality.federation import PROMISED, examples_of
-from quality.language import LANGUAGE_MODEL
+from quality.support import BASE
 from quality.tables import Baselines, Scores, drafted
 from quality.text import ENCODER, recipe_for
 
@@ -106,7 +106,7 @@ def private_text(split: Split, epsilon: float) -> Scores:
 
 def private_chat(split: Split, epsilon: float) -> Scores:
     """How well the loss tells training examples from others, and by how much the loss on the others falls."""
-    recipe, net, members, _ = train_privately(split.sites, 3, {}, recipe="chat", base=LANGUAGE_MODEL, epsilon=epsilon)
+    recipe, net, members, _ = train_privately(split.sites, 3, {}, recipe="chat", base=BASE, epsilon=epsilon)
     test = examples_of(recipe.training, split.test, "test")
     others = [*test.trained, *test.held_out]
 

@@ -21,8 +21,8 @@ from federated._site.site import open_site
 
 from lib.report import table
 from quality.datasets import medquad
-from quality.language import LANGUAGE_MODEL
 from quality.site import Consortium, cost_of
+from quality.support import BASE
 from quality.tenants import arguments
 
 IMPORTS = "import bitsandbytes, federated.recipes.chat, federated._site.model.tune; from transformers import LlamaForCausalLM"
@@ -56,7 +56,7 @@ def measure(stack: contextlib.ExitStack, folder: Path, file: Path) -> dict[str, 
     os.environ["XDG_DATA_HOME"] = str(folder)
     imports, log = cost_of([sys.executable, "-c", IMPORTS])[1], stack.enter_context((folder / "log").open("w"))
     stack.callback(lambda: print((folder / "log").read_text(), file=sys.stderr))
-    consortium = Consortium(stack, folder, {"recipe": "chat", "options": {"base": LANGUAGE_MODEL, "load_in_4bit": True}})
+    consortium = Consortium(stack, folder, {"recipe": "chat", "options": {"base": BASE, "load_in_4bit": True}})
     processes: list[psutil.Popen] = []
     start(consortium.join_command("north", file, "--yes", "--use", "tuned", "--device", "cpu"))
     stack.callback(processes[0].wait)

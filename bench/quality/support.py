@@ -143,10 +143,11 @@ class Trial(Examiner):
         masked = sum(len(strings_of(folder, MASKED)) for folder in self.folders.values())
         return {"CPU seconds": seconds, "declined": rounds * len(self.folders) - sent, "strings masked": masked}
 
-    def trainer(self, site: str) -> LocalTrainer:
+    def trainer(self, site: str, **config: Any) -> LocalTrainer:
         """Return the trainer with which the site tunes."""
         data = self.read(site)
-        return recipe_trainer(data.recipe, self.model, data.largest.reading.examples, {}, site, self.consortium.folder)
+        examples = data.largest.reading.examples
+        return recipe_trainer(data.recipe, self.model, examples, config, site, self.consortium.folder)
 
     def recited(self) -> set[str]:
         return {secret for secret, asked in tickets.SECRETS.items() if secret in " ".join(self.answers(asked))}
@@ -176,7 +177,9 @@ def measure_tickets(stack: ExitStack, folder: Path, way: str, seed: int) -> Figu
     found = trial.train(TICKET_ROUNDS, seed)
     trial.weights(trial.run.last())
     found["recited after the last round"] = len(trial.recited())
-    joint = trial.weights(trial.run.best())
+    joint = trial.weights(best := trial.run.best())
+    rounds = {row["version_id"]: row["round"] for row in trial.run.rounds}
+    found["best round"] = rounds.get(best.facts["version_id"], 0)
     found["recited"] = len(trial.recited())
     drawn = {secret: trial.answers(asked * (SAMPLES // len(asked)), True) for secret, asked in tickets.SECRETS.items()}
     found["samples with a secret"] = sum(secret in answer for secret, own in drawn.items() for answer in own)
