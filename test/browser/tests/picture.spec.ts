@@ -1,4 +1,4 @@
-// The first screen of a completed session, which is also the README's screenshot. That is written only on request: see test/README.md.
+// The first screen of a completed session, which is also the manual's screenshot. That is written only on request: see test/README.md.
 import { writeFile } from 'node:fs/promises';
 import { runSession } from '../support/api';
 import { env } from '../support/env';
