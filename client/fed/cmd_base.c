@@ -129,8 +129,8 @@ fed_cmd_base_upload(int argc, char **argv)
 	if (t == NULL)
 		return code;
 	if (find_base(t, names[0], -1, &recorded, &err) &&
-		fed_upload_base(t, &recorded, names[1], PROGRESS("uploading", common.json), &err) &&
-		fed_commit_base(t, recorded.workload_id, PROGRESS("verifying", common.json), &err))
+		fed_upload_base(t, &recorded, names[1], PROGRESS("uploading", common.json), PROGRESS("verifying", common.json),
+						&err))
 		fed_log_event("base_uploaded", NULL, "the coordinator has the base model of workload \"%s\"", names[0]);
 	else
 		code = fail("could not upload the base model", &err);

@@ -11,11 +11,11 @@
 extern bool fed_download_base(FedTransport *t, const FedBaseManifest *manifest, const char *dir, const FedStep *step,
 							  FedError *err);
 
-/* Uploads the files that the workload records from dir, except for the slices that the coordinator has. */
-extern bool fed_upload_base(FedTransport *t, const FedBaseManifest *recorded, const char *dir, const FedStep *step,
-							FedError *err);
-
-/* Has the coordinator verify the uploaded files, after which sites can download them. */
-extern bool fed_commit_base(FedTransport *t, int64_t workload_id, const FedStep *step, FedError *err);
+/*
+ * Uploads the files that the workload records from dir, except for the slices that the coordinator has. The
+ * coordinator then verifies them, after which sites can download them.
+ */
+extern bool fed_upload_base(FedTransport *t, const FedBaseManifest *recorded, const char *dir,
+							const FedStep *uploading, const FedStep *verifying, FedError *err);
 
 #endif							/* FED_MODEL_BASE_H */

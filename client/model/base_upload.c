@@ -105,8 +105,8 @@ begin(FedTransport *t, const FedBaseManifest *recorded, const char *dir, FedBase
 	return ok;
 }
 
-bool
-fed_upload_base(FedTransport *t, const FedBaseManifest *recorded, const char *dir, const FedStep *step, FedError *err)
+static bool
+upload_files(FedTransport *t, const FedBaseManifest *recorded, const char *dir, const FedStep *step, FedError *err)
 {
 	FedBaseManifest begun = {0};
 	bool		ok = begin(t, recorded, dir, &begun, err);
@@ -123,8 +123,8 @@ fed_upload_base(FedTransport *t, const FedBaseManifest *recorded, const char *di
 }
 
 /* Each call verifies a part, so that no transaction is long. */
-bool
-fed_commit_base(FedTransport *t, int64_t workload_id, const FedStep *step, FedError *err)
+static bool
+commit(FedTransport *t, int64_t workload_id, const FedStep *step, FedError *err)
 {
 	const FedNamedCall call = {"commit_base", 1, {FED_NUMBER("workload_id", workload_id)}};
 	bool		ok = true;
@@ -137,5 +137,18 @@ fed_commit_base(FedTransport *t, int64_t workload_id, const FedStep *step, FedEr
 		is_stored = manifest.is_stored;
 		fed_base_manifest_free(&manifest);
 	}
+	return ok;
+}
+
+bool
+fed_upload_base(FedTransport *t, const FedBaseManifest *recorded, const char *dir, const FedStep *uploading,
+				const FedStep *verifying, FedError *err)
+{
+	int			attempts = 0;
+	bool		ok;
+
+	do
+		ok = upload_files(t, recorded, dir, uploading, err) && commit(t, recorded->workload_id, verifying, err);
+	while (!ok && fed_should_resend(err, ++attempts));
 	return ok;
 }

@@ -89,9 +89,9 @@ fed_upload_vector(FedTransport *t, const FedManifest *manifest, const FedModelFi
 	return put_section(t, manifest->version_id, file, FED_SECTION_VECTOR, bytes, &manifest->vector_present, 0, bytes, step, err);
 }
 
-bool
-fed_upload_model(FedTransport *t, int64_t workload_id, const FedModelFile *file, const FedStep *step, int64_t *version,
-				 FedError *err)
+static bool
+import_once(FedTransport *t, int64_t workload_id, const FedModelFile *file, const FedStep *step, int64_t *version,
+			FedError *err)
 {
 	FedManifest *manifest = NULL;
 	uint8_t		digest[FED_SHA256_BYTES];
@@ -113,5 +113,18 @@ fed_upload_model(FedTransport *t, int64_t workload_id, const FedModelFile *file,
 			fed_commit_import(t, manifest->version_id, version, err);
 	}
 	fed_manifest_free(manifest);
+	return ok;
+}
+
+bool
+fed_upload_model(FedTransport *t, int64_t workload_id, const FedModelFile *file, const FedStep *step, int64_t *version,
+				 FedError *err)
+{
+	int			attempts = 0;
+	bool		ok;
+
+	do
+		ok = import_once(t, workload_id, file, step, version, err);
+	while (!ok && fed_should_resend(err, ++attempts));
 	return ok;
 }

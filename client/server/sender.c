@@ -8,6 +8,10 @@
  */
 #include "server/sender.h"
 
+#include <string.h>
+
+#define MAX_UPLOAD_ATTEMPTS 3
+
 typedef struct Sender
 {
 	FedTransport *t;
@@ -105,4 +109,11 @@ fed_send_slices(FedTransport *t, const FedUpload *upload, FedReply *out, FedErro
 	if (s.answered < s.sent && t->ops->send_slice != NULL)
 		t->ops->drop_slices(t);
 	return ok;
+}
+
+bool
+fed_should_resend(const FedError *err, int attempts)
+{
+	/* The commit of an incomplete upload raises object_not_in_prerequisite_state. */
+	return attempts < MAX_UPLOAD_ATTEMPTS && err->kind == FED_ERR_SERVER && strcmp(err->sqlstate, "55000") == 0;
 }

@@ -33,4 +33,10 @@ typedef struct FedUpload
  */
 extern bool fed_send_slices(FedTransport *t, const FedUpload *upload, FedReply *out, FedError *err);
 
+/*
+ * Says whether to begin the upload of a model or base again, after this many attempts have failed. Slices are not
+ * flushed before the upload's commit, so a crash or failover can lose some that were acknowledged.
+ */
+extern bool fed_should_resend(const FedError *err, int attempts);
+
 #endif							/* FED_SERVER_SENDER_H */

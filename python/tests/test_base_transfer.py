@@ -16,7 +16,9 @@ from pathlib import Path
 from types import SimpleNamespace
 
 import huggingface_hub
+import numpy as np
 import pytest
+import safetensors.numpy
 import test_image
 import test_text
 from chat_bases import TEMPLATES, write_base
@@ -252,12 +254,12 @@ def test_transfers_resume_after_a_kill(protocol, victim, creator, trial, tmp_pat
     def written():
         return sum(512 * part.stat().st_blocks for part in (tmp_path / "copy").glob(".*.part"))
 
+    if victim == "coordinator" and trial.url:
+        request.addfinalizer(lambda: until(lambda: has_live_pool(trial)))
     with closing(relay):
         interrupt("upload", name, tmp_path / name)
         interrupt("download", name, tmp_path / "copy")
     assert files.digests(tmp_path / "copy") == files.digests(tmp_path / name)
-    if victim == "coordinator" and trial.url:
-        until(lambda: has_live_pool(trial))
 
 
 def has_live_pool(trial):  # noqa: F811
@@ -278,6 +280,40 @@ def crash(trial):  # noqa: F811
         os.kill(pid, signal.SIGKILL)
         with pytest.raises(Exception, match=r"connection|SSL"):
             admin.execute("SELECT pg_sleep(%s)", [PATIENCE])
+
+
+@pytest.mark.parametrize("kind", ["base", "model"])
+def test_acknowledged_slices_that_were_lost_are_sent_again(kind, creator, trial, tmp_path):  # noqa: F811
+    """A real crash loses slices only by chance, so the test deletes them."""
+    if kind == "base":
+        name, _ = new_workload(creator, tmp_path, 8 * MB)
+        upload, download = ["upload", name, tmp_path / name], ["download", name, tmp_path]
+        source = tmp_path / name / "model.safetensors"
+    else:
+        safetensors.numpy.save_file({"w": np.arange(2 * MB, dtype="f4")}, source := tmp_path / "source")
+        upload, download = ["import", "lost", source, "--create"], ["export", "lost", tmp_path / "model.safetensors"]
+    with closing(Relay(f"{trial.socket}/.s.PGSQL.{trial.port}")) as relay, trial.connect() as admin:
+        dsn = ["--dsn", f"{trial.user_dsn()} host=127.0.0.1 port={relay.address[1]}"]
+        relay.count_anew(limit=6 * MB)
+        with subprocess.Popen([_program.path(), kind, *upload, *dsn]) as process:
+            try:
+                until(lambda: relay.is_holding and lose_slices(admin, 8 * MB), lambda: process.poll() is None)
+                relay.count_anew()
+                assert process.wait(PATIENCE) == 0
+            finally:
+                process.kill()
+        subprocess.run([_program.path(), kind, *download, *dsn], check=True)
+    assert (tmp_path / "model.safetensors").read_bytes()[-8 * MB :] == source.read_bytes()[-8 * MB :]
+
+
+def lose_slices(admin, size):
+    """Delete the stored slices of the newest vector of this size, and return their number."""
+    newest = "SELECT id, relation FROM federated.vectors WHERE bytes = %s ORDER BY id DESC"
+    vector, relation = admin.execute(newest, [size]).fetchone()
+    return admin.execute(
+        f"WITH pages AS (DELETE FROM federated.{relation} WHERE vector_id = {vector})"
+        f" DELETE FROM federated.slices WHERE vector_id = {vector}"
+    ).rowcount
 
 
 def test_an_export_is_the_base_of_the_next_workload(creator, trial, tmp_path, move_to_site, capsys):  # noqa: F811
