@@ -231,6 +231,29 @@ def test_a_page_to_sign_in_is_no_answer(monkeypatch: pytest.MonkeyPatch, tmp_pat
             federated.connect(url="https://localhost:1", token="t", ca_file=tmp_path / name)
 
 
+def test_postgrest_without_its_configuration_is_an_outage(monkeypatch):
+    errors, answer = [], Recorder.do_GET
+
+    def fail_first(self):
+        if not errors:
+            return answer(self)
+        status, code = errors.pop()
+        self.send_response(status)
+        self.end_headers()
+        return self.wfile.write(json.dumps({"code": code, "message": "Failed"}).encode())
+
+    monkeypatch.setattr(Recorder, "do_GET", fail_first)
+    with recording() as (url, _):
+        server = federated.connect(url=url, token="t")
+        errors += [(500, "PGRST300")] * 2
+        assert (server.runs(), errors) == ([], [])
+        for status, code, exit_code in [(500, "PGRST300", 3), (401, "PGRST302", 1), (500, "XX000", 1)]:
+            errors.append((status, code))
+            with pytest.raises(FederatedError) as caught:
+                federated.connect(url=url, token="t")
+            assert (caught.value.exit_code, "Try again" in str(caught.value)) == (exit_code, code != "XX000")
+
+
 def test_a_wrong_address_is_told_at_once(monkeypatch: pytest.MonkeyPatch) -> None:
     with recording() as (url, asked):
         server = federated.connect(url=url, token="t")

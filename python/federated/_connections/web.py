@@ -32,9 +32,11 @@ KEYS = {
     "versions": "version_id",
 }
 
-# Nobody but the server itself answers with these: what is in front of it is up, and it is not.
-AWAY = (429, 502, 503, 504)
-
+TOO_MANY_REQUESTS = 429
+# These statuses mean that nginx is up, but PostgREST or the database is not.
+UNAVAILABLE = (502, 503, 504)
+# PostgREST reads both from the database, and may lack them for some seconds after an outage.
+NO_SIGNING_KEYS, NO_ANONYMOUS_ROLE = "PGRST300", "PGRST302"
 
 LOCAL = ("localhost", "127.0.0.1", "::1")
 
@@ -145,8 +147,10 @@ class Web(Coordinator):
                     self.has_answered = True
                     return found
             except urllib.error.HTTPError as error:
-                if error.code not in AWAY or time.monotonic() >= deadline:
-                    raise with_exit_code(words(error), NO_CONNECTION if error.code in AWAY[1:] else 1) from None
+                code, message = read_error(error)
+                is_outage = error.code in UNAVAILABLE or code == NO_SIGNING_KEYS
+                if not (is_outage or error.code == TOO_MANY_REQUESTS) or time.monotonic() >= deadline:
+                    raise with_exit_code(message, NO_CONNECTION if is_outage else 1) from None
             except (OSError, http.client.HTTPException, ValueError) as error:
                 reason = getattr(error, "reason", error)
                 if isinstance(reason, ssl.SSLCertVerificationError):
@@ -169,14 +173,17 @@ def content(answer: http.client.HTTPResponse) -> Any:
     return json.loads(found) if "json" in kind else found
 
 
-def words(error: urllib.error.HTTPError) -> str:
-    """What the server said, with its details and its advice."""
+def read_error(error: urllib.error.HTTPError) -> tuple[str | None, str]:
+    """Return the code of an error response, and its message with details and hint."""
     try:
-        said = json.loads(error.read())
-        return sentences(said["message"], said.get("details"), said.get("hint"))
+        body = json.loads(error.read())
+        message, code, hint = body["message"], body.get("code"), body.get("hint")
+        if code in (NO_SIGNING_KEYS, NO_ANONYMOUS_ROLE):
+            hint = "The coordinator may still be reconnecting to its database. Try again in a minute."
+        return code, sentences(message, body.get("details"), hint)
     except (ValueError, KeyError, TypeError):
         place = error.headers.get("Location")
-        return f"{error.url} returned HTTP status {error.code}" + (f", a redirect to {place}" if place else "")
+        return None, f"{error.url} returned HTTP status {error.code}" + (f", a redirect to {place}" if place else "")
 
 
 def token_of(token: str | None, token_file: str | Path | None) -> str:
