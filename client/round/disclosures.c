@@ -184,7 +184,7 @@ const FedDisclosure fed_disclosures[] = {
 	{
 		CONTENT(site_results), FED_IN_THE_OPEN, {"holds.site_results"},
 		IN_VALIDATIONS, "results that reports show under your name",
-		.note = "Validation may send your results unmasked, and study reports show them under your name.",
+		.note = "Validation may send your results without secure aggregation, and study reports name you.",
 		.share = "site-results", .refusal = FED_REASON_NO_SITE_RESULTS,
 	},
 	{

@@ -34,7 +34,7 @@ def contents_in(line):
     names = set()
     for row in ask({})[0]["contents"]:
         found = re.search(rf"[:,] {re.escape(row['label'])}(?: \((.*?)\))?[,.]", line)
-        if found and "only masked" not in (found[1] or ""):
+        if found and "only with secure aggregation" not in (found[1] or ""):
             names.add(row["name"])
             if row["name"] == "metrics" and found[1]:
                 names.update(f"metric {name}" for name in found[1].split(", "))

@@ -71,7 +71,7 @@ def show(data: SiteData, is_dry_run: bool, only: Member | None = None) -> float:
             *(exposure(recipe, gate.rules) if sent.has("weights") else ()),
         ],
         "You also agree to each of these. To choose, pass --share with a list, or none:": list(sent.shares()),
-        "Guaranteed in every session:": list(protections(data, sent, only)),
+        "Protections, and whether this machine guarantees them:": list(protections(data, sent, only)),
         "On this machine:": list(local_work(data, found)),
     }
     say(*sent.overview(), *sent.label_counts(), *audience(sent))

@@ -91,8 +91,10 @@ class Sent:
 
     def phrase(self, content: Disclosure) -> str:
         amount = ", ".join(content.keys) if content.name == "metrics" else self.details.get(content.name)
-        remarks = ([amount] if isinstance(amount, str) else []) + ["only masked"] * (content.action == "mask")
-        return content.label + f" ({'; '.join(remarks)})" * bool(remarks)
+        remarks = [amount] if isinstance(amount, str) else []
+        if content.action == "mask":
+            remarks.append("only with secure aggregation")
+        return f"{content.label} ({'; '.join(remarks)})" if remarks else content.label
 
     def occasion(self, content: Disclosure) -> str:
         if not self.has_tenants:
@@ -108,7 +110,7 @@ class Sent:
         if self.revealing:
             whose = "each tenant's" if self.has_tenants else "your"
             labels = ", ".join(one.label for one in self.revealing)
-            yield f"Unless they are masked, these reveal {whose} label counts: {labels}."
+            yield f"Without secure aggregation, these reveal {whose} label counts: {labels}."
 
     def not_sent(self) -> Iterator[str]:
         """Name the withheld contents, except those that can be computed from what is sent."""
@@ -135,7 +137,7 @@ class Sent:
             yield "Without your sums that adjust for site, all sites get only the pooled fit (--adjust)."
         others = ["a new public key", "the keys that you verify"]
         if self.gate.shared:
-            others.append("your terms")
+            others.append("the conditions that you set (such as --share)")
         if "validation" in self.gate.shared:
             others.append("how many evaluations are left")
         yield f"Also sent: {', '.join(others)}."

@@ -138,7 +138,10 @@ def masking_notes(talks: Iterable[list[Message]], detector: Detector, masks: boo
         yield f"{WARNING}your file has identifiers ({counts}). {risk}" if kinds else "Identifiers found: none."
         return
     verb = "Redacted" if redacts else "Masked"
-    yield f"{verb} before training ({counts or 'nothing found'}). To keep one, such as your hotline, add --keep TEXT."
+    if kinds:
+        yield f"{verb} before training ({counts}). To keep one, such as your hotline, add --keep TEXT."
+    else:
+        yield f"{verb} before training: identifiers such as e-mail addresses (nothing found in your file)."
     if detector.keep:
         yield f"{WARNING}these strings are kept, and reach all sites through the model: {', '.join(detector.keep)}."
     if not redacts:

@@ -95,7 +95,7 @@ def label_count(sequences: Sequence[Tokens]) -> int:
 def rule_notes(share: float, unit: str, names: Mapping[str, Collection[str]] | None, column: str) -> Iterator[str]:
     """State the rule. It counts `unit`, and `column` joins rows. `names` is None if the data cannot have authors."""
     yield (
-        f"Rare phrases are not learned: a word of an answer gets a loss only if at least {MIN_SOURCES} {unit} have it"
+        f"Rare phrases are not learned: a word of an answer is learned only if at least {MIN_SOURCES} {unit} have it"
         f" after the same word. That leaves {share:.0%} of your answers' tokens."
     )
     yield "Rare names and unusual words are replaced by made-up ones, which you may see in the example."
