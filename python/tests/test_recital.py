@@ -89,7 +89,7 @@ def test_a_street_is_masked_and_the_round_is_repeated_from_its_start(base, capsy
     np.testing.assert_equal(shop.attempts, [shop.initial] * 2)
     assert shop.desk.result["training"]["local_steps"] == CONFIG["local_epochs"]
     said = "".join(capsys.readouterr())
-    assert "begun to memorise them: 1." in said and "Quorn" not in said
+    assert "begun to memorise them: 1." in said and "--keep" in said and "Quorn" not in said
     assert shop.audit()["recital"] == "none detected"
 
 

@@ -34,4 +34,5 @@ def add_strings(folder: Folder, kind: str, strings: Collection[str]) -> Iterator
 def describe(folder: Folder, kinds: Collection[str] = LINES) -> Iterator[str]:
     for kind in kinds:
         if count := len(strings_of(folder, kind)):
-            yield f"{LINES[kind].format(count)} They are listed in {folder.memorised}."
+            advice = " If one is harmless and may reach all sites, exempt it with --keep." if kind == MASKED else ""
+            yield f"{LINES[kind].format(count)} They are listed in {folder.memorised}.{advice}"
