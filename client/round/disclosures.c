@@ -150,8 +150,8 @@ const FedDisclosure fed_disclosures[] = {
 		CONTENT(counts), FED_AS_METRIC, {"sums"},
 		IN_EVALUATIONS, "counts or sums that can reveal single rows",
 		.note = "Each evaluation sends counts by outcome and predicted risk, or sums of targets and errors. Counts"
-		" can reveal single rows. Without secure aggregation small bins are merged, which guarantees nothing."
-		" They also give your accuracy, AUC and other metrics, even those that your policy does not list.",
+		" can reveal single rows. Without secure aggregation, small counts are merged, which only lowers that risk."
+		" Your accuracy, AUC and other metrics can be computed from them, even if a policy withholds these.",
 		.share = "counts", .includes = {"metrics", "evaluated"},
 	},
 	{
@@ -172,7 +172,7 @@ const FedDisclosure fed_disclosures[] = {
 		CONTENT(validation), FED_AS_METRIC, {"holds.validation"},
 		IN_VALIDATIONS, "an evaluation on all your rows",
 		.note = "Sessions may evaluate models on all your rows. Repeated evaluation is a way to query them, so you"
-		" evaluate a version once for each state of your data.",
+		" evaluate a version only once, unless your data change.",
 		.share = "validation", .refusal = FED_REASON_NO_VALIDATION,
 	},
 	{

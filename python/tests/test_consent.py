@@ -50,6 +50,7 @@ def test_the_screen(joined: Clinic, tmp_path: Path) -> None:
         "Secure aggregation: not guaranteed; each session decides",
         "Noise: not guaranteed; each session decides",
         "Your consent covers all later sessions",
+        "Leaving does not take back",
     ):
         assert phrase in said
     said = joined.fed(*look, "--require", "noise", "--max-epochs", "3")

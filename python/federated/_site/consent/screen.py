@@ -84,6 +84,7 @@ def show(data: SiteData, is_dry_run: bool, only: Member | None = None) -> float:
         say("", "Tensors:", *indented(shapes), *recipe.preview(reading.examples, data.site.host_id))
     scope = "if they train nothing" if settings.validate_only else "with any number of rounds"
     say("", f"Your consent covers all later sessions of this workload, {scope}, until you run fed leave.")
+    say("Leaving does not take back the updates and results that you have sent.")
     return found.seconds
 
 
@@ -156,7 +157,7 @@ def local_training(settings: Settings) -> Iterator[str]:
     time_needed = f"{extra_time(settings, USUAL_ROUNDS)} after a session of {USUAL_ROUNDS} rounds"
     if settings.compare:
         yield (
-            "To show whether joining paid, this machine also trains a model on your data alone and tunes each new"
+            "To show whether joining helps, this machine also trains a model on your data alone and tunes each new"
             f" version. This takes {time_needed}. The results are not sent. To turn this off, pass --compare no."
         )
     elif settings.use == "tuned":
@@ -165,7 +166,7 @@ def local_training(settings: Settings) -> Iterator[str]:
         how = "fed ask --tenant ID uses that tenant's" if settings.tenants else "After tuning, you use the"
         yield f"{how} tuned model. It has no privacy guarantee and is never sent."
     elif settings.compare:
-        yield "You are using the joint model. To switch to the model tuned on your data, pass --use tuned."
+        yield "You will use the joint model. To switch to the model tuned on your data, pass --use tuned."
 
 
 def indented(texts: Iterable[str]) -> Iterator[str]:
