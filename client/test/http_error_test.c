@@ -52,6 +52,8 @@ main(void)
 		  kind_of(504, "{\"code\":\"PGRST003\",\"message\":\"no database\"}") == FED_ERR_CONNECTION, "PostgREST without a database");
 	check(kind_of(500, "{\"code\":\"PGRST300\",\"message\":\"Server lacks JWT secret\"}") == FED_ERR_CONNECTION,
 		  "and without the keys that it gets from there");
+	check(strstr(error_of(500, "{\"code\":\"PGRST300\",\"message\":\"no\"}", 0).message, "not yet read") != NULL,
+		  "the message says that this will pass");
 	check(kind_of(401, "{\"code\":\"PGRST303\",\"message\":\"JWT issued at future\"}") == FED_ERR_BUSY &&
 		  kind_of(401, "{\"code\":\"PGRST303\",\"message\":\"JWT expired\"}") == FED_ERR_SERVER, "a fresh token and an old clock: call again");
 	check(kind_of(401, "{\"code\":\"28000\",\"message\":\"no\",\"details\":\"It was not issued here.\"}") == FED_ERR_FOREIGN &&

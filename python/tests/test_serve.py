@@ -430,6 +430,15 @@ def test_cas_are_reused_until_their_file_changes(trial: TrialCoordinator, tmp_pa
         Web(trial.url, token, file)
 
 
+def test_a_mistyped_code_is_suspected_before_the_certificate(trial, tmp_path, capsys):
+    if not trial.url:
+        pytest.skip(trial.no_http)
+    (code := tmp_path / "code").write_text("ABCD-EFGH-JKMN-PQRS-TVWX")
+    (data := tmp_path / "rows.csv").write_text("age,ill\n50,yes\n")
+    assert commands.run(["join", trial.url, str(data), "--code-file", str(code), "--dry-run"]) == 1
+    assert capsys.readouterr().err.startswith("fed: the code may be mistyped")
+
+
 def test_what_fed_serve_refuses(
     trial: TrialCoordinator, common_path: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -252,6 +252,9 @@ def test_postgrest_without_its_configuration_is_an_outage(monkeypatch):
             with pytest.raises(FederatedError) as caught:
                 federated.connect(url=url, token="t")
             assert (caught.value.exit_code, "Try again" in str(caught.value)) == (exit_code, code != "XX000")
+        errors.append((401, "PGRST301"))
+        with pytest.raises(FederatedError, match="new invitation"):
+            server.runs()
 
 
 def test_a_wrong_address_is_told_at_once(monkeypatch: pytest.MonkeyPatch) -> None:

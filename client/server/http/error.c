@@ -62,6 +62,9 @@ fed_http_error(const FedHttpAnswer *answer, FedError *err)
 	FedErrorKind kind = has_old_clock(code, message) ? FED_ERR_BUSY
 		: is_unknown_token(code, fed_json_text(body, "details")) ? FED_ERR_FOREIGN : kind_of(answer->status, code);
 
+	/* PostgREST's own message, "Server lacks JWT secret", sounds like a misconfiguration. */
+	if (code != NULL && strcmp(code, "PGRST300") == 0)
+		message = "the coordinator's API has not yet read its signing keys from the database (PGRST300)";
 	if (answer->status / 100 == 2)
 		fed_error_set(err, FED_ERR_FOREIGN, "received a web page instead of a response from the coordinator's API");
 	else if (message != NULL)
@@ -72,7 +75,7 @@ fed_http_error(const FedHttpAnswer *answer, FedError *err)
 		fed_error_hint(err, "redirects are not followed; set --url to the coordinator's own address");
 	if (answer->status == 401 && fed_json_text(body, "hint") == NULL)
 		fed_error_hint(err, "ask the coordinator's administrator for a new token or, for an Island, a new invitation (see"
-					   " fed island enroll --help)");
+					   " fed join --help, or fed island enroll --help for your own trainer)");
 	if (err != NULL)
 		err->retry_after = answer->retry_after;
 	json_decref(body);

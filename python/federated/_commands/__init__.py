@@ -106,10 +106,13 @@ def run(arguments: list[str]) -> int:
     except MemoryError:
         print(f"fed: {name} has run out of memory. Use a machine with more, or a smaller file", file=sys.stderr)
         return 1
+    except EOFError:
+        print(f"fed: {name} has stopped, because its input ended too early", file=sys.stderr)
+        return 1
     except Exception as error:
         report_unexpected(name, error)
         return 1
-    except (KeyboardInterrupt, EOFError):
+    except KeyboardInterrupt:
         return 130
 
 

@@ -131,6 +131,8 @@ def settle(question: Question, answers: dict[str, str], confirms: bool = False) 
         raise FederatedError(f"{question}, using --answer") from None
     print(one_line(question.text))
     choices = {choice.casefold(): choice for choice in question.choices}
+    if choices.keys() == {"yes", "no"}:
+        choices |= {"y": choices["yes"], "n": choices["no"]}
     while (answer := input(one_line(f"{short_list(question.choices, ' / ')}: ")).strip().casefold()) not in choices:
-        pass
+        print("Type one of these choices, or press Ctrl-C to stop.")
     answers[question.key] = choices[answer]

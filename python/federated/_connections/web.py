@@ -37,6 +37,7 @@ TOO_MANY_REQUESTS = 429
 UNAVAILABLE = (502, 503, 504)
 # PostgREST reads both from the database, and may lack them for some seconds after an outage.
 NO_SIGNING_KEYS, NO_ANONYMOUS_ROLE = "PGRST300", "PGRST302"
+UNKNOWN_TOKEN = "PGRST301"
 
 LOCAL = ("localhost", "127.0.0.1", "::1")
 
@@ -180,6 +181,11 @@ def read_error(error: urllib.error.HTTPError) -> tuple[str | None, str]:
         message, code, hint = body["message"], body.get("code"), body.get("hint")
         if code in (NO_SIGNING_KEYS, NO_ANONYMOUS_ROLE):
             hint = "The coordinator may still be reconnecting to its database. Try again in a minute."
+        elif code == UNKNOWN_TOKEN:
+            hint = (
+                "The token is not valid here, for example because the coordinator was restored from a dump. Ask its"
+                " administrator for a new token or, for a site, a new invitation to use with fed join."
+            )
         return code, sentences(message, body.get("details"), hint)
     except (ValueError, KeyError, TypeError):
         place = error.headers.get("Location")

@@ -80,10 +80,13 @@ def fetch_invitation(url: str, code: str, ca: str | None) -> dict[str, Any]:
     try:
         invitation = Web(url, "", context=tls_context(ca)).request("rpc/invitation", {"code": code})
     except FederatedError as error:
-        if "certificate verify failed" in str(error):
-            advice = "If a proxy in your network intercepts TLS, pass its CA certificate with --ca-file"
-            raise FederatedError(f"{error}. {advice}") from None
-        raise
+        if "certificate verify failed" not in str(error):
+            raise
+        message = f"{error}. If a proxy in your network intercepts TLS, pass its CA certificate with --ca-file"
+        if ca is None:
+            # A private CA comes only with a valid code.
+            message = f"the code may be mistyped, used or expired, so check it first. Otherwise, there is {message}"
+        raise FederatedError(message) from None
     if not isinstance(invitation, dict) or "host_id" not in invitation:
         raise FederatedError(f"{url} is not a coordinator: its response does not describe an invitation")
     return invitation

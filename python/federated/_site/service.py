@@ -137,6 +137,7 @@ def install(site: Site) -> None:
     ).stdout.strip() in (b"", b"offline"):
         raise FederatedError(
             f"{site.name} has joined, but systemd user services are not available here; start it manually with {resume}"
+            "\nThey need a direct login, not su or sudo, and on Debian the package libpam-systemd."
         )
     unit = unit_of(site)
     reset_back_off(site)
