@@ -14,6 +14,7 @@ from pathlib import Path
 from typing import Any
 
 import numpy
+import psycopg
 
 from lib.cluster import Cluster
 from lib.federation import Federation
@@ -89,7 +90,10 @@ def first_failure(fed: Federation, failed_requests: list[dict[str, Any]]) -> str
 def measure(bench: Bench, report: Report, script: Path, fed: Federation, site: Site, devices: int) -> str | None:
     """Measure one fleet, and return what failed first, or None."""
     workload = fed.value("SELECT name FROM federated.workloads WHERE id = %s", fed.workload(5000))
-    fed.value("SELECT federated_register_group('fleet', %s)", devices)
+    try:
+        fed.value("SELECT federated_register_group('fleet', %s)", devices)
+    except psycopg.DataError as error:
+        return f"the coordinator refused the group: {error.diag.message_primary}. {error.diag.message_detail}"
     token = site.directory / "group-token"
     token.touch(0o600)
     token.write_text(fed.value("SELECT federated_issue_token('fleet', 'island')"))
@@ -117,7 +121,7 @@ def measure(bench: Bench, report: Report, script: Path, fed: Federation, site: S
 def run(bench: Bench, report: Report) -> None:
     script = install_client(bench.work / "fleet")
     held = 0
-    sizes = os.environ.get("FEDERATED_FLEETS", bench.size("1000 2000 4000 8000 16000 32000 64000", "20"))
+    sizes = os.environ.get("FEDERATED_FLEETS", bench.size("1000 2000 4000 8000 16000 32000 64000 128000", "20"))
     for devices in map(int, sizes.split()):
         with Cluster(bench.work / f"phones-{devices}") as cluster:
             fed = Federation(cluster, bench.work, 0)
