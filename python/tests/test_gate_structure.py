@@ -57,7 +57,7 @@ CALLERS = {
     "fed_upload_vector": {"trainer/region.c:send_model"},
     "fed_upload_model": set(),
     # Only the creator's commands upload a base.
-    "fed_base_call": {"model/base_upload.c:begin", "model/base_upload.c:fed_commit_base"},
+    "fed_base_call": {"model/base_upload.c:begin", "model/base_upload.c:commit"},
     "fed_commit_base": set(),
     "fed_upload_base": set(),
 }
