@@ -58,7 +58,6 @@ CALLERS = {
     "fed_upload_model": set(),
     # Only the creator's commands upload a base.
     "fed_base_call": {"model/base_upload.c:begin", "model/base_upload.c:commit"},
-    "fed_commit_base": set(),
     "fed_upload_base": set(),
 }
 # Each of these functions asks the gate, or gets its result from one that does.
