@@ -41,8 +41,6 @@ def check_validation(folder, capsys, *connection):
     assert "<h2>Leave-one-site-out validation with changed training" in html and "<h2>5-fold cross-validation" in html
     assert "<strong>Held-out rows of the training session: AUC" in html and "quote the cross-validation" not in html
     assert "<td>switzerland *</td><td>123</td>" in html and "chol: 123; ca: 118" in html
-    method = re.search(r"<h2>Held-out rows of the training session.*?</h2>(<p>.*?</p>)", html)[1]
-    assert html.count(method) == 1
 
 
 def test_four_hospitals(cluster, url, tmp_path, capsys):  # noqa: F811

@@ -40,6 +40,7 @@ AS $$
 				 || '</p>',
 			CASE WHEN is_lost THEN '<p>Unknown: the sessions of this version were deleted with their estimates.</p>'
 				 ELSE '<p>None: no evaluation of this version is available to you.</p>' END),
+		federated.html(best ->> 'method', 'p'),
 		CASE WHEN best @@ '$.overall.metrics.skill.low <= 0' THEN federated.html(best #>> '{notes,0}', 'p') END,
 		CASE WHEN best @@ '($.kind == "held_out" || $.kind == "evaluation")'
 			 THEN CASE WHEN is_lost THEN '<p>Any earlier validation of this version was deleted with its sessions.'
@@ -54,7 +55,7 @@ AS $$
 	FROM jsonb_array_element(estimates, 0) best
 $$;
 COMMENT ON FUNCTION federated.report_advice(jsonb, boolean) IS
-	'Write the opening of the report: which estimate to quote. Its section follows, with the method';
+	'Write the opening of the report: which estimate to quote, and why';
 
 CREATE OR REPLACE FUNCTION federated.report_estimate(estimate jsonb) RETURNS text
 LANGUAGE sql STABLE
