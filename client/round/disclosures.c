@@ -150,7 +150,7 @@ const FedDisclosure fed_disclosures[] = {
 		CONTENT(counts), FED_AS_METRIC, {"sums"},
 		IN_EVALUATIONS, "counts or sums that can reveal single rows",
 		.note = "Each evaluation sends counts by outcome and predicted risk, or sums of targets and errors. Counts"
-		" can reveal single rows. Without secure aggregation, small counts are merged, which only lowers that risk."
+		" can reveal single rows. Without secure aggregation, small risk bands are merged, with no guarantee."
 		" Your accuracy, AUC and other metrics can be computed from them, even if a policy withholds these.",
 		.share = "counts", .includes = {"metrics", "evaluated"},
 	},

@@ -110,7 +110,7 @@ class Sent:
         if self.revealing:
             whose = "each tenant's" if self.has_tenants else "your"
             labels = ", ".join(one.label for one in self.revealing)
-            yield f"Without secure aggregation, these reveal {whose} label counts: {labels}."
+            yield f"Unless secure aggregation hides them, these reveal {whose} label counts: {labels}."
 
     def not_sent(self) -> Iterator[str]:
         """Name the withheld contents, except those that can be computed from what is sent."""
