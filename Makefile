@@ -22,7 +22,8 @@ SUBJECTS   = base events vectors models bases accounts islands sessions decision
              validation regression webhooks monitoring http
 sql_of     = $(foreach s,$(SUBJECTS),$(sort $(wildcard sql/install/$s/$1)))
 SQL_TABLES = $(call sql_of,tables.sql)
-SQL_ACCESS = $(call sql_of,access.sql) $(sort $(wildcard sql/install/http/endpoints/*.sql)) sql/install/last/view-columns.sql
+SQL_ACCESS = $(call sql_of,access.sql) $(sort $(wildcard sql/install/http/endpoints/*.sql)) \
+             sql/install/last/view-columns.sql sql/install/last/references.sql
 SQL_CODE   = $(filter-out $(SQL_TABLES) $(SQL_ACCESS),$(call sql_of,*.sql))
 
 # Each released version has a file of what changed in tables after it, and is updated by one script: those changes, its

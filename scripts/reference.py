@@ -76,6 +76,7 @@ SELECT n.nspname AS schema, p.proname AS name, pg_get_function_arguments(p.oid) 
 FROM pg_proc p JOIN pg_namespace n ON n.oid = p.pronamespace
 WHERE (p.proname LIKE 'federated\\_%' OR n.nspname IN ('federated', 'federated_api'))
   AND pg_get_function_arguments(p.oid) <> 'json' -- those that refuse arguments
+  AND pg_get_function_arguments(p.oid) !~ 'federated[.](workload|session)_ref' -- overloads for names and short ids
 ORDER BY p.proname, p.pronargs"""
 
 RELATIONS = f"""

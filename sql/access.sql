@@ -157,6 +157,9 @@ CREATE FUNCTION test.argument(name text, type text, scene test.scenes, function 
 		WHEN function ~ 'revoke_token' THEN (SELECT t.jti FROM federated.tokens t WHERE t.subject = 'a token of ' || scene.creator)::text
 		WHEN function ~ 'replay_webhook' THEN (SELECT min(d.id::text) FROM federated.webhook_deliveries d JOIN federated.webhooks w ON w.id = d.webhook_id WHERE w.owner_role = scene.creator)
 		WHEN function ~ 'webhook|unsubscribe' AND type = 'bigint' THEN (SELECT w.id FROM federated.webhooks w WHERE w.owner_role = scene.creator)::text
+		WHEN type = 'federated.workload_ref' THEN 'of ' || scene.creator
+		WHEN type = 'federated.session_ref' OR name = 'short_id'
+			THEN left(CASE WHEN function ~ 'delete_session' THEN scene.closed ELSE scene.open END::text, 8)
 		WHEN type = 'uuid' THEN CASE WHEN function ~ 'delete_session' THEN scene.closed WHEN function ~ 'secagg' THEN scene.masked ELSE scene.open END::text
 		WHEN function ~ 'remember_round' THEN '5'
 		WHEN function ~ 'undelete' THEN 'deleted by ' || scene.creator

@@ -1,25 +1,24 @@
 -- A new installation: federated.health() leads to the first session, one command after the other.
-SELECT test.model(1, 2) AS model \gset
 \set home :DBNAME
-CREATE DATABASE regress_first_session;
-\c regress_first_session
+CREATE DATABASE regression_federated_new ENCODING 'UTF8' LOCALE 'C' TEMPLATE template0 IS_TEMPLATE true;
+\c regression_federated_new
 SET client_min_messages = warning;
 CREATE EXTENSION federated CASCADE;
 
 SELECT ok, detail, hint FROM federated.health() WHERE "check" = 'first session';
-SELECT federated_create_workload('triage') AS workload \gset
+SELECT federated_create_workload('triage');
 SELECT detail FROM federated.health() WHERE "check" = 'first session';
-SELECT federated_import_model(:workload, :'model');
+SELECT hint FROM federated.health() WHERE "check" = 'first session' \gexec
 SELECT detail, hint FROM federated.health() WHERE "check" = 'first session';
-SELECT federated_register_island('north', role_name => 'regress_a') > 0 AS registered;
+SELECT replace(hint, 'north', 'regress_north') FROM federated.health() WHERE "check" = 'first session' \gexec
 SELECT detail, hint FROM federated.health() WHERE "check" = 'first session';
 BEGIN;
-UPDATE federated.workloads SET name = 'it''s $(id)';
+UPDATE federated.workloads SET name = 'it''s $(id)' WHERE name = 'my-model';
 SELECT hint FROM federated.health() WHERE "check" = 'first session' \gset
 \echo :hint
 ROLLBACK;
-SET SESSION AUTHORIZATION regress_a;
-SELECT federated_accept_workload(:workload, 100);
+SET SESSION AUTHORIZATION regress_north;
+SELECT :'hint' \gexec
 RESET SESSION AUTHORIZATION;
 SELECT detail, hint FROM federated.health() WHERE "check" = 'first session';
 
@@ -32,4 +31,6 @@ SELECT name, total_rounds, config ->> 'min_participants' AS min_participants FRO
 SELECT count(*) FROM federated.health() WHERE "check" = 'first session';
 
 \c :home
-DROP DATABASE regress_first_session;
+ALTER DATABASE regression_federated_new IS_TEMPLATE false ALLOW_CONNECTIONS false;
+DROP DATABASE regression_federated_new;
+DROP ROLE regress_north;

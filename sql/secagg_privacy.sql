@@ -163,6 +163,7 @@ SELECT array_to_string(p.notices, E'\n') AS planned FROM federated_plan_privacy(
 BEGIN;
 INSERT INTO federated.islands (id, host_id, account_id) OVERRIDING SYSTEM VALUE SELECT 1000000 + i, 'crowd-' || i, (SELECT min(a.id) FROM federated.accounts a) FROM generate_series(1, 17) i;
 INSERT INTO federated.consents (island_id, workload_id, num_samples) SELECT i.id, :workload, 40 FROM federated.islands i WHERE i.host_id LIKE 'crowd-%';
+CREATE OR REPLACE FUNCTION federated.worker_enabled() RETURNS boolean LANGUAGE sql RETURN false;
 SET LOCAL client_min_messages = notice;
 SELECT test.run_as('regress_creator', format('SELECT federated_start_session(''crowd'', %s, 1, %L)', :workload, '{"secure_aggregation": true, "secagg_mode": "semi_honest", "dp_sigma": 5}')) IS NULL AS never;
 ROLLBACK;

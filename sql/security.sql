@@ -36,6 +36,8 @@ INSERT INTO test.calls VALUES
 ('federated_model_header', 'SELECT federated_model_header(0)'),
 ('federated_model_slice', 'SELECT federated_model_slice(0, 0)'),
 ('federated_find_workload', 'SELECT federated_find_workload('''')'),
+('federated_find_session', 'SELECT federated_find_session('''')'),
+('federated_model_from_array', 'SELECT federated_model_from_array(NULL)'),
 ('federated_find_version', 'SELECT federated_find_version(0)'),
 ('federated_find_tag', 'SELECT federated_find_tag(0, ''x'')'),
 ('federated_tag_version', 'SELECT federated_tag_version(0, 1, ''x'')'),
@@ -173,7 +175,7 @@ JOIN pg_extension e ON e.oid = d.refobjid AND e.extname = 'federated';
 SELECT count(*) > 100 AS functions_found FROM test.functions;
 SELECT oid::regprocedure AS executable_by_public FROM test.functions p, aclexplode(coalesce(proacl, acldefault('f', proowner))) a WHERE a.grantee = 0;
 SELECT oid::regprocedure AS search_path_not_pinned FROM test.functions
-WHERE prokind <> 'a' AND (prosecdef OR prosqlbody IS NULL AND prolang <> (SELECT oid FROM pg_language WHERE lanname = 'c')) AND NOT coalesce('search_path=pg_catalog, pg_temp' = ANY (proconfig), false);
+WHERE prokind <> 'a' AND (prosecdef OR prosqlbody IS NULL AND prolang NOT IN (SELECT oid FROM pg_language WHERE lanname IN ('c', 'internal'))) AND NOT coalesce('search_path=pg_catalog, pg_temp' = ANY (proconfig), false);
 -- One, whose checks are in SQL nevertheless: federated.readable_vector().
 SELECT oid::regprocedure AS c_function_that_is_security_definer FROM test.functions
 WHERE prolang = (SELECT oid FROM pg_language WHERE lanname = 'c') AND prosecdef;

@@ -6,6 +6,7 @@
 #include "postgres.h"
 
 #include "base/compat.h"
+#include "base/parameters.h"
 #include "base/settings.h"
 #include "core/kernels/kernels.h"
 #include "fmgr.h"
@@ -25,5 +26,6 @@ _PG_init(void)
 
 	fed_kernels_select_best();
 	fed_settings_define();
+	fed_parameters_init();
 	fed_worker_init();
 }

@@ -7,7 +7,7 @@ print_statements() {
 		Three Islands are waiting. Paste these statements, one at a time.
 
 		-- Start a session of five rounds.
-		SELECT federated_start_session('First try', federated_find_workload('digits'), 5,
+		SELECT federated_start_session('First try', 'digits', 5,
 		    '{"min_participants": 3, "local_epochs": 10, "learning_rate": 0.2, "seed": 1}');
 
 		-- Watch it. Press Ctrl-C when it has completed.
@@ -18,10 +18,10 @@ print_statements() {
 
 		-- See the lineage of the new model version.
 		SELECT version, parent_version, round, current
-		FROM federated_lineage(federated_find_version(federated_find_workload('digits')));
+		FROM federated_lineage(federated_find_version('digits'));
 
 		-- Roll back to the untrained model.
-		SELECT federated_rollback(federated_find_workload('digits'), 1);
+		SELECT federated_rollback('digits', 1);
 
 		\q ends the demo and deletes its database.
 

@@ -59,7 +59,7 @@ BEGIN
 			DETAIL = format(CASE WHEN pg_has_role(federated.caller_role(), wanted, 'MEMBER')
 								 THEN 'Role "%s" is a member of "%s" without inheriting its privileges.'
 								 ELSE 'Role "%s" is not a member of "%s".' END, federated.caller_role(), wanted),
-			HINT = format('An administrator can run GRANT %I TO %I.', wanted, federated.caller_role());
+			HINT = format('An administrator can run GRANT %I TO %I;', wanted, federated.caller_role());
 	END IF;
 END
 $$;

@@ -372,7 +372,7 @@ AS $$
 			CASE (federated.full_version(v)).metrics WHEN '{}' THEN 'without being evaluated'
 				 ELSE 'without a comparison, because the session has no accuracy or loss for the previous version' END),
 			ARRAY[b.version::text])
-		|| jsonb_build_object('hint', format('SELECT federated_rollback(%s, %s) makes version %2$s current again',
+		|| jsonb_build_object('hint', format('SELECT federated_rollback(%s, %s); -- makes version %2$s current again',
 											 v.workload_id, b.version))
 	FROM federated.head_moves m JOIN federated.model_versions v ON v.id = m.to_version_id JOIN federated.model_versions b ON b.id = m.from_version_id
 	WHERE v.id = session.result_version_id AND m.reason = 'trained' AND b.source_id IS NOT NULL

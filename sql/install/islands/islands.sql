@@ -124,6 +124,10 @@ BEGIN
 			HINT = CASE WHEN starts_with(federated.caller_name(), session_user || ' (')
 						THEN format('This name used to belong to another role. An administrator can reassign it: SELECT'
 									' federated_move_login(%1$L, %1$L);', session_user)
+						WHEN current_setting('role') NOT IN ('none', federated.caller_role())
+							 AND current_setting('role') !~ '^federated_'
+						THEN format('SET ROLE does not change the caller. Log in as that role, or as a superuser run:'
+									' SET SESSION AUTHORIZATION %I;', current_setting('role'))
 						ELSE 'An administrator can register it with federated_register_island(host_id, capabilities, role_name).' END;
 	END IF;
 	IF me.group_name IS NOT NULL AND me.suspended_at IS NULL THEN

@@ -147,7 +147,7 @@ BEGIN
 			ERRCODE = 'object_not_in_prerequisite_state',
 			MESSAGE = format('version %s cannot be restored alone', entry.version),
 			DETAIL = format('It shares its header and frozen tensors with version %s, which was also deleted.', source.version),
-			HINT = format('SELECT federated_undelete(%L, %s) first.', entry.workload, source.version);
+			HINT = format('First run SELECT federated_undelete(%L, %s);', entry.workload, source.version);
 	END IF;
 	UPDATE federated.model_versions v
 	SET status = 'ready', vector_id = (entry.content ->> 'vector_id')::bigint, frozen_id = (entry.content ->> 'frozen_id')::bigint
@@ -157,7 +157,7 @@ BEGIN
 			ERRCODE = 'object_not_in_prerequisite_state',
 			MESSAGE = format('version %s cannot be restored alone', entry.version),
 			DETAIL = 'Its workload was also deleted.',
-			HINT = format('SELECT federated_undelete(%L) first.', entry.workload);
+			HINT = format('First run SELECT federated_undelete(%L);', entry.workload);
 	END IF;
 END
 $$;

@@ -103,6 +103,12 @@ END
 $$;
 COMMENT ON FUNCTION federated.version_name(bigint) IS 'A version''s number and workload for messages, if the caller may know them';
 
+CREATE OR REPLACE FUNCTION federated.versions_hint(workload_id bigint) RETURNS text
+LANGUAGE sql STABLE
+RETURN format('To list the published versions that have weights: SELECT version, current FROM federated.versions'
+			  ' WHERE workload_id = %s AND status = ''ready'' AND published_at IS NOT NULL ORDER BY 1;', workload_id);
+COMMENT ON FUNCTION federated.versions_hint(bigint) IS 'Return the hint for a version that cannot be used';
+
 CREATE OR REPLACE FUNCTION federated.get_ready_version(version_id bigint) RETURNS federated.model_versions
 LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
@@ -115,7 +121,8 @@ BEGIN
 			ERRCODE = 'object_not_in_prerequisite_state',
 			MESSAGE = format('%s is not ready', federated.version_name(version_id)),
 			DETAIL = CASE found_row.status WHEN 'retired' THEN 'It is retired: its weights were deleted.'
-					 ELSE format('Its status is "%s".', found_row.status) END;
+					 ELSE format('Its status is "%s".', found_row.status) END,
+			HINT = federated.versions_hint(found_row.workload_id);
 	END IF;
 	RETURN found_row;
 END

@@ -165,7 +165,6 @@ END
 $$;
 COMMENT ON FUNCTION federated.get_workload(bigint) IS 'A workload by id, or an error (P0002)';
 
--- Other functions have no overload that takes a name: an untyped '42' would then be a name instead of an id.
 CREATE OR REPLACE FUNCTION @extschema@.federated_find_workload(name text) RETURNS bigint
 LANGUAGE plpgsql STABLE SECURITY DEFINER
 SET search_path = pg_catalog, pg_temp
@@ -186,6 +185,20 @@ $$;
 COMMENT ON FUNCTION @extschema@.federated_find_workload(text) IS 'Return the id of the workload with this name';
 GRANT EXECUTE ON FUNCTION @extschema@.federated_find_workload(text)
 	TO federated_admin, federated_creator, federated_viewer, federated_auditor, federated_island;
+
+-- The cast decides, so that every spelling of a bigint is an id.
+CREATE OR REPLACE FUNCTION federated.resolve_workload(reference text) RETURNS bigint
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+BEGIN
+	RETURN reference::bigint;
+EXCEPTION WHEN invalid_text_representation OR numeric_value_out_of_range THEN
+	RETURN @extschema@.federated_find_workload(reference);
+END
+$$;
+COMMENT ON FUNCTION federated.resolve_workload(text) IS
+	'Return a number as an id, unchecked, or else the id of the workload with this name';
 
 CREATE OR REPLACE FUNCTION federated.trained_tensors(workload_id bigint, OUT name text, OUT first bigint, OUT elements bigint)
 RETURNS SETOF record
@@ -242,7 +255,7 @@ BEGIN
 			MESSAGE = format('workload "%s" trains %s, and this cannot be changed to "%s"', existing.name,
 							 coalesce('the tensors that match "' || existing.trainable || '"', 'all float tensors'), trainable),
 			HINT = format('The trainable tensors are fixed when a workload is created. Use another name or, if the'
-						  ' workload has no model, run SELECT federated_delete_workload(%s).',
+						  ' workload has no model, run SELECT federated_delete_workload(%s);',
 						  existing.id);
 	END IF;
 	RETURN json_build_object('workload_id', existing.id, 'created', false);
@@ -314,7 +327,8 @@ BEGIN
 	END IF;
 	IF reason IS NULL AND NOT with_models AND federated.has_model(workload.id) THEN
 		reason := 'It has a model.';
-		advice := format('SELECT federated_delete_workload(%s, with_models => true) deletes it with all its versions.', workload.id);
+		advice := format('To delete it with all its versions:'
+						 ' SELECT federated_delete_workload(%s, with_models => true);', workload.id);
 	END IF;
 	IF reason IS NOT NULL THEN
 		RAISE EXCEPTION USING

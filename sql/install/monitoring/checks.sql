@@ -8,7 +8,8 @@ BEGIN
 	RETURN QUERY
 	SELECT 'waiting sessions', count(*) = 0, coalesce(string_agg(format('%s: %s', s.name, (federated.full_session(s)).reason), '; ' ORDER BY s.paused_at), 'no'
 													  ' session is waiting for an administrator'),
-		   CASE WHEN bool_or(federated.books_in_doubt(s)) THEN 'SELECT federated_charge_lost_rounds(id, rounds, reason), then ' ELSE '' END
+		   CASE WHEN bool_or(federated.books_in_doubt(s))
+				THEN 'Charge the rounds that may be lost with federated_charge_lost_rounds(), then: ' ELSE '' END
 			   || 'SELECT ' || string_agg(format('federated_resume_session(%L)', s.id), ', ' ORDER BY s.paused_at) || ';'
 	FROM federated.sessions s WHERE s.status = 'paused' AND federated.at_home(s) AND (s.failures >= 10 OR federated.books_in_doubt(s));
 	RETURN QUERY
@@ -75,7 +76,7 @@ BEGIN
 	FROM federated.connections() c;
 	RETURN QUERY
 	SELECT 'uploads', refused = 0, format('%s rejected in the last hour for lack of storage', refused),
-		   CASE WHEN refused > 0 THEN 'Raise federated.max_storage: ALTER SYSTEM SET federated.max_storage = ...; SELECT pg_reload_conf();' END;
+		   CASE WHEN refused > 0 THEN 'Raise federated.max_storage with ALTER SYSTEM, then: SELECT pg_reload_conf();' END;
 END
 $$;
 COMMENT ON FUNCTION federated.check_room() IS 'Checks of federated.health(): disks, connections, and updates that found no room';

@@ -19,15 +19,19 @@ BEGIN
 	"check" := 'first session';
 	ok := true;
 	IF workload.id IS NULL THEN
-		detail := 'step 1 of 4: import a model';
-		hint := 'In a shell: fed model import my-model model.safetensors --create';
+		detail := 'step 1 of 4: import a model. The manual''s page docs/sql.md has a whole federation in psql';
+		hint := 'SELECT federated_ensure_workload(''my-model'');'
+			' SELECT federated_import_model(''my-model'', federated_model_from_array(''{0, 0, 0}''));'
+			' -- or in a shell: fed model import my-model model.safetensors --create';
 	ELSIF island IS NULL THEN
 		detail := format('step 2 of 4: register the Islands that will train "%s"', workload.name);
-		hint := 'CREATE ROLE north LOGIN PASSWORD ''…'' IN ROLE federated_island; SELECT federated_register_island(''north'', role_name => ''north'');';
+		hint := 'CREATE ROLE north LOGIN IN ROLE federated_island;'
+			' SELECT federated_register_island(''north'', role_name => ''north''); -- then give the role a password';
 	ELSIF willing = 0 THEN
 		detail := format('step 3 of 4: start the Islands; none has accepted "%s" yet', workload.name);
-		hint := format('In a shell on the Island: fed island run --host-id %s --accept ''%s'' --train ./train.py', island,
-					   replace(workload.name, '''', $q$'"'"'$q$));
+		hint := format('SELECT federated_accept_workload(%s); -- logged in as the Island, or in its shell:'
+					   ' fed island run --host-id %s --accept ''%s'' --train ./train.py', workload.id, island,
+					   replace(federated.one_line(workload.name), '''', $q$'"'"'$q$));
 	ELSE
 		detail := format('step 4 of 4: start the session; %s Islands have accepted "%s"', willing, workload.name);
 		hint := format('SELECT federated_start_session(''First session'', %s, 10, ''{"min_participants": %s}'');', workload.id, willing);

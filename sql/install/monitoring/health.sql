@@ -112,7 +112,9 @@ BEGIN
 		CASE WHEN federated.restoring()
 			 THEN 'Sessions wait until the restore is complete. If it has finished, close the connections that restored'
 			 	' the data, and set the sequence federated.events_id_seq to the highest id in federated.events.'
-			 WHEN moved > 0 THEN 'If the other cluster no longer runs them: SELECT federated_resume_session(id).' END;
+			 WHEN moved > 0 THEN 'If the other cluster no longer runs them, resume each with'
+				' federated_resume_session(). To list them: SELECT id, name, reason FROM federated.session_list'
+				' WHERE status = ''paused'';' END;
 	RETURN QUERY SELECT 'storage', quota = 0 OR federated.storage_used() < quota * 1048576 * 0.9,
 		format('%s MB of %s', federated.storage_used() / 1048576, CASE WHEN quota = 0 THEN 'any' ELSE quota || ' MB' END),
 		CASE WHEN quota > 0 AND federated.storage_used() >= quota * 1048576 * 0.9

@@ -36,8 +36,8 @@ BEGIN
 			MESSAGE = format('session %s may have spent more privacy budget than is recorded', session.id),
 			DETAIL = 'It ran in another cluster, or before a failover or recovery, so rounds that were already released'
 				' may be missing here.',
-			HINT = 'An administrator must confirm how many rounds were lost, even if 0: SELECT'
-				' federated_charge_lost_rounds(session_id, rounds, reason);';
+			HINT = 'An administrator must confirm how many rounds were lost, even if 0, with'
+				' federated_charge_lost_rounds(session_id, rounds, reason).';
 	END IF;
 END
 $$;

@@ -263,7 +263,7 @@ BEGIN
 			MESSAGE = format('differential privacy of this session: %s', warning),
 			DETAIL = format('Its %s rounds spend epsilon %s with dp_sigma %s.', session.total_rounds,
 							federated.short_bound(planned.epsilon), config ->> 'dp_sigma'),
-			HINT = 'Raise dp_sigma, run fewer rounds, or set epsilon_budget. Compare the options with SELECT * FROM federated_plan_privacy(...).';
+			HINT = 'Raise dp_sigma, run fewer rounds, or set epsilon_budget. Compare the options with federated_plan_privacy().';
 	END IF;
 	FOREACH notice IN ARRAY array_remove(federated.privacy_notices(config, planned.epsilon) || federated.excess_notice(config, admitted)
 		|| CASE WHEN drowning IS NULL THEN (federated.session_noise(session)).description END, NULL)

@@ -198,7 +198,7 @@ BEGIN
 		RAISE NOTICE USING
 			MESSAGE = 'no background worker will run this session',
 			DETAIL = 'federated is not in shared_preload_libraries, or federated.worker is off.',
-			HINT = 'See SELECT * FROM federated.health(), or call federated.advance() yourself.';
+			HINT = 'Call federated.advance() yourself, or find the cause: SELECT * FROM federated.health();';
 	END IF;
 END
 $$;

@@ -357,7 +357,7 @@ DECLARE
 BEGIN
 	RETURN QUERY SELECT 'webhooks', late = 0 AND dead = 0 AND mute = 0,
 		format('%s pending (%s overdue); %s dead; %s subscriptions without a valid secret', waiting, late, dead, mute),
-		CASE WHEN mute > 0 THEN 'Secrets are not dumped, and are not valid in a copy of the database. Run SELECT'
+		CASE WHEN mute > 0 THEN 'Secrets are not dumped, and are not valid in a copy of the database. Call'
 			' federated_rotate_webhook_secret(id) and give the new secret to the receiver.'
 			 WHEN late > 0 AND NOT federated.setting('webhooks')::boolean THEN 'Set federated.webhooks = on and reload.'
 			 WHEN late > 0 THEN 'SELECT webhook_id, status, error FROM federated.webhook_deliveries WHERE state = ''pending''; max_worker_processes may be too low.'
