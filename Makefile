@@ -37,11 +37,18 @@ EXTRA_CLEAN = federated--*.sql $(MAIN_LIB) $(HTTP_LIB) $(HTTP_OBJS) scripts/chec
 HTTP_LIB   = federated_http$(DLSUFFIX)
 HTTP_OBJS  = $(patsubst %.c,%.o,$(wildcard src/webhook/*.c)) src/core/net/address.o
 
-REGRESS      = setup $(filter-out setup,$(patsubst sql/%.sql,%,$(sort $(wildcard sql/*.sql))))
+# These tests fill the pacing queues that all databases share, so they run only if REGRESS names them.
+REGRESS_EXCLUSIVE = fleet pacing
+REGRESS      = setup $(filter-out setup $(REGRESS_EXCLUSIVE),$(patsubst sql/%.sql,%,$(sort $(wildcard sql/*.sql))))
 ISOLATION    = setup $(filter-out setup,$(patsubst test/specs/%.spec,%,$(sort $(wildcard test/specs/*.spec))))
-FRESH        = --launcher='$(srcdir)/test/fresh-database $(bindir)/psql'
-REGRESS_OPTS = $(FRESH)
-ISOLATION_OPTS = $(FRESH) --inputdir=test --outputdir=output_iso --load-extension=pgcrypto --load-extension=federated
+# The results must not depend on the server's encoding or locale.
+TEST_OPTS    = --launcher='$(srcdir)/test/installcheck/fresh-database $(bindir)/psql' --encoding=UTF8 --no-locale
+REGRESS_OPTS = $(TEST_OPTS)
+ISOLATION_OPTS = $(TEST_OPTS) --inputdir=test --outputdir=output_iso
+override CONTRIB_TESTDB = regression_federated
+override ISOLATION_TESTDB = regression_federated
+# The rule below replaces that of PGXS, which leaves databases and roles behind.
+NO_INSTALLCHECK = 1
 
 # Bitcode would only serve inlining into JIT code, which nothing here gains
 # from; without it the build needs no clang.
@@ -102,6 +109,15 @@ install-libs: $(MAIN_LIB) $(HTTP_LIB)
 uninstall: uninstall-libs
 uninstall-libs:
 	rm -f $(foreach lib,$(MAIN_LIB) $(HTTP_LIB),'$(DESTDIR)$(pkglibdir)/$(notdir $(lib))')
+
+TEST_GUARD = psql='$(bindir)/psql' here='$(srcdir)/test/installcheck' && . "$$here/guard.sh"
+installcheck: $(REGRESS_PREP)
+ifneq ($(REGRESS),)
+	@$(TEST_GUARD) && $(pg_regress_installcheck) $(REGRESS_OPTS) $(REGRESS)
+endif
+ifneq ($(ISOLATION),)
+	@$(TEST_GUARD) && $(pg_isolation_regress_installcheck) $(ISOLATION_OPTS) $(ISOLATION)
+endif
 
 dist:
 	grep -q '"version": "$(EXTVERSION)",' META.json

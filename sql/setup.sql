@@ -23,6 +23,11 @@ $$;
 CREATE TRIGGER keep_worker_away BEFORE INSERT OR UPDATE ON federated.sessions
 	FOR EACH ROW EXECUTE FUNCTION test.keep_worker_away();
 
+-- The steps of an aggregation must not depend on the server's cores, nor take its worker processes.
+CREATE OR REPLACE FUNCTION federated.aggregators() RETURNS integer LANGUAGE sql RETURN 1;
+CREATE OR REPLACE FUNCTION federated.start_aggregators(round_id bigint, wanted integer) RETURNS integer
+LANGUAGE sql RETURN 0;
+
 -- Roles -----------------------------------------------------------------------
 -- Left over from an earlier run, perhaps: roles outlive databases.
 DROP ROLE IF EXISTS regress_admin, regress_creator, regress_other, regress_viewer, regress_auditor,

@@ -257,13 +257,17 @@ reap_workers(void)
 	}
 }
 
-/* Whether the slot's database waits for a worker that may be started now. */
+/*
+ * Whether the slot's database waits for a worker that may be started now. A
+ * request can come from a database that the scan does not list, such as a template.
+ */
 static bool
 is_startable(const FedSlot *slot)
 {
 	return OidIsValid(slot->database) && slot->pid == 0 &&
 		slot->launched_at == 0 && slot->holds == 0 &&
-		slot->state != FED_WORKER_ABSENT;
+		slot->state != FED_WORKER_ABSENT &&
+		(known == NULL || hash_search(known, &slot->database, HASH_FIND, NULL) != NULL);
 }
 
 /*

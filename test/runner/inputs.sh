@@ -46,8 +46,7 @@ part_inputs() {
 		client                 | core client clienttest unit
 		build                  | core server client http
 		trainer                | examples
-		regress                | regress
-		isolation              | specs regress
+		regress                | regress specs
 		algorithms             | algorithms secagg
 		decision               | decision secagg docs/reference/decision.md
 		fleet                  | fleet secagg
@@ -60,7 +59,7 @@ part_inputs() {
 		chaos slow-chaos       | chaos secagg algorithms examples http
 		tap slow-tap citus     | tap regress secagg algorithms examples http docs
 		versions               | regress specs docs/reference/installation.md
-		upgrade compat         | releases regress secagg examples http python
+		upgrade compat         | releases regress secagg examples http python javascript
 		sites                  | releases examples http python pytest
 		quality slow-quality   | bench examples python
 		dashboard              | dashboard browser javascript examples bench releases server core docs

@@ -13,6 +13,7 @@ parts_table() {
 		build      | quick |                        |                              | extension and client, warnings as errors, installed into a private copy of PostgreSQL
 		browser    | ci    | installed http browser torch | test/browser/tests/*.spec.ts | the dashboard in Chromium, against a federation that trains
 		python     | ci    | installed http torch   | python/tests/test_*.py       | the Python package, installed from the tree: types, style, simulations on real servers
+		regress    | quick | installed              | sql/*.sql test/specs/*.spec  | make installcheck on a default server
 		versions   | ci    | installed              |                              | warnings as errors, pg_regress and isolation specs on the newest PostgreSQL version of conda-forge (FEDERATED_POSTGRES_VERSIONS), where micromamba is installed
 		quality    | ci    | installed bench torch  |                              | bench/run quality --quick: the recipe table on the public data sets in FEDERATED_DATA
 		tap        | quick | installed http         | test/t/*.pl                  | whole servers: crashes, restores, standbys, real Islands
@@ -24,18 +25,16 @@ parts_table() {
 		layers     | ci    |                        |                              | which file includes what (scripts/check-layers)
 		lint       | ci    |                        |                              | shellcheck, ruff, mypy, actionlint, banned phrases, and that CI tests every guarantee
 		docs       | ci    | installed http browser |                              | tables of docs/reference, links, and the commands that README.md and docs/ print
-		regress    | quick | installed              | sql/*.sql                    | pg_regress
 		upgrade    | ci    | installed              | test/upgrade/*.pl            | used databases of each released version: updated, restored from a dump, moved to another PostgreSQL
 		sites      | ci    | installed http torch   | test/upgrade/test_*.py       | folders and saved models of each release, with this server and package; each release's Python names
 		chaos      | ci    | installed http         |                              | 3 runs of sessions while processes die, disks fill and the network fails
 		decision   | ci    | installed              | test/decision/test_*.py      | the current version after sequences of sessions, rollbacks and imports, against a model of the manual
 		fleet      | ci    | installed              | test/fleet/test_*.py         | two fleets that come and go and three sites, on a simulated clock: recruiting, pacing, deadlines, locks and cost
 		algorithms | quick | installed              | test/algorithms/test_*.py    | each rule and server step against plain float64 code
-		compat     | ci    | installed http         | test/compat/*.pl             | what each released version promised; its fed and Python package with this server, and the other way round
+		compat     | ci    | installed http browser | test/compat/*.pl             | what each released version promised; its fed and Python package with this server, and the other way round
 		http       | ci    | installed http         |                              | scripts/demo --http --kill, and the same model as without
 		drift      | ci    | installed              |                              | FedProx against FedAvg on non-IID digits
 		trainer    | quick |                        | examples/*/test_*.py         | the examples by themselves
-		isolation  | quick | installed              | test/specs/*.spec            | isolation specs
 		get        | ci    | installed http         |                              | what a coordinator hands out below /get/: installed as its page says
 		membership | ci    | installed              |                              | the attack of the hospital example on a real server
 		standin    | ci    | installed              | test/http/test_*.py          | the tests' stand-in for PostgREST against what PostgREST documents

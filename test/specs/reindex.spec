@@ -30,7 +30,7 @@ step health	{ SELECT ok, detail, hint FROM federated.health() WHERE "check" = 'i
 session island
 step write	{ SELECT write(2, 'two'); }
 step read	{ SELECT read(1), read(2); }
-step cancel	{ SELECT pg_cancel_backend(pid) FROM pg_stat_activity WHERE query ~ '^REINDEX' AND state = 'active' AND pid <> pg_backend_pid(); }
+step cancel	{ SELECT pg_cancel_backend(pid) FROM pg_stat_activity WHERE query ~ '^REINDEX' AND datname = current_database(); }
 
 # It waits for the snapshot before the new index takes over, and for the lock before the old one goes
 permutation snapshot reindex write read end indexes health read

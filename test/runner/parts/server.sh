@@ -1,5 +1,5 @@
 # shellcheck shell=bash disable=SC2154 # globals shared with the other files here
-# Tests on one server that they find running: pg_regress, isolation specs, and Python programs.
+# Python programs that test one server, which they find running.
 
 # with_server NAME COMMAND...: run it as superuser of a fresh server whose sessions are driven by hand.
 with_server() {
@@ -11,23 +11,6 @@ with_server() {
 	cluster_stop "$dir"
 	return "$status"
 }
-
-# installcheck NAME [MAKE ARGUMENT...]: one kind of `make installcheck`; its differences are printed.
-installcheck() {
-	local status=0 name=$1
-	shift
-	with_server "$name" "$cpu_time" stamp timeout 3600 make -C "$top" PG_CONFIG="$PG_CONFIG" "$@" installcheck ||
-		status=$?
-	if [ "$status" != 0 ]; then cat "$top"/regression.diffs "$top"/output_iso/regression.diffs 2>/dev/null || true; fi
-	return "$status"
-}
-
-# after_setup FILE...: their names, after that of the test on which they build.
-after_setup() { printf 'setup %s' "$(stems "$@" | sed 's/\<setup\>//')"; }
-
-part_regress() { installcheck regress ISOLATION= ${1:+REGRESS="$(after_setup "$@")"}; }
-
-part_isolation() { installcheck isolation REGRESS= ${1:+ISOLATION="$(after_setup "$@")"}; }
 
 # run_unittest SERVER FOLDER FILE...: those tests, on a server of its own.
 run_unittest() {

@@ -85,7 +85,7 @@ check_version() {
 	local left_out=$same_everywhere tests
 	if [[ $("$PG_CONFIG" --version) == *" ${conda_versions##* }."* ]]; then left_out=; fi
 	mapfile -t tests < <(printf '%s\n' "$top"/sql/*.sql | grep -vE "/($left_out)\.sql$")
-	installcheck versions REGRESS="$(after_setup "${tests[@]}")"
+	with_default_server versions installcheck_without_trace REGRESS="$(after_setup "${tests[@]}")"
 }
 
 # Only the newest version. The part postgres has all of them.
