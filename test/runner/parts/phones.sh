@@ -31,7 +31,6 @@ test_phones() (
 
 part_phones() {
 	use_new_node
-	if [ $# = 0 ]; then "$top/test/compat/javascript/run"; fi
 	test_phones 2 3 "${@#test/browser/}"
 }
 

@@ -54,13 +54,13 @@ test_modules() {
 part_python() {
 	local dir=$work/python
 	use_pgbouncer
-	if [ $# != 0 ]; then
+	if [ $# != 0 ] && [ "$chosen" != rotation ]; then
 		test_modules "$@"
 		return
 	fi
 	# A test that hangs ends the part, with its name and the stacks of its threads. The limit is above that of waiting.py.
 	test_package "$dir" --numprocesses 2 --dist loadfile --max-worker-restart 0 \
-		-o faulthandler_timeout=1200 -o faulthandler_exit_on_timeout=true -m 'not slow'
+		-o faulthandler_timeout=1200 -o faulthandler_exit_on_timeout=true -m 'not slow' "${@#python/tests/}"
 	cd "$top/python" || return
 	"$kept/bin/mypy" --cache-dir="$kept/mypy"
 	MYPYPATH=$top/python:$top/bench "$kept/bin/mypy" --cache-dir="$kept/mypy" --follow-imports=silent --ignore-missing-imports \

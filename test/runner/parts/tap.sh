@@ -91,4 +91,9 @@ part_compat() {
 	once release build_release "$work/release"
 	use_release "$work/release"
 	run_tap compat "$@"
+	if [ $# = 0 ]; then
+		run_unittest parameters test/compat test_parameters
+		use_new_node
+		"$top/test/compat/javascript/run"
+	fi
 }
