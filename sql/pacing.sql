@@ -28,6 +28,11 @@ SELECT ok, regexp_replace(detail, '\d{4}', 'N') FROM federated.health() WHERE "c
 SELECT regexp_replace(line[1], '\d{4}', 'N')
 FROM regexp_matches(federated.metrics(), '^federated_p(?:oll|aced).*', 'gn') line;
 
+-- A higher rate shortens the queue at once, and a lower one does not lengthen it
+SELECT test.queue(3000), set_config('federated.poll_rate', '10', false), test.return_in() BETWEEN 200 AND 301;
+SELECT set_config('federated.poll_rate', '1', false), test.return_in('b') BETWEEN 200 AND 302;
+SELECT test.queue(3000), set_config('federated.poll_rate', '1000', false), test.is_paced();
+
 -- Not because of another workload, not even one with the same id in another database
 SELECT test.queue(900, :other), test.is_paced();
 SELECT ok, regexp_replace(detail, '\d{3,}', 'N') FROM federated.health() WHERE "check" = 'pacing';
@@ -56,7 +61,7 @@ SELECT test.queue(900), test.return_in('c') IS NULL;
 SELECT test.queue(900), test.run_as('regress_a', 'SELECT federated_next_task(NULL, ''phones'')');
 SELECT count(due_at) FROM federated.heartbeats;
 
--- Not while a session without intermittent runs on the workload, even if the device was paced before
+-- Not while a session without intermittent could call the device, even if it was paced before
 CREATE FUNCTION test.is_paced_beside(workload bigint, config jsonb, status text) RETURNS boolean
 LANGUAGE plpgsql
 AS $$
@@ -75,6 +80,18 @@ SELECT config, status, test.is_paced_beside(:workload, config, status)
 FROM unnest(ARRAY['{}', '{"intermittent": false}', '{"intermittent": true}']::jsonb[]) config,
 	 unnest('{recruiting,training}'::text[]) status ORDER BY config::text COLLATE "C", status;
 SELECT test.is_paced_beside(:other, '{}', 'training'), test.is_paced();
+SELECT config, test.is_paced_beside(:workload, config, 'recruiting'), test.is_paced_beside(:workload, config, 'training')
+FROM unnest(ARRAY['{"allow_join": true}', '{"allow_join": false}',
+	'{"allow_join": true, "islands": ["island-a", "island-c"]}',
+	'{"allow_join": true, "islands": ["island-b", "island-c"]}']::jsonb[]) config;
+-- A full session needs its participants between their tasks, and nobody else
+SELECT test.queue(900), test.accept(:workload, 'd');
+SELECT test.start('full', :workload, 2, '{"allow_join": true, "max_participants": 2}') AS sid \gset
+SELECT test.until_null(:'sid') ~ 'round_opened', test.submit('a', :'sid', 1, '{1}');
+SELECT test.is_paced(), test.return_in('d') IS NOT NULL;
+SELECT test.run_as('regress_a', format('SELECT federated_leave(%L)', :'sid')), test.is_paced();
+SELECT federated_cancel_session(:'sid');
+SELECT test.run_as('regress_d', format('SELECT federated_refuse_workload(%s)', :workload));
 
 -- Not a device that has a task
 SELECT test.queue(900);

@@ -67,12 +67,24 @@ find_queue(FedPacing *pacing, int64 workload)
 	return NULL;
 }
 
+/*
+ * Returns the seconds that a queue's polls take. A raised rate shortens them. A lowered one applies only to new polls,
+ * because the queued devices already have their times. Each queue has its own rate, since databases can differ in it.
+ */
+static double
+current_length(const FedPollQueue *queue)
+{
+	if (queue == NULL)
+		return 0;
+	return queue->length * Min(1.0, (double) queue->rate / fed_setting_poll_rate);
+}
+
 /* Returns the seconds that one more poll of a workload has to wait, and with take adds it to the queue. */
 static double
 wait_for_slot(FedPacing *pacing, int64 workload, bool take)
 {
 	FedPollQueue *queue = find_queue(pacing, workload);
-	double		length = (queue != NULL ? queue->length : 0) + 1.0 / fed_setting_poll_rate;
+	double		length = current_length(queue) + 1.0 / fed_setting_poll_rate;
 	double		seconds = length;
 
 	for (int i = 0; i < pacing->n_queues; i++)
@@ -86,7 +98,7 @@ wait_for_slot(FedPacing *pacing, int64 workload, bool take)
 			queue = &pacing->queues[pacing->n_queues++];
 		else if (queue == NULL)
 			queue = shortest_queue(pacing); /* it matters least */
-		*queue = (FedPollQueue) {MyDatabaseId, workload, length};
+		*queue = (FedPollQueue) {MyDatabaseId, workload, length, fed_setting_poll_rate};
 	}
 	return seconds;
 }

@@ -46,6 +46,7 @@ typedef struct FedPollQueue
 	Oid			database;
 	int64		workload;
 	double		length;			/* in seconds */
+	int			rate;			/* federated.poll_rate at its last poll */
 } FedPollQueue;
 
 typedef struct FedPacing

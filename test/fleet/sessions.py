@@ -49,9 +49,9 @@ class Session:
         return max(wanted - sum(state in ("assigned", "done") for state in self.tasks.values()), 0)
 
     def needs(self, device):
-        if not self.is_intermittent:
-            return not self.has_ended()
         may_train = self.admits_newcomers or device.name in self.participants
+        if not self.is_intermittent:
+            return not self.has_ended() and (may_train or self.status == "recruiting")
         return self.lacking() > 0 and may_train and self.tasks.get(device.name) not in ("assigned", "done")
 
     def claims_victim(self):

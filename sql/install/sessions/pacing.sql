@@ -26,6 +26,30 @@ $$;
 COMMENT ON FUNCTION federated.drawing_window(federated.sessions) IS
 	'Return how soon a paced device must be due to be drawn, or NULL if the session waits for any';
 
+CREATE OR REPLACE FUNCTION federated.could_call(session federated.sessions, island_id bigint) RETURNS boolean
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+SET enable_seqscan = off SET plan_cache_mode = force_generic_plan SET jit = off
+AS $$
+DECLARE
+	is_recruiting CONSTANT boolean := session.status = 'recruiting';
+	stays boolean;
+BEGIN
+	SELECT p.left_at IS NULL INTO stays FROM federated.participants p
+	WHERE p.session_id = session.id AND p.island_id = could_call.island_id;
+	IF FOUND THEN
+		RETURN stays;
+	END IF;
+	-- Places are not counted during recruiting, which ends when they are taken.
+	RETURN (is_recruiting OR (session.config -> 'allow_join')::boolean)
+		AND EXISTS (SELECT FROM federated.consents c
+					WHERE c.island_id = could_call.island_id AND c.workload_id = session.workload_id AND c.unmet IS NULL)
+		AND federated.accepts_island(session, island_id) AND (is_recruiting OR federated.places_left(session) > 0);
+END
+$$;
+COMMENT ON FUNCTION federated.could_call(federated.sessions, bigint) IS
+	'Test whether an Island takes part in a session, or could be invited to it';
+
 CREATE OR REPLACE FUNCTION federated.could_fill(session federated.sessions, island_id bigint) RETURNS boolean
 LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
@@ -33,22 +57,13 @@ SET enable_seqscan = off SET plan_cache_mode = force_generic_plan SET jit = off
 AS $$
 DECLARE
 	round CONSTANT federated.rounds := federated.open_round_of(session.id);
-	stays boolean;
 BEGIN
 	IF federated.lacking_islands(session, round) = 0 OR EXISTS (
 		SELECT FROM federated.tasks t
 		WHERE t.round_id = round.id AND t.island_id = could_fill.island_id AND t.state IN ('done', 'declined')) THEN
 		RETURN false;
 	END IF;
-	SELECT p.left_at IS NULL INTO stays FROM federated.participants p
-	WHERE p.session_id = session.id AND p.island_id = could_fill.island_id;
-	IF FOUND THEN
-		RETURN stays;
-	END IF;
-	RETURN (session.config -> 'allow_join')::boolean
-		AND EXISTS (SELECT FROM federated.consents c
-					WHERE c.island_id = could_fill.island_id AND c.workload_id = session.workload_id AND c.unmet IS NULL)
-		AND federated.accepts_island(session, island_id) AND federated.places_left(session) > 0;
+	RETURN federated.could_call(session, island_id);
 END
 $$;
 COMMENT ON FUNCTION federated.could_fill(federated.sessions, bigint) IS
@@ -61,12 +76,13 @@ AS $$
 BEGIN
 	RETURN EXISTS (
 		SELECT FROM federated.sessions s
-		WHERE s.status IN ('recruiting', 'training') AND s.workload_id = is_needed.workload_id
-		  AND (NOT federated.is_intermittent(s.config) OR federated.could_fill(s, island_id)));
+		WHERE s.status IN ('recruiting', 'training') AND s.workload_id = is_needed.workload_id AND s.queued_after IS NULL
+		  AND CASE WHEN federated.is_intermittent(s.config) THEN federated.could_fill(s, island_id)
+				   ELSE federated.could_call(s, island_id) END);
 END
 $$;
 COMMENT ON FUNCTION federated.is_needed(bigint, bigint) IS
-	'Test whether a session of a workload needs its Islands in every round, or a round lacks this Island';
+	'Test whether a session of a workload could need this Island in every round, or a round lacks it';
 
 CREATE OR REPLACE FUNCTION federated.return_time(island_id bigint, workload text, given timestamptz) RETURNS timestamptz
 LANGUAGE plpgsql VOLATILE
