@@ -102,6 +102,7 @@ DECLARE
 	new_account bigint;
 BEGIN
 	PERFORM federated.require_role('federated_admin', 'set the account of an Island');
+	PERFORM federated.lock_group_of(host_id);
 	island := federated.get_island(host_id);
 	PERFORM federated.lock_chain(NULL);
 	owner := federated.resolve_owner(owner);

@@ -62,6 +62,7 @@ DECLARE
 	workload federated.workloads;
 BEGIN
 	PERFORM federated.require_role('federated_admin', 'approve samples');
+	PERFORM federated.lock_group_of(host_id);
 	island := federated.get_island(host_id);
 	IF workload_id IS NOT NULL THEN
 		workload := federated.get_workload(workload_id);

@@ -13,14 +13,14 @@ DECLARE
 	known bigint;
 BEGIN
 	PERFORM federated.require_read_committed();
-	-- A renewal takes only shared locks, and every change locks the group's row first. So batches cannot deadlock.
+	-- A renewal locks no member, so it cannot deadlock with a change. A retired member's token is refused at its use.
 	IF member.group_name = own.host_id AND member.retired_at IS NULL AND EXISTS (
 		SELECT FROM federated.devices d
 		WHERE d.island_id = member.id AND (d.workload_id, d.max_samples) = (workload.id, add_device.max_samples)) THEN
-		PERFORM federated.hold_member(member);
+		PERFORM federated.refuse_suspended(member);
 		RETURN;
 	END IF;
-	PERFORM FROM federated.islands i WHERE i.id = own.id FOR NO KEY UPDATE;
+	PERFORM federated.lock_members();
 	-- Two tabs may ask at once.
 	member := (SELECT i FROM federated.islands i WHERE i.host_id = add_device.host_id);
 	PERFORM @extschema@.federated_add_member(host_id);
@@ -28,7 +28,7 @@ BEGIN
 		INSERT INTO federated.devices VALUES ((federated.get_island(host_id)).id, workload.id, max_samples);
 		RETURN;
 	END IF;
-	PERFORM federated.hold_member(member);
+	PERFORM federated.refuse_suspended(member);
 	SELECT d.workload_id INTO known FROM federated.devices d WHERE d.island_id = member.id;
 	-- The token would otherwise reach the tasks and models of the member's other workloads.
 	IF known IS NULL OR known <> workload.id AND EXISTS (SELECT FROM federated.workloads w WHERE w.id = known) THEN

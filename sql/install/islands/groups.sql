@@ -20,6 +20,7 @@ BEGIN
 			MESSAGE = 'argument "max_islands" is out of range',
 			DETAIL = format('The value must be between 1 and 100000, but is %s.', max_islands);
 	END IF;
+	PERFORM federated.lock_group_of(host_id);
 	SELECT * INTO known FROM federated.islands i WHERE i.host_id = federated_register_group.host_id;
 	IF NOT FOUND THEN
 		known.id := federated.add_island(host_id, '{}', role_name);
@@ -95,7 +96,7 @@ CREATE OR REPLACE FUNCTION federated.group_gate(group_name text) RETURNS bigint
 LANGUAGE sql IMMUTABLE
 RETURN hashtextextended('federated.groups ' || group_name, 0);
 COMMENT ON FUNCTION federated.group_gate(text) IS
-	'Return the advisory lock at which a group''s changes of members and tokens queue with suspensions';
+	'Return the advisory lock at which a group''s changes of members and tokens queue with those of administrators';
 
 CREATE OR REPLACE FUNCTION federated.hold_group() RETURNS federated.islands
 LANGUAGE plpgsql VOLATILE
@@ -110,19 +111,40 @@ BEGIN
 END
 $$;
 COMMENT ON FUNCTION federated.hold_group() IS
-	'Return the calling group, and delay suspensions of it and of its members until the transaction ends';
+	'Return the calling group, and delay administrators'' changes to it and its members until the transaction ends';
 
-CREATE OR REPLACE FUNCTION federated.hold_member(member federated.islands) RETURNS void
+-- This locks the row and not the gate: two batches that share the gate would deadlock if both then needed it alone.
+CREATE OR REPLACE FUNCTION federated.lock_members() RETURNS federated.islands
 LANGUAGE plpgsql VOLATILE
 SET search_path = pg_catalog, pg_temp
 AS $$
+DECLARE
+	own federated.islands := federated.hold_group();
 BEGIN
-	SELECT * INTO member FROM federated.islands i WHERE i.id = member.id FOR SHARE;
-	PERFORM federated.require_member(member.host_id), federated.refuse_suspended(member);
+	SELECT * INTO STRICT own FROM federated.islands i WHERE i.id = own.id FOR NO KEY UPDATE;
+	RETURN own;
 END
 $$;
-COMMENT ON FUNCTION federated.hold_member(federated.islands) IS
-	'Delay the retirement of a member until the transaction ends. Refuses (42501) one that is retired or suspended';
+COMMENT ON FUNCTION federated.lock_members() IS
+	'Return the calling group, and delay all other changes of its members until the transaction ends';
+
+CREATE OR REPLACE FUNCTION federated.lock_group_of(host_id text) RETURNS void
+LANGUAGE plpgsql VOLATILE
+SET search_path = pg_catalog, pg_temp
+AS $$
+DECLARE
+	-- A caller with an argument of type name passes the collation "C", with which no index can find the Island.
+	host CONSTANT text COLLATE "default" := host_id;
+	island CONSTANT federated.islands := (SELECT i FROM federated.islands i WHERE i.host_id = host);
+BEGIN
+	IF island.max_islands IS NOT NULL OR island.group_name IS NOT NULL THEN
+		PERFORM federated.limit_idle();
+		PERFORM pg_advisory_xact_lock(federated.group_gate(coalesce(island.group_name, island.host_id)));
+	END IF;
+END
+$$;
+COMMENT ON FUNCTION federated.lock_group_of(text) IS
+	'Take the first lock of an administrator''s change to a group or a member. Any other name is ignored';
 
 -- Anybody can set the setting, so caller_island() checks the membership in every call.
 CREATE OR REPLACE FUNCTION @extschema@.federated_act_as(host_id text) RETURNS void
@@ -214,13 +236,11 @@ LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pg_catalog, pg_temp
 AS $$
 DECLARE
-	own federated.islands := federated.hold_group();
+	own CONSTANT federated.islands := federated.lock_members();
 	member federated.islands;
 BEGIN
 	PERFORM federated.require_argument('host_id', host_id);
 	PERFORM federated.require_read_committed();
-	-- Concurrent calls count the members one after the other.
-	SELECT * INTO STRICT own FROM federated.islands i WHERE i.id = own.id FOR NO KEY UPDATE;
 	SELECT * INTO member FROM federated.islands i WHERE i.host_id = federated_add_member.host_id AND i.group_name = own.host_id;
 	IF FOUND AND member.retired_at IS NULL THEN
 		RETURN;
@@ -234,6 +254,9 @@ BEGIN
 	PERFORM federated.require_room(own, host_id);
 	IF member.id IS NULL THEN
 		member.id := federated.add_island(host_id, '{}', NULL);
+	ELSE
+		-- The retirement could not see a token that was being renewed, and that token must not start to work now.
+		PERFORM federated.revoke_device_tokens(member);
 	END IF;
 	UPDATE federated.islands i SET group_name = own.host_id, retired_at = NULL WHERE i.id = member.id;
 	-- The group may have erased the key of a retired member.
@@ -251,7 +274,7 @@ LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pg_catalog, pg_temp
 AS $$
 DECLARE
-	own CONSTANT federated.islands := federated.hold_group();
+	own CONSTANT federated.islands := federated.lock_members();
 	acting CONSTANT text := coalesce(current_setting('federated_group.member', true), '');
 	member federated.islands;
 BEGIN
@@ -263,6 +286,8 @@ BEGIN
 	END IF;
 	-- A suspended member may not call, and has been dropped from its rounds.
 	IF member.suspended_at IS NULL THEN
+		-- The member's own calls lock its heartbeat before its task.
+		PERFORM FROM federated.heartbeats h WHERE h.island_id = member.id FOR NO KEY UPDATE;
 		PERFORM set_config('federated_group.member', host_id, true);
 		PERFORM @extschema@.federated_leave(s.id, 'retired by its group')
 		FROM federated.sessions s JOIN federated.participants p ON p.session_id = s.id

@@ -268,11 +268,8 @@ BEGIN
 	PERFORM federated.require_role('federated_admin', 'suspend an Island');
 	PERFORM federated.require_argument('reason', reason);
 	reason := federated.one_line(reason);
+	PERFORM federated.lock_group_of(host_id);
 	island := federated.get_island(host_id);
-	IF island.max_islands IS NOT NULL OR island.group_name IS NOT NULL THEN
-		PERFORM federated.limit_idle();
-		PERFORM pg_advisory_xact_lock(federated.group_gate(coalesce(island.group_name, island.host_id)));
-	END IF;
 	UPDATE federated.islands i SET suspended_at = now(), suspend_reason = reason
 	WHERE i.id = island.id AND i.suspended_at IS NULL;
 	IF FOUND THEN
@@ -297,6 +294,7 @@ DECLARE
 	island federated.islands;
 BEGIN
 	PERFORM federated.require_role('federated_admin', 'reinstate an Island');
+	PERFORM federated.lock_group_of(host_id);
 	island := federated.get_island(host_id);
 	UPDATE federated.islands i SET suspended_at = NULL, suspend_reason = NULL
 	WHERE i.id = island.id AND i.suspended_at IS NOT NULL;
@@ -322,10 +320,10 @@ DECLARE
 BEGIN
 	PERFORM federated.require_role('federated_admin', 'remove an Island');
 	PERFORM federated.require_read_committed();
+	PERFORM federated.lock_group_of(host_id);
 	island := federated.get_island(host_id);
 	PERFORM federated.limit_idle();
-	-- The next group of this name would inherit the members. The lock keeps federated_add_member() out.
-	PERFORM FROM federated.islands i WHERE i.id = island.id AND i.max_islands IS NOT NULL FOR NO KEY UPDATE;
+	-- The next group of this name would inherit the members.
 	IF EXISTS (SELECT FROM federated.islands i WHERE i.group_name = island.host_id) THEN
 		RAISE EXCEPTION USING
 			ERRCODE = 'object_in_use',

@@ -46,6 +46,7 @@ BEGIN
 	-- An Island brings its first key itself. Another one needs an administrator or a new invitation code.
 	IF replace OR (SELECT i.id FROM federated.islands i WHERE i.host_id = federated_enroll_identity.host_id AND i.id = federated.reading_island()) IS NULL THEN
 		PERFORM federated.require_role('federated_admin', 'enroll an identity key');
+		PERFORM federated.lock_group_of(host_id);
 	END IF;
 	PERFORM federated.require_bytes('identity_pk', federated_enroll_identity.identity_pk, 32);
 	PERFORM federated.require_argument('replace', replace);
