@@ -39,11 +39,12 @@ static const char *const round_query =
 	" JOIN federated.model_versions v ON v.id = r.result_version_id"
 	" WHERE r.id = $1 AND r.state = 'aggregating'";
 
+/* OFFSET 0 rules out a merge join, which could read the Islands of all other workloads. */
 static const char *const updates_query =
 	"SELECT " FED_VECTOR_COLUMNS ", u.weight, coalesce(u.norm, 'NaN'),"
 	" coalesce(i.host_id = s.config ->> 'trusted_island', false), u.metrics"
 	" FROM federated.updates u JOIN federated.vectors v ON v.id = u.vector_id"
-	" JOIN federated.islands i ON i.id = u.island_id"
+	" CROSS JOIN LATERAL (SELECT a.host_id FROM federated.islands a WHERE a.id = u.island_id OFFSET 0) i"
 	" JOIN federated.rounds r ON r.id = u.round_id JOIN federated.sessions s ON s.id = r.session_id"
 	" WHERE u.round_id = $1 AND u.position IS NOT NULL"
 	" ORDER BY u.position";

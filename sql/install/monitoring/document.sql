@@ -181,6 +181,8 @@ CREATE OR REPLACE FUNCTION federated.describe_session(session federated.sessions
 RETURNS json
 LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp
+-- With stale statistics, a merge join reads all Islands up to the session's newest one.
+SET enable_mergejoin = off SET jit = off
 AS $$
 DECLARE
 	notices CONSTANT jsonb[] := ARRAY(SELECT federated.session_notices(session));
