@@ -80,7 +80,8 @@ SELECT config, status, test.is_paced_beside(:workload, config, status)
 FROM unnest(ARRAY['{}', '{"intermittent": false}', '{"intermittent": true}']::jsonb[]) config,
 	 unnest('{recruiting,training}'::text[]) status ORDER BY config::text COLLATE "C", status;
 SELECT test.is_paced_beside(:other, '{}', 'training'), test.is_paced();
-SELECT config, test.is_paced_beside(:workload, config, 'recruiting'), test.is_paced_beside(:workload, config, 'training')
+SELECT config, test.is_paced_beside(:workload, config, 'recruiting'),
+	   test.is_paced_beside(:workload, config, 'training')
 FROM unnest(ARRAY['{"allow_join": true}', '{"allow_join": false}',
 	'{"allow_join": true, "islands": ["island-a", "island-c"]}',
 	'{"allow_join": true, "islands": ["island-b", "island-c"]}']::jsonb[]) config;

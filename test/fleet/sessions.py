@@ -11,7 +11,9 @@ STATE = """
            ARRAY(SELECT detail FROM federated.events WHERE session_id = s.id AND kind = 'outage_noticed'),
            ARRAY(SELECT (SELECT host_id FROM federated.islands WHERE id = t.island_id)
                  FROM federated.rounds o JOIN federated.tasks t ON t.round_id = o.id
-                 WHERE o.session_id = s.id AND t.state = 'dropped')
+                 WHERE o.session_id = s.id AND t.state = 'dropped'
+                   -- A buffered session withdraws an outdated task, and keeps its Island.
+                   AND t.reason IS DISTINCT FROM 'a newer model is available')
     FROM federated.sessions s LEFT JOIN federated.rounds r ON r.session_id = s.id AND r.state = 'open'
     WHERE s.id = %s"""
 

@@ -53,6 +53,9 @@ step s_b		{ SELECT token('b'); }
 step s_new		{ SELECT token('new2'); }
 step s_alive	{ SET LOCAL federated_group.member = 'app.a'; SELECT federated_heartbeat() ->> 'host_id' AS host_id; }
 step s_retire	{ SELECT federated_retire_member('app.a'); }
+step s_return	{ SELECT federated_add_member('app.a'); }
+step s_changed	{ SET LOCAL federated_group.member = 'app.a';
+				  SELECT federated_heartbeat(jsonb_build_object('gpu', 1)) ->> 'host_id' AS host_id; }
 step s_commit	{ COMMIT; }
 
 session admin
@@ -67,8 +70,8 @@ permutation f_a suspend s_b f_new f_commit s_commit valid
 permutation f_a suspend_a s_a f_commit s_commit valid
 permutation f_add suspend f_a f_commit s_commit valid
 permutation f_a rotate s_b f_commit s_commit
-# A retirement revokes a token that was being issued.
-permutation f_a s_retire f_commit s_commit valid
+# A retirement does not wait for a token that is being issued. That token is revoked before its member returns.
+permutation f_a s_retire f_commit s_commit s_return valid
 # Batches: renewals in opposite order, renewals before new devices, and a changed cap.
 permutation f_a s_b f_b s_a f_commit s_commit
 permutation f_a s_b f_new s_new f_commit s_commit valid
@@ -77,3 +80,4 @@ permutation s_b f_cap s_new f_commit s_commit
 permutation f_poll s_alive s_commit f_commit spare
 permutation f_away s_alive s_commit f_commit spare
 permutation f_members s_alive s_commit f_commit spare
+permutation f_a s_changed s_commit f_commit

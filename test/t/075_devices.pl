@@ -108,6 +108,27 @@ is_deeply([ sort grep { cors(preflight($origin, "$api/rpc/$_")) } @endpoints ], 
 
 # Withdrawal
 
+# A retirement cannot see, and so does not revoke, a token whose renewal commits later.
+$fed->sql(q{SELECT federated_register_group('app', 4)});
+my $late = issue(host_id => 'app.late')->{json};
+call($late->{token}, 'accept_workload', { workload_id => $own });
+beat($device);
+my $training = $fed->start_session($own, 1, min_participants => 2);
+$fed->wait_for_round($training, 1);
+my $version = call($late->{token}, 'next_task')->{json}{version_id};
+
+sub late_statuses
+{
+	my @reads = map { "$api/rpc/${_}version_id=$version" } 'model?', 'model_slice?slice=0&';
+	return join ' ', beat($late->{token}), map { $site->curl($late->{token}, $_)->{status} } @reads;
+}
+is(late_statuses(), '200 200 200', 'a participant reads its model');
+call($group, 'retire_member', { host_id => 'app.late' });
+is(late_statuses(), '401 401 401', 'its retirement revokes its token');
+$fed->sql("UPDATE federated.tokens SET revoked_at = NULL WHERE jti = '$late->{jti}'");
+is(late_statuses(), '403 403 403', 'a token that was renewed meanwhile is refused too');
+is(beat(issue(host_id => 'app.late')->{json}{token}) . ' ' . beat($late->{token}), '200 401', 'also after its return');
+
 $fed->sql("SELECT federated_revoke_token('$second->{jti}')");
 is(join(' ', map { beat($_) } $second->{token}, $device, $group), '401 200 200', 'revoking a device token leaves the others');
 $fed->sql(q{SELECT federated_suspend_island('app.2', 'spam')});
