@@ -117,9 +117,17 @@ SELECT count(*) AS in_trash FROM federated.trash;
 SET LOCAL federated.tablespace = regress_archive;
 SELECT test.trouble(), test.workload('archived', 0) IS NOT NULL AS imported, federated.maintain() IS NOT NULL AS maintained;
 SELECT count(*) AS in_trash FROM federated.trash;
+SELECT federated.create_page_table('base_1'), federated.create_page_table('base_2');
+-- A retired page table joins the extension before it is dropped
+INSERT INTO federated.retired_tables VALUES ('base_2');
+ALTER EXTENSION federated ADD TABLE federated.base_2;
 -- The administrator moves on to another disk
 RESET federated.tablespace;
 SELECT test.trouble();
+SAVEPOINT moved;
+ALTER INDEX federated.small_pages_pkey SET TABLESPACE regress_archive;
+SELECT test.trouble();
+ROLLBACK TO moved;
 ALTER TABLE federated.events SET TABLESPACE regress_archive;
 SELECT test.trouble();
 ROLLBACK;

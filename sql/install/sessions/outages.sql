@@ -12,8 +12,12 @@ AS $$
 BEGIN
 	RETURN name = coalesce(nullif(federated.setting('tablespace'), ''), current_setting('default_tablespace'))
 		OR space = (SELECT d.dattablespace FROM pg_database d WHERE d.datname = current_database())
-		OR EXISTS (SELECT FROM pg_class c WHERE c.reltablespace = space AND c.relnamespace = 'federated'::regnamespace
-				   AND c.relname !~ '^(version|round|update|state)_[0-9]');
+		-- A page table is no member of the extension until it is retired.
+		OR EXISTS (SELECT FROM pg_class c LEFT JOIN pg_index i ON i.indexrelid = c.oid
+				   JOIN pg_class t ON t.oid = coalesce(i.indrelid, c.oid)
+				   JOIN pg_depend d ON d.classid = 'pg_class'::regclass AND d.objid = t.oid AND d.deptype = 'e'
+				   WHERE c.reltablespace = space AND c.relnamespace = 'federated'::regnamespace
+					 AND NOT EXISTS (SELECT FROM federated.retired_tables r WHERE r.relation = t.relname));
 END
 $$;
 COMMENT ON FUNCTION federated.writes_to(oid, name) IS 'Whether the extension needs free space in a tablespace';
