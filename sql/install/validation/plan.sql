@@ -53,7 +53,8 @@ BEGIN
 			'version %s was not trained here, so there is no training to repeat', version.version));
 	ELSIF start_version IS NULL AND root <> 1 THEN
 		PERFORM federated.refuse_validation(format('training began with the imported version %s, which may have seen'
-			' the sites'' rows. If it has not, pass --start %1$s (start_version in SQL and HTTP)', root));
+			' the sites'' rows. If it has not, run fed model validate with --start %1$s'
+			' (start_version in SQL and HTTP)', root));
 	ELSIF cardinality(sessions) < cardinality(ids) THEN
 		PERFORM federated.refuse_validation(
 			'the training cannot be repeated without its sessions: one was deleted, or belongs to another creator.'
@@ -201,7 +202,8 @@ BEGIN
 	IF sites.chosen = '{}' THEN
 		PERFORM federated.refuse_validation('no site can take part, because these have left: ' || sites.departed);
 	ELSIF folds IS NULL AND cardinality(sites.chosen) < needed THEN
-		PERFORM federated.refuse_validation(format('leaving a site out%s needs %s sites, but there are %s; use --folds',
+		PERFORM federated.refuse_validation(format(
+			'leaving a site out%s needs %s sites, but there are %s; cross-validate on folds instead',
 			CASE WHEN needed > 2 THEN ' with secure aggregation' END, needed, cardinality(sites.chosen)));
 	END IF;
 	rounds := coalesce(rounds, planned_rounds);
