@@ -197,6 +197,7 @@ start(FedTransport *t, const Request *request, char **id, FedError *err)
 	int64_t		rounds = fed_option_int("--rounds", request->rounds, 0, 0);
 	int64_t		workload_id;
 
+	t->heard = NULL;			/* the start repeats the plan's warnings */
 	if (!fed_need_workload(t, request->workload, &workload_id, err) || !warn_of_budget(t, workload_id, rounds, request->config, err))
 		return false;
 	t->heard = pass_on;

@@ -23,6 +23,7 @@
 #include "common/stop.h"
 #include "common/text.h"
 #include "server/http/token.h"
+#include "terminal.h"
 
 #define MAX_CA_BYTES 1048576
 #define PATH_SIZE 4096
@@ -159,15 +160,25 @@ apply_login(FedCommon *common, FedError *err)
 	return true;
 }
 
+/* Notices are left to each command, because its response repeats them. */
+static void
+print_warning(const char *text)
+{
+	if (strncmp(text, "WARNING:", strlen("WARNING:")) == 0)
+		fed_print_lines(stderr, text, 4);
+}
+
 FedTransport *
 fed_open_coordinator(FedCommon *common, int *exit_code)
 {
 	FedError	err = {0};
+	FedTransport *t = NULL;
 
-	if (apply_login(common, &err))
-		return fed_open_transport(common, 0, exit_code);
-	*exit_code = fed_fail(NULL, &err);
-	return NULL;
+	if (!apply_login(common, &err))
+		*exit_code = fed_fail(NULL, &err);
+	else if ((t = fed_open_transport(common, 0, exit_code)) != NULL)
+		t->heard = print_warning;
+	return t;
 }
 
 /* A terminal does not echo it. malloc'd. */

@@ -10,6 +10,7 @@
 
 #include "server/http/error.h"
 #include "server/http/token.h"
+#include "server/http/warnings.h"
 
 bool
 fed_api_reload_token(FedHttpApi *t)
@@ -88,7 +89,10 @@ fed_api_post(FedTransport *base, const FedNamedCall *named, char **document, Fed
 	request.once = named->once;
 	ok = fed_api_call(base, &request, true, &answer, err);
 	if (ok)
+	{
 		*document = answer.body;
+		fed_http_report_warnings(base, answer.body);
+	}
 	free(body);
 	return ok;
 }

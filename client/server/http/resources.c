@@ -10,8 +10,8 @@
 #include <string.h>
 
 #include "common/json.h"
-#include "common/text.h"
 #include "server/http/url.h"
+#include "server/http/warnings.h"
 
 /* Any JSON value; the text is freed. NULL, and err filled, if it is none. */
 static json_t *
@@ -134,29 +134,6 @@ fed_http_list_rows(FedTransport *base, const FedListing *listing, json_t **rows,
 	return ok;
 }
 
-static void
-pass_on(const FedTransport *t, const char *severity, const char *text)
-{
-	char		line[2000];
-
-	if (t->heard == NULL || text == NULL)
-		return;
-	snprintf(line, sizeof(line) - 1, "%s:  %s", severity, text);
-	fed_text_clean(line);
-	t->heard(strcat(line, "\n"));
-}
-
-/* PostgREST drops the messages of a call. The session document repeats those that need action, and the duration. */
-static void
-pass_on_messages(const FedTransport *t, const json_t *session)
-{
-	const json_t *notices = json_object_get(session, "notices");
-
-	for (size_t i = 0; i < json_array_size(notices); i++)
-		pass_on(t, "NOTICE", json_string_value(json_array_get(notices, i)));
-	pass_on(t, "INFO", fed_json_text(json_object_get(session, "expected_duration"), "text"));
-}
-
 /* The endpoint is named create_session, and returns a document instead of the id. */
 bool
 fed_http_start_session(FedTransport *base, const FedNamedCall *start, char **id, FedError *err)
@@ -173,7 +150,7 @@ fed_http_start_session(FedTransport *base, const FedNamedCall *start, char **id,
 		fed_error_set(err, FED_ERR_PROTOCOL, "the coordinator's response does not contain the session's id");
 	else if ((*id = strdup(fed_json_text(session, "id"))) == NULL)
 		fed_error_memory(err);
-	pass_on_messages(base, session);
+	fed_http_report_notices(base, session);
 	json_decref(session);
 	return *id != NULL;
 }

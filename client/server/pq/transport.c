@@ -250,12 +250,16 @@ hear_notice(void *arg, const PGresult *res)
 		const char *title;
 	}			parts[] = {{PG_DIAG_MESSAGE_PRIMARY, NULL}, {PG_DIAG_MESSAGE_DETAIL, "DETAIL"}, {PG_DIAG_MESSAGE_HINT, "HINT"}};
 	const FedTransport *base = arg;
+	const char *severity = PQresultErrorField(res, PG_DIAG_SEVERITY_NONLOCALIZED);
 	char		text[2000] = "";
 
+	/* A pooler's own messages may lack it. */
+	if (severity == NULL)
+		severity = "NOTICE";
 	for (size_t i = 0, used = 0; i < sizeof(parts) / sizeof(*parts); i++)
 	{
 		const char *said = PQresultErrorField(res, parts[i].field);
-		const char *title = parts[i].title != NULL ? parts[i].title : PQresultErrorField(res, PG_DIAG_SEVERITY);
+		const char *title = parts[i].title != NULL ? parts[i].title : severity;
 
 		if (said == NULL || sizeof(text) - used < 40)
 			continue;

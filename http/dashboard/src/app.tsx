@@ -2,7 +2,7 @@
 import type { Account } from './account';
 import { account } from './account';
 import { Header } from './components/header';
-import { Announcer, ConnectionNotice } from './components/notices';
+import { ActionWarnings, Announcer, ConnectionNotice } from './components/notices';
 import { PageTitle } from './components/page-title';
 import { Compare } from './pages/compare';
 import { CreditsPage } from './pages/credits';
@@ -68,6 +68,7 @@ export function App() {
       <Header who={who} at={at} />
       <ConnectionNotice />
       <main id="main" tabIndex={-1}>
+        <ActionWarnings />
         {who ? <Page key={who.token} at={at} who={who} /> : <SignIn />}
       </main>
       <Announcer />

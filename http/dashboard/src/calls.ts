@@ -97,7 +97,8 @@ export const tryToken = (token: string): Promise<unknown> => get(`${API}/session
 // Returns the document with a page of the participants whose names contain `search`, and the counts of them all.
 export async function getSession(id: string, signal: AbortSignal, part: Record<string, string | number> = {}) {
   type Overview = { session: Session; counts: StatusCount };
-  const { session, counts } = await readByPost<Overview>('/rpc/session_overview', { id, ...part }, signal);
+  const body = JSON.stringify({ id, ...part });
+  const { session, counts } = await readByPost<Overview>('/rpc/session_overview', body, signal);
   return { ...session, counts } as Session;
 }
 
@@ -144,7 +145,7 @@ export const listValidations = (workloadId: number, signal: AbortSignal): Promis
   get('/rpc/validations', { query: { workload_id: workloadId }, signal });
 
 export const planValidation = (request: ValidationRequest, signal: AbortSignal): Promise<ValidationPlan> =>
-  post('/rpc/plan_validation', JSON.stringify(request), signal);
+  readByPost('/rpc/plan_validation', JSON.stringify(request), signal);
 
 export const startValidation = (request: ValidationRequest): Promise<ValidationPlan> =>
   post('/rpc/start_validation', JSON.stringify(request));
@@ -302,7 +303,7 @@ export const hasInstaller = (): Promise<boolean> =>
   );
 
 export const listIslands = (query: PageQuery, signal: AbortSignal): Promise<IslandOverview> =>
-  readByPost('/rpc/island_overview', query, signal);
+  readByPost('/rpc/island_overview', JSON.stringify(query), signal);
 
 export async function listHealth(signal: AbortSignal): Promise<Check[]> {
   const checks = await get<Check[]>('/rpc/health', { signal });
@@ -325,7 +326,8 @@ export type IslandAction = 'suspend' | 'reinstate' | 'remove';
 export const changeIsland = (hostId: string, action: IslandAction, reason: string): Promise<unknown> =>
   post(`/rpc/${action}_island`, JSON.stringify({ host_id: hostId, ...(action === 'suspend' ? { reason: reason || 'no reason given' } : {}) }));
 
-export const planSession = (body: string, signal: AbortSignal): Promise<SessionPlan> => post('/rpc/plan_session', body, signal);
+export const planSession = (body: string, signal: AbortSignal): Promise<SessionPlan> =>
+  readByPost('/rpc/plan_session', body, signal);
 
 // With the same key once: an answer can be lost on its way.
 export const createSession = (body: string, key: string): Promise<Session> =>

@@ -1,6 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { ApiError, get } from '../src/api';
+import { ApiError, get, post, readByPost } from '../src/api';
+import { route } from '../src/route';
+import { warnings } from '../src/warnings';
 
 // Answers of the server, one after the other.
 function serve(answers: [number, unknown][]): void {
@@ -28,4 +30,15 @@ test('a busy or failing server is asked again, and a refusal is not repeated', a
     if (error instanceof ApiError && error.passing) retried.push(status);
   }
   assert.deepEqual(retried, [429, 500, 502, 503, 504, 507]);
+});
+
+test('the warnings of an action outlast polls, but not the page, and repeat no notice', async () => {
+  const warning = { message: 'few Islands', details: null, hint: null };
+  const repeated = { message: 'useless', details: 'too much noise.', hint: null };
+  serve([[200, { warnings: [warning, repeated], notice_details: [{ text: 'too much noise' }] }], [200, {}]]);
+  await post('/x', '{}');
+  await readByPost('/x', '{}', new AbortController().signal);
+  assert.deepEqual(warnings.get(), [warning]);
+  route.set({ page: 'islands' });
+  assert.deepEqual(warnings.get(), []);
 });

@@ -2,13 +2,11 @@
 
 from __future__ import annotations
 
-import contextlib
 import difflib
 import json
 import re
 import tempfile
 import unicodedata
-import warnings
 from collections.abc import Callable, Mapping
 from pathlib import Path
 from typing import Any, SupportsIndex
@@ -381,13 +379,7 @@ class Server(Aliased):
             total_rounds=rounds,
             config=checked(config),
         )
-        run = Run(self, str(session), judge)
-        if isinstance(self._way, Web):
-            # PostgREST drops the warnings of a call. The session has started, even if its notices cannot be read.
-            with contextlib.suppress(FederatedError):
-                for notice in run.document.get("notices") or ():
-                    warnings.warn(notice, stacklevel=2)
-        return run
+        return Run(self, str(session), judge)
 
     def _judge(
         self, workload: str, held_out: Callable[[Any], Any] | None, model: Any, patience: SupportsIndex | None

@@ -114,9 +114,9 @@ BEGIN
 			jsonb_build_object('host_id', host_id, 'owner', coalesce(owner, 'its own account')));
 	END IF;
 	IF (SELECT i.account_id FROM federated.effective_islands i WHERE i.id = island.id) <> new_account THEN
-		RAISE WARNING USING
-			MESSAGE = format('the earnings of Island "%s" go to the account of its group "%s"', host_id, island.group_name),
-			HINT = 'Name another owner for the Island, or set the group''s owner to NULL.';
+		PERFORM federated.warn(
+			format('the earnings of Island "%s" go to the account of its group "%s"', host_id, island.group_name),
+			hint => 'Name another owner for the Island, or set the group''s owner to NULL.');
 	END IF;
 END
 $$;

@@ -88,9 +88,9 @@ BEGIN
 			'host_id', host_id, 'workload', workload.name, 'max_samples', to_jsonb(coalesce(max_samples::text, 'any number'))));
 	END IF;
 	IF federated.approved_samples(island.id, workload.id) < max_samples THEN
-		RAISE WARNING USING
-			MESSAGE = format('the lower cap of group "%s" applies to Island "%s"', island.group_name, host_id),
-			DETAIL = format('At most %s of its samples count.', federated.approved_samples(island.id, workload.id));
+		PERFORM federated.warn(
+			format('the lower cap of group "%s" applies to Island "%s"', island.group_name, host_id),
+			detail => format('At most %s of its samples count.', federated.approved_samples(island.id, workload.id)));
 	END IF;
 END
 $$;

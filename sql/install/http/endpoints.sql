@@ -2,7 +2,8 @@
 --
 -- PostgREST offers every function of schema federated_api as /rpc/NAME. All have
 -- the same frame: they run with the caller's own rights, answer an error with
--- the right status, and name an argument that is missing, unknown or not valid.
+-- the right status, name an argument that is missing, unknown or not valid, and
+-- add the warnings of the call to a JSON object that they return.
 -- PostgREST hands over arguments as text: as any other type a bad one would fail
 -- before the function is there to name it.
 
@@ -132,6 +133,9 @@ BEGIN
 		EXECUTE format('GRANT EXECUTE ON FUNCTION federated_api.%I(json) TO %s', name, role_list);
 	END IF;
 
+	IF result IN ('json', 'jsonb') THEN
+		body := regexp_replace(body, E'\\mRETURN\\s([^;]+);', E'RETURN federated.with_warnings((\\1)::json);', 'g');
+	END IF;
 	EXECUTE format(frame, name, signature, result, volatility, variables, body);
 	signature := format('federated_api.%I(%s)', name, regexp_replace(signature, ' DEFAULT [^,]+', '', 'g'));
 	EXECUTE format('COMMENT ON FUNCTION %s IS %L', signature,

@@ -192,9 +192,9 @@ BEGIN
 			MESSAGE = format('name "%s" is reserved for the members of group "%s"', host_id, holder.host_id),
 			HINT = format('Choose a name that does not begin with "%s.".', holder.host_id);
 	END IF;
-	RAISE WARNING USING
-		MESSAGE = format('"%s" has the prefix of group "%s", but is not its member', host_id, holder.host_id),
-		DETAIL = 'The limits of the group do not apply to it, and the group can no longer add a member of this name.';
+	PERFORM federated.warn(
+		format('"%s" has the prefix of group "%s", but is not its member', host_id, holder.host_id),
+		detail => 'The limits of the group do not apply to it, and the group can no longer add a member of this name.');
 END
 $$;
 COMMENT ON FUNCTION federated.check_group_prefix(text) IS

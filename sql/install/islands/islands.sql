@@ -302,9 +302,9 @@ BEGIN
 		PERFORM federated.log_event(NULL, 'island_reinstated', jsonb_build_object('host_id', host_id));
 	END IF;
 	IF island.group_name IS NOT NULL AND (federated.effective_island(island)).suspended_at IS NOT NULL THEN
-		RAISE WARNING USING
-			MESSAGE = format('Island "%s" stays suspended with its group "%s"', host_id, island.group_name),
-			HINT = format('Reinstate the group with federated_reinstate_island(%L).', island.group_name);
+		PERFORM federated.warn(
+			format('Island "%s" stays suspended with its group "%s"', host_id, island.group_name),
+			hint => format('Reinstate the group with federated_reinstate_island(%L).', island.group_name));
 	END IF;
 END
 $$;

@@ -200,10 +200,10 @@ DECLARE
 		'open invitations: ' || nullif((content -> 'invitations')::integer, 0));
 BEGIN
 	IF lost <> '' THEN
-		RAISE WARNING USING
-			MESSAGE = 'webhook subscriptions and invitations cannot be restored',
-			DETAIL = format('The workload had %s.', lost),
-			HINT = 'Create them again with federated_subscribe() and federated_invite_site().';
+		PERFORM federated.warn(
+			'webhook subscriptions and invitations cannot be restored',
+			detail => format('The workload had %s.', lost),
+			hint => 'Create them again with federated_subscribe() and federated_invite_site().');
 	END IF;
 END
 $$;

@@ -250,20 +250,21 @@ BEGIN
 	END IF;
 	PERFORM federated.check_first_round(session);
 	IF drowning IS NOT NULL THEN
-		RAISE WARNING USING
-			MESSAGE = 'the noise added in this session can make the model useless',
-			DETAIL = (drowning ->> 'text') || '.',
-			HINT = (drowning ->> 'hint') || '.';
+		PERFORM federated.warn(
+			'the noise added in this session can make the model useless',
+			detail => (drowning ->> 'text') || '.',
+			hint => (drowning ->> 'hint') || '.');
 	END IF;
 	planned := federated.planned_privacy(config, least_there, session.total_rounds);
 	planned.epsilon := least(planned.epsilon, (config -> 'epsilon_budget')::float8);
 	warning := federated.privacy_warning(planned.epsilon, (config -> 'dp_sigma')::float8);
 	IF warning IS NOT NULL THEN
-		RAISE WARNING USING
-			MESSAGE = format('differential privacy of this session: %s', warning),
-			DETAIL = format('Its %s rounds spend epsilon %s with dp_sigma %s.', session.total_rounds,
+		PERFORM federated.warn(
+			format('differential privacy of this session: %s', warning),
+			detail => format('Its %s rounds spend epsilon %s with dp_sigma %s.', session.total_rounds,
 							federated.short_bound(planned.epsilon), config ->> 'dp_sigma'),
-			HINT = 'Raise dp_sigma, run fewer rounds, or set epsilon_budget. Compare the options with federated_plan_privacy().';
+			hint => 'Raise dp_sigma, run fewer rounds, or set epsilon_budget.'
+				' Compare the options with federated_plan_privacy().');
 	END IF;
 	FOREACH notice IN ARRAY array_remove(federated.privacy_notices(config, planned.epsilon) || federated.excess_notice(config, admitted)
 		|| CASE WHEN drowning IS NULL THEN (federated.session_noise(session)).description END, NULL)

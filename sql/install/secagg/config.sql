@@ -181,34 +181,34 @@ DECLARE
 	levels CONSTANT float8 := floor(2147483647 / cohort);
 BEGIN
 	IF mode = 'semi_honest' THEN
-		RAISE WARNING USING
-			MESSAGE = 'this session does not protect against a coordinator that deviates from the protocol (secagg_mode semi_honest)',
-			DETAIL = coalesce('Islands without an identity key: ' || array_to_string(without, ', ') || '.', 'Every Island'
+		PERFORM federated.warn(
+			'this session does not protect against a coordinator that deviates from the protocol (secagg_mode semi_honest)',
+			detail => coalesce('Islands without an identity key: ' || array_to_string(without, ', ') || '.', 'Every Island'
 							  ' has an identity key.'),
-			HINT = 'Islands that have an identity key refuse such sessions. Enroll a key for every Island with'
-				' federated_enroll_identity(host_id, identity_pk).';
+			hint => 'Islands that have an identity key refuse such sessions. Enroll a key for every Island with'
+				' federated_enroll_identity(host_id, identity_pk).');
 	ELSIF without IS NOT NULL THEN
-		RAISE WARNING USING
-			MESSAGE = 'Islands without an identity key are not admitted to this session',
-			DETAIL = format('Islands without an identity key: %s.', array_to_string(without, ', '));
+		PERFORM federated.warn(
+			'Islands without an identity key are not admitted to this session',
+			detail => format('Islands without an identity key: %s.', array_to_string(without, ', ')));
 	END IF;
 	IF mode = 'active' AND ((config -> 'min_participants')::integer = 3 OR cohort = 3) THEN
-		RAISE WARNING USING
-			MESSAGE = 'a round of 3 Islands fails if one of them drops out',
-			DETAIL = 'In mode active, all 3 Islands must finish. With 4 to 6 Islands, one may drop out.',
-			HINT = 'Set min_participants to 4 or more.';
+		PERFORM federated.warn(
+			'a round of 3 Islands fails if one of them drops out',
+			detail => 'In mode active, all 3 Islands must finish. With 4 to 6 Islands, one may drop out.',
+			hint => 'Set min_participants to 4 or more.');
 	END IF;
 	IF log(2::numeric, levels::numeric) - log(2::numeric, (config -> 'secagg_sample_cap')::numeric / least((config -> 'secagg_sample_cap')::numeric, samples)) < 16 THEN
-		RAISE WARNING USING
-			MESSAGE = 'updates will lose precision',
-			DETAIL = format('secagg_max_cohort is %s, secagg_sample_cap is %s, and Islands declare %s samples on average. This leaves fewer than 16 bits per value.',
+		PERFORM federated.warn(
+			'updates will lose precision',
+			detail => format('secagg_max_cohort is %s, secagg_sample_cap is %s, and Islands declare %s samples on average. This leaves fewer than 16 bits per value.',
 							cohort, config -> 'secagg_sample_cap', round(samples)),
-			HINT = 'Set secagg_sample_cap close to the largest sample count.';
+			hint => 'Set secagg_sample_cap close to the largest sample count.');
 	END IF;
 	IF federated.setting('update_durability') = 'unlogged' THEN
-		RAISE WARNING USING
-			MESSAGE = 'federated.update_durability = unlogged does not apply to this session',
-			DETAIL = 'Masked updates cannot be sent again once the participants are fixed, so they are always written to the WAL.';
+		PERFORM federated.warn(
+			'federated.update_durability = unlogged does not apply to this session',
+			detail => 'Masked updates cannot be sent again once the participants are fixed, so they are always written to the WAL.');
 	END IF;
 END
 $$;

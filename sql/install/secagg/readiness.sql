@@ -90,9 +90,9 @@ DECLARE
 BEGIN
 	FOR notice IN SELECT federated.unverified_notice(session)
 	LOOP
-		RAISE WARNING USING
-			MESSAGE = notice,
-			DETAIL = 'These Islands decline their tasks until they have verified the keys of the other Islands. They need no restart.';
+		PERFORM federated.warn(
+			notice,
+			detail => 'These Islands decline their tasks until they have verified the keys of the other Islands. They need no restart.');
 	END LOOP;
 END
 $$;

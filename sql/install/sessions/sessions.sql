@@ -195,10 +195,10 @@ BEGIN
 	PERFORM federated.announce_missing_islands(session);
 	PERFORM federated.announce_duration(session);
 	IF NOT federated.worker_enabled() THEN
-		RAISE NOTICE USING
-			MESSAGE = 'no background worker will run this session',
-			DETAIL = 'federated is not in shared_preload_libraries, or federated.worker is off.',
-			HINT = 'Call federated.advance() yourself, or find the cause: SELECT * FROM federated.health();';
+		PERFORM federated.warn(
+			'no background worker will run this session', as_notice => true,
+			detail => 'federated is not in shared_preload_libraries, or federated.worker is off.',
+			hint => 'Call federated.advance() yourself, or find the cause: SELECT * FROM federated.health();');
 	END IF;
 END
 $$;

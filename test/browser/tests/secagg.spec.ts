@@ -14,6 +14,7 @@ test('a session from the form to its end: what the coordinator learns, and every
   await expect(want(page, 'Secure aggregation')).toBeChecked();
   await expect(page.getByLabel('Minimum number of Islands')).toHaveAttribute('placeholder', '3');
   expect(await submitSession(page)).toEqual({ secure_aggregation: true, secagg_metric_bounds: { evaluation: { loss: 10, accuracy: 1 } } });
+  await expect(page.getByTestId('warnings')).toContainText('A round of 3 Islands fails if one of them drops out.');
   await expect(result(page)).toContainText('with secure aggregation, but without differential privacy');
   await expect(page.getByRole('group', { name: 'Metric' }).locator('label')).toHaveText(['Loss', 'Accuracy']);
   await become(page, 'viewer');

@@ -1,9 +1,13 @@
 // What concerns every page: whether answers come, and what a screen reader is told.
+import { useEffect, useRef } from 'preact/hooks';
 import { announcement } from '../announce';
+import { paragraph } from '../api';
 import { trouble } from '../connection';
 import { formatTime } from '../format';
 import { retryNow } from '../poll';
 import { useStore } from '../store';
+import { warnings } from '../warnings';
+import { Notice } from './notice';
 
 export function ConnectionNotice() {
   const now = useStore(trouble);
@@ -19,6 +23,20 @@ export function ConnectionNotice() {
           </button>
         </div>
       )}
+    </div>
+  );
+}
+
+export function ActionWarnings() {
+  const shown = useStore(warnings);
+  const box = useRef<HTMLDivElement>(null);
+  // The action's button may be far down the page.
+  useEffect(() => {
+    if (shown.length > 0) box.current?.scrollIntoView({ block: 'center' });
+  }, [shown]);
+  return (
+    <div ref={box} aria-live="polite" data-testid="warnings">
+      {shown.map(paragraph).map((text) => <Notice key={text}>{text}</Notice>)}
     </div>
   );
 }

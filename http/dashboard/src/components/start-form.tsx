@@ -20,6 +20,7 @@ import { ARGUMENTS, requestBody } from '../start-request';
 import { useStartForm, type StartState } from '../start-state';
 import { useStore } from '../store';
 import type { EligibleIsland, SessionPlan, Workload } from '../types';
+import { showWarnings } from '../warnings';
 import { ActionDialog } from './action-dialog';
 import { AllSettings, KeyFields, type Parts } from './all-settings';
 import { Cost } from './costs';
@@ -73,6 +74,7 @@ function useSubmit(schema: Schema, form: StartState) {
       forgetDraft();
       announce(['Session started.']);
       navigate(sessionPath(session.id));
+      showWarnings(session); // again, because leaving the form has cleared them
     } catch (error) {
       setBusy(false);
       const found = placeError(error, schema, form);
