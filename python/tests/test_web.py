@@ -28,6 +28,7 @@ from waiting import PATIENCE
 import federated
 from federated import FederatedError, Task, _program
 from federated import _commands as commands
+from federated._connections.coordinator import Database
 from federated._connections.web import Web
 from federated._island.group import write_members
 from federated._simulation.cluster import Cluster
@@ -384,3 +385,50 @@ def test_inviting_without_the_python_package(
     refused = in_c("missing", name)
     assert refused.returncode == 1 and '"missing"' in refused.stderr and not refused.stdout
     assert '"ca"' in in_c(name, name, "--authority", os.devnull).stderr
+
+
+def test_a_read_with_text_is_repeated_but_a_change_is_not(monkeypatch: pytest.MonkeyPatch) -> None:
+    def answer_post(self: Recorder) -> None:
+        self.rfile.read(int(self.headers["Content-Length"]))
+        self.do_GET()
+
+    monkeypatch.setattr(Recorder, "do_POST", answer_post, raising=False)
+    with recording() as (url, seen):
+        web = Web(url, "t")
+        monkeypatch.setattr(Recorder, "cut_off", 1)
+        assert web.ask("base", workload="w") == []
+        monkeypatch.setattr(Recorder, "cut_off", 1)
+        with pytest.raises(FederatedError, match="no connection"):
+            web.call("rollback", workload_id=1)
+    assert seen[1:] == ["/rpc/base", "/rpc/base", "/rpc/rollback"]
+
+
+@pytest.mark.parametrize("name", ["cs.support", "not.eq.1"])
+def test_a_name_is_never_taken_for_a_filter(cluster: Cluster, url: str, name: str) -> None:
+    web = Web(url, token(cluster, "ada", "creator"))
+    workload = web.call("create_workload", name=name)["id"]
+    base = {"name": "tiny", "files": {"model.safetensors": "0" * 64}}
+    web.call("set_training", workload_id=workload, training={"recipe": "chat", "base": base})
+    assert web.ask("base", workload=name)["status"] == "absent"
+    assert [row["id"] for row in web.rows("workloads", name=name)] == [workload]
+
+
+@pytest.mark.parametrize("over_http", [False, True])
+def test_each_warning_is_shown_once(cluster: Cluster, url: str, over_http: bool) -> None:
+    admin = token(cluster, "operator", "admin")
+    server = federated.connect(url=url, token=admin) if over_http else federated.connect(cluster.dsn())
+    name = f"warned-{over_http}"
+    server.publish(name, {"w": np.zeros(100_000, np.float32)})
+    with pytest.warns(UserWarning, match="a round of 3 Islands fails .* Set min_participants to 4"):
+        server.start(name, rounds=1, secure_aggregation=True, secagg_mode="active", min_participants=3).cancel()
+    with pytest.warns(UserWarning) as shown:
+        run = server.start(name, rounds=1, dp_sigma=50)
+    (notice,) = (one for one in run.document["notice_details"] if one["code"] == "noise_drowns_updates")
+    run.cancel()
+    assert sum(notice["hint"] in str(warning.message) for warning in shown) == 1
+
+
+def test_a_database_without_the_extension_is_named(cluster: Cluster) -> None:
+    database = Database(make_conninfo(cluster.dsn(), dbname="template1"))
+    with database.connection, pytest.raises(FederatedError, match=r'"template1" is not a coordinator.* --dsn'):
+        database.require("0.3.0", "a recipe")

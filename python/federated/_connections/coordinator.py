@@ -179,7 +179,14 @@ class Database(Coordinator):
         return self.query(f"SELECT federated_{function}({named(arguments)}) AS value", *values)[0]["value"]
 
     def extension_version(self) -> str:
-        return str(self.query("SELECT extversion FROM pg_extension WHERE extname = 'federated'")[0]["extversion"])
+        found = self.query("SELECT extversion FROM pg_extension WHERE extname = 'federated'")
+        if not found:
+            raise FederatedError(
+                f'database "{self.connection.info.dbname}" is not a coordinator: it lacks the extension "federated".'
+                " Name the coordinator with --dsn or --url. Otherwise the PG* variables select it, even if they are"
+                " meant for the database of a query"
+            )
+        return str(found[0]["extversion"])
 
     def fed(self, *arguments: str, on_line: Callable[[str], None] | None = None) -> str:
         dsn, secret = _program.without_password(self.dsn)
@@ -193,9 +200,13 @@ def named(arguments: Mapping[str, object]) -> str:
 
 def show_notice(diagnostic: psycopg.errors.Diagnostic) -> None:
     if diagnostic.severity_nonlocalized in ("NOTICE", "WARNING") and diagnostic.sqlstate != WAITING_FOR_ISLANDS:
-        # The hint is the remedy. The session document joins the two in the same way.
-        parts = [diagnostic.message_primary, (diagnostic.message_hint or "").removesuffix(".")]
-        warnings.warn(one_line(". ".join(filter(None, parts))), stacklevel=2)
+        show_warning(diagnostic.message_primary, diagnostic.message_hint)
+
+
+def show_warning(message: str | None, hint: str | None = None) -> None:
+    # The hint is the remedy. The session document joins the two in the same way.
+    parts = [message, (hint or "").removesuffix(".")]
+    warnings.warn(one_line(". ".join(filter(None, parts))), stacklevel=3)
 
 
 def is_lost(error: psycopg.Error) -> bool:

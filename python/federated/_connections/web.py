@@ -21,7 +21,7 @@ from .._text import shell_words
 from .._values import plain
 from .._version import VERSION
 from ..errors import NO_CONNECTION, FederatedError, with_exit_code
-from .coordinator import PATIENCE, Coordinator, sentences
+from .coordinator import PATIENCE, Coordinator, sentences, show_warning
 
 # What tells the rows of a view apart, where that is not their id: without an order pages may overlap.
 KEYS = {
@@ -121,15 +121,28 @@ class Web(Coordinator):
         return found
 
     def ask(self, function: str, **arguments: object) -> Any:
+        if any(isinstance(value, str) for value in arguments.values()):
+            # In a query string, PostgREST would take a text such as "cs.support" for a filter.
+            return self.request(f"rpc/{function}", arguments, is_read=True)
         return self.request(f"rpc/{function}?{urllib.parse.urlencode(arguments)}")
 
     def call(self, function: str, **arguments: object) -> Any:
         if function == "start_session":
-            return self.request("rpc/create_session", arguments)["id"]
+            session = self.request("rpc/create_session", arguments)
+            show_notices(session)
+            return session["id"]
         return self.request(f"rpc/{function}", arguments)
 
-    def request(self, path: str, body: Mapping[str, object] | None = None) -> Any:
-        """What only reads is tried again while the server is away."""
+    def request(self, path: str, body: Mapping[str, object] | None = None, *, is_read: bool = False) -> Any:
+        """Send a GET, or a POST if there is a body, and show the coordinator's warnings."""
+        found = self.send(path, body, may_repeat=is_read or body is None)
+        if isinstance(found, dict):
+            for warning in found.get("warnings", ()):
+                show_warning(warning["message"], warning["hint"])
+        return found
+
+    def send(self, path: str, body: Mapping[str, object] | None, may_repeat: bool) -> Any:
+        """Send a request. With `may_repeat`, try again while the coordinator is unreachable."""
         # The coordinator refuses invitations to workloads that need a newer version.
         headers = {"Accept": "application/json, text/plain", "User-Agent": f"fed/{VERSION} (Python)"}
         if self.token:
@@ -139,7 +152,7 @@ class Web(Coordinator):
         data = None if body is None else json.dumps(plain(body)).encode()
         if data is not None:
             headers["Content-Type"] = "application/json"
-        deadline = time.monotonic() + (PATIENCE if self.has_answered and data is None else 0)
+        deadline = time.monotonic() + (PATIENCE if self.has_answered and may_repeat else 0)
         while True:
             try:
                 request = urllib.request.Request(f"{self.url}/{path}", data, headers)
@@ -162,6 +175,15 @@ class Web(Coordinator):
                     advice = "Check the address and your network connection"
                     raise with_exit_code(f"no connection to {self.url}: {said}. {advice}", NO_CONNECTION) from None
             time.sleep(0.3)
+
+
+def show_notices(session: Mapping[str, Any]) -> None:
+    """Show the notices of a new session that its warnings have not covered."""
+    warned = " ".join(f"{warning['message']} {warning['details']}" for warning in session.get("warnings", ()))
+    covered = tuple(notice["text"] for notice in session.get("notice_details") or () if notice["text"] in warned)
+    for notice in session.get("notices") or ():
+        if not notice.startswith(covered):
+            show_warning(notice)
 
 
 def content(answer: http.client.HTTPResponse) -> Any:

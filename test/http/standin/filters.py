@@ -37,7 +37,8 @@ def identifier(name):
 
 def is_filter(key, value):
     """Whether a query argument of a function is a filter on its result instead."""
-    return "." in key or re.split(r"[.(]", value)[0] in ("not", "is", "in", *TEXT_SEARCHES, *OPERATORS)
+    operators = "|".join(("is", "in", *TEXT_SEARCHES, *OPERATORS))
+    return "." in key or re.match(rf"(not\.)?({operators})(\(\w+\))?\.", value) is not None
 
 
 def bad(what, value, details="unexpected input"):
