@@ -35,6 +35,7 @@ typedef struct Download
 	uint64_t	total;
 	FedSha256  *hasher;
 	uint8_t    *buffer;			/* of one slice */
+	bool	   *is_intact;		/* for each file: the folder already has it */
 } Download;
 
 static void
@@ -77,7 +78,7 @@ check_free_space(const Download *d, const FedBaseManifest *manifest, FedError *e
 		uint64_t	have;
 
 		part_name(file, part);
-		have = size_of(d, file->name) == file->bytes ? file->bytes : space_of(d, part);
+		have = d->is_intact[file - manifest->files] ? file->bytes : space_of(d, part);
 		needed += have < file->bytes ? file->bytes - have : 0;
 	}
 	if (fstatvfs(d->dir_fd, &disk) != 0)
@@ -129,6 +130,15 @@ is_downloaded(const Download *d, const FedBaseFile *file)
 	was_read = hash_slices(d, fd, file, 0, fed_slice_count(file->bytes), NULL);
 	close(fd);
 	return hash_matches(d, file) && was_read;
+}
+
+/* A damaged file stays until its replacement is complete, so only the digests tell how much space is needed. */
+static bool
+find_intact_files(const Download *d, const FedBaseManifest *manifest, FedError *err)
+{
+	for (size_t i = 0; i < manifest->n_files; i++)
+		d->is_intact[i] = is_downloaded(d, &manifest->files[i]);
+	return !fed_stop_requested() || fed_error_stopped(err);
 }
 
 static bool
@@ -239,8 +249,6 @@ download_file(const Download *d, const FedBaseFile *file, FedError *err)
 	int			fd;
 	bool		ok;
 
-	if (is_downloaded(d, file))
-		return fed_step(d->step, d->before + file->bytes, d->total, err);
 	part_name(file, part);
 	fd = openat(d->dir_fd, part, O_RDWR | O_CREAT | O_NOFOLLOW | O_CLOEXEC, 0666);
 	if (fd < 0)
@@ -274,18 +282,23 @@ open_folder(Download *d, FedError *err)
 bool
 fed_download_base(FedTransport *t, const FedBaseManifest *manifest, const char *dir, const FedStep *step, FedError *err)
 {
-	Download	d = {t, dir, -1, step, 0, manifest->bytes, fed_sha256_new(), malloc(FED_SLICE_BYTES)};
-	bool		ok = ((d.hasher != NULL && d.buffer != NULL) || fed_error_memory(err)) && open_folder(&d, err) &&
-		check_free_space(&d, manifest, err);
+	Download	d = {t, dir, -1, step, 0, manifest->bytes, fed_sha256_new(), malloc(FED_SLICE_BYTES),
+	calloc(manifest->n_files + 1, sizeof(bool))};
+	bool		ok = ((d.hasher != NULL && d.buffer != NULL && d.is_intact != NULL) || fed_error_memory(err)) &&
+		open_folder(&d, err) && find_intact_files(&d, manifest, err) && check_free_space(&d, manifest, err);
 
 	for (size_t i = 0; ok && i < manifest->n_files; i++)
 	{
-		ok = download_file(&d, &manifest->files[i], err);
+		if (d.is_intact[i])
+			ok = fed_step(step, d.before + manifest->files[i].bytes, d.total, err);
+		else
+			ok = download_file(&d, &manifest->files[i], err);
 		d.before += manifest->files[i].bytes;
 	}
 	if (d.dir_fd >= 0)
 		close(d.dir_fd);
 	fed_sha256_free(d.hasher);
 	free(d.buffer);
+	free(d.is_intact);
 	return ok;
 }

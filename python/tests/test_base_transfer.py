@@ -203,17 +203,19 @@ def test_a_gated_base_needs_confirmation(creator, trial, tmp_path, monkeypatch):
         assert upload.is_gated == bool(gated)
 
 
-def test_the_free_disk_is_checked_first(creator, trial, tmp_path):  # noqa: F811
+@pytest.mark.parametrize("damaged_file", ["", "model.safetensors"])
+def test_the_free_disk_is_checked_first(damaged_file, creator, trial, tmp_path):  # noqa: F811
     name, _ = new_workload(creator, tmp_path)
     creator.upload_base(name)
-    script = 'mount -t tmpfs -o size=1m none "$0" || exit 77; "$@"; status=$?; ls -A "$0"; exit $status'
+    size, damage = ("4m", f'head -c {3 * MB} /dev/zero >"$0/{damaged_file}"') if damaged_file else ("1m", "true")
+    script = f'mount -t tmpfs -o size={size} none "$0" || exit 77; {damage}; "$@"; status=$?; ls -A "$0"; exit $status'
     (disk := tmp_path / "disk").mkdir()
     command = [_program.path(), "base", "download", name, disk, "--dsn", trial.user_dsn()]
     require_namespaces()
     done = subprocess.run([*UNSHARE, "--mount", "sh", "-c", script, disk, *command], capture_output=True, text=True)
     if done.returncode == 77:
         pytest.skip(f"a small disk cannot be mounted: {done.stderr}")
-    assert (done.returncode, done.stdout) == (1, "") and "needs 3.1 MB more" in done.stderr
+    assert (done.returncode, done.stdout.strip()) == (1, damaged_file) and "needs 3.1 MB more" in done.stderr
 
 
 @pytest.mark.parametrize(("protocol", "victim"), [("https", "fed"), ("https", "link"), ("database", "coordinator")])
