@@ -174,6 +174,9 @@ SELECT test.creator(format('SELECT federated_put_model_slice(%s, ''vector'', 2, 
 SELECT test.creator('SELECT federated_commit_import(0)'), test.creator('SELECT federated_commit_import(NULL)'), test.creator(format('SELECT federated_begin_import(%s, NULL, 1)', :workload)),
 	   test.creator(format('SELECT federated_begin_import(%s, ''{}'', NULL)', :workload)), test.creator(format('SELECT federated_begin_import(%s, ''{}'', -1)', :workload));
 -- the largest model, and one with a value more
+-- No disk needs to hold it, because unknown free space refuses nothing.
+CREATE OR REPLACE FUNCTION federated.disk_space(path text, OUT free bigint, OUT size bigint)
+LANGUAGE sql AS 'SELECT NULL::bigint, NULL::bigint';
 SELECT n AS parameters, regexp_replace(test.creator(format('SELECT federated_begin_import(federated_create_workload(%L), %L, %s)', 'large ' || n,
 	format('{"w":{"dtype":"F32","shape":[%s],"data_offsets":[0,%s]}}', n, 4 * n), 4 * n)), '^{.*', 'begun') AS import
 FROM unnest('{4329326776320,4329326776321}'::bigint[]) n;

@@ -58,6 +58,9 @@ END
 $$;
 
 -- The model is all ones
+-- No disk needs to hold it, because unknown free space refuses nothing.
+CREATE OR REPLACE FUNCTION federated.disk_space(path text, OUT free bigint, OUT size bigint)
+LANGUAGE sql AS 'SELECT NULL::bigint, NULL::bigint';
 SELECT test.run_as('regress_creator', 'SELECT federated_create_workload(''7B'')') AS workload \gset
 SELECT test.run_as('regress_creator', format('SELECT federated_begin_import(%s, %L, %s)', :workload, convert_to(json_object_agg(name,
 	json_build_object('dtype', 'BF16', 'shape', shape, 'data_offsets', ARRAY[ends - bytes, ends]))::text, 'UTF8'), max(ends)))::json AS import FROM test.tensors \gset

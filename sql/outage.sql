@@ -115,7 +115,7 @@ CREATE TABLE test.archive (line text) TABLESPACE regress_archive;
 SELECT test.trouble(), federated.maintain() IS NOT NULL AS maintained;
 SELECT count(*) AS in_trash FROM federated.trash;
 SET LOCAL federated.tablespace = regress_archive;
-SELECT test.trouble(), test.workload('archived', 0) IS NOT NULL AS imported, federated.maintain() IS NOT NULL AS maintained;
+SELECT test.trouble(), federated.create_page_table('version_0') IS NOT NULL AS imported, federated.maintain() IS NOT NULL AS maintained;
 SELECT count(*) AS in_trash FROM federated.trash;
 SELECT federated.create_page_table('base_1'), federated.create_page_table('base_2');
 -- A retired page table joins the extension before it is dropped

@@ -32,6 +32,7 @@ INSERT INTO test.calls VALUES
 ('federated_put_base_slice', 'SELECT federated_put_base_slice(0, 0, '''', '''')'),
 ('federated_commit_base', 'SELECT federated_commit_base(0)'),
 ('federated_delete_base', 'SELECT federated_delete_base(0)'),
+('federated_cancel_upload', 'SELECT federated_cancel_upload(0)'),
 ('federated_model', 'SELECT federated_model(0)'),
 ('federated_model_header', 'SELECT federated_model_header(0)'),
 ('federated_model_slice', 'SELECT federated_model_slice(0, 0)'),

@@ -19,6 +19,7 @@ const FedCommand fed_commands[] = {
 
 	{"Workloads and models", "workload create", NULL, "create a workload that sites train with a recipe"},
 	{NULL, "workload upload-base", NULL, "store a workload's base model on the coordinator, for its sites"},
+	{NULL, "workload cancel-upload", fed_cmd_workload_cancel_upload, "cancel an unfinished base upload or import"},
 	{NULL, "simulate", NULL, "try federation on your own data, with simulated sites"},
 	{NULL, "workload invite", NULL, "print an invitation code for a site", fed_cmd_workload_invite},
 	{NULL, "workload revoke", fed_cmd_workload_revoke, "revoke a site's unused invitation code"},

@@ -30,6 +30,7 @@ extern const char *fed_python_program(void);
 
 extern int	fed_cmd_base_download(int argc, char **argv);
 extern int	fed_cmd_base_upload(int argc, char **argv);
+extern int	fed_cmd_workload_cancel_upload(int argc, char **argv);
 extern int	fed_cmd_completion(int argc, char **argv);
 extern int	fed_cmd_connection(int argc, char **argv);
 extern int	fed_cmd_island_enroll(int argc, char **argv);

@@ -56,6 +56,7 @@ parse(FedBaseManifest *manifest, FedError *err)
 		!fed_json_int(manifest->document, "workload_id", &manifest->workload_id))
 		return fed_error_set(err, FED_ERR_PROTOCOL, "the coordinator sent an invalid description of the base model");
 	manifest->is_stored = strcmp(status, "stored") == 0;
+	manifest->is_absent = strcmp(status, "absent") == 0;
 	manifest->verified_bytes = (uint64_t) json_integer_value(json_object_get(manifest->document, "verified_bytes"));
 	manifest->files = calloc(json_array_size(files) + 1, sizeof(FedBaseFile));
 	if (manifest->files == NULL)

@@ -23,6 +23,7 @@ typedef struct FedBaseManifest
 	json_t	   *document;		/* owns the texts */
 	int64_t		workload_id;
 	bool		is_stored;
+	bool		is_absent;
 	uint64_t	bytes;
 	uint64_t	verified_bytes;
 	size_t		n_files;

@@ -10,6 +10,7 @@
 
 #include "common/file.h"
 #include "common/json.h"
+#include "model/upload.h"
 #include "server/sender.h"
 
 typedef struct SliceBuffer
@@ -82,11 +83,13 @@ add_size(json_t *sizes, const char *dir, const char *name, FedError *err)
 	return ok;
 }
 
+/* The first call has no patience, because the transport would retry a refusal for lack of space. */
 static bool
 begin(FedTransport *t, const FedBaseManifest *recorded, const char *dir, FedBaseManifest *out, FedError *err)
 {
 	json_t	   *sizes = json_object();
 	char	   *text = NULL;
+	double		patience = t->patience;
 	bool		ok = true;
 
 	for (size_t i = 0; ok && i < recorded->n_files; i++)
@@ -98,7 +101,11 @@ begin(FedTransport *t, const FedBaseManifest *recorded, const char *dir, FedBase
 		FedNamedCall call = {"begin_base", 2,
 		{FED_NUMBER("workload_id", recorded->workload_id), FED_JSON("sizes", text)}};
 
+		t->patience = 0;
 		ok = fed_base_call(t, &call, out, err);
+		t->patience = patience;
+		if (!ok && fed_upload_may_retry(err))
+			ok = fed_base_call(t, &call, out, err);
 	}
 	free(text);
 	json_decref(sizes);
@@ -144,11 +151,5 @@ bool
 fed_upload_base(FedTransport *t, const FedBaseManifest *recorded, const char *dir, const FedStep *uploading,
 				const FedStep *verifying, FedError *err)
 {
-	int			attempts = 0;
-	bool		ok;
-
-	do
-		ok = upload_files(t, recorded, dir, uploading, err) && commit(t, recorded->workload_id, verifying, err);
-	while (!ok && fed_should_resend(err, ++attempts));
-	return ok;
+	return upload_files(t, recorded, dir, uploading, err) && commit(t, recorded->workload_id, verifying, err);
 }

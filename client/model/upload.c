@@ -89,6 +89,28 @@ fed_upload_vector(FedTransport *t, const FedManifest *manifest, const FedModelFi
 	return put_section(t, manifest->version_id, file, FED_SECTION_VECTOR, bytes, &manifest->vector_present, 0, bytes, step, err);
 }
 
+bool
+fed_upload_may_retry(const FedError *err)
+{
+	return fed_error_is_transient(err) && strcmp(err->sqlstate, "53100") != 0;
+}
+
+/* The first call has no patience, because the transport would retry a refusal for lack of space. */
+static bool
+begin_import(FedTransport *t, int64_t workload_id, const char *header, size_t header_len, uint64_t data_bytes,
+			 const uint8_t *data_digest, FedManifest **out, FedError *err)
+{
+	double		patience = t->patience;
+	bool		ok;
+
+	t->patience = 0;
+	ok = fed_begin_import(t, workload_id, header, header_len, data_bytes, data_digest, out, err);
+	t->patience = patience;
+	if (!ok && fed_upload_may_retry(err))
+		ok = fed_begin_import(t, workload_id, header, header_len, data_bytes, data_digest, out, err);
+	return ok;
+}
+
 static bool
 import_once(FedTransport *t, int64_t workload_id, const FedModelFile *file, const FedStep *step, int64_t *version,
 			FedError *err)
@@ -99,7 +121,8 @@ import_once(FedTransport *t, int64_t workload_id, const FedModelFile *file, cons
 	uint64_t	total;
 	/* Two checkpoints of a model have one header: what is there of the other one must not count for this. */
 	bool		ok = fed_hash_vector(file->parts.data, file->parts.data_bytes, digest, NULL, err) &&
-		fed_begin_import(t, workload_id, file->parts.header, file->parts.header_len, file->parts.data_bytes, digest, &manifest, err) &&
+		begin_import(t, workload_id, file->parts.header, file->parts.header_len, file->parts.data_bytes, digest,
+					 &manifest, err) &&
 		fed_manifest_apply(manifest, file->model, err);
 
 	if (ok)

@@ -19,4 +19,7 @@ extern bool fed_upload_model(FedTransport *t, int64_t workload_id, const FedMode
 extern bool fed_upload_vector(FedTransport *t, const FedManifest *manifest, const FedModelFile *file, const FedStep *step,
 							  FedError *err);
 
+/* Whether an upload that failed may succeed if nobody does anything. A lack of space needs an administrator. */
+extern bool fed_upload_may_retry(const FedError *err);
+
 #endif							/* FED_MODEL_UPLOAD_H */

@@ -367,6 +367,7 @@ MODES = [
         "DELETE FROM federated.invitations",
     ),
     Mode("workload upload-base", "chat", {"--yes": BASES, "--json": JSON}),
+    Mode("workload cancel-upload", "chat", {"--json": JSON}),
     Mode("base upload", "chat base", {"--json": JSON}),
     Mode("base download", "topic copy", {"--version 0": REFUSED, "--json": JSON}, exit_code=1),
     Mode("workload revoke", "risk site", {"--json": JSON}, prepare=INVITE),

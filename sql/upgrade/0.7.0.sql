@@ -1,1 +1,9 @@
 -- After 0.7.0: changes of tables, and functions whose name, arguments or result changed.
+
+DROP FUNCTION IF EXISTS federated.require_storage(bigint);
+DROP FUNCTION IF EXISTS federated.base_storage_needed(federated.workloads, jsonb);
+
+-- Deleting a workload used to remove its invitation codes, but left their tokens valid.
+UPDATE federated.tokens t SET revoked_at = now()
+WHERE t.role = 'federated_invited' AND t.workload_id IS NOT NULL AND t.revoked_at IS NULL AND t.expires_at > now()
+  AND NOT EXISTS (SELECT FROM federated.invitations i WHERE i.jti = t.jti);

@@ -119,6 +119,7 @@ my %function = (
 	put_base_slice => [ 404, [ File => 0, Slice => 0, Digest => $digest ], qw(admin creator) ],
 	commit_base => [ 404, { workload_id => 0 }, qw(admin creator) ],
 	delete_base => [ 404, { workload_id => 0 }, qw(admin creator) ],
+	cancel_upload => [ 404, { workload_id => 0 }, qw(admin creator) ],
 	import_model => [ 404, [ Workload => 0 ], qw(admin creator) ],
 	export_model => [ 404, { workload_id => 0 }, qw(admin creator) ],
 	lineage => [ 404, { version_id => 0 }, @without_island ],

@@ -42,8 +42,11 @@ def upload(server: Server, workload: str, is_confirmed: bool) -> None:
         raise FederatedError(f"the base model was not uploaded. If you may pass it on, run {again} --yes")
     try:
         base.run()
-    except (FederatedError, KeyboardInterrupt):
+    except KeyboardInterrupt:
         say(f"The upload is not complete. To resume it: {again}")
+        raise
+    except FederatedError:
+        say(f"The upload is not complete. Once the error is fixed, run: {again}")
         raise
     say(f'The coordinator now has the base model of "{workload}".')
 

@@ -117,3 +117,35 @@ $$;
 COMMENT ON FUNCTION @extschema@.federated_delete_base(bigint) IS
 	'Remove a workload''s base model from the coordinator, or cancel its upload. Sites keep their copies';
 GRANT EXECUTE ON FUNCTION @extschema@.federated_delete_base(bigint) TO federated_creator;
+
+-- This takes no lock on the workload, because the commit of an import takes that one after its version's row.
+CREATE OR REPLACE FUNCTION @extschema@.federated_cancel_upload(workload_id bigint) RETURNS json
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER
+SET search_path = pg_catalog, pg_temp
+AS $$
+DECLARE
+	workload CONSTANT federated.workloads := federated.get_workload(workload_id);
+	imports bigint;
+	files bigint[];
+BEGIN
+	PERFORM federated.require_role('federated_creator', 'cancel an upload');
+	PERFORM federated.require_owner(workload.owner_role, format('cancel an upload to workload "%s"', workload.name));
+	-- A version without a header is the model that a region receives for its next round.
+	SELECT count(*) FILTER (WHERE federated.delete_import(unfinished.v)) INTO imports
+	FROM (SELECT v FROM federated.model_versions v
+		  WHERE v.workload_id = workload.id AND v.status = 'importing' AND v.header IS NOT NULL
+		  ORDER BY v.id) unfinished;
+	PERFORM federated.lock_bases(workload.owner_role);
+	files := ARRAY(SELECT f.id FROM federated.base_files f
+				   WHERE f.workload_id = workload.id AND f.pending_since IS NOT NULL);
+	IF federated.delete_base_files(files) THEN
+		PERFORM federated.log_event(NULL, 'base_deleted', jsonb_build_object('workload_id', workload.id));
+	END IF;
+	PERFORM federated.make_durable();
+	RETURN json_build_object('workload_id', workload.id, 'base_files', cardinality(files), 'imports', imports);
+END
+$$;
+COMMENT ON FUNCTION @extschema@.federated_cancel_upload(bigint) IS
+	'Delete a workload''s unfinished base upload and imports, and keep everything that is complete. Returns the numbers'
+	' of deleted base_files and imports';
+GRANT EXECUTE ON FUNCTION @extschema@.federated_cancel_upload(bigint) TO federated_creator;

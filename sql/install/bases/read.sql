@@ -162,7 +162,7 @@ BEGIN
 		RAISE EXCEPTION USING
 			ERRCODE = 'no_data_found',
 			MESSAGE = format('base model file %s does not exist', file_id),
-			HINT = 'federated_base() lists the files of a workload.';
+			HINT = 'The upload may have been cancelled, or the base removed. federated_base() lists the current files.';
 	END IF;
 	RETURN file;
 END

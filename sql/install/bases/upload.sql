@@ -75,6 +75,7 @@ BEGIN
 			MESSAGE = 'argument "sizes" is not valid',
 			DETAIL = problem;
 	END IF;
+	PERFORM federated.check_vector_size(s.value::bigint) FROM jsonb_each(sizes) s;
 END
 $$;
 COMMENT ON FUNCTION federated.check_base_sizes(federated.workloads, jsonb) IS
@@ -108,19 +109,26 @@ $$;
 COMMENT ON FUNCTION federated.add_base_file(federated.workloads, bytea, bigint) IS
 	'Give a workload its owner''s copy of a file, and create an empty copy if the owner has none';
 
-CREATE OR REPLACE FUNCTION federated.base_storage_needed(workload federated.workloads, sizes jsonb) RETURNS bigint
-LANGUAGE sql STABLE
+-- A copy from the trash counts towards the quota again, but only its missing slices need disk space.
+CREATE OR REPLACE FUNCTION federated.reserve_base_storage(workload federated.workloads, sizes jsonb) RETURNS void
+LANGUAGE sql VOLATILE
 SET search_path = pg_catalog, pg_temp
+SET jit = off
 AS $$
-	SELECT coalesce(sum(federated.page_storage(f.bytes) - federated.page_storage(coalesce(v.bytes, 0))), 0)::bigint
-	FROM (SELECT DISTINCT r.sha256, (sizes -> r.name)::bigint AS bytes
-		  FROM federated.recorded_files(workload.training) r) f
-	LEFT JOIN federated.base_copies c ON c.owner_role = workload.owner_role AND c.sha256 = f.sha256
-		AND c.vector_id NOT IN (SELECT federated.trashed_base_vectors())
-	LEFT JOIN federated.vectors v ON v.id = c.vector_id
+	WITH files AS (
+		SELECT DISTINCT r.sha256, federated.page_storage((sizes -> r.name)::bigint) AS wanted,
+			   federated.page_storage(coalesce(v.bytes, 0)) AS existing, coalesce(u.missing_bytes, 0) AS missing,
+			   v.id IN (SELECT federated.trashed_base_vectors()) AS is_trashed
+		FROM federated.recorded_files(workload.training) r
+		LEFT JOIN federated.base_copies c ON c.owner_role = workload.owner_role AND c.sha256 = r.sha256
+		LEFT JOIN federated.vectors v ON v.id = c.vector_id
+		LEFT JOIN federated.unfinished_uploads() u ON u.vector_id = v.id)
+	SELECT federated.reserve_storage(sum(wanted - CASE WHEN is_trashed THEN 0 ELSE existing END)::bigint,
+									 sum(wanted - existing + CASE WHEN is_trashed THEN missing ELSE 0 END)::bigint)
+	FROM files
 $$;
-COMMENT ON FUNCTION federated.base_storage_needed(federated.workloads, jsonb) IS
-	'Return the bytes by which an upload raises storage_used()';
+COMMENT ON FUNCTION federated.reserve_base_storage(federated.workloads, jsonb) IS
+	'Reserve the space that an upload needs beyond its owner''s copies, or raise 53100';
 
 CREATE OR REPLACE FUNCTION @extschema@.federated_begin_base(workload_id bigint, sizes jsonb) RETURNS json
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
@@ -134,8 +142,7 @@ BEGIN
 	PERFORM federated.lock_bases(workload.owner_role);
 	workload := federated.get_workload(workload.id);
 	PERFORM federated.check_base_sizes(workload, sizes);
-	-- An upload that has reserved its space can resume even when the storage is full.
-	PERFORM federated.require_storage(needed) FROM federated.base_storage_needed(workload, sizes) needed WHERE needed > 0;
+	PERFORM federated.reserve_base_storage(workload, sizes);
 	PERFORM federated.add_base_file(workload, r.sha256, (sizes -> r.name)::bigint)
 	FROM federated.recorded_files(workload.training) r;
 	RETURN federated.base_document(workload);
@@ -152,6 +159,7 @@ LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pg_catalog, pg_temp
 AS $$
 DECLARE
+	vector_id bigint;
 	refusal record;
 BEGIN
 	PERFORM federated.require_base_owner((federated.get_base_file(file_id)).workload_id, 'upload');
@@ -160,8 +168,9 @@ BEGIN
 	PERFORM federated.require_argument('data', data);
 	-- A deletion waits for this slice, or else has removed the row.
 	PERFORM FROM federated.base_files f WHERE f.id = file_id FOR KEY SHARE;
-	SELECT * INTO refusal
-	FROM federated.store_slice((federated.get_base_file(file_id)).vector_id, slice, sha256, data, false);
+	vector_id := (federated.get_base_file(file_id)).vector_id;
+	PERFORM federated.require_disk_for_slice(vector_id);
+	SELECT * INTO refusal FROM federated.store_slice(vector_id, slice, sha256, data, false);
 	IF refusal.reason IS NOT NULL THEN
 		RAISE EXCEPTION USING
 			ERRCODE = 'invalid_parameter_value',

@@ -119,6 +119,7 @@ DECLARE
 	new_id bigint;
 	parameters bigint;
 	frozen_bytes bigint;
+	needed bigint;
 	relation name;
 	frozen name;
 BEGIN
@@ -127,7 +128,10 @@ BEGIN
 	SELECT sum(t.elements) INTO parameters
 	FROM federated.tensors t WHERE t.workload_id = workload.id AND t.trainable;
 	frozen_bytes := federated.safetensors_frozen_bytes(header, data_bytes, federated.trainable_tensors(workload.id));
-	PERFORM federated.require_storage(federated.page_storage(parameters * 4) + federated.page_storage(frozen_bytes));
+	PERFORM federated.check_vector_size(greatest(parameters * 4, frozen_bytes));
+	needed := federated.page_storage(parameters * 4) + federated.page_storage(frozen_bytes);
+	PERFORM federated.reserve_storage(
+		needed, CASE WHEN federated.spreads(parameters * 4) THEN federated.page_storage(frozen_bytes) ELSE needed END);
 
 	new_id := federated.add_version(workload.id, NULL, 'importing', parameters, federated.caller_name());
 	relation := 'version_' || new_id;
@@ -231,15 +235,18 @@ SET search_path = pg_catalog, pg_temp
 AS $$
 DECLARE
 	import federated.model_versions := federated.get_import(version_id);
+	target CONSTANT bigint := CASE section WHEN 'vector' THEN import.vector_id ELSE import.frozen_id END;
 	refusal record;
 BEGIN
 	PERFORM federated.require_section(section);
 	PERFORM federated.require_argument('slice', slice);
 	PERFORM federated.require_argument('sha256', sha256);
 	PERFORM federated.require_argument('data', data);
-	SELECT * INTO refusal
-	FROM federated.store_slice(CASE section WHEN 'vector' THEN import.vector_id ELSE import.frozen_id END,
-							   slice, sha256, data, section = 'vector');
+	-- A version without a header is the model that a region receives for its next round.
+	IF import.header IS NOT NULL THEN
+		PERFORM federated.require_disk_for_slice(target);
+	END IF;
+	SELECT * INTO refusal FROM federated.store_slice(target, slice, sha256, data, section = 'vector');
 	IF refusal.reason IS NOT NULL THEN
 		RAISE EXCEPTION USING
 			ERRCODE = 'invalid_parameter_value',

@@ -229,7 +229,9 @@ BEGIN
 			MESSAGE = format('%sworkload "%s" is not in the trash', 'version ' || version || ' of ', workload),
 			HINT = 'SELECT workload, version, deleted_at FROM federated.trash;';
 	END IF;
-	PERFORM federated.require_storage(sum(federated.page_storage(v.bytes))::bigint) FROM federated.vectors v
+	PERFORM federated.reserve_storage(sum(federated.page_storage(v.bytes))::bigint,
+									  coalesce(sum(u.missing_bytes), 0)::bigint)
+	FROM federated.vectors v LEFT JOIN federated.unfinished_uploads() u ON u.vector_id = v.id
 	WHERE v.id = ANY (entry.vectors || ARRAY(
 		SELECT f.vector_id FROM federated.base_files f WHERE f.workload_id = entry.workload_id AND entry.version IS NULL
 		INTERSECT SELECT federated.trashed_base_vectors()));

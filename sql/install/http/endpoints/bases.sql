@@ -42,3 +42,7 @@ SELECT federated.define_endpoint('commit_base', 'workload_id bigint', 'json', 'V
 SELECT federated.define_endpoint('delete_base', 'workload_id bigint', 'json', 'VOLATILE', '{creator}',
 	'Remove a workload''s base model from the coordinator, or cancel its upload', $$
 	RETURN @extschema@.federated_delete_base(workload_id);$$);
+
+SELECT federated.define_endpoint('cancel_upload', 'workload_id bigint', 'json', 'VOLATILE', '{creator}',
+	'Delete a workload''s unfinished base upload and imports, and keep everything that is complete', $$
+	RETURN @extschema@.federated_cancel_upload(workload_id);$$);
