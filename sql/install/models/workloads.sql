@@ -370,6 +370,9 @@ BEGIN
 	gone := jsonb_build_object('workload_id', deleted.id, 'name', deleted.name, 'versions', federated.delete_versions(deleted.id));
 	DELETE FROM federated.workloads w WHERE w.id = deleted.id;
 	PERFORM federated.release_base_files(deleted.id);
+	-- The codes are gone, but a site that has opened one holds its token.
+	PERFORM federated.revoke_codes(deleted.id, t.host_id) FROM federated.tokens t
+	WHERE t.workload_id = deleted.id AND t.role = 'federated_invited' AND t.revoked_at IS NULL ORDER BY t.host_id;
 	PERFORM federated.release_name(deleted.id, i.host_id) FROM federated.islands i WHERE i.invited_to = deleted.id ORDER BY i.id;
 	PERFORM federated.log_event(NULL, 'workload_deleted', gone || jsonb_build_object('digests', digests));
 	PERFORM federated.wake_worker();
