@@ -281,6 +281,9 @@ export async function listStages(): Promise<Stages> {
   return { aggregation, server_optimizer };
 }
 
+export const cancelUpload = (workloadId: number): Promise<unknown> =>
+  post('/rpc/cancel_upload', JSON.stringify({ workload_id: workloadId }));
+
 // Returns undefined to a creator or Island that may not read the base.
 export const getBaseFiles = async (workloadId: number, signal: AbortSignal): Promise<BaseFiles | undefined> =>
   (await get<BaseFiles[]>(`${API}/bases`, { query: { workload_id: `eq.${workloadId}` }, signal }))[0];

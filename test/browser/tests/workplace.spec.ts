@@ -210,6 +210,13 @@ test('the page of a workload says whether the coordinator has its base model', a
     await expect(page.getByRole('region', { name: 'Model versions' })).toContainText('version 7 of earlier');
     await expectGoodLooks(page, 'base-model');
 
+    sql(`SELECT federated_begin_base(${id}, '{"weights": 500000}')`);
+    await page.reload();
+    await base.getByRole('button', { name: 'Cancel upload' }).click();
+    await page.getByRole('dialog').getByRole('button', { name: 'Cancel upload' }).click();
+    await expect(base.getByRole('definition')).toHaveText(['private', 'No', 'mit']);
+    await expect(base).not.toContainText('Cancel upload');
+
     const file = sql(`SELECT federated_begin_base(${id}, '{"weights": 500000}') #>> '{files,0,id}'`);
     sql(`SELECT federated_put_base_slice(${file}, 0, sha256(${content}), ${content}), federated_commit_base(${id})`);
     await page.reload();

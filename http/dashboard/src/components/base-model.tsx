@@ -1,15 +1,18 @@
 // A workload's base model: whether the coordinator has it, and where it came from.
+import { useState } from 'preact/hooks';
 import { maySteer, type Account } from '../account';
-import { getBaseFiles } from '../calls';
+import { cancelUpload, getBaseFiles } from '../calls';
 import { uploadBaseCommand } from '../commands';
 import { formatBytes } from '../format';
 import { SELDOM, usePoll } from '../poll';
 import { useServerUrl } from '../server-url';
 import type { BaseFiles, BaseOrigin, Workload } from '../types';
+import { ActionDialog } from './action-dialog';
 import { Alert } from './alert';
 import { Command } from './command';
 import { Fact } from './fact';
 import { FedSetup } from './fed-setup';
+import { focusPageTitle } from './page-title';
 import { Panel } from './panel';
 
 const STATUS: Record<BaseFiles['status'], string> = {
@@ -45,9 +48,39 @@ function Upload({ workload, who, isBegun }: { workload: Workload; who: Account; 
   );
 }
 
+function CancelUpload({ workload, onCancelled }: { workload: Workload; onCancelled: () => void }) {
+  const [isAsking, setAsking] = useState(false);
+  const run = async () => {
+    await cancelUpload(workload.id);
+    onCancelled();
+    // The button, to which the closing dialog returns the focus, is about to disappear.
+    setTimeout(() => focusPageTitle());
+  };
+  return (
+    <div class="prose">
+      <button type="button" class="button" onClick={() => setAsking(true)}>
+        Cancel upload
+      </button>
+      {isAsking && (
+        <ActionDialog
+          title="Cancel the upload?"
+          confirm="Cancel upload"
+          dismiss="Back"
+          danger
+          run={run}
+          onClose={() => setAsking(false)}
+        >
+          The coordinator deletes the unfinished upload, and any unfinished import into this workload. Complete bases
+          and model versions are kept.
+        </ActionDialog>
+      )}
+    </div>
+  );
+}
+
 export function BaseModel({ workload, who }: { workload: Workload; who: Account }) {
   const load = (signal: AbortSignal) => getBaseFiles(workload.id, signal);
-  const { data: files, error } = usePoll(`base ${workload.id}`, load, () => SELDOM);
+  const { data: files, error, refresh } = usePoll(`base ${workload.id}`, load, () => SELDOM);
   if (!files && !error) return null;
   return (
     <Panel id="base" title="Base model">
@@ -62,6 +95,9 @@ export function BaseModel({ workload, who }: { workload: Workload; who: Account 
       )}
       {(files?.status === 'absent' || files?.status === 'uploading') && (
         <Upload workload={workload} who={who} isBegun={files.status === 'uploading'} />
+      )}
+      {files?.status === 'uploading' && maySteer(who, workload) && (
+        <CancelUpload workload={workload} onCancelled={refresh} />
       )}
     </Panel>
   );
