@@ -103,7 +103,7 @@ DROP FUNCTION test.pass(uuid, interval, text), test.wait_for_step(uuid), test.ti
 
 -- A full tablespace matters only if the extension writes to it
 SET allow_in_place_tablespaces = on;
-CREATE TABLESPACE regress_archive LOCATION '';
+CREATE TABLESPACE regress_federated LOCATION '';
 CREATE FUNCTION test.trouble() RETURNS text LANGUAGE sql AS $$ SELECT coalesce(federated.server_trouble(), 'none') $$;
 BEGIN;
 CREATE OR REPLACE FUNCTION federated.disk_space(path text, OUT free bigint, OUT size bigint)
@@ -111,10 +111,10 @@ LANGUAGE sql AS $$ SELECT CASE WHEN path ~ 'pg_tblspc' THEN 0 ELSE 1e12::bigint 
 SET LOCAL federated.trash_retention = '1d';
 SELECT test.workload('unwanted', 0) AS unwanted \gset
 SELECT test.run_as('regress_creator', format('SELECT federated_delete_workload(%s, true)', :unwanted)) IS NOT NULL AS deleted;
-CREATE TABLE test.archive (line text) TABLESPACE regress_archive;
+CREATE TABLE test.archive (line text) TABLESPACE regress_federated;
 SELECT test.trouble(), federated.maintain() IS NOT NULL AS maintained;
 SELECT count(*) AS in_trash FROM federated.trash;
-SET LOCAL federated.tablespace = regress_archive;
+SET LOCAL federated.tablespace = regress_federated;
 SELECT test.trouble(), federated.create_page_table('version_0') IS NOT NULL AS imported, federated.maintain() IS NOT NULL AS maintained;
 SELECT count(*) AS in_trash FROM federated.trash;
 SELECT federated.create_page_table('base_1'), federated.create_page_table('base_2');
@@ -125,10 +125,10 @@ ALTER EXTENSION federated ADD TABLE federated.base_2;
 RESET federated.tablespace;
 SELECT test.trouble();
 SAVEPOINT moved;
-ALTER INDEX federated.small_pages_pkey SET TABLESPACE regress_archive;
+ALTER INDEX federated.small_pages_pkey SET TABLESPACE regress_federated;
 SELECT test.trouble();
 ROLLBACK TO moved;
-ALTER TABLE federated.events SET TABLESPACE regress_archive;
+ALTER TABLE federated.events SET TABLESPACE regress_federated;
 SELECT test.trouble();
 ROLLBACK;
-DROP TABLESPACE regress_archive;
+DROP TABLESPACE regress_federated;
