@@ -18,7 +18,38 @@ lint_workflows() {
 	"$actionlint" "$top"/.github/workflows/*.yml
 }
 
-# Shell scripts and Python. The package in python/ has its own part, and so have the dashboard and its tests.
+# The files of release 0.7.0 are exempt from cppcheck and perlcritic. Later releases do not move this baseline.
+lint_baseline=cde96bc54f39f1c479ad551bebe8fe39791c7dd9
+
+# new_files PATTERN...: prints the matching files that the baseline lacks, whether or not they are committed.
+new_files() {
+	git -c safe.directory='*' diff --name-only --no-renames --diff-filter=A "$lint_baseline" -- "$@"
+	git -c safe.directory='*' ls-files --others --exclude-standard -- "$@"
+}
+
+# analyse_c FILE...: with PostgreSQL's headers, from which cppcheck learns that ereport(ERROR) does not return.
+analyse_c() {
+	local headers
+	headers=$("$base_pg_config" --includedir-server)
+	cppcheck --quiet --error-exitcode=1 --enable=warning --inline-suppr --template=gcc --std=c11 --library=posix,gnu \
+		-Isrc -Iclient -I"$headers" -D__GNUC__=12 -D"__$(uname -m)__" -DFED_VERSION='"0"' \
+		-D'__builtin_constant_p(value)=1' "$@"
+}
+
+lint_new_files() {
+	local status=0 c perl
+	if ! git -c safe.directory='*' cat-file -e "$lint_baseline" 2>/dev/null; then
+		skip "cppcheck and perlcritic need a git clone with release 0.7.0, to tell which files are new"
+		return
+	fi
+	mapfile -t c < <(new_files '*.c')
+	mapfile -t perl < <(new_files '*.pl' '*.pm')
+	if [ "${#c[@]}" != 0 ]; then analyse_c "${c[@]}" || status=$?; fi
+	if [ "${#perl[@]}" != 0 ]; then perlcritic --quiet --profile .perlcriticrc "${perl[@]}" || status=$?; fi
+	return "$status"
+}
+
+# The package in python/ has its own part, and so have the dashboard and its tests.
 part_lint() {
 	local status=0 kept shell python test
 	kept=$(printf '%s\n' ruff mypy | find_environment)
@@ -29,6 +60,7 @@ part_lint() {
 	scripts/check-wording || status=$?
 	scripts/check-ci-coverage || status=$?
 	lint_workflows || status=$?
+	lint_new_files || status=$?
 	for test in test/scripts/*; do "$test" || status=$?; done
 	shellcheck -x -S warning "${shell[@]}" || status=$?
 	"$kept/bin/ruff" check --no-cache . "${python[@]}" || status=$?
