@@ -15,6 +15,7 @@ use warnings;
 use FindBin;
 use lib "$FindBin::RealBin/../compat/lib";
 
+use BaseModel;
 use Compare qw(broken);
 use Digest::SHA qw(hmac_sha256_hex sha256 sha256_hex);
 use FederatedTest;
@@ -58,6 +59,7 @@ sub new
 	if ($self->has('0.4.0')) { $self->$_ for qw(start_group start_record start_intermittent change_recipe invite_as_owner) }
 	if ($self->has('0.5.0')) { $self->$_ for qw(finish_study start_devices) }
 	if ($self->has('0.6.0')) { $self->$_ for qw(delete_evaluation stop_early start_validation reserve_epsilon) }
+	if ($self->has('0.7.0')) { $self->$_ for qw(upload_bases choose_record_privacy) }
 	# Hosts come last, because they poll for as long as they run.
 	$self->$_ for qw(start_open start_masked start_aggregating);
 	# what has to be there afterwards
@@ -97,11 +99,11 @@ sub running
 {
 	return grep { $_[0]->session($_) }
 	  qw(aggregating trained private open masked hidden corrected buffered group record intermittent devices
-	  left_out queued);
+	  left_out queued chosen);
 }
 
 # Those that cannot resume on another cluster until an administrator has charged their lost rounds.
-sub private { return grep { $_[0]->session($_) } qw(private hidden record) }
+sub private { return grep { $_[0]->session($_) } qw(private hidden record chosen) }
 
 sub host { return $_[0]->{hosts}{ $_[1] } }
 sub players { return map { $_[0]->fed->island($_) } 1 .. PLAYERS }
@@ -406,6 +408,37 @@ sub reserve_epsilon
 	return;
 }
 
+# Two workloads share a stored base model, and the upload of a third one is interrupted.
+sub upload_bases
+{
+	my ($self) = @_;
+	my $fed = $self->fed;
+	my %pattern = (stored => 'weights', shared => 'weights', interrupted => 'others!');
+
+	$self->{bases}{$_} = BaseModel->new($fed, $_, $pattern{$_}) for sort keys %pattern;
+	$self->{bases}{stored}->put($fed, 0, 1);
+	$self->{bases}{$_}->commit($fed) for qw(stored shared);
+	$self->{bases}{interrupted}->put($fed, 1);
+	return;
+}
+
+# A workload has the default dp_mode "record". One such session has ended, and the next one is between two rounds.
+sub choose_record_privacy
+{
+	my ($self) = @_;
+	my $fed = $self->fed;
+	my $workload = $fed->new_workload($self->players);
+	my %config = (min_participants => PLAYERS, dp_sigma => 3.2, make_current => 'always');
+
+	$fed->sql("SELECT federated_set_dp_mode($workload, 'record')");
+	$_->sql("SELECT federated_accept_workload($workload, 100, 'row')") for $self->players;
+	$fed->play($fed->start_session($workload, 1, %config), $self->players);
+	my $session = $self->{sessions}{chosen} = $fed->start_session($workload, 2, %config);
+	$self->play_round($session, 1);
+	$fed->wait_for_round($session, 2);
+	return;
+}
+
 # Returns the Islands that the test plays in a session.
 sub participants
 {
@@ -637,6 +670,7 @@ sub completes
 	$fed->wait_for_status($self->session($_), 'completed') for grep { /masked|hidden/ } @names;
 	is($fed->status($self->session($_)), 'completed', "$name: the session '$_' completes") or diag($fed->reason($self->session($_))) for @names;
 	is($fed->sql('SELECT count(*) FROM federated_audit_ledger()'), 0, "$name: the ledger is right afterwards");
+	$self->completes_bases($name) if $self->{bases};
 	is($self->failed_steps, 0, "$name: no step has failed");
 	return;
 }
@@ -664,6 +698,21 @@ sub completes_import
 	$fed->sql("SELECT federated_commit_import($begun->{version_id})");
 	my $exported = pack 'H*', $fed->sql("SELECT encode(federated_export_model($self->{import}{workload}), 'hex')");
 	ok($exported eq $self->{model}, "$name: an import goes on where it was");
+	return;
+}
+
+# An interrupted upload needs only its missing slice, and every base is downloaded as it was uploaded.
+sub completes_bases
+{
+	my ($self, $name) = @_;
+	my $fed = $self->fed;
+	my %bases = %{ $self->{bases} };
+
+	$bases{interrupted}->put($fed, 0);
+	$bases{interrupted}->commit($fed);
+	$bases{new} = BaseModel->new($fed, 'new', 'weights');
+	$bases{new}->commit($fed);
+	ok($bases{$_}->is_intact($fed), "$name: the $_ base model is intact") for sort keys %bases;
 	return;
 }
 
@@ -780,6 +829,19 @@ sub additions
 		'kept estimates' => 'SELECT workload_id, version, source, owner_role, estimate FROM federated.kept_estimates',
 		'queued sessions' => 'SELECT id, queued_after FROM federated.sessions WHERE queued_after IS NOT NULL',
 		reservations => 'SELECT round_id, island_id FROM federated.tasks WHERE reserves_epsilon') if $self->has('0.6.0');
+	%query = (
+		%query,
+		'base models' => 'SELECT workload, name, license, status, files, bytes FROM federated.bases',
+		'files of bases' => 'SELECT id, workload_id, pending_since, owner_role, sha256, verified
+			FROM federated.base_files JOIN federated.base_copies USING (vector_id)',
+		'default modes' => 'SELECT id, dp_mode FROM federated_api.workloads WHERE dp_mode IS NOT NULL',
+		'units of privacy' => 'SELECT island_id, workload_id, privacy_unit FROM federated.consents
+			WHERE privacy_unit IS NOT NULL',
+		'epsilons of lineages' => "SELECT id, epsilon FROM federated.sessions,
+			json_extract_path_text(federated_session(id), 'privacy', 'lineage_epsilon') epsilon
+			WHERE epsilon IS NOT NULL",
+		judgements => "SELECT version_id, judgement -> 'code', judgement -> 'evidence' FROM federated.versions
+			WHERE judgement ? 'evidence' AND published_at IS NOT NULL") if $self->has('0.7.0');
 	my %found = map { $_ => $self->fed->sql("SELECT * FROM ($query{$_}) q ORDER BY q::text") } keys %query;
 
 	$found{$_} ne '' or die "the database has no $_" for keys %found;
@@ -851,6 +913,7 @@ SQL
 
 # Keeps a copy of every row for as long as the connection lasts. The tables left out are filled by the
 # extension's script, not by users, or hold details, which count as part of the row that they belong to.
+# Judgements are a cache that every update empties, so additions() compares them through their view.
 sub remember_rows
 {
 	my ($self) = @_;
@@ -864,6 +927,7 @@ LEFT JOIN $whole_rows ON $has_details AND source = c.oid::regclass::text
 WHERE d.refclassid = 'pg_extension'::regclass AND d.deptype = 'e' AND c.relnamespace = 'federated'::regnamespace
   AND c.relname NOT IN ('config_keys', 'config_conflicts', 'algorithms', 'server_optimizers', 'aggregation_rules')
   AND c.relname NOT IN ('metric_catalog', 'session_details', 'round_details', 'version_details', 'island_details')
+  AND c.relname <> 'judgements'
 \\gexec
 SQL
 	return;
