@@ -15,7 +15,7 @@ my $session = '6f1c9b2e-0000-4000-8000-000000000001';
 my $api = '/api/v1/federated';
 my @views = qw(sessions workloads versions islands events rejections participants rounds contributions tensors cargos version_tree
   version_tags head_moves privacy_spent participant_privacy privacy_charges secagg_progress config_keys algorithms tokens earnings
-  webhooks webhook_deliveries balances statements ledger prices aggregation_rules server_optimizers metric_catalog);
+  webhooks webhook_deliveries balances statements ledger prices aggregation_rules server_optimizers metric_catalog bases);
 my @device_calls = qw(accept_workload heartbeat next_task decline_task model model_slice begin_update put_slice
   commit_update submit_evaluation check_in submit_update);
 my $origin = 'https://app.example.org';
@@ -40,6 +40,11 @@ my @requests = (
 	(map { "GET $api/rpc/$_?workload_id=7" } qw(validations island_readiness workload_overview)),
 	"GET $api/rpc/island_overview?search=a", "GET $api/rpc/session_overview?id=$session",
 	'GET /rpc/model_data/refresh?version_id=7',
+	(map { "GET $api/base-files/7/$_" } qw(data slices/3)), "PUT $api/base-files/7/slices/3",
+	(map { ("POST $api/rpc/$_", "POST /rpc/$_") } qw(begin_base put_base_slice commit_base delete_base set_dp_mode)),
+	"GET $api/rpc/base?workload=a",
+	(map { "GET /rpc/$_" } qw(base?workload=a base_slice?file_id=7&slice=3)),
+	(map { "GET /rpc/$_?file_id=7" } qw(base_data base_data/refresh)),
 	(map { "GET /rpc/$_" } qw(model_slice?version_id=7&slice=3 model_data?version_id=7 members member_tasks)));
 
 my @running;
@@ -150,6 +155,7 @@ sub ask
 
 	print {$connection} "$request HTTP/1.1\r\nHost: x\r\nConnection: close\r\nAuthorization: Bearer a.b.c\r\n"
 	  . ($request =~ /data|member/ ? "X-Federated-Member: acme.1\r\n" : '')
+	  . ($request =~ /put_base_slice/ ? "X-Federated-File: 7\r\nX-Federated-Slice: 3\r\n" : '')
 	  . ($method eq 'PUT' ? "X-Federated-Digest: 00\r\n" : '')
 	  . "Content-Type: application/json\r\nContent-Length: " . length($body) . "\r\n\r\n$body";
 	my $answer = do { local $/; <$connection> };

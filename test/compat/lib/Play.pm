@@ -6,6 +6,7 @@ package Play;
 use strict;
 use warnings;
 
+use Digest::SHA qw(sha256_hex);
 use FederatedTest;
 use FederatedTest::Host;
 use FederatedTest::Http;
@@ -31,9 +32,11 @@ sub play
 	my %trainer = train();
 	my %documents = answers();
 	$trainer{member} = train_group(\%documents);
-	%documents = (%documents, validation(), early_stopping());
+	$trainer{dp_sgd} = train_with_dp_sgd(\%documents);
+	%documents = (%documents, validation(), early_stopping(), base_model());
 	manage();
 	gate();
+	$documents{expected_duration} = expected_duration();
 	my %exits = exits();
 	$http->stop;
 	return {
@@ -111,6 +114,18 @@ sub run_session
 	return;
 }
 
+# Under record-level privacy, a trainer must repeat the task's mechanism in its result.
+sub confirm_mechanism
+{
+	my ($host) = @_;
+	append_to_file($host->dir . '/trainer.pl', <<'PERL');
+my ($mechanism) = bytes($ENV{FED_TASK}) =~ /("record_privacy"\s*:\s*\{.*?\})/s;
+note('>', $ENV{FED_RESULT}, qq({"num_samples": 1, "update": "delta",
+	"evaluation": {"accuracy": 0.5, "num_examples": 10}, $mechanism}));
+PERL
+	return;
+}
+
 # One process serves two members of a group, under record-level privacy. Returns what its trainer finds.
 sub train_group
 {
@@ -126,11 +141,7 @@ sub train_group
 		CREATE ROLE island_4 LOGIN IN ROLE federated_island;
 		SELECT federated_register_group('island-4', 3, 'island_4')");
 	append_to_file("$base/members", $json->encode(\%members));
-	# The trainer must repeat the task's mechanism in its result.
-	append_to_file($host->dir . '/trainer.pl', <<'PERL');
-my ($mechanism) = bytes($ENV{FED_TASK}) =~ /("record_privacy"\s*:\s*\{.*?\})/s;
-note('>', $ENV{FED_RESULT}, qq({"num_samples": 1, "update": "delta", "evaluation": {"accuracy": 0.5, "num_examples": 10}, $mechanism}));
-PERL
+	confirm_mechanism($host);
 	$host->hold;
 	# Host::start() would add --journal, which a group refuses.
 	$process->run(4, '--train', "$^X $base/host-4/trainer.pl $base/host-4", '--members', "$base/members", '--accept', 'tickets', '--json');
@@ -148,6 +159,61 @@ PERL
 	keep('island run --members', $process->log_of(4));
 	keep('privacy ledger', slurp_file("$base/ledger-1"));
 	return found_by($host);
+}
+
+# A session chooses record-level privacy through its workload's default. Returns what the trainer finds.
+sub train_with_dp_sgd
+{
+	my ($documents) = @_;
+	my $host = FederatedTest::Host->new($fed, 5, qw(--accept rows:100 --dp-sgd row));
+	my @config = map { ('--config', $_) } qw(epsilon_budget=3 min_participants=1 heartbeat_timeout=600);
+
+	fed(qw(model import rows), "$base/model", '--create');
+	$fed->sql("SELECT federated_set_dp_mode(federated_find_workload('rows'), 'record');
+		CREATE ROLE island_5 LOGIN IN ROLE federated_island;
+		SELECT federated_register_island('island-5', role_name => 'island_5')");
+	confirm_mechanism($host);
+	$host->start;
+	my $session = $json->decode(fed(qw(session start rows --workload rows --rounds 1), @config))->{id};
+	fed(qw(session watch rows));
+	$host->end;
+	$documents->{record_privacy} = document("federated_session('$session') -> 'privacy'");
+	keep('session ledger', slurp_file($host->dir . '/state/session-ledgers/island-5.jsonl'));
+	return found_by($host);
+}
+
+# Returns the documents of a base model from its upload to its deletion.
+sub base_model
+{
+	my $files = { 'model.safetensors' => sha256_hex('weights') };
+	my $training = $json->encode({ recipe => 'chat', base => { name => 'tiny', files => $files } });
+	my $workload = "federated_find_workload('tuned')";
+	my %found;
+
+	fed(qw(model import tuned), "$base/model", '--create');
+	$fed->sql("SELECT federated_set_training($workload, '$training')");
+	$found{begin_base} = document(qq{federated_begin_base($workload, '{"model.safetensors": 7}')});
+	append_to_file("$base/model.safetensors", 'weights');
+	fed(qw(base upload tuned), $base);
+	fed(qw(base download tuned), "$base/downloaded");
+	$found{base} = document("federated_base('tuned')");
+	$found{$_} = document("federated_$_($workload)") for qw(commit_base delete_base);
+	fed(qw(workload delete tuned --yes));
+	return %found;
+}
+
+# Returns the shape of a session's expected duration, which needs a recipe and a site that has timed a round.
+sub expected_duration
+{
+	my $workload = $fed->new_workload;
+	my $name = $fed->sql("SELECT name FROM federated.workloads WHERE id = $workload");
+	my $timed = $json->encode({ data => { $name => { examples => 100, seconds_a_round => 5 } } });
+
+	$fed->sql(qq{SELECT federated_set_training($workload, '{"recipe": "table"}');
+		UPDATE federated.islands SET capabilities = '$timed' WHERE host_id = 'island-1'});
+	my $session = $fed->start_session($workload, 1);
+	$fed->wait_for_round($session, 1);
+	return document("federated_session('$session') -> 'expected_duration'");
 }
 
 # The commands with which a creator lists and controls workloads and sessions.
@@ -173,6 +239,7 @@ sub validation
 	my $version = Study::play($fed);
 	my %found = (validation => document("federated_validation($version)"));
 
+	$found{judgement} = document("judgement FROM federated.versions WHERE version_id = $version");
 	$_->heartbeat for $fed->islands;
 	$found{$_} = document("federated_$_($version, 'folds', 3)") for qw(plan_validation start_validation);
 	$found{validations} = document("federated_validations(federated_find_workload('study'))");
