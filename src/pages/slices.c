@@ -65,11 +65,12 @@ federated_write_slice(PG_FUNCTION_ARGS)
 	bytea	   *data = PG_GETARG_BYTEA_PP(3);
 	const char *bytes = VARDATA_ANY(data);
 	int			left = VARSIZE_ANY_EXHDR(data);
-	int			page_no = slice * FED_SLICE_PAGES;
+	int			page_no;
 	FedPageWriter *writer;
 
 	keep_memory();
 	check_slice(slice, left);
+	page_no = slice * FED_SLICE_PAGES;
 	writer = fed_page_writer_open(NameStr(*relation), vector_id, left);
 	for (; left > 0; left -= FED_PAGE_BYTES, bytes += FED_PAGE_BYTES)
 		fed_page_writer_add(writer, page_no++, bytes, Min(left, FED_PAGE_BYTES));
