@@ -15,7 +15,8 @@ my $session = '6f1c9b2e-0000-4000-8000-000000000001';
 my $api = '/api/v1/federated';
 my @views = qw(sessions workloads versions islands events rejections participants rounds contributions tensors cargos version_tree
   version_tags head_moves privacy_spent participant_privacy privacy_charges secagg_progress config_keys algorithms tokens earnings
-  webhooks webhook_deliveries balances statements ledger prices aggregation_rules server_optimizers metric_catalog bases);
+  webhooks webhook_deliveries balances statements ledger prices aggregation_rules server_optimizers metric_catalog
+  bases);
 my @device_calls = qw(accept_workload heartbeat next_task decline_task model model_slice begin_update put_slice
   commit_update submit_evaluation check_in submit_update);
 my $origin = 'https://app.example.org';
