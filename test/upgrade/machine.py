@@ -41,7 +41,7 @@ from federated.commands import run
 assert federated.__file__.startswith(os.environ["PYTHONPATH"])
 torch.manual_seed(0)
 for recipe, arguments in json.loads(sys.argv[1]):
-    os.environ["FEDERATED_BASE"] = os.path.abspath(f"bases/{recipe}")
+    os.environ["FEDERATED_BASE"] = os.path.abspath(f"bases/{recipe}") if os.path.isdir(f"bases/{recipe}") else ""
     if status := run(arguments):
         sys.exit(status)
 """
@@ -118,7 +118,7 @@ class Machine:
         """Run commands, each with the base model of a recipe, until one fails."""
         # Without the tests' PATH, on which fed keep could find an Ollama to install the models into.
         env = {**os.environ, "PATH": "/nowhere", "XDG_DATA_HOME": str(self.folder / "home"), **package}
-        env |= {"XDG_CONFIG_HOME": str(self.folder / "config")}
+        env |= {"XDG_CONFIG_HOME": str(self.folder / "config"), "XDG_STATE_HOME": str(self.folder / "state")}
         return Forked(code, json.dumps(commands), log=self.folder / f"{log}.log", env=env, cwd=self.folder)
 
     def fed(self, package: dict[str, str], *commands: tuple[str, list[str]]) -> Ended:

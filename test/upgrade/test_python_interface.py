@@ -21,11 +21,13 @@ TREE = Path(__file__).parents[2]
 RELEASES = sorted(path.parents[1] for path in Path(os.environ.get("FEDERATED_RELEASES", "/nowhere")).glob("*/python/federated"))
 # The manual imports from these modules, so their __all__ counts too.
 MODULES = ("data", "flower", "recipes", "writers")
+RECIPE_NAMES = {f"recipes.{name}" for name in ("FileLine", "Recipe", "Row", "Sheet", "split", "steps")}
 # Each release's manual also has these names.
 NAMES = {
     "0.4.0": {"__version__", "data.sheet.FileLine"},
-    "0.5.0": {"__version__", *(f"recipes.{name}" for name in ("FileLine", "Recipe", "Row", "Sheet", "split", "steps"))},
-    "0.6.0": {"__version__", *(f"recipes.{name}" for name in ("FileLine", "Recipe", "Row", "Sheet", "split", "steps"))},
+    "0.5.0": {"__version__", *RECIPE_NAMES},
+    "0.6.0": {"__version__", *RECIPE_NAMES},
+    "0.7.0": {"__version__", *RECIPE_NAMES},
 }
 
 each_release = pytest.mark.parametrize("release", RELEASES, ids=lambda release: release.name)

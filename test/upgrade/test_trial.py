@@ -34,20 +34,22 @@ from packaging.version import Version
 from PIL import Image
 from snapshots import pack, unpack
 
-VERSIONS = ("0.4.0", "0.5.0", "0.6.0")
+VERSIONS = ("0.4.0", "0.5.0", "0.6.0", "0.7.0")
 STORED = Path(__file__).with_name("stored")
-STORED_FILES = "*.csv *.dump *.safetensors results.json hook-versions bases images home exported-*".split()
+STORED_FILES = "*.csv *.dump *.safetensors results.json hook-versions bases images home state exported-*".split()
 RECIPES = ("table", "text", "image", "chat")
 TABLE = ["--recipe", "table", "--option", f"columns={json.dumps(COLUMNS)}", "--option", "target=ill"]
 NO_COMPARISON = ["--compare", "no"]
 REGRESSION = ["--recipe", "regression", "--like", "survival.csv", "--target", "died", "--yes"]
 HOOK = ["--on-version", "echo $FED_VERSION >>hook-versions"]
+CHAT = ["--recipe", "chat", "--base", "bases/chat", "--option", "rank=2"]
+SYSTEM = "Be brief."
 # By workload: the options of fed workload create, and the data and options of fed join. Its site is WORKLOAD-site.
 WORKLOADS = {
     "table": (TABLE, ["table.csv"]),
     "text": (["--recipe", "text", "--base", "bases/text", "--option", "labels=red,blue"], ["text.csv", *NO_COMPARISON]),
     "image": (["--recipe", "image", "--base", "bases/image", "--like", "images"], ["images", *NO_COMPARISON]),
-    "chat": (["--recipe", "chat", "--base", "bases/chat", "--option", "rank=2", "--option", "max_length=64"], ["chat.csv", *NO_COMPARISON]),
+    "chat": ([*CHAT, "--option", "max_length=64"], ["chat.csv", *NO_COMPARISON]),
     "tenants": (TABLE, ["tenants.csv", "--by", "shop"]),
     "private": ([*TABLE, "--epsilon", "3"], ["table.csv", "--max-epsilon", "5", *NO_COMPARISON]),
     # This site runs on with the release while the coordinator is updated.
@@ -59,26 +61,34 @@ WORKLOADS = {
     "documents": (["--recipe", "text", "--like", "documents.csv", "--yes"], ["documents.csv", *NO_COMPARISON]),
     "cox": ([*REGRESSION, "--time", "days"], ["survival.csv", *NO_COMPARISON]),
     "logistic": ([*REGRESSION, "--ignore", "days"], ["survival.csv", "--max-evaluations", "2", *NO_COMPARISON]),
+    # There is no folder bases/support, so this site gets the base from the coordinator.
+    "support": (
+        [*CHAT, "--option", "max_length=128", "--upload-base"],
+        ["support.csv", "--redact", "yes", "--system", SYSTEM, "--answer", "internal:Lane=b", *NO_COMPARISON],
+    ),
+    "noisy": ([*TABLE, "--config", "dp_mode=record"], ["table.csv", "--max-epsilon", "5", *NO_COMPARISON]),
 }
 REGRESSIONS = ("cox", "logistic")
+CHATS = ("chat", "support")
 # The first release that can make each workload.
 SINCE = dict.fromkeys(WORKLOADS, "0.4.0") | dict.fromkeys(("cost", "documents", *REGRESSIONS), "0.5.0")
+SINCE |= dict.fromkeys(("support", "noisy"), "0.7.0")
 # Options of fed join that the sites of a release and all later ones add.
 LATER_OPTIONS = {"chat": ("0.6.0", ["--mask", "yes", "--mask-pattern", r"desk 3\d"])}
-EXPORTED = (*RECIPES, "cost", "documents", *REGRESSIONS)
+EXPORTED = (*RECIPES, "cost", "documents", *REGRESSIONS, "support")
 VALIDATE = ["model", "validate", "logistic", "--folds", "2", "--json"]
 STOPPED = [workload for workload in WORKLOADS if workload != "running"]
 # The new workloads that live sites of a release train: those that it was the first to train in today's way.
-ADMITTED = {"0.5.0": STOPPED, "0.6.0": ["chat", "cost", "logistic"]}
-QUESTIONS = dict.fromkeys(WORKLOADS, "table-new.csv")
-QUESTIONS |= {"text": "text-new.csv", "documents": "text-new.csv", "image": "images", "chat": "chat-new.csv"}
+ADMITTED = {"0.5.0": STOPPED, "0.6.0": ["chat", "cost", "logistic"], "0.7.0": ["chat", "cost", "support", "noisy"]}
+QUESTIONS = dict.fromkeys(WORKLOADS, "table-new.csv") | dict.fromkeys(CHATS, "chat-new.csv")
+QUESTIONS |= {"text": "text-new.csv", "documents": "text-new.csv", "image": "images"}
 # The last tenant opts out before the update.
 TENANTS = ("a", "b", "c")
 # The models that fed ask is given, by workload and place.
 MODELS = [(recipe, place) for recipe in EXPORTED for place in ("site", "server", "export")]
 MODELS += [("private", "site"), ("tenants", "site"), ("tenants", "a"), ("tenants", "b")]
-MODELS += [("cost", "download"), ("cox", "download")]
-LOADED = [(recipe, place) for recipe in EXPORTED if recipe != "chat" for place in ("site", "export")]
+MODELS += [("cost", "download"), ("cox", "download"), ("noisy", "site")]
+LOADED = [(recipe, place) for recipe in EXPORTED if recipe not in CHATS for place in ("site", "export")]
 LOAD = """
 import json, os, sys
 import federated
@@ -122,6 +132,18 @@ def write_tenants(folder: Path) -> None:
         # The two kinds of tenants need different models.
         rows.append([shop, age, dose, "north", "yes" if (age > 50 if shop == "a" else dose > 5) else "no"])
     with (folder / "tenants.csv").open("w", newline="") as file:
+        csv.writer(file).writerows(rows)
+
+
+def write_message_log(folder: Path) -> None:
+    """Write interleaved tickets with internal notes and email addresses. No column has a name that fed knows."""
+    draw = random.Random(0)
+    rows = [["Docket", "Party", "Said", "Lane"]]
+    for pair in ((first, first + 1) for first in range(100, 160, 2)):
+        rows += [[f"D-{n}", "customer", f"Where is parcel {n}? I am k{n}@example.org.", "a"] for n in pair]
+        rows.append([f"D-{pair[0]}", "agent", f"Ask the driver of van {pair[0]} first.", "b"])
+        rows += [[f"D-{n}", "agent", f"The {draw.choice(['red', 'blue'])} parcel is at desk {n}.", "a"] for n in pair]
+    with (folder / "support.csv").open("w", newline="") as file:
         csv.writer(file).writerows(rows)
 
 
@@ -262,7 +284,8 @@ class Trial(Machine):
         create = {name: ["workload", "create", prefix + name, *WORKLOADS[name][0]] for name in workloads}
         for name, option in more.items():
             create[name].append(option)
-        created = self.fed(creator, *create.items())
+        commands = [("chat" if name in CHATS else name, command) for name, command in create.items()]
+        created = self.fed(creator, *commands)
         assert created.returncode == 0, created.output
 
     def join(self, creator: dict[str, str], workloads: list[str], prefix: str = "") -> None:
@@ -280,7 +303,12 @@ class Trial(Machine):
         """Run a session on each workload, and wait until all have completed."""
         for workload in workloads:
             config = {"min_participants": len(tenants) if workload == "tenants" else 1, "seed": 1, "heartbeat_timeout": 600, "publish": "last"}
-            config |= {"epsilon_budget": 1} if workload == "private" else {"make_current": "always", "learning_rate": 0.02, "local_epochs": 5}
+            if workload == "private":
+                config |= {"epsilon_budget": 1}
+            elif workload == "noisy":
+                config |= {"epsilon_budget": 1, "make_current": "always"}
+            else:
+                config |= {"make_current": "always", "learning_rate": 0.02, "local_epochs": 5}
             rounds = 12 if workload in REGRESSIONS else 1
             if workload in ("text", "image"):
                 # The first round only measures the embeddings, and a classifier needs less training.
@@ -327,7 +355,7 @@ class Trial(Machine):
             named = {"site": [workload], "server": [workload, "--dsn", self.dsn], "export": [f"exported-{workload}"]}
             named["download"] = [f"{workload}.safetensors"]
             files = ["--file", QUESTIONS[workload], "--out", f"{workload}-{place}.csv"]
-            limit = ["--max-new-tokens", "6"] * (workload == "chat")
+            limit = ["--max-new-tokens", "6"] if workload in CHATS else []
             commands.append((workload, ["ask", *named.get(place, [workload, "--tenant", place]), *files, *limit]))
         self.run(package, *commands)
         return {name: self.take_rows(self.folder / f"{name}.csv") for name in map("-".join, models)}
@@ -455,7 +483,7 @@ def store(release: Path, archive: Path) -> None:
     with prepared_folder() as folder:
         write_data(folder)
         write_bases(folder / "bases")
-        for write in (write_studies, write_tenants, write_texts, write_images):
+        for write in (write_studies, write_tenants, write_message_log, write_texts, write_images):
             write(folder)
         use_release(trial := Trial(folder, free_port(), release=release))
         tops = [path for pattern in STORED_FILES for path in folder.glob(pattern)]
@@ -544,7 +572,7 @@ def test_load_gives_the_same_predictions(before: Observed, after: Observed, mode
     assert_kept(before.predictions[name], after.predictions[name])
 
 
-@pytest.mark.parametrize("workload", cases([*RECIPES, "tenants", "cost", "documents"]))
+@pytest.mark.parametrize("workload", cases([*RECIPES, "tenants", "cost", "documents", "support"]))
 def test_a_site_keeps_its_encoding_and_split(trial: Trial, resumed: object, workload: str) -> None:
     """Each version evaluated the first session's result on the held-out examples: one after training it, and one before."""
     old = trial.updates(workload, "before")
@@ -553,7 +581,7 @@ def test_a_site_keeps_its_encoding_and_split(trial: Trial, resumed: object, work
         assert (trained["kind"], evaluated["kind"], first["kind"]) == ("train", "evaluate", "train")
         assert evaluated["metrics"]["evaluation"]["loss"] > 0.01, "any split has a loss of zero"
         metrics = evaluated["metrics"]["evaluation"]
-        if workload == "tenants":
+        if workload == "tenants" and not trial.has("0.7.0"):
             # The other metrics reveal label counts, and the site has not accepted the corrected screen.
             metrics = {key: metrics[key] for key in ("loss", "num_examples")}
             assert first["metrics"]["evaluation"].keys() == metrics.keys()
@@ -651,6 +679,37 @@ def test_a_site_goes_on_masking_and_0_5_0_refuses_it(trial: Trial, resumed: obje
     assert refused.returncode == 1 and "newer version of fed" in refused.output, refused.output
 
 
+@pytest.mark.since("0.7.0")
+def test_a_site_keeps_its_redaction_layout_and_system_message(trial: Trial, resumed: object) -> None:
+    screen = trial.fed(NEW, ("support", ["join", "--resume", "support-site", "--dry-run"])).output
+    # The example marks the tokens that redaction lets the model learn.
+    assert "⟦" in screen and "Docket" in screen and SYSTEM in screen, screen
+    settings = json.loads((trial.folder / "home/federated/support-site/settings.json").read_text())
+    assert settings["layout"]["conversation"] == "Docket"
+
+
+@pytest.mark.since("0.7.0")
+def test_a_site_finds_its_downloaded_base_and_can_download_it_again(trial: Trial, resumed: object) -> None:
+    assert "Downloading" not in (trial.folder / "support.log").read_text()
+    shutil.rmtree(trial.folder / "state/federated/bases/downloaded")
+    dry_run = trial.fed(NEW, ("support", ["join", "--resume", "support-site", "--dry-run"]))
+    assert dry_run.returncode == 0 and "Downloading" in dry_run.output, dry_run.output
+
+
+@pytest.mark.since("0.7.0")
+def test_sessions_with_record_privacy_add_up(trial: Trial, before: Observed, resumed: object) -> None:
+    query = """SELECT federated_session(id) -> 'privacy' FROM federated.sessions
+               WHERE workload_id = federated_find_workload('noisy') AND name = %s"""
+    old, new = (trial.sql(query, session) for session in ("before", "after"))
+    assert new["lineage_epsilon"] > 1.2 * old["lineage_epsilon"] > 0
+    (guarantee,) = before.status["noisy"]["session_privacy"]
+    assert guarantee["epsilon"] == pytest.approx(old["epsilon"])
+    # This figure comes from the site's own ledger.
+    status = trial.fed(NEW, ("", ["status", "noisy-site"])).output
+    (spent,) = re.findall(r"have spent epsilon ([\d.]+)", status)
+    assert float(spent) == pytest.approx(new["lineage_epsilon"], abs=0.02)
+
+
 @pytest.mark.since("0.5.0")
 def test_earlier_evaluations_count_towards_the_limit(trial: Trial, resumed: object) -> None:
     """The two folds before the update have used up the site's --max-evaluations."""
@@ -664,7 +723,7 @@ def test_earlier_evaluations_count_towards_the_limit(trial: Trial, resumed: obje
 @pytest.fixture(scope="module")
 def recreated(trial: Trial, resumed: object) -> None:
     """Repeat each fed workload create with this version, and let new sites of the release train the workloads."""
-    workloads = ADMITTED[trial.release.name]
+    workloads = trial.workloads(ADMITTED[trial.release.name])
     trial.create(NEW, trial.workloads(STOPPED), prefix="new-")
     try:
         trial.join(NEW, workloads, prefix="new-")
@@ -680,7 +739,7 @@ def recreated(trial: Trial, resumed: object) -> None:
 
 @pytest.mark.since("0.5.0")
 def test_an_unchanged_command_admits_released_sites(trial: Trial, recreated: None) -> None:
-    for workload in ADMITTED[trial.release.name]:
+    for workload in trial.workloads(ADMITTED[trial.release.name]):
         kinds = [first["kind"] for first, *_ in trial.updates(f"new-{workload}", "recreated").values()]
         assert kinds == ["train"] * (len(TENANTS) if workload == "tenants" else 1), workload
 
