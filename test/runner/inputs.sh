@@ -23,6 +23,7 @@ input_groups() {
 		bench      bench/*
 		packaging  packaging/* debian/* docker/* compose.yaml test/get/* test/packages/* test/containers/*
 		regress    sql/* expected/*
+		sanitizers test/sanitizers/*
 		specs      test/specs/* test/expected/*
 		tap        test/t/*
 		releases   test/compat/* test/upgrade/*
@@ -47,6 +48,7 @@ part_inputs() {
 		build                  | core server client http
 		trainer                | examples
 		regress                | regress specs
+		sanitizers             | regress sanitizers
 		algorithms             | algorithms secagg
 		decision               | decision secagg docs/reference/decision.md
 		fleet                  | fleet secagg

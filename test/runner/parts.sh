@@ -23,7 +23,7 @@ parts_table() {
 		demo       | ci    | installed              |                              | scripts/demo, also with psql, with secure aggregation, and with another trainer
 		phones     | ci    | installed http browser | test/browser/phones/*.spec.ts | the package federated-island and its example, in Node and in Chromium
 		layers     | ci    |                        |                              | which file includes what (scripts/check-layers)
-		lint       | ci    |                        |                              | shellcheck, ruff, mypy, actionlint, banned phrases, and that CI tests every guarantee
+		lint       | ci    |                        |                              | shellcheck, ruff, mypy, actionlint, cppcheck, perlcritic, banned phrases, and that CI tests every guarantee
 		docs       | ci    | installed http browser |                              | tables of docs/reference, links, and the commands that README.md and docs/ print
 		upgrade    | ci    | installed              | test/upgrade/*.pl            | used databases of each released version: updated, restored from a dump, moved to another PostgreSQL
 		sites      | ci    | installed http torch   | test/upgrade/test_*.py       | folders and saved models of each release, with this server and package; each release's Python names
@@ -46,6 +46,7 @@ parts_table() {
 		hospitals  | slow  | installed              |                              | scripts/demo with the hospital example
 		kill       | slow  | installed              |                              | scripts/demo --kill
 		fuzz       | slow  | slow                   | test/fuzz/*_fuzz.c           | what reads bytes from outside, under libFuzzer, a minute each
+		sanitizers | slow  | installed              |                              | pg_regress with the extension under AddressSanitizer and UBSan
 		torch      | slow  | installed torch        |                              | scripts/demo with the PyTorch trainer, and its drift
 		slow-tap   | slow  | installed http         |                              | the long forms of the TAP tests
 		slow-phones | slow | installed http browser |                              | scripts/demo --phones, and a session of twenty browsers and two fed Islands
