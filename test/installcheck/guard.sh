@@ -15,5 +15,6 @@ fi
 roles_before=$(sql -c "SELECT ARRAY(SELECT oid FROM pg_roles WHERE rolname ~ '^(regress|federated)_')") || exit
 # A run that was killed could not clean up.
 clean_up || exit
-trap 'clean_up || exit 1' EXIT
+# A second Ctrl-C cancels the statement that is running, so the clean-up gets another try.
+trap 'trap "" INT; clean_up || clean_up || exit 1' EXIT
 trap 'exit 130' HUP INT TERM
