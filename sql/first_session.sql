@@ -10,16 +10,14 @@ SELECT federated_create_workload('triage');
 SELECT detail FROM federated.health() WHERE "check" = 'first session';
 SELECT hint FROM federated.health() WHERE "check" = 'first session' \gexec
 SELECT detail, hint FROM federated.health() WHERE "check" = 'first session';
-SELECT replace(hint, 'north', 'regress_north') FROM federated.health() WHERE "check" = 'first session' \gexec
+SELECT replace(hint, 'my_island', 'regress_north') FROM federated.health() WHERE "check" = 'first session' \gexec
 SELECT detail, hint FROM federated.health() WHERE "check" = 'first session';
 BEGIN;
 UPDATE federated.workloads SET name = 'it''s $(id)' WHERE name = 'my-model';
 SELECT hint FROM federated.health() WHERE "check" = 'first session' \gset
 \echo :hint
 ROLLBACK;
-SET SESSION AUTHORIZATION regress_north;
 SELECT :'hint' \gexec
-RESET SESSION AUTHORIZATION;
 SELECT detail, hint FROM federated.health() WHERE "check" = 'first session';
 
 -- The last hint is a command that works, and with it the row is gone
