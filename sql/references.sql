@@ -46,6 +46,7 @@ SELECT role, test.try(role, $$SELECT federated_find_session('abcdef12')$$)
 FROM unnest('{regress_creator,regress_other,regress_admin,regress_d}'::name[]) role;
 
 -- An untyped parameter has the id's type, because drivers encode their values by it
+SET SESSION AUTHORIZATION regress_creator;
 PREPARE by_id AS SELECT test.workload_of(federated_find_version($1, $2));
 PREPARE by_name AS SELECT test.workload_of(federated_find_version($1::text));
 PREPARE twice AS SELECT federated_session($1) ->> 'name' FROM federated.sessions WHERE id = $1;

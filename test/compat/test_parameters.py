@@ -13,6 +13,9 @@ class UntypedParameters(unittest.TestCase):
         cls.addClassCleanup(cls.connection.close)
         cls.connection.execute("CREATE EXTENSION federated CASCADE")
         cls.connection.execute("""
+            CREATE ROLE creator IN ROLE federated_creator;
+            CREATE SCHEMA AUTHORIZATION creator;
+            SET SESSION AUTHORIZATION creator;
             SELECT federated_import_model(federated_create_workload('line'), federated_model_from_array('{1}'));
             CREATE TABLE found (id bigint);
             CREATE PROCEDURE echo(INOUT value bigint) BEGIN ATOMIC SELECT value; END""")

@@ -66,7 +66,8 @@ BEGIN
 		SELECT a.grantee FROM aclexplode(original.proacl) a WHERE a.grantee NOT IN (0, original.proowner)
 		ORDER BY 1
 	LOOP
-		EXECUTE format('GRANT EXECUTE ON FUNCTION %s, %s_id TO %s', signature, reference, grantee);
+		EXECUTE format('GRANT EXECUTE ON FUNCTION %1$s, %2$s_in, %2$s_out, %2$s_id TO %3$s',
+					   signature, reference, grantee);
 	END LOOP;
 END
 $$;
