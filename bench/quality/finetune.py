@@ -23,7 +23,7 @@ from federated._bases.shared import sharing_bases
 from federated._comparison.training import weights_of
 from federated._study.consortium import Consortium
 from federated.recipes import describe, new_training
-from federated.recipes.chat.recital import token_losses
+from federated.recipes.chat.memorisation.recital import token_losses
 from federated.recipes.loop import micro_batches
 from federated.recipes.privacy import PrivateTrainer
 from safetensors.numpy import load_file, save_file

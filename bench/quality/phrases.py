@@ -18,10 +18,10 @@ from unittest.mock import patch
 from federated._bases import load_tokenizer
 from federated._bases.files import fetch
 from federated.recipes import describe
-from federated.recipes.chat import phrases
 from federated.recipes.chat.mask import IGNORED, Encoder, Tokens
-from federated.recipes.chat.masking import MaskedTalk
-from federated.recipes.chat.redaction import Redaction, readers_of
+from federated.recipes.chat.redaction import phrases
+from federated.recipes.chat.redaction.masking import MaskedTalk
+from federated.recipes.chat.redaction.rule import Redaction, readers_of
 
 from lib.report import table
 from quality.planted import Planter, Secret
@@ -51,7 +51,7 @@ def by_words(encoder: Encoder, talks: Talks, real: int, length: int) -> tuple[fl
     unmasked = [MaskedTalk(talk) for talk in talks]
     for talk in unmasked:
         talk.original, talk.replacements = list(talk), set()
-    with patch.object(phrases, "PHRASE_WORDS", length), patch("federated.recipes.chat.redaction.SAMPLE", real):
+    with patch.object(phrases, "PHRASE_WORDS", length), patch("federated.recipes.chat.redaction.rule.SAMPLE", real):
         rule = Redaction(encoder, unmasked, [range(len(talks))], (), ())
         planted = (rule.apply(talk, Random(SEED)).tokens for talk in unmasked[real:])
         return rule.learned_share, [cast(list[Tokens], sequences)[0] for sequences in planted]

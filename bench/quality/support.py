@@ -24,7 +24,7 @@ from federated._site.memorised import MASKED, strings_of
 from federated._site.site import Site
 from federated._study.consortium import Consortium
 from federated.recipes import recipe_of
-from federated.recipes.chat.masking import identifiers
+from federated.recipes.chat.redaction.masking import identifiers
 from federated.recipes.loop import batches, mean_loss
 
 from lib.report import table

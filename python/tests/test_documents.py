@@ -20,10 +20,10 @@ import federated
 from federated import FederatedError
 from federated._commands import run
 from federated._data import Row, Sheet, read
+from federated._data.conversations.formats import conversations
 from federated._site import dataset
 from federated._site.consent.dry_run import DryRunTask
 from federated.recipes import Examples, new_training, recipe_of, with_privacy
-from federated.recipes.chat.formats import conversations
 from federated.recipes.classifier.label_sets import label_sets
 from federated.recipes.privacy import PrivateTrainer
 from federated.recipes.text.linear import INTERCEPT_RATE, CentredSGD, NgramNetwork

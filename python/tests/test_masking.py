@@ -14,10 +14,10 @@ import pytest
 from chat_bases import TOOLS, write_base
 from tickets import csv_rows, exchange, read, said, site_recipe, write_tickets
 
+from federated._data.conversations.mail import stripped
 from federated._data.identifiers import Detector
 from federated.recipes import recipe_of, with_privacy
-from federated.recipes.chat.mail import stripped
-from federated.recipes.chat.masking import masked
+from federated.recipes.chat.redaction.masking import masked
 from federated.recipes.loop import train_round
 from federated.recipes.privacy import PrivateTrainer
 

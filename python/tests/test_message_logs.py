@@ -9,8 +9,8 @@ from hypothesis import strategies as st
 
 from federated import FederatedError
 from federated._data import Question
+from federated._data.conversations.formats import ANSWERS, CONVERSATIONS, QUESTIONS, conversations
 from federated._data.separated import separated
-from federated.recipes.chat.formats import ANSWERS, CONVERSATIONS, QUESTIONS, conversations
 
 WANTED = (*CONVERSATIONS, "text", "role", *QUESTIONS, *ANSWERS)
 TICKETS = range(24)

@@ -10,8 +10,8 @@ from families import FAMILIES, write_family
 
 from federated.recipes.chat import recipe as chat
 from federated.recipes.chat.mask import IGNORED, Tokens
+from federated.recipes.chat.memorisation.recital import token_losses
 from federated.recipes.chat.packing import PackedSequence, ScoredRow, UnpackableError
-from federated.recipes.chat.recital import token_losses
 from federated.recipes.clipping import clipped_sum, trainable
 from federated.recipes.loop import backward, mean_loss, micro_batches
 from federated.recipes.memory import transformer_of

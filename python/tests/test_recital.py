@@ -23,8 +23,8 @@ from federated._site.data import SiteData
 from federated._site.folder import read_json
 from federated._site.model.tune import MemberTraining
 from federated.recipes import new_training, with_privacy
-from federated.recipes.chat import recital
-from federated.recipes.chat.recital import RecitalTest
+from federated.recipes.chat.memorisation import recital
+from federated.recipes.chat.memorisation.recital import RecitalTest
 
 pytestmark = pytest.mark.filterwarnings("ignore::UserWarning")
 STREET, ADDRESS = "17 Quorn Wynd", "zq7@mail.example"

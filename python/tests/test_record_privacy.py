@@ -206,7 +206,7 @@ def test_a_person_is_one_unit_and_a_row_without_one_is_left_out(tmp_path):
 
 
 def test_a_conversation_has_the_messages_of_one_person(tmp_path):
-    formats = pytest.importorskip("federated.recipes.chat.formats")
+    formats = pytest.importorskip("federated._data.conversations.formats")
     lines = [f"{who},1,{role},{role} of {who}\n" for who in "ab" for role in ("user", "assistant")]
     (tmp_path / "a.csv").write_text("patient,conversation,role,text\n" + "".join(lines))
     found, _ = formats.conversations(read(tmp_path / "a.csv", ["role"]), "patient", True)

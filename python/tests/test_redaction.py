@@ -15,12 +15,12 @@ from test_tenants import own_home, provider, write  # noqa: F401 - a fixture
 from tickets import exchange, read, said, site_recipe
 
 from federated._bases.chat_template import render
+from federated._data.conversations.messages import with_system
 from federated._data.identifiers import Detector
 from federated._results.system_message import tokenizer_of, write_system
 from federated._site.model import tune
 from federated.recipes import recipe_of, with_privacy
 from federated.recipes.chat.mask import Encoder
-from federated.recipes.chat.messages import with_system
 from federated.recipes.loop import train_round
 
 pytestmark = pytest.mark.filterwarnings("ignore::UserWarning")

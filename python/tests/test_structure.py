@@ -86,6 +86,13 @@ def test_packages_import_only_from_lower_layers() -> None:
     assert upward == []
 
 
+def test_the_readers_of_conversations_do_without_pytorch() -> None:
+    readers = [name for name in files() if name.startswith("federated._data.conversations.")]
+    subprocess.run(
+        [sys.executable, "-c", f"import sys, {', '.join(readers)}; sys.exit('torch' in sys.modules)"], check=True
+    )
+
+
 def test_only_documented_packages_are_public() -> None:
     assert {part for parts in LAYERS for part in parts.split() if part[0] != "_"} == {
         "errors",
@@ -139,7 +146,8 @@ def test_only_recipes_and_descriptors_compare_names_and_revisions() -> None:
     found = {
         f"{name.removeprefix('federated.')}: {comparison}"
         for name, path in files().items()
-        if not name.startswith(("federated.recipes", "federated._training"))
+        # Among conversations, "text" is a role and a column.
+        if not name.startswith(("federated.recipes", "federated._training", "federated._data.conversations"))
         for comparison in recipe_comparisons(path.read_text())
     }
     # These ask whether a recipe is custom, or is the one that the site has named. None singles out a built-in recipe.

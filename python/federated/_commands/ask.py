@@ -423,7 +423,7 @@ class Asked:
         if not chats:
             sheet, column = self.read_questions(sheet)
             return sheet, {line: (text_of_cell(row.get(column)), None) for line, row in sheet.rows}, reasons
-        from ..recipes.chat.prompts import prompts_of
+        from .._data.conversations.prompts import prompts_of
 
         sheet, site = with_header(sheet), site_of(self.folder) if self.folder else None
         saved = site.settings.answers if site and not self.answers.keys() & set(TITLES) else {}

@@ -20,9 +20,9 @@ import torch
 from .._island.worker import Declined, Train
 from .._models.task import Task
 from .._text import say
-from ..recipes.chat.probes import Probe
+from ..recipes.chat.memorisation.probes import Probe
+from ..recipes.chat.memorisation.recital import RecitalTest, memorised
 from ..recipes.chat.recipe import Chat
-from ..recipes.chat.recital import RecitalTest, memorised
 from ..recipes.loop import continued_batches, local_steps, step_count
 from .members import Member
 from .memorised import KNOWN, MASKED, NOISY, add_strings, strings_of

@@ -8,11 +8,11 @@ from typing import Any, cast
 
 from .._comparison.report import MIN_GENERAL_ANSWERS, audit, forgetting_note, memorisation_note
 from .._comparison.scores import Scores
+from .._data.conversations.messages import learned
 from .._models.model import Arrays
 from ..recipes import Examples
-from ..recipes.chat.forgetting import QUESTIONS, general_answers, greedy_answers
-from ..recipes.chat.messages import learned
-from ..recipes.chat.recital import RecitalTest, memorised
+from ..recipes.chat.memorisation.forgetting import QUESTIONS, general_answers, greedy_answers
+from ..recipes.chat.memorisation.recital import RecitalTest, memorised
 from .baselines import Baselines, concatenated
 
 SHOWN_ANSWERS, MAX_NEW_TOKENS = 3, 48

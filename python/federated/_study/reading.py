@@ -80,7 +80,7 @@ def read_images(path: Path, answers: Mapping[str, str]) -> Sheet:
 
 def with_whole_conversations(sheet: Sheet, group: str | None) -> Sheet:
     """Return a sheet with one row for each conversation, so that no split runs through one."""
-    from ..recipes.chat.formats import conversations
+    from .._data.conversations.formats import conversations
 
     if isinstance(sheet, FileSheet):
         return sheet

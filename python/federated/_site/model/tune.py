@@ -184,7 +184,7 @@ class MemberTraining:
 
     def with_recital(self, found: dict[str, Any]) -> dict[str, Any]:
         """Test all examples for recital. The result can be shared, so it has neither strings nor counts."""
-        from ...recipes.chat.recital import RecitalTest, memorised
+        from ...recipes.chat.memorisation.recital import RecitalTest, memorised
 
         test = RecitalTest(cast(Any, self.data.recipe), self.data.reading.examples.trained)
         probes = test.watched(self.model.target, test.all_probes())
@@ -194,7 +194,7 @@ class MemberTraining:
         return {**found, "recital": recital, "alarm": found["alarm"] or bool(strings)}
 
     def forgetting(self, models: Mapping[str, Arrays]) -> dict[str, int]:
-        from ...recipes.chat.forgetting import QUESTIONS, general_answers
+        from ...recipes.chat.memorisation.forgetting import QUESTIONS, general_answers
 
         count = partial(
             general_answers, cast(Any, self.data.recipe), self.model.target, self.data.reading.examples.trained

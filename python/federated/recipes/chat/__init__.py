@@ -1,8 +1,8 @@
 """The recipe `chat`: teaches a language model to answer as in the conversations of the sites."""
 
-from .formats import ANSWERS, QUESTIONS, reader
+from ..._data.conversations.formats import ANSWERS, QUESTIONS, reader
+from ..._data.conversations.messages import ROLES, message, problem, spoken
 from .mask import IGNORED
-from .messages import ROLES, message, problem, spoken
 from .recipe import Chat, ChatRevision2
 
 __all__ = [

@@ -16,8 +16,8 @@ from typing import Any, NamedTuple
 
 from ..._bases import chat_template
 from ..._bases.chat_template import ANSWER, EXCHANGE, OTHER, QUESTION
+from ..._data.conversations.messages import Message, learned
 from ...errors import FederatedError
-from .messages import Message, learned
 
 IGNORED = -100
 # Templates read an answer's reasoning from one of these fields.

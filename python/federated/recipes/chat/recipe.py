@@ -33,6 +33,8 @@ from ..._bases.layers import (
 from ..._bases.sizes import size_notes
 from ..._bases.workload_template import workload_template
 from ..._data import Sheet
+from ..._data.conversations.formats import ANSWERS, CONVERSATIONS, QUESTIONS, conversations
+from ..._data.conversations.messages import Message, learned, problem, with_system
 from ..._data.file_sheet import FileSheet
 from ..._data.identifiers import Detector
 from ..._data.sheet import GROUP
@@ -44,17 +46,15 @@ from ...errors import FederatedError
 from ..loop import batches, micro_batches, within_memory
 from ..lora import resolve_targets
 from ..recipe import Examples, Recipe
-from .authors import author_names
-from .copies import origins
-from .formats import ANSWERS, CONVERSATIONS, QUESTIONS, conversations
 from .fused import fuse_layers
 from .mask import IGNORED, Encoder, Tokens, Unlearnable, stretches
-from .masking import MaskedTalk, masked, masking_notes
-from .messages import Message, learned, problem, with_system
 from .packing import ScoredRow, UnpackableError, logits_at, packed_lengths, packed_logits
 from .packing_trial import max_packed_length
 from .passages import passages_of
-from .redaction import Redaction, rule_notes
+from .redaction.authors import author_names
+from .redaction.copies import origins
+from .redaction.masking import MaskedTalk, masked, masking_notes
+from .redaction.rule import Redaction, rule_notes
 from .report import notes_on, system_notes
 
 GREETING = "Conversations whose opening greeting is skipped, because the base model's chat template does not allow it"

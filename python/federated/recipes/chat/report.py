@@ -8,11 +8,8 @@ from itertools import islice
 from typing import Any
 
 from ..._data import Sheet
-from ..._data.lists import parsed
-from ..._data.sheet import WARNING
-from .authors import is_author_field
-from .mask import Encoder, Unlearnable
-from .messages import (
+from ..._data.conversations.helpdesk import is_author_field
+from ..._data.conversations.messages import (
     CONTENT_FIELDS,
     ROLE_FIELDS,
     WEIGHT_FIELDS,
@@ -22,6 +19,9 @@ from .messages import (
     has_system,
     learned,
 )
+from ..._data.lists import parsed
+from ..._data.sheet import WARNING
+from .mask import Encoder, Unlearnable
 
 # How many conversations with a field are rendered to find out whether the chat template reads it.
 SAMPLE = 20

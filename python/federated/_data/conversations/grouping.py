@@ -7,10 +7,10 @@ from dataclasses import replace
 from functools import cached_property
 from itertools import pairwise
 
-from ..._data import Question, Row, Sheet
-from ..._data.sheet import GROUP, yes_or_no
 from ..._text import shell_words
 from ...errors import FederatedError
+from .. import Question, Row, Sheet
+from ..sheet import GROUP, yes_or_no
 from .layout import NONE, Layout, doubt
 from .links import Links, chains, find_links, parents_of
 from .messages import is_empty, role_of, text_of

@@ -13,10 +13,10 @@ from typing import Any
 
 import torch
 
-from ..loop import batches, count_within
-from .packing import ScoredRow, logits_at, packed_lengths
+from ...loop import batches, count_within
+from ..packing import ScoredRow, logits_at, packed_lengths
+from ..recipe import Chat, padded
 from .probes import RARE, Probe, ProbeFinder
-from .recipe import Chat, padded
 
 # Short sequences share a pass, which then needs no more memory than one conversation of the default max_length.
 BATCH_TOKENS = 512

@@ -12,12 +12,12 @@ from collections.abc import Callable, Collection, Iterable, Iterator
 from random import Random
 from typing import Any
 
-from ..._data.identifiers import KINDS, Detector, Known, plain, shaped_like, surrogate
-from ..._data.lists import parsed
-from ..._data.markup import without_markup
-from ..._data.sheet import WARNING
-from .mask import REASONING_FIELDS, Tokens
-from .messages import Message
+from ...._data.conversations.messages import Message
+from ...._data.identifiers import KINDS, Detector, Known, plain, shaped_like, surrogate
+from ...._data.lists import parsed
+from ...._data.markup import without_markup
+from ...._data.sheet import WARNING
+from ..mask import REASONING_FIELDS, Tokens
 
 # The fields of a message whose text a chat template can show.
 FIELDS = ("content", "name", "tools", "tool_calls", *REASONING_FIELDS)

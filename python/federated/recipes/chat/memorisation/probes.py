@@ -11,10 +11,10 @@ from functools import cached_property
 from itertools import pairwise
 from typing import Any
 
-from ..._data.identifiers import HARMLESS, KINDS, blanked, occurrences, plain
-from .mask import Tokens, stretches
-from .masking import identifiers
-from .recipe import Chat
+from ...._data.identifiers import HARMLESS, KINDS, blanked, occurrences, plain
+from ..mask import Tokens, stretches
+from ..recipe import Chat
+from ..redaction.masking import identifiers
 
 WORD = re.compile(r"\w+(?:[-.@'\u2019:,/]\w+)*")
 PLACEHOLDER = re.compile(rf"\[(?:{'|'.join(KINDS)})\]")

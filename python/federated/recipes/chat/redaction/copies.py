@@ -7,13 +7,13 @@ from collections import Counter
 from collections.abc import Hashable, Iterator, Sequence
 from itertools import accumulate, pairwise
 
-from ..._data import Sheet
-from ..._data.file_sheet import FileSheet
-from ..._data.sheet import FILTER
-from ..._data.text_files import CONTENT
-from .messages import Message, is_empty, learned, text_of
+from ...._data import Sheet
+from ...._data.conversations.messages import Message, is_empty, learned, text_of
+from ...._data.conversations.thread_ids import THREADS
+from ...._data.file_sheet import FileSheet
+from ...._data.sheet import FILTER
+from ...._data.text_files import CONTENT
 from .phrases import WORD
-from .thread_ids import THREADS
 
 SYSTEM_ROLES = ("system", "developer")
 

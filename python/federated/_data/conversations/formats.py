@@ -7,11 +7,11 @@ from dataclasses import replace
 from statistics import fmean
 from typing import Any
 
-from ..._data import Question, Row, Sheet
-from ..._data.dates import first_part
-from ..._data.lists import parsed
-from ..._data.sheet import ONLY_NOTES, plain_name
 from ..._text import shell_words
+from .. import Question, Row, Sheet
+from ..dates import first_part
+from ..lists import parsed
+from ..sheet import ONLY_NOTES, plain_name
 from .cleaning import Cleaner, is_blank
 from .grouping import Grouping
 from .helpdesk import ROLE_FLAGS, ask_for_roles, bad_answers, note_fields, with_roles

@@ -68,7 +68,7 @@ def marked_lines(quote: re.Match[str]) -> str:
 
 def without_html(text: str, removed: set[str]) -> str:
     """Return the visible text, in which each line of a quote begins with a mark."""
-    from ..._data.documents.html import parse, text_of_tree
+    from ..documents.html import parse, text_of_tree
 
     try:
         tree = parse(text.replace("\0", ""))

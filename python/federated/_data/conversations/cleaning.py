@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterator, Sequence
 
-from ..._data import Sheet
-from ..._data.sheet import yes_or_no
+from .. import Sheet
+from ..sheet import yes_or_no
 from .mail import stripped
 from .messages import (
     Message,

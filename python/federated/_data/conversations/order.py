@@ -8,9 +8,9 @@ from contextlib import suppress
 from datetime import datetime
 from typing import Any
 
-from ..._data import Row, Sheet
-from ..._data.dates import seconds_of
-from ..._data.sheet import plain_name, text_of_cell
+from .. import Row, Sheet
+from ..dates import seconds_of
+from ..sheet import plain_name, text_of_cell
 from .messages import Message, role_of
 
 POSITIONS = (

@@ -7,10 +7,10 @@ from collections.abc import Callable, Mapping
 from dataclasses import replace
 from typing import Any
 
-from ..._data import Question, Row, Sheet
-from ..._data.lists import parsed
-from ..._data.sheet import FILTER, MAP, plain_name
 from ..._text import shell_words
+from .. import Question, Row, Sheet
+from ..lists import parsed
+from ..sheet import FILTER, MAP, plain_name
 from .messages import ROLE_FIELDS, ROLES, is_empty, role_of, text_of
 
 YES, NO = {"true", "t", "yes", "y", "1", "wahr", "ja"}, {"false", "f", "no", "n", "0", "falsch", "nein"}
@@ -43,11 +43,22 @@ RATINGS += tuple(
 # A column of these names may as well hold a class or a sentiment.
 VAGUE = ("label", "kto tag", "score")
 MAX_SCALE = 11
+AUTHOR = re.compile(
+    r"(?:author|agent|assignee|assigned(?: to| agent)?|sender|speaker|from|operator|staff|admin|responder|brand"
+    r"|(?:answered|handled|replied|sent) by)(?: (?:first |last |full |display |user ?)?name| e ?mail)?"
+)
+# Beside a single message, these name its writer. Beside a question and its answer, they may name the customer.
+WRITER = re.compile(r"(?:(?:first|last|full|display|user) ?)?name|user|created by")
 
 
 def field_name(field: Any) -> str:
     """Return a field's name as words, also from camel case."""
     return plain_name(re.sub(r"(?<=[a-z])(?=[A-Z])", " ", str(field)))
+
+
+def is_author_field(field: str, is_message: bool) -> bool:
+    name = field_name(field)
+    return bool(AUTHOR.fullmatch(name) or (is_message and WRITER.fullmatch(name)))
 
 
 def with_roles(sheet: Sheet, knows_helpdesks: bool) -> Sheet:

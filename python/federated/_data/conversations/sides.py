@@ -9,8 +9,7 @@ from functools import cached_property, lru_cache
 from itertools import groupby
 from typing import Any, NamedTuple
 
-from .authors import is_author_field
-from .helpdesk import MAX_SCALE, NO, NOTE_MARKS, NOTES, YES, field_name
+from .helpdesk import MAX_SCALE, NO, NOTE_MARKS, NOTES, YES, field_name, is_author_field
 from .layout import NONE
 from .messages import is_empty, text_of
 

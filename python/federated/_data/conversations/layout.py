@@ -9,9 +9,9 @@ import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 
-from ..._data import Question, Sheet
-from ..._data.sheet import plain_name
 from ..._text import shell_words
+from .. import Question, Sheet
+from ..sheet import plain_name
 from .helpdesk import HELPDESK_ROLES
 from .messages import ROLES, role_of, text_of
 from .order import is_position

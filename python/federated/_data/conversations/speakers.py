@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Sequence
 
-from ..._data import Sheet
+from .. import Sheet
 from .layout import SAMPLE_ROWS, has_prose
 from .messages import text_of
 from .order import is_timestamp

@@ -7,9 +7,9 @@ import re
 from collections.abc import Mapping
 from typing import Any
 
-from ..._data.encodings import HALF_PAIR, has_half_pair
-from ..._data.lists import parsed
-from ..._data.sheet import BAD_ANSWER, plain_name, text_of_cell
+from ..encodings import HALF_PAIR, has_half_pair
+from ..lists import parsed
+from ..sheet import BAD_ANSWER, plain_name, text_of_cell
 
 Message = dict[str, Any]
 

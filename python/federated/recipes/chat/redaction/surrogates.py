@@ -13,11 +13,11 @@ from functools import cache, partial
 from random import Random
 from typing import Any
 
-from ..._data.identifiers import blanked, occurrences, without_escapes
-from ..._data.ordinary import ORDINARY
-from .mask import REASONING_FIELDS
+from ...._data.conversations.messages import Message
+from ...._data.identifiers import blanked, occurrences, without_escapes
+from ...._data.ordinary import ORDINARY
+from ..mask import REASONING_FIELDS
 from .masking import MaskedTalk, rewritten
-from .messages import Message
 from .phrases import UNSPACED, WORD
 
 NAME, CODE = "[NAME]", "[CODE]"

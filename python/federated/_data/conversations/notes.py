@@ -6,9 +6,9 @@ from collections import Counter
 from collections.abc import Collection, Mapping, Sequence
 from typing import Any
 
-from ..._data import Question, Sheet
-from ..._data.sheet import FILTER, INTERNAL
 from ..._text import shell_words, short_list
+from .. import Question, Sheet
+from ..sheet import FILTER, INTERNAL
 from .helpdesk import MAX_SCALE, NOTE_MARKS, NOTES, YES, field_name
 from .layout import NONE, Layout
 from .messages import text_of

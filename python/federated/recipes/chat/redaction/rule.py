@@ -7,12 +7,12 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from functools import lru_cache
 from random import Random
 
-from ..._data.sheet import WARNING
+from ...._data.conversations.messages import learned
+from ...._data.sheet import WARNING
+from ..mask import IGNORED, Encoder, Tokens
 from .authors import name_pattern
 from .copies import shared_lengths
-from .mask import IGNORED, Encoder, Tokens
 from .masking import MaskedTalk
-from .messages import learned
 from .phrases import MIN_SOURCES, Sources, Speller, frequent, phrases
 from .surrogates import Lexicon, Substitution, words_of
 

@@ -7,18 +7,12 @@ from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from dataclasses import replace
 from typing import Any
 
-from ..._data import Sheet
-from ..._data.sheet import FILTER
-from .helpdesk import HELPDESK_ROLES, field_name, with_roles
-from .messages import ROLES, Message, is_empty, role_of, text_of
+from ...._data import Sheet
+from ...._data.conversations.helpdesk import HELPDESK_ROLES, is_author_field, with_roles
+from ...._data.conversations.messages import ROLES, Message, is_empty, role_of, text_of
+from ...._data.sheet import FILTER
 from .phrases import UNSPACED, WORD
 
-AUTHOR = re.compile(
-    r"(?:author|agent|assignee|assigned(?: to| agent)?|sender|speaker|from|operator|staff|admin|responder|brand"
-    r"|(?:answered|handled|replied|sent) by)(?: (?:first |last |full |display |user ?)?name| e ?mail)?"
-)
-# Beside a single message, these name its writer. Beside a question and its answer, they may name the customer.
-WRITER = re.compile(r"(?:(?:first|last|full|display|user) ?)?name|user|created by")
 # A longer cell is a text.
 MAX_NAME_LENGTH = 60
 LETTER = rf"(?![{UNSPACED}])[^\W_]"
@@ -35,11 +29,6 @@ def names_in(cell: Any) -> Iterator[str]:
 
 def is_role(name: str) -> bool:
     return role_of(name) in (*ROLES, *HELPDESK_ROLES)
-
-
-def is_author_field(field: str, is_message: bool) -> bool:
-    name = field_name(field)
-    return bool(AUTHOR.fullmatch(name) or (is_message and WRITER.fullmatch(name)))
 
 
 def author_names(sheet: Sheet, talks: Iterable[list[Message]], tidies: bool) -> dict[str, set[str]]:

@@ -5,9 +5,9 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Any, NamedTuple
 
-from ..._data import Row, Sheet
-from ..._data.questions import TITLES, question_column
-from ..._data.sheet import plain_name
+from .. import Row, Sheet
+from ..questions import TITLES, question_column
+from ..sheet import plain_name
 from .formats import (
     ANSWERS,
     QUESTIONS,

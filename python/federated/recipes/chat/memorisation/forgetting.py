@@ -7,9 +7,9 @@ from collections import Counter
 from collections.abc import Sequence
 from typing import Any
 
-from ..._bases.chat_template import stop_ids
-from ..loop import batches
-from .recipe import Chat, padded
+from ...._bases.chat_template import stop_ids
+from ...loop import batches
+from ..recipe import Chat, padded
 from .recital import evaluating
 
 # Each question has a pattern that a right answer contains.

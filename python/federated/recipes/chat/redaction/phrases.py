@@ -14,8 +14,8 @@ from typing import Any
 
 import numpy as np
 
-from ..._data.identifiers import blanked, occurrences
-from .mask import IGNORED, Encoder, Tokens, stretches
+from ...._data.identifiers import blanked, occurrences
+from ..mask import IGNORED, Encoder, Tokens, stretches
 
 # A phrase is frequent if this many conversations, and as many persons, have it.
 MIN_SOURCES = 5

@@ -1,0 +1,1 @@
+"""Reads conversations from chat datasets and helpdesk exports. Begin with formats.py."""
