@@ -15,6 +15,7 @@ from federated._simulation.federation import Federation
 from federated._simulation.sites import SimulatedSite
 from federated._site import dataset
 from federated.recipes import recipe_of
+from federated.recipes.context import rebind
 from federated.recipes.regression.draft import draft
 from federated.recipes.table.draft import Wishes
 from scipy.optimize import root
@@ -34,7 +35,7 @@ def fitted(rows: pd.DataFrame, options: dict[str, Any]) -> Iterator[tuple[str, A
             server, file, sites = federation.creator(secure=True), Path(folder, "rows.csv"), []
             rows.to_csv(file, index=False)
             recipe = recipe_of(server.create("fit", "regression", **draft(file, Wishes(options["target"]), options, {}).options).training)
-            recipe._small_cells = (0, 0)
+            rebind(recipe, small_cells=(0, 0))
             for site, own in rows.groupby(level=0):
                 own.to_csv(file, index=False)
                 sites.append(SimulatedSite(nullcontext(), f"site-{site}", adapt(recipe.build()), recipe.train, None, dataset.load(recipe, file, {})[1]))

@@ -25,6 +25,7 @@ from federated._site.site import Site
 from federated._study.consortium import Consortium
 from federated.recipes import recipe_of
 from federated.recipes.chat.redaction.masking import identifiers
+from federated.recipes.context import rebind
 from federated.recipes.loop import batches, mean_loss
 
 from lib.report import table
@@ -101,7 +102,7 @@ class Trial(Examiner):
     def read(self, site: str) -> SiteData:
         """Read a site's file as the site does for tuning."""
         data = SiteData(Site(self.folders[site]))
-        data.recipe._is_tuning = True
+        rebind(data.recipe, is_tuning=True)
         data.read()
         return data
 
@@ -214,7 +215,7 @@ def measure_dialogues(stack: ExitStack, folder: Path, way: str, seed: int) -> Fi
     found = trial.train(DIALOGUE_ROUNDS, seed)
     tests = [messages_of(turns) for talks in own.values() for turns in talks[-TEST_DIALOGUES:]]
     for talk in tests:
-        known = identifiers(talk, trial.recipe._detector)
+        known = identifiers(talk, trial.recipe._redactor.detector)
         for part in talk:
             part["weight"] = int(not any(occurrences(known, part["content"])))
     for name, version in {

@@ -10,6 +10,7 @@ from scipy.special import expit
 from test_regression import OUTCOMES, assert_pooled, options_of, patients, pooled, read  # noqa: F401 - a fixture
 
 from federated.recipes import Examples, new_training, recipe_of
+from federated.recipes.context import rebind
 from federated.recipes.regression.ballot import Ballot, read_adjusted
 from federated.recipes.regression.residuals import log_chi_square_tail
 from federated.recipes.regression.rounds import SiteRound
@@ -50,7 +51,7 @@ def run_rounds(recipe, sites, rounds=14, drop_after=99, is_old=False, **terms):
 def fit(read):  # noqa: F811
     def run(rows, options, **terms):
         recipe = adjusted_recipe(options)
-        recipe._small_cells = (1, 1)
+        rebind(recipe, small_cells=(1, 1))
         return run_rounds(recipe, [read(recipe, own) for _, own in rows.groupby(level=0)], **terms)
 
     return run

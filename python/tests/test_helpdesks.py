@@ -15,6 +15,8 @@ from federated import FederatedError
 from federated._data import Question
 from federated._site.consent.changes import data_changes
 from federated._site.settings import Baseline
+from federated.recipes.context import rebind
+from federated.recipes.recipe import copy_of
 
 TREE = Path(os.environ.get("FEDERATED_TREE", Path(__file__).parents[2]))
 
@@ -148,11 +150,8 @@ RELEASED = [
 
 @pytest.mark.parametrize("masks", [False, True])
 @pytest.mark.parametrize(("layout", "columns", "count", "held_out"), RELEASED)
-def test_an_existing_site_keeps_its_split_and_consent(
-    chat, tmp_path, monkeypatch, masks, layout, columns, count, held_out
-):
-    monkeypatch.setattr(chat, "_tidies", False)
-    monkeypatch.setattr(chat, "_site_masks", masks)
+def test_an_existing_site_keeps_its_split_and_consent(chat, tmp_path, masks, layout, columns, count, held_out):
+    rebind(chat := copy_of(chat), tidies=False, masks=masks)
     reading = read(chat, write_tickets(tmp_path, LAYOUTS.get(layout, layout), 40))
     assert sorted({int(one) for one in re.findall(r"Q(\d+)", str(reading.examples.held_out))}) == held_out
     assert data_changes(Baseline(summary={"examples": count, "left_out": 0}, columns=columns.split()), reading) == []
@@ -160,9 +159,9 @@ def test_an_existing_site_keeps_its_split_and_consent(
 
 
 @pytest.mark.parametrize("name", ["other flag", "named value", "nested flag"])
-def test_newly_found_notes_move_no_row_of_a_joined_site(chat, tmp_path, monkeypatch, name):
+def test_newly_found_notes_move_no_row_of_a_joined_site(chat, tmp_path, name):
     layout, answers = LAYOUTS[name] if isinstance(LAYOUTS[name], tuple) else (LAYOUTS[name], {})
-    monkeypatch.setattr(chat, "_layout", {})
+    rebind(chat := copy_of(chat), layout={})
     file = write_tickets(tmp_path, layout, 40)
     before, now = read(chat, file, {"internal": "none"}), read(chat, file, answers)
     assert (learned(chat, before), learned(chat, now)) in [({"No\nYes"}, {"Yes"}), ({"No", "Yes"}, {"Yes"})]

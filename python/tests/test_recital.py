@@ -110,7 +110,7 @@ def test_a_site_declines_after_two_repeats(base, monkeypatch):
     def losses(self, net, probes, as_base=False):
         """Let each attempt memorise another string."""
         is_trained = any((one != shop.initial[name]).any() for name, one in shop.weights().items())
-        new = min({probe.text for probe in probes} - set(shop.recipe._hidden), default=None)
+        new = min({probe.text for probe in probes} - set(shop.recipe._redactor.hidden), default=None)
         return {probe: 0.0 if is_trained and probe.text == new else 99.0 for probe in probes}
 
     shop = Shop(base, [f"Zorla {letter}?,it left Quorn{letter}" for letter in "abcdefgh"])
@@ -145,7 +145,7 @@ def test_with_epsilon_the_check_only_warns(base, monkeypatch, capsys):
     monkeypatch.setattr(RecitalTest, "losses", lambda _, net, own, as_base=False: dict.fromkeys(own, 99 * as_base))
     (task := private_task(shop.examples, noise_multiplier=1)).session = "s"
     shop.data.functions(shop.data.largest)[0](shop.net, task)
-    assert shop.strings == {"noisy": [STREET]} and not shop.recipe._hidden and not shop.attempts
+    assert shop.strings == {"noisy": [STREET]} and not shop.recipe._redactor.hidden and not shop.attempts
     assert "Warning: despite the noise" in "".join(capsys.readouterr())
 
 

@@ -16,11 +16,11 @@ from tickets import exchange, read, said, site_recipe
 
 from federated._bases.chat_template import render
 from federated._data.conversations.messages import with_system
-from federated._data.identifiers import Detector
 from federated._results.system_message import tokenizer_of, write_system
 from federated._site.model import tune
 from federated.recipes import recipe_of, with_privacy
 from federated.recipes.chat.mask import Encoder
+from federated.recipes.context import rebind
 from federated.recipes.loop import train_round
 
 pytestmark = pytest.mark.filterwarnings("ignore::UserWarning")
@@ -236,7 +236,7 @@ def test_a_code_that_only_the_agent_knew_is_learned_as_a_placeholder(chat, answe
 
 
 def test_kept_strings_are_learned_however_rare(chat):
-    chat._detector = Detector(keep=["Zqxj Road"], is_sparing=True)
+    rebind(chat, keep=["Zqxj Road"])
     examples = examples_of(chat, USUAL + [exchange(f"Where {n}?", "At Zqxj Road") for n in range(4)])
     assert " Zqxj Road<|end|>" in all_learned(chat, examples).split("\n")
 
@@ -261,25 +261,25 @@ def test_own_names_are_learned_only_by_tuning(chat, layout, monkeypatch):
     assert set(all_learned(chat, examples).split("\n")) == {"Will it do? [NAME]<|end|>"}
     assert "names (1, from" in examples.note and "Tovi" not in examples.note
     assert ANSWER in all_learned(chat, examples_of(chat, rows, author="none"))
-    chat._is_tuning = True
+    rebind(chat, is_tuning=True)
     assert ANSWER in all_learned(chat, examples_of(chat, rows))
 
 
 @pytest.mark.parametrize("system", [None, "You are Tovi."])
 def test_evaluation_expects_own_names_only_of_a_tuned_model(chat, system):
-    chat._system = system
+    rebind(chat, system=system)
     rows = [[said("user", f"Q {n}"), said("assistant", f"Zq{n} says Tovi", author="Tovi")] for n in range(30)]
     examples = examples_of(chat, rows)
     assert examples.held_out and "fields used: role, content, author." in examples.note
     for talk in (*examples.trained, *examples.held_out):
         name = re.fullmatch(r"You are (\w+)\.", talk[0]["content"])[1] if system else "[NAME]"
         assert name != "Tovi" and talk[-1]["content"] == talk.original[-1]["content"].replace("Tovi", name)
-    chat._is_tuning = True
+    rebind(chat, is_tuning=True)
     assert all(talk[-1]["content"].endswith("Tovi") for talk in examples_of(chat, rows).held_out)
 
 
 def test_the_system_message_teaches_which_name_to_sign_with(chat):
-    chat._system = "You are Tovi."
+    rebind(chat, system="You are Tovi.")
     rows = [{"question": f"Q {n}", "answer": "Yes, says Tovi", "who": "Tovi"} for n in range(12)]
     seen, learned = step(chat, examples_of(chat, rows, author="who").trained[0])
     (name,) = re.findall(r"You are (\w+)\.", seen)
@@ -302,16 +302,16 @@ def test_the_screen_states_the_share_and_a_small_site_its_choices(chat):
     ("epsilon", "settings", "is_learned"),
     [
         (None, {}, False),
-        (None, {"_redacts_tuning": False}, False),
-        (None, {"_is_tuning": True}, False),
-        (None, {"_is_tuning": True, "_redacts_tuning": False}, True),
+        (None, {"redacts_tuning": False}, False),
+        (None, {"is_tuning": True}, False),
+        (None, {"is_tuning": True, "redacts_tuning": False}, True),
         (8, {}, True),
-        (8, {"_is_tuning": True}, False),
+        (8, {"is_tuning": True}, False),
     ],
 )
 def test_the_rule_is_off_only_with_noise_or_for_a_site_that_opts_out(chat, epsilon, settings, is_learned):
     chat = recipe_of(with_privacy(chat.training, epsilon, {}), "salt") if epsilon else chat
-    vars(chat).update(settings)
+    rebind(chat, **settings)
     learned = all_learned(chat, examples_of(chat, USUAL + [exchange(f"Q {n}", "Zqxj jo@mail.com") for n in range(4)]))
     assert ("Zqxj" in learned) == is_learned and "[EMAIL]" in learned
 
@@ -354,7 +354,8 @@ def test_a_model_recites_a_fact_in_ordinary_words_only_without_redaction(base):
 
 
 def test_a_system_message_is_added_only_where_there_is_none(chat):
-    chat._system, tools = "Be Ash.", [{"type": "function", "function": {"name": "send"}}]
+    rebind(chat, system="Be Ash.")
+    tools = [{"type": "function", "function": {"name": "send"}}]
     rows = [{"messages": talk, "tools": tools} for talk in USUAL]
     rows += [[said("system", "Be Birch."), *exchange(f"Q {n}", "Yes")] for n in range(6)]
     examples = examples_of(chat, rows)
@@ -362,7 +363,7 @@ def test_a_system_message_is_added_only_where_there_is_none(chat):
     assert sum("Be Ash." in text and '"send"' in text for text in seen) == 20
     assert sum("Be Birch." in text and "Ash" not in text for text in seen) == 6
     assert "6 of 26 conversations keep their own system message" in examples.note
-    chat._system = None
+    rebind(chat, system=None)
     assert examples_of(chat, rows).held_out_groups == examples.held_out_groups
 
 
@@ -383,3 +384,9 @@ def test_an_export_prompts_with_the_system_message_as_training_does(name, tmp_pa
     ) == 1 and f'SYSTEM """{system}"""' in modelfile
     write_system(tmp_path, None)
     assert tokenizer_of(tmp_path).chat_template == original.chat_template
+
+
+def test_no_context_turns_off_what_the_workload_requires(chat):
+    rebind(chat, masks=False, redacts=False)
+    learned = all_learned(chat, examples_of(chat, USUAL + [exchange(f"Q {n}", "Zqxj jo@mail.com") for n in range(4)]))
+    assert "Zqxj" not in learned and "[EMAIL]" in learned

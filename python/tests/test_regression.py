@@ -23,6 +23,7 @@ from federated._site.folder import Folder
 from federated._site.site import Site
 from federated.errors import FederatedError
 from federated.recipes import new_training, recipe_of, with_privacy
+from federated.recipes.context import rebind
 from federated.recipes.examples import Examples
 from federated.recipes.regression.draft import draft
 from federated.recipes.regression.families import concordance
@@ -235,7 +236,7 @@ def test_rows_are_left_out_by_cause_and_small_cells_are_declined(read):
     few = patients(11).assign(stage=list("aaaaaabbbcc"))
     with pytest.raises(FederatedError, match=r"\(stage is c in 2\), and 11 complete rows are fewer than 3 for each"):
         read(recipe, few)
-    recipe._small_cells = (2, 2)
+    rebind(recipe, small_cells=(2, 2))
     assert len(read(recipe, few)) == 11
 
 
@@ -273,7 +274,7 @@ def test_a_site_declines_numbers_that_set_rows_apart(read, column, unusual, coun
     if count:
         with pytest.raises(FederatedError, match=rf"fewer than 3 rows apart \({column}: {count}\).*--min-class-rows$"):
             read(recipe, rows)
-        recipe._small_cells = (count, 3)
+        rebind(recipe, small_cells=(count, 3))
     assert ("one value in all your rows: age." in read(recipe, rows).note) == (column == "age" and not unusual)
 
 

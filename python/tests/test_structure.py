@@ -160,6 +160,31 @@ def test_only_recipes_and_descriptors_compare_names_and_revisions() -> None:
     assert found - allowed == set(), "ask the recipe's descriptor instead"
 
 
+def foreign_private_writes(source: str) -> Iterator[str]:
+    """Yield the private attributes that are assigned to any object but self."""
+    for node in ast.walk(ast.parse(source)):
+        if isinstance(node, ast.Attribute) and isinstance(node.ctx, ast.Store):
+            if node.attr.startswith("_") and ast.unparse(node.value) != "self":
+                yield ast.unparse(node)
+        elif isinstance(node, ast.Call) and (call := re.match(r"setattr\((.+?), '(_\w+)'", ast.unparse(node))):
+            yield f"{call[1]}.{call[2]}"
+
+
+def test_only_recipes_assign_their_private_fields() -> None:
+    assert [*foreign_private_writes("a.b._c, self._d = 1, 2\nsetattr(a, '_c', 1)")] == ["a._c", "a.b._c"]
+    sources = {name: path.read_text() for name, path in files().items()}
+    inside = "\n".join(sources.pop(name) for name in list(sources) if name.startswith("federated.recipes"))
+    fields = set(re.findall(r"self\.(_\w+)", inside))
+    assert fields >= {"_site_context", "_redactor", "_memory_budget"}
+    found = [
+        f"{name}: {target}"
+        for name, source in sources.items()
+        for target in foreign_private_writes(source)
+        if "recipe." in target or target.rpartition(".")[2] in fields
+    ]
+    assert found == [], "add a field to SiteContext instead"
+
+
 def public(thing: object) -> list[str]:
     return [name for name in dir(thing) if not name.startswith("_")]
 

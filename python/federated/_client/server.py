@@ -205,7 +205,7 @@ class Server(Aliased):
             **options: Options of the recipe, such as `max_length=512`.
         """
         from ..recipes import add_evaluation, describe, recipe_of, with_privacy
-        from ..recipes.creation import settle_adapter, settle_adjustment, tried_model
+        from ..recipes.creation import creation_notes, settle_adapter, settle_adjustment, tried_model
         from ..recipes.revisions import required_coordinator, training_for
 
         chosen = f"revision {recipe_revision} of " if recipe_revision else ""
@@ -229,9 +229,9 @@ class Server(Aliased):
         settle_adapter(training, existing, release, recipe_revision is not None)
         settle_adjustment(training, existing, release)
         ready = recipe_of(training)
-        if ready._redacts:
+        if ready._site_context.redacts:
             training["requires_fed"] = "0.7.0"
-        elif ready._masks or "local_steps" in (config or {}):
+        elif ready._site_context.masks or "local_steps" in (config or {}):
             training["requires_fed"] = "0.6.0"
         training["options"].update(ready.resolved_options())
         training["config"] = checked({**({} if ready.privacy else ready.config), **(config or {})})
@@ -248,7 +248,7 @@ class Server(Aliased):
         if ready.privacy and "local_steps" in training["config"]:
             raise FederatedError("local_steps cannot be used with epsilon, whose accounting fixes the steps of a round")
         if ready.is_built_in and self._on_creation_notes:
-            self._on_creation_notes(*ready._creation_notes())
+            self._on_creation_notes(*creation_notes(ready))
         net = tried_model(ready)
         if ready.is_built_in and getattr(net, "calibration", None) is not None:
             self._way.require("0.5.0", 'the option "calibrate"')

@@ -17,7 +17,6 @@ from typing import TYPE_CHECKING, Any
 from .._bases.shared import sharing_bases
 from .._client.run import Run
 from .._client.versions import Version
-from .._data.identifiers import Detector
 from .._data.mapping import as_answers, parse_maps
 from .._data.sheet import WARNING, Sheet, plain_name
 from .._data.summary import by_cause
@@ -28,7 +27,8 @@ from .._study.notes import Notes, first_sentence
 from .._text import say, shell_words
 from .._training import Input, descriptor_named
 from ..errors import FederatedError
-from ..recipes import recipe_class, recipe_of
+from ..recipes import recipe_class, recipe_in
+from ..recipes.context import SiteContext
 from . import ask, drafting, join, run, workload
 from .config import add_config, read_config
 from .connection import settle
@@ -256,10 +256,11 @@ def start_sites(args: argparse.Namespace, sites: partition.Sites, consortium: Co
     compares = args.compare != "no" and has_losses and not args.descriptor.is_exact
     sites, tests = partition.set_aside(sites, args.options.get("group")) if compares else (sites, {})
     training = create_workload(args, sites, consortium).training
-    recipe = recipe_of({key: value for key, value in training.items() if key != "privacy"})
-    bounds = [3 if bound is None else bound for bound in (args.min_class_rows, args.min_rows_per_term)]
-    recipe._small_cells = bounds[0], bounds[1]
-    recipe._detector = Detector(args.mask_pattern or (), args.keep or (), recipe._redacts)
+    per_class, per_term = (3 if bound is None else bound for bound in (args.min_class_rows, args.min_rows_per_term))
+    context = SiteContext(
+        small_cells=(per_class, per_term), mask_patterns=args.mask_pattern or (), keep=args.keep or ()
+    )
+    recipe = recipe_in(context, {key: value for key, value in training.items() if key != "privacy"})
     study = Study(WORKLOAD, recipe, consortium.folder, partial(settle, confirms=True), args.notes)
     say(f"Starting {len(sites)} sites:")
     for name, sheet in sites.items():

@@ -14,6 +14,7 @@ import numpy as np
 
 from .._models.model import Arrays, Model
 from ..errors import FederatedError
+from ..recipes.kinds import scaled_config
 from .scores import TEMPERATURES, Array, Scores, recipe_scores
 
 # The share of the training groups on which stopping rounds and the temperature of "alone" are chosen.
@@ -157,7 +158,7 @@ def recipe_trainer(
     return LocalTrainer(
         model,
         recipe.train,
-        {**recipe._scaled_config(local, len(data.trained)), "seed": 0},
+        {**scaled_config(recipe, local, len(data.trained)), "seed": 0},
         host_id,
         folder,
         data.groups or range(len(data.trained)),

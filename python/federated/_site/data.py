@@ -18,16 +18,18 @@ from .._bases.memory import free_memory
 from .._collector import freeze_imports
 from .._connections.coordinator import Coordinator
 from .._data import Question
-from .._data.identifiers import Detector
 from .._island.island import show_event
 from .._island.worker import Declined, Evaluate, Train, Worker, with_count
 from .._models import Model, adapt
 from .._models.task import Task
 from .._text import one_line, say
 from ..errors import FederatedError
+from ..recipes import recipe_in
+from ..recipes.context import rebind
 from . import dataset
 from .consent import budget
 from .consent.changes import data_changes, usable
+from .context import context_of
 from .gate import Gate
 from .members import Member
 from .memorised import MASKED, strings_of
@@ -57,8 +59,8 @@ class MemberData:
 
     def __post_init__(self) -> None:
         self.changes = data_changes(self.member.baseline, self.reading) if self.member.baseline else []
-        if self.recipe._masks and not self.recipe.privacy:
-            self.recipe._hidden = strings_of(self.member.folder, MASKED)
+        if self.recipe._site_context.masks and not self.recipe.privacy:
+            cast(Any, self.recipe)._redactor.hide(strings_of(self.member.folder, MASKED))
 
     @cached_property
     def guard(self) -> RecitalGuard:
@@ -120,17 +122,9 @@ class SiteData:
     @cached_property
     def recipe(self) -> Recipe:
         """The recipe, on the site's device."""
-        # PyTorch takes seconds to load.
-        from ..recipes import recipe_of
-
         choose_device(self.site.settings.device)
-        recipe = recipe_of(self.site.settings.training, self.site.settings.split_salt)
+        recipe = recipe_in(context_of(self.site.settings, self.site.folder.cache), self.site.settings.training)
         freeze_imports()
-        recipe.cache_file, recipe._small_cells = self.site.folder.cache, self.site.settings.small_cells
-        recipe._tidies, recipe._site_masks = self.site.settings.tidies, self.site.settings.masks
-        recipe._site_redacts, recipe._system = self.site.settings.redacts, self.site.settings.system
-        recipe._layout = self.site.settings.layout
-        recipe._detector = Detector(self.site.settings.mask_patterns, self.site.settings.keep, recipe._redacts)
         return recipe
 
     @cached_property
@@ -195,8 +189,12 @@ class SiteData:
 
     def store_layout(self) -> None:
         """Fix the last reading's layout for all later ones, in the unsaved settings."""
-        self.recipe._layout = dict(self.largest.reading.sheet.layout)
-        self.site.settings = replace(self.site.settings, layout=self.recipe._layout)
+        self.site.settings = replace(self.site.settings, layout=dict(self.largest.reading.sheet.layout))
+        self.apply_settings()
+
+    def apply_settings(self) -> None:
+        """Pass the changed settings on to the recipe."""
+        self.recipe._bind_context(context_of(self.site.settings, self.recipe.cache_file))
 
     def dry_run(self) -> DryRun:
         from .consent.dry_run import dry_run
@@ -268,13 +266,14 @@ class SiteData:
         return {**files, "record_privacy": terms and json.dumps(terms)}
 
     def functions(self, data: MemberData) -> tuple[Train, Evaluate]:
+        masks = data.recipe._site_context.masks
         if not data.recipe.privacy:
-            train = data.guard.train if data.recipe._masks else data.recipe.train
+            train = data.guard.train if masks else data.recipe.train
             return train, evaluation_of(data.recipe, self.site.settings.sends_all_metrics)
         from ..recipes.privacy import PrivateTrainer
 
         trainer = PrivateTrainer(data.recipe, self.paid[data.member.host_id])
-        noisy = partial(data.guard.train_with_noise, trainer.train) if data.recipe._masks else trainer.train
+        noisy = partial(data.guard.train_with_noise, trainer.train) if masks else trainer.train
         return noisy, trainer.evaluate
 
     def load_net(self) -> Any:
@@ -316,7 +315,8 @@ class SiteData:
         data = data.for_task(task)
         turn = Turn(self.site.settings, data.member.folder, data.recipe, data.reading, task)
         turn.check()
-        data.recipe._adjusts, data.recipe._needs_crowd = self.gate.adjustment
+        adjusts, needs_crowd = self.gate.adjustment
+        rebind(data.recipe, adjusts=adjusts, needs_crowd=needs_crowd)
         self.reload(worker)
         worker.train, evaluate = self.functions(data)
         worker.host_id, worker.evaluate = data.member.host_id, turn.evaluation(with_count(evaluate) or evaluate)

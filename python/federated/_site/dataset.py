@@ -21,6 +21,7 @@ from .._data.numbers import is_missing
 from .._data.sheet import GROUP
 from .._data.summary import by_cause
 from .._text import one_line, short_list
+from ..recipes.kinds import ExactFit, TableRecipe
 
 if TYPE_CHECKING:
     from ..recipes import Examples, Recipe
@@ -139,16 +140,17 @@ def summary_of(readings: Iterable[Reading], recipe: Recipe, seconds: float) -> d
     for reading in readings:
         counts.update(reading.counts)
         labels.update(reading.labels(recipe))
-        for examples in (reading.examples.trained, reading.examples.held_out) if recipe._has_sums else ():
-            missing.update(recipe._count_missing(examples))
+        if recipe._has_sums and isinstance(recipe, TableRecipe):
+            for examples in (reading.examples.trained, reading.examples.held_out):
+                missing.update(recipe._count_missing(examples))
         # An exact fit has left out its incomplete rows, so only the file has their cells.
-        for name in recipe.columns if recipe._fits_all_rows else ():
+        for name in recipe.columns if isinstance(recipe, ExactFit) else ():
             share = reading.missing.get(reading.sheet.found.get(name, ""), 0)
             missing += Counter({name: round(share * reading.sheet.row_count)})
     summary: dict[str, Any] = {**counts, "seconds_a_round": round(seconds)}
     summary |= {"labels": dict(sorted(labels.items()))} if labels else {}
     summary |= {"sum_slots": slot_count(len(recipe.class_names), recipe._is_multi_label)} if recipe._has_sums else {}
-    is_known = recipe._spec.descriptor.counts_missing_cells and (recipe._has_sums or recipe._fits_all_rows)
+    is_known = recipe._spec.descriptor.counts_missing_cells and (recipe._has_sums or isinstance(recipe, ExactFit))
     # The coordinator limits the size of a summary.
     return summary | ({"missing": dict(missing.most_common(MAX_MISSING_COLUMNS))} if is_known else {})
 

@@ -55,7 +55,7 @@ class RoundTest(RecitalTest):
             return []
         (drawn,) = self.recipe._redrawn([self.examples[index]])
         text = "\0".join(part.text for part in self.finder.answers(drawn))
-        return [probe for probe in probes if probe.text in text or probe.text in self.recipe._hidden]
+        return [probe for probe in probes if probe.text in text or probe.text in self.recipe._redactor.hidden]
 
     def drawn(self, seed: object) -> list[int]:
         return Random(str(seed)).sample(range(len(self.examples)), min(SEARCHED, len(self.examples)))
@@ -115,7 +115,7 @@ class RecitalGuard:
     def train_and_check(self, net: Any, task: Task, probes: list[Probe], own: set[Probe]) -> None:
         received, reached = snapshot(net), set[Probe]()
         for _ in range(1 + MAX_REPEATS):
-            self.recipe._hidden = hidden = strings_of(self.member.folder, MASKED)
+            self.recipe._redactor.hide(hidden := strings_of(self.member.folder, MASKED))
             restore(received)
             self.recipe.train(net, task)
             losses = self.test.losses(net, probes)

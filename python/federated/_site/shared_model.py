@@ -9,8 +9,8 @@ import numpy as np
 import torch
 
 from ..recipes import Recipe
-from ..recipes.loop import MemoryBudget
-from ..recipes.memory import build, has_checkpointing, transformer_of
+from ..recipes.memory import build, has_checkpointing, reset_budget, transformer_of
+from ..recipes.recipe import copy_of
 
 
 class SharedModel:
@@ -42,7 +42,7 @@ class SharedModel:
 
     def recipe_for(self, split_salt: str | None) -> Recipe:
         """Return a copy of the recipe that shares the objects that build() has loaded, such as the tokenizer."""
-        own = self.recipe._copy()
+        own = copy_of(self.recipe)
         own.split_salt, own.cache_file = split_salt, None
         return own
 
@@ -58,7 +58,7 @@ class SharedModel:
             # Another Island's longest example has needed it. The name changed within transformers 5.
             base = self.transformer
             (getattr(base, "activation_checkpointing_disable", None) or base.gradient_checkpointing_disable)()
-        recipe._memory_budget = MemoryBudget()
+        reset_budget(recipe)
         random.seed(seed)
         np.random.seed(random.getrandbits(32))
         torch.manual_seed(random.getrandbits(63))

@@ -17,6 +17,7 @@ from typing import TYPE_CHECKING, Any
 from .._island.worker import Declined, Evaluate
 from .._models.task import Task, numbers
 from .._text import say
+from ..recipes.kinds import ExactFit
 from .consent.policy import in_force
 from .dataset import Reading, file_digest
 from .folder import Folder, read_json, write_file
@@ -59,7 +60,11 @@ class Turn:
             self.check_steps(self.document["config"])
         if not self.validates:
             return
-        if self.fold and (refusal := self.recipe._fold_refusal(self.reading.examples, self.fold[1])):
+        if (
+            self.fold
+            and isinstance(self.recipe, ExactFit)
+            and (refusal := self.recipe._fold_refusal(self.reading.examples, self.fold[1]))
+        ):
             # The details name rare values, so they stay at the site.
             say(f"Declined a cross-validation: {refusal}.")
             raise Declined("small_folds")
@@ -89,7 +94,7 @@ class Turn:
         from ..recipes.examples import all_held_out, fold_of
 
         data = self.reading.examples
-        uses_all_rows = self.is_external or (self.recipe._fits_all_rows and not self.trains)
+        uses_all_rows = self.is_external or (isinstance(self.recipe, ExactFit) and not self.trains)
         data = fold_of(data, *self.fold) if self.fold else all_held_out(data) if uses_all_rows else data
         if not len(data):
             raise Declined("data")
@@ -106,7 +111,7 @@ class Turn:
             task._sums = answer.get("sums" if self.is_masked else "merged_sums") if wants_sums else None
             return answer["metrics"]
 
-        return None if (self.fold or self.recipe._fits_all_rows) and self.trains else evaluate_with_sums
+        return None if (self.fold or isinstance(self.recipe, ExactFit)) and self.trains else evaluate_with_sums
 
     def answer(self, evaluate: Evaluate, net: Any, task: Task) -> dict[str, Any]:
         from ..recipes.sums import header, sums_of

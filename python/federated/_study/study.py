@@ -25,7 +25,8 @@ from .._site.consent.gaps import repeated_people
 from .._text import say
 from .._training import descriptor_of
 from ..errors import FederatedError
-from ..recipes import Examples, Recipe, recipe_of
+from ..recipes import Examples, Recipe, recipe_in
+from ..recipes.context import rebind
 from ..recipes.examples import all_held_out, reading_test_set
 from ..recipes.loop import EXACT_MEAN
 from .baselines import Baselines
@@ -82,7 +83,7 @@ class Study:
 
     def add_tests(self, sheets: Mapping[str, Sheet]) -> None:
         # The sites' rows have confirmed the answers, which these few rows need not match.
-        self.recipe._layout = {}
+        rebind(self.recipe, layout={})
         for name, sheet in sheets.items():
             try:
                 self.tests[name] = self.read_test(name, sheet)
@@ -120,8 +121,9 @@ class Study:
         sites = {name: reading.examples for name, reading in self.sites.items()}
         comparison = ModelComparison(sites, self.tests, is_plain_average(version.training, session_config, len(sites)))
         # With epsilon the model may have other layers than the baselines have.
-        recipe = recipe_of(version.training) if "privacy" in version.training else self.recipe
-        recipe._detector = self.recipe._detector
+        recipe = (
+            recipe_in(self.recipe._site_context, version.training) if "privacy" in version.training else self.recipe
+        )
         baselines = Baselines(recipe, rounds, config, self.folder)
         version.load(baselines.model.target)
         joint = weights_of(baselines.model, baselines.initial)

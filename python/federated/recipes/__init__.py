@@ -12,6 +12,7 @@ from .._bases import describe
 from .._data.sheet import FileLine, Row, Sheet
 from .._training import DESCRIPTORS, TrainingSpec
 from ..errors import NEEDED, FederatedError
+from .context import SiteContext
 from .examples import Examples, split
 
 if TYPE_CHECKING:
@@ -98,6 +99,15 @@ def recipe_of(training: Mapping[str, Any], split_salt: str | None = None) -> Rec
     kind = recipe_class(spec.recipe, spec.revision)
     recipe = (kind if spec.is_custom else recipe_class(spec.descriptor.trainer))(training)
     recipe.split_salt = split_salt
+    return recipe
+
+
+def recipe_in(context: SiteContext, training: Mapping[str, Any]) -> Recipe:
+    """Return a workload's recipe with all of a site's decisions."""
+    recipe = recipe_of(training, context.split_salt)
+    recipe._bind_context(context)
+    # A custom recipe may hide the property behind an attribute of its class.
+    recipe.cache_file = context.cache_file
     return recipe
 
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from typing import Any
 
 import torch
@@ -14,6 +14,7 @@ from .._training import descriptor_of
 from .._version import is_older
 from ..errors import FederatedError
 from . import recipe_of
+from .kinds import LoraRecipe
 from .lora import requested_targets
 from .recipe import Recipe
 
@@ -39,7 +40,7 @@ def settle_adapter(training: dict[str, Any], existing: Mapping[str, Any], coordi
     predates = existing.get("training") and "adapter" not in existing["training"]
     if not is_custom and (is_pinned or predates or is_older(coordinator, "0.6.0")):
         return
-    if adapter := recipe._resolved_adapter():
+    if isinstance(recipe, LoraRecipe) and (adapter := recipe._resolved_adapter()):
         training["adapter"] = adapter
         if is_custom or adapter["target_modules"] != [ALL_LINEAR]:
             training["requires_fed"] = "0.6.0"
@@ -50,6 +51,10 @@ def settle_adjustment(training: dict[str, Any], existing: Mapping[str, Any], coo
     predates = existing.get("training") and "adjusted" not in existing["training"]
     if descriptor_of(training).is_exact and not predates and not is_older(coordinator, "0.6.0"):
         training["adjusted"] = True
+
+
+def creation_notes(recipe: Recipe) -> Iterable[str]:
+    return recipe._creation_notes() if isinstance(recipe, LoraRecipe) else ()
 
 
 def tried_model(recipe: Recipe) -> Any:
@@ -72,7 +77,7 @@ def tried_model(recipe: Recipe) -> Any:
 
 
 def try_gradient(recipe: Recipe, net: Any) -> None:
-    if not (examples := recipe._trial_examples()):
+    if not isinstance(recipe, LoraRecipe) or not (examples := recipe._trial_examples()):
         return
     trained = [parameter for parameter in net.parameters() if parameter.requires_grad]
     try:

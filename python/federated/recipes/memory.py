@@ -18,12 +18,16 @@ from .loop import MemoryBudget, Objective, computed_lengths, lengths_of, weights
 ACTIVATION_SHARE = 0.5
 
 
+def reset_budget(recipe: Objective) -> None:
+    recipe._memory_budget = MemoryBudget()
+
+
 def build(recipe: Any) -> Any:
     """Build a recipe's model, after freeing what is left of an earlier one."""
     if "base" in recipe.training:
         free_memory()
     # The new model has no gradient checkpointing yet.
-    recipe._memory_budget = MemoryBudget()
+    reset_budget(recipe)
     try:
         return recipe.build()
     except RuntimeError as error:

@@ -19,6 +19,7 @@ from tqdm.auto import tqdm
 from .._models.task import Task, declare_content
 from ..errors import FederatedError
 from .clipping import ROWS_AT_ONCE, Unit, clip_factors, clipped_sum, parts, trainable
+from .kinds import ExactFit, TableRecipe
 from .loop import micro_batches
 from .recipe import Recipe, Statistic
 from .targets import correct_shares
@@ -40,7 +41,7 @@ def new_terms(recipe: Recipe, epsilon: Any, given: Mapping[str, Any]) -> dict[st
 
 
 def refuse_own_loop(recipe: Recipe) -> None:
-    if recipe._fits_all_rows:
+    if isinstance(recipe, ExactFit):
         raise FederatedError('a regression must be exact, so it cannot be used with epsilon; use the recipe "table"')
     if not recipe.has_example_losses or not type(recipe).train.__module__.startswith(f"{__package__}."):
         raise FederatedError(
@@ -138,7 +139,7 @@ class PrivateTrainer:
             # This round takes no step, so there is nothing to add the term to.
             task.proximal(net)
         else:
-            with frozen(recipe._frozen_under_noise(net)):
+            with frozen(recipe._frozen_under_noise(net) if isinstance(recipe, TableRecipe) else ()):
                 # A session leaves the learning rate and the clip norm to the recipe.
                 self.descend(net, task, units, {**recipe.private_training, **mechanism})
         if changed := [name for name, now in net.named_buffers() if not torch.equal(now, buffers.get(name, now))]:

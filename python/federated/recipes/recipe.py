@@ -6,6 +6,7 @@ import copy
 from abc import ABC, abstractmethod
 from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from dataclasses import replace
 from functools import cached_property, partial
 from pathlib import Path
 from typing import Any, ClassVar, NamedTuple
@@ -17,12 +18,12 @@ from .._bases.loading import device_memory, has_native_bf16
 from .._bases.shared import shared
 from .._data import Sheet, read
 from .._data.classes import plain_class
-from .._data.identifiers import Detector
 from .._data.numbers import is_missing
 from .._data.sheet import GROUP
 from .._models.task import Task
 from .._training import TrainingSpec
 from ..errors import FederatedError
+from .context import SiteContext
 from .examples import Examples, split
 from .loop import MemoryBudget, batches, mean_loss, steps, train_round
 from .memory import fitted_budget, transformer_of
@@ -73,32 +74,10 @@ class Recipe(ABC):
     private_training: ClassVar[Mapping[str, float]] = {"learning_rate": 0.002, "clip_norm": 1.0}
     # Defaults of options that differ in a workload with record-level privacy.
     private_options: ClassVar[Mapping[str, Any]] = {}
-    # Makes each site hold out other examples. None at sites that joined with version 0.3.0, which keep their split.
-    split_salt: str | None = None
-    # Where a site lets the recipe keep what it has computed from the data. Its folder exists once the site has joined.
-    cache_file: Path | None = None
-    # Whether the recipe is an exact fit, which holds out no rows and is evaluated on those that it has fitted.
-    _fits_all_rows: ClassVar[bool] = False
-    # The fewest rows that a site accepts in a class, and for each term of such a fit.
-    _small_cells = (3, 3)
-    # Whether the site sends the sums that adjust such a fit for site, and whether only among four or more sites.
-    _adjusts, _needs_crowd = True, False
     # Whether an example has any number of the classes instead of one.
     _is_multi_label = False
-    # Whether conversations are stripped, sorted and cut. Sites that joined before version 0.6.0 turn this off.
-    _tidies = True
-    # The layout of a message log that a site has stored. With None, it is inferred from the file.
-    _layout: Mapping[str, str] | None = None
-    # A site's system message.
-    _system: str | None = None
-    # A site's choices for redaction, and the strings that its models had begun to memorise.
-    _site_masks = _site_redacts = False
-    _detector = Detector()
-    # Whether the model stays at the site, and whether such a model follows the rule of rare phrases.
-    _is_tuning, _redacts_tuning = False, True
-    _hidden: frozenset[str] = frozenset()
+    _site_context = SiteContext()
     _memory_budget = MemoryBudget()
-    _micro_batch_share = 1.0
 
     @classmethod
     def stored_options(cls, options: Mapping[str, Any]) -> dict[str, Any]:
@@ -132,6 +111,29 @@ class Recipe(ABC):
         self.class_names: list[str] = []
         # A GPU would wait for the host at each step of a small model.
         self.device = device(prefers_cpu=self.is_built_in and "base" not in training)
+        self._bind_context(self._site_context)
+
+    def _bind_context(self, context: SiteContext) -> None:
+        """Apply a site's decisions. They are no argument of the constructor, which custom recipes override."""
+        self._site_context = context.with_requirements(self._spec)
+
+    @property
+    def split_salt(self) -> str | None:
+        """Makes each site hold out other examples. None at sites that joined with version 0.3.0."""
+        return self._site_context.split_salt
+
+    @split_salt.setter
+    def split_salt(self, salt: str | None) -> None:
+        self._site_context = replace(self._site_context, split_salt=salt)
+
+    @property
+    def cache_file(self) -> Path | None:
+        """Keeps what the recipe has computed from the data. Its folder exists once the site has joined."""
+        return self._site_context.cache_file
+
+    @cache_file.setter
+    def cache_file(self, file: Path | None) -> None:
+        self._site_context = replace(self._site_context, cache_file=file)
 
     @cached_property
     def _spec(self) -> TrainingSpec:
@@ -141,20 +143,9 @@ class Recipe(ABC):
     def is_built_in(self) -> bool:
         return not self._spec.is_custom
 
-    def _copy(self) -> Recipe:
-        """Return a copy with its own caches, which shares the loaded objects, such as the tokenizer."""
-        own = copy.copy(self)
-        vars(own).update(
-            {name: copy.copy(value) for name, value in vars(own).items() if isinstance(value, (dict, list, set))}
-        )
-        return own
-
     def _with_privacy(self) -> Recipe:
         """Return the recipe for a session that chooses record-level privacy. It trains the same model."""
-        own = self._copy()
-        # Which strings a model had begun to memorise depends on all rows.
-        own.privacy, own._hidden = {"unit": self._spec.privacy_unit}, frozenset()
-        return own
+        return copy_of(self, {"unit": self._spec.privacy_unit})
 
     @property
     def protects_persons(self) -> bool:
@@ -168,18 +159,6 @@ class Recipe(ABC):
     def resolved_options(self) -> dict[str, Any]:
         """Options that depend on the creator's copy of the base. A new workload stores them, so all sites agree."""
         return {}
-
-    def _resolved_adapter(self) -> dict[str, Any] | None:
-        """Return the part "adapter" of a new workload's `training`, if the recipe puts LoRA on a language model."""
-        return None
-
-    def _creation_notes(self) -> Iterable[str]:
-        """Return the lines that tell a workload's creator what it asks of a site. No model is loaded for them."""
-        return ()
-
-    def _trial_examples(self) -> Sequence[Any]:
-        """Return made-up examples on which a base is tried before its workload is created."""
-        return ()
 
     @property
     def memory(self) -> int:
@@ -227,22 +206,9 @@ class Recipe(ABC):
         """Return the consent screen's lines on the descriptor's contents. It shows them only if these are sent."""
         return ()
 
-    @property
-    def _redacts(self) -> bool:
-        return False
-
-    @property
-    def _masks(self) -> bool:
-        """Return whether identifiers are replaced, which redaction includes."""
-        return False
-
     def _redrawn(self, examples: Sequence[Any]) -> Sequence[Any]:
         """Return the examples as one step trains on them. Under record-level privacy, none depends on another."""
         return examples
-
-    def _fold_refusal(self, examples: Examples, folds: int) -> str | None:
-        """Explain why the updates of any of so many folds would expose single rows, or return None."""
-        return None
 
     def label(self, example: Any) -> str | None:
         """Its class, if it has one. Those who lead a study see how many there are of each."""
@@ -250,10 +216,6 @@ class Recipe(ABC):
 
     def _count_labels(self, examples: Sequence[Any]) -> Counter[str]:
         return Counter(filter(None, map(self.label, examples)))
-
-    def _scaled_config(self, config: Mapping[str, Any], examples: int, given: Collection[str] = ()) -> dict[str, Any]:
-        """Return the config for a site with this many examples. The `given` keys are those that a session has set."""
-        return dict(config)
 
     def example_losses(self, net: Any, examples: Sequence[Any]) -> torch.Tensor:
         """The loss of each example. Only a recipe with its own `train` and `evaluate` can do without."""
@@ -281,7 +243,8 @@ class Recipe(ABC):
     @property
     def micro_batch_tokens(self) -> int:
         """The most tokens of a micro-batch, padding included. Only a GPU gains from many at once."""
-        return int(self._micro_batch_share * min(512 if self.device == "cpu" else 4096, self._memory_budget.tokens))
+        share = self._site_context.micro_batch_share
+        return int(share * min(512 if self.device == "cpu" else 4096, self._memory_budget.tokens))
 
     def prepare(self, net: Any, examples: Sequence[Any]) -> None:
         """Does before a round what need not be repeated in later ones: here, fits a transformer into the memory."""
@@ -302,10 +265,6 @@ class Recipe(ABC):
     def make_private_optimizer(self, net: Any, learning_rate: float) -> torch.optim.Optimizer:
         """A new optimizer for one round of DP-SGD. It must not depend on the data."""
         return torch.optim.Adam((parameter for parameter in net.parameters() if parameter.requires_grad), learning_rate)
-
-    def _frozen_under_noise(self, net: Any) -> Iterable[torch.Tensor]:
-        """Return the parameters that DP-SGD leaves alone, because their noise would cost more than they gain."""
-        return ()
 
     def private_statistic(self, net: Any, task: Task) -> Statistic | None:
         """Under record-level privacy: what this round measures, or None if it trains. The data must not decide."""
@@ -328,10 +287,6 @@ class Recipe(ABC):
     def _has_sums(self) -> bool:
         # A custom recipe may mean something else by the names of the metrics that sums would replace.
         return self.is_built_in and not self.privacy and type(self)._predictions is not Recipe._predictions
-
-    def _count_missing(self, examples: Sequence[Any]) -> Counter[str]:
-        """Count the missing cells of each input."""
-        return Counter()
 
     def metric_bounds(self) -> dict[str, float]:
         """For secure aggregation: the maximum absolute value of each metric. The coordinator has the standard ones."""
@@ -370,13 +325,9 @@ class Recipe(ABC):
                 keys.update(zip(alone, self.split_keys(examples[line] for line in alone), strict=True))
             keys.update({line: plain_class(cell).casefold() for line, cell in groups.items() if not is_missing(cell)})
             people = len({keys[line] for line, cell in groups.items() if not is_missing(cell)})
-            sheet.notes.append(self._group_note(column, people, sum(map(is_missing, groups.values()))))
+            sheet.notes.append(group_note(self, column, people, sum(map(is_missing, groups.values()))))
         salted = [(self.split_salt, key) for key in keys.values()]
         return split(examples.values(), left_out, salted, is_independent=self.privacy is not None)
-
-    def _group_note(self, column: str, groups: int, ungrouped_rows: int) -> str:
-        ungrouped = f" Rows without a group, each treated as its own group: {ungrouped_rows:,}."
-        return f"Groups by {column}: {groups:,}.{'' if self.protects_persons else ungrouped}"
 
     def split_keys(self, examples: Iterable[Any]) -> Iterable[Any]:
         """Examples with equal keys stay on one side of the split. By default these are duplicates."""
@@ -394,3 +345,19 @@ class Recipe(ABC):
     def autocast(self) -> torch.autocast:
         """bf16 where the machine is quick with it."""
         return torch.autocast(self.device, torch.bfloat16, enabled=self.device == "cuda" and has_native_bf16())
+
+
+def copy_of(recipe: Recipe, privacy: Mapping[str, Any] | None = None) -> Recipe:
+    """Return a copy with its own caches, which shares the loaded objects, such as the tokenizer."""
+    own = copy.copy(recipe)
+    vars(own).update(
+        {name: copy.copy(value) for name, value in vars(own).items() if isinstance(value, (dict, list, set))}
+    )
+    own.privacy = privacy or own.privacy
+    own._bind_context(own._site_context)
+    return own
+
+
+def group_note(recipe: Recipe, column: str, groups: int, ungrouped_rows: int) -> str:
+    ungrouped = f" Rows without a group, each treated as its own group: {ungrouped_rows:,}."
+    return f"Groups by {column}: {groups:,}.{'' if recipe.protects_persons else ungrouped}"

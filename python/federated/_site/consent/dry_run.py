@@ -15,6 +15,7 @@ from ..._bases.memory import recording_peak, resident_memory
 from ..._models.adapters import module_model
 from ...recipes import Examples, Recipe
 from ...recipes.examples import ExampleArray
+from ...recipes.kinds import scaled_config
 from ...recipes.loop import micro_batches
 from ...recipes.memory import build, has_checkpointing, transformer_of
 from ..settings import Settings
@@ -73,7 +74,7 @@ def dry_run(
 ) -> DryRun:
     """Train `net`, by default a new model. The times are for this number of `examples`, by default that of `data`."""
     config = {**DEFAULTS, **recipe.config, **recipe.training.get("config", {})}
-    config = recipe._scaled_config(config, examples or len(data))
+    config = scaled_config(recipe, config, examples or len(data))
     if recipe.privacy:
         config["local_epochs"] = recipe.privacy["sampling_rate"] * recipe.privacy["steps"]
     elif steps := config.pop("local_steps", None):
@@ -114,7 +115,7 @@ def time_round(
     scale = examples / len(task.data)
     first_seconds = scale * timed(recipe.prepare, net, task.data.trained)
     seconds = scale * timed(recipe.train, net, task) * config["local_epochs"]
-    if not recipe._masks:
+    if not recipe._site_context.masks:
         return task, first_seconds, seconds
     from ..guard import time_check
 

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any
 
 from ..._text import size_text
 from ..._training import DESCRIPTORS, RECIPE_CONTENTS
+from ...recipes.kinds import ExactFit
 from ..data import SiteData
 from ..gate import Disclosure, Gate
 
@@ -52,7 +53,7 @@ def details(data: SiteData, found: DryRun, rules: Mapping[str, Any]) -> dict[str
         **dict.fromkeys(("tenant_count", "pseudonyms"), settings.tenants is not None),
         "weights": update_size(found, rules) + ", trained with noise" * bool(recipe.privacy),
         "samples": f"{total if settings.validate_only else len(examples):,}",
-        "steps": "fixed" if recipe.privacy else not recipe._fits_all_rows,
+        "steps": "fixed" if recipe.privacy else not isinstance(recipe, ExactFit),
         "settings": any("lora_" in name for name in found.tensors),
         "metrics": bool(metric_names(found)),
         "answer_scores": any(name in found.metrics for name in ANSWER_SCORES),

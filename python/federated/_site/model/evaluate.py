@@ -6,6 +6,7 @@ import hashlib
 import json
 import math
 from collections.abc import Mapping
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -14,6 +15,7 @@ from ..._results.predictor import load
 from ..._training import descriptor_of
 from ...errors import FederatedError
 from .. import dataset
+from ..context import context_of
 from ..settings import Settings
 
 # Fewer held-out rows say nothing about a model.
@@ -41,8 +43,8 @@ def held_out_report(model: Path, settings: Settings) -> dict[str, Any]:
     data = fingerprint(settings)
     try:
         predictor = load(model)
-        predictor._recipe.split_salt, predictor._recipe._small_cells = settings.split_salt, (0, 0)
-        predictor._recipe._tidies, predictor._recipe._layout = settings.tidies, settings.layout
+        # Nothing is sent, so no cell is too small.
+        predictor._recipe._bind_context(replace(context_of(settings), small_cells=(0, 0)))
         _, examples = dataset.load(predictor._recipe, Path(settings.file), settings.answers)
     except (FederatedError, OSError) as error:
         return {"error": str(error), "data": data}

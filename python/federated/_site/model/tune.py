@@ -38,6 +38,7 @@ from ..._models.model import Arrays
 from ..._results.origins import write_origin
 from ..._text import one_line, say
 from ...errors import FederatedError
+from ...recipes.context import rebind
 from ...recipes.examples import fold_of
 from ..consent.changes import definition
 from ..consent.screen import USUAL_ROUNDS, extra_time
@@ -70,7 +71,7 @@ class LocalTraining:
     def __init__(self, site: Site) -> None:
         self.site, self.installed = site, installed(site.folder.models) or {}
         self.data = data_of(Site(site.folder, replace(site.settings, training=self.installed["training"])))
-        self.data.recipe._is_tuning, self.data.recipe._redacts_tuning = True, site.settings.redact_tuning
+        rebind(self.data.recipe, is_tuning=True)
         if not self.data.recipe.has_example_losses:
             raise FederatedError("the recipe does not define example_losses; join with --compare no --use joint")
         self.file = site.folder.comparison / "joint.safetensors"
@@ -134,12 +135,13 @@ class MemberTraining:
             raise FederatedError("there are no held-out examples")
         self.folder.mkdir(exist_ok=True)
         local.data.shared.begin_turn(recipe, host_id.encode())
-        recipe._micro_batch_share = MICRO_BATCH_SHARE
+        rebind(recipe, micro_batch_share=MICRO_BATCH_SHARE)
         self.trainer = recipe_trainer(recipe, self.model, examples, local.config, host_id, self.folder)
         training = definition(self.installed["training"])
         inputs: list[object] = [self.settings.answers, recipe.split_salt, training, self.trainer.config]
-        if recipe._redacts or recipe._system:
-            inputs += [recipe._redacts, recipe._redacts_tuning, self.settings.keep, recipe._system]
+        context = recipe._site_context
+        if context.redacts or context.system:
+            inputs += [context.redacts, context.redacts_tuning, context.keep, context.system]
         self.key = hashlib.sha256(json.dumps([data.reading.digest, *inputs], sort_keys=True).encode()).hexdigest()
         saved = Comparison(local.site, self.member, self.installed)
         self.state = saved.state if saved.state.get("key") == self.key else identity(self.installed)

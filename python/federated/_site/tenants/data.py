@@ -81,7 +81,7 @@ class TenantData(SiteData):
 
     def load(self, file: Path, in_session: bool) -> None:
         self.load_tenants(self.tenants.has_opted_out, in_session)
-        if self.members and self.recipe._layout is None and self.largest.reading.sheet.layout:
+        if self.members and self.site.settings.layout is None and self.largest.reading.sheet.layout:
             # A small tenant has too few rows to show the layout, so all are read like the largest one.
             self.store_layout()
             self.sources.clear()

@@ -2,13 +2,7 @@
 
 from __future__ import annotations
 
-import hashlib
-import math
-import re
-from bisect import bisect_left
-from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from contextlib import suppress
 from functools import cached_property
 from pathlib import Path
 from random import Random, SystemRandom
@@ -19,53 +13,47 @@ import torch
 from peft import LoraConfig, get_peft_model
 from torch.utils.checkpoint import checkpoint
 
-from ..._bases import PLAIN, load_tokenizer
+from ..._bases import load_tokenizer
 from ..._bases.end_token import substitute_end
 from ..._bases.layers import (
     ALL_LINEAR,
     adapter_shapes,
     language_model_class,
     linear_layers,
-    load_config,
     matching,
     skeleton,
 )
 from ..._bases.sizes import size_notes
 from ..._bases.workload_template import workload_template
 from ..._data import Sheet
-from ..._data.conversations.formats import ANSWERS, CONVERSATIONS, QUESTIONS, conversations
-from ..._data.conversations.messages import Message, learned, problem, with_system
+from ..._data.conversations.formats import ANSWERS, CONVERSATIONS, QUESTIONS
 from ..._data.file_sheet import FileSheet
-from ..._data.identifiers import Detector
-from ..._data.sheet import GROUP
-from ..._data.text_files import CONTENT, read_texts, without_copies
+from ..._data.text_files import read_texts, without_copies
 from ..._models.task import Task
 from ..._text import one_line
 from ..._version import is_older
 from ...errors import FederatedError
+from ..context import SiteContext
+from ..kinds import LoraRecipe
 from ..loop import batches, micro_batches, within_memory
 from ..lora import resolve_targets
-from ..recipe import Examples, Recipe
+from ..recipe import Examples
+from .encoding import ChatEncoding
+from .examples import CUT, FIRST_ANSWERS, GREETING, ExampleMaker, without_greeting
 from .fused import fuse_layers
-from .mask import IGNORED, Encoder, Tokens, Unlearnable, stretches
+from .mask import IGNORED, Tokens, stretches
 from .packing import ScoredRow, UnpackableError, logits_at, packed_lengths, packed_logits
 from .packing_trial import max_packed_length
-from .passages import passages_of
-from .redaction.authors import author_names
-from .redaction.copies import origins
-from .redaction.masking import MaskedTalk, masked, masking_notes
-from .redaction.rule import Redaction, rule_notes
-from .report import notes_on, system_notes
+from .redaction.redactor import Redactor
 
-GREETING = "Conversations whose opening greeting is skipped, because the base model's chat template does not allow it"
-CUT = "Conversations that are too long, and keep only the answers that fit"
-# The length of a conversation is checked after this many answers, and again whenever their number has doubled.
-FIRST_ANSWERS = 16
+# Released versions defined all of these here.
+__all__ = ["CUT", "FIRST_ANSWERS", "GREETING", "Chat", "ChatRevision2", "padded", "scored_rows", "without_greeting"]
+
 # The result of each model's trial, which the recipes of all members share.
 MAX_PACKED_LENGTHS = WeakKeyDictionary[Any, float]()
 
 
-class Chat(Recipe):
+class Chat(ChatEncoding, LoraRecipe):
     """Revision 1, and the class to extend. It prompts with the base's chat template as it is."""
 
     columns = (*CONVERSATIONS, "prompt", "completion", "text", "role", *QUESTIONS, *ANSWERS)
@@ -73,30 +61,11 @@ class Chat(Recipe):
     config = {"local_epochs": 3, "learning_rate": 5e-4, "batch_size": 8}
     # Rows up to this length are packed. _try_packing() sets it.
     _max_packed_length: float = 0
+    _redactor = Redactor(SiteContext())
 
-    @cached_property
-    def tokenizer(self) -> Any:
-        """Once the file is known to be right: the base may have to be downloaded for it."""
-        found = load_tokenizer(self.folder)
-        found.chat_template = self.template_for(found)
-        return found
-
-    def template_for(self, tokenizer: Any) -> Any:
-        return tokenizer.chat_template or PLAIN
-
-    @cached_property
-    def encoder(self) -> Encoder:
-        """Refuses a base whose chat template would put the loss anywhere but on the answers."""
-        tokenizer = self.tokenizer
-        try:
-            encoder = Encoder(tokenizer, self.given.get("reasoning", True))
-            encoder.verify()
-        except Exception as error:
-            raise FederatedError(
-                f'the chat template of "{self.training["base"]["name"]}" cannot be used for training: {error}.'
-                " Choose another base model, or a copy of this one with a different chat_template.jinja"
-            ) from None
-        return encoder
+    def _bind_context(self, context: SiteContext) -> None:
+        super()._bind_context(context)
+        self._redactor = Redactor(self._site_context, bool(self.privacy), self._redactor.hidden)
 
     def build(self) -> torch.nn.Module:
         assert self.encoder, "a base without a usable chat template fails here, before there are sites"
@@ -135,154 +104,17 @@ class Chat(Recipe):
         talks = [[question, {"role": "assistant", "content": text}] for text in ("Yes.", "No, not yet.")]
         return [talk for talk in talks if self.example_length(talk) <= self.context_length]
 
-    @property
-    def _redacts(self) -> bool:
-        return self._site_redacts or (self.is_built_in and self.given.get("redact") is True)
-
-    @property
-    def _masks(self) -> bool:
-        return self._redacts or self._site_masks or (self.is_built_in and self.given.get("mask") is True)
-
-    @property
-    def _drops_rare_phrases(self) -> bool:
-        """Under record-level privacy the rule is off for updates, because it depends on other rows."""
-        return self._redacts and (self._redacts_tuning if self._is_tuning else not self.privacy)
-
     def _read_rows(self, path: Path, answers: Mapping[str, str]) -> Sheet:
         if not self.is_built_in:
             return super()._read_rows(path, answers)
         return without_copies(read_texts(path, self.columns, answers, self.cache_file))
 
-    def _document_examples(self, sheet: FileSheet) -> Examples:
-        """Split whole documents into the two sides, and then each document into passages."""
-        if self.privacy and not self.protects_persons:
-            raise FederatedError("with epsilon, documents need a workload with --group path, which protects each one")
-
-        def talk(text: str) -> list[Any]:
-            return [{"role": "text", "content": text}]
-
-        def is_too_long(text: str) -> bool:
-            self.encoded.clear()
-            return bool(re.match(r"\d+ tokens", self._masked_problem(talk(text)) or ""))
-
-        texts = {line: row[CONTENT] for line, row in sheet.rows if row[CONTENT]}
-        parts = {text: [*map(talk, passages_of(text, is_too_long))] for text in texts.values()}
-        whole = self.hold_out(sheet, texts, {line: "no text" for line, _ in sheet.rows if line not in texts})
-        line_of = {text: line for line, text in texts.items()}
-        lines = [line_of[text] for text in whole.trained for _ in parts[text]]
-        sides = (whole.trained, whole.groups), (whole.held_out, whole.held_out_groups)
-        whole.trained, whole.held_out = (
-            [self._stored(one) for text in side for one in parts[text]] for side, _ in sides
-        )
-        whole.groups, whole.held_out_groups = (
-            [group for text, group in zip(*side, strict=True) for _ in parts[text]] for side in sides
-        )
-        talks = [one for own in parts.values() for one in own]
-        notes = [f"The documents are learned as {len(talks):,} passages."]
-        notes += masking_notes(talks, self._detector, self._masks, self._redacts)
-        whole.note = "\n".join([*notes, *self._count_phrases(sheet, whole, lines)])
-        return whole
-
     def examples(self, sheet: Sheet) -> Examples:
-        if isinstance(sheet, FileSheet):
-            return self._document_examples(sheet)
-        # Without a salt, this is a site of version 0.3.0 or a program of the user's own.
-        tidies = self._tidies and self.is_built_in and self.split_salt is not None
-        if self.is_built_in:
-            # A sheet is read again for a session with privacy, and a column that seems taken would be passed over.
-            sheet.found.clear()
-        person = self.group_column(sheet) if self.protects_persons else None
-        read, left_out = conversations(sheet, person, bool(self.privacy), tidies, self._layout)
-        if tidies and self._layout is None:
-            sheet.refuse_unused_answers(sheet.refusals)
-        self.encoded.clear()
-        found, keys, remarks = {}, {}, Counter[str]()
-        for line, talk in read.items():
-            try:
-                found[line], changes = self._fitted(with_system(list(talk), self._system), tidies)
-            except Unlearnable as reason:
-                left_out[line] = str(reason)
-                continue
-            remarks.update(changes)
-            key = talk.split_key if tidies else talk.uncorrected
-            keys[line] = (GREETING in changes and without_greeting(key)) or key
-        # Neither masking nor a correction moves a conversation to the other side of the split.
-        examples, line_of = self.hold_out(sheet, keys, left_out), {id(keys[line]): line for line in found}
-        lines = [line_of[id(key)] for key in examples.trained]
-        examples.trained, examples.held_out = (
-            [self._stored(found[line_of[id(key)]]) for key in side] for side in (examples.trained, examples.held_out)
-        )
-        reads_authors = self._drops_rare_phrases and sheet.answers.get("author") != "none"
-        notes = list(notes_on(sheet, list(found.values()), self.encoder, remarks, reads_authors))
-        notes += system_notes(read.values()) if self._system else ()
-        notes += masking_notes(found.values(), self._detector, self._masks, self._redacts) if self.is_built_in else ()
-        examples.note = "\n".join([*notes, *self._count_phrases(sheet, examples, lines)])
-        return examples
-
-    def _count_phrases(self, sheet: Sheet, examples: Examples, lines: Sequence[int]) -> list[str]:
-        """Give the examples the counts of their training rows, and return the consent screen's lines on them."""
-        if not self._drops_rare_phrases:
-            return ["Rare phrases are learned too, because the noise protects them."] if self._redacts else []
-        talks = examples.trained
-        sources, column = origins(sheet, [talk.original for talk in (*talks, *examples.held_out)], lines)
-        sources += [list(examples.groups)] if examples.groups else []
-        are_documents = all(talk[0]["role"] == "text" for talk in talks)
-        authors = None if are_documents else author_names(sheet, (talk.original for talk in talks), self._tidies)
-        # A site's own model may sign with the site's names.
-        names = set[str]().union(*authors.values()) if authors and not self._is_tuning else set[str]()
-        redaction = Redaction(self.encoder, talks, sources, names, self._detector.keep)
-        # A fold of a cross-validation also trains on held-out rows.
-        for talk in (*talks, *examples.held_out):
-            talk.redaction = redaction
-            # Evaluation must not expect the names, or a model would look worse the better it learns to omit them.
-            if names and not self.length_problem(unsigned := redaction.substitution.without_own_names(talk)):
-                talk[:] = unsigned
-        unit = "persons" if sheet.found.get(GROUP) else "documents" if are_documents else "conversations"
-        return [*rule_notes(redaction.learned_share, unit, authors, column)]
-
-    def _fitted(self, messages: list[Any], cuts: bool) -> tuple[list[Any], list[str]]:
-        """Return as much of a conversation as the base can learn, and the remarks on what it has lost."""
-        if why := problem(messages):
-            raise Unlearnable(why)
-        forms = [(messages, list[str]())]
-        forms += [(shorter, [GREETING])] if (shorter := without_greeting(messages)) else []
-        reasons = []
-        for form, remarks in forms:
-            reasons.append(self._masked_problem(form))
-            if not reasons[-1]:
-                return form, remarks
-        for (form, remarks), reason in zip(forms, reasons, strict=True):
-            ends = learned(form) if cuts and re.match(r"\d+ tokens", reason or "") else []
-            if count := bisect_left(ends, True, key=lambda end: bool(self._masked_problem(form[: end + 1]))):
-                return form[: ends[count - 1] + 1], [*remarks, CUT]
-        raise Unlearnable(str(reasons[0]))
-
-    def _masked_problem(self, messages: list[Any]) -> str | None:
-        # Each answer has a prompt of its own, so encoding all of a long conversation would take quadratic time.
-        ends, count = learned(messages), FIRST_ANSWERS
-        while count < len(ends):
-            if reason := self.length_problem(messages[: ends[count - 1] + 1]):
-                return re.sub(r"^\d+ tokens", r"\g<0> or more", reason)
-            count *= 2
-        return self.length_problem(messages) or (self.length_problem(self._stored(messages)) if self._masks else None)
-
-    def _stored(self, messages: list[Any]) -> list[Any]:
-        """Mask with fixed surrogates, so that the evaluations of different rounds can be compared."""
-        return masked(messages, self._detector, Random(0)) if self._masks else messages
+        maker = ExampleMaker(self, self._redactor)
+        return maker.from_documents(sheet) if isinstance(sheet, FileSheet) else maker.from_conversations(sheet)
 
     def _redrawn(self, examples: Sequence[Any]) -> Sequence[Any]:
-        return [self._redrawn_talk(talk, SystemRandom()) if isinstance(talk, MaskedTalk) else talk for talk in examples]
-
-    def _redrawn_talk(self, talk: MaskedTalk, random: Random) -> MaskedTalk:
-        drawn = masked(talk.original, self._detector, random, self._hidden)
-        if self._drops_rare_phrases:
-            assert talk.redaction, "examples() counts the phrases"
-            drawn = talk.redaction.apply(drawn, random)
-        if drawn.tokens or drawn != talk:
-            # A surrogate can have a few more tokens than the one whose length was checked.
-            end = None if math.isinf(self.context_length) else int(self.context_length)
-            drawn.tokens = [Tokens(ids[:end], labels[:end]) for ids, labels in drawn.tokens or self.encode(drawn)]
-        return drawn
+        return [self._redactor.redrawn(self, talk, SystemRandom()) for talk in examples]
 
     def session_metrics(self, net: Any, task: Task) -> dict[str, float]:
         if not self.is_built_in:
@@ -306,71 +138,10 @@ class Chat(Recipe):
             "exact_match": sum(bool(answer.all()) for answer in answers) / len(answers),
         }
 
-    def length_problem(self, messages: Any) -> str | None:
-        """Why the base cannot learn a conversation. An answer is never truncated."""
-        try:
-            length = max(len(one.ids) for one in self.sequences(messages))
-        except Unlearnable as error:
-            return str(error)
-        limit = self.given.get("longest") or self.given["max_length"]
-        if self.context_length < min(length, limit):
-            return f"{length} tokens, but the base model's context length is {self.context_length}"
-        return f"{length} tokens, but the workload's option max_length is {limit}" if length > limit else None
-
-    @cached_property
-    def context_length(self) -> float:
-        with suppress(FederatedError, AttributeError):
-            return int(load_config(self.folder).get_text_config().max_position_embeddings)
-        return float("inf")
-
-    @cached_property
-    def encoded(self) -> dict[bytes, list[Tokens]]:
-        """By a digest of the conversation, since a subclass may change its examples."""
-        return {}
-
-    def sequences(self, messages: list[Message]) -> list[Tokens]:
-        """The tokens and labels of a conversation. It is tokenised once."""
-        if isinstance(messages, MaskedTalk) and messages.tokens:
-            return messages.tokens
-        key = hashlib.sha256(repr(messages).encode()).digest()
-        if key not in self.encoded:
-            is_replaced = type(self).tokens is not Chat.tokens
-            self.encoded[key] = [Tokens.of(*self.tokens(messages))] if is_replaced else self.encode(messages)
-        return self.encoded[key]
-
-    def encode(self, messages: list[Message]) -> list[Tokens]:
-        return self.encoder.sequences(messages, lambda context: self.render(context, True))
-
-    def tokens(self, messages: list[Message]) -> tuple[list[int], list[int]]:
-        """The tokens and labels of the sequence with the last answer. With most templates it has all answers."""
-        ids, labels = self.encode(messages)[-1]
-        return list(ids), list(labels)
-
-    def render(self, messages: list[Message], asks: bool) -> list[int]:
-        return self.encoder.ids(self.encoder.text(messages, asks))
-
     def show(self, example: Any) -> str:
-        if self._drops_rare_phrases:
-            example = self._redrawn_talk(example, Random(0))
+        if self._redactor.drops_rare_phrases:
+            example = self._redactor.redrawn(self, example, Random(0))
         return "\n".join(map(one_line, self.shown_lines(example)))
-
-    def shown_lines(self, example: Any) -> Iterator[str]:
-        sequences = self.sequences(example)
-        for number, tokens in enumerate(sequences, 1):
-            if len(sequences) > 1:
-                yield f"(sequence {number} of {len(sequences)})"
-            parts = [(is_learned, self.tokenizer.decode(ids)) for is_learned, ids in stretches(tokens)]
-            yield from "".join(f"⟦{text}⟧" if is_learned else text for is_learned, text in parts).split("\n")
-        yield "(The loss covers only the text between ⟦ and ⟧.)"
-
-    def example_length(self, example: Any) -> int:
-        """With the padding of its sequences."""
-        sequences = self.sequences(example)
-        return max(1, len(sequences) * max(len(one.ids) for one in sequences))
-
-    def example_weight(self, example: Any) -> float:
-        """The number of tokens that are learned, so that each token counts the same."""
-        return sum(len(labels) - 1 - labels[1:].count(IGNORED) for _, labels in self.sequences(example))
 
     def _try_packing(self, net: Any) -> None:
         # A subclass may compute its loss on padded rows, and needs micro-batches that suit them.
@@ -484,7 +255,6 @@ class ChatRevision2(Chat):
             if (value := self.given[name]) is not False and not (value is True and self.is_built_in):
                 allowed = "true or false" if self.is_built_in else "false in a custom recipe"
                 raise FederatedError(f'option "{name}" is {value!r:.80}, but must be {allowed}')
-        self._detector = Detector(is_sparing=self._redacts)
 
     def template_for(self, tokenizer: Any) -> Any:
         if not isinstance(self.given["reasoning"], bool):
@@ -515,17 +285,6 @@ class ChatRevision2(Chat):
                 "Sites before fed 0.6.0 can join, but mishandle this base's reasoning, tool calls or end token."
                 " Ask them to update."
             )
-
-
-def without_greeting(messages: list[Any]) -> list[Any] | None:
-    """For templates that insist on a question first. None if the conversation begins with one."""
-    roles = [part.get("role") if isinstance(part, dict) else None for part in messages]
-    first = roles.index("user") if "user" in roles else 0
-    if "assistant" not in roles[:first]:
-        return None
-    kept = [part for index, part in enumerate(messages) if index >= first or roles[index] != "assistant"]
-    tools = {"tools": messages[0]["tools"]} if roles[0] and "tools" in messages[0] else {}
-    return [{**kept[0], **tools}, *kept[1:]] if tools else kept
 
 
 def scored_rows(sequences: Iterable[Tokens]) -> list[ScoredRow]:

@@ -18,6 +18,7 @@ from ..._data.totals import TOTALS, total_rows
 from ..._models.task import Task, declare_content
 from ...errors import FederatedError
 from ..examples import fold_of, require_enough
+from ..kinds import ExactFit
 from ..metrics import classification_report, regression_metrics
 from ..recipe import Examples, Recipe
 from ..sums import Predictions
@@ -32,7 +33,7 @@ from .small_cells import CellBounds
 from .state import ADJUSTED, TENSOR, empty_tensor
 
 
-class Regression(Design, Recipe):
+class Regression(Design, Recipe, ExactFit):
     """Fits all complete rows by Newton's method, with one step in each round."""
 
     options: ClassVar[Mapping[str, Any]] = {
@@ -43,7 +44,6 @@ class Regression(Design, Recipe):
         "design": {},
     }
     needs_base = False
-    _fits_all_rows = True
     # Checking all folds takes longer than a round, so the last split that passed is remembered.
     _passed_folds: tuple[Examples, int] | None = None
 
@@ -116,7 +116,7 @@ class Regression(Design, Recipe):
 
     def bounds(self, groups: Sequence[int]) -> CellBounds:
         unit = "persons" if self.given["group"] or len(set(groups)) < len(groups) else "rows"
-        return CellBounds(self.row_columns, len(self.terms), *self._small_cells, unit)
+        return CellBounds(self.row_columns, len(self.terms), *self._site_context.small_cells, unit)
 
     def _fold_refusal(self, examples: Examples, folds: int) -> str | None:
         if self._passed_folds and self._passed_folds[0] is examples and self._passed_folds[1] == folds:
@@ -136,7 +136,7 @@ class Regression(Design, Recipe):
     def _disclosures(self, examples: Examples) -> Iterator[str]:
         yield "All sites see the summed Hessian. Without secure aggregation, the coordinator also sees yours."
         yield "The difference of two fits, with and without your site or some of its rows, reveals that part's Hessian."
-        (per_class, per_term), unit = self._small_cells, "persons" if self.given["group"] else "rows"
+        (per_class, per_term), unit = self._site_context.small_cells, "persons" if self.given["group"] else "rows"
         yield (
             f"You decline if a class occurs in fewer than {per_class} {unit} (--min-class-rows), or if you have fewer"
             f" than {per_term} rows for each term (--min-rows-per-term). A pair of classes can still be rarer."
@@ -161,8 +161,8 @@ class Regression(Design, Recipe):
         is_last = task.round >= getattr(task, "total_rounds", math.inf)
         turn = SiteRound(self, task.data, getattr(task, "host_id", ""), task.round <= 1, is_last)
         # Validation uses only the pooled model.
-        turn.consents = self._adjusts and not getattr(task, "validation", None)
-        turn.needs_crowd, turn.min_cell = self._needs_crowd, self._small_cells[0]
+        turn.consents = self._site_context.adjusts and not getattr(task, "validation", None)
+        turn.needs_crowd, turn.min_cell = self._site_context.needs_crowd, self._site_context.small_cells[0]
         if (loss := turn.run({name: tensor.numpy() for name, tensor in net.named_buffers()})) is not None:
             task.log(loss=loss)
         for content, smallest_cell in turn.contents.items():

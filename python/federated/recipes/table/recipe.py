@@ -13,6 +13,7 @@ from torch import nn
 
 from ..._data import Sheet
 from ..._models.task import Task
+from ..kinds import TableRecipe
 from ..loop import batches
 from ..metrics import Array, classification_report, regression_metrics
 from ..recipe import Examples, Recipe
@@ -27,7 +28,7 @@ from .schema import Schema
 Example = tuple[list[float], list[float]]
 
 
-class Tabular(Schema, Recipe):
+class Tabular(Schema, Recipe, TableRecipe):
     """A small network, or with `hidden` 0 a linear model. Ranges scale the columns, so no site tells its own."""
 
     recipe_revision = 2

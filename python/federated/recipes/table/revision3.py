@@ -16,7 +16,7 @@ from ..._data.cells import Array
 from ..._models.task import Task
 from ..examples import Examples, require_enough
 from ..loop import is_exact_mean
-from ..recipe import Statistic
+from ..recipe import Statistic, group_note
 from . import calibration
 from .encoded import EncodedColumn, notes_on
 from .network import Calibration
@@ -81,7 +81,7 @@ class ColumnarTabular(Tabular, SchemaRevision3):
         require_enough(len(groups), left_out)
         if group_column is not None:
             count = len(np.unique(groups[groups != 0]))
-            sheet.notes.append(self._group_note(group_column, count, int((groups == 0).sum())))
+            sheet.notes.append(group_note(self, group_column, count, int((groups == 0).sum())))
         matrix = np.empty((len(groups), len(columns)), np.float32)
         for position, column in enumerate(columns):
             matrix[:, position] = column.numbers()[is_used]

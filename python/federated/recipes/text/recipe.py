@@ -14,13 +14,14 @@ from ..._bases.sizes import size_notes
 from ...errors import FederatedError
 from ..classifier import Classifier, Network
 from ..classifier.head import Head, PlainHead
+from ..kinds import LoraRecipe
 from ..lora import resolve_targets
 from ..recipe import Examples
 from .encoder import added_modules, added_patterns, is_added, own_pooling, pass_embedding, set_pooling
 from .texts import TextRecipe, length_note
 
 
-class TextClassifier(TextRecipe, Classifier):
+class TextClassifier(TextRecipe, Classifier, LoraRecipe):
     """A head on the embeddings of a text encoder."""
 
     recipe_revision = 2

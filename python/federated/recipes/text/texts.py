@@ -41,7 +41,7 @@ class TextRecipe(BaseClassifier):
 
     def _read_rows(self, path: Path, answers: Mapping[str, str]) -> Sheet:
         # A site of an earlier release was told that its documents are left out.
-        defaults = {} if self._tidies else {"documents": "no"}
+        defaults = {} if self._site_context.tidies else {"documents": "no"}
         return read_labelled(path, self.columns, {**defaults, **answers}, self.cache_file)
 
     def examples(self, sheet: Sheet) -> Examples:

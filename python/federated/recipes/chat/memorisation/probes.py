@@ -122,7 +122,7 @@ class ProbeFinder:
 
     def identifiers(self, talk: Any) -> Iterator[Probe]:
         original = getattr(talk, "original", talk)
-        found = identifiers(original, self.recipe._detector)
+        found = identifiers(original, self.recipe._redactor.detector)
         for answer in self.answers(original) if found else ():
             for match in occurrences(found, answer.text):
                 if plain(match[0]) not in plain(answer.prompt + answer.text[: match.start()]):
@@ -130,7 +130,7 @@ class ProbeFinder:
 
     def new_words(self, answer: Answer, ignored: Iterable[re.Match[str]] = ()) -> dict[re.Match[str], bool]:
         """Return the words of an answer, and whether each is new: neither in the prompt nor kept by the site."""
-        text, keep = answer.text, self.recipe._detector.keep
+        text, keep = answer.text, self.recipe._redactor.detector.keep
         spans = (match.span() for match in (*PLACEHOLDER.finditer(text), *occurrences(keep, text), *ignored))
         said = {*map(plain, [*keep, *WORD.findall(answer.prompt)]), *re.findall(r"\w+", answer.prompt.casefold())}
         return {word: plain(word[0]) not in said for word in WORD.finditer(blanked(text, spans))}

@@ -1,4 +1,4 @@
-"""Keeps identifiers and rare phrases out of the training."""
+"""Keeps identifiers and rare phrases out of the training. Begin with redactor.py."""
 
 from .rule import LOW_SHARE, SAMPLE, Redaction, counted_words, label_count, readers_of, rule_notes
 

@@ -1,0 +1,121 @@
+"""Turns conversations into tokens and labels, through the hooks that a subclass of the chat recipe can override."""
+
+from __future__ import annotations
+
+import hashlib
+from collections.abc import Iterator
+from contextlib import suppress
+from functools import cached_property
+from typing import Any
+
+from ..._bases import PLAIN, load_tokenizer
+from ..._bases.layers import (
+    load_config,
+)
+from ..._data.conversations.messages import Message
+from ...errors import FederatedError
+from ..recipe import Recipe
+from .mask import IGNORED, Encoder, Tokens, Unlearnable, stretches
+from .redaction.masking import MaskedTalk
+
+
+class TooLong(str):
+    """Says that a conversation has too many tokens. It is a string, as are the other results of length_problem()."""
+
+    length: int
+    limit: str
+
+    @classmethod
+    def of(cls, length: int, limit: str, is_partial: bool = False) -> TooLong:
+        reason = cls(f"{length} tokens{' or more' if is_partial else ''}, but {limit}")
+        reason.length, reason.limit = length, limit
+        return reason
+
+
+class ChatEncoding(Recipe):
+    """Holds the part of the chat recipe that needs a tokenizer, but no model."""
+
+    @cached_property
+    def tokenizer(self) -> Any:
+        """Load the tokenizer only when it is needed, because the base may have to be downloaded for it."""
+        found = load_tokenizer(self.folder)
+        found.chat_template = self.template_for(found)
+        return found
+
+    def template_for(self, tokenizer: Any) -> Any:
+        return tokenizer.chat_template or PLAIN
+
+    @cached_property
+    def encoder(self) -> Encoder:
+        """Refuse a base whose chat template would put the loss anywhere but on the answers."""
+        tokenizer = self.tokenizer
+        try:
+            encoder = Encoder(tokenizer, self.given.get("reasoning", True))
+            encoder.verify()
+        except Exception as error:
+            raise FederatedError(
+                f'the chat template of "{self.training["base"]["name"]}" cannot be used for training: {error}.'
+                " Choose another base model, or a copy of this one with a different chat_template.jinja"
+            ) from None
+        return encoder
+
+    def length_problem(self, messages: Any) -> str | None:
+        """Explain why the base cannot learn a conversation. An answer is never truncated."""
+        try:
+            length = max(len(one.ids) for one in self.sequences(messages))
+        except Unlearnable as error:
+            return str(error)
+        limit = self.given.get("longest") or self.given["max_length"]
+        if self.context_length < min(length, limit):
+            return TooLong.of(length, f"the base model's context length is {self.context_length}")
+        return TooLong.of(length, f"the workload's option max_length is {limit}") if length > limit else None
+
+    @cached_property
+    def context_length(self) -> float:
+        with suppress(FederatedError, AttributeError):
+            return int(load_config(self.folder).get_text_config().max_position_embeddings)
+        return float("inf")
+
+    @cached_property
+    def encoded(self) -> dict[bytes, list[Tokens]]:
+        """Cache the sequences by a digest of the conversation, since a subclass may change its examples."""
+        return {}
+
+    def sequences(self, messages: list[Message]) -> list[Tokens]:
+        """Return the tokens and labels of a conversation. It is tokenised once."""
+        if isinstance(messages, MaskedTalk) and messages.tokens:
+            return messages.tokens
+        key = hashlib.sha256(repr(messages).encode()).digest()
+        if key not in self.encoded:
+            is_replaced = type(self).tokens is not ChatEncoding.tokens
+            self.encoded[key] = [Tokens.of(*self.tokens(messages))] if is_replaced else self.encode(messages)
+        return self.encoded[key]
+
+    def encode(self, messages: list[Message]) -> list[Tokens]:
+        return self.encoder.sequences(messages, lambda context: self.render(context, True))
+
+    def tokens(self, messages: list[Message]) -> tuple[list[int], list[int]]:
+        """Return the tokens and labels of the last answer's sequence. With most templates it has all answers."""
+        ids, labels = self.encode(messages)[-1]
+        return list(ids), list(labels)
+
+    def render(self, messages: list[Message], asks: bool) -> list[int]:
+        return self.encoder.ids(self.encoder.text(messages, asks))
+
+    def shown_lines(self, example: Any) -> Iterator[str]:
+        sequences = self.sequences(example)
+        for number, tokens in enumerate(sequences, 1):
+            if len(sequences) > 1:
+                yield f"(sequence {number} of {len(sequences)})"
+            parts = [(is_learned, self.tokenizer.decode(ids)) for is_learned, ids in stretches(tokens)]
+            yield from "".join(f"⟦{text}⟧" if is_learned else text for is_learned, text in parts).split("\n")
+        yield "(The loss covers only the text between ⟦ and ⟧.)"
+
+    def example_length(self, example: Any) -> int:
+        """Count the tokens of an example, with the padding of its sequences."""
+        sequences = self.sequences(example)
+        return max(1, len(sequences) * max(len(one.ids) for one in sequences))
+
+    def example_weight(self, example: Any) -> float:
+        """Count the tokens that are learned, so that each token counts the same."""
+        return sum(len(labels) - 1 - labels[1:].count(IGNORED) for _, labels in self.sequences(example))

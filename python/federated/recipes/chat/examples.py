@@ -1,0 +1,148 @@
+"""Makes a chat model's examples from a site's rows: reads them, fits them to the base, splits and protects them."""
+
+from __future__ import annotations
+
+from bisect import bisect_left
+from collections import Counter
+from collections.abc import Sequence
+from typing import Any
+
+from ..._data import Sheet
+from ..._data.conversations.formats import Talk, conversations
+from ..._data.conversations.messages import learned, problem, with_system
+from ..._data.file_sheet import FileSheet
+from ..._data.text_files import CONTENT
+from ...errors import FederatedError
+from ..recipe import Examples
+from .encoding import ChatEncoding, TooLong
+from .mask import Unlearnable
+from .passages import passages_of
+from .redaction.redactor import Redactor
+from .report import notes_on, system_notes
+
+GREETING = "Conversations whose opening greeting is skipped, because the base model's chat template does not allow it"
+CUT = "Conversations that are too long, and keep only the answers that fit"
+# The length of a conversation is checked after this many answers, and again whenever their number has doubled.
+FIRST_ANSWERS = 16
+
+
+class ExampleMaker:
+    def __init__(self, recipe: ChatEncoding, redactor: Redactor) -> None:
+        self.recipe, self.redactor, self.context = recipe, redactor, recipe._site_context
+        # Without a salt, this is a site of version 0.3.0 or a program of the user's own.
+        self.tidies = self.context.tidies and recipe.is_built_in and recipe.split_salt is not None
+
+    def from_documents(self, sheet: FileSheet) -> Examples:
+        """Split whole documents into the two sides, and then each document into passages."""
+        if self.recipe.privacy and not self.recipe.protects_persons:
+            raise FederatedError("with epsilon, documents need a workload with --group path, which protects each one")
+
+        def talk(text: str) -> list[Any]:
+            return [{"role": "text", "content": text}]
+
+        def is_too_long(text: str) -> bool:
+            self.recipe.encoded.clear()
+            return isinstance(self.encoding_problem(talk(text)), TooLong)
+
+        texts = {line: row[CONTENT] for line, row in sheet.rows if row[CONTENT]}
+        parts = {text: [*map(talk, passages_of(text, is_too_long))] for text in texts.values()}
+        whole = self.recipe.hold_out(sheet, texts, {line: "no text" for line, _ in sheet.rows if line not in texts})
+        line_of = {text: line for line, text in texts.items()}
+        lines = [line_of[text] for text in whole.trained for _ in parts[text]]
+        sides = (whole.trained, whole.groups), (whole.held_out, whole.held_out_groups)
+        whole.trained, whole.held_out = (
+            [self.redactor.stored(one) for text in side for one in parts[text]] for side, _ in sides
+        )
+        whole.groups, whole.held_out_groups = (
+            [group for text, group in zip(*side, strict=True) for _ in parts[text]] for side in sides
+        )
+        talks = [one for own in parts.values() for one in own]
+        notes = [f"The documents are learned as {len(talks):,} passages."]
+        notes += self.redactor.identifier_notes(talks)
+        whole.note = "\n".join([*notes, *self.redactor.count_phrases(self.recipe, sheet, whole, lines)])
+        return whole
+
+    def from_conversations(self, sheet: Sheet) -> Examples:
+        recipe, redactor = self.recipe, self.redactor
+        read, left_out = self.read(sheet)
+        recipe.encoded.clear()
+        found, keys, remarks = {}, {}, Counter[str]()
+        for line, talk in read.items():
+            try:
+                found[line], changes = self.fitted(talk)
+            except Unlearnable as reason:
+                left_out[line] = str(reason)
+                continue
+            remarks.update(changes)
+            keys[line] = self.split_key(talk, GREETING in changes)
+        examples, line_of = recipe.hold_out(sheet, keys, left_out), {id(keys[line]): line for line in found}
+        lines = [line_of[id(key)] for key in examples.trained]
+        examples.trained, examples.held_out = (
+            [redactor.stored(found[line_of[id(key)]]) for key in side] for side in (examples.trained, examples.held_out)
+        )
+        reads_authors = redactor.drops_rare_phrases and sheet.answers.get("author") != "none"
+        notes = list(notes_on(sheet, list(found.values()), recipe.encoder, remarks, reads_authors))
+        notes += system_notes(read.values()) if self.context.system else ()
+        notes += redactor.identifier_notes(found.values()) if recipe.is_built_in else ()
+        examples.note = "\n".join([*notes, *redactor.count_phrases(recipe, sheet, examples, lines)])
+        return examples
+
+    def read(self, sheet: Sheet) -> tuple[dict[int, Talk], dict[int, str]]:
+        recipe, layout = self.recipe, self.context.layout
+        if recipe.is_built_in:
+            # A sheet is read again for a session with privacy, and a column that seems taken would be passed over.
+            sheet.found.clear()
+        person = recipe.group_column(sheet) if recipe.protects_persons else None
+        read, left_out = conversations(sheet, person, bool(recipe.privacy), self.tidies, layout)
+        if self.tidies and layout is None:
+            sheet.refuse_unused_answers(sheet.refusals)
+        return read, left_out
+
+    def split_key(self, talk: Talk, skips_greeting: bool) -> list[Any]:
+        """Return the messages by which a conversation is split. Neither masking nor a correction changes them."""
+        key = talk.split_key if self.tidies else talk.uncorrected
+        return (skips_greeting and without_greeting(key)) or key
+
+    def fitted(self, talk: Sequence[Any]) -> tuple[list[Any], list[str]]:
+        """Return as much of a conversation as the base can learn, and the remarks on what it has lost."""
+        messages = with_system(list(talk), self.context.system)
+        if why := problem(messages):
+            raise Unlearnable(why)
+        forms = [(messages, list[str]())]
+        forms += [(shorter, [GREETING])] if (shorter := without_greeting(messages)) else []
+        reasons = []
+        for form, remarks in forms:
+            reasons.append(self.encoding_problem(form))
+            if not reasons[-1]:
+                return form, remarks
+        for (form, remarks), reason in zip(forms, reasons, strict=True):
+            ends = learned(form) if self.tidies and isinstance(reason, TooLong) else []
+            if count := bisect_left(ends, True, key=lambda end: bool(self.encoding_problem(form[: end + 1]))):
+                return form[: ends[count - 1] + 1], [*remarks, CUT]
+        raise Unlearnable(str(reasons[0]))
+
+    def encoding_problem(self, messages: list[Any]) -> str | None:
+        """Explain why the base cannot learn a conversation, either as it is or with its surrogates."""
+        # Each answer has a prompt of its own, so encoding all of a long conversation would take quadratic time.
+        ends, count = learned(messages), FIRST_ANSWERS
+        while count < len(ends):
+            reason = self.recipe.length_problem(messages[: ends[count - 1] + 1])
+            if isinstance(reason, TooLong):
+                return TooLong.of(reason.length, reason.limit, is_partial=True)
+            if reason:
+                return reason
+            count *= 2
+        if (reason := self.recipe.length_problem(messages)) or not self.context.masks:
+            return reason
+        return self.recipe.length_problem(self.redactor.stored(messages))
+
+
+def without_greeting(messages: list[Any]) -> list[Any] | None:
+    """Drop the answers before the first question, as some templates require. Return None if there are none."""
+    roles = [part.get("role") if isinstance(part, dict) else None for part in messages]
+    first = roles.index("user") if "user" in roles else 0
+    if "assistant" not in roles[:first]:
+        return None
+    kept = [part for index, part in enumerate(messages) if index >= first or roles[index] != "assistant"]
+    tools = {"tools": messages[0]["tools"]} if roles[0] and "tools" in messages[0] else {}
+    return [{**kept[0], **tools}, *kept[1:]] if tools else kept

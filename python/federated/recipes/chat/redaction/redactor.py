@@ -1,0 +1,83 @@
+"""Decides what one Island's training may see of its conversations."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Iterable, Iterator, Sequence
+from random import Random
+from typing import Any
+
+from ...._data import Sheet
+from ...._data.identifiers import Detector
+from ...._data.sheet import GROUP
+from ...context import SiteContext
+from ...examples import Examples
+from ..encoding import ChatEncoding
+from ..mask import Tokens
+from .authors import author_names
+from .copies import origins
+from .masking import MaskedTalk, masked, masking_notes
+from .rule import Redaction, rule_notes
+
+
+class Redactor:
+    """Applies masking, the list of memorised strings and the rule of rare phrases, as far as the context asks for them.
+
+    It keeps no reference to its recipe, so that dropping a tenant's recipe frees its caches at once.
+    """
+
+    def __init__(self, context: SiteContext, is_private: bool = False, hidden: Iterable[str] = ()) -> None:
+        self.context, self.is_private = context, is_private
+        self.detector = Detector(context.mask_patterns, context.keep, is_sparing=context.redacts)
+        self.hide(hidden)
+
+    def hide(self, strings: Iterable[str]) -> None:
+        """Set the strings that a model has begun to memorise. They depend on all rows, so DP-SGD does without."""
+        self.hidden = frozenset(() if self.is_private else strings)
+
+    @property
+    def drops_rare_phrases(self) -> bool:
+        """Under record-level privacy the rule is off for updates, because it depends on other rows."""
+        return self.context.redacts and (self.context.redacts_tuning if self.context.is_tuning else not self.is_private)
+
+    def identifier_notes(self, talks: Iterable[list[Any]]) -> Iterator[str]:
+        return masking_notes(talks, self.detector, self.context.masks, self.context.redacts)
+
+    def stored(self, messages: list[Any]) -> list[Any]:
+        """Mask with fixed surrogates, so that the evaluations of different rounds can be compared."""
+        return masked(messages, self.detector, Random(0)) if self.context.masks else messages
+
+    def count_phrases(self, recipe: ChatEncoding, sheet: Sheet, examples: Examples, lines: Sequence[int]) -> list[str]:
+        """Give the examples the counts of their training rows, and return the consent screen's lines on them."""
+        context, talks = self.context, examples.trained
+        if not self.drops_rare_phrases:
+            return ["Rare phrases are learned too, because the noise protects them."] if context.redacts else []
+        sources, column = origins(sheet, [talk.original for talk in (*talks, *examples.held_out)], lines)
+        sources += [list(examples.groups)] if examples.groups else []
+        are_documents = all(talk[0]["role"] == "text" for talk in talks)
+        authors = None if are_documents else author_names(sheet, (talk.original for talk in talks), context.tidies)
+        # A site's own model may sign with the site's names.
+        names = set[str]().union(*authors.values()) if authors and not context.is_tuning else set[str]()
+        redaction = Redaction(recipe.encoder, talks, sources, names, context.keep)
+        # A fold of a cross-validation also trains on held-out rows.
+        for talk in (*talks, *examples.held_out):
+            talk.redaction = redaction
+            # Evaluation must not expect the names, or a model would look worse the better it learns to omit them.
+            if names and not recipe.length_problem(unsigned := redaction.substitution.without_own_names(talk)):
+                talk[:] = unsigned
+        unit = "persons" if sheet.found.get(GROUP) else "documents" if are_documents else "conversations"
+        return [*rule_notes(redaction.learned_share, unit, authors, column)]
+
+    def redrawn(self, recipe: ChatEncoding, talk: list[Any], random: Random) -> list[Any]:
+        """Return a stored conversation as one step trains on it."""
+        if not isinstance(talk, MaskedTalk):
+            return talk
+        drawn = masked(talk.original, self.detector, random, self.hidden)
+        if self.drops_rare_phrases:
+            assert talk.redaction, "examples() counts the phrases"
+            drawn = talk.redaction.apply(drawn, random)
+        if drawn.tokens or drawn != talk:
+            # A surrogate can have a few more tokens than the one whose length was checked.
+            end = None if math.isinf(recipe.context_length) else int(recipe.context_length)
+            drawn.tokens = [Tokens(ids[:end], labels[:end]) for ids, labels in drawn.tokens or recipe.encode(drawn)]
+        return drawn

@@ -1,0 +1,61 @@
+"""Carries a site's decisions to its recipe."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, replace
+from pathlib import Path
+from typing import Any, Protocol
+
+from .._training import TrainingSpec
+
+
+@dataclass(frozen=True, kw_only=True)
+class SiteContext:
+    """Holds all that a site has decided. The defaults are for a program that uses a recipe without a site."""
+
+    # Reading
+    # Whether conversations are stripped, sorted and cut. Sites that joined before version 0.6.0 turn this off.
+    tidies: bool = True
+    # The stored layout of a message log. With None, it is inferred from the file.
+    layout: Mapping[str, str] | None = None
+    system: str | None = None
+    cache_file: Path | None = None
+
+    # Splitting
+    split_salt: str | None = None
+
+    # Protecting
+    masks: bool = False
+    redacts: bool = False
+    mask_patterns: Sequence[str] = ()
+    keep: Sequence[str] = ()
+    # Whether a model that stays at the site follows the rule of rare phrases.
+    redacts_tuning: bool = True
+    # The fewest rows in a class, and for each term of an exact fit.
+    small_cells: tuple[int, int] = (3, 3)
+    # Whether the sums that adjust such a fit for site are sent, and whether only among four or more sites.
+    adjusts: bool = True
+    needs_crowd: bool = False
+
+    # Training
+    # Whether the model stays at the site.
+    is_tuning: bool = False
+    micro_batch_share: float = 1.0
+
+    def with_requirements(self, spec: TrainingSpec) -> SiteContext:
+        """Add the safeguards that a workload requires, which no context can turn off. Redaction includes masking."""
+        required = spec.options if spec.descriptor.generates_text else {}
+        redacts = self.redacts or required.get("redact") is True
+        return replace(self, redacts=redacts, masks=redacts or self.masks or required.get("mask") is True)
+
+
+class HasContext(Protocol):
+    _site_context: SiteContext
+
+    def _bind_context(self, context: SiteContext) -> None: ...
+
+
+def rebind(recipe: HasContext, **changes: Any) -> None:
+    """Give a recipe a context that differs from its present one only in these fields."""
+    recipe._bind_context(replace(recipe._site_context, **changes))
