@@ -14,7 +14,7 @@ from federated import FederatedError
 from federated._data import Row, Sheet
 from federated.recipes import Examples, Recipe, new_training, recipe_of, split, steps
 from federated.recipes.chat import Chat
-from federated.recipes.loop import learning_rate_factor, micro_batches
+from federated.recipes.loop import learning_rate_factor, micro_batches, within_memory
 from federated.recipes.table import Numbers
 
 
@@ -226,3 +226,10 @@ def test_a_text_stays_on_one_side_whatever_its_label():
     text.tokenizer = Mock(return_value={"input_ids": []})
     data = text.examples(sheet_of([{"text": f"t{n}", "label": label} for n in range(100) for label in "ab"]))
     assert not {words for words, _ in data.held_out} & {words for words, _ in data.trained}
+
+
+def test_within_memory_takes_the_arguments_of_each_release():
+    recipe, compute = Mock(), lambda: 7
+    assert within_memory(recipe, [], compute) == within_memory(recipe, [], compute=compute) == 7
+    assert within_memory(recipe, examples=[], compute=compute) == within_memory(recipe, "net", [], compute) == 7
+    recipe._try_packing.assert_called_once_with("net")

@@ -130,6 +130,7 @@ def test_the_name_of_the_output_file_chooses_its_format(model, tmp_path, monkeyp
     assert json.loads(Path("a.jsonl").read_text())["prediction"] == federated.load(model).predict([ROW])[0]["y"]
     assert Path("a.json").read_text() == Path("a.jsonl").read_text()
     assert Path("a.tsv").read_text("utf-8-sig").startswith("\t".join(ROW))
+    assert run([*command, "a.tsv", "--format=csv"]) == 0 and Path("a.tsv").read_text().startswith(",".join(ROW))
     for name in ("b.json", "b.csv.gz", "b.html", "b.feather", "b.xls"):
         assert run([*command, name]) == 1 and not Path(name).exists()
         assert "cannot be written in that format" in capsys.readouterr().err

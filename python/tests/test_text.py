@@ -288,6 +288,8 @@ def test_the_dry_run_says_what_the_first_round_reveals(bert, tmp_path):
     data = recipe.examples(read(tmp_path / "notes.csv", recipe.columns))
     assert data.left_out == {43: "no text"}
     assert "1 of your labels has fewer than 5" in "".join(recipe._disclosures(data))
+    first, *others = recipe.notes_on_statistics(data)
+    assert "mean embedding" in first and others == list(recipe._disclosures(data))
     assert {"accuracy", "auc", "recall", "precision"} <= set(dry_run(recipe, data).metrics)
 
 

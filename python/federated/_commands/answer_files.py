@@ -53,6 +53,11 @@ def format_named_by(out: Path | None) -> str | None:
     return "jsonl" if out and out.suffix.lower() in (".jsonl", ".ndjson") else None
 
 
+def wants_tabs(out: Path, form: str | None) -> bool:
+    """Return whether the file's suffix asks for tabs, and no --format overrides it."""
+    return out.suffix.lower() == ".tsv" and not form
+
+
 def refuse_other_format(out: Path, form: str | None) -> None:
     """Refuse a name that promises a format that is not written. With a format, the user has chosen the content."""
     suffix = out.suffix.lower()
@@ -71,7 +76,7 @@ def refuse_unwritable(out: Path, source: Path) -> None:
         raise FederatedError(f'--out "{out}" would overwrite the input file; choose another name')
 
 
-def write_answers(out: Path, form: str | None, sheet: Sheet, answers: Columns) -> None:
+def write_answers(out: Path, form: str | None, sheet: Sheet, answers: Columns, has_tabs: bool = False) -> None:
     """Write each row with its answers. Without a format, the file is for the spreadsheet that the input came from."""
     titles, is_typed = list(sheet.columns), out.suffix.lower() in (".xlsx", ".parquet")
     for index, title in enumerate(titles):
@@ -96,7 +101,7 @@ def write_answers(out: Path, form: str | None, sheet: Sheet, answers: Columns) -
         if form == "jsonl":
             file.writelines(json_line(dict(zip(titles, row, strict=True))) for row in rows)
             return
-        separator = "\t" if out.suffix.lower() == ".tsv" else sheet.separator
+        separator = "\t" if has_tabs else sheet.separator
         lines = csv.writer(file, delimiter=separator, lineterminator="\n" if form else "\r\n")
         lines.writerow(map(as_text, titles))
         lines.writerows([as_text(cell_for(sheet, cell)) for cell in row] for row in rows)

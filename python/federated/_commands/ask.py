@@ -46,6 +46,7 @@ from .answer_files import (
     refuse_other_format,
     refuse_unwritable,
     standard_input,
+    wants_tabs,
     write_answers,
 )
 from .connection import CONNECTION, add_answers, add_maps, answers_of, parser, print_json, server_of, settle
@@ -336,7 +337,7 @@ class Asked:
             records = predictor._coefficient_records()
             # Only text beyond ASCII needs the byte order mark of a file for spreadsheets.
             form = self.args.format or ("csv" if str(records).isascii() else None)
-            write_answers(out, form, sheet_of_records(records, {}), {})
+            write_answers(out, form, sheet_of_records(records, {}), {}, wants_tabs(out, self.args.format))
         if out == STREAM:
             sys.stderr.writelines(f"{note}\n" for note in summary.get("notes", ()))
         elif self.args.json:
@@ -366,7 +367,7 @@ class Asked:
                 break
             except Question as question:
                 settle(question, self.answers)
-        write_answers(out, args.format, sheet, answers)
+        write_answers(out, args.format, sheet, answers, wants_tabs(out, args.format))
         if args.json and out != STREAM:
             scores = {"scores": self.scores} if self.scores else {}
             print_json(out=str(out), rows=sheet.row_count + len(sheet.rejected), notes=sheet.notes, **scores)

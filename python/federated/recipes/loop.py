@@ -6,7 +6,7 @@ import math
 import zlib
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from itertools import accumulate, takewhile
-from typing import Any, NamedTuple, Protocol, TypeVar
+from typing import Any, NamedTuple, Protocol, TypeVar, cast
 
 import numpy as np
 import torch
@@ -170,9 +170,19 @@ def token_costs(recipe: Objective, part: Sequence[Any]) -> Array:
     return np.asarray(computed_lengths(recipe, part) + recipe._memory_budget.answer_cost * weights_of(recipe, part))
 
 
-def within_memory(recipe: Objective, net: Any, examples: Sequence[Any], compute: Callable[[], T]) -> T:
-    """Return `compute()`, repeating it with smaller micro-batches of these examples while it runs out of memory."""
-    recipe._try_packing(net)
+def within_memory(
+    recipe: Objective, net: Any = None, examples: Any = None, compute: Callable[[], T] | None = None
+) -> T:
+    """Return `compute()`, repeating it with smaller micro-batches of these examples while it runs out of memory.
+
+    Callers that were written for version 0.6.0 leave out `net`.
+    """
+    if compute is None:
+        examples, compute = None, cast(Callable[[], T], examples)
+    if examples is None:
+        net, examples = None, net
+    if net is not None:
+        recipe._try_packing(net)
     while True:
         try:
             return compute()

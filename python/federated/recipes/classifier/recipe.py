@@ -30,6 +30,9 @@ STATISTICS_FACTOR = 2**15
 ADAPTER_RATE = 0.1
 # A label with fewer persons at a site is pointed out there.
 FEW = 5
+STATISTICS_NOTE = (
+    "The first round sends the proportion and mean embedding of each label, and the embeddings' covariance."
+)
 
 
 class Classifier(BaseClassifier):
@@ -180,6 +183,14 @@ class Classifier(BaseClassifier):
         return list(cell_sizes(labels, persons[rows]).values())
 
     def _disclosures(self, examples: Examples) -> Iterator[str]:
+        # The screen already lists the statistics among the things that are sent.
+        return (note for note in self.notes_on_statistics(examples) if note is not STATISTICS_NOTE)
+
+    def notes_on_statistics(self, examples: Examples) -> Iterator[str]:
+        """Say what the first round reveals, for the consent screen."""
+        if self.privacy:
+            return
+        yield STATISTICS_NOTE
         if few := sum(size < FEW for size in self._label_sizes(examples)):
             unit = "persons or distinct examples" if len(set(examples.groups)) < len(examples.groups) else "examples"
             yield (
