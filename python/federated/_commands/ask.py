@@ -32,7 +32,7 @@ from .._results.predictions import ALLOWANCES, ClassifierPredictor, Prediction, 
 from .._results.predictor import RECIPE, Predictor, classifier_of, training_of
 from .._site.model.loading import load_folder, local_model, name_clash
 from .._site.model.lookup import models_to_compare, site_of
-from .._site.site import all_sites
+from .._site.site import readable_sites
 from .._text import one_line, warn
 from .._training import Input, TrainingSpec, descriptor_of
 from ..errors import FederatedError, with_exit_code
@@ -502,7 +502,7 @@ def version_of(args: argparse.Namespace) -> Version:
         if args.dsn or args.url:
             raise
         message = f'"{args.workload}" is not a model folder, and looking it up on the coordinator failed: {error}'
-        if joined := sorted({site.settings.workload for site in all_sites()}):
+        if joined := sorted({site.settings.workload for site in readable_sites()}):
             message = f'there is no model "{args.workload}" here; this machine has joined {", ".join(joined)}'
         raise with_exit_code(message, error.exit_code) from None
     return server.version(args.workload, args.version)

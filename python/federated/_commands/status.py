@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import argparse
 import json
 
 from .._site.report import SiteReport
-from .._site.site import Site, all_sites, open_sites
+from .._site.settings import NewerSettings
+from .._site.site import Site, all_sites, open_sites, readable_sites
 from .._site.tenants import report
 from .._site.tenants.members import find_tenant, groups_among
 from .._text import say
@@ -24,10 +26,25 @@ def command(arguments: list[str]) -> int:
     parser.add_argument("--tenants", action="store_true", help="list the tenants of a site that has joined with --by")
     parser.add_argument("--tenant", metavar="ID", help="show only this tenant")
     args = parser.parse_args(arguments)
-    sites = [site for name in args.islands for site in open_sites(name)] or all_sites()
     if args.check:
         for name in given_options(args, "--tenants", "--tenant"):
             parser.error(f"{name} cannot be used with --check")
+    if args.islands:
+        return show([site for name in args.islands for site in open_sites(name)], args)
+    if args.tenants or args.tenant is not None:
+        return show(readable_sites(lambda newer: newer.may_have_tenants), args)
+    try:
+        sites = all_sites()
+    except NewerSettings:
+        # The command still fails, because its report is incomplete.
+        if others := readable_sites():
+            show(others, args)
+        raise
+    return show(sites, args)
+
+
+def show(sites: list[Site], args: argparse.Namespace) -> int:
+    if args.check:
         return check(sites, args.json)
     if args.tenant is not None:
         warn_ignored(args, "with --tenant", "--tenants")

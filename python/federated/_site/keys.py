@@ -13,7 +13,7 @@ from .._connections.coordinator import Coordinator
 from .._text import say
 from ..errors import FederatedError
 from .folder import read_json, write_json
-from .site import Site
+from .site import Site, folders_of
 
 CONSONANTS, VOWELS = "bdfghjklmnprstvz", "aiou"
 
@@ -22,7 +22,9 @@ def create_key(site: Site) -> None:
     """Generate the Island's key, or copy it from another of its workloads: the coordinator has one for each Island."""
     folder, new = site.folder, site.folder.path / "identity.new"
     new.unlink(missing_ok=True)
-    if other := next((one.folder for one in site.siblings() if one.folder.identity.exists()), None):
+    if other := next(
+        (one for one in folders_of(site.host_id) if one.name != site.name and one.identity.exists()), None
+    ):
         shutil.copy(other.identity, new)
         shutil.copy(other.public_key, folder.public_key)
     else:

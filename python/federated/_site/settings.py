@@ -7,7 +7,7 @@ Each field also needs its place in safeguards.py.
 from __future__ import annotations
 
 import json
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import asdict, dataclass, field, fields, is_dataclass, replace
 from functools import cached_property
 from pathlib import Path
@@ -17,7 +17,7 @@ from typing import Any, get_args, get_origin, get_type_hints
 from .._results.unmerged import can_stay_unmerged
 from .._training import TrainingSpec
 from ..errors import FederatedError
-from .folder import write_json
+from .folder import Folder, write_json
 from .journal import Journal
 from .migrate import EARLIER_CONTENTS, guard, is_too_new, migrate_settings, unguard
 
@@ -193,12 +193,36 @@ def parse(kind: Any, value: Any, name: str = "the file") -> Any:
     raise ValueError(f"{name} has the wrong type: {json.dumps(value):.80}")
 
 
+class NewerSettings(FederatedError):
+    """Refuses the settings of a later release, and tells a command whether it can do without them."""
+
+    def __init__(self, path: Path, values: Mapping[str, Any]) -> None:
+        super().__init__(f'"{path}" was written by a newer version of fed; update fed')
+        workload, training = values.get("workload"), values.get("training")
+        # If the format has changed beyond recognition, the site may be of any kind.
+        self.workload = workload if isinstance(workload, str) and isinstance(training, dict) else None
+        self.may_have_epsilon = self.workload is None or bool(values["training"].get("privacy"))
+        self.may_have_tenants = self.workload is None or bool(values.get("tenants"))
+
+
+def settings_in(
+    folders: Iterable[Folder], is_needed: Callable[[NewerSettings], bool]
+) -> Iterator[tuple[Folder, Settings]]:
+    """Yield the settings of each folder. One that is too new is skipped, or raises its error if it is needed."""
+    for folder in folders:
+        try:
+            yield folder, read_settings(folder.settings)
+        except NewerSettings as newer:
+            if is_needed(newer):
+                raise
+
+
 def read_settings(path: Path, **defaults: Any) -> Settings:
     """Read a settings file of any release. This changes nothing on disk."""
     try:
         values = migrate_settings(unguard(json.loads(path.read_text())), Journal(path.with_name("journal")))
         if is_too_new(values):
-            raise FederatedError(f'"{path}" was written by a newer version of fed; update fed')
+            raise NewerSettings(path, values)
         settings: Settings = parse(Settings, {**defaults, **values})
     except (ValueError, TypeError) as error:
         raise FederatedError(f'"{path}" is damaged: {error}. Correct it, or restore it from a backup') from None

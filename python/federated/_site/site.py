@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import contextlib
 import re
+from collections.abc import Callable
 from functools import partial
+from itertools import starmap
 from typing import Any
 
 from .._base_transfer.download import download_base, is_missing, needs_coordinator
@@ -18,7 +20,7 @@ from .folder import Folder, full_name, joined_folders, root
 from .journal import Journal
 from .members import Members
 from .safeguards import required_release
-from .settings import Settings, read_settings, write_settings
+from .settings import NewerSettings, Settings, read_settings, settings_in, write_settings
 from .status import Status, read_status, update_status
 from .tenants.members import Tenants
 
@@ -96,22 +98,37 @@ def folder_of(name: str) -> Folder:
     return Folder(root() / name)
 
 
+def folders_of(host_id: str) -> list[Folder]:
+    return [folder for folder in joined_folders() if folder.host_id == host_id]
+
+
 def sites_of(host_id: str) -> list[Site]:
-    return [Site(folder) for folder in joined_folders() if folder.host_id == host_id]
+    return [Site(folder) for folder in folders_of(host_id)]
 
 
 def open_sites(name: str) -> list[Site]:
     """Return all sites of ISLAND, the one that joined first at the front, or the one of ISLAND@WORKLOAD."""
     folder = folder_of(name)
-    named = [site for site in sites_of(folder.host_id) if name in (site.host_id, site.name, site.full_name)]
+
+    def is_named(newer: NewerSettings) -> bool:
+        return newer.workload is None or name in (folder.host_id, full_name(folder.host_id, newer.workload))
+
+    sites = starmap(Site, settings_in(folders_of(folder.host_id), is_named))
     # Otherwise Site() explains that there is none.
-    return named or [Site(folder)]
+    return [site for site in sites if name in (site.host_id, site.name, site.full_name)] or [Site(folder)]
 
 
 def open_site(name: str) -> Site:
-    return open_sites(name)[0]
+    folder = folder_of(name)
+    return Site(folder) if folder.settings.exists() else open_sites(name)[0]
 
 
 def all_sites(workload: str | None = None) -> list[Site]:
     """Return the sites of this user on this machine, or only those that have joined a workload."""
-    return [site for site in map(Site, joined_folders()) if workload in (None, site.settings.workload)]
+    sites = readable_sites(lambda newer: workload is None or newer.workload in (None, workload))
+    return [site for site in sites if workload in (None, site.settings.workload)]
+
+
+def readable_sites(is_needed: Callable[[NewerSettings], bool] = lambda _: False) -> list[Site]:
+    """Return the sites of this user, except those of a later release. Raise if one of those is needed."""
+    return list(starmap(Site, settings_in(joined_folders(), is_needed)))

@@ -12,7 +12,8 @@ from ..._data.sheet import GROUP
 from ..._text import say, shell_words
 from ...errors import FederatedError
 from ..dataset import Reading, is_query
-from ..site import Site, all_sites
+from ..settings import NewerSettings
+from ..site import Site, all_sites, readable_sites
 from ..status import State
 from . import budget, ledger
 
@@ -53,7 +54,15 @@ def has_same_data(site: Site, reading: Reading) -> bool:
 
 def voided_guarantees(site: Site, reading: Reading) -> Iterator[str]:
     """Warn if one workload of this user has epsilon and another has none."""
-    for other in all_sites():
+    try:
+        others = readable_sites(lambda newer: newer.may_have_epsilon != site.settings.has_record_privacy)
+    except NewerSettings:
+        others = readable_sites()
+        yield (
+            "Warning: a newer fed has joined another workload from here, and only one of the two has an epsilon."
+            " Its guarantee is void for anybody in both."
+        )
+    for other in others:
         if other.name != site.name and other.settings.has_record_privacy != site.settings.has_record_privacy:
             plain, private = sorted((site.settings, other.settings), key=lambda one: one.has_record_privacy)
             overlap = "It uses the same data, so it" if has_same_data(other, reading) else "For anybody in both, it"
@@ -63,8 +72,8 @@ def voided_guarantees(site: Site, reading: Reading) -> Iterator[str]:
 def shared_budget(site: Site) -> Iterator[str]:
     """Warn if another Island of this user draws on the same workload's epsilon."""
     own = site.settings
-    for other in all_sites() if own.has_record_privacy and not own.tenants else ():
-        if other.name == site.name or other.settings.workload != own.workload or other.status.state is State.LEFT:
+    for other in all_sites(own.workload) if own.has_record_privacy and not own.tenants else ():
+        if other.name == site.name or other.status.state is State.LEFT:
             continue
         datasets = {own.budget.dataset, other.settings.budget.dataset}
         if len(datasets) == 1 or "" in datasets:
@@ -78,7 +87,7 @@ def shared_budget(site: Site) -> Iterator[str]:
 def refuse_second_name(site: Site, reading: Reading) -> None:
     """Refuse a --dataset that would give the same data a second budget."""
     charged = {entry["dataset"] for entry in ledger.entries()}
-    for other in all_sites():
+    for other in readable_sites(lambda newer: newer.may_have_epsilon):
         name = other.settings.budget.dataset
         is_in_use = name not in ("", site.settings.budget.dataset) and (other.name != site.name or name in charged)
         if is_in_use and has_same_data(other, reading):
@@ -91,7 +100,9 @@ def refuse_second_name(site: Site, reading: Reading) -> None:
 def uncharged_rounds() -> list[dict[str, Any]]:
     """Return the charges for updates that the journals show, but that a lost or restored ledger lacks."""
     charges = []
-    for site in (one for one in all_sites() if one.settings.has_record_privacy):
+    for site in (
+        one for one in readable_sites(lambda newer: newer.may_have_epsilon) if one.settings.has_record_privacy
+    ):
         for member in site.members.known():
             terms = budget.terms(site.settings, member.dataset) or {}
             own = {

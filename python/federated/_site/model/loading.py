@@ -17,7 +17,7 @@ from ..._results.origins import PREFIX, origin_of
 from ..._results.unmerged import UNMERGED
 from ..._training import descriptor_of
 from ...errors import FederatedError
-from ..site import all_sites
+from ..site import all_sites, readable_sites
 from .install import installed, site_answers, write_model
 from .lookup import model_in_use, site_of, tenant_model
 
@@ -37,7 +37,7 @@ def load(folder: str | Path, tenant: str | None = None, *, fallback: bool = Fals
     with local_model(str(folder), None if tenant is None else str(tenant), fallback) as found:
         if isinstance(folder, str) and tenant is None and all_sites(folder) and (problem := name_clash(folder)):
             warnings.warn(problem, stacklevel=2)
-        if found is None and not Path(folder).exists() and (sites := all_sites()):
+        if found is None and not Path(folder).exists() and (sites := readable_sites()):
             joined = ", ".join(sorted({site.settings.workload for site in sites}))
             raise FederatedError(f'there is no model "{folder}" here; this machine has joined {joined}')
         return load_folder(found or Path(folder), site_maps)

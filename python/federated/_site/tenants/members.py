@@ -20,7 +20,7 @@ from ..._text import one_line
 from ...errors import FederatedError
 from ..folder import Folder, full_name, joined_folders, read_json, write_file, write_json
 from ..members import Member, Members
-from ..settings import Baseline, Tenancy, parse, read_settings
+from ..settings import Baseline, Tenancy, parse, settings_in
 from ..status import State, read_status
 from .ids import canonical_id, is_similar, spellings
 
@@ -46,7 +46,8 @@ class Tenants(Members):
     @cached_property
     def others(self) -> list[Tenants]:
         """The tenants of this user's other sites."""
-        sites = ((one, read_settings(one.settings)) for one in joined_folders() if one.name != self.folder.name)
+        folders = (one for one in joined_folders() if one.name != self.folder.name)
+        sites = settings_in(folders, lambda newer: newer.may_have_tenants)
         return [
             Tenants(folder.host_id, folder, settings, settings.tenants)
             for folder, settings in sites
