@@ -47,6 +47,10 @@ if TYPE_CHECKING:
 MAX_WARNINGS = 10
 
 
+class MissingFile(FederatedError):
+    """Reports that a site's file is gone."""
+
+
 @dataclass
 class MemberData:
     member: Member
@@ -155,7 +159,7 @@ class SiteData:
         """
         file, resume = Path(self.site.settings.file), f"fed join --resume {self.site.name}"
         if not file.exists():
-            raise FederatedError(f'there is no file "{file}": restore it, or give its new path: {resume} FILE')
+            raise MissingFile(f'there is no file "{file}": restore it, or give its new path: {resume} FILE')
         while True:
             try:
                 return self.load(file, in_session)

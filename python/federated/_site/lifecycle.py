@@ -200,7 +200,7 @@ def review(data: SiteData, saved: Settings, workload: Mapping[str, Any] | None, 
             say(*screen.local_training(site.settings))
         return []
     if not may_accept and not request.dry_run:
-        stop_for_consent(site, saved, ", and ".join(changes))
+        stop_for_consent(site, saved, ", and ".join(changes), bool(of_workload))
     say(*[f"{site.name} needs new consent: {change}." for change in changes] or [f"Dry run of {site.name}."])
     if workload:
         say(screen.offer({**workload, "workload": saved.workload, "host_id": site.host_id}))
@@ -237,12 +237,12 @@ def wider_consent(site: Site, is_asked: bool, is_wanted: bool) -> list[str]:
     return []
 
 
-def stop_for_consent(site: Site, saved: Settings, change: str) -> NoReturn:
+def stop_for_consent(site: Site, saved: Settings, change: str, workload_changed: bool) -> NoReturn:
     # A change that only this command's options bring is not the state of the saved site.
     is_same = (site.settings.file, site.settings.tenants) == (saved.file, saved.tenants)
     if is_same and not sharing_changes(saved, site.settings) and site.status.state is not State.LEFT:
         with contextlib.suppress(OSError):
-            site.update_status(state=State.NEEDS_CONSENT, reason=change)
+            site.update_status(state=State.NEEDS_CONSENT, reason=change, workload_changed=workload_changed)
     raise runner.NeedsConsent(site, change)
 
 

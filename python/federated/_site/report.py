@@ -73,7 +73,7 @@ class SiteReport:
         # The Island itself notices only at its next session that the file is gone, or is back.
         if self.status.state is not State.LEFT and not os.access(file, os.R_OK):
             problem = problem or f'the file "{file}" cannot be read'
-        elif "there is no file" in (problem or ""):
+        elif self.status.file_missing:
             problem = None
         self.has_data_problem = problem is not None
         of_comparison = self.status.comparison_problem if pending_comparisons(self.site) else None
@@ -101,7 +101,7 @@ class SiteReport:
             sessions = [row for row in coordinator.rows("sessions") if row["workload"] == site.settings.workload]
             change, reason = workload_change(site.settings, workload) if workload else None, self.status.reason
             # An Island that has stopped for a change of the workload does not see that it was undone.
-            if workload and not self.is_running and (reason or "").startswith('the workload "'):
+            if workload and not self.is_running and self.status.workload_changed:
                 reason = None
             continues = bool(workload) and self.is_running and not (change or reason or self.has_data_problem)
             version = fetch_version(coordinator, workload, model["version"]) if workload and model else {}

@@ -28,7 +28,7 @@ from ..errors import FederatedError
 from . import keys, service
 from .consent import gaps, session_budget
 from .consent.changes import workload_change
-from .data import SiteData, is_private
+from .data import MissingFile, SiteData, is_private
 from .gate import GateRefusal
 from .model.follow import Follower
 from .model.install import remove_leftovers
@@ -88,7 +88,8 @@ def noting_failure(site: Site) -> Iterator[None]:
     except Exception as error:
         with contextlib.suppress(OSError):
             if site.status.state is not State.NEEDS_CONSENT and not site.folder.is_running():
-                site.update_status(state=State.JOINED, problem=one_line(str(error) or type(error).__name__)[:1000])
+                problem = one_line(str(error) or type(error).__name__)[:1000]
+                site.update_status(state=State.JOINED, problem=problem, file_missing=isinstance(error, MissingFile))
         raise
 
 
@@ -222,7 +223,7 @@ class CheckedTasks(Conversation):
         if (workload := site.fetch_workload(coordinator)) is None:
             return None
         if change := workload_change(site.settings, workload):
-            self.update_status(state=State.NEEDS_CONSENT, reason=change, outdated=change)
+            self.update_status(state=State.NEEDS_CONSENT, reason=change, outdated=change, workload_changed=True)
             raise NeedsConsent(site, change)
         if site.settings.workload_id is None:
             site.settings = replace(site.settings, workload_id=workload["id"])
@@ -287,7 +288,9 @@ class CheckedTasks(Conversation):
             self.data.journal(session_id, self.data.members.values() if session_id else ())
         except (FederatedError, OSError) as error:
             cause = one_line(str(error))
-            self.update_status(state=State.JOINED, problem=f"tasks are declined: {cause}")
+            self.update_status(
+                state=State.JOINED, problem=f"tasks are declined: {cause}", file_missing=isinstance(error, MissingFile)
+            )
         else:
             self.update_status(state=State.NEEDS_CONSENT if change else State.JOINED, reason=change, problem=None)
             if change is None:

@@ -29,6 +29,9 @@ class Status:
     # The change that needs consent.
     reason: str | None = None
     problem: str | None = None
+    # These two causes can go away while the Island is stopped or idle, so fed status checks them again.
+    workload_changed: bool | None = None
+    file_missing: bool | None = None
     install_problem: str | None = None
     hook_problem: str | None = None
     comparison_problem: str | None = None
@@ -57,5 +60,9 @@ def update_status(folder: Folder, **changes: Any) -> None:
     """Change some fields. A new state also ends the reason of the old one."""
     if "state" in changes:
         changes.setdefault("reason", None)
+    if "reason" in changes:
+        changes.setdefault("workload_changed", None)
+    if "problem" in changes:
+        changes.setdefault("file_missing", None)
     status = replace(read_status(folder), **changes)
     write_json(folder.status, {name: value for name, value in vars(status).items() if value is not None})
