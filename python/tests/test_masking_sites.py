@@ -118,7 +118,7 @@ def test_an_existing_site_must_accept_the_scores(shop):
         return Gate(shop.site.settings).ask(message=message)["message"]["evaluation"].keys()
 
     shop.fed("join", *shop.invitation(), "--yes")
-    later = {"agreed", "tidies", "mask", "mask_patterns", "keep"}
+    later = {"reading_rules", "split_rules", "agreed", "tidies", "mask", "mask_patterns", "keep"}
     keep_only(shop.home, *unguard(read_json(shop.home.settings)).keys() - later)
     assert "does not send token accuracy and exact matches" in shop.fed("join", "--resume", shop.name, "--yes")
     assert released() == {"loss"}

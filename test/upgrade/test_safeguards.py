@@ -58,6 +58,8 @@ SITES = {
     "workload-redacts": (NEW, "redaction", {"training": {**CHAT, "options": {"redact": True}}}),
     "chat": (NEW, "internal notes", {"training": CHAT}),
     "log": (NEW, "layout of a message log", {"training": CHAT, "layout": {"conversation": "Ticket Number"}}),
+    "chat-of-0.6.0": ("0.8.0", "rules for conversations", {"training": CHAT, "reading_rules": "0.6.0", "split_rules": "0.6.0"}),
+    "new-reading": ("0.8.0", "rules for conversations", {"training": CHAT, "reading_rules": "0.8.0"}),
     "regression": (NEW, "small cells", {"training": REGRESSION}),
     "site-groups": (NEW, "small cells in persons", {"training": REGRESSION, "answers": GROUPED}),
     "workload-groups": (NEW, "small cells in persons", {"training": {**REGRESSION, "options": {"group": "patient"}}}),

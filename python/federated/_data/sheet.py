@@ -127,6 +127,8 @@ class Sheet:
     layout: dict[str, str] = field(default_factory=dict)
     # Why an answer does not fit these rows, by its key.
     refusals: dict[str, str] = field(default_factory=dict)
+    # The lines of the conversations of which a site would learn more if it accepted the newest rules for reading.
+    withheld: set[int] = field(default_factory=set, kw_only=True)
 
     def _store(self, table: ArrowTable) -> None:
         """Replace the rows by columns."""

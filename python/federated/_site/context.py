@@ -4,12 +4,14 @@ from __future__ import annotations
 
 from pathlib import Path
 
+from .._data.conversations.rules import Rules
 from ..recipes.context import SiteContext
 from .settings import Settings
 
 
 def context_of(settings: Settings, cache_file: Path | None = None) -> SiteContext:
     return SiteContext(
+        rules=Rules(settings.reading_rules, settings.split_rules),
         tidies=settings.tidies,
         layout=settings.layout,
         system=settings.system,

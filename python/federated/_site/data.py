@@ -152,6 +152,11 @@ class SiteData:
         """The changes that stop the whole site. One member's change stops only that member."""
         return self.largest.changes if all(data.changes for data in self.members.values()) else []
 
+    @property
+    def withheld(self) -> int:
+        """The number of conversations of which the newest rules for reading would learn more."""
+        return sum(len(data.reading.sheet.withheld) for data in self.members.values())
+
     def read(self, settle: Callable[[Question, dict[str, str]], None] | None = None, in_session: bool = False) -> None:
         """Read the file or run the query. `settle` adds the answer to a question that the data leave open.
 
@@ -235,7 +240,7 @@ class SiteData:
         if self.site.settings.spec.descriptor.generates_text:
             warnings = dict.fromkeys(line for data in self.members.values() for line in data.reading.sheet.warnings)
             with contextlib.suppress(OSError):
-                self.site.update_status(warnings=list(warnings)[:MAX_WARNINGS] or None)
+                self.site.update_status(warnings=list(warnings)[:MAX_WARNINGS] or None, withheld=self.withheld or None)
         identity, text = self.announcement()
         if identity != self.last_announced:
             say(f"{self.site.name} has read {Path(self.site.settings.file).name}: {text}.")

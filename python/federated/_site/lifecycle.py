@@ -10,6 +10,7 @@ from typing import Any, NoReturn
 
 from .._connections import trial
 from .._data import Question
+from .._data.conversations.rules import NEWEST
 from .._data.sheet import GROUP, MAP
 from .._text import one_line, say, warn
 from ..errors import NO_CONNECTION, FederatedError
@@ -192,7 +193,7 @@ def review(data: SiteData, saved: Settings, workload: Mapping[str, Any] | None, 
     if not changes:
         site.obtain_base(request.ca)
         read(data, request)
-        changes = list(data.changes)
+        changes = newer_reading(data, request) + data.changes
     changes += corrected_screen(site, request, is_asked=bool(changes))
     changes += wider_consent(site, is_asked=bool(changes), is_wanted=request.accept_changes or request.dry_run)
     if not changes and not request.dry_run:
@@ -207,9 +208,32 @@ def review(data: SiteData, saved: Settings, workload: Mapping[str, Any] | None, 
     if not data.members:
         site.obtain_base(request.ca)
         read(data, request)
-        say(*(f"{site.name} needs new consent: {change}." for change in data.changes))
-        changes += data.changes
+        of_data = newer_reading(data, request) + data.changes
+        say(*(f"{site.name} needs new consent: {change}." for change in of_data))
+        changes += of_data
     return changes if ask_consent(data, request) else None
+
+
+def newer_reading(data: SiteData, request: Request) -> list[str]:
+    """Propose the newest rules for reading if they would learn more. Unless it asks for them, a site keeps its own."""
+    site, count = data.site, data.withheld
+    if not count:
+        return []
+    if not request.accept_changes and not request.dry_run:
+        say(reading_offer(site, count))
+        return []
+    site.settings = replace(site.settings, reading_rules=NEWEST)
+    data.apply_settings()
+    read(data, request)
+    return [f"it would learn text that it has left out so far, in {count:,} of its conversations"]
+
+
+def reading_offer(site: Site, count: int) -> str:
+    return (
+        f"{site.name} leaves out the text that fed {site.settings.reading_rules} left out. This version can learn more"
+        f" from {count:,} of its conversations. Preview that with fed join --resume {site.name} --dry-run, and agree"
+        " with --accept-changes."
+    )
 
 
 def corrected_screen(site: Site, request: Request, is_asked: bool) -> list[str]:
@@ -313,7 +337,7 @@ def save_consent(site: Site, changes: Sequence[str] = ()) -> None:
     """Save what the owner has agreed to, and take the site to JOINED from any state."""
     site.settings = settings = budget.save_limit(site.settings)
     site.save()
-    site.update_status(state=State.JOINED, leave_pending=None, problem=None)
+    site.update_status(state=State.JOINED, leave_pending=None, problem=None, withheld=None)
     facts = {"told": Gate(settings).summary(), **({"changes": changes} if changes else {})}
     site.journal.record("agreed", workload=settings.workload, file=settings.file, **facts)
     service.stop_repeating_leave(site)

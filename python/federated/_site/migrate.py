@@ -52,7 +52,11 @@ def migrate_settings(values: Mapping[str, Any], journal: Journal) -> dict[str, A
     if "format" in values:
         # Version 0.5.0 did not record whether --share was given. Its defaults were counts alone, or had these two.
         share = set(values.get("share", ["counts"]))
-        return {"chose_share": share != {"counts"} and not share >= {"validation", "cohort"}, **values}
+        return {
+            "chose_share": share != {"counts"} and not share >= {"validation", "cohort"},
+            **implicit_rules(values),
+            **values,
+        }
     summaries = [] if "summary" in values else [line["told"] for line in journal.events() if "told" in line]
     implicit = {
         # Version 0.3.0 kept the summary only in the journal, and did no training between sessions.
@@ -64,6 +68,13 @@ def migrate_settings(values: Mapping[str, Any], journal: Journal) -> dict[str, A
         "yes_accepts_changes": values.get("split_salt") is not None,
     }
     return {**implicit, **values}
+
+
+def implicit_rules(values: Mapping[str, Any]) -> dict[str, str]:
+    """Recognise a site that version 0.6.0 ran last. Version 0.7.0 wrote a layout into each folder that it started."""
+    if values.get("tidies") and "layout" not in values:
+        return {"reading_rules": "0.6.0", "split_rules": "0.6.0"}
+    return {}
 
 
 def implicit_status(journal: Journal) -> dict[str, Any]:

@@ -198,6 +198,8 @@ class SiteReport:
         if self.status.warnings and self.status.state is not State.LEFT:
             yield from self.status.warnings
             yield f"To add an option, run fed join --resume {site.name} with it."
+        if self.status.withheld and self.status.state is not State.LEFT:
+            yield lifecycle.reading_offer(site, self.status.withheld)
         yield from gaps.stale_ledger(site)
         yield from gaps.shared_budget(site) if site.status.state is not State.LEFT else ()
         if hides_labels(site.settings) and site.status.state is not State.LEFT:

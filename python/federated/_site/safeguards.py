@@ -60,6 +60,11 @@ def counts_persons(settings: Settings) -> bool:
     return has_groups and (has_small_cells(settings) or sends_bins)
 
 
+def has_other_rules(settings: Settings) -> bool:
+    """Return whether version 0.7.0 would read or split the site's conversations differently."""
+    return settings.spec.descriptor.generates_text and {settings.reading_rules, settings.split_rules} != {"0.7.0"}
+
+
 SAFEGUARDS = (
     # A site that has seen no consent screen since version 0.3.0 was not promised this.
     Safeguard(
@@ -88,6 +93,7 @@ SAFEGUARDS = (
     # Any export of conversations may have notes the next time that it is read.
     Safeguard("internal notes", "0.6.0", ("answers", "tidies"), lambda site: site.spec.descriptor.generates_text),
     Safeguard("layout of a message log", "0.7.0", ("layout",), lambda site: site.layout),
+    Safeguard("rules for conversations", "0.8.0", ("reading_rules", "split_rules"), has_other_rules),
     # Version 0.5.0 checks neither folds nor numeric columns.
     Safeguard("small cells", "0.6.0", ("min_class_rows", "min_rows_per_term"), has_small_cells),
     Safeguard("small cells in persons", "0.7.0", ("answers", "training"), counts_persons),

@@ -114,6 +114,9 @@ class Settings(Baseline):
     # How a message log was read at the last consent, so that no later row regroups the others. None until a new site
     # has agreed. Sites that joined before version 0.7.0 have an empty one, and go on grouping by the names of columns.
     layout: Mapping[str, str] | None = field(default_factory=dict)
+    # The releases by whose rules conversations are read and split. Only the first can change, with the site's consent.
+    reading_rules: str = "0.7.0"
+    split_rules: str = "0.7.0"
     # None if the site has not chosen. The workload can turn redaction or masking on too.
     redact: bool | None = option("--redact")
     redact_tuning: bool = option("--redact-tuning", True)

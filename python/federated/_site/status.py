@@ -45,6 +45,8 @@ class Status:
     examples: int | None = None
     # The warnings of the last reading of conversations.
     warnings: Sequence[str] | None = None
+    # The number of conversations of which the newest rules for reading would learn more.
+    withheld: int | None = None
 
 
 def read_status(folder: Folder) -> Status:

@@ -7,6 +7,7 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any, Protocol
 
+from .._data.conversations.rules import DEFAULT_RULES, Rules
 from .._training import TrainingSpec
 
 
@@ -15,6 +16,7 @@ class SiteContext:
     """Holds all that a site has decided. The defaults are for a program that uses a recipe without a site."""
 
     # Reading
+    rules: Rules = DEFAULT_RULES
     # Whether conversations are stripped, sorted and cut. Sites that joined before version 0.6.0 turn this off.
     tidies: bool = True
     # The stored layout of a message log. With None, it is inferred from the file.

@@ -33,6 +33,7 @@ from .messages import (
 )
 from .notes import NoteFinder
 from .order import POSITIONS, TIMES, by_time, in_order, is_position, order_column, sort_key
+from .rules import DEFAULT_RULES, Rules
 from .speakers import speaker_columns
 
 # From a row's cells to its messages.
@@ -63,6 +64,8 @@ class Talk(list[Any]):
     def __init__(self, messages: Sequence[Any], uncorrected: Sequence[Any], split_key: Sequence[Any] = ()) -> None:
         super().__init__(messages)
         self.uncorrected, self.split_key = list(uncorrected), list(split_key or messages)
+        # The messages by the earlier rules that the site still follows. What did not fit the model then stays out.
+        self.earlier: list[Any] | None = None
 
 
 def conversations(
@@ -71,15 +74,16 @@ def conversations(
     is_private: bool = False,
     tidies: bool = False,
     stored: Mapping[str, str] | None = None,
+    rules: Rules = DEFAULT_RULES,
 ) -> tuple[dict[int, Talk], dict[int, str]]:
     """Return each conversation by its first line, and the reasons for those that cannot be read.
 
     Under differential privacy, a conversation must not depend on the rows of another conversation or `person`.
     `stored` is the layout of a site that has joined.
     """
-    sheet, layout = with_layout(sheet, stored if tidies else stored or {}, is_private)
+    sheet, layout = with_layout(sheet, stored if tidies else stored or {}, is_private, rules)
     sheet = with_speakers(sheet, tidies, layout.is_open and tidies)
-    cleaner = Cleaner(sheet, tidies)
+    cleaner = Cleaner(sheet, tidies, rules)
     if has_row_for_each_message(sheet):
         found, left_out = threads(sheet, layout, person, cleaner)
         if is_private and person is None and not sheet.found.get("conversation"):
@@ -126,8 +130,11 @@ def whole_rows(sheet: Sheet, layout: Layout, cleaner: Cleaner) -> tuple[dict[int
     unused = [name for name in fields if str(name).lower() not in MESSAGE_FIELDS]
     finder = NoteFinder(sheet, layout, list(views.values()), list(known.values()), unused)
     for line, messages in ordered.items():
-        kept, key = cleaned(cleaner, line, messages, *finder.classify(views[line], known[line]))
+        are_notes, were_notes = finder.classify(views[line], known[line])
+        kept, key = cleaned(cleaner, line, messages, are_notes, were_notes)
         found[line] = Talk(kept, talks[line], key)
+        if not layout.rules.reads_newest:
+            found[line].earlier = cleaner.as_released(layout.rules.reading, messages, are_notes)
     sheet.notes += finder.report()
     return found, left_out
 
@@ -136,10 +143,7 @@ def cleaned(
     cleaner: Cleaner, line: int, messages: list[Message], are_notes: list[bool], were_notes: list[bool]
 ) -> tuple[list[Message], list[Message]]:
     """Return the messages to learn, and those of the split's key, whose cleaning is not counted."""
-    kept = cleaner.clean(line, messages, are_notes)
-    if are_notes == were_notes:
-        return kept, kept
-    return kept, Cleaner(cleaner.sheet, cleaner.tidies).clean(line, messages, were_notes)
+    return cleaner.clean(line, messages, are_notes), cleaner.as_released(cleaner.rules.split, messages, were_notes)
 
 
 def reader(sheet: Sheet) -> Reader:
@@ -350,16 +354,35 @@ def threads(
     finder, found = NoteFinder(sheet, layout, views, known, unused), {}
     for (line, rows), view, own in zip(groups.items(), views, known, strict=True):
         cells = [{"role": row.get(role), "content": row.get(text), "weight": row.get(weight)} for _, row in rows]
-        messages = spoken(cells, "")
-        forms = cleaned(cleaner, line, rated(messages, [is_bad(row) for _, row in rows]), *finder.classify(view, own))
-        kept, key = (joined(without_events(form) if cleaner.tidies else form) for form in forms)
-        found[line] = Talk(kept, joined(messages), key)
+        are_bad = [is_bad(row) for _, row in rows]
+        found[line] = thread_of(cleaner, line, spoken(cells, ""), are_bad, *finder.classify(view, own))
     backwards = sum([one["role"] for one in talk[:1] + talk[-1:]] == ["assistant", "user"] for talk in found.values())
     if not sheet.found.get("order") and 2 * backwards > len(found):
         sheet.warn("most conversations begin with an answer. If the newest come first, add --answer order=COLUMN.")
     sheet.notes.append(f"Each row is one message. The {len(sheet.rows):,} rows form {len(found):,} conversations.")
     sheet.notes += finder.report()
     return found, left_out
+
+
+def thread_of(
+    cleaner: Cleaner,
+    line: int,
+    messages: list[Message],
+    are_bad: list[bool | None],
+    are_notes: list[bool],
+    were_notes: list[bool],
+) -> Talk:
+    """Make a conversation from the messages of its rows."""
+
+    def turns(form: list[Message]) -> list[Message]:
+        return joined(without_events(form) if cleaner.tidies else form)
+
+    weighted = rated(messages, are_bad)
+    kept, key = cleaned(cleaner, line, weighted, are_notes, were_notes)
+    talk = Talk(turns(kept), joined(messages), turns(key))
+    if not cleaner.rules.reads_newest:
+        talk.earlier = turns(cleaner.as_released(cleaner.rules.reading, weighted, are_notes))
+    return talk
 
 
 def speakers_and_texts(sheet: Sheet, layout: Layout) -> tuple[str, str]:

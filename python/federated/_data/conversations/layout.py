@@ -15,6 +15,7 @@ from ..sheet import plain_name
 from .helpdesk import HELPDESK_ROLES
 from .messages import ROLES, role_of, text_of
 from .order import is_position
+from .rules import DEFAULT_RULES, Rules
 
 COLUMN_KEYS = ("role", "text", "order", "conversation", "reply-to", "message-id")
 NONE = "none"
@@ -28,6 +29,7 @@ class Layout:
     # False once a site has joined. The values of later rows then cause warnings, but never stop it or regroup its rows.
     is_open: bool
     is_private: bool
+    rules: Rules = DEFAULT_RULES
 
     @property
     def may_regroup(self) -> bool:
@@ -35,13 +37,15 @@ class Layout:
         return self.is_open and not self.is_private
 
 
-def with_layout(sheet: Sheet, stored: Mapping[str, str] | None, is_private: bool) -> tuple[Sheet, Layout]:
+def with_layout(
+    sheet: Sheet, stored: Mapping[str, str] | None, is_private: bool, rules: Rules = DEFAULT_RULES
+) -> tuple[Sheet, Layout]:
     """Return a view that has the stored columns as answers. The layout of a file with other columns is open again."""
     columns = {key: name for key, name in (stored or {}).items() if key in COLUMN_KEYS and name != NONE}
     has_other_format = columns and sheet.answers.keys() & {"messages", "prompt", "completion"}
     if stored is None or has_other_format or not all(map(sheet.matches, columns.values())):
-        return sheet, Layout({}, True, is_private)
-    return replace(sheet, answers={**columns, **sheet.answers}), Layout(stored, False, is_private)
+        return sheet, Layout({}, True, is_private, rules)
+    return replace(sheet, answers={**columns, **sheet.answers}), Layout(stored, False, is_private, rules)
 
 
 def doubt(sheet: Sheet, question: Question, problem: str) -> None:

@@ -69,7 +69,8 @@ class NoteFinder:
         self.check_answers()
         self.answered = {self.chosen, *self.given}
         # Before layouts were stored, internal=COLUMN only added notes. Such a site has not agreed to learn more.
-        self.overruling = self.answered if layout.is_open or layout.stored else {*self.given}
+        has_agreed = (layout.is_open or layout.stored) and layout.rules.reading != "0.6.0"
+        self.overruling = self.answered if has_agreed else {*self.given}
         self.unused = [] if is_off else [name for name in unused if name not in self.answered]
         flags = (name for name in self.fields if self.given.get(name) != NONE)
         self.flags = {name: values for name in flags if (values := public_values(name))}

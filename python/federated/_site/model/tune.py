@@ -142,6 +142,8 @@ class MemberTraining:
         context = recipe._site_context
         if context.redacts or context.system:
             inputs += [context.redacts, context.redacts_tuning, context.keep, context.system]
+        if context.rules.reading != context.rules.split:
+            inputs.append(context.rules.reading)
         self.key = hashlib.sha256(json.dumps([data.reading.digest, *inputs], sort_keys=True).encode()).hexdigest()
         saved = Comparison(local.site, self.member, self.installed)
         self.state = saved.state if saved.state.get("key") == self.key else identity(self.installed)

@@ -127,7 +127,7 @@ class TenantData(SiteData):
         if (before := self.members.get(member.host_id)) and in_session and not before.changes:
             return before
         digest = dataset.digest_of(sheet.rows)
-        source = digest, len(sheet.rejected), dict(sheet.answers)
+        source = digest, len(sheet.rejected), dict(sheet.answers), self.site.settings.reading_rules
         if before and self.sources.get(member.host_id) == source:
             recipe, reading = before.recipe, before.reading
         else:

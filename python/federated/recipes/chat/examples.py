@@ -69,10 +69,13 @@ class ExampleMaker:
         found, keys, remarks = {}, {}, Counter[str]()
         for line, talk in read.items():
             try:
-                found[line], changes = self.fitted(talk)
+                messages, changes = self.fitted(talk)
+                if talk.earlier is not None and talk.earlier != talk:
+                    messages, changes = self.cut_as_before(sheet, line, talk.earlier, messages, changes)
             except Unlearnable as reason:
                 left_out[line] = str(reason)
                 continue
+            found[line] = messages
             remarks.update(changes)
             keys[line] = self.split_key(talk, GREETING in changes)
         examples, line_of = recipe.hold_out(sheet, keys, left_out), {id(keys[line]): line for line in found}
@@ -93,7 +96,7 @@ class ExampleMaker:
             # A sheet is read again for a session with privacy, and a column that seems taken would be passed over.
             sheet.found.clear()
         person = recipe.group_column(sheet) if recipe.protects_persons else None
-        read, left_out = conversations(sheet, person, bool(recipe.privacy), self.tidies, layout)
+        read, left_out = conversations(sheet, person, bool(recipe.privacy), self.tidies, layout, self.context.rules)
         if self.tidies and layout is None:
             sheet.refuse_unused_answers(sheet.refusals)
         return read, left_out
@@ -120,6 +123,20 @@ class ExampleMaker:
             if count := bisect_left(ends, True, key=lambda end: bool(self.encoding_problem(form[: end + 1]))):
                 return form[: ends[count - 1] + 1], [*remarks, CUT]
         raise Unlearnable(str(reasons[0]))
+
+    def cut_as_before(
+        self, sheet: Sheet, line: int, earlier: list[Any], messages: list[Any], remarks: list[str]
+    ) -> tuple[list[Any], list[str]]:
+        """Leave out the answers that only fit because a later release strips more."""
+        try:
+            count = len(self.fitted(earlier)[0])
+        except Unlearnable:
+            sheet.withheld.add(line)
+            raise
+        if count >= len(messages):
+            return messages, remarks
+        sheet.withheld.add(line)
+        return messages[:count], remarks if CUT in remarks else [*remarks, CUT]
 
     def encoding_problem(self, messages: list[Any]) -> str | None:
         """Explain why the base cannot learn a conversation, either as it is or with its surrogates."""
