@@ -17,6 +17,7 @@ from typing import TYPE_CHECKING, Any
 from .._bases.shared import sharing_bases
 from .._client.run import Run
 from .._client.versions import Version
+from .._data.conversations.rules import NEW_SITE_RULES
 from .._data.mapping import as_answers, parse_maps
 from .._data.sheet import WARNING, Sheet, plain_name
 from .._data.summary import by_cause
@@ -258,7 +259,10 @@ def start_sites(args: argparse.Namespace, sites: partition.Sites, consortium: Co
     training = create_workload(args, sites, consortium).training
     per_class, per_term = (3 if bound is None else bound for bound in (args.min_class_rows, args.min_rows_per_term))
     context = SiteContext(
-        small_cells=(per_class, per_term), mask_patterns=args.mask_pattern or (), keep=args.keep or ()
+        rules=NEW_SITE_RULES,
+        small_cells=(per_class, per_term),
+        mask_patterns=args.mask_pattern or (),
+        keep=args.keep or (),
     )
     recipe = recipe_in(context, {key: value for key, value in training.items() if key != "privacy"})
     study = Study(WORKLOAD, recipe, consortium.folder, partial(settle, confirms=True), args.notes)

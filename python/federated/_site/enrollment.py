@@ -8,7 +8,7 @@ from dataclasses import replace
 from typing import Any
 
 from .._connections import trial
-from .._data.conversations.rules import NEWEST
+from .._data.conversations.rules import NEW_SITE_RULES
 from .._text import one_line, shell_words
 from ..errors import FederatedError
 from .consent import policy
@@ -47,7 +47,8 @@ def invited_site(url: str, invitation: Mapping[str, Any], file: str) -> Site:
         )
         # Tenants get the joint model too, from fed ask without --tenant.
         new = replace(new, split_salt=f"{workload}/{host_id}", use="tuned" if cap else "joint", merges_4bit=False)
-        new = replace(new, layout=None, reading_rules=NEWEST) if new.spec.descriptor.generates_text else new
+        if new.spec.descriptor.generates_text:
+            new = replace(new, layout=None, reading_rules=NEW_SITE_RULES.reading, split_rules=NEW_SITE_RULES.split)
         return Site(folder_of(full_name(host_id, workload)) if joined else folder, new)
     saved = site.settings
     if saved.url != url and not trial.is_trial(saved.url):

@@ -16,6 +16,7 @@ from .._client.run import Run
 from .._client.versions import Version
 from .._comparison.training import weights_of
 from .._data import Question, Row, Sheet
+from .._data.conversations.rules import DEFAULT_RULES
 from .._data.dates import first_part
 from .._data.numbers import decimal_sign
 from .._data.sheet import GROUP, WARNING
@@ -83,7 +84,8 @@ class Study:
 
     def add_tests(self, sheets: Mapping[str, Sheet]) -> None:
         # The sites' rows have confirmed the answers, which these few rows need not match.
-        rebind(self.recipe, layout={})
+        # They are grouped by their text, because two sites may use the same IDs.
+        rebind(self.recipe, layout={}, rules=DEFAULT_RULES)
         for name, sheet in sheets.items():
             try:
                 self.tests[name] = self.read_test(name, sheet)

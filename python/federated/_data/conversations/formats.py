@@ -33,6 +33,7 @@ from .messages import (
 )
 from .notes import NoteFinder
 from .order import POSITIONS, TIMES, by_time, in_order, is_position, order_column, sort_key
+from .origins import origin_of, split_column
 from .rules import DEFAULT_RULES, Rules
 from .speakers import speaker_columns
 
@@ -57,13 +58,14 @@ MESSAGE_FIELDS |= {"reasoning", "reasoning_content", "thinking"}
 class Talk(list[Any]):
     """Holds the messages to learn, and those by which a site splits its rows, so that no correction moves a row.
 
-    Sites of version 0.5.0 split by the `uncorrected` messages. Later ones split by `split_key`, which keeps the notes
-    that version 0.6.0 did not find.
+    New sites split by the `origin`. Those of version 0.5.0 split by the `uncorrected` messages, and those of 0.6.0 and
+    0.7.0 by `split_key`, which is cleaned as their release did it, and keeps the notes that 0.6.0 did not find.
     """
 
     def __init__(self, messages: Sequence[Any], uncorrected: Sequence[Any], split_key: Sequence[Any] = ()) -> None:
         super().__init__(messages)
         self.uncorrected, self.split_key = list(uncorrected), list(split_key or messages)
+        self.origin: list[str] | None = None
         # The messages by the earlier rules that the site still follows. What did not fit the model then stays out.
         self.earlier: list[Any] | None = None
 
@@ -90,6 +92,8 @@ def conversations(
             raise sheet.which_column("conversation", "the conversation IDs, which the privacy guarantee needs")
     else:
         found, left_out = whole_rows(sheet, layout, cleaner)
+        if rules.splits_by_origin:
+            add_origins(sheet, layout, found)
     sheet.notes += cleaner.notes()
     left_out |= {line: ONLY_NOTES for line in cleaner.noted & found.keys() if not learned(found[line])}
     return {line: talk for line, talk in found.items() if line not in left_out}, left_out
@@ -139,11 +143,21 @@ def whole_rows(sheet: Sheet, layout: Layout, cleaner: Cleaner) -> tuple[dict[int
     return found, left_out
 
 
+def add_origins(sheet: Sheet, layout: Layout, talks: Mapping[int, Talk]) -> None:
+    column = split_column(sheet, layout)
+    for row in (one for one in sheet.rows if one.line in talks):
+        parts = [part for part in talks[row.line].uncorrected if isinstance(part, dict) and part["role"] != "system"]
+        talks[row.line].origin = origin_of([row], column, (part["content"] for part in parts))
+
+
 def cleaned(
     cleaner: Cleaner, line: int, messages: list[Message], are_notes: list[bool], were_notes: list[bool]
 ) -> tuple[list[Message], list[Message]]:
     """Return the messages to learn, and those of the split's key, whose cleaning is not counted."""
-    return cleaner.clean(line, messages, are_notes), cleaner.as_released(cleaner.rules.split, messages, were_notes)
+    kept = cleaner.clean(line, messages, are_notes)
+    return kept, kept if cleaner.rules.splits_by_origin else cleaner.as_released(
+        cleaner.rules.split, messages, were_notes
+    )
 
 
 def reader(sheet: Sheet) -> Reader:
@@ -356,6 +370,8 @@ def threads(
         cells = [{"role": row.get(role), "content": row.get(text), "weight": row.get(weight)} for _, row in rows]
         are_bad = [is_bad(row) for _, row in rows]
         found[line] = thread_of(cleaner, line, spoken(cells, ""), are_bad, *finder.classify(view, own))
+        if layout.rules.splits_by_origin:
+            found[line].origin = origin_of(rows, sheet.found.get("conversation"), (row.get(text) for _, row in rows))
     backwards = sum([one["role"] for one in talk[:1] + talk[-1:]] == ["assistant", "user"] for talk in found.values())
     if not sheet.found.get("order") and 2 * backwards > len(found):
         sheet.warn("most conversations begin with an answer. If the newest come first, add --answer order=COLUMN.")

@@ -19,5 +19,11 @@ class Rules:
     def reads_newest(self) -> bool:
         return self.reading == NEWEST
 
+    @property
+    def splits_by_origin(self) -> bool:
+        """Return whether the split hashes IDs or raw texts. Earlier sites hash their cleaned messages."""
+        return self.split not in ("0.6.0", "0.7.0")
+
 
 DEFAULT_RULES = Rules()
+NEW_SITE_RULES = Rules(split="0.8.0")

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import hashlib
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from functools import cached_property
 from typing import Any
@@ -58,6 +58,11 @@ class ChatEncoding(Recipe):
                 " Choose another base model, or a copy of this one with a different chat_template.jinja"
             ) from None
         return encoder
+
+    def _trial_examples(self) -> Sequence[Any]:
+        question = {"role": "user", "content": "Is it here?"}
+        talks = [[question, {"role": "assistant", "content": text}] for text in ("Yes.", "No, not yet.")]
+        return [talk for talk in talks if self.example_length(talk) <= self.context_length]
 
     def length_problem(self, messages: Any) -> str | None:
         """Explain why the base cannot learn a conversation. An answer is never truncated."""

@@ -103,6 +103,8 @@ class ExampleMaker:
 
     def split_key(self, talk: Talk, skips_greeting: bool) -> list[Any]:
         """Return the messages by which a conversation is split. Neither masking nor a correction changes them."""
+        if talk.origin:
+            return talk
         key = talk.split_key if self.tidies else talk.uncorrected
         return (skips_greeting and without_greeting(key)) or key
 

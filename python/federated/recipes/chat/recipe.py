@@ -99,11 +99,6 @@ class Chat(ChatEncoding, LoraRecipe):
         tokens = min(self.given.get("longest") or self.given["max_length"], self.context_length)
         yield from size_notes(self._skeleton, trained, int(tokens), self.given.get("load_in_4bit", False))
 
-    def _trial_examples(self) -> Sequence[Any]:
-        question = {"role": "user", "content": "Is it here?"}
-        talks = [[question, {"role": "assistant", "content": text}] for text in ("Yes.", "No, not yet.")]
-        return [talk for talk in talks if self.example_length(talk) <= self.context_length]
-
     def _read_rows(self, path: Path, answers: Mapping[str, str]) -> Sheet:
         if not self.is_built_in:
             return super()._read_rows(path, answers)
@@ -112,6 +107,9 @@ class Chat(ChatEncoding, LoraRecipe):
     def examples(self, sheet: Sheet) -> Examples:
         maker = ExampleMaker(self, self._redactor)
         return maker.from_documents(sheet) if isinstance(sheet, FileSheet) else maker.from_conversations(sheet)
+
+    def split_keys(self, examples: Iterable[Any]) -> Iterable[Any]:
+        return [getattr(talk, "origin", None) or talk for talk in examples]
 
     def _redrawn(self, examples: Sequence[Any]) -> Sequence[Any]:
         return [self._redactor.redrawn(self, talk, SystemRandom()) for talk in examples]

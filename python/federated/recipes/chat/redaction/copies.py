@@ -9,7 +9,7 @@ from itertools import accumulate, pairwise
 
 from ...._data import Sheet
 from ...._data.conversations.messages import Message, is_empty, learned, text_of
-from ...._data.conversations.thread_ids import THREADS
+from ...._data.conversations.origins import id_columns
 from ...._data.file_sheet import FileSheet
 from ...._data.sheet import FILTER
 from ...._data.text_files import CONTENT
@@ -83,7 +83,7 @@ def ticket_column(sheet: Sheet) -> str | None:
     if "conversation" in sheet.answers:
         sheet.found["conversation"] = ""
         return None if sheet.answers["conversation"] == "none" else sheet.answered("conversation")
-    for column in (one for name in THREADS for end in (" id", "id", " number") for one in sheet.matches(name + end)):
+    for column in id_columns(sheet):
         cells = [text_of(row[column]) for _, row in sheet.rows if not is_empty(row.get(column))]
         if len(set(cells)) < len(cells):
             return column

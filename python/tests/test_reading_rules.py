@@ -1,0 +1,67 @@
+"""Checks how a new chat site reads and splits its conversations."""
+
+import re
+
+import pytest
+from chat_bases import TOOLS, write_base
+from tickets import read, site_recipe, write_tickets
+
+from federated._data.conversations.rules import NEW_SITE_RULES
+from federated._data.sheet import GROUP
+from federated.recipes.context import rebind
+from federated.recipes.recipe import copy_of
+
+
+@pytest.fixture(scope="module")
+def loaded(tmp_path_factory):
+    recipe = site_recipe(write_base(tmp_path_factory.mktemp("base"), TOOLS))
+    assert recipe.encoder and recipe.context_length
+    return recipe
+
+
+@pytest.fixture
+def chat(loaded):
+    rebind(recipe := copy_of(loaded), rules=NEW_SITE_RULES)
+    return recipe
+
+
+def numbers(talks):
+    return {int(number) for number in re.findall(r"Q(\d+)", str(talks))}
+
+
+def held_out(chat, folder, layout, **answers):
+    return numbers(read(chat, write_tickets(folder, layout, 40), answers).examples.held_out)
+
+
+# Sites depend on these sides, so they must never change.
+BY_TEXT, BY_ID = {1, 7, 13, 29, 35}, {0, 2, 7, 22, 34}
+
+
+@pytest.mark.parametrize("layout", ["question,answer|Q§,<p>Yes</p>", "role,text|user,Q§|agent,<p>Yes</p>"])
+def test_without_ids_the_raw_text_decides_the_side(chat, tmp_path, layout):
+    assert held_out(chat, tmp_path, layout) == held_out(chat, tmp_path, layout, strip="no") == BY_TEXT
+
+
+@pytest.mark.parametrize(
+    "layout",
+    [
+        "ticket_id,role,text|§,user,Q§|§,agent,Yes",
+        "ticket_id,role,text|§.0,user,Q§|,agent,No|,user,Why|,agent,Late",
+        "ticket_id,question,answer|§,Q§,Yes|§,Q§ again,No",
+    ],
+)
+def test_a_ticket_keeps_its_side_whatever_its_messages(chat, tmp_path, layout):
+    assert held_out(chat, tmp_path, layout) == BY_ID
+
+
+def test_the_person_comes_before_the_ticket(chat, tmp_path):
+    file = write_tickets(tmp_path, "ticket_id,who,question,answer|a§,p§,Q§,Yes|b§,p§,Q§,No", 40)
+    examples = read(chat, file, {GROUP: "who"}).examples
+    assert examples.held_out and not numbers(examples.held_out) & numbers(examples.trained)
+
+
+@pytest.mark.parametrize(("first_ids", "sides"), [("1", BY_TEXT), ("§", BY_ID)])
+def test_the_column_of_the_split_is_chosen_once(chat, tmp_path, first_ids, sides):
+    layout = "ticket_id,question,answer|{},Q§,<p>Yes</p>"
+    rebind(chat, layout=read(chat, write_tickets(tmp_path, layout.format(first_ids))).sheet.layout)
+    assert held_out(chat, tmp_path, layout.format("§")) == sides
