@@ -137,3 +137,13 @@ def test_a_request_protects_neither_earlier_answers_nor_a_mail_programs_quote():
     assert last_answer("Translate the invoice to HTML", f"<div>Sent.</div>{GMAIL}") == ["Sent."]
     talk = stripped(exchange("Hi", "<p>Hello</p>", "Write that in HTML", "<p>Hello</p>"), Counter())
     assert [part["content"] for part in talk[1::2]] == ["Hello", "<p>Hello</p>"]
+
+
+@pytest.mark.parametrize("closing", ["Best regards,\nAnn Lee", "-- \nAnn Lee", "Thanks,\n\nAnn | +44 7700 900123"])
+@pytest.mark.parametrize(
+    "between", ["", "Acme. We deliver!", "12 High Street, London N1 9GU", "Please rate us.\n" * 30]
+)
+def test_contact_lines_after_a_closing_and_a_name_are_removed(closing, between):
+    contacts = "Mobile +44 7700 900123\nTél. 01.99.00.12.34\nann@acme.example\nVisit www.acme.example today!"
+    first, *rest = last_answer("How?", f"Call 555 0100.\n{closing}\n{between}\n{contacts}")
+    assert first == "Call 555 0100." and not [line for line in rest if "00" in line or "example" in line]

@@ -146,3 +146,8 @@ def test_the_status_offers_the_reading_of_a_new_site(readings, folder, home, fil
 )
 def test_a_folder_excludes_0_7_0_only_if_that_would_read_it_differently(readings, folder, home, release):
     assert json.loads((folder / home / "federated/mails/settings.json").read_text())["requires_fed"] == release
+
+
+@each_home
+def test_contact_lines_are_removed_without_new_consent(readings, home):
+    assert "900123" not in str(readings[1][f"{home}:--yes"]["mails"])

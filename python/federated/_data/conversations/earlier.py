@@ -9,7 +9,9 @@ from .messages import Message, is_empty
 
 
 def stripped_by(release: str, messages: list[Message]) -> list[Message]:
-    return mail_0_6.stripped(messages) if release == "0.6.0" else mail.stripped(messages, Counter())
+    return (
+        mail_0_6.stripped(messages) if release == "0.6.0" else mail.stripped(messages, Counter(), keeps_contacts=True)
+    )
 
 
 def narrowed(new: Message, old: Message) -> Message:

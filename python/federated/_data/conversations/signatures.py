@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from functools import cache
-from itertools import takewhile
+from itertools import pairwise, takewhile
 from typing import Any
 
 LANGUAGES = ["en", "de", "es", "fr", "it", "nl", "pl", "sv"]
@@ -16,6 +16,7 @@ NAME_LINES = 3
 # The library lacks these closings.
 CLOSING = re.compile(r"(?i)(?:(?:many )?thanks|thank you|cheers|best|all the best|(?:yours )?sincerely),")
 CONTACT = re.compile(r"\w@\w|https?://|www\.|\+\d|\d{3}[ )/-]+\d{3}")
+PHONE = re.compile(r"\d(?:[ ./()-]{0,2}\d){8}")
 LIST_ITEM = re.compile(r"(?:[-*•]+|\d\d?[.)])\s|P\.? ?P?S\b")
 # A full stop after a short capitalized word, as in "Inc.", ends no sentence.
 ABBREVIATION = re.compile(r"\b[A-Z][\w.]{0,3}\.$")
@@ -86,3 +87,24 @@ def without_signature(lines: list[str]) -> list[str]:
             if is_signature(filled(lines[:index]), closing, filled(block), is_last=not postscript):
                 return lines[:index] + postscript
     return lines
+
+
+def is_contact(line: str) -> bool:
+    return bool(CONTACT.search(line) or (PHONE.search(line) and not is_prose(line.strip())))
+
+
+def is_signed_closing(closing: str, following: str) -> bool:
+    """Return whether a line is a closing with a name, either after its comma or at the start of the next line."""
+    names = closing.partition(",")[2].strip(), re.split(r"[|,]", following)[0].strip()
+    return any(name[:1].isalpha() and is_name(name) and not is_prose(name) for name in names) and is_closing(closing)
+
+
+def without_signature_and_contacts(lines: list[str]) -> list[str]:
+    """Remove a signature, and all contact lines after a closing and a name, whatever stands between them."""
+    kept = without_signature(lines)
+    if not any(map(is_contact, kept)):
+        return kept
+    for index, following in pairwise(index for index, line in enumerate(lines) if line.strip()):
+        if is_signed_closing(lines[index].strip(), lines[following]) and is_complete(lines[:index]):
+            return kept[:index] + [line for line in kept[index:] if not is_contact(line)]
+    return kept
