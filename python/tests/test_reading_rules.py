@@ -65,3 +65,25 @@ def test_the_column_of_the_split_is_chosen_once(chat, tmp_path, first_ids, sides
     layout = "ticket_id,question,answer|{},Q§,<p>Yes</p>"
     rebind(chat, layout=read(chat, write_tickets(tmp_path, layout.format(first_ids))).sheet.layout)
     assert held_out(chat, tmp_path, layout.format("§")) == sides
+
+
+def texts(reading):
+    talks = (*reading.examples.trained, *reading.examples.held_out)
+    return sorted([part["content"] for part in talk] for talk in talks)
+
+
+ANSWERED = sorted([f"Q{number}", "Yes"] for number in range(12))
+
+
+@pytest.mark.parametrize("row", [",Fraud", "NULL,Fraud", ",", "INCOMING,", "OUTGOING,", "INCOMING,<p><img src=a></p>"])
+def test_a_row_that_is_no_message_is_left_out_by_itself(chat, tmp_path, row):
+    layout = "ticket_id,direction,text|§,INCOMING,Q§" + f"|§,{row}" * 3 + "|§,OUTGOING,Yes"
+    reading = read(chat, write_tickets(tmp_path, layout))
+    assert texts(reading) == ANSWERED and "photos, are left out: 36." in str(reading.sheet.notes)
+
+
+@pytest.mark.parametrize(
+    "layout", ["role,text|user,Q§|agent,Yes|,Closed", "ticket_id,role,text,time|§,,Closed,|§,agent,Yes,2|§,user,Q§,1"]
+)
+def test_events_disturb_neither_grouping_nor_order(chat, tmp_path, layout):
+    assert texts(read(chat, write_tickets(tmp_path, layout))) == ANSWERED

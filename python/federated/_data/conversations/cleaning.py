@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 
 from .. import Sheet
 from ..sheet import yes_or_no
@@ -24,7 +24,7 @@ class Cleaner:
         self.sheet, self.tidies, self.rules = sheet, tidies, rules
         self.strips = tidies and yes_or_no(sheet.answers, "strip") is not False
         sheet.found.update({"strip": ""} if "strip" in sheet.answers else {})
-        self.parts, self.note_count = Counter[str](), 0
+        self.parts, self.note_count, self.event_count = Counter[str](), 0, 0
         # The lines of the conversations that had an answer only if their notes counted.
         self.noted: set[int] = set()
         self.last_input, self.last_result = "", list[Message]()
@@ -62,6 +62,8 @@ class Cleaner:
     def notes(self) -> Iterator[str]:
         if self.note_count:
             yield f"Internal notes that are left out: {self.note_count:,}. To learn them, add --answer internal=none."
+        if self.event_count:
+            yield f"Rows without a speaker or a text, such as events and photos, are left out: {self.event_count:,}."
         if counts := ", ".join(f"{name} from {count:,}" for name, count in sorted(self.parts.items())):
             yield f"Stripped from messages: {counts}. To keep all that, add --answer strip=no."
 
@@ -72,3 +74,8 @@ def without_notes(messages: list[Message], are_notes: Sequence[bool]) -> list[Me
 
 def is_blank(part: Message) -> bool:
     return is_empty(part["content"]) and not part.get("tool_calls")
+
+
+def is_event(part: Message, missing_roles: Collection[str] = ()) -> bool:
+    """Return whether a row of a log is no message. An empty result of a tool is one."""
+    return is_empty(part["role"]) or part["role"] in missing_roles or (is_blank(part) and part["role"] != "tool")

@@ -12,7 +12,7 @@ from .. import Question, Row, Sheet
 from ..dates import first_part
 from ..lists import parsed
 from ..sheet import ONLY_NOTES, plain_name
-from .cleaning import Cleaner, is_blank
+from .cleaning import Cleaner, is_blank, is_event
 from .grouping import Grouping
 from .helpdesk import ROLE_FLAGS, ask_for_roles, bad_answers, note_fields, with_roles
 from .layout import NONE, Layout, helpdesk_role_column, prose_columns, with_layout
@@ -369,7 +369,7 @@ def threads(
     for (line, rows), view, own in zip(groups.items(), views, known, strict=True):
         cells = [{"role": row.get(role), "content": row.get(text), "weight": row.get(weight)} for _, row in rows]
         are_bad = [is_bad(row) for _, row in rows]
-        found[line] = thread_of(cleaner, line, spoken(cells, ""), are_bad, *finder.classify(view, own))
+        found[line] = thread_of(cleaner, line, cells, are_bad, *finder.classify(view, own))
         if layout.rules.splits_by_origin:
             found[line].origin = origin_of(rows, sheet.found.get("conversation"), (row.get(text) for _, row in rows))
     backwards = sum([one["role"] for one in talk[:1] + talk[-1:]] == ["assistant", "user"] for talk in found.values())
@@ -383,19 +383,29 @@ def threads(
 def thread_of(
     cleaner: Cleaner,
     line: int,
-    messages: list[Message],
+    cells: list[Message],
     are_bad: list[bool | None],
     are_notes: list[bool],
     were_notes: list[bool],
 ) -> Talk:
-    """Make a conversation from the messages of its rows."""
+    """Make a conversation from the speaker, text and weight of each of its rows."""
 
     def turns(form: list[Message]) -> list[Message]:
         return joined(without_events(form) if cleaner.tidies else form)
 
+    messages = spoken(cells, "")
     weighted = rated(messages, are_bad)
+    # An export may write NULL for a missing speaker.
+    missing = {role_of(one["role"]) for one in cells if is_empty(one["role"])}
     kept, key = cleaned(cleaner, line, weighted, are_notes, were_notes)
-    talk = Talk(turns(kept), joined(messages), turns(key))
+    if cleaner.tidies:
+        kept = without_events(kept)
+        if cleaner.rules.reads_newest:
+            kept = [part for part in kept if not is_event(part, missing)]
+        elif any(is_event(part, missing) and part["role"] != "system" for part in kept):
+            cleaner.sheet.withheld.add(line)
+        cleaner.event_count += are_notes.count(False) - len(kept)
+    talk = Talk(joined(kept), joined(messages), turns(key))
     if not cleaner.rules.reads_newest:
         talk.earlier = turns(cleaner.as_released(cleaner.rules.reading, weighted, are_notes))
     return talk
@@ -428,7 +438,9 @@ def ordered_groups(
         position = optional(sheet, "order", *POSITIONS, *(TIMES if tidies else ()), fits=is_position)
     grouping = Grouping(sheet, layout, person)
     if "order" not in sheet.found and layout.may_regroup:
-        position = order_column(sheet, list(grouping.conversations(lambda _: None)))
+        position = order_column(
+            sheet, [grouping.without_events(rows) for rows in grouping.conversations(lambda _: None)]
+        )
         sheet.found.update({"order": position} if position else {})
     sheet.layout["order"] = position or NONE
     first = date_order(sheet, position)
@@ -440,13 +452,16 @@ def ordered_groups(
     groups, left_out = {}, {}
     for rows in grouping.conversations(time_of):
         lines = [line for line, _ in rows if line not in rejected]
-        cells = [row.get(position) for _, row in rows] if position else []
+        messages = grouping.without_events(rows)
+        cells = [row.get(position) for _, row in messages] if position else []
         if len(lines) < len(rows):
             left_out.update(dict.fromkeys(lines[:1], "another row of its conversation cannot be read"))
         elif unknown := [cell for cell in cells if not (is_empty(cell) or is_position(cell))]:
             left_out[lines[0]] = f'{position} is "{text_of(unknown[0]):.40}", which is neither a number nor a timestamp'
         else:
-            groups[lines[0]] = by_time(rows, [time_of(row) for row in rows], tidies)
+            # An event need not have a time, but may have the ticket's ID or rating.
+            events = list(filter(grouping.is_event, rows))
+            groups[lines[0]] = by_time(messages, [time_of(row) for row in messages], tidies) + events
     return groups, left_out
 
 

@@ -11,9 +11,10 @@ from ..._text import shell_words
 from ...errors import FederatedError
 from .. import Question, Row, Sheet
 from ..sheet import GROUP, yes_or_no
+from .cleaning import is_event
 from .layout import NONE, Layout, doubt
 from .links import Links, chains, find_links, parents_of
-from .messages import is_empty, role_of, text_of
+from .messages import ROLES, is_empty, role_of, text_of
 from .order import by_time, is_timestamp, sort_key
 from .thread_ids import THREADS, ThreadColumn, is_contested, is_thread_name, thread_columns
 
@@ -49,6 +50,15 @@ class Grouping:
 
     def roles_of(self, rows: list[Row]) -> list[str]:
         return [role_of(row.get(self.role)) for _, row in rows]
+
+    def is_event(self, row: Row) -> bool:
+        """Return whether grouping and ordering ignore a row. At an earlier site, that could change the split."""
+        speaker, text = row.values.get(self.role), row.values.get(self.sheet.found["text"])
+        part = {"role": "" if is_empty(speaker) else role_of(speaker), "content": text}
+        return self.layout.rules.splits_by_origin and is_event(part)
+
+    def without_events(self, rows: list[Row]) -> list[Row]:
+        return [row for row in rows if not self.is_event(row)]
 
     def named_column(self) -> str | None:
         sheet = self.sheet
@@ -201,13 +211,17 @@ class Grouping:
     def split(self, rows: list[Row], column: str | None) -> Iterator[list[Row]]:
         groups: dict[object, list[Row]] = {}
         key: object = None
+        is_answered = False
         for row in rows:
             if column is not None and not is_empty(row.values.get(column)):
                 # An empty cell continues the conversation above it, as merged cells do.
                 key = text_of(row.values[column])
-            elif column is None and role_of(row.values.get(self.role)) in ("user", "system"):
-                is_answered = key in groups and role_of(groups[key][-1].values.get(self.role)) == "assistant"
-                key = row.line if is_answered else key
+            elif column is None:
+                role = role_of(row.values.get(self.role))
+                key = row.line if is_answered and role in ("user", "system") else key
+                # A photo opens a conversation as a question does.
+                if role in ROLES or not self.is_event(row):
+                    is_answered = role == "assistant"
             groups.setdefault(key, []).append(row)
         return iter(groups.values())
 

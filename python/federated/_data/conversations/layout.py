@@ -12,8 +12,8 @@ from dataclasses import dataclass, replace
 from ..._text import shell_words
 from .. import Question, Sheet
 from ..sheet import plain_name
-from .helpdesk import HELPDESK_ROLES
-from .messages import ROLES, role_of, text_of
+from .helpdesk import HELPDESK_ROLES, ROLE_COLUMNS, field_name
+from .messages import ROLES, is_empty, role_of, text_of
 from .order import is_position
 from .rules import DEFAULT_RULES, Rules
 
@@ -57,7 +57,11 @@ def doubt(sheet: Sheet, question: Question, problem: str) -> None:
 def helpdesk_role_column(sheet: Sheet) -> str | None:
     """Return a column of any name that has a helpdesk's words for both sides, such as incoming and outgoing."""
     for column in sheet.columns:
-        words = (plain_name(text_of(row.get(column))[:100]) for _, row in sheet.rows[:SAMPLE_ROWS])
+        cells = [row.get(column) for _, row in sheet.rows[:SAMPLE_ROWS]]
+        if field_name(column) in ROLE_COLUMNS:
+            # Events, which have no speaker, may outnumber the messages.
+            cells = [cell for cell in cells if not is_empty(cell)]
+        words = (plain_name(text_of(cell)[:100]) for cell in cells)
         roles = [HELPDESK_ROLES.get(word) or role_of(word) for word in words]
         if {"user", "assistant"} <= {*roles} and 2 * sum(role in ROLES for role in roles) > len(roles):
             return column
