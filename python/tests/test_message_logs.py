@@ -10,6 +10,7 @@ from hypothesis import strategies as st
 from federated import FederatedError
 from federated._data import Question
 from federated._data.conversations.formats import ANSWERS, CONVERSATIONS, QUESTIONS, conversations
+from federated._data.conversations.prompts import prompts_of
 from federated._data.separated import separated
 
 WANTED = (*CONVERSATIONS, "text", "role", *QUESTIONS, *ANSWERS)
@@ -384,3 +385,9 @@ def test_a_data_row_is_never_the_header(title, index):
 def test_a_log_whose_questions_are_all_private_raises_no_doubt():
     rows = [{**row, "public": row["role"] == "agent"} for row in marked("f", "1", "1", "0")]
     assert not read(rows)[1].doubts
+
+
+def test_two_words_for_the_customer_do_not_stop_a_file_of_questions():
+    rows = [{"id": n, "role": role, "text": "Why?"} for n, role in enumerate(["user", "lead"])]
+    prompts, _ = prompts_of(sheet_of(rows, {"role": "role", "conversation": "id"}), True)
+    assert len(prompts) == 2

@@ -35,7 +35,7 @@ from .notes import NoteFinder
 from .order import POSITIONS, TIMES, by_time, in_order, is_position, order_column, sort_key
 from .origins import origin_of, split_column
 from .rules import DEFAULT_RULES, Rules
-from .speakers import speaker_columns
+from .speakers import ask_about_customers, speaker_columns
 
 # From a row's cells to its messages.
 Reader = Callable[[dict[str, Any]], list[Any]]
@@ -77,6 +77,7 @@ def conversations(
     tidies: bool = False,
     stored: Mapping[str, str] | None = None,
     rules: Rules = DEFAULT_RULES,
+    needs_replies: bool = True,
 ) -> tuple[dict[int, Talk], dict[int, str]]:
     """Return each conversation by its first line, and the reasons for those that cannot be read.
 
@@ -84,14 +85,19 @@ def conversations(
     `stored` is the layout of a site that has joined.
     """
     sheet, layout = with_layout(sheet, stored if tidies else stored or {}, is_private, rules)
-    sheet = with_speakers(sheet, tidies, layout.is_open and tidies)
+    original, sheet = sheet, with_speakers(sheet, tidies, layout.is_open and tidies)
     cleaner = Cleaner(sheet, tidies, rules)
     if has_row_for_each_message(sheet):
         found, left_out = threads(sheet, layout, person, cleaner)
+        role = sheet.found["role"]
+        has_agents = any(role_of(row.get(role)) == "assistant" for _, row in sheet.rows)
+        ask_about_customers(original, role, must_answer=needs_replies and not has_agents)
         if is_private and person is None and not sheet.found.get("conversation"):
             raise sheet.which_column("conversation", "the conversation IDs, which the privacy guarantee needs")
     else:
-        found, left_out = whole_rows(sheet, layout, cleaner)
+        found, left_out = whole_rows(sheet, layout, cleaner, original)
+        for column in suspected_speakers(original) if "text" in sheet.found else ():
+            ask_about_customers(original, column, must_answer=False)
         if rules.splits_by_origin:
             add_origins(sheet, layout, found)
     sheet.notes += cleaner.notes()
@@ -108,14 +114,25 @@ def with_speakers(sheet: Sheet, tidies: bool, may_infer: bool) -> Sheet:
     return view
 
 
-def whole_rows(sheet: Sheet, layout: Layout, cleaner: Cleaner) -> tuple[dict[int, Talk], dict[int, str]]:
-    """Read one conversation or document from each row."""
+def suspected_speakers(sheet: Sheet) -> list[str]:
+    """Return the columns that may say who wrote a row, unless the user has said that the rows are documents."""
+    return [] if "text" in sheet.answers else speaker_columns(sheet)
+
+
+def may_be_log(sheet: Sheet, original: Sheet) -> bool:
+    return bool(role_column(with_roles(sheet, True)) or suspected_speakers(original))
+
+
+def whole_rows(
+    sheet: Sheet, layout: Layout, cleaner: Cleaner, original: Sheet | None = None
+) -> tuple[dict[int, Talk], dict[int, str]]:
+    """Read one conversation or document from each row. `original` has the file's own words for the speakers."""
     read = reader(sheet)
     talks = {line: read(row) for line, row in sheet.rows}
     are_documents = all(isinstance(part, dict) and part["role"] == "text" for talk in talks.values() for part in talk)
     is_bad = (lambda _: False) if are_documents else bad_answers(sheet)
-    # A private document is no note. A site of version 0.5.0 may read the messages of tickets as documents, though.
-    has_notes = role_column(with_roles(sheet, True)) if are_documents else "completion" in sheet.found
+    # A private document is no note, unless the documents seem to be the messages of tickets.
+    has_notes = may_be_log(sheet, original or sheet) if are_documents else "completion" in sheet.found
     found, left_out, ordered, views, known = {}, {}, {}, {}, {}
     for line, row in sheet.rows:
         messages = talks[line]

@@ -113,10 +113,6 @@ def ask_for_roles(sheet: Sheet, column: str) -> None:
     roles = set(map(role_of, speakers))
     known = {*ROLES, *NOTES} - ({"system"} if roles == {"user", "system"} else set())
     unknown = sorted(one for one in speakers if role_of(one) not in known)
-    is_mapped = any(key.startswith(MAP) for key in sheet.answers)
-    if roles - NOTES == {"user"} and sum(role_of(one) == "user" for one in speakers) > 1 and not is_mapped:
-        # Some helpdesks call their agents users.
-        unknown = [one for one in speakers if plain_name(one) == "user" and "role" in sheet.answers]
     for speaker in unknown if len(unknown) <= MAX_SCALE else ():
         text = f'Who is "{speaker:.40}" in the column "{column}"?'
         question = Question(f"{MAP}{column}:{speaker}", text, ["user", "assistant", "note"])

@@ -54,7 +54,7 @@ def prompts_of(sheet: Sheet, tidies: bool) -> tuple[dict[int, Prompt], dict[int,
     has_threads = has_row_for_each_message(roles) and ("role" in roles.answers or role_column(roles))
     if not has_lists and not has_threads:
         view = as_pairs(replace(view, answers={"internal": "none", **view.answers}))
-    talks, reasons = conversations(view, tidies=tidies)
+    talks, reasons = conversations(view, tidies=tidies, needs_replies=False)
     sheet.found.update(view.found)
     found = {line: prompt for line, talk in talks.items() if (prompt := prompt_of(talk))}
     return found, reasons | {line: "no question" for line in talks if line not in found}

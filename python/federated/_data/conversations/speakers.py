@@ -5,9 +5,12 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Sequence
 
+from ..._text import shell_words
 from .. import Sheet
+from ..sheet import MAP, Question, plain_name
+from .helpdesk import HELPDESK_ROLES
 from .layout import SAMPLE_ROWS, has_prose
-from .messages import text_of
+from .messages import role_of, text_of
 from .order import is_timestamp
 from .thread_ids import IDENTIFIER, MIN_THREADS
 
@@ -49,3 +52,28 @@ def takes_turns(values: Sequence[str], threads: Sequence[Sequence[int]]) -> bool
         if answered >= 0.8 * len(threads):
             return True
     return False
+
+
+def ask_about_customers(sheet: Sheet, column: str, must_answer: bool) -> None:
+    """Ask who is who if a column has two words for the customer, because some helpdesks call their agents users.
+
+    The sheet must have the file's own words, without their translation into roles.
+    """
+    speakers = {plain_name(text): text for text in sorted({text_of(row.get(column)) for _, row in sheet.rows})}
+    words = [word for word in speakers if (HELPDESK_ROLES.get(word) or role_of(word)) == "user"]
+    maps = (
+        (*map(plain_name, key.split(":", 2)[1:]), role) for key, role in sheet.answers.items() if key.startswith(MAP)
+    )
+    given = {word: role_of(role) for name, word, role in maps if name in (plain_name(column), "role")}
+    words = [word for word in words if given.get(word, "user") == "user"]
+    if len(words) < 2:
+        return
+    fact = " and ".join(f'"{speakers[word]}"' for word in words) + f' in "{column}" are all read as the customer.'
+    doubtful = ["user"] if "user" in speakers else words
+    for speaker in (speakers[word] for word in doubtful if word not in given):
+        text = f'Who is "{speaker}" in the column "{column}"?'
+        question = Question(f"{MAP}{column}:{speaker}", text, ["user", "assistant", "note"])
+        if must_answer:
+            raise question
+        option = shell_words("--map", f"{column}:{speaker}=assistant")
+        sheet.doubt(question, f'{fact} If "{speaker}" is your agent, add {option}. If not, use =user.')
