@@ -101,3 +101,10 @@ def test_two_words_for_the_customer_raise_a_question_that_stops_no_site(chat, tm
     reading = read(chat, file, {question.key: "assistant"})
     assert sum("Yes" in answer for _, answer in texts(reading)) == 12 and not reading.sheet.warnings
     assert not read(chat, file, {question.key: "user"}).sheet.doubts
+
+
+@pytest.mark.parametrize("day", ["21/03/2026", "03/21/2026"])
+@pytest.mark.parametrize("ticket", ["§", ""])
+def test_times_of_either_order_sort_a_log(chat, tmp_path, day, ticket):
+    layout = f"Ref,role,text,CreatedDate|{ticket},agent,Yes,{day} §:30|{ticket},user,Q§,{day} §:10"
+    assert texts(read(chat, write_tickets(tmp_path, layout))) == ANSWERED

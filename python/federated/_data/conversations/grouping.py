@@ -15,7 +15,7 @@ from .cleaning import is_event
 from .layout import NONE, Layout, doubt
 from .links import Links, chains, find_links, parents_of
 from .messages import ROLES, is_empty, role_of, text_of
-from .order import by_time, is_timestamp, sort_key
+from .order import by_time, is_timestamp, likely_first_part, sort_key
 from .thread_ids import THREADS, ThreadColumn, is_contested, is_thread_name, thread_columns
 
 ID_NAMES = (*(f"{name}{end}" for name in THREADS for end in (" id", "id", "")), "id")
@@ -131,7 +131,8 @@ class Grouping:
         has_reversed_ends = (self.roles[0], self.roles[-1]) == ("assistant", "user")
         stamped = (name for name, values in self.cells.items() if all(map(is_timestamp, values)))
         if clock := self.sheet.found.get("order") or next(stamped, None):
-            times = [sort_key(row.get(clock), "day") or 0 for _, row in self.rows]
+            first = likely_first_part(self.sheet, clock)
+            times = [sort_key(row.get(clock), first) or 0 for _, row in self.rows]
             steps = zip(pairwise(times), pairwise(self.roles), strict=True)
             falls = [one > other for (one, other), sides in steps if sides == ("assistant", "user") and one != other]
             always_falls = sorted(times) != times == sorted(times, reverse=True)

@@ -8,8 +8,9 @@ from contextlib import suppress
 from datetime import datetime
 from typing import Any
 
+from ...errors import FederatedError
 from .. import Row, Sheet
-from ..dates import seconds_of
+from ..dates import first_part, seconds_of
 from ..sheet import plain_name, text_of_cell
 from .messages import Message, role_of
 
@@ -63,7 +64,8 @@ def order_column(sheet: Sheet, groups: Sequence[list[Row]]) -> str | None:
         cells = [[text_of_cell(row.get(column)) for _, row in rows] for rows in groups]
         has_times = all(is_timestamp(cell) or EPOCH.fullmatch(cell) for own in cells for cell in own)
         if has_times or all(map(are_turn_numbers, cells)):
-            keys = [[sort_key(cell, "day") for cell in own] for own in cells]
+            first = likely_first_part(sheet, column)
+            keys = [[sort_key(cell, first) for cell in own] for own in cells]
             ordered = [by_time(rows, own, True) for rows, own in zip(groups, keys, strict=True)]
             # The time of a message agrees with the file more often than the time of its last change.
             agreeing = sum(new in (old, old[::-1]) for old, new in zip(groups, ordered, strict=True))
@@ -71,6 +73,13 @@ def order_column(sheet: Sheet, groups: Sequence[list[Row]]) -> str | None:
                 scores[column] = questions_first(ordered), agreeing, ordered == groups
     best = max(scores, key=scores.__getitem__, default=None)
     return best if best and scores[best][0] >= questions_first(groups) and not scores[best][2] else None
+
+
+def likely_first_part(sheet: Sheet, column: str) -> str:
+    """Return "day" or "month" as the column would be read. Any doubt is raised once the column has been chosen."""
+    with suppress(FederatedError):
+        return first_part(sheet, [column])
+    return "day"
 
 
 def are_turn_numbers(cells: Sequence[str]) -> bool:
